@@ -16,7 +16,10 @@ import type { Output } from '../../../lib/raft/output.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { createNode, step, turn } from '../raft/builders.ts';
 
-/** Recordings that released versions wrote (test/fixtures/README.md). Never regenerate them to make a test pass. */
+/**
+ * A recording that a released version wrote (test/fixtures/README.md). Never regenerate a fixture
+ * to make a test pass.
+ */
 
 type Fixture = { readonly bytes: Buffer; readonly segment: RecordingSegment };
 
@@ -31,12 +34,15 @@ function readFixtures(t: ExecutionContext, format: number): readonly Fixture[] {
     });
 }
 
-function readNodes(t: ExecutionContext, format: number): readonly Fixture[] {
+function readNodeFixtures(t: ExecutionContext, format: number): readonly Fixture[] {
   return readFixtures(t, format).filter(({ segment }) => segment.name.startsWith('node-'));
 }
 
-/** The only recorded turn with three distinct error messages. It cannot be verified once they are reworded. */
-const THREE_ERRORS = 'errors.flight: turn 6';
+/**
+ * The only recorded turn with three distinct error messages. That is more than `compareDigest` can
+ * search, so the turn cannot be verified if the messages are reworded.
+ */
+const TURN_WITH_THREE_ERRORS = 'errors.flight: turn 6';
 
 test('replay verifies the digest of every turn in the format 7 recordings', (t) => {
   const unverified: string[] = [];
@@ -49,21 +55,21 @@ test('replay verifies the digest of every turn in the format 7 recordings', (t) 
     }
   }
   t.deepEqual(
-    unverified.filter((name) => name !== THREE_ERRORS),
+    unverified.filter((name) => name !== TURN_WITH_THREE_ERRORS),
     [],
   );
   t.is(turns, 1108);
 });
 
 test('replay follows the format 3 recordings of a cluster to their final state', (t) => {
-  const ends = readNodes(t, 3).map(({ segment }) => {
+  const finalStates = readNodeFixtures(t, 3).map(({ segment }) => {
     t.is(segment.format, 3);
     const turns = [...replay([segment])];
     t.true(turns.every(({ result }) => 'outcome' in result));
     const state = turns.at(-1)?.state;
     return [turns.length, state?.commit, state?.hard.term];
   });
-  t.deepEqual(ends, [
+  t.deepEqual(finalStates, [
     [426, 25, 3],
     [185, 25, 3],
     [84, 25, 3],
@@ -83,15 +89,15 @@ test('the start block of a format 7 recording is decoded and encoded with its st
     'lost',
     'state',
   ];
-  const fieldsOf = (body: Buffer): readonly string[] => {
+  const formatFields = (body: Buffer): readonly string[] => {
     const map = unpackMap(body) as Record<string, unknown>;
     return names.map((name) => `${name}=${pack(map[name]).toString('hex')}`);
   };
   for (const { bytes, segment } of readFixtures(t, 7)) {
     const stored = readBlock(bytes, MAGIC_BYTES)?.body as Buffer;
     t.deepEqual(
-      fieldsOf(encodeStart(segment.start, segment.startState)),
-      fieldsOf(stored),
+      formatFields(encodeStart(segment.start, segment.startState)),
+      formatFields(stored),
       segment.name,
     );
   }
@@ -101,7 +107,7 @@ test('the JSON summary of a replay keeps its released names for inputs', (t) => 
   const summary = new RecordingSummary();
   for (const { segment } of readFixtures(t, 7)) {
     summary.addSegment(segment);
-    for (const moment of replay([segment])) summary.addTurn(moment);
+    for (const replayedTurn of replay([segment])) summary.addTurn(replayedTurn);
   }
   const names = new Set(summary.runs.flatMap(({ inputs }) => Object.keys(inputs)));
   t.is(
@@ -122,7 +128,7 @@ function rejected(detail: string): Partial<Output> {
   return { rejected: [{ requestIds: [1], reason: 'BadChange', leader: 1, detail }] };
 }
 
-for (const [what, recorded, replayed] of [
+for (const [description, recorded, replayed] of [
   ['an error', { protocolErrors: ['old'] }, { protocolErrors: ['the new text'] }],
   ['a warning', { warnings: ['the old text'] }, { warnings: ['new'] }],
   ['the detail of a rejection', rejected('old'), rejected('the new text')],
@@ -132,7 +138,7 @@ for (const [what, recorded, replayed] of [
     { protocolErrors: ['ccc', 'd', 'ccc'] },
   ],
 ] satisfies [string, Partial<Output>, Partial<Output>][]) {
-  test(`a turn matches its digest after rewording ${what}, unless something else differs`, (t) => {
+  test(`a turn matches its digest after rewording ${description}, unless something else differs`, (t) => {
     const digest = computeDigest(withTexts(recorded));
     t.is(compareDigest(withTexts(replayed), digest), 'match');
     t.is(compareDigest(withTexts({ ...replayed, wakeAt: OUTPUT.wakeAt + 1 }), digest), 'mismatch');

@@ -83,7 +83,8 @@ const voteRequest = (kind: 'RequestVote' | 'PreVote', term: number, last: string
   from(2, { kind, term, last: entryId(last) });
 
 /**
- * A follower that lacks entry 2/1, which n3 reported as committed. Leader stickiness has expired.
+ * Returns a follower that lacks entry 2/1, which n3 reported as committed. It has not heard from n3
+ * for long enough to consider vote requests.
  */
 function laggingFollower(): TestNode {
   const n1 = new TestNode(1, { log: '1' });
@@ -102,7 +103,7 @@ const heartbeatAck = from(2, { kind: 'HeartbeatReply', term: 1, round: 2, last: 
 
 /** Each case has a node, an input, and text that each sentence of the explanation must contain. */
 const EXPLANATIONS: readonly (readonly [
-  what: string,
+  description: string,
   setup: Recovered | (() => TestNode),
   input: Input,
   ...expected: string[],
@@ -178,8 +179,8 @@ const EXPLANATIONS: readonly (readonly [
   ],
   ['a rejected proposal', {}, proposed([1]), 'no leader is known'],
 ];
-for (const [what, setup, input, ...expected] of EXPLANATIONS) {
-  test(`explainTurn explains ${what}`, (t) => {
+for (const [description, setup, input, ...expected] of EXPLANATIONS) {
+  test(`explainTurn explains ${description}`, (t) => {
     const n1 = typeof setup === 'function' ? setup() : new TestNode(1, setup);
     const before = summarizeState(n1.output.state);
     const lines = explainTurn(before, { now: n1.now, inputs: [input] }, n1.turn(input));

@@ -62,7 +62,7 @@ async function readSegments(disk: MemoryDisk): Promise<RecordingSegment[]> {
 
 test('the recorder stays within its size limit and keeps the newest turns', async (t) => {
   const { disk, recorder, runTurns, warnings } = await setUp();
-  const seen = new Set<string>();
+  const seenFiles = new Set<string>();
   for (let turn = 0; turn < turns.length; turn += 1) {
     runTurns();
     await settle();
@@ -70,14 +70,14 @@ test('the recorder stays within its size limit and keeps the newest turns', asyn
     const bytes = [...files.values()].reduce((sum, { length }) => sum + length, 0);
     // Allow some slack: the last turn of a segment overshoots its size, and states grow a little.
     if (bytes > RING_BYTES + 1024) t.fail(`${bytes} bytes`);
-    for (const name of files.keys()) seen.add(name);
+    for (const name of files.keys()) seenFiles.add(name);
   }
   await recorder.close();
   const segments = await readSegments(disk);
-  t.true(seen.size > 2 * segments.length);
-  const ends = segments.map(({ end }) => end.kind);
-  t.true(ends.slice(0, -1).every((kind) => kind === 'full'));
-  t.not(ends.at(-1), 'open', 'the last segment is closed or full');
+  t.true(seenFiles.size > 2 * segments.length);
+  const endKinds = segments.map(({ end }) => end.kind);
+  t.true(endKinds.slice(0, -1).every((kind) => kind === 'full'));
+  t.not(endKinds.at(-1), 'open', 'the last segment is closed or full');
   t.deepEqual(warnings, []);
   t.true((segments[0]?.start.turnsBefore ?? 0) > 0);
   const last = [...replay(segments)].at(-1);
@@ -155,7 +155,7 @@ test('the recorder skips turns and logs their count while the next file is not r
 });
 
 /** Returns a function that counts the open files of a disk. */
-function countOpen(disk: MemoryDisk): () => number {
+function trackOpenFiles(disk: MemoryDisk): () => number {
   const [create, open] = [disk.create.bind(disk), disk.open.bind(disk)];
   let count = 0;
   const counted = async (opening: Promise<DiskFile>): Promise<DiskFile> => {
@@ -173,10 +173,10 @@ function countOpen(disk: MemoryDisk): () => number {
   return () => count;
 }
 
-const stops = test.macro({
+const stopsRecording = test.macro({
   async exec(t, options: MemoryDiskOptions, reason: RegExp) {
     const disk = new MemoryDisk(options);
-    const open = countOpen(disk);
+    const open = trackOpenFiles(disk);
     const { recorder, runTurns, warnings } = await setUp({}, disk);
     for (let turn = 0; turn < 100; turn += 1) {
       runTurns();
@@ -194,19 +194,19 @@ const stops = test.macro({
 
 test(
   'a full disk',
-  stops,
+  stopsRecording,
   { fault: ({ kind, name }) => (kind === 'write' && name === segmentName(2) ? 'full' : null) },
   /full|space/i,
 );
 test(
   'a failed write',
-  stops,
+  stopsRecording,
   { fault: ({ kind, name }) => (kind === 'write' && name === segmentName(2) ? 'io' : null) },
   /^write of memory\/0000000002/,
 );
 test(
   'a failed file creation',
-  stops,
+  stopsRecording,
   { fault: ({ kind, name }) => (kind === 'create' && name === segmentName(3) ? 'io' : null) },
   /^create of memory\/0000000003/,
 );

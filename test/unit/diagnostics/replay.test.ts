@@ -43,7 +43,7 @@ function receivesMessages({ segment }: MemoryRecording): boolean {
 }
 
 /** Returns a list after a round trip through msgpack. */
-function fromDisk(value: unknown): unknown[] {
+function roundTrip(value: unknown): unknown[] {
   const unpacked = unpack(pack(value));
   if (typeof unpacked === 'string') throw new Error(unpacked);
   return unpacked.value as unknown[];
@@ -57,24 +57,24 @@ test('a decoded state and turn produce the same output and next state as the ori
   let turns = 0;
   const roles = new Set<string>();
   /** The encoded state of each node before its next turn. */
-  const written = new Map<NodeId, Buffer>();
+  const packedStates = new Map<NodeId, Buffer>();
   const onStart = (_: Millis, id: NodeId, state: RaftState) =>
-    void written.set(id, packState(state));
+    void packedStates.set(id, packState(state));
   const onTurn = (_: Millis, id: NodeId, original: Turn, output: Output): void => {
-    const before = unpack(written.get(id) as Buffer) as { value: unknown[] };
+    const before = unpack(packedStates.get(id) as Buffer) as { value: unknown[] };
     const state = restoreState(
       decodeFields(STATE, new FieldReader(before.value as unknown[], FORMAT)),
     );
-    const again = decodeTurn(fromDisk(encodeTurn(original)), FORMAT);
-    const replayed = step(state, again);
-    written.set(id, packState(output.state));
+    const decodedTurn = decodeTurn(roundTrip(encodeTurn(original)), FORMAT);
+    const replayed = step(state, decodedTurn);
+    packedStates.set(id, packState(output.state));
     turns += 1;
     roles.add(output.status.role);
     const isSame =
       computeDigest(replayed) === computeDigest(output) &&
       replayed.wakeAt === output.wakeAt &&
       formatOutput(replayed).join() === formatOutput(output).join() &&
-      packState(state).equals(written.get(id) as Buffer);
+      packState(state).equals(packedStates.get(id) as Buffer);
     if (!isSame) t.fail(`${formatState(output.state)} is not ${formatState(state)}`);
   };
   const { violation } = await runSeed(SEED, SMALL, [{ onStart, onTurn }]);
@@ -99,25 +99,30 @@ test('every node process of a simulated cluster with faults replays to its end',
 test('replay reports a turn whose time, inputs or digest were altered', (t) => {
   const { segment } = RECORDING;
   const { turns } = segment;
-  const at = turns.findIndex(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
-  const altered = turns[at];
+  const turnIndex = turns.findIndex(({ turn }) =>
+    turn.inputs.some(({ kind }) => kind === 'Received'),
+  );
+  const altered = turns[turnIndex];
   if (!altered) return t.fail('nothing was received');
   const variants = [
     { ...altered, turn: { ...altered.turn, now: altered.turn.now + 2 ** -20 } },
     { ...altered, turn: { ...altered.turn, inputs: [] } },
     { ...altered, digest: ((altered.digest ?? 0) ^ 1) >>> 0 },
   ];
-  for (const item of variants) {
-    const forged = { ...segment, turns: turns.with(at, item) };
+  for (const variant of variants) {
+    const forged = { ...segment, turns: turns.with(turnIndex, variant) };
     const error = t.throws(() => [...replay([forged])], { instanceOf: RecordingError });
-    t.regex(error.message, new RegExp(`^tape: turn ${at + 1} differs from what was recorded`));
+    t.regex(
+      error.message,
+      new RegExp(`^tape: turn ${turnIndex + 1} differs from what was recorded`),
+    );
   }
 });
 
 test('replay reports the exception of a last turn that crashed the node', (t) => {
   const { segment } = RECORDING;
-  const bad = { kind: 'Unheard' } as unknown as Input;
-  const turns = [{ turn: { now: 0, inputs: [bad] }, digest: null }];
+  const invalidInput = { kind: 'Unheard' } as unknown as Input;
+  const turns = [{ turn: { now: 0, inputs: [invalidInput] }, digest: null }];
   const [replayed] = [...replay([{ ...segment, turns }])];
   t.false(replayed?.isVerified);
   t.true(
@@ -198,21 +203,21 @@ test('random bytes with valid checksums either replay or throw a RecordingError'
   t.true(rejected > 500);
 });
 
-for (const [what, received] of [
+for (const [preposition, received] of [
   ['with', receivedWithConfigurationIndex('9/1', 4, {})],
   ['without', snapshotReceived('9/1')],
 ] as const) {
-  test(`a recording preserves a snapshot ${what} a configuration index`, (t) => {
+  test(`a recording preserves a snapshot ${preposition} a configuration index`, (t) => {
     const { snapshot } = received;
     const n2 = createNode(2, { term: 1 });
     step(n2, turn(received));
-    const again = decodeFields(
+    const decodedState = decodeFields(
       STATE,
-      new FieldReader(fromDisk(encodeFields(STATE, n2)) as unknown[], FORMAT),
+      new FieldReader(roundTrip(encodeFields(STATE, n2)) as unknown[], FORMAT),
     );
-    t.deepEqual(again.snapshot, snapshot);
-    t.is(again.wasMember, true);
-    t.deepEqual(restoreState(again).status, n2.status);
+    t.deepEqual(decodedState.snapshot, snapshot);
+    t.is(decodedState.wasMember, true);
+    t.deepEqual(restoreState(decodedState).status, n2.status);
 
     const chunk = Buffer.alloc(0);
     const message = { kind: 'InstallSnapshot', term: 1, snapshot, offset: 9, chunk } as const;
@@ -221,7 +226,7 @@ for (const [what, received] of [
       { kind: 'SnapshotCreated', snapshot },
       { kind: 'Received', from: 1, message },
     ];
-    const decoded = decodeTurn(fromDisk(encodeTurn({ now: 5, inputs })), FORMAT);
+    const decoded = decodeTurn(roundTrip(encodeTurn({ now: 5, inputs })), FORMAT);
     t.deepEqual(decoded, { now: 5, inputs: [...inputs] });
   });
 }
@@ -238,7 +243,7 @@ test('a recording preserves the supported version of a member in a membership ch
     now: 1,
     inputs: [{ kind: 'ReconfigureRequested', requestId: 7, changes }],
   } as const;
-  t.deepEqual(decodeTurn(fromDisk(encodeTurn(turn)), FORMAT), turn);
+  t.deepEqual(decodeTurn(roundTrip(encodeTurn(turn)), FORMAT), turn);
 });
 
 test('a recording preserves the enabled cluster version and the index of each configuration', (t) => {
@@ -253,8 +258,8 @@ test('a recording preserves the enabled cluster version and the index of each co
     },
   ];
   const fields = encodeFields(STATE, { ...RECORDING.segment.startState, configurations });
-  const again = decodeFields(STATE, new FieldReader(fields, FORMAT));
-  t.deepEqual(again.configurations, configurations);
+  const decodedState = decodeFields(STATE, new FieldReader(fields, FORMAT));
+  t.deepEqual(decodedState.configurations, configurations);
 });
 
 /** Returns the last segment of a recording that an older version wrote. */
@@ -293,11 +298,14 @@ for (const [name, format, committed] of [
 test('the state of a leader in format 5 is decoded although fields were added later', (t) => {
   const segment = olderSegment(t, 'recording-5.flight.gz');
   const { format, startState, turns } = segment ?? {};
-  t.deepEqual([format, startState?.commit, startState?.log.last, turns?.length], [5, 31, LAST, 60]);
+  t.deepEqual(
+    [format, startState?.commit, startState?.log.last, turns?.length],
+    [5, 31, FORMAT_5_LAST_ENTRY, 60],
+  );
   t.is(startState?.role.name === 'leader' && startState.role.progress.get(2)?.inflightBytes, 370);
 });
 
-const LAST = { index: 34, term: 2 };
+const FORMAT_5_LAST_ENTRY = { index: 34, term: 2 };
 
 test('a format 6 recording replays to its end', (t) => {
   const segment = olderSegment(t, 'recording-6.flight.gz');

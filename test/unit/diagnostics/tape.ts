@@ -16,7 +16,7 @@ import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
 import { runSeed } from '../../../lib/sim/run-seed.ts';
 
-/** A small, short simulation. */
+/** Options for a short simulation of a three-node cluster. */
 export const SMALL = { size: 3, troubleMs: 600, connections: 1 };
 
 /** An in-memory recording of one node process: a single segment with one block per turn. */
@@ -67,10 +67,10 @@ export function findLongest(
   recordings: readonly MemoryRecording[],
   turnsMax = Number.POSITIVE_INFINITY,
 ): MemoryRecording {
-  const lengthOf = ({ segment }: MemoryRecording): number => segment.turns.length;
+  const countTurns = ({ segment }: MemoryRecording): number => segment.turns.length;
   const [longest] = recordings
-    .filter((recording) => lengthOf(recording) <= turnsMax)
-    .sort((a, b) => lengthOf(b) - lengthOf(a));
+    .filter((recording) => countTurns(recording) <= turnsMax)
+    .sort((a, b) => countTurns(b) - countTurns(a));
   if (!longest) throw new Error(`no recording has at most ${turnsMax} turns`);
   return longest;
 }

@@ -23,10 +23,10 @@ import { StorageError } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { entries, hard, openLog, seededRandom, write } from './wal-fixture.ts';
 
-const MEMBERS = toInitialMembers([1, 2, 3].map(at));
+const MEMBERS = toInitialMembers([1, 2, 3].map(nodeEndpoints));
 const NODE: ExpectedIdentity = { cluster: 'test', node: 3, members: MEMBERS };
 
-function at(id: number) {
+function nodeEndpoints(id: number) {
   const port = (base: number): string => `tcp://127.0.0.1:${base + id}`;
   return { id, peer: port(7100), client: port(7200), events: port(7300) };
 }
@@ -46,10 +46,10 @@ test('a new data directory is created with its ancestors and keeps its incarnati
   t.true(first.isNew);
   await first.close();
 
-  const again = await openDataDirectory(path, NODE);
-  t.is(again.incarnation, first.incarnation);
-  t.false(again.isNew);
-  await again.close();
+  const reopened = await openDataDirectory(path, NODE);
+  t.is(reopened.incarnation, first.incarnation);
+  t.false(reopened.isNew);
+  await reopened.close();
   const other = await openDataDirectory(join(dirname(path), 'other'), {
     ...NODE,
     cluster: 'other',
@@ -77,19 +77,19 @@ test('closing a data directory waits for pending identity changes', async (t) =>
   await Promise.all(changes);
 });
 
-test('the lock is compatible with the one that older versions take through the addon loader', async (t) => {
+test("the lock is compatible with the one that older versions acquire through the package's own loader", async (t) => {
   const { tryLock } = createRequire(import.meta.url)('fs-native-extensions');
   const path = temporaryDirectory(t);
-  const earlier = openSync(join(path, 'lock'), 'a+');
-  t.true(tryLock(earlier));
+  const earlierFd = openSync(join(path, 'lock'), 'a+');
+  t.true(tryLock(earlierFd));
   t.is((await failToOpen(t, path)).code, 'LOCKED');
-  closeSync(earlier);
+  closeSync(earlierFd);
 
   const directory = await openDataDirectory(path, NODE);
-  const late = openSync(join(path, 'lock'), 'a+');
-  t.false(tryLock(late));
-  t.is(readFileSync(late, 'utf8'), `${process.pid}\n`);
-  closeSync(late);
+  const laterFd = openSync(join(path, 'lock'), 'a+');
+  t.false(tryLock(laterFd));
+  t.is(readFileSync(laterFd, 'utf8'), `${process.pid}\n`);
+  closeSync(laterFd);
   await directory.close();
   t.is(
     readFileSync(join(path, 'lock'), 'utf8'),
@@ -122,11 +122,11 @@ test('the stored initial members take precedence over a later configuration', as
   t.deepEqual(first.members, MEMBERS);
   await first.close();
   for (const ids of [[3], [1, 2, 3, 4, 5], [1, 3, 4], []]) {
-    const members = toInitialMembers(ids.map(at));
-    const again = await openDataDirectory(path, { ...NODE, members });
-    t.deepEqual(again.members, MEMBERS);
-    t.is(again.incarnation, first.incarnation);
-    await again.close();
+    const members = toInitialMembers(ids.map(nodeEndpoints));
+    const reopened = await openDataDirectory(path, { ...NODE, members });
+    t.deepEqual(reopened.members, MEMBERS);
+    t.is(reopened.incarnation, first.incarnation);
+    await reopened.close();
   }
 });
 
@@ -137,9 +137,9 @@ test('a joining node has no initial members and stores its endpoints', async (t)
   t.deepEqual(first.members, []);
   t.deepEqual(first.listens, joinEndpoints);
   await first.close();
-  const again = await openDataDirectory(path, NODE);
-  t.deepEqual([again.members, again.listens], [[], joinEndpoints]);
-  await again.close();
+  const reopened = await openDataDirectory(path, NODE);
+  t.deepEqual([reopened.members, reopened.listens], [[], joinEndpoints]);
+  await reopened.close();
 });
 
 test('a removed node cannot start from its directory unless it joins again', async (t) => {
@@ -152,10 +152,10 @@ test('a removed node cannot start from its directory unless it joins again', asy
   t.regex(message, /was removed from its cluster \(entry 12\): start it with --join/);
 
   const joinEndpoints = { peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3' };
-  const back = await openDataDirectory(path, { ...NODE, joinEndpoints });
-  t.is(back.incarnation, directory.incarnation);
-  t.deepEqual(back.members, MEMBERS);
-  await back.close();
+  const rejoined = await openDataDirectory(path, { ...NODE, joinEndpoints });
+  t.is(rejoined.incarnation, directory.incarnation);
+  t.deepEqual(rejoined.members, MEMBERS);
+  await rejoined.close();
   await (await openDataDirectory(path, NODE)).close();
 });
 
@@ -164,18 +164,25 @@ test('a format 1 identity, which has only node IDs, is upgraded when it is opene
   const { incarnation, ...created } = await openDataDirectory(path, NODE);
   await created.close();
   const file = join(path, 'identity.json');
-  const old = { format: 1, cluster: 'test', node: 3, incarnation, voters: [1, 2, 3], hasLog: true };
-  writeFileSync(file, JSON.stringify(old));
+  const format1Identity = {
+    format: 1,
+    cluster: 'test',
+    node: 3,
+    incarnation,
+    voters: [1, 2, 3],
+    hasLog: true,
+  };
+  writeFileSync(file, JSON.stringify(format1Identity));
 
   const { code, message } = await failToOpen(t, path, {
     ...NODE,
-    members: toInitialMembers([at(3)]),
+    members: toInitialMembers([nodeEndpoints(3)]),
   });
   t.is(code, 'FOREIGN');
   t.regex(message, /of nodes 1, 2, 3, but the configuration has no endpoints for node 1/);
-  const read = await openDataDirectory(path, NODE);
-  t.deepEqual([read.members, read.incarnation], [MEMBERS, incarnation]);
-  await read.close();
+  const upgraded = await openDataDirectory(path, NODE);
+  t.deepEqual([upgraded.members, upgraded.incarnation], [MEMBERS, incarnation]);
+  await upgraded.close();
   t.like(JSON.parse(readFileSync(file, 'utf8')), { format: 2, members: MEMBERS });
   await (await openDataDirectory(path, { ...NODE, members: [] })).close();
 });
@@ -212,22 +219,22 @@ test('opening a path below a regular file fails with an error that includes the 
  * Calls `run` repeatedly with a disk that fails from its first operation on, then from its second,
  * and so on until no operation fails. Operations are counted once `isArmed` is set.
  */
-async function failAtEach(
+async function failAtEachOperation(
   seeds: number,
   run: (fault: { isArmed: boolean; disk: () => MemoryDisk }, random: () => number) => Promise<void>,
 ): Promise<void> {
-  for (let number = 1; ; number += 1) {
+  for (let firstFailing = 1; ; firstFailing += 1) {
     let count = 0;
     for (let seed = 0; seed < seeds; seed += 1) {
       count = 0;
       const fault = () => {
         if (failing.isArmed) count += 1;
-        return failing.isArmed && count >= number ? ('io' as const) : null;
+        return failing.isArmed && count >= firstFailing ? ('io' as const) : null;
       };
       const failing = { isArmed: false, disk: () => new MemoryDisk({ fault }) };
-      await run(failing, seededRandom(number * 10 + seed));
+      await run(failing, seededRandom(firstFailing * 10 + seed));
     }
-    if (count < number) return;
+    if (count < firstFailing) return;
   }
 }
 
@@ -244,21 +251,21 @@ function succeeds(work: Promise<unknown>): Promise<boolean> {
 
 test('a first start can be repeated after a crash at any operation, and a later loss of the log is detected', async (t) => {
   let states = 0;
-  await failAtEach(2, async (failing, random) => {
+  await failAtEachOperation(2, async (failing, random) => {
     const [root, wal] = [failing.disk(), failing.disk()];
     failing.isArmed = true;
     await succeeds(ensureIdentity(root, wal, NODE, 1));
     const crash = { kept: random(), torn: 0 };
-    const [root2, wal2] = [root.crash(random, crash), wal.crash(random, crash)];
-    const owner = await ensureIdentity(root2, wal2, NODE, 2);
-    const { store, last } = await openLog(wal2, { owner });
+    const [crashedRoot, crashedWal] = [root.crash(random, crash), wal.crash(random, crash)];
+    const owner = await ensureIdentity(crashedRoot, crashedWal, NODE, 2);
+    const { store, last } = await openLog(crashedWal, { owner });
     t.is(last.index, 0);
     await store.commit([write(entries(1, 1, 'a'), hard(1))]);
     await store.close();
     states += 1;
 
-    const gone = ensureIdentity(root2.restart(), new MemoryDisk(), NODE, 3);
-    await t.throwsAsync(gone, { instanceOf: StorageError, code: 'CORRUPT' });
+    const openingWithoutLog = ensureIdentity(crashedRoot.restart(), new MemoryDisk(), NODE, 3);
+    await t.throwsAsync(openingWithoutLog, { instanceOf: StorageError, code: 'CORRUPT' });
   });
   t.true(states > 25, `${states}`);
 });
@@ -273,7 +280,7 @@ test('a first start can be repeated after a crash at any operation, and a later 
   },
 );
 
-const OLDER = { ...NODE, version: 1 };
+const VERSION_1_NODE = { ...NODE, version: 1 };
 
 async function readIdentityJson(root: MemoryDisk): Promise<Record<string, unknown>> {
   const file = await root.open('identity.json');
@@ -287,7 +294,7 @@ test('the identity keeps format 2 until the cluster enables a newer version', as
   await file.change({ version: 2 });
   t.like(await readIdentityJson(root), { format: 3, version: 2, node: 3, incarnation: 7 });
   t.is((await ensureIdentity(root, wal, NODE, 8)).version, 2);
-  const attempt = ensureIdentity(root, wal, OLDER, 8);
+  const attempt = ensureIdentity(root, wal, VERSION_1_NODE, 8);
   const { code, message } = (await t.throwsAsync(attempt, {
     instanceOf: StorageError,
   })) as StorageError;
@@ -307,21 +314,21 @@ test('concurrent identity changes are all persisted', async (t) => {
 
 test('the directory opens after a crash at any point of a format upgrade', async (t) => {
   const outcomes = new Set<string>();
-  await failAtEach(4, async (failing, random) => {
+  await failAtEachOperation(4, async (failing, random) => {
     const [root, wal] = [failing.disk(), new MemoryDisk()];
     const file = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
     failing.isArmed = true;
     const isChanged = await succeeds(file.change({ version: 2 }));
     const crashed = root.crash(random, { kept: random(), torn: 0 });
-    const found = await ensureIdentity(crashed, wal, NODE, 8);
-    t.is(found.incarnation, 7);
-    if (isChanged) t.is(found.version, 2);
+    const identity = await ensureIdentity(crashed, wal, NODE, 8);
+    t.is(identity.incarnation, 7);
+    if (isChanged) t.is(identity.version, 2);
     // An older version can open the directory until the new cluster version is stored, but not
     // afterwards.
-    const older = ensureIdentity(crashed.restart(), wal, OLDER, 9);
-    if (found.version === 1) t.is((await older).incarnation, 7);
+    const older = ensureIdentity(crashed.restart(), wal, VERSION_1_NODE, 9);
+    if (identity.version === 1) t.is((await older).incarnation, 7);
     else await t.throwsAsync(older, { instanceOf: StorageError, code: 'TOO_NEW' });
-    outcomes.add(`${isChanged} ${found.version}`);
+    outcomes.add(`${isChanged} ${identity.version}`);
   });
   t.true(outcomes.has('false 1') && outcomes.has('true 2'), [...outcomes].join());
 });

@@ -79,11 +79,11 @@ test('log recovery rejects a batch header whose fields contradict each other', a
 test('countLiveEntries returns 0 for a batch that lies before the start of the log', async (t) => {
   const disk = await diskWith(await logStartingWith(3));
   const log = await readLog(join(temporaryDirectory(t), 'wal'), disk);
-  const kept: number[] = [];
+  const liveCounts: number[] = [];
   await log?.batches(
-    async (batch) => log.scan !== null && kept.push(countLiveEntries(batch, log.scan)) > 0,
+    async (batch) => log.scan !== null && liveCounts.push(countLiveEntries(batch, log.scan)) > 0,
   );
-  t.deepEqual(kept, [0]);
+  t.deepEqual(liveCounts, [0]);
 });
 
 test('readMetadata reports a malformed snapshot description', async (t) => {
@@ -106,7 +106,7 @@ test('parseIdentity rejects a format that is an object', (t) => {
 
 const RECORDING = gunzipSync(readFileSync('test/fixtures/recording-6.flight.gz'));
 const START = readBlock(RECORDING, MAGIC_BYTES)?.body as Buffer;
-const [LOADED, RECONFIGURED] = [5, 8];
+const [ENTRIES_LOADED_TAG, RECONFIGURE_REQUESTED_TAG] = [5, 8];
 
 function readTurns(values: readonly unknown[], start = START) {
   const turns = Buffer.concat(values.map((value) => Buffer.from(pack(value))));
@@ -120,8 +120,11 @@ test('readSegment rejects malformed turns', (t) => {
     [[[1], 7, 7], /digest after turn 1/],
     [['text'], /does not begin with its time/],
     [[[1, null]], /not a list/],
-    [[[1, [RECONFIGURED, 1, jsonBytes([null])]]], /membership change/],
-    [[[1, [LOADED, 2, 1, Buffer.of(1, 1, 30 * 4 + 2)]]], /configuration entry 1 is truncated/],
+    [[[1, [RECONFIGURE_REQUESTED_TAG, 1, jsonBytes([null])]]], /membership change/],
+    [
+      [[1, [ENTRIES_LOADED_TAG, 2, 1, Buffer.of(1, 1, 30 * 4 + 2)]]],
+      /configuration entry 1 is truncated/,
+    ],
   ];
   for (const [values, message] of cases) {
     t.throws(() => readTurns(values), { instanceOf: RecordingError, message });
@@ -134,7 +137,10 @@ test('readSegment rejects a start block whose time is not a number', (t) => {
 });
 
 test('readSegment does not retain the entries that a short run expands to', (t) => {
-  const [recorded] = readTurns([[1, [LOADED, 2, 1, Buffer.of(0x80, 0x40, 1, 24 * 4)]], 7]);
+  const [recorded] = readTurns([
+    [1, [ENTRIES_LOADED_TAG, 2, 1, Buffer.of(0x80, 0x40, 1, 24 * 4)]],
+    7,
+  ]);
   t.like(recorded, { digest: 7, turn: { inputs: [{ entries: { length: 8192 } }] } });
   t.not(recorded?.turn, recorded?.turn);
 });
@@ -155,11 +161,11 @@ test('the database journal rejects malformed and missing runs', (t) => {
   for (const runs of journals) t.throws(() => readJournal(runs, rows), CORRUPT);
 });
 
-test('copyFile reports a node outside its page and an invalid page count', async (t) => {
+test('copyFile reports a B-tree node outside its page and an invalid page count', async (t) => {
   const path = join(temporaryDirectory(t), 'data.mdb');
   const file = await createLmdbFile(path);
   const pageBytes = file.readUInt32LE(48);
-  const damaged = (what: string) => new StorageError('CORRUPT', what);
+  const damaged = (detail: string) => new StorageError('CORRUPT', detail);
   const source = { path, pageBytes, pages: file.length / pageBytes, damaged };
   const cases = [
     { kind: 2, offset: 24, value: 0xfff0, message: /a node ends at offset/ },
@@ -178,7 +184,7 @@ test('copyFile reports a node outside its page and an invalid page count', async
   }
 });
 
-test('LmdbTables rejects a header that claims far more pages than the file has', async (t) => {
+test('LmdbStore rejects a header that claims far more pages than the file has', async (t) => {
   const path = join(temporaryDirectory(t), 'data.mdb');
   const file = await createLmdbFile(path);
   for (const meta of [0, file.readUInt32LE(48)]) file.writeUIntLE(2 ** 40, meta + 144, 6);
@@ -186,7 +192,7 @@ test('LmdbTables rejects a header that claims far more pages than the file has',
   t.throws(() => new LmdbStore(path, () => {}), { ...CORRUPT, message: /header claims/ });
 });
 
-test('read-only LmdbTables report a missing table as damage', async (t) => {
+test('a read-only LmdbStore reports a missing table as corruption', async (t) => {
   const path = join(temporaryDirectory(t), 'data.mdb');
   await createLmdbFile(path);
   const tables = new LmdbStore(path, () => {}, true);

@@ -98,8 +98,8 @@ export class NodeProcess {
       const bytes = await from.recovered.snapshots.read(snapshot, download.offset, 1000);
       await download.write(bytes ?? Buffer.alloc(0));
     }
-    const end = await download.finish();
-    if (end !== 'complete') throw new Error(`received a ${end} snapshot`);
+    const result = await download.finish();
+    if (result !== 'complete') throw new Error(`received a ${result} snapshot`);
   }
 
   async resetTo(from: NodeProcess): Promise<void> {

@@ -46,22 +46,22 @@ test('recovery falls back to the previous snapshot when the newest is damaged an
 
 test('recovery finishes installing a received snapshot after a crash at any stage', async (t) => {
   const leader = await NodeProcess.start(await withTwoSnapshots(40));
-  for (const stop of ['received', 'begun', 'installed'] as const) {
+  for (const stage of ['received', 'log reset', 'installed'] as const) {
     const disks = createDisks();
     const node = await NodeProcess.start(disks);
     await node.store(5);
     await node.receive(leader);
-    if (stop !== 'received') {
+    if (stage !== 'received') {
       const { newest } = leader.recovered.snapshots;
       const base = { index: newest?.index ?? 0, term: 1 };
       await node.log.store.commit([{ hard: null, entries: [], onPersisted: PERSIST_ACK, base }]);
     }
-    if (stop === 'installed') await node.resetTo(leader);
+    if (stage === 'installed') await node.resetTo(leader);
     const next = restarted(disks);
-    const again = await NodeProcess.start(next);
-    t.is(await again.findProblem(40), null, stop);
-    await again.store(45);
-    t.is(await (await NodeProcess.start(restarted(next))).findProblem(45), null, stop);
+    const restartedNode = await NodeProcess.start(next);
+    t.is(await restartedNode.findProblem(40), null, stage);
+    await restartedNode.store(45);
+    t.is(await (await NodeProcess.start(restarted(next))).findProblem(45), null, stage);
   }
 });
 
@@ -74,14 +74,14 @@ test('recovery ignores a received snapshot that was damaged before the log was r
   await node.store(5);
   await node.receive(leader);
   corruptNewest(disks);
-  const again = await NodeProcess.start(restarted(disks));
-  t.is(await again.findProblem(5), null);
-  t.is(again.recovered.snapshot, null);
-  t.is(again.recovered.snapshots.newest, null);
+  const restartedNode = await NodeProcess.start(restarted(disks));
+  t.is(await restartedNode.findProblem(5), null);
+  t.is(restartedNode.recovered.snapshot, null);
+  t.is(restartedNode.recovered.snapshots.newest, null);
   // The leader can send the snapshot again.
-  await again.installFrom(leader);
-  t.is(again.recovered.snapshots.newest?.index, 40);
-  t.is(again.stateMachine.applied, 40);
+  await restartedNode.installFrom(leader);
+  t.is(restartedNode.recovered.snapshots.newest?.index, 40);
+  t.is(restartedNode.stateMachine.applied, 40);
 });
 
 /** The number of crash states that are sampled per disk, evenly spread. */
@@ -103,16 +103,16 @@ async function crashAtEachStep(
   lastIndexes: readonly number[],
   work: (node: NodeProcess) => Promise<void>,
 ): Promise<readonly CrashCase[]> {
-  const found: CrashCase[] = [];
-  let isCut = false;
-  const cut = (name: string): null => {
-    if (isCut)
-      for (const item of enumerateCrashes(disks))
-        found.push({ ...item, lastIndexes, description: `${name}, ${item.description}` });
+  const crashCases: CrashCase[] = [];
+  let isCollecting = false;
+  const collectCrashes = (name: string): null => {
+    if (isCollecting)
+      for (const crash of enumerateCrashes(disks))
+        crashCases.push({ ...crash, lastIndexes, description: `${name}, ${crash.description}` });
     return null;
   };
   const options = {
-    fault: ({ kind, name }: { kind: string; name: string }) => cut(`${kind} ${name}`),
+    fault: ({ kind, name }: { kind: string; name: string }) => collectCrashes(`${kind} ${name}`),
   };
   const disks: NodeDisks = {
     wal: start.wal.restart(options),
@@ -121,10 +121,10 @@ async function crashAtEachStep(
   };
   const node = await NodeProcess.start(disks);
   await node.applyAll();
-  isCut = true;
+  isCollecting = true;
   await work(node);
-  cut('the end');
-  return found;
+  collectCrashes('the end');
+  return crashCases;
 }
 
 function* enumerateCrashes({
@@ -134,15 +134,17 @@ function* enumerateCrashes({
 }: NodeDisks): Generator<{ disks: NodeDisks; description: string }> {
   const copy = new MemoryTables();
   copy.restore(tables.image());
-  const [a, b] = [first(kills(wal, null)), first(kills(snapshots, null))];
+  const [walCrash, snapshotsCrash] = [first(kills(wal, null)), first(kills(snapshots, null))];
   yield {
-    disks: { wal: a.start({}), snapshots: b.start({}), tables: copy },
+    disks: { wal: walCrash.start({}), snapshots: snapshotsCrash.start({}), tables: copy },
     description: 'killed',
   };
   const [logs, files] = [sample(powerCuts(wal)), sample(powerCuts(snapshots))];
   // Combine every sampled state of each disk with the first and last state of the other.
-  for (const log of logs) for (const file of ends(files)) yield afterPowerFailure(log, file);
-  for (const file of files) for (const log of ends(logs)) yield afterPowerFailure(log, file);
+  for (const log of logs)
+    for (const file of firstAndLast(files)) yield afterPowerFailure(log, file);
+  for (const file of files)
+    for (const log of firstAndLast(logs)) yield afterPowerFailure(log, file);
 }
 
 function afterPowerFailure(log: Crash, file: Crash): { disks: NodeDisks; description: string } {
@@ -150,29 +152,29 @@ function afterPowerFailure(log: Crash, file: Crash): { disks: NodeDisks; descrip
   return { disks, description: `log: ${log.describe()}; snapshots: ${file.describe()}` };
 }
 
-function first<T>(all: Iterable<T>): T {
-  for (const item of all) return item;
+function first<T>(items: Iterable<T>): T {
+  for (const crash of items) return crash;
   throw new Error('the iterable is empty');
 }
 
 /** Samples distinct crashes, including the first and the last. */
 function sample(crashes: Iterable<Crash>): readonly Crash[] {
-  const all = [...new Map([...crashes].map((crash) => [crash.key, crash])).values()];
-  const step = Math.max(1, all.length / SAMPLES_MAX);
+  const distinct = [...new Map([...crashes].map((crash) => [crash.key, crash])).values()];
+  const step = Math.max(1, distinct.length / SAMPLES_MAX);
   const chosen = Array.from(
-    { length: Math.min(all.length, SAMPLES_MAX) },
-    (_, i) => all[Math.floor(i * step)] as Crash,
+    { length: Math.min(distinct.length, SAMPLES_MAX) },
+    (_, i) => distinct[Math.floor(i * step)] as Crash,
   );
-  return [...new Set([...chosen, all.at(-1) as Crash])];
+  return [...new Set([...chosen, distinct.at(-1) as Crash])];
 }
 
-function ends(crashes: readonly Crash[]): readonly Crash[] {
+function firstAndLast(crashes: readonly Crash[]): readonly Crash[] {
   return [...new Set([crashes[0] as Crash, crashes.at(-1) as Crash])];
 }
 
 /** Recovers from each crash state, checks the contents, and checks that the node keeps working. */
-async function recoverAll(t: ExecutionContext, all: readonly CrashCase[]): Promise<void> {
-  for (const { disks, lastIndexes, description } of all) {
+async function recoverAll(t: ExecutionContext, crashCases: readonly CrashCase[]): Promise<void> {
+  for (const { disks, lastIndexes, description } of crashCases) {
     try {
       const node = await NodeProcess.start(disks);
       const { last } = node.log;
@@ -181,8 +183,15 @@ async function recoverAll(t: ExecutionContext, all: readonly CrashCase[]): Promi
       await node.store(last.index + 1);
       await node.snapshot();
       await node.compact(last.index);
-      const again = await NodeProcess.start({ ...restarted(disks), tables: new MemoryTables() });
-      t.is(await again.findProblem(last.index + 1), null, `${description}, after a second restart`);
+      const restartedNode = await NodeProcess.start({
+        ...restarted(disks),
+        tables: new MemoryTables(),
+      });
+      t.is(
+        await restartedNode.findProblem(last.index + 1),
+        null,
+        `${description}, after a second restart`,
+      );
     } catch (error) {
       return t.fail(`${description}: ${error}`);
     }
@@ -202,32 +211,36 @@ async function populate(last: number, snapshotAt: readonly number[]): Promise<No
 }
 
 test('a node recovers from a crash at any point of a snapshot and compaction', async (t) => {
-  const found = await crashAtEachStep(await populate(24, [8]), [24], async (node) => {
+  const crashCases = await crashAtEachStep(await populate(24, [8]), [24], async (node) => {
     await node.snapshot();
     await node.compact(20);
     await node.compact(24);
   });
-  t.true(found.length > 100, `${found.length}`);
-  await recoverAll(t, found);
+  t.true(crashCases.length > 100, `${crashCases.length}`);
+  await recoverAll(t, crashCases);
 });
 
 test('a node recovers from a crash at any point of storing entries during a compaction', async (t) => {
-  const found = await crashAtEachStep(await populate(24, [8, 24]), [24, 25, 26], async (node) => {
-    await Promise.all([node.store(26), node.compact(24)]);
-  });
-  t.true(found.length > 80, `${found.length}`);
-  await recoverAll(t, found);
+  const crashCases = await crashAtEachStep(
+    await populate(24, [8, 24]),
+    [24, 25, 26],
+    async (node) => {
+      await Promise.all([node.store(26), node.compact(24)]);
+    },
+  );
+  t.true(crashCases.length > 80, `${crashCases.length}`);
+  await recoverAll(t, crashCases);
 });
 
 test('a node recovers from a crash at any point of receiving and installing a snapshot', async (t) => {
   const leader = await NodeProcess.start(await populate(40, [40]));
   for (const before of [await populate(6, []), await populate(24, [8, 20])]) {
     const { last } = (await NodeProcess.start(restarted(before))).log;
-    const found = await crashAtEachStep(before, [last.index, 40, 41], async (node) => {
+    const crashCases = await crashAtEachStep(before, [last.index, 40, 41], async (node) => {
       await node.installFrom(leader);
       await node.store(41);
     });
-    t.true(found.length > 200, `${found.length}`);
-    await recoverAll(t, found);
+    t.true(crashCases.length > 200, `${crashCases.length}`);
+    await recoverAll(t, crashCases);
   }
 });

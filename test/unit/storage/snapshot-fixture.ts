@@ -102,7 +102,7 @@ export async function transferSnapshot(
 ): Promise<string> {
   const download = await to.snapshots.receive(snapshot);
   await send(from.snapshots, snapshot, download);
-  const end = await download.finish();
-  if (end === 'complete') await to.snapshots.install(snapshot);
-  return end;
+  const result = await download.finish();
+  if (result === 'complete') await to.snapshots.install(snapshot);
+  return result;
 }

@@ -1,4 +1,5 @@
 import test from 'ava';
+
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables, openInMemory } from '../../../lib/sim/env/tables-memory.ts';
@@ -23,88 +24,88 @@ import {
 
 for (const kind of KINDS) {
   test(`installing a snapshot reproduces the state that it was taken from, ${kind}`, async (t) => {
-    const from = await createNode(t, kind);
-    const to = await createNode(t, kind);
-    const snapshot = await snapshotAt(from, 700);
+    const sender = await createNode(t, kind);
+    const receiver = await createNode(t, kind);
+    const snapshot = await snapshotAt(sender, 700);
     t.deepEqual(snapshot.configuration, MEMBERS);
-    t.deepEqual([snapshot.index, snapshot.term, snapshot.rev], [700, 1, from.stateMachine.rev]);
+    t.deepEqual([snapshot.index, snapshot.term, snapshot.rev], [700, 1, sender.stateMachine.rev]);
 
     // The snapshot replaces whatever the receiver had applied.
-    applyUpTo(to.stateMachine, 30);
-    t.is(await transferSnapshot(from, to, snapshot), 'complete');
-    t.is(to.stateMachine.digest(), from.stateMachine.digest());
-    for (const { stateMachine } of [from, to]) applyUpTo(stateMachine, 900);
-    t.is(to.stateMachine.digest(), from.stateMachine.digest());
-    t.is(to.stateMachine.rev, from.stateMachine.rev);
-    await from.stateMachine.close();
-    await to.stateMachine.close();
+    applyUpTo(receiver.stateMachine, 30);
+    t.is(await transferSnapshot(sender, receiver, snapshot), 'complete');
+    t.is(receiver.stateMachine.digest(), sender.stateMachine.digest());
+    for (const { stateMachine } of [sender, receiver]) applyUpTo(stateMachine, 900);
+    t.is(receiver.stateMachine.digest(), sender.stateMachine.digest());
+    t.is(receiver.stateMachine.rev, sender.stateMachine.rev);
+    await sender.stateMachine.close();
+    await receiver.stateMachine.close();
   });
 
   test(`the state machine keeps applying entries while a snapshot is created, ${kind}`, async (t) => {
-    const from = await createNode(t, kind);
-    applyUpTo(from.stateMachine, 500);
-    const digest = from.stateMachine.digest();
-    const creating = from.snapshots.create(initialConfiguration);
+    const sender = await createNode(t, kind);
+    applyUpTo(sender.stateMachine, 500);
+    const digest = sender.stateMachine.digest();
+    const creating = sender.snapshots.create(initialConfiguration);
     let isCreated = false;
     void creating.then(() => {
       isCreated = true;
     });
-    const before = from.stateMachine.applied;
+    const before = sender.stateMachine.applied;
     while (!isCreated) {
-      const next = from.stateMachine.applied + 1;
-      from.stateMachine.apply(generatedEntries(next, next));
+      const next = sender.stateMachine.applied + 1;
+      sender.stateMachine.apply(generatedEntries(next, next));
       await new Promise((resolve) => setImmediate(resolve));
     }
     const snapshot = await creating;
     t.true(snapshot !== null && snapshot.index >= before);
-    const to = await createNode(t, kind);
-    if (snapshot) t.is(await transferSnapshot(from, to, snapshot), 'complete');
-    const same = await createNode(t, 'in memory');
-    applyUpTo(same.stateMachine, to.stateMachine.applied);
-    t.is(to.stateMachine.digest(), same.stateMachine.digest());
-    if (snapshot?.index === 500) t.is(to.stateMachine.digest(), digest);
-    await from.stateMachine.close();
-    await to.stateMachine.close();
+    const receiver = await createNode(t, kind);
+    if (snapshot) t.is(await transferSnapshot(sender, receiver, snapshot), 'complete');
+    const reference = await createNode(t, 'in memory');
+    applyUpTo(reference.stateMachine, receiver.stateMachine.applied);
+    t.is(receiver.stateMachine.digest(), reference.stateMachine.digest());
+    if (snapshot?.index === 500) t.is(receiver.stateMachine.digest(), digest);
+    await sender.stateMachine.close();
+    await receiver.stateMachine.close();
   });
 
   test(`a partially received snapshot resumes after a restart, ${kind}`, async (t) => {
-    const from = await createNode(t, kind);
-    const to = await createNode(t, kind);
-    const older = await snapshotAt(from, 200);
-    const half = await to.snapshots.receive(older);
-    await send(from.snapshots, older, half, 1000, older.bytes / 2);
-    await half.suspend();
+    const sender = await createNode(t, kind);
+    const receiver = await createNode(t, kind);
+    const older = await snapshotAt(sender, 200);
+    const partialDownload = await receiver.snapshots.receive(older);
+    await send(sender.snapshots, older, partialDownload, 1000, older.bytes / 2);
+    await partialDownload.suspend();
 
-    const again = await openNode(to.disk, to.stateMachine);
-    const download = await again.snapshots.receive(older);
+    const restartedReceiver = await openNode(receiver.disk, receiver.stateMachine);
+    const download = await restartedReceiver.snapshots.receive(older);
     t.true(download.offset >= older.bytes / 2 && download.offset < older.bytes);
-    await send(from.snapshots, older, download, 1000);
+    await send(sender.snapshots, older, download, 1000);
     t.is(await download.finish(), 'complete');
-    t.deepEqual(again.snapshots.newest, older);
+    t.deepEqual(restartedReceiver.snapshots.newest, older);
 
     // A snapshot that is already on disk needs no more bytes.
-    t.is((await again.snapshots.receive(older)).offset, older.bytes);
-    await from.stateMachine.close();
-    await to.stateMachine.close();
+    t.is((await restartedReceiver.snapshots.receive(older)).offset, older.bytes);
+    await sender.stateMachine.close();
+    await receiver.stateMachine.close();
   });
 }
 
 test('a snapshot that is corrupted in transit is dropped and can be sent again', async (t) => {
-  const from = await createNode(t, 'in memory');
-  const to = await createNode(t, 'in memory');
-  const snapshot = await snapshotAt(from, 200);
-  const download = await to.snapshots.receive(snapshot);
-  const bytes = Buffer.from((await from.snapshots.read(snapshot, 0, snapshot.bytes)) ?? []);
+  const sender = await createNode(t, 'in memory');
+  const receiver = await createNode(t, 'in memory');
+  const snapshot = await snapshotAt(sender, 200);
+  const download = await receiver.snapshots.receive(snapshot);
+  const bytes = Buffer.from((await sender.snapshots.read(snapshot, 0, snapshot.bytes)) ?? []);
   bytes[700] = (bytes[700] as number) ^ 1;
   await download.write(bytes);
   t.is(await download.finish(), 'damaged');
-  t.is(to.snapshots.newest, null);
-  t.is(await transferSnapshot(from, to, snapshot), 'complete');
+  t.is(receiver.snapshots.newest, null);
+  t.is(await transferSnapshot(sender, receiver, snapshot), 'complete');
 });
 
 test('a received snapshot is rejected if its cluster, index, term, rev or configuration differs', async (t) => {
-  const from = await createNode(t, 'in memory');
-  const snapshot = await snapshotAt(from, 200);
+  const sender = await createNode(t, 'in memory');
+  const snapshot = await snapshotAt(sender, 200);
   const others = [
     { ...snapshot, term: 2 },
     { ...snapshot, index: 201 },
@@ -112,32 +113,32 @@ test('a received snapshot is rejected if its cluster, index, term, rev or config
     { ...snapshot, configuration: { ...MEMBERS, voters: [1] } },
   ];
   for (const other of others) {
-    const to = await createNode(t, 'in memory');
-    const download = await to.snapshots.receive(other);
-    await send(from.snapshots, snapshot, download);
+    const receiver = await createNode(t, 'in memory');
+    const download = await receiver.snapshots.receive(other);
+    await send(sender.snapshots, snapshot, download);
     t.is(await download.finish(), 'damaged');
   }
   const disk = new MemoryDisk();
   const { snapshots } = await openSnapshots(disk, 'another');
   const download = await snapshots.receive(snapshot);
-  await send(from.snapshots, snapshot, download);
+  await send(sender.snapshots, snapshot, download);
   t.is(await download.finish(), 'damaged');
 });
 
 test('the configuration index of a snapshot survives a transfer and a restart', async (t) => {
-  const from = await createNode(t, 'in memory');
-  const to = await createNode(t, 'in memory');
+  const sender = await createNode(t, 'in memory');
+  const receiver = await createNode(t, 'in memory');
   const configuration = { ...MEMBERS, version: 2 };
-  const snapshot = await snapshotAt(from, 200, () => ({ index: 150, configuration }));
+  const snapshot = await snapshotAt(sender, 200, () => ({ index: 150, configuration }));
   t.is(snapshot.configurationIndex, 150);
-  t.is(await transferSnapshot(from, to, snapshot), 'complete');
-  for (const { disk } of [from, to]) {
+  t.is(await transferSnapshot(sender, receiver, snapshot), 'complete');
+  for (const { disk } of [sender, receiver]) {
     const { snapshots } = await openSnapshots(disk, CLUSTER);
     t.deepEqual(snapshots.newest, snapshot);
   }
   const other = await createNode(t, 'in memory');
   const download = await other.snapshots.receive({ ...snapshot, configurationIndex: 149 });
-  await send(from.snapshots, snapshot, download);
+  await send(sender.snapshots, snapshot, download);
   t.is(await download.finish(), 'damaged', 'a different configuration index is rejected');
 });
 
@@ -147,8 +148,11 @@ test('a snapshot without a configuration index is written in format 1', (t) => {
   const { bytes } = encodeTrailer(metadata);
   t.is(bytes.subarray(4, -FOOTER_BYTES).toString(), FORMAT_1_DESCRIPTION);
   t.is(readFormat(bytes), 1);
-  const named = encodeTrailer({ ...metadata, snapshot: { ...snapshot, configurationIndex: 3 } });
-  t.is(readFormat(named.bytes), 2);
+  const withIndex = encodeTrailer({
+    ...metadata,
+    snapshot: { ...snapshot, configurationIndex: 3 },
+  });
+  t.is(readFormat(withIndex.bytes), 2);
 });
 
 /** Reads the format number from its documented offset in the footer. */
@@ -163,13 +167,13 @@ test('the store keeps the newest snapshot, pinned ones, and the previous one whi
   const node = await createNode(t, 'in memory');
   const { disk, snapshots } = node;
   const first = await snapshotAt(node, 10);
-  const release = snapshots.pin(first);
+  const unpin = snapshots.pin(first);
   const second = await snapshotAt(node, 20);
   const third = await snapshotAt(node, 30);
   const listFiles = async () => [...(await disk.list())].sort();
   t.deepEqual(await listFiles(), [first, second, third].map(snapshotName));
   t.truthy(await snapshots.read(first, 0, 10));
-  release();
+  unpin();
   await snapshots.setLogBase(20);
   t.deepEqual(await listFiles(), [second, third].map(snapshotName));
   t.is(await snapshots.read(first, 0, 10), null);
@@ -223,36 +227,36 @@ test('openSnapshots finds the usable snapshots and reports the other files', asy
 });
 
 test('the snapshot with the highest index is the newest, even if an older one arrives later', async (t) => {
-  const from = await createNode(t, 'in memory');
-  const older = await snapshotAt(from, 200);
-  const release = from.snapshots.pin(older);
-  const newer = await snapshotAt(from, 400);
-  const to = await createNode(t, 'in memory');
-  t.is(await transferSnapshot(from, to, newer), 'complete');
-  const late = await to.snapshots.receive(older);
-  await send(from.snapshots, older, late);
-  t.is(await late.finish(), 'complete');
-  t.deepEqual(to.snapshots.newest, newer);
-  release();
+  const sender = await createNode(t, 'in memory');
+  const older = await snapshotAt(sender, 200);
+  const unpin = sender.snapshots.pin(older);
+  const newer = await snapshotAt(sender, 400);
+  const receiver = await createNode(t, 'in memory');
+  t.is(await transferSnapshot(sender, receiver, newer), 'complete');
+  const lateDownload = await receiver.snapshots.receive(older);
+  await send(sender.snapshots, older, lateDownload);
+  t.is(await lateDownload.finish(), 'complete');
+  t.deepEqual(receiver.snapshots.newest, newer);
+  unpin();
 });
 
 test('a snapshot that is waiting to be installed is kept when newer ones arrive', async (t) => {
-  const from = await createNode(t, 'in memory');
-  const to = await createNode(t, 'in memory');
-  const all: Snapshot[] = [];
+  const sender = await createNode(t, 'in memory');
+  const receiver = await createNode(t, 'in memory');
+  const received: Snapshot[] = [];
   for (const index of [100, 200, 300]) {
-    const snapshot = await snapshotAt(from, index);
-    const download = await to.snapshots.receive(snapshot);
-    await send(from.snapshots, snapshot, download);
+    const snapshot = await snapshotAt(sender, index);
+    const download = await receiver.snapshots.receive(snapshot);
+    await send(sender.snapshots, snapshot, download);
     await download.finish();
-    await to.snapshots.setLogBase(index);
-    all.push(snapshot);
+    await receiver.snapshots.setLogBase(index);
+    received.push(snapshot);
   }
-  const listFiles = async () => [...(await to.disk.list())].sort();
-  t.deepEqual(await listFiles(), all.map(snapshotName));
-  await to.snapshots.install(all[1] as Snapshot);
-  await to.snapshots.setLogBase(300);
-  t.deepEqual(await listFiles(), all.slice(2).map(snapshotName));
+  const listFiles = async () => [...(await receiver.disk.list())].sort();
+  t.deepEqual(await listFiles(), received.map(snapshotName));
+  await receiver.snapshots.install(received[1] as Snapshot);
+  await receiver.snapshots.setLogBase(300);
+  t.deepEqual(await listFiles(), received.slice(2).map(snapshotName));
 });
 
 test('creating a snapshot on a full disk fails and leaves no files', async (t) => {
@@ -268,19 +272,21 @@ test('creating a snapshot on a full disk fails and leaves no files', async (t) =
 });
 
 test('a download that resumes after a failed sync makes the whole snapshot durable', async (t) => {
-  const from = await createNode(t, 'in memory');
-  const snapshot = await snapshotAt(from, 100);
+  const sender = await createNode(t, 'in memory');
+  const snapshot = await snapshotAt(sender, 100);
   const stateMachine = openInMemory(new MemoryTables(), LIMITS);
   // The kernel drops the pages that it failed to write, but reads still return them.
   const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'sync' ? 'lie' : null) });
   const download = await (await openNode(disk, stateMachine)).snapshots.receive(snapshot);
-  await send(from.snapshots, snapshot, download);
+  await send(sender.snapshots, snapshot, download);
   await t.throwsAsync(download.finish(), { instanceOf: StorageError });
 
-  const next = disk.restart({});
-  const again = await (await openNode(next, stateMachine)).snapshots.receive(snapshot);
-  t.is(again.offset, snapshot.bytes);
-  t.is(await again.finish(), 'complete');
-  const powerCut = next.crash(() => 0, { kept: 0, torn: 0 });
+  const restartedDisk = disk.restart({});
+  const resumedDownload = await (await openNode(restartedDisk, stateMachine)).snapshots.receive(
+    snapshot,
+  );
+  t.is(resumedDownload.offset, snapshot.bytes);
+  t.is(await resumedDownload.finish(), 'complete');
+  const powerCut = restartedDisk.crash(() => 0, { kept: 0, torn: 0 });
   t.deepEqual((await openNode(powerCut, stateMachine)).snapshots.newest, snapshot);
 });

@@ -39,9 +39,17 @@ export function editFile(files: LogFiles, name: string, change: (bytes: Buffer) 
   return { ...files, [name]: bytes };
 }
 
-/** Sets a header field of the batch at `offset`, and updates the header checksum. */
-export function setHeaderField(bytes: Buffer, offset: number, field: number, value: number): void {
-  bytes.writeUIntLE(value, offset + field, 6);
+/**
+ * Sets the 48-bit header field at byte `fieldOffset` of the batch at `offset`, and updates the
+ * header checksum.
+ */
+export function setHeaderField(
+  bytes: Buffer,
+  offset: number,
+  fieldOffset: number,
+  value: number,
+): void {
+  bytes.writeUIntLE(value, offset + fieldOffset, 6);
   bytes.writeUInt32LE(checksum(bytes.subarray(offset + 8, offset + HEADER_BYTES)), offset + 4);
 }
 
@@ -64,16 +72,16 @@ export async function tryRecover(files: LogFiles): Promise<string[] | StorageErr
     return await readAll(await openLog(disk, OPTIONS));
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
-    const left = await readFiles(disk);
+    const filesAfter = await readFiles(disk);
     for (const name of Object.keys(files)) {
-      if (!left[name]?.equals(files[name] as Buffer)) throw new Error(`${name} was changed`);
+      if (!filesAfter[name]?.equals(files[name] as Buffer)) throw new Error(`${name} was changed`);
     }
     return error;
   }
 }
 
 export async function expectRecoveryError(files: LogFiles): Promise<StorageError> {
-  const found = await tryRecover(files);
-  if (found instanceof StorageError) return found;
-  throw new Error(`recovered ${found.length} entries`);
+  const result = await tryRecover(files);
+  if (result instanceof StorageError) return result;
+  throw new Error(`recovered ${result.length} entries`);
 }

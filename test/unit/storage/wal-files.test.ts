@@ -61,8 +61,8 @@ async function recoverAndAppend(segment: Buffer): Promise<{ found: string[]; ter
   const found = await readAll(recovered);
   const next = found.length + 1;
   await recovered.store.commit([write(entries(next, 9, 'later'), hard(9))]);
-  const again = await readAll(await openLog(disk.restart(), OPTIONS));
-  if (again.join() !== [...found, `${next}/9 later`].join()) throw new Error(again.join());
+  const reopened = await readAll(await openLog(disk.restart(), OPTIONS));
+  if (reopened.join() !== [...found, `${next}/9 later`].join()) throw new Error(reopened.join());
   return { found, term: recovered.hard.term };
 }
 
@@ -79,20 +79,20 @@ const FILLS: readonly ((before: Buffer) => Buffer)[] = [
 test('a last batch that is cut at any byte is either kept or dropped as a whole', async (t) => {
   const payloads = ['three', 'x'.repeat(700), 'five'];
   const { before, after, start, end } = await withLastBatch(...payloads);
-  const whole = [...ACKNOWLEDGED, ...payloads.map((payload, i) => `${3 + i}/2 ${payload}`)];
-  let kept = 0;
+  const allEntries = [...ACKNOWLEDGED, ...payloads.map((payload, i) => `${3 + i}/2 ${payload}`)];
+  let keptCount = 0;
   for (let cut = start; cut <= end; cut += 1) {
     const fill = FILLS[cut % FILLS.length] as (before: Buffer) => Buffer;
     const rest = fill(before.subarray(cut, end));
     const segment = Buffer.concat([after.subarray(0, cut), rest, after.subarray(end)]);
     const { found, term } = await recoverAndAppend(segment);
     const isWhole = found.length > ACKNOWLEDGED.length;
-    t.deepEqual(found, isWhole ? whole : ACKNOWLEDGED, `cut at byte ${cut - start}`);
+    t.deepEqual(found, isWhole ? allEntries : ACKNOWLEDGED, `cut at byte ${cut - start}`);
     t.is(term, isWhole ? 2 : 1);
-    if (isWhole) kept += 1;
+    if (isWhole) keptCount += 1;
     if (cut < end - 12) t.false(isWhole);
   }
-  t.true(kept > 0);
+  t.true(keptCount > 0);
 });
 
 test('a last batch is dropped unless all of its sectors were written', async (t) => {
@@ -122,15 +122,15 @@ test('recovery reports the position of a torn tail and erases it durably', async
   t.true((await fileBytes(afterCrash, FIRST)).equals(before));
 });
 
-test('a flipped bit in an unmarked last batch either fails recovery or is harmless', async (t) => {
+test('a flipped bit in a last batch that no mark follows either fails recovery or is harmless', async (t) => {
   const files = await threeEntries(false);
-  const whole = await tryRecover(files);
+  const allEntries = await tryRecover(files);
   let rejected = 0;
   const start = 6 * SECTOR_BYTES * 8;
   for (let bit = start; bit < start + SECTOR_BYTES * 8; bit += 1) {
     const found = await tryRecover(flipBit(files, FIRST, bit));
     if (found instanceof StorageError) rejected += 1;
-    else t.deepEqual(found, whole, `bit ${bit - start}`);
+    else t.deepEqual(found, allEntries, `bit ${bit - start}`);
   }
   // The checksum does not cover the last 12 bytes, which only identify the footer.
   t.is(rejected, (SECTOR_BYTES - 12) * 8);
@@ -146,11 +146,11 @@ test('a corrupt length fails recovery at its offset without allocating that much
     [96, 4],
   ] as const) {
     for (let bit = 0; bit < bytes * 8; bit += 1) {
-      const found = await expectRecoveryError(
+      const error = await expectRecoveryError(
         flipBit(files, FIRST, (2 * SECTOR_BYTES + field) * 8 + bit),
       );
-      t.is(found.code, 'CORRUPT');
-      t.regex(found.message, /000000000001\.wal at offset 1024/);
+      t.is(error.code, 'CORRUPT');
+      t.regex(error.message, /000000000001\.wal at offset 1024/);
     }
   }
   t.true(process.memoryUsage().arrayBuffers - before < 64 * 1024 * 1024);
@@ -215,28 +215,28 @@ test('a compacted log is recovered only if a snapshot covers the removed entries
   t.true(base.index > 0);
   await store.close();
 
-  const rejected = await t.throwsAsync(openLog(disk.restart(), SMALL), {
+  const error = await t.throwsAsync(openLog(disk.restart(), SMALL), {
     instanceOf: StorageError,
   });
-  t.regex(rejected.message, /the log starts after entry \d+, but no snapshot covers/);
+  t.regex(error.message, /the log starts after entry \d+, but no snapshot covers/);
 
-  const found = await openLog(disk.restart(), {
+  const recovered = await openLog(disk.restart(), {
     ...SMALL,
     snapshots: [{ index: 8, term: 1, isReceived: false, isDamaged: false }],
   });
-  t.deepEqual(found.base, base);
-  t.deepEqual(found.last, { index: 12, term: 1 });
+  t.deepEqual(recovered.base, base);
+  t.deepEqual(recovered.last, { index: 12, term: 1 });
   t.deepEqual(
-    await readAll(found),
+    await readAll(recovered),
     [...Array(12).keys()].map((i) => `${i + 1}/1 ${i + 1}`).slice(base.index),
   );
-  t.deepEqual(found.terms, [{ term: 1, first: base.index + 1 }]);
-  await found.store.commit([write(entries(13, 1, 'next'))]);
-  t.deepEqual((await found.store.read(13, 1)).map(showEntry), ['13/1 next']);
-  await found.store.close();
+  t.deepEqual(recovered.terms, [{ term: 1, first: base.index + 1 }]);
+  await recovered.store.commit([write(entries(13, 1, 'next'))]);
+  t.deepEqual((await recovered.store.read(13, 1)).map(showEntry), ['13/1 next']);
+  await recovered.store.close();
 });
 
-test('compaction does not make a segment the first if later batches replace entries before it', async (t) => {
+test('compaction keeps a segment whose entries are replaced by a batch in a retained segment', async (t) => {
   const disk = new MemoryDisk();
   const log = await openLog(disk, SMALL);
   await log.store.commit([write(entries(1, 1, 'a', 'b', 'c', 'd'), hard(1))]);
@@ -247,13 +247,13 @@ test('compaction does not make a segment the first if later batches replace entr
   for (let index = 7; index <= 12; index += 1) {
     await log.store.commit([write(entries(index, 2, `${index}`))]);
     const base = await log.store.compact(6);
-    const again = await openLog(disk.fork(), {
+    const reopened = await openLog(disk.fork(), {
       ...SMALL,
       snapshots: [{ index: 6, term: 2, isReceived: false, isDamaged: false }],
     });
-    t.deepEqual(again.base, base);
-    t.deepEqual(again.last, { index, term: 2 });
-    await again.store.close();
+    t.deepEqual(reopened.base, base);
+    t.deepEqual(reopened.last, { index, term: 2 });
+    await reopened.store.close();
   }
   await log.store.close();
 });
@@ -271,7 +271,7 @@ test('the log is recovered after a crash between any two segment removals', asyn
     await log.store.commit([write(entries(index, 4, `${index}`))]);
   }
   const last = { index: 16, term: 4 };
-  const all = await readAll({ ...log, last });
+  const allEntries = await readAll({ ...log, last });
   await log.store.close();
 
   const snapshots = [{ ...last, isReceived: false, isDamaged: false }];
@@ -279,19 +279,19 @@ test('the log is recovered after a crash between any two segment removals', asyn
   // Keep the active segment and the preallocated one.
   for (const name of [...disk.names].sort().slice(0, -2)) {
     await disk.remove(name);
-    const found = await openLog(disk.fork(), { ...SMALL, snapshots });
-    const { base } = found;
+    const recovered = await openLog(disk.fork(), { ...SMALL, snapshots });
+    const { base } = recovered;
     bases.push(`${base.index}/${base.term}`);
-    t.deepEqual([found.last, found.hard], [last, hard(4)]);
-    t.deepEqual(await readAll(found), all.slice(base.index));
+    t.deepEqual([recovered.last, recovered.hard], [last, hard(4)]);
+    t.deepEqual(await readAll(recovered), allEntries.slice(base.index));
     t.deepEqual(
-      found.tail.map(({ index }) => index),
+      recovered.tail.map(({ index }) => index),
       [...Array(16 - base.index).keys()].map((i) => base.index + 1 + i),
     );
-    await found.store.commit([write(entries(17, 4, 'next'))]);
-    t.true((await found.store.compact(16)).index >= base.index);
-    t.deepEqual((await found.store.read(17, 1)).map(showEntry), ['17/4 next']);
-    await found.store.close();
+    await recovered.store.commit([write(entries(17, 4, 'next'))]);
+    t.true((await recovered.store.compact(16)).index >= base.index);
+    t.deepEqual((await recovered.store.read(17, 1)).map(showEntry), ['17/4 next']);
+    await recovered.store.close();
   }
   t.true(bases.includes('8/2'), `expected a log that starts after the replaced entries: ${bases}`);
 });
@@ -313,8 +313,8 @@ test('recovery fails if the log lacks the last entry of a local snapshot', async
     [4, 2, /entry 4 does not have term 2, although this node took a snapshot at that entry/],
   ] as const) {
     const snapshots = [{ index, term, isReceived: false, isDamaged: false }];
-    const rejected = openLog(disk.fork(), { ...SMALL, snapshots });
-    await t.throwsAsync(rejected, { instanceOf: StorageError, message });
+    const opening = openLog(disk.fork(), { ...SMALL, snapshots });
+    await t.throwsAsync(opening, { instanceOf: StorageError, message });
   }
 });
 
@@ -344,34 +344,46 @@ test('the log is written byte for byte in format 1', async (t) => {
   await store.commit([write(entries(2, 3, 'two'))]);
   const bytes = await fileBytes(disk, '000000000001.wal');
   const owner = ownerChecksum(OWNER);
-  const at = 1536; // After the segment header, the first batch, and the batch of entry 1.
+  const batchOffset = 1536; // After the segment header, the first batch, and the batch of entry 1.
   const fields: readonly (readonly [offset: number, size: number, value: number, name: string])[] =
     [
       [8, U32, 1, 'format of the segment'],
       [12, U32, owner, 'owner'],
       [16, U48, 1, 'id of the segment'],
       [22, U48, 4096, 'size of the segment'],
-      [at + 8, U32, owner, 'owner of the batch'],
-      [at + 12, U32, 1, 'records'],
-      [at + 16, U48, 1, 'segment of the batch'],
-      [at + 22, U48, at, 'offset of the batch'],
-      [at + 28, U48, 512, 'size of the batch'],
-      [at + 34, U48, 3, 'sequence'],
-      [at + 40, U32, checksum(bytes.subarray(1024, at - 16)), 'checksum of the previous batch'],
-      [at + 44, U48, 2, 'first index'],
-      [at + 50, U48, 3, 'term'],
-      [at + 56, U48, 2, 'vote'],
-      [at + 62, U48, 0, 'next segment'],
-      [at + 68, U48, 1, 'mark: segment'],
-      [at + 74, U48, at, 'mark: offset'],
-      [at + 80, U48, 1, 'mark: last index'],
-      [at + 86, U48, 3, 'mark: last term'],
-      [at + 512 - 16, U32, checksum(bytes.subarray(at, at + 512 - 16)), 'checksum of the batch'],
-      [at + 512 - 12, U48, 3, 'sequence in the footer'],
+      [batchOffset + 8, U32, owner, 'owner of the batch'],
+      [batchOffset + 12, U32, 1, 'records'],
+      [batchOffset + 16, U48, 1, 'segment of the batch'],
+      [batchOffset + 22, U48, batchOffset, 'offset of the batch'],
+      [batchOffset + 28, U48, 512, 'size of the batch'],
+      [batchOffset + 34, U48, 3, 'sequence'],
+      [
+        batchOffset + 40,
+        U32,
+        checksum(bytes.subarray(1024, batchOffset - 16)),
+        'checksum of the previous batch',
+      ],
+      [batchOffset + 44, U48, 2, 'first index'],
+      [batchOffset + 50, U48, 3, 'term'],
+      [batchOffset + 56, U48, 2, 'vote'],
+      [batchOffset + 62, U48, 0, 'next segment'],
+      [batchOffset + 68, U48, 1, 'mark: segment'],
+      [batchOffset + 74, U48, batchOffset, 'mark: offset'],
+      [batchOffset + 80, U48, 1, 'mark: last index'],
+      [batchOffset + 86, U48, 3, 'mark: last term'],
+      [
+        batchOffset + 512 - 16,
+        U32,
+        checksum(bytes.subarray(batchOffset, batchOffset + 512 - 16)),
+        'checksum of the batch',
+      ],
+      [batchOffset + 512 - 12, U48, 3, 'sequence in the footer'],
     ];
   for (const [offset, size, value, name] of fields)
     t.is(bytes.readUIntLE(offset, size), value, name);
-  const magic = [0, at, at + 512 - 4].map((offset) => bytes.toString('latin1', offset, offset + 4));
+  const magic = [0, batchOffset, batchOffset + 512 - 4].map((offset) =>
+    bytes.toString('latin1', offset, offset + 4),
+  );
   t.deepEqual(magic, ['RMQS', 'RMQB', 'RMQE']);
   // The hash also covers the records and the fill pattern.
   t.is(

@@ -45,7 +45,7 @@ export async function openLog(
   disk: Disk,
   options: Partial<RecoverOptions> = {},
 ): Promise<RecoveredLog> {
-  const all = {
+  const resolvedOptions = {
     owner: OWNER,
     segmentBytes: 64 * 1024,
     tailBytes: 1024 * 1024,
@@ -53,8 +53,9 @@ export async function openLog(
     inThreadBytes: 0,
     ...options,
   };
-  if (!(await hasLog(disk))) await createLog(disk, all.owner, all.segmentBytes);
-  return recoverLog(disk, all);
+  if (!(await hasLog(disk)))
+    await createLog(disk, resolvedOptions.owner, resolvedOptions.segmentBytes);
+  return recoverLog(disk, resolvedOptions);
 }
 
 export async function hasLog(disk: Disk): Promise<boolean> {
@@ -72,10 +73,10 @@ export function entries(first: Index, term: Term, ...payloads: (string | Buffer)
   );
 }
 
-export function write(stored: readonly Entry[], state: HardState | null = null): LogWrite {
+export function write(newEntries: readonly Entry[], hardState: HardState | null = null): LogWrite {
   return {
-    hard: state,
-    entries: stored,
+    hard: hardState,
+    entries: newEntries,
     onPersisted: { kind: 'LogPersisted', last: 0, term: 0, epoch: 0 },
   };
 }
@@ -99,11 +100,11 @@ export async function readRange(
   to: Index,
   bytesMax = 4096,
 ): Promise<Entry[]> {
-  const found: Entry[] = [];
-  while (from + found.length <= to) {
-    for (const entry of await store.read(from + found.length, bytesMax)) found.push(entry);
+  const result: Entry[] = [];
+  while (from + result.length <= to) {
+    for (const entry of await store.read(from + result.length, bytesMax)) result.push(entry);
   }
-  return found.slice(0, to - from + 1);
+  return result.slice(0, to - from + 1);
 }
 
 /** Returns a file's content as a process sees it, including unsynced writes. */

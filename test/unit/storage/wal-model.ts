@@ -24,18 +24,18 @@ export function applyWrites(model: LogModel, writes: readonly LogWrite[]): LogMo
  * Reads a recovered log back from disk, and checks it against the metadata that recovery returned.
  */
 export async function readModel(recovered: RecoveredLog): Promise<LogModel> {
-  const all = await readAll(recovered, 2000);
+  const storedEntries = await readAll(recovered, 2000);
   const { tail, terms, last } = recovered;
-  const ends = all.slice(all.length - tail.length);
-  if (tail.map(showEntry).join() !== ends.join())
+  const storedTail = storedEntries.slice(storedEntries.length - tail.length);
+  if (tail.map(showEntry).join() !== storedTail.join())
     throw new Error('the tail is not the end of the log');
-  for (let index = 1; index <= all.length; index += 1) {
+  for (let index = 1; index <= storedEntries.length; index += 1) {
     const term = terms.findLast(({ first }) => first <= index)?.term;
-    if (!all[index - 1]?.startsWith(`${index}/${term} `))
+    if (!storedEntries[index - 1]?.startsWith(`${index}/${term} `))
       throw new Error(`term of ${index} is wrong`);
   }
-  if (last.index !== all.length || (terms.at(-1)?.term ?? 0) !== last.term) {
+  if (last.index !== storedEntries.length || (terms.at(-1)?.term ?? 0) !== last.term) {
     throw new Error('the last entry is not the end of the log');
   }
-  return { hard: recovered.hard, entries: all };
+  return { hard: recovered.hard, entries: storedEntries };
 }

@@ -76,9 +76,14 @@ test('a read returns about the requested number of bytes, and at least one entry
   const disk = new MemoryDisk();
   const { store } = await openLog(disk);
   await store.commit([write(entries(1, 1, ...Array(10).fill('p'.repeat(100))), hard(1))]);
-  const counts = async (from: number, bytes: number) => (await store.read(from, bytes)).length;
+  const countRead = async (from: number, bytes: number) => (await store.read(from, bytes)).length;
   t.deepEqual(
-    await Promise.all([counts(1, 0), counts(3, 1), counts(1, 3 * 124), counts(6, 1_000_000)]),
+    await Promise.all([
+      countRead(1, 0),
+      countRead(3, 1),
+      countRead(1, 3 * 124),
+      countRead(6, 1_000_000),
+    ]),
     [1, 1, 3, 5],
   );
   // The tail that recovery returns is limited to `tailBytes`.
@@ -99,16 +104,19 @@ test('the log writes exactly one mark after it becomes idle', async (t) => {
   };
   const { store } = await openLog(new MemoryDisk({ fault }), { timer });
   t.is(timer.waiting, 0, 'a new log has nothing to mark');
-  const writtenAfter = async (ms: number): Promise<number> => {
+  const countWritesDuring = async (ms: number): Promise<number> => {
     const before = writes;
     timer.advance(ms);
     await settled();
     return writes - before;
   };
   await store.commit([write(entries(1, 1, 'a'), hard(1))]);
-  t.is(await writtenAfter(40), 0);
+  t.is(await countWritesDuring(40), 0);
   await store.commit([write(entries(2, 1, 'b'))]);
-  t.deepEqual([await writtenAfter(40), await writtenAfter(50), await writtenAfter(999)], [0, 1, 0]);
+  t.deepEqual(
+    [await countWritesDuring(40), await countWritesDuring(50), await countWritesDuring(999)],
+    [0, 1, 0],
+  );
   t.is(timer.waiting, 0);
 });
 
@@ -124,8 +132,8 @@ test('a single small write is synced in the calling thread, unless the disk is s
     store.commit([write(entries(first, 1, ...payloads), first === 1 ? hard(1) : null)]);
   t.is(commit(1, 'a', 'b'), undefined);
   t.is(store.commit([write([])]), undefined);
-  for (const many of [() => commit(3, 'c', 'd', 'e'), () => commit(6, 'x'.repeat(5000))]) {
-    const stored = many();
+  for (const commitLarge of [() => commit(3, 'c', 'd', 'e'), () => commit(6, 'x'.repeat(5000))]) {
+    const stored = commitLarge();
     t.true(stored instanceof Promise);
     await stored;
     syncMs = 20;
@@ -169,7 +177,7 @@ test('closing the log writes a final mark and rejects further commits and reads'
 /**
  * Returns a disk that injects `fault` once, at the first operation of that kind after it is armed.
  */
-function failing(kind: DiskOperation['kind'], fault: DiskFault) {
+function createFailingDisk(kind: DiskOperation['kind'], fault: DiskFault) {
   let isArmed = false;
   const disk = new MemoryDisk({
     fault: (operation) => {
@@ -191,22 +199,22 @@ for (const [kind, fault, code] of [
 ] as const) {
   test(`a failed ${kind} (${fault}) closes the log permanently`, async (t) => {
     for (const inThreadBytes of [0, 4096]) {
-      const { disk, arm } = failing(kind, fault);
+      const { disk, arm } = createFailingDisk(kind, fault);
       const { store } = await openLog(disk, { inThreadBytes });
       await store.commit([write(entries(1, 1, 'a'), hard(1))]);
       arm();
       const commit = async () => store.commit([write(entries(2, 1, 'b'))]);
-      const failed = await t.throwsAsync(commit, { instanceOf: StorageError, code });
+      const error = await t.throwsAsync(commit, { instanceOf: StorageError, code });
       // The disk works again, but the log stays closed because data may be missing.
-      t.is(await t.throwsAsync(commit), failed);
-      t.is(await t.throwsAsync(store.read(1, 100)), failed);
+      t.is(await t.throwsAsync(commit), error);
+      t.is(await t.throwsAsync(store.read(1, 100)), error);
       await store.close();
     }
   });
 
-  test(`a failed ${kind} (${fault}) of a mark closes the log and rejects its failed promise`, async (t) => {
+  test(`a failed ${kind} (${fault}) of a mark closes the log and rejects store.failed`, async (t) => {
     const timer = new ManualTimer();
-    const { disk, arm } = failing(kind, fault);
+    const { disk, arm } = createFailingDisk(kind, fault);
     const { store } = await openLog(disk, { timer });
     await store.commit([write(entries(1, 1, 'a'), hard(1))]);
     arm();
@@ -227,13 +235,13 @@ test('the next segment is preallocated in small steps with pauses between them',
   const { store } = await openLog(disk, { timer, segmentBytes: 4 << 20 });
   steps = 0;
   await store.commit([write(entries(1, 1, 'x'.repeat(700_000)), hard(1))]);
-  const seen: number[] = [];
+  const stepCounts: number[] = [];
   for (let i = 0; i < 5; i += 1) {
     await settled();
-    seen.push(steps);
+    stepCounts.push(steps);
     timer.advance(20);
   }
-  t.deepEqual(seen, [1, 2, 3, 4, 5]);
+  t.deepEqual(stepCounts, [1, 2, 3, 4, 5]);
   // A commit that needs the segment skips the remaining pauses.
   await store.commit([write(entries(2, 1, 'x'.repeat(700_000)))]);
   t.is((await openLog(disk)).last.index, 2);
@@ -263,8 +271,8 @@ for (const kind of ['create', 'write', 'sync', 'rename', 'syncDirectory'] as con
 }
 
 test('a recovery that fails at any read leaves no timer that would write later', async (t) => {
-  let last = 1;
-  for (let ends = true; ends; last += 1) {
+  let failingRead = 1;
+  for (let didFail = true; didFail; failingRead += 1) {
     const timer = new ManualTimer();
     const disk = await diskWith(await threeEntries(false));
     const open = disk.open.bind(disk);
@@ -274,18 +282,18 @@ test('a recovery that fails at any read leaves no timer that would write later',
       const read = file.read.bind(file);
       file.read = async (position, length) => {
         reads += 1;
-        if (reads === last) throw new StorageError('IO', `read ${reads} failed`);
+        if (reads === failingRead) throw new StorageError('IO', `read ${reads} failed`);
         return read(position, length);
       };
       return file;
     };
-    ends = await openLog(disk, { timer }).then(
+    didFail = await openLog(disk, { timer }).then(
       () => false,
-      ({ message }: Error) => t.is(message, `read ${last} failed`),
+      ({ message }: Error) => t.is(message, `read ${failingRead} failed`),
     );
-    if (ends) t.is(timer.waiting, 0, `read ${last}`);
+    if (didFail) t.is(timer.waiting, 0, `read ${failingRead}`);
   }
-  t.true(last > 4);
+  t.true(failingRead > 4);
 });
 
 test('no mark is written while recovery resets the log to a snapshot on a slow disk', async (t) => {
@@ -307,9 +315,9 @@ test('no mark is written while recovery resets the log to a snapshot on a slow d
 
 test('a system error becomes a StorageError with the action, the path and a remedy', async (t) => {
   const disk = realDisk(temporaryDirectory(t));
-  const failed = await t.throwsAsync(disk.open('missing'), { instanceOf: StorageError });
-  t.is((failed as StorageError).code, 'IO');
-  t.regex(failed?.message ?? '', /^cannot open .*missing: ENOENT.*; correct the path/);
+  const error = await t.throwsAsync(disk.open('missing'), { instanceOf: StorageError });
+  t.is((error as StorageError).code, 'IO');
+  t.regex(error?.message ?? '', /^cannot open .*missing: ENOENT.*; correct the path/);
 });
 
 // /dev/full exists only on Linux.
@@ -317,9 +325,9 @@ test('a system error becomes a StorageError with the action, the path and a reme
   'a write to a full disk fails with code FULL',
   async (t) => {
     const file = await realDisk('/dev').open('full');
-    const failed = t.throws(() => file.write(0, [Buffer.from('x')]), { instanceOf: StorageError });
-    t.is((failed as StorageError).code, 'FULL');
-    t.regex(failed?.message ?? '', /free up space on this disk/);
+    const error = t.throws(() => file.write(0, [Buffer.from('x')]), { instanceOf: StorageError });
+    t.is((error as StorageError).code, 'FULL');
+    t.regex(error?.message ?? '', /free up space on this disk/);
     await file.close();
   },
 );
@@ -357,46 +365,48 @@ test.serial('a partial write is continued until all bytes are written', async (t
  * The remaining tests cover the in-memory disk. These options make a crash lose every unsynced
  * write.
  */
-const LOST = { kept: 0, torn: 0 };
-const never = (): number => 0.999;
+const LOSE_UNSYNCED = { kept: 0, torn: 0 };
+const highRandom = (): number => 0.999;
 
 test('a MemoryDisk sync covers only the writes that were made before it started', async (t) => {
-  const ends: (() => void)[] = [];
-  const disk = new MemoryDisk({ scheduleSync: (end) => ends.push(end) });
+  const pendingSyncs: (() => void)[] = [];
+  const disk = new MemoryDisk({ scheduleSync: (end) => pendingSyncs.push(end) });
   const file = await disk.create('a');
-  const named = disk.syncDirectory();
-  ends.shift()?.();
-  await named;
+  const directorySynced = disk.syncDirectory();
+  pendingSyncs.shift()?.();
+  await directorySynced;
   file.write(0, [Buffer.from('old')]);
   const synced = file.sync();
   file.write(0, [Buffer.from('new')]);
-  ends.shift()?.();
+  pendingSyncs.shift()?.();
   await synced;
 
   t.is((await fileBytes(disk, 'a')).toString(), 'new');
-  t.is((await fileBytes(disk.crash(never, LOST), 'a')).toString(), 'old');
+  t.is((await fileBytes(disk.crash(highRandom, LOSE_UNSYNCED), 'a')).toString(), 'old');
 });
 
 test('data lost in a failed MemoryDisk sync stays readable, and is durable only after a rewrite', async (t) => {
-  let fails = true;
-  const make = async () => {
-    const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'sync' && fails ? 'lie' : null) });
+  let shouldFail = true;
+  const createAfterFailedSync = async () => {
+    const disk = new MemoryDisk({
+      fault: ({ kind }) => (kind === 'sync' && shouldFail ? 'lie' : null),
+    });
     const file = await disk.create('a');
     await disk.syncDirectory();
-    fails = true;
+    shouldFail = true;
     file.write(0, [Buffer.from('data')]);
     await t.throwsAsync(file.sync());
-    fails = false;
+    shouldFail = false;
     return { disk, file };
   };
 
-  const lost = await make();
+  const lost = await createAfterFailedSync();
   await lost.file.sync();
   t.is((await fileBytes(lost.disk, 'a')).toString(), 'data');
-  t.not((await fileBytes(lost.disk.crash(never, LOST), 'a')).toString(), 'data');
+  t.not((await fileBytes(lost.disk.crash(highRandom, LOSE_UNSYNCED), 'a')).toString(), 'data');
 
-  const kept = await make();
+  const kept = await createAfterFailedSync();
   kept.file.write(0, [await kept.file.read(0, 4)]);
   await kept.file.sync();
-  t.is((await fileBytes(kept.disk.crash(never, LOST), 'a')).toString(), 'data');
+  t.is((await fileBytes(kept.disk.crash(highRandom, LOSE_UNSYNCED), 'a')).toString(), 'data');
 });

@@ -35,8 +35,8 @@ export type CorruptionCase = {
   /** The last entry that the node has after starting. Defaults to `LAST`. */
   readonly last?: number;
 };
-type ExpectedFinding = readonly [FindingLevel, part: string, says: string, StorageCode?];
-type Corrupt = CorruptionCase['damage'];
+type ExpectedFinding = readonly [FindingLevel, part: string, message: string, StorageCode?];
+type Damage = CorruptionCase['damage'];
 
 export const SECOND_BATCH = 2 * SECTOR_BYTES;
 
@@ -48,11 +48,11 @@ export function changeFile(path: string, change: (bytes: Buffer) => void): void 
 
 /** Returns the offset of the last batch in a segment. */
 export function lastBatch(bytes: Buffer): number {
-  let at = 0;
-  for (let from = 0; from < bytes.length; from += SECTOR_BYTES) {
-    if (bytes.toString('latin1', from, from + 4) === 'RMQB') at = from;
+  let lastOffset = 0;
+  for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
+    if (bytes.toString('latin1', offset, offset + 4) === 'RMQB') lastOffset = offset;
   }
-  return at;
+  return lastOffset;
 }
 
 /** Zeroes the last sector of the last batch, as a power failure might. */
@@ -63,54 +63,62 @@ export function tearLast(root: string): void {
   });
 }
 
-const inLog =
-  (name: string, change: (bytes: Buffer) => void): Corrupt =>
+const editSegment =
+  (name: string, change: (bytes: Buffer) => void): Damage =>
   (root) =>
     changeFile(join(root, 'wal', name), change);
 
-const inJson =
-  (name: string, fields: object): Corrupt =>
+const editJson =
+  (name: string, fields: object): Damage =>
   (root) => {
-    const found = JSON.parse(readFileSync(join(root, name), 'utf8')) as object;
-    writeFileSync(join(root, name), JSON.stringify({ ...found, ...fields }));
+    const original = JSON.parse(readFileSync(join(root, name), 'utf8')) as object;
+    writeFileSync(join(root, name), JSON.stringify({ ...original, ...fields }));
   };
 
-const put =
-  (name: string, text = 'foreign content'): Corrupt =>
+const writeText =
+  (name: string, text = 'foreign content'): Damage =>
   (root) =>
     writeFileSync(join(root, name), text);
 
 const remove =
-  (...names: string[]): Corrupt =>
+  (...names: string[]): Damage =>
   (root) => {
     for (const name of names) rmSync(join(root, name), { recursive: true });
   };
 
-function snapshotIn(root: string): string {
+function findSnapshot(root: string): string {
   return join('snapshots', readdirSync(join(root, 'snapshots'))[0] ?? '');
 }
 
 /** Flips a bit in byte `at` of the snapshot. A negative offset counts from the end. */
-const inSnapshot =
-  (at: number): Corrupt =>
+const flipSnapshotBit =
+  (at: number): Damage =>
   (root) =>
-    changeFile(join(root, snapshotIn(root)), (bytes) => {
+    changeFile(join(root, findSnapshot(root)), (bytes) => {
       const offset = (bytes.length + at) % bytes.length;
       bytes[offset] = (bytes[offset] ?? 0) ^ 4;
     });
 
 /** A case in which the node starts without losing data. */
-const note = (part: string, says: string, damage: Corrupt): CorruptionCase => {
-  return { damage, findings: [['note', part, says]] };
+const noteCase = (part: string, message: string, damage: Damage): CorruptionCase => {
+  return { damage, findings: [['note', part, message]] };
 };
-const rebuilt = (says: string, damage: Corrupt): CorruptionCase => note('database', says, damage);
+const rebuildCase = (message: string, damage: Damage): CorruptionCase =>
+  noteCase('database', message, damage);
 
 /** A case in which the node fails to start with the given error. */
-const fatal = (part: string, code: StorageCode, says: string, damage: Corrupt): CorruptionCase => {
-  return { damage, findings: [['refuses', part, says, code]] };
+const fatalCase = (
+  part: string,
+  code: StorageCode,
+  message: string,
+  damage: Damage,
+): CorruptionCase => {
+  return { damage, findings: [['refuses', part, message, code]] };
 };
-const corrupt = (says: string, damage: Corrupt) => fatal('log', 'CORRUPT', says, damage);
-const lost = (says: string, damage: Corrupt) => fatal('identity', 'CORRUPT', says, damage);
+const corruptLogCase = (message: string, damage: Damage) =>
+  fatalCase('log', 'CORRUPT', message, damage);
+const corruptIdentityCase = (message: string, damage: Damage) =>
+  fatalCase('identity', 'CORRUPT', message, damage);
 
 const NEVER_USED: readonly ExpectedFinding[] = [
   ['note', 'identity', 'has never been used'],
@@ -135,68 +143,80 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     ],
     last: LAST - 1,
   },
-  'a preallocated segment': note('log', 'unused preallocated segment', put('wal/000000000004.wal')),
-  'a temporary segment file': note('files', 'unfinished segment', put('wal/000000000009.wal.tmp')),
-  'a foreign file in the WAL directory': note('files', 'not a raftmq file', put('wal/notes.txt')),
-  'a foreign file': note('files', 'not a raftmq file', put('README')),
-  'a corrupt batch in the middle of the log': corrupt(
+  'a preallocated segment': noteCase(
+    'log',
+    'unused preallocated segment',
+    writeText('wal/000000000004.wal'),
+  ),
+  'a temporary segment file': noteCase(
+    'files',
+    'unfinished segment',
+    writeText('wal/000000000009.wal.tmp'),
+  ),
+  'a foreign file in the WAL directory': noteCase(
+    'files',
+    'not a raftmq file',
+    writeText('wal/notes.txt'),
+  ),
+  'a foreign file': noteCase('files', 'not a raftmq file', writeText('README')),
+  'a corrupt batch in the middle of the log': corruptLogCase(
     `${FIRST} at offset 1024: no intact batch, although`,
     (root) => changeLog(root, (files) => flipBit(files, FIRST, (SECOND_BATCH + 300) * 8)),
   ),
   'a complete but corrupt last batch': {
-    ...corrupt(
+    ...corruptLogCase(
       'complete but damaged',
-      inLog(THIRD, (bytes) => bytes.fill(7, lastBatch(bytes) + 200, lastBatch(bytes) + 201)),
+      editSegment(THIRD, (bytes) => bytes.fill(7, lastBatch(bytes) + 200, lastBatch(bytes) + 201)),
     ),
     template: 'killed',
   },
-  'a corrupt first batch': corrupt(
+  'a corrupt first batch': corruptLogCase(
     'the first batch of the log is damaged',
-    inLog(FIRST, (bytes) => bytes.fill(7, SECTOR_BYTES, SECOND_BATCH)),
+    editSegment(FIRST, (bytes) => bytes.fill(7, SECTOR_BYTES, SECOND_BATCH)),
   ),
-  'a batch that is larger than its segment': corrupt(
+  'a batch that is larger than its segment': corruptLogCase(
     'at offset 1024: a batch has an invalid size',
-    inLog(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, BYTES_FIELD, 2 ** 47)),
+    editSegment(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, BYTES_FIELD, 2 ** 47)),
   ),
-  'a batch with the wrong sequence number': corrupt(
+  'a batch with the wrong sequence number': corruptLogCase(
     'batch 9 does not follow batch 1',
-    inLog(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, SEQUENCE_FIELD, 9)),
+    editSegment(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, SEQUENCE_FIELD, 9)),
   ),
-  'a record that is larger than its batch': corrupt(
+  'a record that is larger than its batch': corruptLogCase(
     'at offset 1120: a record in the batch has an invalid size, index or term',
-    inLog(FIRST, (bytes) => {
+    editSegment(FIRST, (bytes) => {
       bytes.writeUInt32LE(0xffff_ffff, SECOND_BATCH + HEADER_BYTES);
       fixBatchChecksum(bytes, SECOND_BATCH, 2 * SECTOR_BYTES);
     }),
   ),
-  'a missing first segment': corrupt('the log starts after entry', remove(`wal/${FIRST}`)),
-  'a missing middle segment': corrupt(`${SECOND} at offset 0`, remove(`wal/${SECOND}`)),
-  'a missing last segment': corrupt('the file is missing', remove(`wal/${THIRD}`)),
-  'a truncated segment': corrupt('has 7000 bytes, but was created with 8192', (root) =>
+  'a missing first segment': corruptLogCase('the log starts after entry', remove(`wal/${FIRST}`)),
+  'a missing middle segment': corruptLogCase(`${SECOND} at offset 0`, remove(`wal/${SECOND}`)),
+  'a missing last segment': corruptLogCase('the file is missing', remove(`wal/${THIRD}`)),
+  'a truncated segment': corruptLogCase('has 7000 bytes, but was created with 8192', (root) =>
     truncateSync(join(root, 'wal', FIRST), 7000),
   ),
-  'a corrupt segment header': corrupt(
+  'a corrupt segment header': corruptLogCase(
     'the segment header is damaged',
-    inLog(SECOND, (bytes) => bytes.fill(0, 0, 8)),
+    editSegment(SECOND, (bytes) => bytes.fill(0, 0, 8)),
   ),
-  'a segment with the wrong file name': corrupt(
+  'a segment with the wrong file name': corruptLogCase(
     'the header has segment ID 3, but the file name has 2',
     (root) => copyFileSync(join(root, 'wal', THIRD), join(root, 'wal', SECOND)),
   ),
-  'a segment in a newer format': fatal(
+  'a segment in a newer format': fatalCase(
     'log',
     'TOO_NEW',
     'has format 2, but this version of raftmq supports at most 1',
-    inLog(FIRST, (bytes) => {
+    editSegment(FIRST, (bytes) => {
       bytes.writeUInt32LE(2, 8);
       bytes.writeUInt32LE(checksum(bytes.subarray(8, SECTOR_BYTES)), 4);
     }),
   ),
-  'a log from another incarnation': fatal(
+  'a log from another incarnation': fatalCase(
     'log',
     'FOREIGN',
     'belongs to the log of another node',
-    inJson('identity.json', { incarnation: 5 }),
+    editJson('identity.json', { incarnation: 5 }),
   ),
 
   // The identity file.
@@ -207,17 +227,20 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
   },
   'an identity with hasLog false': {
     damage: (root) => {
-      inJson('identity.json', { hasLog: false })(root);
+      editJson('identity.json', { hasLog: false })(root);
       remove('db')(root);
     },
     findings: NEVER_USED,
     last: 0,
   },
-  'a lost log': lost(
+  'a lost log': corruptIdentityCase(
     'the log is missing, although identity.json shows that it was created',
     remove('wal'),
   ),
-  'a lost identity': lost('there is a log, but no identity.json', remove('identity.json')),
+  'a lost identity': corruptIdentityCase(
+    'there is a log, but no identity.json',
+    remove('identity.json'),
+  ),
   'an identity that an editor saved in UTF-16': {
     damage: (root) => {
       const text = readFileSync(join(root, 'identity.json'), 'utf8');
@@ -225,82 +248,82 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     },
     findings: [],
   },
-  'an empty identity': lost(
+  'an empty identity': corruptIdentityCase(
     'cannot be read: it is not valid JSON: column 1',
-    put('identity.json', ''),
+    writeText('identity.json', ''),
   ),
-  'an identity that is a JSON array': lost(
+  'an identity that is a JSON array': corruptIdentityCase(
     'identity.json cannot be read',
-    put('identity.json', '[1]'),
+    writeText('identity.json', '[1]'),
   ),
-  'an identity with missing fields': lost(
+  'an identity with missing fields': corruptIdentityCase(
     'it has missing or invalid fields',
-    put('identity.json', '{"format":1,"cluster":"test"}'),
+    writeText('identity.json', '{"format":1,"cluster":"test"}'),
   ),
-  'an identity with an invalid member': lost(
+  'an identity with an invalid member': corruptIdentityCase(
     'identity.json cannot be read',
-    inJson('identity.json', { members: [1] }),
+    editJson('identity.json', { members: [1] }),
   ),
-  'an identity in a newer format': fatal(
+  'an identity in a newer format': fatalCase(
     'identity',
     'TOO_NEW',
     'has format 4',
-    inJson('identity.json', { format: 4 }),
+    editJson('identity.json', { format: 4 }),
   ),
-  'the identity of a removed node': fatal(
+  'the identity of a removed node': fatalCase(
     'identity',
     'REMOVED',
     'was removed from its cluster (entry 7): start it with --join',
-    inJson('identity.json', { removed: 7 }),
+    editJson('identity.json', { removed: 7 }),
   ),
 
   // The database, which a starting node rebuilds from the newest snapshot and the log.
-  'a missing database': rebuilt('there is no database', remove('db')),
-  'a database without its file': rebuilt('data.mdb is missing', remove('db/data.mdb')),
-  'a database file that contains text': rebuilt(
+  'a missing database': rebuildCase('there is no database', remove('db')),
+  'a database without its file': rebuildCase('data.mdb is missing', remove('db/data.mdb')),
+  'a database file that contains text': rebuildCase(
     'not start like',
-    put('db/data.mdb', 'text\n'.repeat(9000)),
+    writeText('db/data.mdb', 'text\n'.repeat(9000)),
   ),
-  'a database file that contains only zeros': rebuilt(
+  'a database file that contains only zeros': rebuildCase(
     'not start like',
-    put('db/data.mdb', '\0'.repeat(90_000)),
+    writeText('db/data.mdb', '\0'.repeat(90_000)),
   ),
-  'a truncated database file': rebuilt('the file is truncated', (root) =>
+  'a truncated database file': rebuildCase('the file is truncated', (root) =>
     truncateSync(join(root, 'db/data.mdb'), 12_288),
   ),
-  'a database without its shutdown marker': rebuilt(
+  'a database without its shutdown marker': rebuildCase(
     'stamp.json is missing',
     remove('db/stamp.json'),
   ),
-  'a shutdown marker that is not JSON': rebuilt(
+  'a shutdown marker that is not JSON': rebuildCase(
     'stamp.json is corrupt',
-    put('db/stamp.json', '\0\u0001'),
+    writeText('db/stamp.json', '\0\u0001'),
   ),
-  'a shutdown marker with invalid fields': rebuilt(
+  'a shutdown marker with invalid fields': rebuildCase(
     'stamp.json is corrupt',
-    put('db/stamp.json', '{"format":"1"}'),
+    writeText('db/stamp.json', '{"format":"1"}'),
   ),
-  'a database that crashed the process that opened it': rebuilt(
+  'a database that crashed the process that opened it': rebuildCase(
     'died while opening it',
-    inJson('db/stamp.json', { now: { format: 3, state: 'opening' } }),
+    editJson('db/stamp.json', { now: { format: 3, state: 'opening' } }),
   ),
   'a database that a power failure may have torn': {
-    ...rebuilt(
+    ...rebuildCase(
       'not closed cleanly, and the host has rebooted',
-      inJson('db/stamp.json', { boot: 'before' }),
+      editJson('db/stamp.json', { boot: 'before' }),
     ),
     template: 'killed',
   },
   'a database left by an older version that was killed': {
-    ...rebuilt('', inJson('db/stamp.json', { mount: undefined })),
+    ...rebuildCase('', editJson('db/stamp.json', { mount: undefined })),
     template: 'killed',
   },
-  'a database in an older format': rebuilt('', inJson('db/stamp.json', { format: 0 })),
-  'a database in a newer format': fatal(
+  'a database in an older format': rebuildCase('', editJson('db/stamp.json', { format: 0 })),
+  'a database in a newer format': fatalCase(
     'database',
     'TOO_NEW',
     'has format 5',
-    inJson('db/stamp.json', { format: 5 }),
+    editJson('db/stamp.json', { format: 5 }),
   ),
   'a database without its log': {
     damage: remove('identity.json', 'wal'),
@@ -331,13 +354,13 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
   },
   'a snapshot with corrupt content': {
     template: 'compacted',
-    damage: inSnapshot(5000),
+    damage: flipSnapshotBit(5000),
     findings: [['warning', 'snapshots', 'its content is damaged']],
   },
   'a corrupt snapshot and no database': {
     template: 'compacted',
     damage: (root) => {
-      inSnapshot(5000)(root);
+      flipSnapshotBit(5000)(root);
       remove('db')(root);
     },
     findings: [
@@ -348,7 +371,7 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
   },
   'a snapshot with corrupt metadata': {
     template: 'compacted',
-    damage: inSnapshot(-40),
+    damage: flipSnapshotBit(-40),
     findings: [
       ['warning', 'snapshots', ''],
       ['refuses', 'log', 'no snapshot covers the earlier entries', 'CORRUPT'],
@@ -357,8 +380,8 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
   'temporary and partially received snapshots': {
     template: 'compacted',
     damage: (root) => {
-      put('snapshots/taking.tmp')(root);
-      put(`${snapshotIn(root)}.part`)(root);
+      writeText('snapshots/taking.tmp')(root);
+      writeText(`${findSnapshot(root)}.part`)(root);
     },
     findings: [
       ['note', 'snapshots', ''],
@@ -369,8 +392,8 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
   'an invalid recording': {
     damage: (root) => {
       mkdirSync(join(root, 'flight'));
-      put('flight/0000000001.flight')(root);
-      put('flight/notes')(root);
+      writeText('flight/0000000001.flight')(root);
+      writeText('flight/notes')(root);
     },
     findings: [
       ['note', 'files', 'notes: ignored because it is not a raftmq file'],

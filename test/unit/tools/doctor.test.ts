@@ -55,10 +55,11 @@ for (const [name, { template = 'closed', damage, findings, last = LAST }] of Obj
     t.is(found.length, findings.length, JSON.stringify(found));
     for (const [level, part, says, code = null] of findings) {
       const isReported = found.some(
-        (item) => item.part === part && item.level === level && item.says.includes(says),
+        (finding) =>
+          finding.part === part && finding.level === level && finding.says.includes(says),
       );
       t.true(isReported, `${part}: ${says} in ${JSON.stringify(found)}`);
-      t.true(found.some((item) => item.level === level && item.code === code));
+      t.true(found.some((finding) => finding.level === level && finding.code === code));
     }
     const fatal = found.find(({ level }) => level === 'refuses');
     if (fatal?.part !== 'identity') t.is(await readLogError(root), logMessage(fatal));
@@ -99,8 +100,8 @@ test('doctor warns about a node that is not in the configuration, and rejects on
     foreign.map(({ part, code }) => [part, code]),
     [['identity', 'FOREIGN']],
   );
-  const alone = await runDoctor(root, { ...EXPECTED, cluster: null });
-  t.true(alone.every(({ level }) => level === 'ok' || level === 'note'));
+  const withoutConfig = await runDoctor(root, { ...EXPECTED, cluster: null });
+  t.true(withoutConfig.every(({ level }) => level === 'ok' || level === 'note'));
 });
 
 /** Each case has the disk statistics, the log's segment sizes, and the expected finding. */
@@ -127,11 +128,18 @@ const SPACE_CASES: readonly (readonly [
 
 test('doctor warns if the next segment will not fit, and reports a full disk as fatal', (t) => {
   const root = temporaryDirectory(t);
-  const whole = { ...statfsSync(root), bsize: 4096, bavail: 99, bfree: 99, files: 9, ffree: 9 };
+  const defaultStats = {
+    ...statfsSync(root),
+    bsize: 4096,
+    bavail: 99,
+    bfree: 99,
+    files: 9,
+    ffree: 9,
+  };
   for (const [disk, log, level, says] of SPACE_CASES) {
-    const facts = log && { last: LAST, activeBytes: 0, preallocatedBytes: 0, ...log };
+    const logSizes = log && { last: LAST, activeBytes: 0, preallocatedBytes: 0, ...log };
     const segmentBytes = log && 'activeBytes' in log ? 2 ** 60 : 8192;
-    const [found] = checkSpace(root, facts, segmentBytes, () => ({ ...whole, ...disk }));
+    const [found] = checkSpace(root, logSizes, segmentBytes, () => ({ ...defaultStats, ...disk }));
     t.like(found, { level, code: level === 'refuses' ? 'FULL' : null } as never);
     t.regex(found?.says ?? '', says);
   }
@@ -226,13 +234,13 @@ test('inaccessible recordings are only a warning, because the node starts withou
     chmodSync(path, 0);
     t.is(await tryStart(root), null);
     const levels: string[] = [];
-    const warned: string[] = [];
+    const warnings: string[] = [];
     for await (const { level, says } of checkDirectory(root, EXPECTED)) {
       levels.push(level);
-      if (level === 'warning') warned.push(says);
+      if (level === 'warning') warnings.push(says);
     }
     t.false(levels.includes('refuses'));
-    t.deepEqual([warned.length, warned[0]?.startsWith(`cannot open ${path}: `)], [1, true]);
+    t.deepEqual([warnings.length, warnings[0]?.startsWith(`cannot open ${path}: `)], [1, true]);
     chmodSync(path, 0o700);
   }
 });
@@ -271,13 +279,13 @@ function withConcurrentWrites(disk: Disk, appendEntries: () => Promise<void>): D
     list: () => disk.list(),
     open: async (name) => {
       const file = await disk.open(name);
-      let sizes = 0;
+      let sizeCalls = 0;
       return {
         name,
         // The first call checks the header, and the second precedes the search for a torn tail.
         size: async () => {
-          sizes += 1;
-          if (sizes === 2) await appendEntries();
+          sizeCalls += 1;
+          if (sizeCalls === 2) await appendEntries();
           return file.size();
         },
         read: (position, length) => file.read(position, length),
@@ -287,29 +295,29 @@ function withConcurrentWrites(disk: Disk, appendEntries: () => Promise<void>): D
   };
 }
 
-test('concurrent writes look like corruption to inspectWal, but readLog retries until they do not', async (t) => {
+test('concurrent writes look like corruption to inspectWal, but readLog retries and reports no error', async (t) => {
   const directory = await openDataDirectory(join(temporaryDirectory(t), '1'), NODE);
   t.teardown(() => directory.close());
   const owner = { ...NODE, incarnation: directory.incarnation };
-  for (const times of [1, 3, 100]) {
+  for (const writeRounds of [1, 3, 100]) {
     const disk = new MemoryDisk();
     const { store } = await openLog(disk, { segmentBytes: 1 << 20, owner });
     let index = 1;
-    let left = times;
+    let roundsLeft = writeRounds;
     const appendEntries = async (): Promise<void> => {
-      for (let i = 0; i < 2 && left > 0; i += 1) {
+      for (let i = 0; i < 2 && roundsLeft > 0; i += 1) {
         await store.commit([write(entries(index, 1, 'x'), hard(1))]);
         index += 1;
       }
-      left -= 1;
+      roundsLeft -= 1;
     };
-    const seen = withConcurrentWrites(disk, appendEntries);
-    const singlePass = await inspectWal(new SegmentFiles(seen, ownerChecksum(owner)), []);
+    const observedDisk = withConcurrentWrites(disk, appendEntries);
+    const singlePass = await inspectWal(new SegmentFiles(observedDisk, ownerChecksum(owner)), []);
     t.regex(singlePass.error?.message ?? '', /no intact batch, although .* was written after it/);
-    left = times;
-    const retried = await readLog(directory.walPath, seen);
+    roundsLeft = writeRounds;
+    const retried = await readLog(directory.walPath, observedDisk);
     t.deepEqual([retried?.error, retried?.torn], [null, null]);
-    t.true((retried?.scan?.entryIndex.last.index ?? 0) >= 2, `${times}`);
+    t.true((retried?.scan?.entryIndex.last.index ?? 0) >= 2, `${writeRounds}`);
     await store.close();
   }
 });
@@ -325,7 +333,7 @@ test('readLog does not report corruption when a node starts during the read', as
   const running = new CleanupStack();
   t.teardown(() => running.close());
   const disk = readOnlyDisk(path);
-  const seen: Disk = {
+  const observedDisk: Disk = {
     ...disk,
     open: async (name) => {
       if (name === segmentName(4)) {
@@ -335,7 +343,7 @@ test('readLog does not report corruption when a node starts during the read', as
       return disk.open(name);
     },
   };
-  const found = await readLog(path, seen);
+  const found = await readLog(path, observedDisk);
   await found?.close();
   t.deepEqual([found?.error, found?.holder], [null, `${process.pid}`]);
   t.is(found?.scan?.entryIndex.last.index, LAST);
@@ -347,21 +355,21 @@ test('doctor reconstructs a lost identity file from the log', async (t) => {
   const { incarnation } = directory;
   const { store } = await openLog(realDisk(directory.walPath), { owner: { ...NODE, incarnation } });
   // The leader records the incarnation of each member that has connected to it.
-  const members = NODE.members.map((item) => ({
-    ...item,
-    incarnation: item.id === 1 ? incarnation : 7,
+  const members = NODE.members.map((member) => ({
+    ...member,
+    incarnation: member.id === 1 ? incarnation : 7,
   }));
   const payload = encodeConfiguration(bootstrapConfiguration(members));
   await store.commit([write([makeEntry(1, 1, 'config', payload)], hard(1))]);
   await store.close();
   await directory.close();
   const file = join(root, 'identity.json');
-  const lost = JSON.parse(readFileSync(file, 'utf8'));
+  const original = JSON.parse(readFileSync(file, 'utf8'));
   rmSync(file);
 
   t.is(await findLostIdentity(root, ['another']), null);
   const text = await findLostIdentity(root, ['another', 'test']);
-  t.deepEqual(JSON.parse(text ?? ''), lost);
+  t.deepEqual(JSON.parse(text ?? ''), original);
   const reported: Finding[] = [];
   for await (const found of checkDirectory(root, EXPECTED)) {
     if (found.part === 'identity') reported.push(found);
@@ -373,7 +381,7 @@ test('doctor reconstructs a lost identity file from the log', async (t) => {
   t.true(reported[1]?.says.endsWith(`identity.json should contain: ${text}`));
 
   writeFileSync(file, text ?? '');
-  const again = await openDataDirectory(root, NODE);
-  t.is(again.incarnation, incarnation);
-  await again.close();
+  const reopened = await openDataDirectory(root, NODE);
+  t.is(reopened.incarnation, incarnation);
+  await reopened.close();
 });

@@ -33,11 +33,11 @@ import { hard, ManualTimer, openLog, readRange, write } from '../storage/wal-fix
 
 /** Returns initial members with loopback endpoints. */
 export function membersOf(ids: readonly number[]): readonly Member[] {
-  const at = (port: number): string => `tcp://127.0.0.1:${port}`;
+  const endpoint = (port: number): string => `tcp://127.0.0.1:${port}`;
   const endpoints = (id: number) => ({
-    peer: at(7100 + id),
-    client: at(7200 + id),
-    events: at(7300 + id),
+    peer: endpoint(7100 + id),
+    client: endpoint(7200 + id),
+    events: endpoint(7300 + id),
   });
   return toInitialMembers(ids.map((id) => ({ id, ...endpoints(id) })));
 }
@@ -94,17 +94,17 @@ async function makeTemplates(): Promise<void> {
 async function compact(): Promise<void> {
   const root = join(templates, 'compacted');
   cpSync(join(templates, 'closed'), root, { recursive: true });
-  const opened = new CleanupStack();
-  const directory = opened.add(await openDataDirectory(root, NODE));
+  const cleanup = new CleanupStack();
+  const directory = cleanup.add(await openDataDirectory(root, NODE));
   const owner = { ...NODE, incarnation: directory.incarnation };
   const { log, stateMachine, snapshots } = await recoverDirectory(directory, owner);
-  opened.add(log.store);
-  opened.add(stateMachine);
+  cleanup.add(log.store);
+  cleanup.add(stateMachine);
   const configuration = { ...bootstrapConfiguration(NODE.members), version: 2 };
   await snapshots.create(() => ({ index: 3, configuration }));
   const base = await log.store.compact(LAST);
   if (base.index === 0) throw new Error('nothing was compacted');
-  await opened.close();
+  await cleanup.close();
 }
 
 /** Copies a template to a temporary directory that is named after the node ID. */
@@ -133,10 +133,10 @@ export function changeLog(root: string, change: (files: LogFiles) => LogFiles): 
 /** Returns the doctor's findings, and throws if it modified the directory. */
 export async function runDoctor(root: string, expected = EXPECTED): Promise<readonly Finding[]> {
   const before = fingerprint(root);
-  const found: Finding[] = [];
-  for await (const finding of checkDirectory(root, expected)) found.push(finding);
+  const findings: Finding[] = [];
+  for await (const finding of checkDirectory(root, expected)) findings.push(finding);
   if (fingerprint(root) !== before) throw new Error(`${root} was changed`);
-  return found;
+  return findings;
 }
 
 /** Runs a node's startup recovery on the directory. */
@@ -160,20 +160,20 @@ export function recoverDirectory(
  * @returns the error that prevents the start, or null.
  */
 export async function tryStart(root: string, last?: number): Promise<StorageError | null> {
-  const opened = new CleanupStack();
+  const cleanup = new CleanupStack();
   try {
-    const directory = opened.add(await openDataDirectory(root, NODE));
+    const directory = cleanup.add(await openDataDirectory(root, NODE));
     const owner = { ...NODE, incarnation: directory.incarnation };
     const { log, stateMachine } = await recoverDirectory(directory, owner);
-    opened.add(log.store);
-    opened.add(stateMachine);
+    cleanup.add(log.store);
+    cleanup.add(stateMachine);
     if (last !== undefined) await assertContents(log, stateMachine, last);
     return null;
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
     return error;
   } finally {
-    await opened.close();
+    await cleanup.close();
   }
 }
 
@@ -188,6 +188,6 @@ async function assertContents(
   }
   const expected = createMemoryStateMachine();
   expected.apply(Array.from({ length: last }, (_, i) => entryAt(i + 1)));
-  const all = { op: 'changes', since: 0 };
-  deepEqual(read(stateMachine, all), read(expected, all));
+  const changesRequest = { op: 'changes', since: 0 };
+  deepEqual(read(stateMachine, changesRequest), read(expected, changesRequest));
 }

@@ -16,8 +16,8 @@ export type CrashState = {
 };
 
 /**
- * All combinations of a file's dirty sectors are tried if there are at most this many. Otherwise, a
- * systematic subset is tried.
+ * The maximum number of combinations of a file's dirty sectors that are tried exhaustively. Above
+ * this, a systematic subset is tried.
  */
 const CHOICES_MAX = 128;
 /** All combinations of file contents are tried if there are at most this many. */
@@ -31,9 +31,9 @@ const CHANGES_MAX = 4;
  * The offsets at which a sector is torn: two inside a batch header, one at its end, one at the
  * start of the footer and one inside the footer.
  */
-const CUTS = [8, 48, 96, 496, 504];
-/** This many dirty sectors at each end of a file are candidates for tearing. */
-const TORN_MAX = 3;
+const TEAR_OFFSETS = [8, 48, 96, 496, 504];
+/** The number of dirty sectors at each end of a file that may be torn. */
+const TORN_SECTORS_MAX = 3;
 
 /**
  * Enumerates the states that the disk could have if the power failed now. Each unsynced directory
@@ -121,14 +121,14 @@ function enumerateContents(file: MemoryFile): readonly Content[] {
     const options = versions.map(({ content }) => content).filter((bytes) => !bytes.equals(old));
     if (options.length > 0) dirty.push({ sector, options });
   }
-  const found = new Map<string, Content>();
+  const contentsByKey = new Map<string, Content>();
   for (const choice of [...enumerateChoices(dirty), ...enumerateTornChoices(file, dirty)]) {
     const bytes = applyChoice(file, dirty, choice);
     const key = fingerprint(bytes);
-    if (!found.has(key))
-      found.set(key, { key, bytes, describe: () => describeChoice(dirty, choice) });
+    if (!contentsByKey.has(key))
+      contentsByKey.set(key, { key, bytes, describe: () => describeChoice(dirty, choice) });
   }
-  return [...found.values()];
+  return [...contentsByKey.values()];
 }
 
 /** The content of each dirty sector, or null for its content at the last sync. */
@@ -136,26 +136,28 @@ type Choice = readonly (Buffer | null)[];
 
 function enumerateChoices(dirty: readonly DirtySector[]): readonly Choice[] {
   const newest: Choice = dirty.map(({ options }) => options.at(-1) as Buffer);
-  const only = (isNew: (i: number) => boolean): Choice =>
+  const chooseNew = (isNew: (i: number) => boolean): Choice =>
     newest.map((bytes, i) => (isNew(i) ? bytes : null));
-  const ends = [only(() => false), only(() => true)];
+  const allOldAndAllNew = [chooseNew(() => false), chooseNew(() => true)];
   const count = dirty.reduce((product, { options }) => product * (options.length + 1), 1);
   if (count <= CHOICES_MAX) {
-    let all: Choice[] = [[]];
+    let partials: Choice[] = [[]];
     for (const { options } of dirty) {
-      all = all.flatMap((before) => [null, ...options].map((bytes) => [...before, bytes]));
+      partials = partials.flatMap((prefix) =>
+        [null, ...options].map((bytes) => [...prefix, bytes]),
+      );
     }
-    return [...ends, ...all];
+    return [...allOldAndAllNew, ...partials];
   }
-  const each = newest.map((_, at) => at);
+  const positions = newest.map((_, position) => position);
   return [
-    ...ends,
-    ...each.map((at) => only((i) => i !== at)),
-    ...each.map((at) => only((i) => i === at)),
-    ...each.map((at) => only((i) => i < at)),
-    ...each.map((at) => only((i) => i > at)),
-    only((i) => i % 2 === 0),
-    only((i) => i % 2 === 1),
+    ...allOldAndAllNew,
+    ...positions.map((position) => chooseNew((i) => i !== position)),
+    ...positions.map((position) => chooseNew((i) => i === position)),
+    ...positions.map((position) => chooseNew((i) => i < position)),
+    ...positions.map((position) => chooseNew((i) => i > position)),
+    chooseNew((i) => i % 2 === 0),
+    chooseNew((i) => i % 2 === 1),
   ];
 }
 
@@ -166,20 +168,22 @@ function enumerateChoices(dirty: readonly DirtySector[]): readonly Choice[] {
 function enumerateTornChoices(file: MemoryFile, dirty: readonly DirtySector[]): readonly Choice[] {
   if (file.durable.length === 0) return [];
   const choices: Choice[] = [];
-  dirty.forEach(({ sector, options }, at) => {
-    if (at >= TORN_MAX && at < dirty.length - TORN_MAX) return;
+  dirty.forEach(({ sector, options }, position) => {
+    if (position >= TORN_SECTORS_MAX && position < dirty.length - TORN_SECTORS_MAX) return;
     const newer = options.at(-1) as Buffer;
     const start = sector * SECTOR_BYTES;
     const older = Buffer.alloc(newer.length);
     older.set(file.durable.subarray(start, start + newer.length));
-    for (const cut of CUTS) {
+    for (const cut of TEAR_OFFSETS) {
       for (const [front, back] of [
         [newer, older],
         [older, newer],
       ] as const) {
         const torn = Buffer.concat([front.subarray(0, cut), back.subarray(cut)]);
-        choices.push(dirty.map((_, i) => (i === at ? torn : null)));
-        choices.push(dirty.map((other, i) => (i === at ? torn : (other.options.at(-1) ?? null))));
+        choices.push(dirty.map((_, i) => (i === position ? torn : null)));
+        choices.push(
+          dirty.map((other, i) => (i === position ? torn : (other.options.at(-1) ?? null))),
+        );
       }
     }
   });
@@ -216,15 +220,16 @@ function describeChoice(dirty: readonly DirtySector[], choice: Choice): string {
 function* combinations<T>(lists: readonly (readonly T[])[]): Generator<readonly T[]> {
   const count = lists.reduce((product, { length }) => product * length, 1);
   if (count <= COMBINATIONS_MAX) {
-    let all: T[][] = [[]];
-    for (const list of lists) all = all.flatMap((before) => list.map((next) => [...before, next]));
-    yield* all;
+    let partials: T[][] = [[]];
+    for (const list of lists)
+      partials = partials.flatMap((prefix) => list.map((next) => [...prefix, next]));
+    yield* partials;
     return;
   }
-  for (const [at, list] of lists.entries()) {
+  for (const [position, list] of lists.entries()) {
     for (const next of list) {
       for (const others of [0, 1]) {
-        yield lists.map((other, i) => (i === at ? next : ((other[others] ?? other[0]) as T)));
+        yield lists.map((other, i) => (i === position ? next : ((other[others] ?? other[0]) as T)));
       }
     }
   }

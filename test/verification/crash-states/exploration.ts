@@ -32,7 +32,7 @@ const NO_SILENT_LOSS = 'a corrupted log either fails recovery or is recovered in
 const RECOVERABILITY = 'after any crash, the log opens and accepts writes';
 
 /** A disk state that a starting process may find. */
-type Case = {
+type CrashCase = {
   readonly start: Crash['start'];
   readonly expected: ExpectedLog;
   /** The number of processes that have used the disk before. */
@@ -70,7 +70,7 @@ export class Exploration {
   readonly #seen = new Set<string>();
   readonly #expectations = new Map<string, number>();
   readonly #expectationIds = new WeakMap<ExpectedLog, number>();
-  #cases: Case[] = [];
+  #cases: CrashCase[] = [];
   /** The setting and operations of the current sequence. */
   #setting: ProcessSetting = DEFAULT_SETTING;
   #operations: readonly LogOperation[] = [];
@@ -96,7 +96,7 @@ export class Exploration {
     this.#setting = setting;
     this.#operations = operations;
     this.#writesAfterRecovery = writesAfterRecovery;
-    const start: Case['start'] = (options) => new MemoryDisk(options);
+    const start: CrashCase['start'] = (options) => new MemoryDisk(options);
     const expected = { acknowledged: EMPTY_LOG, attempted: EMPTY_LOG };
     const trace = () => [`a new disk, ${JSON.stringify(setting)}`];
     const empty = { start, expected, depth: 0, trace };
@@ -106,7 +106,7 @@ export class Exploration {
     // Search breadth first, so that the first failure has the shortest trace.
     for (let next = 0; next < this.#cases.length && this.failure === null; next += 1) {
       if (this.#isOutOfTime()) return false;
-      await this.#checkCase(this.#cases[next] as Case);
+      await this.#checkCase(this.#cases[next] as CrashCase);
     }
     this.#cases = [];
     return this.failure === null;
@@ -115,33 +115,33 @@ export class Exploration {
   /**
    * Recovers from a crash state, checks the log's contents, and then checks that it accepts writes.
    */
-  async #checkCase(found: Case): Promise<void> {
+  async #checkCase(crashCase: CrashCase): Promise<void> {
     this.distinct += 1;
-    const logProcess = await this.#runProcess(found, []);
-    if (logProcess === null || found.depth >= DEPTH_MAX || !this.#writesAfterRecovery) return;
+    const logProcess = await this.#runProcess(crashCase, []);
+    if (logProcess === null || crashCase.depth >= DEPTH_MAX || !this.#writesAfterRecovery) return;
     if (!this.#isNew(`after ${stateKey(logProcess.disk)}`)) return;
     const copy = logProcess.disk.fork();
-    const start: Case['start'] = (options) => copy.fork(options);
-    const trace = () => [...found.trace(), 'recovery, then another restart'];
-    const next = { ...found, start, expected: logProcess.expected, trace };
+    const start: CrashCase['start'] = (options) => copy.fork(options);
+    const trace = () => [...crashCase.trace(), 'recovery, then another restart'];
+    const next = { ...crashCase, start, expected: logProcess.expected, trace };
     for (const operations of FOLLOW_UPS) await this.#runProcess(next, operations);
   }
 
   /** Runs one process, which recovers the log and then performs the operations. */
   async #runProcess(
-    { start, expected, depth, trace }: Case,
+    { start, expected, depth, trace }: CrashCase,
     operations: readonly LogOperation[],
   ): Promise<LogProcess | null> {
     let number = 0;
     const describe = () => [...trace(), `recovery, then ${operations.slice(0, number).join(', ')}`];
-    const watch: DiskObserver = (logProcess, operation) => {
-      const isShorter = depth === 0 && number < operations.length;
-      if (!isShorter && depth < DEPTH_MAX)
+    const observe: DiskObserver = (logProcess, operation) => {
+      const isCoveredByShorterSequence = depth === 0 && number < operations.length;
+      if (!isCoveredByShorterSequence && depth < DEPTH_MAX)
         this.#collectCrashes(logProcess, operation, depth + 1, describe);
       return null;
     };
     try {
-      const logProcess = new LogProcess(start, expected, this.#setting, watch);
+      const logProcess = new LogProcess(start, expected, this.#setting, observe);
       const recovered = await logProcess.recover();
       const mismatch = depth === 0 ? null : compare(recovered, expected);
       if (mismatch !== null) return this.#fail(DURABILITY, [...describe(), mismatch]);
@@ -159,11 +159,11 @@ export class Exploration {
    * Injects bit flips, then writes a mark and injects faults that affect whole sectors and files.
    */
   async #injectCorruption(disk: MemoryDisk): Promise<void> {
-    const nothing = { acknowledged: EMPTY_LOG, attempted: EMPTY_LOG };
-    const start: Case['start'] = (options) => disk.restart(options);
+    const emptyExpectation = { acknowledged: EMPTY_LOG, attempted: EMPTY_LOG };
+    const start: CrashCase['start'] = (options) => disk.restart(options);
     const logProcess = new LogProcess(
       start,
-      nothing,
+      emptyExpectation,
       { ...this.#setting, spare: 'between' },
       () => null,
     );
@@ -173,17 +173,18 @@ export class Exploration {
       this.#fail(RECOVERABILITY, ['killed at the end', String(error)]);
       return;
     }
-    const filesNow = () => ([...enumerateCrashStates(logProcess.disk)] as [CrashState])[0].files;
-    for (const corrupted of bitFlips(filesNow()))
+    const currentFiles = () =>
+      ([...enumerateCrashStates(logProcess.disk)] as [CrashState])[0].files;
+    for (const corrupted of bitFlips(currentFiles()))
       await this.#checkCorrupted(logProcess.expected, corrupted);
     await logProcess.do('mark', 0);
-    for (const corrupted of sectorFaults(filesNow()))
+    for (const corrupted of sectorFaults(currentFiles()))
       await this.#checkCorrupted(logProcess.expected, corrupted);
   }
 
   async #checkCorrupted(expected: ExpectedLog, { describe, files }: CorruptedLog): Promise<void> {
     this.rotten += 1;
-    const start: Case['start'] = (options) => MemoryDisk.fromFiles(files, options);
+    const start: CrashCase['start'] = (options) => MemoryDisk.fromFiles(files, options);
     try {
       const logProcess = new LogProcess(start, expected, this.#setting, () => null);
       const mismatch = compare(await logProcess.recover(), expected);
@@ -198,19 +199,19 @@ export class Exploration {
    * data. The process keeps running, and any write that the log accepts afterwards must survive a
    * power failure.
    */
-  async #failSyncs({ start, expected, trace }: Case): Promise<void> {
+  async #failSyncs({ start, expected, trace }: CrashCase): Promise<void> {
     const operations = this.#operations;
     let syncs = 0;
-    for (let failing = 1; failing === 1 || syncs >= failing; failing += 1) {
+    for (let failingSync = 1; failingSync === 1 || syncs >= failingSync; failingSync += 1) {
       syncs = 0;
       let isLast = false;
       const logProcess = new LogProcess(start, expected, this.#setting, (_, operation) => {
         if (isLast && operation?.kind === 'sync') syncs += 1;
-        return isLast && operation?.kind === 'sync' && syncs === failing ? 'lie' : null;
+        return isLast && operation?.kind === 'sync' && syncs === failingSync ? 'lie' : null;
       });
       const describe = () => [
         ...trace(),
-        `${operations}, and sync ${failing} of the last one fails and loses data`,
+        `${operations}, and sync ${failingSync} of the last one fails and loses data`,
       ];
       try {
         await logProcess.recover();
@@ -236,7 +237,7 @@ export class Exploration {
     logProcess: LogProcess,
     operation: DiskOperation | null,
     depth: number,
-    before: Case['trace'],
+    before: CrashCase['trace'],
   ): void {
     const { expected } = logProcess;
     const expectationId = this.#expectationId(expected);
@@ -276,8 +277,8 @@ function expectStorageError(error: unknown): void {
 }
 
 /** Describes how the recovered log differs from the expected one, or returns null. */
-function compare(found: LogModel, { acknowledged, attempted }: ExpectedLog): string | null {
-  const text = JSON.stringify(found);
+function compare(recovered: LogModel, { acknowledged, attempted }: ExpectedLog): string | null {
+  const text = JSON.stringify(recovered);
   if (text === JSON.stringify(acknowledged) || text === JSON.stringify(attempted)) return null;
   return `found ${text}, but ${JSON.stringify(acknowledged)} was acknowledged and ${JSON.stringify(attempted)} was in progress`;
 }

@@ -51,9 +51,9 @@ export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Gener
       key: `lie ${number} of ${operation.name} ${state}`,
       describe: () => `the sync fails and loses data (pattern ${number})`,
       start: (options) => {
-        const dying = copy.fork();
-        dying.failSync(operation.name, createRandom());
-        return dying.restart(options);
+        const failingDisk = copy.fork();
+        failingDisk.failSync(operation.name, createRandom());
+        return failingDisk.restart(options);
       },
     };
   }
@@ -61,10 +61,10 @@ export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Gener
 
 /** Returns a fake random source that alternates between 0 and 1. */
 function everyOther(first: number): RandomSource {
-  let turns = first;
+  let calls = first;
   return () => {
-    turns += 1;
-    return turns % 2;
+    calls += 1;
+    return calls % 2;
   };
 }
 
@@ -93,13 +93,13 @@ export function* sectorFaults(files: Files): Generator<CorruptedLog> {
   // Never remove the only file: an empty directory is detected by the identity file, not by the
   // WAL.
   if (files.length > 1) {
-    for (const [at, [name]] of files.entries()) {
-      yield { describe: `${name} is gone`, files: files.toSpliced(at, 1) };
+    for (const [fileIndex, [name]] of files.entries()) {
+      yield { describe: `${name} is gone`, files: files.toSpliced(fileIndex, 1) };
     }
   }
-  yield* corruptSectors(files, (_, start, at) => {
-    const [name, bytes] = files[at] as Files[number];
-    const [, others] = files[(at + 1) % files.length] as Files[number];
+  yield* corruptSectors(files, (_, start, fileIndex) => {
+    const [name, bytes] = files[fileIndex] as Files[number];
+    const [, otherFileBytes] = files[(fileIndex + 1) % files.length] as Files[number];
     const pattern = new FillPattern(ownerChecksum(OWNER), segmentId(name) ?? 0);
     return [
       ['is full of zeros', Buffer.alloc(SECTOR_BYTES)],
@@ -108,26 +108,29 @@ export function* sectorFaults(files: Files): Generator<CorruptedLog> {
         'overwritten by the next sector',
         bytes.subarray(start + SECTOR_BYTES, start + 2 * SECTOR_BYTES),
       ],
-      ['overwritten by a sector of another file', others.subarray(start, start + SECTOR_BYTES)],
+      [
+        'overwritten by a sector of another file',
+        otherFileBytes.subarray(start, start + SECTOR_BYTES),
+      ],
     ];
   });
 }
 
-type Contents = readonly (readonly [how: string, content: Buffer])[];
+type Contents = readonly (readonly [description: string, content: Buffer])[];
 
 function* corruptSectors(
   files: Files,
-  contentsOf: (sector: Buffer, start: number, at: number) => Contents,
+  listCorruptions: (sector: Buffer, start: number, fileIndex: number) => Contents,
 ): Generator<CorruptedLog> {
-  for (const [at, [name, bytes]] of files.entries()) {
+  for (const [fileIndex, [name, bytes]] of files.entries()) {
     for (let start = 0; start < bytes.length; start += SECTOR_BYTES) {
       const sector = bytes.subarray(start, start + SECTOR_BYTES);
-      for (const [how, content] of contentsOf(sector, start, at)) {
+      for (const [description, content] of listCorruptions(sector, start, fileIndex)) {
         if (content.length === 0 || content.equals(sector)) continue;
         const corrupted = Buffer.from(bytes);
         corrupted.set(content, start);
-        const describe = `${name}: sector ${start / SECTOR_BYTES}: ${how}`;
-        yield { describe, files: files.toSpliced(at, 1, [name, corrupted]) };
+        const describe = `${name}: sector ${start / SECTOR_BYTES}: ${description}`;
+        yield { describe, files: files.toSpliced(fileIndex, 1, [name, corrupted]) };
       }
     }
   }

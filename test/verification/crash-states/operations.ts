@@ -23,7 +23,8 @@ export type LogOperation =
   /** Replaces up to two entries with one entry of a new term. */
   | 'replace'
   /**
-   * Votes, or advances the term if it has already voted. It runs just as a mark is being written.
+   * Stores a vote, or a new term if the node has already voted. The write starts just as a mark is
+   * being written.
    */
   | 'vote'
   /** Two writes in one commit; the second replaces what the first appended. */
@@ -121,7 +122,7 @@ export type DiskObserver = (
 ) => DiskFault | null;
 
 /** Longer than the idle time after which the log writes a mark. */
-const QUIET_MS = 60;
+const IDLE_MS = 60;
 
 type PendingSync = { readonly isPreallocation: boolean; readonly end: () => void };
 
@@ -163,10 +164,10 @@ export class LogProcess {
     const { segmentBytes, inThreadBytes } = this.#setting;
     const options = { segmentBytes, inThreadBytes, timer: this.#timer };
     this.#log = await this.#finish(openLog(this.disk, options));
-    const found = await readModel(this.#log);
-    this.expected = { acknowledged: found, attempted: found };
+    const recovered = await readModel(this.#log);
+    this.expected = { acknowledged: recovered, attempted: recovered };
     this.#observe(this, null);
-    return found;
+    return recovered;
   }
 
   /**
@@ -175,13 +176,13 @@ export class LogProcess {
    * @throws {StorageError} if the disk fails, or has failed before.
    */
   async do(operation: LogOperation, number: number): Promise<void> {
-    if (operation === 'vote') this.#timer.advance(QUIET_MS);
+    if (operation === 'vote') this.#timer.advance(IDLE_MS);
     if (operation === 'mark') await this.#idle();
     else await this.#commit(createWrites(operation, this.expected.acknowledged, number));
     this.#observe(this, null);
-    const isPrompt = this.#setting.spare === 'between';
+    const preallocatesNow = this.#setting.spare === 'between';
     await this.#settle(() =>
-      this.#pendingSyncs.find(({ isPreallocation }) => isPrompt || !isPreallocation),
+      this.#pendingSyncs.find(({ isPreallocation }) => preallocatesNow || !isPreallocation),
     );
     this.#observe(this, null);
   }
@@ -206,7 +207,7 @@ export class LogProcess {
   /** Waits for two idle periods, because the first timer may only notice a recent commit. */
   async #idle(): Promise<void> {
     for (let i = 0; i < 2; i += 1) {
-      this.#timer.advance(QUIET_MS);
+      this.#timer.advance(IDLE_MS);
       await this.#settle(() => this.#pendingSyncs.find(({ isPreallocation }) => !isPreallocation));
     }
   }
@@ -224,16 +225,16 @@ export class LogProcess {
   }
 
   #next(): PendingSync | undefined {
-    const first = this.#setting.spare === 'during';
+    const prefersPreallocation = this.#setting.spare === 'during';
     return (
-      this.#pendingSyncs.find(({ isPreallocation }) => isPreallocation === first) ??
+      this.#pendingSyncs.find(({ isPreallocation }) => isPreallocation === prefersPreallocation) ??
       this.#pendingSyncs[0]
     );
   }
 
   async #settle(next: () => PendingSync | undefined): Promise<void> {
     for (;;) {
-      await turn();
+      await flushMicrotasks();
       const pending = next();
       if (pending === undefined) return;
       this.#pendingSyncs = this.#pendingSyncs.filter((other) => other !== pending);
@@ -243,6 +244,6 @@ export class LogProcess {
 }
 
 /** Resolves after all pending microtasks have run. */
-function turn(): Promise<void> {
+function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

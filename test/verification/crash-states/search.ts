@@ -43,14 +43,14 @@ export type SearchReport = {
 /** Tries all sequences, shortest first, until one fails or time runs out. */
 export async function explore(options: SearchOptions): Promise<SearchReport> {
   const { operations, seconds, settings = SETTINGS } = options;
-  const before = process.cpuUsage();
-  const exploration = new Exploration(() => cpuSecondsSince(before) > seconds);
+  const startUsage = process.cpuUsage();
+  const exploration = new Exploration(() => cpuSecondsSince(startUsage) > seconds);
   let exhaustiveTo = -1;
   for (let length = 0; length <= operations; length += 1) {
     if (!(await runAll(exploration, settings, length, length < operations))) break;
     exhaustiveTo = length;
   }
-  return createReport(exploration, before, exhaustiveTo);
+  return createReport(exploration, startUsage, exhaustiveTo);
 }
 
 /**
@@ -63,10 +63,10 @@ export async function replay(
   operations: readonly LogOperation[],
   writesAfterRecovery = true,
 ): Promise<SearchReport> {
-  const before = process.cpuUsage();
+  const startUsage = process.cpuUsage();
   const exploration = new Exploration();
   await exploration.run(setting, operations, writesAfterRecovery);
-  return createReport(exploration, before, -1);
+  return createReport(exploration, startUsage, -1);
 }
 
 /** The detector for mutation testing. Returns the first violation, or null. */
@@ -94,10 +94,10 @@ async function runAll(
 
 function createReport(
   { sequences, states, distinct, rotten, failure }: Exploration,
-  before: NodeJS.CpuUsage,
+  startUsage: NodeJS.CpuUsage,
   exhaustiveTo: number,
 ): SearchReport {
-  const cpuSeconds = cpuSecondsSince(before);
+  const cpuSeconds = cpuSecondsSince(startUsage);
   const distinctPerCpuMinute = Math.round((distinct / cpuSeconds) * 60);
   return {
     sequences,
@@ -111,7 +111,7 @@ function createReport(
   };
 }
 
-function cpuSecondsSince(before: NodeJS.CpuUsage): number {
-  const { user, system } = process.cpuUsage(before);
+function cpuSecondsSince(startUsage: NodeJS.CpuUsage): number {
+  const { user, system } = process.cpuUsage(startUsage);
   return (user + system) / 1e6;
 }

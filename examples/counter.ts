@@ -30,7 +30,7 @@ export class Counter implements StateMachine {
 
   /** Validates a request on the leader, before it is appended to the log. */
   check(request: Request): ErrorReply | null {
-    if (request.op === 'sum' || by(request) !== null) return null;
+    if (request.op === 'sum' || readIncrement(request) !== null) return null;
     return errorReply('BAD_REQUEST', 'add requires `by`, a non-negative integer');
   }
 
@@ -42,7 +42,7 @@ export class Counter implements StateMachine {
       if (entry.kind !== 'command') return { index, reply: null, changes: [] };
       const request = decodeRequest(payloadOf(entry));
       if ('refusal' in request) return { index, reply: request.refusal, changes: [] };
-      this.sum += by(request) ?? 0;
+      this.sum += readIncrement(request) ?? 0;
       this.rev += 1;
       return { index, reply: { ok: true, sum: this.sum, index }, changes: [] };
     });
@@ -55,7 +55,7 @@ export class Counter implements StateMachine {
   async close(): Promise<void> {}
 }
 
-function by(request: Request): number | null {
+function readIncrement(request: Request): number | null {
   const raw = request.args.get('by');
   return raw ? readUint(raw) : null;
 }

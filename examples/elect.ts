@@ -11,8 +11,8 @@ const election = client.election<string>('reports');
 
 const leadership = await election.campaign(`process ${process.pid}`, { ttlMs: 5000 });
 console.log('leader:', (await election.leader())?.value);
-const work = setInterval(() => console.log('working'), 100);
-leadership.signal.addEventListener('abort', () => clearInterval(work));
+const workTimer = setInterval(() => console.log('working'), 100);
+leadership.signal.addEventListener('abort', () => clearInterval(workTimer));
 
 setTimeout(async () => {
   await election.resign();

@@ -23,7 +23,7 @@ async function freePorts(count: number): Promise<readonly number[]> {
 }
 
 async function main(): Promise<void> {
-  const data = await mkdtemp(join(tmpdir(), 'raftmq-counter-'));
+  const dataDirectory = await mkdtemp(join(tmpdir(), 'raftmq-counter-'));
   const ports = await freePorts(9);
   const endpoint = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
   const nodes = [0, 1, 2].map((i) => ({
@@ -32,19 +32,19 @@ async function main(): Promise<void> {
     client: endpoint(3 * i + 1),
     events: endpoint(3 * i + 2),
   }));
-  const config = createConfig({ cluster: 'counter', data, nodes });
+  const config = createConfig({ cluster: 'counter', data: dataDirectory, nodes });
 
   const running = await Promise.all(
     nodes.map(({ id }) => runNode(config, id, SILENT, async () => new Counter())),
   );
   const client = connect({ endpoints: nodes.map((node) => node.client) });
-  const sums = await Promise.all([1, 2, 3, 4].map((n) => client.request('add', { by: n })));
-  console.log('sum after each add:', sums.map((reply) => reply['sum']).join(', '));
+  const replies = await Promise.all([1, 2, 3, 4].map((n) => client.request('add', { by: n })));
+  console.log('sum after each add:', replies.map((reply) => reply['sum']).join(', '));
   console.log('final sum:', (await client.request('sum'))['sum']);
 
   await client.close();
   await Promise.all(running.map((node) => node.stop()));
-  await rm(data, { recursive: true });
+  await rm(dataDirectory, { recursive: true });
 }
 
 await main();

@@ -31,6 +31,7 @@ export class ClientAuth {
     if (this.keys !== null && !capability.curve) throw new ConfigError([CURVE_UNAVAILABLE]);
   }
 
+  /** The cluster public keys to try, in order. Null stands for a plaintext connection. */
   get serverKeys(): readonly (string | null)[] {
     if (this.keys === null) return [null];
     return [...this.keys.serverKeys, ...(this.#options.plain === true ? [null] : [])];
@@ -106,6 +107,7 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     this.#earlyCloses = 0;
   }
 
+  /** Diagnoses a failed handshake, and returns the redial delay in milliseconds. */
   async onRejected({ status, code }: Dial.HandshakeError, tookMs: number): Promise<number> {
     const { keys, file } = this.#auth;
     if (keys === null) {
@@ -113,11 +115,11 @@ export class ClientDialStrategy implements Dial.DialStrategy {
       return this.#recordAuthError(KEY_REQUIRED);
     }
     if (status !== undefined) return this.#recordAuthError(formatUnknownKey(keys, file));
-    const greeting = await probeMechanism(this.endpoint);
-    if (greeting === null) return REDIAL_MS.starting;
+    const probe = await probeMechanism(this.endpoint);
+    if (probe === null) return REDIAL_MS.starting;
     const isPlaintext = this.#serverKey === null;
-    if (isPlaintext !== (greeting.mechanism === 'NULL')) return this.#switchMechanism(greeting);
-    if (isPlaintext || tookMs > EARLY_CLOSE_MS + 2 * greeting.tookMs) return REDIAL_MS.starting;
+    if (isPlaintext !== (probe.mechanism === 'NULL')) return this.#switchMechanism(probe);
+    if (isPlaintext || tookMs > EARLY_CLOSE_MS + 2 * probe.tookMs) return REDIAL_MS.starting;
     this.#earlyCloses++;
     this.#keyIndex = (this.#keyIndex + 1) % keys.serverKeys.length;
     if (this.#earlyCloses < EARLY_CLOSES_MAX * keys.serverKeys.length) return REDIAL_MS.nextKey;

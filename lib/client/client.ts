@@ -67,6 +67,7 @@ export function connect(options: ClientOptions): Client {
  */
 export class Client {
   readonly #transport: ClientTransport;
+  /** Set by the first call to `close`. Resolves when the sockets have closed. */
   #closed: Promise<void> | null = null;
 
   constructor(options: ClientOptions) {
@@ -156,13 +157,13 @@ export class Client {
     change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
     options: Op.CasOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Value | undefined> {
-    const { lease, ...readOptions } = options;
+    const { lease, ...requestOptions } = options;
     for (;;) {
-      const current = await this.get<Value>(key, readOptions);
+      const current = await this.get<Value>(key, requestOptions);
       const next = await change(current.value);
       if (next === undefined) return current.value;
       const expect: Op.Expect = current.found ? { rev: current.rev } : { absent: true };
-      const { swapped } = await this.cas(key, expect, next, { ...readOptions, lease });
+      const { swapped } = await this.cas(key, expect, next, { ...requestOptions, lease });
       if (swapped) return next;
     }
   }
@@ -361,8 +362,8 @@ export class Client {
   /**
    * Adds a node as a learner. It becomes a voter once it has caught up, unless `learner` is true.
    * @example
-   * const at = (port) => `tcp://127.0.0.1:${port}`;
-   * await client.addMember({ id: 4, peer: at(7104), client: at(7204), events: at(7304) });
+   * const url = (port) => `tcp://127.0.0.1:${port}`;
+   * await client.addMember({ id: 4, peer: url(7104), client: url(7204), events: url(7304) });
    */
   addMember(
     node: Op.NodeToAdd,
@@ -390,8 +391,8 @@ export class Client {
   }
 
   /**
-   * Removes a node from the cluster, after which it stops. A removed leader transfers its
-   * leadership.
+   * Removes a node from the cluster. The removed node stops; if it is the leader, it transfers
+   * its leadership.
    * @example
    * await client.removeMember(4);
    */
@@ -402,8 +403,8 @@ export class Client {
   /**
    * Updates a member's endpoints. A running member reports its new endpoints by itself.
    * @example
-   * const at = (port) => `tcp://10.0.0.4:${port}`;
-   * await client.updateMember({ id: 4, peer: at(7104), client: at(7204), events: at(7304) });
+   * const url = (port) => `tcp://10.0.0.4:${port}`;
+   * await client.updateMember({ id: 4, peer: url(7104), client: url(7204), events: url(7304) });
    */
   updateMember(node: Op.NodeToAdd, options: RequestOptions = NO_OPTIONS) {
     return this.#call<Op.MembersResult>('member.update', { node }, options);

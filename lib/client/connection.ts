@@ -80,7 +80,9 @@ const SOCKET_OPTIONS = {
 export class Connection {
   /** Whether the endpoint came from the `endpoints` option instead of member discovery. */
   readonly isSeed: boolean;
+  /** The node ID, or null until a status, a redirect or the membership reveals it. */
   id: number | null = null;
+  /** The cluster that the node last reported. */
   cluster: ClusterIdentity | null = null;
   /**
    * Whether the node belongs to the client's cluster. Null until it reports its status in this
@@ -102,6 +104,7 @@ export class Connection {
   isVoter = false;
   /** Whether the node has been removed from the cluster. It then receives no requests. */
   isRemoved = false;
+  /** Increases each time the connection is established. */
   epoch = 0;
   /** Whether the node has reported, in this epoch, that it accepts multi-request frames. */
   supportsMultiRequest = false;

@@ -8,7 +8,7 @@ import { warn } from './warning.ts';
 /** The context shared by all clients in this thread. The default one is limited to 1023 sockets. */
 let context: Context | null = null;
 
-const HOSTS = new HostResolver(3);
+const HOST_RESOLVER = new HostResolver(3);
 
 /**
  * Dead nodes are detected with TCP keepalive. ZeroMQ heartbeats are not used, because they make
@@ -33,14 +33,14 @@ type DialCallbacks<S> = Pick<DialOptions<S>, 'onStateChange' | 'onMessage' | 'on
  */
 export function dial<S extends Dealer | Subscriber>(
   strategy: ClientDialStrategy,
-  Type: new (options: SocketOptions<Socket>) => S,
+  SocketClass: new (options: SocketOptions<Socket>) => S,
   options: Partial<S>,
   callbacks: DialCallbacks<S>,
   prepare = (_: S): void => {},
 ): Dial<S> {
   const { endpoint } = strategy;
   context ??= new Context({ blocky: false, maxSockets: 65_535 });
-  const shared = context;
+  const sharedContext = context;
   // Enable IPv6 only for literal addresses. Otherwise a host name could resolve to an IPv6 address
   // that the node is not bound to.
   const ipv6 = endpoint.includes('[');
@@ -48,11 +48,11 @@ export function dial<S extends Dealer | Subscriber>(
     ...callbacks,
     endpoint,
     strategy,
-    hosts: HOSTS,
+    hosts: HOST_RESOLVER,
     onError: warn,
     createSocket: () => {
       const socketOptions = { ...SOCKET_OPTIONS, ...strategy.credentials, ...options, ipv6 };
-      const socket = createSocket<S>(Type, shared, socketOptions);
+      const socket = createSocket<S>(SocketClass, sharedContext, socketOptions);
       prepare(socket);
       return socket;
     },

@@ -37,13 +37,14 @@ import { warn } from './warning.ts';
 
 export type DispatcherContext = {
   readonly onErrorReply: (connection: Connection, errorReply: ErrorReply) => void;
+  /** Called for each new application request, so that an idle client resumes polling. */
   readonly wake: () => void;
   /** Returns the error that describes a detected outage, or null if there is none. */
   readonly outage: () => ClientErrorReply | null;
 };
 
 /** Extra time after the deadline for the node's own timeout reply to arrive. */
-const GRACE_MS = 250;
+const DEADLINE_GRACE_MS = 250;
 /**
  * A request for a specific node fails on a disconnect, because another process may listen there
  * next.
@@ -51,8 +52,8 @@ const GRACE_MS = 250;
 const NODE_DISCONNECTED = clientErrorReply('UNREACHABLE', 'the connection to the node was lost');
 const ABORTED_MESSAGE = 'the request was aborted by its signal';
 /**
- * The number of redirects followed without backoff. It stops nodes that name each other from
- * causing a tight loop.
+ * The number of redirects followed without backoff. The limit prevents a tight loop when two
+ * nodes name each other as the leader.
  */
 const REDIRECTS_MAX = 2;
 /** The maximum number of event loop iterations that a flush waits for pending disconnect events. */
@@ -163,6 +164,7 @@ export class Dispatcher {
     });
   }
 
+  /** Enforces `pendingMax` for a new application request, and reports it to the transport. */
   #admit(op: string): void {
     const { pendingMax } = this.#settings;
     if (this.#pendingCount >= pendingMax) {
@@ -305,8 +307,8 @@ export class Dispatcher {
    */
   onOutage(errorReply: ClientErrorReply): void {
     for (const pending of this.#pending.all) {
-      const isUnknown = pending.sentOn !== null || isInDoubt(pending);
-      if (!pending.spec.hasExplicitTimeout && !isUnknown) this.#fail(pending, errorReply);
+      const isOutcomeUnknown = pending.sentOn !== null || isInDoubt(pending);
+      if (!pending.spec.hasExplicitTimeout && !isOutcomeUnknown) this.#fail(pending, errorReply);
     }
   }
 
@@ -424,7 +426,7 @@ export class Dispatcher {
     } else {
       // Wait a little longer for the node's reply, which may give a definite outcome.
       pending.isOverdue = true;
-      this.#pending.setDeadline(pending, GRACE_MS);
+      this.#pending.setDeadline(pending, DEADLINE_GRACE_MS);
     }
   }
 

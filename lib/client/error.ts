@@ -39,7 +39,9 @@ export class RaftmqError extends Error {
   override readonly name = 'RaftmqError';
   readonly code: ErrorCode | ClientErrorCode;
   readonly outcome: RequestOutcome;
+  /** The current leader, if the error reply names one. */
   readonly leader: ErrorReply['leader'];
+  /** The name of the operation that failed. */
   readonly op: string;
   readonly reply: ClientErrorReply;
 

@@ -7,6 +7,7 @@ import type { ClientSettings } from './options.ts';
 
 /** The maximum number of discovered nodes that a client connects to, in addition to its seeds. */
 const DISCOVERED_MAX = 32;
+/** How long other nodes are preferred after a node reports that it cannot serve requests. */
 const COOLDOWN_MS = 500;
 /** After one node rejects the client's credentials, the others have this long to accept them. */
 const AUTH_GRACE_MS = 1000;
@@ -30,6 +31,7 @@ export class NodePool {
   /** The time of the first authentication failure since the last successful connection. */
   #authRejectedAtMs: number | null = null;
   #leaderId: number | null = null;
+  /** The highest term that a node of this cluster has reported. */
   #term = 0;
   /** The log index of the latest known membership. */
   #membersIndex = -1;
@@ -182,8 +184,8 @@ export class NodePool {
       // The node has probably moved. If it is only down, its next status will restore the ID.
       sameId.id = null;
     }
-    const found = sameEndpoint ?? this.#connect(endpoint);
-    if (found !== null) found.id = id;
+    const connection = sameEndpoint ?? this.#connect(endpoint);
+    if (connection !== null) connection.id = id;
   }
 
   /** Stops redialing a disconnected node if it has been removed from the cluster. */
@@ -217,8 +219,8 @@ export class NodePool {
     const rejecting = members.filter(({ up, authError }) => !up && authError !== null);
     const [first] = rejecting;
     if (first === undefined || members.some(({ up }) => up)) return null;
-    const sinceMs = performance.now() - (this.#authRejectedAtMs ?? performance.now());
-    if (rejecting.length < members.length && sinceMs < AUTH_GRACE_MS) return null;
+    const elapsedMs = performance.now() - (this.#authRejectedAtMs ?? performance.now());
+    if (rejecting.length < members.length && elapsedMs < AUTH_GRACE_MS) return null;
     return clientErrorReply('UNAUTHORIZED', `${first.authError} (${formatEndpoints(rejecting)})`);
   }
 
@@ -261,8 +263,9 @@ export class NodePool {
 
   #connect(endpoint: string): Connection | null {
     const { endpoints, follow } = this.#settings;
-    const max = endpoints.length + (follow ? DISCOVERED_MAX : 0);
-    if (this.#connections.size >= max || validateEndpoint(endpoint) !== null) return null;
+    const connectionsMax = endpoints.length + (follow ? DISCOVERED_MAX : 0);
+    if (this.#connections.size >= connectionsMax || validateEndpoint(endpoint) !== null)
+      return null;
     return this.#add(endpoint, false);
   }
 
@@ -290,6 +293,7 @@ export function isAvailable({ up, clusterMatch, isRemoved, isUnresponsive }: Con
   return up && clusterMatch === 'same' && !isRemoved && !isUnresponsive;
 }
 
+/** Groups endpoints by label, and joins each group into a comma-separated list. */
 export function groupEndpoints(
   pairs: readonly (readonly [label: string, endpoint: string])[],
 ): (readonly [label: string, endpoints: string])[] {

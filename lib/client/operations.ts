@@ -9,6 +9,7 @@ export type ReadOptions = {
    * @default 'linearizable'
    */
   readonly read?: 'linearizable' | 'lease' | 'stale' | undefined;
+  /** The minimum store revision that the read must see. */
   readonly atLeast?: number | undefined;
 };
 
@@ -28,7 +29,9 @@ export type TtlOptions = {
 export type CasOptions = PutOptions;
 
 export type LeaseResult = {
+  /** The lease ID. */
   readonly lease: number;
+  /** The TTL in milliseconds. */
   readonly ttl: number;
   readonly index: number;
 };
@@ -49,12 +52,15 @@ export type PrefixOptions = RangeOptions & {
 };
 
 export type PutResult = {
+  /** The store revision after the write. */
   readonly rev: number;
+  /** The log index of the write. */
   readonly index: number;
 };
 
 export type DeleteResult = PutResult & { readonly deleted: boolean };
 
+/** A condition on a key: it has this value, was last written at this revision, or is absent. */
 export type Expect =
   | { readonly value: unknown }
   | { readonly rev: number }
@@ -70,7 +76,9 @@ type StoredFields<Value> = {
   readonly value: Value;
   /** The revision of the last write to the key. */
   readonly rev: number;
+  /** The revision at which the key was created. */
   readonly created: number;
+  /** The number of writes to the key since it was created. */
   readonly version: number;
 };
 
@@ -127,6 +135,7 @@ export type Txn = {
 };
 
 export type TxnResult = PutResult & {
+  /** True if every condition held, so that `then` ran. */
   readonly succeeded: boolean;
   readonly results: readonly { readonly [field: string]: unknown }[];
 };
@@ -157,17 +166,22 @@ export type Status = {
   readonly term: number;
   /** The ID of the leader, or null if the node does not know of one. */
   readonly leader: number | null;
+  /** The highest log index that the node knows to be committed. */
   readonly commit: number;
+  /** The highest log index that the node has applied. */
   readonly applied: number;
   /** The store revision that the node has applied. */
   readonly rev: number;
+  /** The index of the last entry in the node's log. */
   readonly last: number;
+  /** The index of the first entry in the node's log. */
   readonly first: number;
   /** The IDs of the cluster's members. `membersIndex` is the log index of that membership. */
   readonly members: readonly number[];
   readonly membersIndex?: number;
   /** The enabled cluster version, as far as the node knows. Version 1 nodes omit it. */
   readonly clusterVersion?: number;
+  /** The time since the node started, in milliseconds. */
   readonly uptime: number;
   readonly version: string;
   /** Whether the node accepts several requests in one frame. */

@@ -113,8 +113,8 @@ type OptionRule = {
   readonly requirement: string;
 };
 type OptionRules = Readonly<Record<string, OptionRule>>;
-type ResolvedOptions<Table extends OptionRules> = {
-  readonly [Name in keyof Table]: Table[Name]['defaultValue'];
+type ResolvedOptions<Rules extends OptionRules> = {
+  readonly [Name in keyof Rules]: Rules[Name]['defaultValue'];
 };
 
 const isBoolean = (value: unknown): boolean => typeof value === 'boolean';
@@ -208,11 +208,11 @@ export function resolveWatchOptions(options: WatchOptions): WatchSettings {
 /**
  * Checks `options` against `rules` and fills in defaults. `extraNames` are allowed but not checked.
  */
-function resolveOptions<Table extends OptionRules>(
+function resolveOptions<Rules extends OptionRules>(
   options: object,
-  rules: Table,
+  rules: Rules,
   extraNames: readonly string[] = [],
-): ResolvedOptions<Table> {
+): ResolvedOptions<Rules> {
   const values = options as Readonly<Record<string, unknown>>;
   const errors = findUnknownOptions(options, [...extraNames, ...Object.keys(rules)]);
   const settings = Object.entries(rules).map(([name, { defaultValue, isValid, requirement }]) => {
@@ -256,8 +256,8 @@ function findUnknownOptions(options: object, names: readonly string[]): string[]
 }
 
 /**
- * Options that every request accepts. The last four are wire fields, for callers that manage their
- * own sessions.
+ * Options that every request accepts. `timeout`, `session`, `seq` and `history` are wire fields,
+ * for callers that set them directly.
  */
 const COMMON_OPTIONS = ['timeoutMs', 'signal', 'timeout', 'session', 'seq', 'history'];
 

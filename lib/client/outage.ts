@@ -20,9 +20,9 @@ export async function detectOutage(
   waitForCluster: boolean,
 ): Promise<QuorumOutage | null> {
   const voters = nodes.voters();
-  const needed = majority(voters.length);
+  const quorumSize = majority(voters.length);
   const unavailable = voters.filter((node) => !isAvailable(node));
-  if (voters.length - unavailable.length >= needed) return null;
+  if (voters.length - unavailable.length >= quorumSize) return null;
   const missing = await Promise.all(
     unavailable.map(async ({ id, endpoint }) => ({
       id,
@@ -30,9 +30,9 @@ export async function detectOutage(
       ...(await diagnoseEndpoint(endpoint)),
     })),
   );
-  const errorReply = createOutageError(missing, voters.length, needed);
+  const errorReply = createOutageError(missing, voters.length, quorumSize);
   const downCount = missing.filter((node) => node.isCertain).length;
-  if (voters.length - downCount >= needed) return { errorReply, isCertain: false };
+  if (voters.length - downCount >= quorumSize) return { errorReply, isCertain: false };
   if (unavailable.length === voters.length) return { errorReply, isCertain: !waitForCluster };
   const available = voters.filter((voter) => !unavailable.includes(voter));
   const lastStartedAtMs = Math.max(...available.map((node) => node.startedAtMs ?? Infinity));
@@ -42,23 +42,25 @@ export async function detectOutage(
 function createOutageError(
   missing: readonly MissingNode[],
   voterCount: number,
-  majority: number,
+  quorumSize: number,
 ): ClientErrorReply {
   const reasons = groupEndpoints(missing.map(({ reason, endpoint }) => [reason, endpoint]))
     .map(([reason, endpoints]) => reason.replace('{at}', endpoints))
     .join('; ');
-  const available = voterCount - missing.length;
-  if (available === 0)
+  const availableCount = voterCount - missing.length;
+  if (availableCount === 0)
     return clientErrorReply('UNREACHABLE', `no node could be reached: ${reasons}`);
-  const count = `${available} of ${voterCount} nodes ${available === 1 ? 'is' : 'are'} available`;
+  const availability = `${availableCount} of ${voterCount} nodes ${availableCount === 1 ? 'is' : 'are'} available`;
   const message =
-    `${count}, but a quorum requires ${majority}: ` +
-    `start ${formatNodesToStart(missing, majority - available)} (${reasons})`;
+    `${availability}, but a quorum requires ${quorumSize}: ` +
+    `start ${formatNodesToStart(missing, quorumSize - availableCount)} (${reasons})`;
   return clientErrorReply('NO_LEADER', message);
 }
 
-function formatNodesToStart(missing: readonly MissingNode[], needed: number): string {
+function formatNodesToStart(missing: readonly MissingNode[], shortfall: number): string {
   const ids = missing.map(({ id, endpoint }) => id ?? endpoint);
-  if (missing.length === needed) return `node ${ids.join(' and ')}`;
-  return needed === 1 ? `node ${ids.join(' or ')}` : `${needed} of the nodes ${ids.join(', ')}`;
+  if (missing.length === shortfall) return `node ${ids.join(' and ')}`;
+  return shortfall === 1
+    ? `node ${ids.join(' or ')}`
+    : `${shortfall} of the nodes ${ids.join(', ')}`;
 }

@@ -29,6 +29,7 @@ export type RequestSpec = {
 export class ClientRequest {
   readonly id: number;
   readonly spec: RequestSpec;
+  /** The size of the frame as first encoded. It counts toward `pendingBytesMax`. */
   readonly bytes: number;
   frame: Uint8Array;
   /** The session ID and sequence number of a write, or null if it has none. */
@@ -40,12 +41,14 @@ export class ClientRequest {
   attempts = 0;
   /** Whether an earlier attempt may have been executed, or may still be. */
   mayHaveExecuted = false;
+  /** The deadline on the `performance.now()` clock. */
   deadlineMs = 0;
   /** Whether the deadline has passed and only the grace period remains. */
   isOverdue = false;
   lastError: ClientErrorReply | null = null;
   /** The quorum check that accompanied the first attempt of a quorum read. */
   quorum: QuorumCheck | null = null;
+  /** Removes the abort listener when the request settles. */
   cleanup: (() => void) | null = null;
 
   constructor(

@@ -16,9 +16,9 @@ export class PendingRequests {
   readonly #onDeadline: (pending: ClientRequest) => void;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(onDeadline: (pending: ClientRequest) => void, id = 0) {
+  constructor(onDeadline: (pending: ClientRequest) => void, lastId = 0) {
     this.#onDeadline = onDeadline;
-    this.#lastId = id;
+    this.#lastId = lastId;
   }
 
   /**
@@ -32,11 +32,11 @@ export class PendingRequests {
     return this.#lastId;
   }
 
-  /** Adds a request with a deadline `ms` from now. Its ID must be the last result of `nextId`. */
-  add(pending: ClientRequest, ms: number): void {
+  /** Adds a request with a deadline `delayMs` from now. Its ID must be the last result of `nextId`. */
+  add(pending: ClientRequest, delayMs: number): void {
     this.#slots[this.#slotIndex(pending.id)] = pending;
     this.#size += 1;
-    this.setDeadline(pending, ms);
+    this.setDeadline(pending, delayMs);
   }
 
   find(id: number): ClientRequest | null {
@@ -50,15 +50,16 @@ export class PendingRequests {
     this.#size -= 1;
   }
 
+  /** The pending requests, oldest first. */
   get all(): ClientRequest[] {
     const age = ({ id }: ClientRequest): number => (this.#lastId - id) >>> 0;
     return this.#slots.filter((pending) => pending !== null).sort((a, b) => age(b) - age(a));
   }
 
-  /** Sets the deadline to `ms` from now. It may fire up to one check interval late. */
-  setDeadline(pending: ClientRequest, ms: number): void {
+  /** Sets the deadline to `delayMs` from now. It may fire up to one check interval late. */
+  setDeadline(pending: ClientRequest, delayMs: number): void {
     // V8 stores a small integer without allocating.
-    pending.deadlineMs = Math.ceil(performance.now() + ms);
+    pending.deadlineMs = Math.ceil(performance.now() + delayMs);
     this.#timer ??= setInterval(() => this.#checkDeadlines(), CHECK_INTERVAL_MS);
   }
 

@@ -2,13 +2,14 @@ import { connect, isIP } from 'node:net';
 import { parseEndpoint } from '../util/endpoint.ts';
 
 const PROBE_TIMEOUT_MS = 1000;
-const MECHANISM = { from: 12, to: 32 };
+/** The byte offsets of the security mechanism name in a ZMTP greeting. */
+const MECHANISM_FIELD = { from: 12, to: 32 };
 /**
  * A ZMTP 3.1 greeting (RFC 37): signature, version, the NULL mechanism, and padding to 64 bytes.
  */
 const ZMTP_GREETING = Buffer.alloc(64);
 ZMTP_GREETING.set([0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 1]);
-ZMTP_GREETING.write('NULL', MECHANISM.from);
+ZMTP_GREETING.write('NULL', MECHANISM_FIELD.from);
 
 /** The security mechanism of a ZeroMQ socket, and the time that it took to find out. */
 export type MechanismProbe = { readonly mechanism: string; readonly tookMs: number };
@@ -18,7 +19,7 @@ export type MechanismProbe = { readonly mechanism: string; readonly tookMs: numb
  * behind some proxies.
  */
 export async function probeMechanism(endpoint: string): Promise<MechanismProbe | null> {
-  const { from, to } = MECHANISM;
+  const { from, to } = MECHANISM_FIELD;
   const startMs = performance.now();
   // Send only as much of the greeting as the peer needs to reveal its mechanism.
   const { received } = await exchange(
@@ -38,12 +39,13 @@ export type UnreachableReason = { readonly reason: string; readonly isCertain: b
 
 /** Probes a client endpoint over plain TCP to find out why no node replies there. */
 export async function diagnoseEndpoint(endpoint: string): Promise<UnreachableReason> {
-  const { received, code } = await exchange(endpoint, ZMTP_GREETING, (chunk) =>
-    SOCKET_TYPE.test(chunk),
+  const { received, errorCode } = await exchange(endpoint, ZMTP_GREETING, (bytes) =>
+    SOCKET_TYPE.test(bytes),
   );
-  const knownReason = CONNECT_ERRORS[code];
+  const knownReason = CONNECT_ERRORS[errorCode];
   if (knownReason !== undefined) return { reason: knownReason, isCertain: true };
-  if (code !== '') return { reason: `cannot connect to {at} (${code})`, isCertain: false };
+  if (errorCode !== '')
+    return { reason: `cannot connect to {at} (${errorCode})`, isCertain: false };
   if (received.length > 0 && received[0] !== '\xff') {
     return { reason: 'the service at {at} is not a raftmq node', isCertain: true };
   }
@@ -72,7 +74,7 @@ async function exchange(
   isComplete: (received: string) => boolean,
 ) {
   const parsed = parseEndpoint(endpoint);
-  if (typeof parsed === 'string') return { received: '', code: '' };
+  if (typeof parsed === 'string') return { received: '', errorCode: '' };
   const { host, port } = parsed;
   // ZeroMQ resolves host names to IPv4 addresses.
   const socket = connect({ host, port, family: isIP(host) || 4 });
@@ -84,9 +86,9 @@ async function exchange(
       received += chunk;
       if (isComplete(received)) break;
     }
-    return { received, code: '' };
+    return { received, errorCode: '' };
   } catch (reason) {
     const { syscall = 'read', code = '' } = reason as NodeJS.ErrnoException;
-    return { received, code: syscall === 'read' ? '' : code };
+    return { received, errorCode: syscall === 'read' ? '' : code };
   }
 }

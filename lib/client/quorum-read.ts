@@ -5,11 +5,11 @@ import { isAvailable, type NodePool } from './nodes.ts';
 import type { Result } from './request.ts';
 
 /** Followers may take twice as long as the leader to reply, plus this margin. */
-const GRACE_MS = 5;
+const FOLLOWER_GRACE_MS = 5;
 /** After a failed quorum check, reads rely on the leader's own check for this long. */
 const COOLDOWN_MS = 1000;
 /** The header of the largest msgpack fixmap, whose size is stored in its first byte. */
-const SHORT_MAP_MAX = 0x8f;
+const FIXMAP_HEADER_MAX = 0x8f;
 
 type RequestStatus = (connection: Connection) => Promise<Result>;
 
@@ -43,9 +43,11 @@ export class QuorumReadPlanner {
     const followers = voters.filter(
       (node) => node !== leader && node.quorumId !== null && isAvailable(node),
     );
-    const needed = Math.floor(voters.length / 2);
-    if (!leader.isVoter || needed === 0 || followers.length < needed) return null;
-    const fastest = followers.sort((a, b) => a.roundTripMs - b.roundTripMs).slice(0, needed);
+    const followersNeeded = Math.floor(voters.length / 2);
+    if (!leader.isVoter || followersNeeded === 0 || followers.length < followersNeeded) return null;
+    const fastest = followers
+      .sort((a, b) => a.roundTripMs - b.roundTripMs)
+      .slice(0, followersNeeded);
     return new QuorumCheck(fastest, this.#requestStatus, () => {
       this.#cooldownUntilMs = performance.now() + COOLDOWN_MS;
     });
@@ -54,7 +56,7 @@ export class QuorumReadPlanner {
 
 /** Checks the terms of the followers that form a quorum with the leader, for one batch of reads. */
 export class QuorumCheck {
-  readonly #ids: ReadonlyMap<Connection, number | null>;
+  readonly #quorumIds: ReadonlyMap<Connection, number | null>;
   readonly #requestStatus: RequestStatus;
   readonly #onFailure: () => void;
   readonly #terms = new Map<Connection, unknown>();
@@ -66,26 +68,28 @@ export class QuorumCheck {
     requestStatus: RequestStatus,
     onFailure: () => void,
   ) {
-    this.#ids = new Map(followers.map((node) => [node, node.quorumId]));
+    this.#quorumIds = new Map(followers.map((node) => [node, node.quorumId]));
     this.#requestStatus = requestStatus;
     this.#onFailure = onFailure;
   }
 
   /** Returns the frame of a read with the followers' IDs appended as its `quorum` argument. */
   addQuorumTo(frame: Uint8Array): Uint8Array {
-    if ((frame[0] as number) >= SHORT_MAP_MAX) return frame;
-    const extended = packAfter(frame, ['quorum', [...this.#ids.values()]]);
+    if ((frame[0] as number) >= FIXMAP_HEADER_MAX) return frame;
+    const extended = packAfter(frame, ['quorum', [...this.#quorumIds.values()]]);
     (extended[0] as number) += 1;
     return extended;
   }
 
   /**
-   * Queries the followers. Call it after the reads have started, because an earlier term proves
-   * nothing.
+   * Queries the followers. Call it after the reads have started, because a term that was reported
+   * before a read does not rule out a newer leader.
    */
   start(): void {
     this.#startedAtMs = performance.now();
-    this.#replies = Promise.all([...this.#ids].map((node) => this.#fetchTerm(...node)));
+    this.#replies = Promise.all(
+      [...this.#quorumIds].map(([node, id]) => this.#fetchTerm(node, id)),
+    );
   }
 
   async #fetchTerm(node: Connection, id: number | null): Promise<void> {
@@ -98,9 +102,9 @@ export class QuorumCheck {
 
   /** Resolves to true if every follower reports `term` in time. */
   async confirmsTerm(term: unknown): Promise<boolean> {
-    const nodes = [...this.#ids.keys()];
+    const nodes = [...this.#quorumIds.keys()];
     if (this.#terms.size < nodes.length) {
-      const waitMs = GRACE_MS + performance.now() - this.#startedAtMs;
+      const waitMs = FOLLOWER_GRACE_MS + performance.now() - this.#startedAtMs;
       await Promise.race([this.#replies, pause(waitMs, null, { ref: false })]);
     }
     if (nodes.every((node) => this.#terms.get(node) === term)) return true;

@@ -51,6 +51,6 @@ const BACKOFF_MS_MAX = 400;
  * [0, 1).
  */
 export function backoffMs(attempt: number, random: number): number {
-  const ms = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(attempt - 1, 10));
-  return ms * (0.5 + 0.5 * random);
+  const delayMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(attempt - 1, 10));
+  return delayMs * (0.5 + 0.5 * random);
 }

@@ -11,7 +11,7 @@ import { warn } from './warning.ts';
  * The number of replies that a node keeps per session. A write is held back while it is further
  * than this ahead of the oldest unanswered one.
  */
-const WINDOW = 1024;
+const REPLY_WINDOW = 1024;
 const RENEWALS_PER_TTL = 3;
 /** Node.js fires a timer with a longer delay immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -30,6 +30,7 @@ type OpenSession = {
   reportedAcked: number;
   /** The sequence numbers above `acked` that will not be resent either. */
   readonly settled: Set<number>;
+  /** Whether a write has succeeded since the renewal timer last fired. */
   wasUsed: boolean;
   readonly timer: NodeJS.Timeout;
 };
@@ -52,7 +53,7 @@ export class SessionManager {
   #isOpening = false;
   /** False if sessions are disabled, or the cluster does not support them. */
   #isEnabled: boolean;
-  #timer: NodeJS.Timeout | undefined;
+  #openRetryTimer: NodeJS.Timeout | undefined;
 
   constructor(isEnabled: boolean, context: SessionManagerContext) {
     this.#isEnabled = isEnabled;
@@ -72,13 +73,14 @@ export class SessionManager {
       return null;
     }
     const { id: session, reportedAcked, acked } = current;
-    if (current.nextSeq > acked + WINDOW) return null;
+    if (current.nextSeq > acked + REPLY_WINDOW) return null;
     const seq = current.nextSeq++;
     if (acked === reportedAcked) return { session, seq };
     current.reportedAcked = acked;
     return { session, seq, acked };
   }
 
+  /** Holds a write until a sequence number is available. */
   wait(pending: ClientRequest): void {
     this.#waiting.add(pending);
   }
@@ -93,14 +95,14 @@ export class SessionManager {
     const current = this.#current;
     if (current === null || current.id !== session) return;
     if (succeeded) current.wasUsed = true;
-    const wasFull = current.nextSeq > current.acked + WINDOW;
+    const wasFull = current.nextSeq > current.acked + REPLY_WINDOW;
     if (seq === current.acked + 1) current.acked = seq;
     else current.settled.add(seq);
     while (current.settled.size > 0 && current.settled.delete(current.acked + 1))
       current.acked += 1;
     // A microtask runs after the whole batch of replies has settled, but before their callers can
     // submit new writes.
-    if (wasFull && current.nextSeq <= current.acked + WINDOW)
+    if (wasFull && current.nextSeq <= current.acked + REPLY_WINDOW)
       queueMicrotask(() => this.#assignWaiting());
   }
 
@@ -125,7 +127,7 @@ export class SessionManager {
   async close(isReachable: boolean): Promise<void> {
     const current = this.#current;
     this.#isEnabled = false;
-    clearTimeout(this.#timer);
+    clearTimeout(this.#openRetryTimer);
     if (!current) return;
     this.#discard();
     if (!isReachable) return;
@@ -189,7 +191,7 @@ export class SessionManager {
       else pending.lastError = reply;
     }
     // Any write that is still waiting will trigger another attempt to open a session.
-    this.#timer = setTimeout(() => this.#assignWaiting(), OPEN_RETRY_MS);
+    this.#openRetryTimer = setTimeout(() => this.#assignWaiting(), OPEN_RETRY_MS);
   }
 
   #start(id: number, ttl: number): void {
@@ -230,16 +232,16 @@ export class SessionManager {
 }
 
 /** The header of the largest msgpack fixmap, whose size is stored in its first byte. */
-const SHORT_MAP_MAX = 0x8f;
+const FIXMAP_HEADER_MAX = 0x8f;
 
 /** Appends the session fields to an encoded request that has none. */
 function appendSessionFields(frame: Uint8Array, sessionFields: RequestRouting): Uint8Array {
   const header = (frame[0] as number) + Object.keys(sessionFields).length;
-  if (header > SHORT_MAP_MAX)
+  if (header > FIXMAP_HEADER_MAX)
     return rewriteFrame(frame, (fields) => ({ ...fields, ...sessionFields }));
-  const longer = Buffer.concat([frame, pack(sessionFields).subarray(1)]);
-  longer[0] = header;
-  return longer;
+  const extended = Buffer.concat([frame, pack(sessionFields).subarray(1)]);
+  extended[0] = header;
+  return extended;
 }
 
 /**

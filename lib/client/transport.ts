@@ -54,7 +54,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   readonly #dispatcher: Dispatcher;
   readonly watches: WatchManager;
   #isClosed = false;
-  #timer: NodeJS.Timeout | undefined;
+  #pollTimer: NodeJS.Timeout | undefined;
   #hasNewRequests = false;
   #isIdle = true;
   #polledAtMs = Number.NEGATIVE_INFINITY;
@@ -118,7 +118,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   async close(): Promise<void> {
     const watchesClosed = this.watches.close();
     this.#isClosed = true;
-    clearTimeout(this.#timer);
+    clearTimeout(this.#pollTimer);
     if (this.#outageTimer !== null) clearTimeout(this.#outageTimer);
     await this.#dispatcher.close();
     const closed = Promise.all([watchesClosed, this.#nodes.close()]);
@@ -172,9 +172,9 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     this.#scheduleOutageCheck();
     if (!this.#isIdle || this.#isClosed) return;
     this.#isIdle = false;
-    const sinceMs = performance.now() - this.#polledAtMs;
-    if (sinceMs >= this.#settings.silenceMs) this.#poll();
-    else this.#schedulePoll(this.#settings.silenceMs - sinceMs);
+    const elapsedMs = performance.now() - this.#polledAtMs;
+    if (elapsedMs >= this.#settings.silenceMs) this.#poll();
+    else this.#schedulePoll(this.#settings.silenceMs - elapsedMs);
   }
 
   /** Polls all nodes after an event that suggests a leader change. */
@@ -203,7 +203,8 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
         (reason: unknown) => {
           if (!(reason instanceof RaftmqError)) throw reason;
           if (!isSameEpoch() || reason.code === 'TIMEOUT') return;
-          // Every key may request the status, so the node has no valid key for this connection.
+          // Any authenticated client may request the status, so the node no longer accepts the
+          // credentials of this connection.
           if (reason.code === 'UNAUTHORIZED') connection.redial();
           // The node is alive but not ready to report its status.
           else this.#retryStatus(connection);
@@ -214,10 +215,10 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
 
   /** Starts a timer that marks the node unresponsive unless a message arrives from it first. */
   #startResponseTimer(connection: Connection, isSameEpoch: () => boolean): NodeJS.Timeout {
-    const sinceMs = performance.now();
+    const startedAtMs = performance.now();
     const check = (): void => {
       connection.polledInEpoch = null; // Allow the next poll to send another request.
-      const isUnresponsive = isSameEpoch() && connection.lastContactAtMs < sinceMs;
+      const isUnresponsive = isSameEpoch() && connection.lastContactAtMs < startedAtMs;
       if (this.#isClosed || !isUnresponsive) return;
       connection.isUnresponsive = true;
       this.#dispatcher.onUnresponsive(connection);
@@ -234,8 +235,8 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   }
 
   #schedulePoll(ms: number): void {
-    clearTimeout(this.#timer);
-    if (!this.#isClosed) this.#timer = setTimeout(() => runOrWarn(() => this.#poll()), ms);
+    clearTimeout(this.#pollTimer);
+    if (!this.#isClosed) this.#pollTimer = setTimeout(() => runOrWarn(() => this.#poll()), ms);
   }
 
   #poll(): void {
@@ -257,20 +258,23 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
 
   /** Returns the preferred node, the nodes with requests in flight, and the unverified nodes. */
   #nodesToPoll(): Iterable<Connection> {
-    const next = this.#nodes.choose() ?? [];
-    return new Set([next, this.#dispatcher.connectionsInUse(), this.#nodes.unverified()].flat());
+    const preferred = this.#nodes.choose() ?? [];
+    return new Set(
+      [preferred, this.#dispatcher.connectionsInUse(), this.#nodes.unverified()].flat(),
+    );
   }
 
   #onStatus(connection: Connection, status: Status): void {
     connection.supportsMultiRequest = status.packed === true;
     connection.quorumId = status.quorumId ?? null;
-    const previous = this.#nodes.cluster.clusterId;
+    const previousClusterId = this.#nodes.cluster.clusterId;
     this.#nodes.updateFromStatus(connection, status);
     const { clusterMatch } = connection;
     if (clusterMatch === 'unknown') this.#retryStatus(connection);
     else connection.statusRetries = 0;
     // Nodes that were matched by cluster name alone must be checked against the new ID.
-    if (this.#nodes.cluster.clusterId !== previous) this.#requestStatuses(this.#nodes.connected());
+    if (this.#nodes.cluster.clusterId !== previousClusterId)
+      this.#requestStatuses(this.#nodes.connected());
     // Queued requests may be able to proceed, or may have to fail.
     this.#dispatcher.scheduleFlush();
     if (clusterMatch !== 'same') return;

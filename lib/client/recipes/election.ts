@@ -10,8 +10,8 @@ export type ElectionLeader<Value = unknown> = {
 };
 
 /**
- * Elects one leader among application processes. When it resigns or expires, the next candidate
- * takes over.
+ * Elects one leader among application processes. When the leader resigns or its lease expires,
+ * the next candidate takes over.
  */
 export class Election<Value = unknown> {
   readonly #client: RecipeClient;

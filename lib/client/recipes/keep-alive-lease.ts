@@ -6,7 +6,7 @@ import { clientError, type RequestOptions } from '../request.ts';
  * The safety margin for clock drift between this process and the cluster. Real drift is far
  * smaller.
  */
-const CLOCK_DRIFT = 0.01;
+const CLOCK_DRIFT_RATIO = 0.01;
 /**
  * A lease is renewed this many times per TTL. The interval is capped, because a TTL can exceed the
  * range of a timer.
@@ -22,7 +22,9 @@ export interface LeaseClient {
 }
 
 export type LeaseClock = {
+  /** Reads the monotonic clock, in milliseconds. */
   readonly now: () => number;
+  /** Reads the wall clock, in milliseconds. */
   readonly wall: () => number;
   /** Runs `task` once after `ms`. Returns a function that cancels it. */
   readonly after: (ms: number, task: () => void) => () => void;
@@ -117,7 +119,7 @@ export class KeepAliveLease {
   }
 
   get #remainingMs(): number {
-    return this.#ttlMs * (1 - CLOCK_DRIFT) - this.#msSinceRenewal();
+    return this.#ttlMs * (1 - CLOCK_DRIFT_RATIO) - this.#msSinceRenewal();
   }
 
   #checkExpiry(): void {

@@ -24,6 +24,7 @@ const DEFAULT_TTL_MS = 10_000;
 export class WaitQueue {
   readonly prefix: string;
   readonly #client: RecipeClient;
+  /** The first segment of the keys, and the operation name in errors: `locks` or `elections`. */
   readonly #kind: string;
 
   /** @throws {RaftmqError} If `name` cannot be part of a key. */
@@ -36,16 +37,17 @@ export class WaitQueue {
     this.prefix = `${kind}/${encodeURIComponent(name)}/`;
   }
 
+  /** Joins the queue with a key that holds `value`, and waits until that key is the oldest. */
   async acquire(value: unknown, options: WaitOptions): Promise<Lock> {
     checkOptionNames(this.#kind, options, ['ttlMs', 'signal']);
     const { ttlMs = DEFAULT_TTL_MS, signal } = options;
     signal?.throwIfAborted();
     const lease = await this.#client.lease(ttlMs);
-    const cancelled = signal ? AbortSignal.any([lease.signal, signal]) : lease.signal;
+    const abortSignal = signal ? AbortSignal.any([lease.signal, signal]) : lease.signal;
     const key = `${this.prefix}${lease.id}`;
     try {
       const { rev: fence } = await this.#client.put(key, value, { lease: lease.id });
-      await this.#waitUntilFirst(key, fence, cancelled);
+      await this.#waitUntilFirst(key, fence, abortSignal);
       return new Lock(key, fence, lease);
     } catch (reason) {
       await lease.close();
@@ -53,13 +55,14 @@ export class WaitQueue {
     }
   }
 
+  /** Returns the entry of the current holder, or null if the queue is empty. */
   async first(): Promise<KeyValue | null> {
     return (await this.#listWaiters())[0] ?? null;
   }
 
-  async #waitUntilFirst(key: string, fence: number, cancelled: AbortSignal): Promise<void> {
+  async #waitUntilFirst(key: string, fence: number, abortSignal: AbortSignal): Promise<void> {
     for (;;) {
-      cancelled.throwIfAborted();
+      abortSignal.throwIfAborted();
       const waiters = await this.#listWaiters();
       if (!waiters.some((waiter) => waiter.key === key)) {
         throw clientError(
@@ -69,8 +72,8 @@ export class WaitQueue {
         );
       }
       const predecessor = waiters.filter(({ created }) => created < fence).at(-1);
-      if (predecessor === undefined) return cancelled.throwIfAborted();
-      await this.#waitForDeletion(predecessor, cancelled);
+      if (predecessor === undefined) return abortSignal.throwIfAborted();
+      await this.#waitForDeletion(predecessor, abortSignal);
     }
   }
 

@@ -17,6 +17,7 @@ export type RevisionRange = {
   readonly after: number;
   readonly upTo: number;
   readonly changes: readonly Change[];
+  /** The size of the event that carried the range. */
   readonly bytes: number;
 };
 
@@ -38,8 +39,8 @@ export function extractPrefixRanges(
     return [];
   const change = (deleted === true ? { rev, key, deleted } : { rev, key, value }) as Change;
   return after.flatMap((pair: unknown) => {
-    const [prefixBytes, before] = Array.isArray(pair) ? pair : [];
-    return createPrefixRange(bytePrefix(key, prefixBytes), before, rev, [change], bytes);
+    const [prefixBytes, afterRev] = Array.isArray(pair) ? pair : [];
+    return createPrefixRange(bytePrefix(key, prefixBytes), afterRev, rev, [change], bytes);
   });
 }
 

@@ -56,7 +56,8 @@ export class EventSubscriber {
   #dialledAtMs = Number.NEGATIVE_INFINITY;
   /** The time by which the next progress notification must arrive. */
   #deadlineMs = Number.POSITIVE_INFINITY;
-  #rev = 0;
+  /** The highest revision in the node's progress notifications. */
+  #publisherRev = 0;
   /** A revision that the cluster had reached at `atMs` but this node had not. */
   #behind: { readonly rev: number; readonly atMs: number } | null = null;
 
@@ -78,13 +79,13 @@ export class EventSubscriber {
 
   /** Records a revision that some node reported in its status. */
   observeClusterRev(rev: number, nowMs: number): void {
-    if (rev > this.#rev) this.#behind ??= { rev, atMs: nowMs };
+    if (rev > this.#publisherRev) this.#behind ??= { rev, atMs: nowMs };
   }
 
   /** Switches to another node if this one is unresponsive or lagging. Call it periodically. */
   checkPublisher(nowMs: number): void {
     if (this.#prefixes.size === 0 || this.#isDialling) return;
-    if (this.#behind && this.#behind.rev <= this.#rev) this.#behind = null;
+    if (this.#behind && this.#behind.rev <= this.#publisherRev) this.#behind = null;
     const isBehind = this.#behind !== null && nowMs - this.#behind.atMs >= LAG_TIMEOUT_MS;
     const shouldSwitch = this.#source === null || nowMs >= this.#deadlineMs || isBehind;
     if (shouldSwitch && nowMs - this.#dialledAtMs >= REDIAL_MS) this.#dial(nowMs).catch(warn);
@@ -114,7 +115,7 @@ export class EventSubscriber {
     if (next === null || this.#prefixes.size === 0) return;
     this.publisher = next;
     this.#behind = null;
-    this.#rev = 0;
+    this.#publisherRev = 0;
     this.#deadlineMs = performance.now() + CONNECT_TIMEOUT_MS;
     this.#source = new EventSource({
       endpoint: next.events,
@@ -148,14 +149,14 @@ export class EventSubscriber {
     return this.#isUnbatched ? [...topics, keyTopic(prefix)] : topics;
   }
 
-  #onProgress({ rev, every, history, batches }: { readonly [member: string]: unknown }): void {
+  #onProgress({ rev, every, history, batches }: { readonly [field: string]: unknown }): void {
     const clusterId = this.#options.clusterId();
     this.#isSameCluster = clusterId === null || history === clusterId;
     if (!this.#isSameCluster) {
       this.#deadlineMs = 0;
       return;
     }
-    if (typeof rev === 'number') this.#rev = Math.max(this.#rev, rev);
+    if (typeof rev === 'number') this.#publisherRev = Math.max(this.#publisherRev, rev);
     if (batches !== true && !this.#isUnbatched) {
       this.#isUnbatched = true;
       this.#source?.subscribe([...this.#prefixes].map(keyTopic));
@@ -173,7 +174,7 @@ function pickNextPublisher(
   previous: PublisherAddress | null,
 ): PublisherAddress | null {
   const usable = known.filter(({ events }) => validateEndpoint(events) === null);
-  const inOrder = usable.sort((a, b) => a.id - b.id);
-  if (previous === null) return inOrder[Math.floor(Math.random() * inOrder.length)] ?? null;
-  return inOrder.find(({ id }) => id > previous.id) ?? inOrder[0] ?? null;
+  const sortedById = usable.sort((a, b) => a.id - b.id);
+  if (previous === null) return sortedById[Math.floor(Math.random() * sortedById.length)] ?? null;
+  return sortedById.find(({ id }) => id > previous.id) ?? sortedById[0] ?? null;
 }

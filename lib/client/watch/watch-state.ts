@@ -48,6 +48,7 @@ export type WatchStateOptions = Omit<WatchSettings, 'prefix' | 'signal'> & {
   readonly onFailure: (errorReply: ClientErrorReply) => void;
 };
 
+/** A watch that receives no events for this long queries for changes. */
 export const IDLE_POLL_MS = 1000;
 /** The time to wait for the events of a known revision before querying for them. */
 const EVENT_GRACE_MS = 500;
@@ -57,7 +58,9 @@ const PAGE_MAX = 10_000;
 
 /** A scan of all keys in progress. `oldest` is null for the initial scan. */
 type KeyScan = {
+  /** The revision of the first page, or null until that page arrives. */
   rev: number | null;
+  /** The key at which the next page starts. */
   from?: string;
   readonly oldest: number | null;
   /** The highest revision at which a page was read. */
@@ -81,7 +84,7 @@ export class WatchState {
   #sequencer: ChangeSequencer | null;
   #scan: KeyScan | null = null;
   /** The revision that must be delivered before the initial keys are complete. */
-  #readyAt: number | null = null;
+  #readyAtRev: number | null = null;
   #isQueryInFlight = false;
   #hasFailed = false;
   #bufferedBytes = 0;
@@ -91,7 +94,7 @@ export class WatchState {
   /** Set after a failed query, because no node may have the revision that an event announced. */
   #needsLinearizableRead = false;
   /** A revision that the cluster had reached at `atMs` but this watch had not. */
-  #late: { readonly rev: number; readonly atMs: number } | null = null;
+  #behind: { readonly rev: number; readonly atMs: number } | null = null;
 
   constructor(options: WatchStateOptions) {
     this.#options = options;
@@ -120,7 +123,7 @@ export class WatchState {
    */
   observeClusterRev(rev: number, nowMs: number): void {
     const deliveredRev = this.deliveredRev;
-    if (deliveredRev !== null && rev > deliveredRev) this.#late ??= { rev, atMs: nowMs };
+    if (deliveredRev !== null && rev > deliveredRev) this.#behind ??= { rev, atMs: nowMs };
   }
 
   /** Records that the consumer has read `bytes` of the delivered items. */
@@ -142,12 +145,16 @@ export class WatchState {
     if (this.#scan) return this.#createQuery('Keys', { from: this.#scan.from }, this.#scan.rev);
     if (!this.#sequencer)
       return this.#createQuery('CurrentRev', { since: Number.MAX_SAFE_INTEGER }, null);
-    const { deliveredRev: since, latestRev: onRange } = this.#sequencer;
-    if (this.#late && this.#late.rev <= since) this.#late = null;
-    if (this.#late && nowMs - this.#late.atMs >= EVENT_GRACE_MS)
-      this.#sequencer.observeRev(this.#late.rev);
-    if (onRange > since)
-      return this.#createQuery('Changes', { since }, this.#needsLinearizableRead ? null : onRange);
+    const { deliveredRev: since, latestRev } = this.#sequencer;
+    if (this.#behind && this.#behind.rev <= since) this.#behind = null;
+    if (this.#behind && nowMs - this.#behind.atMs >= EVENT_GRACE_MS)
+      this.#sequencer.observeRev(this.#behind.rev);
+    if (latestRev > since)
+      return this.#createQuery(
+        'Changes',
+        { since },
+        this.#needsLinearizableRead ? null : latestRev,
+      );
     if (nowMs - this.#lastContactAtMs < IDLE_POLL_MS) return null;
     this.#lastContactAtMs = nowMs;
     return this.#createQuery('Changes', { since }, null);
@@ -187,7 +194,8 @@ export class WatchState {
       this.#sequencer = this.#createSequencer(reply.at);
       this.#lastContactAtMs = nowMs;
     }
-    // A linearizable read sees every revision of this cluster, so `since` must come from another.
+    // A linearizable read sees every revision of this cluster, so `since` must come from another
+    // cluster.
     else if (atLeast === null && reply.at < since) this.#onFutureRev(since, reply.at);
     else this.#onChanges(since, reply as ChangesResult);
   }
@@ -251,18 +259,19 @@ export class WatchState {
       return;
     }
     this.#scan = null;
-    const onRange = this.#sequencer?.latestRev ?? rev;
+    const latestRev = this.#sequencer?.latestRev ?? rev;
     this.#sequencer = this.#createSequencer(rev);
-    this.#sequencer.observeRev(Math.max(onRange, scan.at));
-    if (oldest === null) this.#readyAt = scan.at;
+    this.#sequencer.observeRev(Math.max(latestRev, scan.at));
+    if (oldest === null) this.#readyAtRev = scan.at;
     else this.#deliver({ reread: 'end', rev, oldest }, 0);
     this.#deliverReadyIfDue();
   }
 
   #deliverReadyIfDue(): void {
     const { deliveredRev } = this;
-    if (this.#readyAt === null || deliveredRev === null || deliveredRev < this.#readyAt) return;
-    this.#readyAt = null;
+    if (this.#readyAtRev === null || deliveredRev === null || deliveredRev < this.#readyAtRev)
+      return;
+    this.#readyAtRev = null;
     this.#deliver({ ready: true, rev: deliveredRev }, 0);
   }
 
@@ -283,6 +292,7 @@ export class WatchState {
   }
 }
 
+/** The estimated memory overhead of one object. */
 const OBJECT_BYTES = 64;
 
 function estimateChangeBytes(change: { readonly key: string; readonly value?: unknown }): number {

@@ -54,10 +54,11 @@ export class ActiveWatch implements Watch<AnyItem> {
   readonly #onConsumed: () => void;
   #resolveReady: (rev: number) => void = () => {};
   #rejectReady: (reason: RaftmqError) => void = () => {};
-  #items: [AnyItem, number][] = [];
+  #items: [item: AnyItem, bytes: number][] = [];
   /** The number of items at the start of `#items` that have been consumed. */
   #consumedCount = 0;
   #waiters: (() => void)[] = [];
+  /** How the watch ended: with an error or normally. Null while it is open. */
   #end: { readonly reason: unknown } | 'done' | null = null;
   /** The last consumed revision. It does not advance during a key scan. */
   #rev: number | null;

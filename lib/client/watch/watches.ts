@@ -50,7 +50,7 @@ export class WatchManager {
   open<T extends AnyItem = Change>(options: WatchOptions): Watch<T> {
     const settings = resolveWatchOptions(options);
     const { signal } = settings;
-    const watch: ActiveWatch = new ActiveWatch(settings, () => this.#pump(watch));
+    const watch: ActiveWatch = new ActiveWatch(settings, () => this.#sendNextQuery(watch));
     const close = (): void => watch.close();
     if (this.#isClosed) watch.fail(clientError('watch', 'CLOSED', 'the client is closed'));
     else if (signal?.aborted) close();
@@ -109,18 +109,18 @@ export class WatchManager {
 
   #tick(): void {
     this.#subscriber.checkPublisher(performance.now());
-    for (const watch of this.#all()) this.#pump(watch);
+    for (const watch of this.#all()) this.#sendNextQuery(watch);
   }
 
   #onRange({ prefix, range }: PrefixRange): void {
     const now = performance.now();
     for (const watch of this.#byPrefix.get(prefix) ?? []) {
       watch.state.onRange(range, now);
-      this.#pump(watch);
+      this.#sendNextQuery(watch);
     }
   }
 
-  #pump(watch: ActiveWatch): void {
+  #sendNextQuery(watch: ActiveWatch): void {
     const query = watch.hasEnded ? null : watch.state.nextQuery(performance.now());
     if (query !== null) this.#runQuery(watch, query).catch(warn);
   }
@@ -129,7 +129,7 @@ export class WatchManager {
     const reply = (await this.#request(query.op, query.args)) as WatchQueryReply;
     watch.state.onQueryReply(query, reply, performance.now());
     watch.resolveReadyIfKnown();
-    this.#pump(watch);
+    this.#sendNextQuery(watch);
   }
 
   async #fetchPublishers(): Promise<readonly PublisherAddress[]> {

@@ -49,6 +49,31 @@ test('the client follows a NOT_LEADER redirect to a node that it did not know', 
   t.is(two.requests.length, 2);
 });
 
+test('a NOT_LEADER redirect clears the cooldown of the node that it names', async (t) => {
+  const cluster = await start(t, 3);
+  const [one, two] = cluster.nodes as [FakeNode, FakeNode, FakeNode];
+  await Promise.all(cluster.nodes.map((node) => node.nextRequest('status')));
+  await waitForLeaderDiscovery(cluster);
+  const redirectOnce = (from: FakeNode, to: FakeNode): void => {
+    from.behaviour = ({ op }) => {
+      if (op !== 'put' || from.requests.length > 1) return undefined;
+      from.store.leader = to.id;
+      return fakeErrorReply('NOT_LEADER', 'not the leader', { id: to.id, client: to.endpoint });
+    };
+  };
+  // Node 1 enters a cooldown when it redirects. If that cooldown outlasted the redirect back to
+  // node 1, the client would prefer node 3.
+  redirectOnce(one, two);
+  redirectOnce(two, one);
+
+  await cluster.client.put('a', 1);
+
+  t.deepEqual(
+    cluster.nodes.map(({ requests }) => requests.length),
+    [2, 1, 0],
+  );
+});
+
 test('a client with follow: false ignores redirects to other endpoints', async (t) => {
   const { nodes, client } = await start(t, 2, { known: 1, follow: false });
   await client.get('a'); // Connect before the timeout starts.

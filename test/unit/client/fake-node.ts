@@ -18,12 +18,14 @@ export type FakeReply = { readonly [field: string]: unknown };
  */
 export type Behaviour = (request: FakeRequest) => FakeReply | 'silent' | 'die' | undefined;
 
+/** A stored value and its metadata. */
 type Cell = { value: unknown; rev: number; created: number; version: number };
 
 /** The state that all nodes of a fake cluster share, in place of consensus. */
 export class FakeStore {
   readonly cells = new Map<string, Cell>();
   cluster = 'fake';
+  /** The cluster ID, under its wire name. */
   history: number | undefined;
   leader: number | null = 1;
   term = 1;
@@ -106,13 +108,13 @@ export class FakeStore {
 
   #cas(key: string, expect: FakeReply, value: unknown): FakeReply {
     const cell = this.cells.get(key);
-    const holds =
+    const isMatch =
       'absent' in expect
         ? cell === undefined
         : 'rev' in expect
           ? cell?.rev === expect['rev']
           : JSON.stringify(cell?.value) === JSON.stringify(expect['value']);
-    if (holds) return { ...this.#put(key, value), swapped: true };
+    if (isMatch) return { ...this.#put(key, value), swapped: true };
     const current = cell === undefined ? {} : { current: cell.value };
     return { ok: true, swapped: false, ...current, rev: this.rev, index: this.rev };
   }
@@ -131,9 +133,9 @@ export class FakeStore {
   #status(node: number): FakeReply {
     const { cluster, history, term, leader } = this;
     const role = leader === node ? 'leader' : 'follower';
-    const known = history === undefined ? {} : { history };
+    const clusterIdField = history === undefined ? {} : { history };
     const packed = this.supportsMultiRequest ? { packed: true } : {};
-    return { node, cluster, ...known, role, term, leader, version: '0', ...packed };
+    return { node, cluster, ...clusterIdField, role, term, leader, version: '0', ...packed };
   }
 }
 

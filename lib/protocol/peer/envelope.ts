@@ -60,7 +60,9 @@ function createBodyCodec<T extends { readonly length: number }>(
       const items = read(fields.takeBody() ?? NO_BYTES, count, fields);
       if (typeof items === 'string') throw new is.FieldError(items);
       if (items.length === count) return items;
-      throw new is.FieldError(`expected ${count} ${noun} in the body, found ${items.length}`);
+      throw new is.FieldError(
+        `wrong number of ${noun} in the body: expected ${count}, found ${items.length}`,
+      );
     },
   };
 }

@@ -50,11 +50,11 @@ export function decodeItems(
     const internalId = batch.readUIntLE(at, 6);
     const end = at + HEADER_BYTES + batch.readUInt32LE(at + 6);
     if (end > batch.length) return `item ${items.length} of the batch is truncated`;
-    if (items.length === count) return `the batch has more than ${count} items`;
+    if (items.length === count) return `too many items in the batch: expected ${count}`;
     items.push({ internalId, frame: batch.subarray(at + HEADER_BYTES, end) });
     at = end;
   }
   return items.length === count
     ? items
-    : `expected ${count} items in the batch, found ${items.length}`;
+    : `wrong number of items in the batch: expected ${count}, found ${items.length}`;
 }

@@ -42,7 +42,7 @@ function createKeys(t: ExecutionContext) {
   return { outputDirectory, keys, clientFile: join(outputDirectory, 'alice.key_secret') };
 }
 
-function problems(t: ExecutionContext, action: () => unknown): readonly string[] {
+function captureProblems(t: ExecutionContext, action: () => unknown): readonly string[] {
   return t.throws(action, { instanceOf: ConfigError })?.problems ?? [];
 }
 
@@ -185,15 +185,15 @@ const MISTAKES: Readonly<Record<string, readonly [(fixture: KeyFixture) => unkno
     /invalid key name "\.\.\/x"/,
   ],
 };
-for (const [what, [act, expected]] of Object.entries(MISTAKES)) {
-  test(`the error names the problem and reveals no secret for ${what}`, (t) => {
+for (const [description, [makeMistake, expected]] of Object.entries(MISTAKES)) {
+  test(`the error names the problem and reveals no secret for ${description}`, (t) => {
     const fixture = createKeys(t);
     const secrets = [fixture.clientFile, join(fixture.keys, 'cluster.key_secret')].map(
       (file) => /secret-key = "(.*)"/.exec(readFileSync(file, 'utf8'))?.[1] ?? '',
     );
-    const found = problems(t, () => act(fixture));
-    t.regex(found.join('\n'), expected);
-    for (const secret of secrets) t.false(found.join('\n').includes(secret.slice(0, 10)));
+    const problems = captureProblems(t, () => makeMistake(fixture));
+    t.regex(problems.join('\n'), expected);
+    for (const secret of secrets) t.false(problems.join('\n').includes(secret.slice(0, 10)));
   });
 }
 
@@ -204,7 +204,7 @@ test('readKeyring reports all problems together and ignores unrelated files', (t
   }
   t.is(readKeyring(keys).clients.size, 1);
   for (const name of ['a b.key', 'c.key']) writeFileSync(join(keys, 'clients', name), '');
-  t.is(problems(t, () => readKeyring(keys)).length, 2);
+  t.is(captureProblems(t, () => readKeyring(keys)).length, 2);
 });
 
 test('the keyring poller reports added and removed keys, and reports an error only once', async (t) => {
@@ -271,8 +271,8 @@ zmq.auth.create_certificates(directory + '/py', 'bob')`;
   ]);
   const { pair } = readClientCredentials(clientFile);
   const { cluster } = readKeyring(keys);
-  const read = `${stdout}`.trim().split(' ');
-  t.deepEqual(read, [pair.publicKey, pair.secretKey, cluster.publicKey], `${stderr}`);
+  const printedKeys = `${stdout}`.trim().split(' ');
+  t.deepEqual(printedKeys, [pair.publicKey, pair.secretKey, cluster.publicKey], `${stderr}`);
 
   addClient(keys, 'bob', 'admin', {
     publicFile: join(outputDirectory, 'py/bob.key'),

@@ -95,8 +95,8 @@ test('only simple puts and gets take the fast path, with or without a session', 
 });
 
 test('FastRequestEncoder encodes the same request as encodeRequest, or declines', (t) => {
-  const requests = new FastRequestEncoder();
-  const input: [op: string, args: object, routing?: RequestRouting, isFastPath?: false][] = [
+  const encoder = new FastRequestEncoder();
+  const cases: [op: string, args: object, routing?: RequestRouting, isFastPath?: false][] = [
     ['put', { key: 'a', value: { b: [1] } }],
     ['get', { key: 'é' }],
     ['put', { key: 'k'.repeat(300), value: null }, { session: 2 ** 40, seq: 1 }],
@@ -113,8 +113,8 @@ test('FastRequestEncoder encodes the same request as encodeRequest, or declines'
     ['put', { key: 5, value: 1 }, {}, false],
     ['put', { key: 'a', value: { b: () => 1 } }, {}, false],
   ];
-  for (const [i, [op, args, routing = NO_ROUTING, isFastPath = true]] of input.entries()) {
-    const written = requests.encode(i, op, { ...args }, routing);
+  for (const [i, [op, args, routing = NO_ROUTING, isFastPath = true]] of cases.entries()) {
+    const written = encoder.encode(i, op, { ...args }, routing);
     const expected = isFastPath
       ? unpackMap(encodeRequest(i, op, { ...args }, undefined, routing))
       : null;
@@ -123,39 +123,39 @@ test('FastRequestEncoder encodes the same request as encodeRequest, or declines'
 });
 
 test('FastReplyWriter writes the same bytes as encodeReply', (t) => {
-  const replies = new FastReplyWriter();
+  const writer = new FastReplyWriter();
   const value = pack({ a: 'x'.repeat(300) });
   const found = Object.assign(new FastGetResult(), {
-    bytes: Buffer.concat([NOISE, value]),
+    bytes: Buffer.concat([BYTES_BEFORE_VALUE, value]),
     valueStart: 5,
   });
-  const edges = [0, 1, 7, 8, 16, 31, 32, 47].flatMap((bits) => [2 ** bits - 1, 2 ** bits]);
-  for (const count of edges) {
+  const boundaries = [0, 1, 7, 8, 16, 31, 32, 47].flatMap((bits) => [2 ** bits - 1, 2 ** bits]);
+  for (const count of boundaries) {
     const id = count % 2 ** 32;
-    replies.writePut(id, count, count + 1);
-    const written = replies.flush();
+    writer.writePut(id, count, count + 1);
+    const written = writer.flush();
     t.deepEqual(written, encodeReply(id, { ok: true, rev: count, index: count + 1 }));
     const cached = pack({ ok: true, rev: new Raw(packPortable(count)), index: 1 });
     const buffer = Buffer.alloc(REPLY_BYTES_MAX);
     t.deepEqual(buffer.subarray(0, writeCachedPutReply(buffer, 0, count, 1)), cached);
     Object.assign(found, { rev: count, created: 1, version: count });
-    replies.writeFound(id, found, count);
-    replies.writeNotFound(id, count);
+    writer.writeFound(id, found, count);
+    writer.writeNotFound(id, count);
     const numbers = { rev: count, created: 1, version: count, at: count };
     const expected = [
       encodeReply(id, { ok: true, found: true, value: new Raw(value), ...numbers }),
       encodeReply(id, { ok: true, found: false, at: count }),
     ];
-    t.deepEqual(replies.flush(), Buffer.concat(expected));
-    const all = [written, ...expected, written];
-    t.deepEqual(decodeReplies(Buffer.concat(all)), all.map(decodeReply));
+    t.deepEqual(writer.flush(), Buffer.concat(expected));
+    const replies = [written, ...expected, written];
+    t.deepEqual(decodeReplies(Buffer.concat(replies)), replies.map(decodeReply));
     for (let end = 1; end < written.length; end += 1) {
       t.deepEqual(decodeReplies(written.subarray(0, end)), ['the value is truncated']);
     }
   }
 });
 
-const NOISE = Buffer.from('noise');
+const BYTES_BEFORE_VALUE = Buffer.from('noise');
 
 test('a request without a timeout defaults to 5 seconds', (t) => {
   t.is(decodeValid(encodeRequest(0, 'status', {})).timeoutMs, 5000);
@@ -204,7 +204,7 @@ test('a field that is nil or the undefined of msgpackr counts as omitted', (t) =
 });
 
 test('a reply echoes the request ID in the encoding that the client used', (t) => {
-  const echoed = (id: unknown, write: (value: unknown) => Buffer): Buffer => {
+  const replyTo = (id: unknown, write: (value: unknown) => Buffer): Buffer => {
     const request = decodeValid(write({ id, op: 'status' }));
     return encodeReply(request.id, { ok: true });
   };
@@ -217,8 +217,8 @@ test('a reply echoes the request ID in the encoding that the client used', (t) =
     Number.MAX_SAFE_INTEGER,
     2n ** 64n - 1n,
   ]) {
-    t.is(unpackAsMsgpackr(echoed(id, packAsMsgpackr)).id, id);
-    t.deepEqual(echoed(id, pack), pack({ id, ok: true }));
+    t.is(unpackAsMsgpackr(replyTo(id, packAsMsgpackr)).id, id);
+    t.deepEqual(replyTo(id, pack), pack({ id, ok: true }));
   }
 });
 
@@ -266,20 +266,20 @@ test('decodeRequest separates session, seq and acked from the arguments', (t) =>
   const request = decodeValid(pack(input));
   t.like(request, { session: 4, seq: 3, acked: 2 });
   t.deepEqual([...request.args.keys()], ['key']);
-  const outside = decodeValid(pack({ id: 1, op: 'put', acked: 2 }));
-  t.true(outside.args.has('acked'), 'outside a session, acked is an ordinary argument');
+  const withoutSession = decodeValid(pack({ id: 1, op: 'put', acked: 2 }));
+  t.true(withoutSession.args.has('acked'), 'outside a session, acked is an ordinary argument');
 });
 
 test('an oversized request is rejected on arrival, but not when read from the log', (t) => {
   const bytes = limits.valueBytes + REQUEST_OVERHEAD_BYTES;
-  const around = encodeRequest(1, 'put', { value: Buffer.alloc(300) }).length - 300 + 2 - 2;
-  const largest = encodeRequest(1, 'put', { value: Buffer.alloc(bytes - around) });
+  const overheadBytes = encodeRequest(1, 'put', { value: Buffer.alloc(300) }).length - 300;
+  const largest = encodeRequest(1, 'put', { value: Buffer.alloc(bytes - overheadBytes) });
   t.is(largest.length, bytes);
   t.is(decodeValid(largest).op, 'put');
-  const above = encodeRequest(1, 'put', { value: Buffer.alloc(bytes - around + 1) });
-  const refusal = decodeRequest(above, limits);
+  const oversized = encodeRequest(1, 'put', { value: Buffer.alloc(bytes - overheadBytes + 1) });
+  const refusal = decodeRequest(oversized, limits);
   t.like(refusal, { id: 1, refusal: { code: 'TOO_LARGE', outcome: 'rejected' } });
-  t.like(decodeRequest(above), { id: 1, op: 'put' }, 'limits do not apply to log entries');
+  t.like(decodeRequest(oversized), { id: 1, op: 'put' }, 'limits do not apply to log entries');
 });
 
 test('a reply embeds Raw values unchanged at any depth', (t) => {
@@ -368,8 +368,8 @@ test('history is a request field for built-in operations and an argument for cus
   t.is(request.history, history);
   t.deepEqual([...request.args.keys()], ['key']);
   t.is(decodeValid(pack({ id: 1, op: 'get', history: null })).history, null);
-  for (const wrong of ['x', 0, -1, 1.5]) {
-    const result = decodeRequest(pack({ id: 1, op: 'get', history: wrong }));
+  for (const invalidId of ['x', 0, -1, 1.5]) {
+    const result = decodeRequest(pack({ id: 1, op: 'get', history: invalidId }));
     t.like(result, { refusal: { code: 'BAD_REQUEST' } });
   }
   const custom = decodeValid(pack({ id: 1, op: 'visit', history: ['a'] }));
@@ -388,12 +388,16 @@ const heartbeat: Message<'Heartbeat'> = {
   round: 17,
 };
 
-const read = (event: object, at: Buffer = topic): PeerHeartbeat | string =>
-  decodeHeartbeat(at, pack(event), node2);
+const decodeAtNode2 = (event: object, eventTopic: Buffer = topic): PeerHeartbeat | string =>
+  decodeHeartbeat(eventTopic, pack(event), node2);
 const heartbeatEvent = { ...header, ...createHeartbeatFields(heartbeat, node1) };
 
 test('a heartbeat decodes both as a heartbeat and as an ordinary event', (t) => {
-  t.deepEqual(read(heartbeatEvent), { from: 1, incarnation: node1.incarnation, heartbeat });
+  t.deepEqual(decodeAtNode2(heartbeatEvent), {
+    from: 1,
+    incarnation: node1.incarnation,
+    heartbeat,
+  });
   t.deepEqual(decodeEvent(topic, encodeEvent(heartbeatEvent)), {
     topic: 'raft.heartbeat',
     event: heartbeatEvent,
@@ -410,16 +414,18 @@ test('a heartbeat decodes both as a heartbeat and as an ordinary event', (t) => 
 
 test('a heartbeat with commit index 0 is accepted', (t) => {
   const empty = { ...heartbeat, commit: { index: 0, term: 0 } };
-  t.like(read({ ...header, ...createHeartbeatFields(empty, node1) }), { heartbeat: empty });
+  t.like(decodeAtNode2({ ...header, ...createHeartbeatFields(empty, node1) }), {
+    heartbeat: empty,
+  });
 });
 
 test('decodeHeartbeat ignores unknown fields', (t) => {
-  t.is(typeof read({ ...heartbeatEvent, more: [1, 2] }), 'object');
+  t.is(typeof decodeAtNode2({ ...heartbeatEvent, more: [1, 2] }), 'object');
 });
 
 const rejectsHeartbeat = test.macro({
   exec(t, change: Record<string, unknown>, reason: RegExp) {
-    const refusal = read({ ...heartbeatEvent, ...change });
+    const refusal = decodeAtNode2({ ...heartbeatEvent, ...change });
     t.is(typeof refusal, 'string');
     t.regex(refusal as string, reason);
   },
@@ -430,9 +436,9 @@ const rejectsHeartbeat = test.macro({
 test(rejectsHeartbeat, { cluster: 'prod' }, /from cluster "prod", expected "local"/);
 test(rejectsHeartbeat, { leader: 2 }, /from node 2, which is this node's own ID/);
 test(rejectsHeartbeat, { leader: 3 }, /checksum mismatch/);
-for (const bad of [0, -1, 1.5, null, 'x', 2 ** 41]) {
-  test(rejectsHeartbeat, { term: bad }, /term is not an integer/);
-  if (bad !== 2 ** 41) test(rejectsHeartbeat, { leader: bad }, /leader is not an integer/);
+for (const invalid of [0, -1, 1.5, null, 'x', 2 ** 41]) {
+  test(rejectsHeartbeat, { term: invalid }, /term is not an integer/);
+  if (invalid !== 2 ** 41) test(rejectsHeartbeat, { leader: invalid }, /leader is not an integer/);
 }
 test(rejectsHeartbeat, { commit: 10 }, /checksum mismatch/);
 test(rejectsHeartbeat, { commit: -1 }, /index is not an integer/);
@@ -449,14 +455,14 @@ test('a flipped bit never changes the decoded content of a heartbeat', (t) => {
   for (let bit = 0; bit < body.length * 8; bit += 1) {
     const flipped = Buffer.from(body);
     flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-    const read = decodeHeartbeat(topic, flipped, node2);
-    if (typeof read !== 'string') t.deepEqual(read.heartbeat, heartbeat);
+    const decoded = decodeHeartbeat(topic, flipped, node2);
+    if (typeof decoded !== 'string') t.deepEqual(decoded.heartbeat, heartbeat);
   }
 });
 
 test('decodeHeartbeat rejects every other topic', (t) => {
   for (const other of ['', 'raft.heartbea', 'raft.heartbeat2', 'raft.role', 'kv.raft.heartbeat']) {
-    t.is(read(heartbeatEvent, Buffer.from(other)), 'the event is not a heartbeat');
+    t.is(decodeAtNode2(heartbeatEvent, Buffer.from(other)), 'the event is not a heartbeat');
   }
 });
 

@@ -30,29 +30,33 @@ function parse(op: string, args: Record<string, unknown>): Command | ErrorReply 
 const key = (text: string): object => ({ text, bytes: Buffer.from(text) });
 const raw = (value: unknown): Raw => new Raw(pack(value));
 
-const A = key('a');
+const KEY_A = key('a');
 const unbounded = { from: null, to: null, prefix: null };
 const readDefaults = { read: 'linearizable', atLeast: 0, quorum: null };
-const SWAP = { key: 'a', value: 1 };
-const SWAPS = { key: A, value: raw(1), lease: null };
+const CAS_ARGS = { key: 'a', value: 1 };
+const PARSED_CAS_ARGS = { key: KEY_A, value: raw(1), lease: null };
 
 for (const [op, args, command] of [
-  ['put', { key: 'a', value: null }, { key: A, value: raw(null), lease: null }],
+  ['put', { key: 'a', value: null }, { key: KEY_A, value: raw(null), lease: null }],
   [
     'put',
     { key: 'é/ü', value: { b: [1] } },
     { key: key('é/ü'), value: raw({ b: [1] }), lease: null },
   ],
   ['put', { key: '\0', value: 1, lease: 7 }, { key: key('\0'), value: raw(1), lease: 7 }],
-  ['put', { key: 'a', value: 1, lease: 'keep' }, { key: A, value: raw(1), lease: 'keep' }],
-  ['delete', { key: 'a' }, { key: A }],
+  ['put', { key: 'a', value: 1, lease: 'keep' }, { key: KEY_A, value: raw(1), lease: 'keep' }],
+  ['delete', { key: 'a' }, { key: KEY_A }],
   [
     'get',
     { key: 'a', read: 'stale', atLeast: 4 },
-    { key: A, ...readDefaults, read: 'stale', atLeast: 4 },
+    { key: KEY_A, ...readDefaults, read: 'stale', atLeast: 4 },
   ],
-  ['get', { key: 'a', quorum: [1, 2 ** 47] }, { key: A, ...readDefaults, quorum: [1, 2 ** 47] }],
-  ['get', { key: 'a', session: 4 }, { key: A, ...readDefaults }],
+  [
+    'get',
+    { key: 'a', quorum: [1, 2 ** 47] },
+    { key: KEY_A, ...readDefaults, quorum: [1, 2 ** 47] },
+  ],
+  ['get', { key: 'a', session: 4 }, { key: KEY_A, ...readDefaults }],
   ['session.open', {}, { ttl: 60_000 }],
   ['session.open', { ttl: 5 }, { ttl: 5 }],
   ['session.keep', { session: 4 }, { session: 4 }],
@@ -79,12 +83,20 @@ for (const [op, args, command] of [
   ],
   // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
   ['txn', {}, { if: null, then: null, else: null }],
-  ['cas', { ...SWAP, expect: { absent: true } }, { ...SWAPS, expect: { kind: 'absent' } }],
-  ['cas', { ...SWAP, expect: { rev: 3 } }, { ...SWAPS, expect: { kind: 'rev', rev: 3 } }],
   [
     'cas',
-    { ...SWAP, expect: { value: 5 } },
-    { ...SWAPS, expect: { kind: 'value', value: raw(5) } },
+    { ...CAS_ARGS, expect: { absent: true } },
+    { ...PARSED_CAS_ARGS, expect: { kind: 'absent' } },
+  ],
+  [
+    'cas',
+    { ...CAS_ARGS, expect: { rev: 3 } },
+    { ...PARSED_CAS_ARGS, expect: { kind: 'rev', rev: 3 } },
+  ],
+  [
+    'cas',
+    { ...CAS_ARGS, expect: { value: 5 } },
+    { ...PARSED_CAS_ARGS, expect: { kind: 'value', value: raw(5) } },
   ],
 ] as const) {
   test(`${op} accepts ${JSON.stringify(args)}`, (t) => {
@@ -93,22 +105,22 @@ for (const [op, args, command] of [
 }
 
 test('parseCommand parses the conditions and steps of a txn', (t) => {
-  const read = { op: 'range', prefix: 'c' };
+  const rangeStep = { op: 'range', prefix: 'c' };
   const args = {
     if: [{ key: 'a', expect: { rev: 1 } }],
     // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
-    then: [{ op: 'put', key: 'a', value: 1 }, read],
+    then: [{ op: 'put', key: 'a', value: 1 }, rangeStep],
     else: [{ op: 'delete', key: 'a' }],
   };
   t.deepEqual(parse('txn', args), {
     op: 'txn',
-    if: [{ key: A, expect: { kind: 'rev', rev: 1 } }],
+    if: [{ key: KEY_A, expect: { kind: 'rev', rev: 1 } }],
     // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
     then: [
-      { op: 'put', key: A, value: raw(1), lease: null },
+      { op: 'put', key: KEY_A, value: raw(1), lease: null },
       { op: 'range', ...unbounded, prefix: 'c', limit: 100 },
     ],
-    else: [{ op: 'delete', key: A }],
+    else: [{ op: 'delete', key: KEY_A }],
   } as never);
 });
 
@@ -164,7 +176,7 @@ test(rejects, 'get', { key: 'a', atLeast: -1 }, 'atLeast must be an integer from
 for (const quorum of [5, ['a'], [-1], Array(65).fill(1)])
   test(rejects, 'get', { key: 'a', quorum }, 'quorum must be a list of at most 64 integers');
 test(rejects, 'delete', { key: 'a', value: 1 }, 'unknown argument "value"');
-const expects = 'expect must be one of {value: v}, {rev: n} with n from 1, {absent: true}';
+const expectTypeError = 'expect must be one of {value: v}, {rev: n} with n from 1, {absent: true}';
 for (const expect of [
   {},
   { value: 1, rev: 1 },
@@ -174,7 +186,7 @@ for (const expect of [
   { no: 1 },
   5,
 ]) {
-  test(rejects, 'cas', { key: 'a', expect, value: 1 }, expects);
+  test(rejects, 'cas', { key: 'a', expect, value: 1 }, expectTypeError);
 }
 test(rejects, 'cas', { key: 'a', value: 1 }, 'argument expect is missing');
 const tooLarge = { value: 'x'.repeat(1001) };
@@ -187,12 +199,12 @@ test(rejects, 'range', { to: 'a'.repeat(1026) }, 'to must be a string of at most
 test(rejects, 'changes', {}, 'since must be an integer');
 test(rejects, 'changes', { since: -1 }, 'since must be an integer');
 
-const items = (count: number): object[] =>
+const getSteps = (count: number): object[] =>
   Array.from({ length: count }, () => ({ op: 'get', key: 'a' }));
 test(rejects, 'txn', { else: 5 }, 'else must be a list of at most 128 maps');
-test(rejects, 'txn', { else: items(129) }, 'else must be a list of at most 128 maps');
+test(rejects, 'txn', { else: getSteps(129) }, 'else must be a list of at most 128 maps');
 test(rejects, 'txn', { else: [5] }, 'else[0] must be a map');
-test(rejects, 'txn', { else: [...items(1), { op: 'txn' }] }, 'else[1]: op must be one of');
+test(rejects, 'txn', { else: [...getSteps(1), { op: 'txn' }] }, 'else[1]: op must be one of');
 test(rejects, 'txn', { else: [{ op: 'changes', since: 1 }] }, 'not "changes"');
 test(rejects, 'txn', { else: [{ key: 'a' }] }, 'else[0]: op must be one of put, get, delete, cas');
 test(rejects, 'txn', { else: [{ op: 'put', key: 'a' }] }, 'else[0]: argument value is missing');
@@ -219,7 +231,7 @@ test('a lone surrogate is rejected in every key, bound and prefix', (t) => {
 });
 
 test('a txn of 128 steps and a range that starts after the longest key are accepted', (t) => {
-  t.like(parse('txn', { else: items(128) }), { op: 'txn', else: { length: 128 } });
+  t.like(parse('txn', { else: getSteps(128) }), { op: 'txn', else: { length: 128 } });
   const from = `${'a'.repeat(1024)}\0`;
   t.like(parse('range', { from }), { op: 'range', from });
 });
@@ -232,14 +244,14 @@ test('the value size limit applies on arrival only, so apply does not depend on 
 });
 
 const requiresVersion3 = test.macro({
-  exec(t, op: string, args: Record<string, unknown>, what: string) {
+  exec(t, op: string, args: Record<string, unknown>, feature: string) {
     const request = decodeRequest(encodeRequest(1, op, args));
     if ('refusal' in request) return t.fail();
     const refusal = parseCommand(request, limits, 2);
     t.like(refusal, { ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
     const { message } = refusal as ErrorReply;
     t.true(
-      message.includes(`${what} requires cluster version 3, but the cluster is at version 2`),
+      message.includes(`${feature} requires cluster version 3, but the cluster is at version 2`),
       message,
     );
     t.like(parseCommand(request, limits, 3), { op });
@@ -248,13 +260,13 @@ const requiresVersion3 = test.macro({
   title: (_, op, args) => `${op} ${JSON.stringify(args)} requires cluster version 3`,
 });
 
-const swap = { key: 'a', expect: { rev: 1 }, value: 1 };
-test(requiresVersion3, 'cas', { ...swap, lease: 5 }, 'argument lease');
+const casArgs = { key: 'a', expect: { rev: 1 }, value: 1 };
+test(requiresVersion3, 'cas', { ...casArgs, lease: 5 }, 'argument lease');
 test(requiresVersion3, 'put', { key: 'a', value: 1, lease: 'keep' }, 'lease "keep"');
-test(requiresVersion3, 'txn', { else: [{ op: 'cas', ...swap, lease: 5 }] }, 'argument lease');
+test(requiresVersion3, 'txn', { else: [{ op: 'cas', ...casArgs, lease: 5 }] }, 'argument lease');
 
 test('a nil argument does not require its cluster version', (t) => {
-  const request = decodeRequest(encodeRequest(1, 'cas', { ...swap, lease: null }));
+  const request = decodeRequest(encodeRequest(1, 'cas', { ...casArgs, lease: null }));
   t.like('refusal' in request ? request : parseCommand(request, limits, 1), { lease: null });
 });
 
@@ -283,62 +295,62 @@ test('a nil option counts as omitted, even if its name is unknown', (t) => {
 const NODE = { id: 6, peer: 'tcp://h:1', client: 'tcp://h:2', events: 'tcp://h:3' };
 const MEMBER = { ...NODE, incarnation: null };
 
-function read(op: string, args: Readonly<Record<string, unknown>>, id = 7) {
+function parseChanges(op: string, args: Readonly<Record<string, unknown>>, id = 7) {
   const request = decodeRequest(encodeRequest(id, op, args));
   if ('refusal' in request) throw new Error(request.refusal.message);
   return parseMembershipChanges(request);
 }
 
-const added = (as: string, more: object = {}) => ({
+const addChange = (as: string, overrides: object = {}) => ({
   kind: 'add',
-  member: { ...MEMBER, ...more },
+  member: { ...MEMBER, ...overrides },
   as,
 });
-const both = [
+const addAndRemove = [
   { op: 'add', node: NODE },
   { op: 'remove', id: 3 },
 ];
 for (const [op, args, ...changes] of [
-  ['member.add', { node: NODE }, added('voter')],
-  ['member.add', { node: NODE, learner: true }, added('learner')],
-  ['member.add', { node: { ...NODE, incarnation: 9 } }, added('voter', { incarnation: 9 })],
-  ['member.add', { node: { ...NODE, http: 'http://h:4' } }, added('voter')],
+  ['member.add', { node: NODE }, addChange('voter')],
+  ['member.add', { node: NODE, learner: true }, addChange('learner')],
+  ['member.add', { node: { ...NODE, incarnation: 9 } }, addChange('voter', { incarnation: 9 })],
+  ['member.add', { node: { ...NODE, http: 'http://h:4' } }, addChange('voter')],
   ['member.update', { node: NODE }, { kind: 'update', member: MEMBER }],
   ['member.promote', { node: 3 }, { kind: 'promote', id: 3 }],
   ['member.demote', { node: 3 }, { kind: 'demote', id: 3 }],
   ['member.remove', { node: 3 }, { kind: 'remove', id: 3 }],
   ['member.remove', {}, { kind: 'remove', id: 7 }],
-  ['member.change', { changes: both }, added('voter'), { kind: 'remove', id: 3 }],
+  ['member.change', { changes: addAndRemove }, addChange('voter'), { kind: 'remove', id: 3 }],
 ] as const) {
   test(`parseMembershipChanges parses ${op} ${JSON.stringify(args)}`, (t) => {
-    t.deepEqual(read(op, args) as unknown, changes);
+    t.deepEqual(parseChanges(op, args) as unknown, changes);
   });
 }
 
 test('parseMembershipChanges returns null for other operations', (t) => {
-  t.is(read('put', { key: 'a', value: 1 }), null);
-  t.is(read('member.unknown', {}), null);
+  t.is(parseChanges('put', { key: 'a', value: 1 }), null);
+  t.is(parseChanges('member.unknown', {}), null);
 });
 
-const changed = (change: object) => ({ node: { ...NODE, ...change } });
+const argsWithNode = (change: object) => ({ node: { ...NODE, ...change } });
 const INVALID_CHANGES: Readonly<
   Record<string, readonly (readonly [args: Readonly<Record<string, unknown>>, reason: RegExp])[]>
 > = {
   'member.add': [
     [{}, /node must be a map \{id, peer, client, events\}/],
     [{ node: 6 }, /node must be a map/],
-    [changed({ id: 0 }), /node: id must be an integer from 1 to 2147483647/],
-    [changed({ id: 1.5 }), /id must be an integer/],
-    [changed({ id: '6' }), /id must be an integer/],
+    [argsWithNode({ id: 0 }), /node: id must be an integer from 1 to 2147483647/],
+    [argsWithNode({ id: 1.5 }), /id must be an integer/],
+    [argsWithNode({ id: '6' }), /id must be an integer/],
     [
-      changed({ peer: undefined }),
+      argsWithNode({ peer: undefined }),
       /node: argument peer is missing; peer must be an endpoint such as tcp/,
     ],
-    [changed({ peer: 'h:1' }), /peer: found "h:1", expected tcp:/],
-    [changed({ events: 'tcp://0.0.0.0:1' }), /events: .* is a wildcard address/],
-    [changed({ peer: 'tcp://h:2' }), /must be three different endpoints/],
-    [changed({ http2: 'http://h:4' }), /unknown argument "http2"/],
-    [changed({ incarnation: -1 }), /incarnation must be an integer/],
+    [argsWithNode({ peer: 'h:1' }), /peer: found "h:1", expected tcp:/],
+    [argsWithNode({ events: 'tcp://0.0.0.0:1' }), /events: .* is a wildcard address/],
+    [argsWithNode({ peer: 'tcp://h:2' }), /must be three different endpoints/],
+    [argsWithNode({ http2: 'http://h:4' }), /unknown argument "http2"/],
+    [argsWithNode({ incarnation: -1 }), /incarnation must be an integer/],
     [{ node: NODE, learner: 1 }, /learner must be true or false/],
     [{ node: NODE, voter: true }, /unknown argument "voter"/],
   ],
@@ -372,7 +384,7 @@ const INVALID_CHANGES: Readonly<
 for (const [op, rows] of Object.entries(INVALID_CHANGES)) {
   test(`an invalid ${op} is rejected with the reason`, (t) => {
     for (const [args, reason] of rows) {
-      const refusal = read(op, args);
+      const refusal = parseChanges(op, args);
       t.like(refusal, { ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
       t.regex((refusal as { message?: string }).message ?? '', reason);
     }
@@ -380,15 +392,17 @@ for (const [op, rows] of Object.entries(INVALID_CHANGES)) {
 }
 
 test('member.remove requires node if the request ID is not a valid member ID', (t) => {
-  t.like(read('member.remove', {}, 0), { code: 'BAD_REQUEST' });
-  t.deepEqual(read('member.remove', { node: 3 }, 0) as unknown, [{ kind: 'remove', id: 3 }]);
+  t.like(parseChanges('member.remove', {}, 0), { code: 'BAD_REQUEST' });
+  t.deepEqual(parseChanges('member.remove', { node: 3 }, 0) as unknown, [
+    { kind: 'remove', id: 3 },
+  ]);
 });
 
-const page = readFileSync('docs/protocol.md', 'utf8');
+const protocolDoc = readFileSync('docs/protocol.md', 'utf8');
 
 /** Maps each operation in the table of docs/protocol.md to its arguments cell. */
 function readOperationsTable(): ReadonlyMap<string, string> {
-  const section = page.split(/^## /m).find((part) => part.startsWith('Operations\n')) ?? '';
+  const section = protocolDoc.split(/^## /m).find((part) => part.startsWith('Operations\n')) ?? '';
   const rows = section.split('\n').filter((line) => line.startsWith('| `'));
   return new Map(
     rows.flatMap((row) => {
@@ -417,27 +431,29 @@ test('the table of operations in docs/protocol.md matches OPERATIONS', (t) => {
   const rows = readOperationsTable();
   for (const [name, operation] of Object.entries(OPERATIONS) as [string, OperationSpec][]) {
     const { args, kind, since } = operation;
-    const own = Object.entries(args).filter(([argument]) => !(argument in READ_OPTIONS));
-    const written = own.map(([argument, { optional }]) => `${argument}${optional ? '?' : ''}`);
+    const ownArguments = Object.entries(args).filter(([argument]) => !(argument in READ_OPTIONS));
+    const written = ownArguments.map(
+      ([argument, { optional }]) => `${argument}${optional ? '?' : ''}`,
+    );
     const later = since > 1 ? ` (since version ${since})` : '';
     const line = `| \`${name}\`${later} | \`${written.join(', ')}\` | (its result) |`;
     const cell = rows.get(name);
     if (cell === undefined) return t.fail(`docs/protocol.md lacks under Operations: ${line}`);
-    const expected = own.map(
+    const expected = ownArguments.map(
       ([, spec], i) => written[i] + (spec.since ? ` since ${spec.since}` : ''),
     );
     t.deepEqual(parseArgumentsCell(cell), expected, name);
-    t.is(page.includes(`\`${name}\` (since version ${since})`), since > 1, name);
+    t.is(protocolDoc.includes(`\`${name}\` (since version ${since})`), since > 1, name);
     t.is(cell.includes('read options'), kind === 'read', name);
   }
   t.is(rows.size, Object.keys(OPERATIONS).length);
 });
 
 test('only the original operations have version 1, so replicas do not diverge during an upgrade', (t) => {
-  const first = Object.entries(OPERATIONS as Readonly<Record<string, OperationSpec>>)
+  const version1Operations = Object.entries(OPERATIONS as Readonly<Record<string, OperationSpec>>)
     .filter(([, { since }]) => since === 1)
     .map(([name]) => name.replace(/^(lease|session|member)\..*/, '$1'));
-  const known =
+  const expectedNames =
     'put get delete cas range txn changes lease session status members member transfer snapshot';
-  t.is([...new Set(first)].join(' '), known);
+  t.is([...new Set(version1Operations)].join(' '), expectedNames);
 });

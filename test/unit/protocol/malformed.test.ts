@@ -118,8 +118,8 @@ const [FORWARD_HEADER = Buffer.alloc(0)] = forward;
 const isRejected = test.macro({
   exec(t, bytes: Buffer) {
     const request = decodeRequest(bytes, limits);
-    const accepted = 'refusal' in request ? request : parseCommand(request, limits);
-    t.true('refusal' in accepted || 'ok' in accepted);
+    const result = 'refusal' in request ? request : parseCommand(request, limits);
+    t.true('refusal' in result || 'ok' in result);
     t.is(typeof decodeReply(bytes), 'string');
     t.is(typeof decodePeerMessage([bytes], node2, limits), 'string');
     t.is(typeof decodeHeartbeat(topic, bytes, node2), 'string');
@@ -276,9 +276,9 @@ function createRandomNode(prng: Prng): TestNode {
   const log = prng.pick(['', '1', '1 1 2', '1 2 3 3']);
   const kind = prng.pick(['follower', 'candidate', 'leader']);
   if (kind === 'leader') return leader({ log });
-  const n1 = new TestNode(1, { log });
-  if (kind === 'candidate') n1.campaign();
-  return n1;
+  const node = new TestNode(1, { log });
+  if (kind === 'candidate') node.campaign();
+  return node;
 }
 
 test('a random peer message with a valid checksum is rejected or violates no node invariant', (t) => {
@@ -286,13 +286,13 @@ test('a random peer message with a valid checksum is rejected or violates no nod
   const accepted = new Set<string>();
   let rejected = 0;
   for (let round = 0; round < 1000; round += 1) {
-    const n1 = createRandomNode(prng);
+    const node = createRandomNode(prng);
     for (let i = 0; i < 20; i += 1) {
       const decoded = decodePeerMessage(generateMessage(prng), node1, limits);
       if (typeof decoded === 'string') rejected += 1;
       else if (decoded.kind === 'Received') {
         accepted.add(decoded.message.kind);
-        n1.receive(decoded.from, decoded.message);
+        node.receive(decoded.from, decoded.message);
       }
     }
   }

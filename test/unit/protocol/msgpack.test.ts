@@ -8,17 +8,17 @@ import { COMPARED_BYTES_MAX, sameValue } from '../../../lib/protocol/msgpack/equ
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { anyValue } from './values.ts';
 
-const unpacked = (bytes: Uint8Array): unknown => {
-  const box = unpack(bytes);
-  if (typeof box === 'string') throw new Error(box);
-  return box.value;
+const unpackOrThrow = (bytes: Uint8Array): unknown => {
+  const result = unpack(bytes);
+  if (typeof result === 'string') throw new Error(result);
+  return result.value;
 };
 const hex = (value: unknown): string => pack(value).toString('hex');
 
 test('any value survives a round trip through pack and unpack', (t) => {
   fc.assert(
     fc.property(anyValue, (value) => {
-      t.deepEqual(unpacked(pack(value)), value);
+      t.deepEqual(unpackOrThrow(pack(value)), value);
     }),
     { numRuns: 1000 },
   );
@@ -34,7 +34,7 @@ test('pack and unpack interoperate with msgpackr', (t) => {
       // msgpackr renames a field called __proto__.
       fc.pre(!JSON.stringify(value, (_, v) => (typeof v === 'bigint' ? 0 : v)).includes('__proto'));
       t.deepEqual(unpackr.unpack(pack(value)), value);
-      t.deepEqual(unpacked(packr.pack(value)), value);
+      t.deepEqual(unpackOrThrow(packr.pack(value)), value);
     }),
     { numRuns: 500 },
   );
@@ -75,10 +75,10 @@ for (const [value, expected] of [
 }
 
 test('pack embeds Raw values unchanged at any depth', (t) => {
-  const one = 'cf0000000000000001';
-  const raw = new Raw(Buffer.from(one, 'hex'));
-  t.is(hex(raw), one);
-  t.is(hex({ a: [raw], b: new Map([[1, raw]]) }), `82a16191${one}a1628101${one}`);
+  const wideOneHex = 'cf0000000000000001';
+  const raw = new Raw(Buffer.from(wideOneHex, 'hex'));
+  t.is(hex(raw), wideOneHex);
+  t.is(hex({ a: [raw], b: new Map([[1, raw]]) }), `82a16191${wideOneHex}a1628101${wideOneHex}`);
 });
 
 class Money {
@@ -87,7 +87,7 @@ class Money {
     return '0.05';
   }
 }
-const self = {
+const selfSerializing = {
   cents: 5,
   toJSON() {
     return this;
@@ -101,7 +101,7 @@ const map = new Map<unknown, unknown>([
 ]);
 
 /** JavaScript values, and what they become after a round trip. */
-const CONVERSIONS: readonly (readonly [what: string, value: unknown, expected: unknown])[] = [
+const CONVERSIONS: readonly (readonly [label: string, value: unknown, expected: unknown])[] = [
   ['an undefined field', { a: undefined, b: 1 }, { b: 1 }],
   ['an undefined item', [undefined, 1], [null, 1]],
   ['a sparse array', Object.assign([], { 0: 1, 2: 2 }), [1, null, 2]],
@@ -117,17 +117,17 @@ const CONVERSIONS: readonly (readonly [what: string, value: unknown, expected: u
     { a: new Money(), b: [new URL('http://a/')] },
     { a: '0.05', b: ['http://a/'] },
   ],
-  ['a toJSON that returns its own object', self, { cents: 5 }],
+  ['a toJSON that returns its own object', selfSerializing, { cents: 5 }],
   ['a toJSON that returns a date', { toJSON: () => new Date(5) }, new Date(5)],
 ];
 
 test('pack converts a type that msgpack lacks to the closest one', (t) => {
-  for (const [what, value, expected] of CONVERSIONS)
-    t.deepEqual(unpacked(pack(value)), expected, what);
+  for (const [label, value, expected] of CONVERSIONS)
+    t.deepEqual(unpackOrThrow(pack(value)), expected, label);
 });
 
 test('a field named __proto__ does not modify any prototype', (t) => {
-  const value = unpacked(
+  const value = unpackOrThrow(
     pack(JSON.parse('{"__proto__":{"polluted":1},"constructor":2,"toString":3}')),
   );
   t.is(Object.getPrototypeOf(value), Object.prototype);
@@ -137,12 +137,12 @@ test('a field named __proto__ does not modify any prototype', (t) => {
 
 test('timestamps decode to Date, and other extensions to Raw', (t) => {
   for (const date of [new Date(0), new Date(1234), new Date(-1234), new Date(1e15)]) {
-    t.deepEqual(unpacked(pack(date)), date);
+    t.deepEqual(unpackOrThrow(pack(date)), date);
   }
   // msgpackr would decode these as a record definition, a huge integer and a regular expression.
   for (const bytes of ['d40500', 'd47240', 'c70342ffffff', 'd47800', 'd80500'.padEnd(36, '0')]) {
     const raw = new Raw(Buffer.from(bytes, 'hex'));
-    t.deepEqual(unpacked(raw.bytes), raw);
+    t.deepEqual(unpackOrThrow(raw.bytes), raw);
   }
   const nanos = Buffer.from('d7ff0000000400000001', 'hex');
   t.deepEqual(unpack(nanos, false), { value: new Raw(nanos) });
@@ -188,11 +188,11 @@ test('an object from another realm is encoded like a local one', (t) => {
 });
 
 test('pack rejects an unsupported value and reports its path', (t) => {
-  const at = (bad: unknown, path: string, value: unknown) =>
+  const assertRejectedAt = (unsupportedValue: unknown, path: string, value: unknown) =>
     t.throws(
       () => pack(value),
       { instanceOf: RangeError, message: new RegExp(`^${path} is `) },
-      String(bad),
+      String(unsupportedValue),
     );
   const unsupported: readonly unknown[] = [
     () => 1,
@@ -216,10 +216,12 @@ test('pack rejects an unsupported value and reports its path', (t) => {
     new Raw(Buffer.from('0101', 'hex')),
     new Raw(Buffer.from('92', 'hex')),
   ];
-  for (const bad of unsupported) {
-    at(bad, 'the value', bad);
-    at(bad, 'value\\.items\\[1\\]\\["a b"\\]', { value: { items: [1, { 'a b': bad }] } });
-    at(bad, 'value\\[7\\]', { value: new Map([[7, bad]]) });
+  for (const unsupportedValue of unsupported) {
+    assertRejectedAt(unsupportedValue, 'the value', unsupportedValue);
+    assertRejectedAt(unsupportedValue, 'value\\.items\\[1\\]\\["a b"\\]', {
+      value: { items: [1, { 'a b': unsupportedValue }] },
+    });
+    assertRejectedAt(unsupportedValue, 'value\\[7\\]', { value: new Map([[7, unsupportedValue]]) });
   }
   t.throws(() => pack({ value: { 'a\ud800': 1 } }), {
     message: /^value\["a\\ud800"\] is a string with a lone surrogate/,
@@ -229,7 +231,7 @@ test('pack rejects an unsupported value and reports its path', (t) => {
 test('packPortable replaces unsupported values instead of throwing', (t) => {
   const value = { a: () => 1, b: Promise.resolve(1), c: 'half \ud83d', d: 2 ** 40, e: 2n ** 64n };
   const expected = { a: null, b: null, c: 'half \ufffd', d: 2 ** 40, e: null };
-  t.deepEqual(unpacked(packPortable(value)), expected);
+  t.deepEqual(unpackOrThrow(packPortable(value)), expected);
 });
 
 test('pack reads a getter once, and the getter may call pack itself', (t) => {
@@ -244,14 +246,14 @@ test('pack reads a getter once, and the getter may call pack itself', (t) => {
     },
     third: 3,
   };
-  t.deepEqual(unpacked(pack(value)), { second: 40_010, third: 3 });
+  t.deepEqual(unpackOrThrow(pack(value)), { second: 40_010, third: 3 });
   t.is(reads, 1);
 });
 
 test('pack rejects a circular value', (t) => {
-  const loop: unknown[] = [];
-  loop.push(loop);
-  t.throws(() => pack(loop), { instanceOf: RangeError, message: /nested deeper than 512/ });
+  const circular: unknown[] = [];
+  circular.push(circular);
+  t.throws(() => pack(circular), { instanceOf: RangeError, message: /nested deeper than 512/ });
   t.is(hex([1]), '9101', 'the failure does not affect the next call');
 });
 
@@ -262,7 +264,7 @@ const raw = (hex: string): Raw => new Raw(Buffer.from(hex.replaceAll(' ', ''), '
 const SAME: Readonly<Record<string, readonly [a: string, b: string]>> = {
   'width of an integer': ['01', 'cf 0000000000000001'],
   'signed and unsigned formats': ['d3 0000000000000001', 'cc 01'],
-  negative: ['ff', 'd2 ffffffff'],
+  'width of a negative integer': ['ff', 'd2 ffffffff'],
   'a float with an integer value': ['01', 'cb 3ff0000000000000'],
   'width of a float': ['ca 3f800000', 'cb 3ff0000000000000'],
   'zero has no sign': ['00', 'cb 8000000000000000'],
@@ -301,23 +303,23 @@ test('sameValue compares values regardless of their encoding', (t) => {
     [SAME, true],
     [DIFFERENT, false],
   ] as const) {
-    for (const [what, [a, b]] of Object.entries(rows)) {
-      t.is(sameValue(raw(a), raw(b)), isSame, what);
-      t.is(sameValue(raw(b), raw(a)), isSame, what);
+    for (const [label, [a, b]] of Object.entries(rows)) {
+      t.is(sameValue(raw(a), raw(b)), isSame, label);
+      t.is(sameValue(raw(b), raw(a)), isSame, label);
     }
   }
 });
 
 test('sameValue ignores the format of a timestamp only under the timestamps rules', (t) => {
-  const second = ['d6ff 00000001', 'd7ff 0000000000000001', 'c70cff 00000000 0000000000000001'];
+  const oneSecond = ['d6ff 00000001', 'd7ff 0000000000000001', 'c70cff 00000000 0000000000000001'];
   const others = [
     'd6ff 00000002',
     'd7ff 0000000400000001',
     'c70cff 00000001 0000000000000001',
     'd601 00000001',
   ];
-  for (const [i, a] of second.entries()) {
-    for (const [j, b] of second.entries()) {
+  for (const [i, a] of oneSecond.entries()) {
+    for (const [j, b] of oneSecond.entries()) {
       t.true(sameValue(raw(a), raw(b), 'timestamps'));
       t.true(sameValue(raw(`91 ${a}`), raw(`91 ${b}`), 'timestamps'));
       t.is(sameValue(raw(a), raw(b)), i === j);

@@ -9,7 +9,7 @@ import { valueEnd } from '../../../lib/protocol/msgpack/walk.ts';
 import { anyValue } from './values.ts';
 
 const bytesOf = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
-const omitted = (count: number): object =>
+const undefinedFields = (count: number): object =>
   Object.fromEntries(Array.from({ length: count }, (_, i) => [`k${i}`, undefined]));
 
 /** Replicas compare digests of encoded replies, so these bytes must be the same in every version. */
@@ -23,9 +23,9 @@ const KNOWN_BYTES: readonly (readonly [value: unknown, hex: string, asReply?: st
   [new Date(1001), 'd7ff 003d0900 00000001'],
   [new Date(-1), 'c70cff 3b8b87c0 ffffffffffffffff'],
   [new Date(2 ** 32 * 1000), 'c70cff 00000000 0000000100000000'],
-  [{ ...omitted(14), a: 1 }, '81 a161 01'],
-  [{ ...omitted(15), a: 1 }, 'de0001 a161 01'],
-  [{ ...omitted(65_535), a: 1 }, 'df00000001 a161 01'],
+  [{ ...undefinedFields(14), a: 1 }, '81 a161 01'],
+  [{ ...undefinedFields(15), a: 1 }, 'de0001 a161 01'],
+  [{ ...undefinedFields(65_535), a: 1 }, 'df00000001 a161 01'],
   [new Map<unknown, number>().set(1, 2).set(1n, 3), '82 0102 0103'],
   [{ constructor: null, toJSON: 1 }, '82 ab636f6e7374727563746f72 c0 a6746f4a534f4e 01'],
 ];
@@ -75,7 +75,7 @@ const NOT_DECODABLE = [
   ...['cf0020000000000000', 'd3ffe0000000000000'],
 ];
 
-test('the scanner keeps every value that msgpackr would alter away from it', (t) => {
+test('isDecodableByMsgpackr returns false for every value that msgpackr would alter', (t) => {
   for (const hex of [...DECODABLE, ...NOT_DECODABLE]) {
     for (const nested of [hex, `92 80 ${hex}`, `82 a161 90 a162 ${hex}`]) {
       t.is(isDecodableByMsgpackr(bytesOf(nested), 0), DECODABLE.includes(hex), nested);
@@ -91,14 +91,14 @@ test('unpack gives the same result with and without msgpackr for valid and damag
   const text = fc.string({ unit: 'binary', maxLength: 80 });
   const item = fc.oneof(known, fc.oneof(anyValue, text, fc.dictionary(text, text)).map(pack));
   const damage = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 2 });
-  let byMsgpackr = 0;
+  let msgpackrDecodeCount = 0;
   fc.assert(
     fc.property(item, item, damage, (first, second, changes) => {
       const items = Buffer.concat([first, second]);
       for (const [at, byte] of changes) items[at % items.length] = byte;
       const bytes = Buffer.concat([bytesOf('93'), items, PADDING]);
       if (valueEnd(bytes, 0) !== bytes.length) return;
-      if (isDecodableByMsgpackr(bytes, 0)) byMsgpackr++;
+      if (isDecodableByMsgpackr(bytes, 0)) msgpackrDecodeCount++;
       const expected = { value: decodeWithoutMsgpackr(bytes, 0, true) };
       const actual = unpack(bytes);
       bytes.fill(0); // The result must not share memory with the input.
@@ -107,14 +107,14 @@ test('unpack gives the same result with and without msgpackr for valid and damag
     }),
     { numRuns: 1000, seed: 1 },
   );
-  t.true(byMsgpackr > 200, `msgpackr decoded ${byMsgpackr} values`);
+  t.true(msgpackrDecodeCount > 200, `msgpackr decoded ${msgpackrDecodeCount} values`);
 });
 
 const APPLICATION = `
   import { createRequire } from 'node:module';
-  const [wire, order] = process.argv.slice(1);
-  const require = createRequire(wire);
-  if (order === 'raftmq first') await import(wire + 'encode.js');
+  const [moduleUrl, order] = process.argv.slice(1);
+  const require = createRequire(moduleUrl);
+  if (order === 'raftmq first') await import(moduleUrl + 'encode.js');
   const instances = [require('msgpackr'), await import('msgpackr')];
   const shared = Buffer.alloc(1 << 16);
   for (const { addExtension, Packr } of instances) {
@@ -123,7 +123,7 @@ const APPLICATION = `
     new Packr().useBuffer(shared);
   }
   const [{ pack }, { unpack }, { Raw }] = await Promise.all(
-    ['encode.js', 'decode.js', 'raw.js'].map((file) => import(wire + file)),
+    ['encode.js', 'decode.js', 'raw.js'].map((file) => import(moduleUrl + file)),
   );
   const ours = pack([new Date(1000), Buffer.of(7)]);
   shared.fill(0);
@@ -135,9 +135,9 @@ const APPLICATION = `
   ]));`;
 
 test("raftmq and an application's own msgpackr do not affect each other", (t) => {
-  const wire = new URL('../../../lib/protocol/msgpack/', import.meta.url).href;
+  const moduleUrl = new URL('../../../lib/protocol/msgpack/', import.meta.url).href;
   for (const order of ['raftmq first', 'application first']) {
-    const args = ['--input-type=module', '--eval', APPLICATION, wire, order];
+    const args = ['--input-type=module', '--eval', APPLICATION, moduleUrl, order];
     const theirs = { bytes: 'theirs' };
     t.deepEqual(
       JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8' })),

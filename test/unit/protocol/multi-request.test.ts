@@ -21,20 +21,20 @@ const CASES: readonly (readonly [string, readonly Buffer[], number])[] = [
   ['more maps than fit in a frame', Array.from({ length: 5000 }, () => SMALL), 2],
 ];
 
-for (const [what, maps, frames] of CASES) {
-  test(`packFrames and splitMaps round-trip ${what} in ${frames} frames`, (t) => {
+for (const [label, maps, frameCount] of CASES) {
+  test(`packFrames and splitMaps round-trip ${label} in ${frameCount} ${frameCount === 1 ? 'frame' : 'frames'}`, (t) => {
     const packed = packFrames(maps);
-    t.is(packed.length, frames);
+    t.is(packed.length, frameCount);
     t.deepEqual(toHex(packed.flatMap(splitMaps)), toHex(maps));
   });
 }
 
-for (const [what, tail] of [
+for (const [label, tail] of [
   ['a newline', Buffer.from('\n')],
   ['a truncated map', SMALL.subarray(0, -1)],
   ['invalid msgpack', Buffer.from([0xc1])],
 ] as const) {
-  test(`a frame is rejected as a whole if ${what} follows its requests`, async (t) => {
+  test(`a frame is rejected as a whole if ${label} follows its requests`, async (t) => {
     const { request, becomeLeader, running, stateMachine } = createNodeFixture();
     await becomeLeader();
     const replies = await request(ALICE, Buffer.concat([SMALL, SMALL, tail]));

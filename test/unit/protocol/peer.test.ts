@@ -32,7 +32,7 @@ const limits = { recordBytes: 1000 };
 
 const encodeToNode2 = (message: Message): Uint8Array[] =>
   encodeRaftMessage({ from: 1, to: 2, message }, node1);
-const read = (frames: readonly Uint8Array[]): PeerMessage | string =>
+const decodeAtNode2 = (frames: readonly Uint8Array[]): PeerMessage | string =>
   decodePeerMessage(frames, node2, limits);
 
 /** Creates consecutive entries after index `prev`, with the given terms. */
@@ -41,7 +41,7 @@ function entriesAfter(prev: number, ...terms: readonly number[]): Entry[] {
 }
 
 /** The number of kinds of Raft message. */
-const KINDS = 11;
+const RAFT_MESSAGE_KINDS = 11;
 
 /** Makes a message comparable, regardless of how its entries are laid out in memory. */
 function normalize(decoded: PeerMessage | string): unknown {
@@ -68,19 +68,21 @@ test('every Raft message in a simulation with faults survives a round trip', asy
     for (const input of inputs)
       if (input.kind === 'Received') checkRoundTrip(input.from, id, input.message);
   };
-  for (let seed = 1; kinds.size < KINDS && seed < 50; seed += 1)
+  for (let seed = 1; kinds.size < RAFT_MESSAGE_KINDS && seed < 50; seed += 1)
     await runSeed(seed, {}, [{ onTurn }]);
-  t.is(kinds.size, KINDS, [...kinds].join());
+  t.is(kinds.size, RAFT_MESSAGE_KINDS, [...kinds].join());
 });
 
 test('ReadIndex and ReadIndexReply survive a round trip', (t) => {
   const from = { from: 1, incarnation: 2 ** 50 };
   for (const byLease of [true, false]) {
-    const decoded = read(encodePeerMessage('AskIndex', { internalId: 2 ** 47, byLease }, 2, node1));
+    const decoded = decodeAtNode2(
+      encodePeerMessage('AskIndex', { internalId: 2 ** 47, byLease }, 2, node1),
+    );
     t.deepEqual(decoded, { kind: 'AskIndex', ...from, internalId: 2 ** 47, byLease });
   }
   for (const index of [0, 2 ** 48 - 1, null]) {
-    const decoded = read(encodePeerMessage('Index', { internalId: 0, index }, 2, node1));
+    const decoded = decodeAtNode2(encodePeerMessage('Index', { internalId: 0, index }, 2, node1));
     t.deepEqual(decoded, { kind: 'Index', ...from, internalId: 0, index });
   }
   const [header = Buffer.alloc(0)] = encodePeerMessage(
@@ -89,7 +91,10 @@ test('ReadIndex and ReadIndexReply survive a round trip', (t) => {
     2,
     node1,
   );
-  t.is(read([header, Buffer.from('run')]), 'invalid Index from node 1: unexpected body frame');
+  t.is(
+    decodeAtNode2([header, Buffer.from('run')]),
+    'invalid Index from node 1: unexpected body frame',
+  );
 });
 
 test('decodePeerMessage detects a flipped bit anywhere in a message', (t) => {
@@ -107,12 +112,12 @@ test('decodePeerMessage detects a flipped bit anywhere in a message', (t) => {
     encodePeerMessage('Index', { internalId: 6, index: 7 }, 2, node1),
   ];
   for (const frames of messages) {
-    t.is(typeof read(frames), 'object');
+    t.is(typeof decodeAtNode2(frames), 'object');
     for (const [at, frame] of frames.entries()) {
       for (let bit = 0; bit < frame.length * 8; bit += 1) {
         const flipped = Buffer.from(frame);
         flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-        const decoded = read(frames.with(at, flipped));
+        const decoded = decodeAtNode2(frames.with(at, flipped));
         if (typeof decoded !== 'string') t.fail(`frame ${at}, bit ${bit}`);
       }
     }
@@ -129,13 +134,13 @@ test('decodePeerMessage rejects truncated, extended, missing and extra frames', 
   });
   for (const [at, frame] of frames.entries()) {
     for (let end = 0; end < frame.length; end += 1) {
-      t.is(typeof read(frames.with(at, frame.subarray(0, end))), 'string');
+      t.is(typeof decodeAtNode2(frames.with(at, frame.subarray(0, end))), 'string');
     }
-    t.is(typeof read(frames.with(at, Buffer.concat([frame, Buffer.alloc(1)]))), 'string');
+    t.is(typeof decodeAtNode2(frames.with(at, Buffer.concat([frame, Buffer.alloc(1)]))), 'string');
   }
-  t.regex(read(frames.slice(0, 1)) as string, /expected 2 entries in the body, found 0/);
-  t.regex(read([...frames, Buffer.alloc(0)]) as string, /1 or 2 frames, not 3/);
-  t.regex(read([]) as string, /1 or 2 frames, not 0/);
+  t.regex(decodeAtNode2(frames.slice(0, 1)) as string, /entries in the body: expected 2, found 0/);
+  t.regex(decodeAtNode2([...frames, Buffer.alloc(0)]) as string, /1 or 2 frames, not 3/);
+  t.regex(decodeAtNode2([]) as string, /1 or 2 frames, not 0/);
 });
 
 test('a decoded message shares no memory with small received frames', (t) => {
@@ -148,7 +153,7 @@ test('a decoded message shares no memory with small received frames', (t) => {
   } as const;
   for (const sent of [encodeToNode2({ ...append, entries }), encodeRequests('request')]) {
     const frames = sent.map((frame) => Buffer.from(frame));
-    const decoded = read(frames);
+    const decoded = decodeAtNode2(frames);
     const expected = JSON.stringify(decoded);
     for (const frame of frames) frame.fill(0xff);
     t.is(typeof decoded, 'object');
@@ -180,7 +185,7 @@ test('the same entries are encoded once for several followers', (t) => {
     'contiguous records are not copied',
   );
   const other = encodeToNode2({ ...append, entries: entriesAfter(0, 1, 1, 1) });
-  t.like(read(other), { message: { entries: { length: 3 } } });
+  t.like(decodeAtNode2(other), { message: { entries: { length: 3 } } });
 });
 
 test('forwarded requests and replies survive a round trip with their internal IDs', (t) => {
@@ -192,9 +197,9 @@ test('forwarded requests and replies survive a round trip with their internal ID
     fc.property(fc.array(item, { minLength: 1, maxLength: 20 }), (items) => {
       const [forward = []] = encodeForward(items, 2, node1);
       const from = { from: 1, incarnation: node1.incarnation };
-      t.deepEqual(read(forward), { kind: 'Forward', ...from, items });
+      t.deepEqual(decodeAtNode2(forward), { kind: 'Forward', ...from, items });
       const [reply = []] = encodeForwardReply(items, 2, node1);
-      t.deepEqual(read(reply), { kind: 'Answer', ...from, items });
+      t.deepEqual(decodeAtNode2(reply), { kind: 'Answer', ...from, items });
     }),
     { numRuns: 200 },
   );
@@ -207,7 +212,9 @@ test('a batch above the size limit is split into several messages without losing
   }));
   const messages = encodeForwardReply(items, 2, node1);
   t.is(messages.length, 5);
-  const decoded = messages.map((frames) => read(frames)) as (PeerMessage & { kind: 'Answer' })[];
+  const decoded = messages.map((frames) => decodeAtNode2(frames)) as (PeerMessage & {
+    kind: 'Answer';
+  })[];
   t.deepEqual(
     decoded.flatMap(({ items }) => items.map(({ internalId }) => internalId)),
     items.map(({ internalId }) => internalId),
@@ -220,22 +227,33 @@ test('a batch above the size limit is split into several messages without losing
 
 test('a PreVoteReply may have term 0, as sent by a node that has never voted', (t) => {
   const message = { kind: 'PreVoteReply', term: 0, granted: false } as const;
-  t.like(read(encodeToNode2(message)), { message });
+  t.like(decodeAtNode2(encodeToNode2(message)), { message });
 });
 
-const OLDER = snapshot('7/2', votersOnly([1, 2]));
-const installSnapshot = (of: Snapshot): Message => {
-  return { kind: 'InstallSnapshot', term: 3, snapshot: of, offset: 2, chunk: Buffer.from('abc') };
+const SNAPSHOT_WITHOUT_CONFIGURATION_INDEX = snapshot('7/2', votersOnly([1, 2]));
+const installSnapshot = (metadata: Snapshot): Message => {
+  return {
+    kind: 'InstallSnapshot',
+    term: 3,
+    snapshot: metadata,
+    offset: 2,
+    chunk: Buffer.from('abc'),
+  };
 };
 
 test('InstallSnapshot survives a round trip with and without a configuration index', (t) => {
   const configuration = { ...votersOnly([1, 2]), version: 2 };
   const newer = { ...snapshot('7/2', configuration), configurationIndex: 4 };
-  for (const message of [installSnapshot(OLDER), installSnapshot(newer)]) {
-    t.deepEqual((read(encodeToNode2(message)) as { message?: Message }).message, message);
+  for (const message of [
+    installSnapshot(SNAPSHOT_WITHOUT_CONFIGURATION_INDEX),
+    installSnapshot(newer),
+  ]) {
+    t.deepEqual((decodeAtNode2(encodeToNode2(message)) as { message?: Message }).message, message);
   }
   // Without the index, the message has the format of version 1.
-  const [header = Buffer.alloc(0)] = encodeToNode2(installSnapshot(OLDER));
+  const [header = Buffer.alloc(0)] = encodeToNode2(
+    installSnapshot(SNAPSHOT_WITHOUT_CONFIGURATION_INDEX),
+  );
   const { value } = unpack(header.subarray(0, -4)) as { value: unknown[] };
   const [sent] = value.splice(9, 1) as [Uint8Array];
   t.deepEqual(value, [1, 'local', 1, 2, node1.incarnation, 10, 3, 7, 2, 0, 100, 7, 2, 3]);
@@ -246,14 +264,24 @@ test('InstallSnapshot survives a round trip with and without a configuration ind
 });
 
 test('InstallSnapshot can carry 100 members with long host names', (t) => {
-  const at = (id: number, port: number): string => `tcp://n${id}.${'a'.repeat(60)}.example:${port}`;
+  const endpoint = (id: number, port: number): string =>
+    `tcp://n${id}.${'a'.repeat(60)}.example:${port}`;
   const members = Array.from({ length: 100 }, (_, i) => {
     const id = i + 1;
-    return { id, peer: at(id, 1), client: at(id, 2), events: at(id, 3), incarnation: id };
+    return {
+      id,
+      peer: endpoint(id, 1),
+      client: endpoint(id, 2),
+      events: endpoint(id, 3),
+      incarnation: id,
+    };
   });
   const learners = members.slice(5).map(({ id }) => id);
-  const many = snapshot('7/2', { ...votersOnly([1, 2, 3, 4, 5]), learners, members });
-  t.like(read(encodeToNode2(installSnapshot(many))), { kind: 'Received', from: 1 });
+  const largeSnapshot = snapshot('7/2', { ...votersOnly([1, 2, 3, 4, 5]), learners, members });
+  t.like(decodeAtNode2(encodeToNode2(installSnapshot(largeSnapshot))), {
+    kind: 'Received',
+    from: 1,
+  });
 });
 
 const ENDPOINTS = { peer: 'tcp://h:1', client: 'tcp://h:2', events: 'tcp://h:3' };
@@ -262,18 +290,18 @@ const other: NodeIdentity = { cluster: 'other', node: 2, incarnation: 33 };
 test('a node of any cluster can decode a Hello', (t) => {
   const { cluster, incarnation } = node1;
   for (const reader of [node2, other]) {
-    const read = decodePeerMessage(
+    const decoded = decodePeerMessage(
       encodePeerMessage('Introduction', ENDPOINTS, 2, node1),
       reader,
       limits,
     );
-    t.deepEqual(read, { kind: 'Introduction', cluster, from: 1, incarnation, ...ENDPOINTS });
+    t.deepEqual(decoded, { kind: 'Introduction', cluster, from: 1, incarnation, ...ENDPOINTS });
   }
   // These are the longest valid values.
   const port = (id: number): string => `tcp://${'a.'.repeat(125)}abc:6553${id}`;
   const endpoints = { peer: port(1), client: port(2), events: port(3) };
   const longest = { cluster: 'c'.repeat(64), node: 2 ** 31 - 1, incarnation: 2 ** 48 };
-  t.like(read(encodePeerMessage('Introduction', endpoints, 2, longest)), endpoints);
+  t.like(decodeAtNode2(encodePeerMessage('Introduction', endpoints, 2, longest)), endpoints);
 });
 
 test('the rejected node can decode a rejection, whatever the cluster and ID of the sender', (t) => {
@@ -295,8 +323,8 @@ test('the rejected node can decode a rejection, whatever the cluster and ID of t
   ] as const) {
     const details = { index: 7, version: 1, processId };
     const frames = encodeRejection(hello, reason, details, { ...other, node: 1 });
-    const found = decodePeerMessage(frames, node1, limits);
-    t.deepEqual(found, { ...rejection, reason, cluster: 'other', ...details });
+    const decodedRejection = decodePeerMessage(frames, node1, limits);
+    t.deepEqual(decodedRejection, { ...rejection, reason, cluster: 'other', ...details });
   }
 });
 
@@ -304,12 +332,15 @@ test('VersionInfo and ClusterInfo survive a round trip', (t) => {
   const from = { from: 1, incarnation: node1.incarnation };
   const processId = Number.MAX_SAFE_INTEGER;
   const versionInfo = { kind: 'Speaks', ...from, version: NEWEST_VERSION };
-  t.deepEqual(read(encodePeerMessage('Speaks', { version: NEWEST_VERSION, processId }, 2, node1)), {
-    ...versionInfo,
-    processId,
-  });
   t.deepEqual(
-    read(encodePeerMessage('Speaks', { version: NEWEST_VERSION, processId: 0 }, 2, node1)),
+    decodeAtNode2(encodePeerMessage('Speaks', { version: NEWEST_VERSION, processId }, 2, node1)),
+    {
+      ...versionInfo,
+      processId,
+    },
+  );
+  t.deepEqual(
+    decodeAtNode2(encodePeerMessage('Speaks', { version: NEWEST_VERSION, processId: 0 }, 2, node1)),
     {
       ...versionInfo,
       processId: 0,
@@ -319,7 +350,7 @@ test('VersionInfo and ClusterInfo survive a round trip', (t) => {
     { clusterId: 2 ** 48 - 1, origin: 0xffff_ffff, receiverIncarnation: 7, hasLeader: true },
     { clusterId: null, origin: null, receiverIncarnation: null, hasLeader: false },
   ]) {
-    t.deepEqual(read(encodePeerMessage('Belongs', info, 2, node1)), {
+    t.deepEqual(decodeAtNode2(encodePeerMessage('Belongs', info, 2, node1)), {
       kind: 'Belongs',
       ...from,
       ...info,
@@ -331,15 +362,18 @@ test('VersionInfo and ClusterInfo survive a round trip', (t) => {
 
 const concatRecords = (...entries: readonly Entry[]): Buffer =>
   Buffer.concat(entries.map(({ record }) => record));
-const after = (prev: number, ...terms: number[]) => concatRecords(...entriesAfter(prev, ...terms));
+const recordsAfter = (prev: number, ...terms: number[]) =>
+  concatRecords(...entriesAfter(prev, ...terms));
 
 type Fields = readonly unknown[];
-type Rows = Readonly<Record<string, readonly [fields: Fields, reason: RegExp, body?: Uint8Array]>>;
+type RejectionCases = Readonly<
+  Record<string, readonly [fields: Fields, reason: RegExp, body?: Uint8Array]>
+>;
 
-function rejects(rows: Rows): void {
-  for (const [name, [fields, reason, body]] of Object.entries(rows)) {
+function testRejections(cases: RejectionCases): void {
+  for (const [name, [fields, reason, body]] of Object.entries(cases)) {
     test(`decodePeerMessage rejects ${name}`, (t) => {
-      const decoded = read(framesWithChecksum(fields, body));
+      const decoded = decodeAtNode2(framesWithChecksum(fields, body));
       t.is(typeof decoded, 'string');
       t.regex(decoded as string, reason);
     });
@@ -348,27 +382,36 @@ function rejects(rows: Rows): void {
 
 /** Builds a header from node 1 to node 2. `fields` are the opcode and the message's own fields. */
 const headerWith = (...fields: Fields): Fields => [1, 'local', 1, 2, 7, ...fields];
-const VOTE: Fields = [2, 1, true];
+const VOTE_FIELDS: Fields = [2, 1, true];
 
-rejects({
+testRejections({
   'a newer version': [
-    [NEWEST_VERSION + 1, 'local', 1, 2, 7, ...VOTE],
+    [NEWEST_VERSION + 1, 'local', 1, 2, 7, ...VOTE_FIELDS],
     /unsupported message version 5: this node/,
   ],
-  'no version': [[0, 'local', 1, 2, 7, ...VOTE], /unsupported message version 0/],
-  'another cluster': [[1, 'prod', 1, 2, 7, ...VOTE], /from cluster "prod", expected "local"/],
-  'a cluster name that is not a string': [[1, [[]], 1, 2, 7, ...VOTE], /from cluster a object/],
-  'a message for another node': [[1, 'local', 1, 3, 7, ...VOTE], /to node 3, but this is node 2/],
-  "a message with this node's own ID": [[1, 'local', 2, 2, 7, ...VOTE], /duplicate node ID/],
-  'a sender ID of 0': [[1, 'local', 0, 2, 7, ...VOTE], /no valid sender ID/],
-  'a sender ID of NaN': [[1, 'local', Number.NaN, 2, 7, ...VOTE], /no valid sender ID/],
-  'no incarnation': [[1, 'local', 1, 2, null, ...VOTE], /has no incarnation/],
+  'no version': [[0, 'local', 1, 2, 7, ...VOTE_FIELDS], /unsupported message version 0/],
+  'another cluster': [
+    [1, 'prod', 1, 2, 7, ...VOTE_FIELDS],
+    /from cluster "prod", expected "local"/,
+  ],
+  'a cluster name that is not a string': [
+    [1, [[]], 1, 2, 7, ...VOTE_FIELDS],
+    /from cluster a value of type object/,
+  ],
+  'a message for another node': [
+    [1, 'local', 1, 3, 7, ...VOTE_FIELDS],
+    /to node 3, but this is node 2/,
+  ],
+  "a message with this node's own ID": [[1, 'local', 2, 2, 7, ...VOTE_FIELDS], /duplicate node ID/],
+  'a sender ID of 0': [[1, 'local', 0, 2, 7, ...VOTE_FIELDS], /no valid sender ID/],
+  'a sender ID of NaN': [[1, 'local', Number.NaN, 2, 7, ...VOTE_FIELDS], /no valid sender ID/],
+  'no incarnation': [[1, 'local', 1, 2, null, ...VOTE_FIELDS], /has no incarnation/],
   'an unknown kind': [headerWith(99, 1), /unknown kind 99/],
   'a kind given by name': [headerWith('PreVote', 1), /unknown kind "PreVote"/],
   'a kind named __proto__': [headerWith('__proto__', 1), /unknown kind/],
   'a header that is a map': [{ a: 1 } as never, /not an array/],
   'a header with too few fields': [headerWith(2, 1), /granted is not true or false/],
-  'a header with too many fields': [headerWith(...VOTE, 5), /unexpected extra fields: 1/],
+  'a header with too many fields': [headerWith(...VOTE_FIELDS, 5), /unexpected extra fields: 1/],
   'an oversized header': [headerWith(2, 'x'.repeat(300_000)), /header is too large: \d+ bytes/],
   'a vote of 1': [headerWith(4, 1, 1), /granted is not true or false/],
   'a vote request whose last entry is in the requested term': [
@@ -385,90 +428,116 @@ rejects({
 });
 
 test('decodePeerMessage rejects numbers that are invalid or out of range', (t) => {
-  const bad = [-1, 1.5, Number.NaN, Infinity, Number.MAX_SAFE_INTEGER, 2n ** 63n, '1', null, [1]];
-  for (const value of bad) {
+  const invalidNumbers = [
+    -1,
+    1.5,
+    Number.NaN,
+    Infinity,
+    Number.MAX_SAFE_INTEGER,
+    2n ** 63n,
+    '1',
+    null,
+    [1],
+  ];
+  for (const value of invalidNumbers) {
     for (const [fields, reason] of [
       [headerWith(4, value, true), /term is not an integer/],
       [headerWith(6, 1, true, value), /index is not/],
       [headerWith(7, 1, 0, 0, value), /round is not/],
     ] as const) {
-      t.regex(String(read(framesWithChecksum(fields))), reason, String(value));
+      t.regex(String(decodeAtNode2(framesWithChecksum(fields))), reason, String(value));
     }
   }
   for (const value of [0, 2 ** 40 + 1])
-    t.regex(String(read(framesWithChecksum(headerWith(4, value, true)))), /term/);
+    t.regex(String(decodeAtNode2(framesWithChecksum(headerWith(4, value, true)))), /term/);
 });
 
 /**
  * Builds an AppendEntries header for term 3 that declares `count` entries after entry 4 of term 2.
  */
-const append = (count: unknown): Fields => headerWith(5, 3, 4, 2, 4, count);
+const appendHeader = (count: unknown): Fields => headerWith(5, 3, 4, 2, 4, count);
 const large = makeEntry(5, 3, 'command', Buffer.alloc(2000));
-const damaged = after(4, 2);
-damaged.writeUInt8(damaged.readUInt8(24) ^ 1, 24);
+const corruptRecord = recordsAfter(4, 2);
+corruptRecord.writeUInt8(corruptRecord.readUInt8(24) ^ 1, 24);
 
-rejects({
+testRejections({
   'fewer entries than declared': [
-    append(3),
-    /expected 3 entries in the body, found 2/,
-    after(4, 2, 3),
+    appendHeader(3),
+    /entries in the body: expected 3, found 2/,
+    recordsAfter(4, 2, 3),
   ],
   'more entries than declared': [
-    append(1),
-    /expected 1 entries in the body, found 2/,
-    after(4, 2, 3),
+    appendHeader(1),
+    /entries in the body: expected 1, found 2/,
+    recordsAfter(4, 2, 3),
   ],
   'a body with an entry count of 0': [
-    append(0),
-    /expected 0 entries in the body, found 1/,
-    after(4, 2),
+    appendHeader(0),
+    /entries in the body: expected 0, found 1/,
+    recordsAfter(4, 2),
   ],
-  'an empty body': [append(1), /expected 1 entries in the body, found 0/, Buffer.alloc(0)],
-  'a negative entry count': [append(-1), /entries is not an integer/, Buffer.alloc(9)],
+  'an empty body': [appendHeader(1), /entries in the body: expected 1, found 0/, Buffer.alloc(0)],
+  'a negative entry count': [appendHeader(-1), /entries is not an integer/, Buffer.alloc(9)],
   'a gap before the entries': [
-    append(1),
+    appendHeader(1),
     /entry 6 of term 2 does not follow entry 4 of term 2/,
-    after(5, 2),
+    recordsAfter(5, 2),
   ],
   'entries that start too early': [
-    append(1),
+    appendHeader(1),
     /entry 4 of term 2 does not follow entry 4 of term 2/,
-    after(3, 2),
+    recordsAfter(3, 2),
   ],
   'an entry of an older term than the one before': [
-    append(1),
+    appendHeader(1),
     /entry 5 of term 1 does not follow entry 4 of term 2/,
-    after(4, 1),
+    recordsAfter(4, 1),
   ],
   'decreasing terms': [
-    append(2),
+    appendHeader(2),
     /record 1 of the batch has an out-of-order index or term/,
-    after(4, 3, 2),
+    recordsAfter(4, 3, 2),
   ],
   'an entry from a future term': [
-    append(1),
+    appendHeader(1),
     /entry 5 has term 4, which is later than term 3/,
-    after(4, 4),
+    recordsAfter(4, 4),
   ],
   'a first entry of term 0': [
     headerWith(5, 3, 0, 0, 4, 1),
     /entry 1 of term 0 does not follow/,
-    after(0, 0),
+    recordsAfter(0, 0),
   ],
-  'a record above the limit': [append(1), /invalid \(length\)/, concatRecords(large)],
-  'a corrupt record': [append(1), /invalid \(checksum\)/, damaged],
+  'a record above the limit': [appendHeader(1), /invalid \(length\)/, concatRecords(large)],
+  'a corrupt record': [appendHeader(1), /invalid \(checksum\)/, corruptRecord],
 });
 
-const NAMES = ['a', 'b', 'c'];
-rejects({
-  'a Hello for another node': [[1, 'local', 1, 3, 7, 21, ...NAMES], /to node 3, but this is/],
-  'a Hello with a sender ID of 0': [[1, 'local', 0, 2, 7, 21, ...NAMES], /no valid sender ID/],
-  'a Hello without an incarnation': [[1, 'local', 1, 2, null, 21, ...NAMES], /has no incarnation/],
+const ENDPOINT_FIELDS = ['a', 'b', 'c'];
+testRejections({
+  'a Hello for another node': [
+    [1, 'local', 1, 3, 7, 21, ...ENDPOINT_FIELDS],
+    /to node 3, but this is/,
+  ],
+  'a Hello with a sender ID of 0': [
+    [1, 'local', 0, 2, 7, 21, ...ENDPOINT_FIELDS],
+    /no valid sender ID/,
+  ],
+  'a Hello without an incarnation': [
+    [1, 'local', 1, 2, null, 21, ...ENDPOINT_FIELDS],
+    /has no incarnation/,
+  ],
   'a Hello with a missing endpoint': [headerWith(21, 'a', 'b'), /events is not/],
-  'a Hello with an extra field': [headerWith(21, ...NAMES, 'd'), /unexpected extra fields: 1/],
+  'a Hello with an extra field': [
+    headerWith(21, ...ENDPOINT_FIELDS, 'd'),
+    /unexpected extra fields: 1/,
+  ],
   'an endpoint that is not a string': [headerWith(21, 'a', 5, 'c'), /client is not/],
   'an oversized endpoint': [headerWith(21, 'a', 'x'.repeat(273), 'c'), /client is not/],
-  'a Hello with a body': [headerWith(21, ...NAMES), /unexpected body frame/, Buffer.from('x')],
+  'a Hello with a body': [
+    headerWith(21, ...ENDPOINT_FIELDS),
+    /unexpected body frame/,
+    Buffer.from('x'),
+  ],
   'a rejection with an unknown reason': [headerWith(18, 99, 22, 7, 'local'), /reason is not/],
   'a rejection without the rejected incarnation': [
     headerWith(18, 0, null, 7, 'local'),
@@ -481,43 +550,43 @@ rejects({
 });
 
 test('decodePeerMessage rejects a forwarded batch with wrong lengths or counts', (t) => {
-  const items = (count: unknown, hex: string): unknown => {
+  const decodeBatch = (count: unknown, hex: string): unknown => {
     const bytes = Buffer.from(hex, 'hex');
     const [header, body] = framesWithChecksum(headerWith(16, count), bytes) as [Buffer, Buffer];
     const packed = header.subarray(0, -4);
     header.writeUInt32LE(checksum(bytes, checksum(packed)), packed.length);
-    return read([header, body]);
+    return decodeAtNode2([header, body]);
   };
-  t.like(items(1, '01000000000002000000beef'), { items: { length: 1 } });
+  t.like(decodeBatch(1, '01000000000002000000beef'), { items: { length: 1 } });
   for (const [count, body, reason] of [
     [1, '010000000000ffffffffbeef', /item 0 of the batch is truncated/],
     [1, '01000000', /item 0 of the batch is truncated/],
-    [2, '01000000000002000000beef', /expected 2 items in the batch, found 1/],
-    [1, '01000000000000000000'.repeat(2), /more than 1 items/],
+    [2, '01000000000002000000beef', /items in the batch: expected 2, found 1/],
+    [1, '01000000000000000000'.repeat(2), /too many items in the batch: expected 1/],
     [0, '', /items is not an integer/],
     [65_537, '01000000000000000000'.repeat(65_537), /items is not an integer/],
   ] as const) {
-    t.regex(items(count, body) as string, reason);
+    t.regex(decodeBatch(count, body) as string, reason);
   }
   t.regex(
-    read(framesWithChecksum(headerWith(16, 1))) as string,
-    /expected 1 items in the batch, found 0/,
+    decodeAtNode2(framesWithChecksum(headerWith(16, 1))) as string,
+    /items in the batch: expected 1, found 0/,
   );
 });
 
 test('InstallSnapshot is rejected if its chunk or configuration index lies beyond the snapshot', (t) => {
   const node1: NodeIdentity = { cluster: 'local', node: 1, incarnation: 7 };
-  const part = (offset: number, length: number, more: object = {}) => {
+  const decodeChunk = (offset: number, length: number, overrides: object = {}) => {
     const kind = 'InstallSnapshot' as const;
-    const of = { ...snapshot('7/1'), ...more };
-    const message = { kind, term: 1, snapshot: of, offset, chunk: Buffer.alloc(length) };
-    return read(encodeRaftMessage({ from: 1, to: 2, message }, node1));
+    const metadata = { ...snapshot('7/1'), ...overrides };
+    const message = { kind, term: 1, snapshot: metadata, offset, chunk: Buffer.alloc(length) };
+    return decodeAtNode2(encodeRaftMessage({ from: 1, to: 2, message }, node1));
   };
-  t.is(typeof part(95, 5), 'object');
-  t.regex(part(95, 6) as string, /ends at offset 101, but the snapshot has only 100 bytes/);
-  t.regex(part(101, 0) as string, /ends at offset 101, but the snapshot has only/);
+  t.is(typeof decodeChunk(95, 5), 'object');
+  t.regex(decodeChunk(95, 6) as string, /ends at offset 101, but the snapshot has only 100 bytes/);
+  t.regex(decodeChunk(101, 0) as string, /ends at offset 101, but the snapshot has only/);
   t.regex(
-    part(0, 5, { configurationIndex: 8 }) as string,
+    decodeChunk(0, 5, { configurationIndex: 8 }) as string,
     /configuration index is greater than the snapshot index/,
   );
 });

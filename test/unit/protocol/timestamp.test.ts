@@ -9,9 +9,9 @@ import { exactTime } from '../../../lib/protocol/msgpack/timestamp.ts';
 const bytesOf = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 
 function decode(bytes: Uint8Array): unknown {
-  const box = unpack(bytes);
-  if (typeof box === 'string') throw new Error(box);
-  return box.value;
+  const result = unpack(bytes);
+  if (typeof result === 'string') throw new Error(result);
+  return result.value;
 }
 
 const TIMESTAMPS: readonly (readonly [hex: string, seconds: number, nanoseconds: number])[] = [

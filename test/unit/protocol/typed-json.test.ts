@@ -9,9 +9,9 @@ import { readJson } from '../../../lib/util/json.ts';
 const print = (hex: string): string => toText(new StoredValue(Buffer.from(hex, 'hex')));
 
 function parse(text: string): string {
-  const read = readJson(text);
-  if ('problem' in read) throw new Error(read.problem);
-  return fromTypedJson(read.value).toString('hex');
+  const parsed = readJson(text);
+  if ('problem' in parsed) throw new Error(parsed.problem);
+  return fromTypedJson(parsed.value).toString('hex');
 }
 
 const FORMS = {
@@ -97,7 +97,7 @@ test('typed JSON round-trips the deepest and the largest values', (t) => {
 });
 
 const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
-const digits = (number: number, bytes: number): string =>
+const toHexDigits = (number: number, bytes: number): string =>
   number.toString(16).padStart(2 * bytes, '0');
 /** A byte, biased toward those in boundary values, infinities, NaNs and small numbers. */
 const byte = fc.oneof(fc.constantFrom(0, 0, 0x7f, 0x80, 0xf0, 0xff), fc.nat(255));
@@ -110,7 +110,9 @@ const payload = (minLength: number, maxLength = minLength) =>
  */
 function header(...formats: readonly (readonly [tag: number, width: number])[]) {
   return fc.constantFrom(...formats).map(([tag, width]) => (length: number) => {
-    return width === 0 ? digits(tag + length, 1) : digits(tag, 1) + digits(length, width);
+    return width === 0
+      ? toHexDigits(tag + length, 1)
+      : toHexDigits(tag, 1) + toHexDigits(length, width);
   });
 }
 
@@ -119,7 +121,7 @@ const FIXED_SIZES = {
   '00': 0, '7f': 0, e0: 0, c0: 0, c2: 0, c3: 0, ca: 4, cb: 8, cc: 1, cd: 2, ce: 4, cf: 8, d0: 1, d1: 2, d2: 4, d3: 8,
   d4: 2, d5: 3, d6: 5, d7: 9, d8: 17, d6ff: 4, d7ff: 8, c704ff: 4, c70cff: 12, c70cff00000000000000: 5, c70cff0000000fffffff: 5,
 };
-const NAMES = [
+const SPECIAL_STRINGS = [
   'a',
   '1',
   '0',
@@ -133,7 +135,7 @@ const NAMES = [
   '😀',
 ];
 const text = fc.oneof(
-  fc.constantFrom(...NAMES).map((name) => toHex(Buffer.from(name))),
+  fc.constantFrom(...SPECIAL_STRINGS).map((name) => toHex(Buffer.from(name))),
   payload(0, 6),
 );
 const string = fc

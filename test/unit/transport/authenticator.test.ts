@@ -28,9 +28,9 @@ import {
 import { addresses, eventually, LIMITS, reader, text, waitForLinks } from './network-fixture.ts';
 
 test('a node identifies each client by its key, whatever routing ID it claims', async (t) => {
-  const all = await addresses(1);
-  const [{ client }] = all as [NodeEndpoints];
-  const received = reader((await openWithKeys(t, all)).fromClients);
+  const nodes = await addresses(1);
+  const [{ client }] = nodes as [NodeEndpoints];
+  const received = reader((await openWithKeys(t, nodes)).fromClients);
   connectAndSend(t, client, ALICE, 'alice');
   connectAndSend(t, client, BOB, 'bob', { routingId: 'alice' });
   connectAndSend(t, client, BOB, 'bob again', { routingId: 'alice' });
@@ -46,9 +46,9 @@ test('a node identifies each client by its key, whatever routing ID it claims', 
 });
 
 test('a claimed routing ID never overrides the one from the ZAP handler', async (t) => {
-  const all = await addresses(1);
-  const [{ client }] = all as [NodeEndpoints];
-  const received = reader((await openWithKeys(t, all)).fromClients);
+  const nodes = await addresses(1);
+  const [{ client }] = nodes as [NodeEndpoints];
+  const received = reader((await openWithKeys(t, nodes)).fromClients);
   for (let i = 0; i < 60; i++)
     connectAndSend(t, client, ALICE, `${i}`, { routingId: `claims ${i}` });
   const messages = await received.take(60);
@@ -59,23 +59,23 @@ test('a claimed routing ID never overrides the one from the ZAP handler', async 
 });
 
 test('unauthorized connections are rejected, logged and counted on every port', async (t) => {
-  const all = await addresses(1);
-  const [{ client, events, peer }] = all as [NodeEndpoints];
+  const nodes = await addresses(1);
+  const [{ client, events, peer }] = nodes as [NodeEndpoints];
   const logged: LoggedEvents = [];
   const counts = new AuthMetrics();
-  const network = await openWithKeys(t, all, { logged, counts });
+  const network = await openWithKeys(t, nodes, { logged, counts });
   const received = reader(network.fromClients);
   const peerMessages = reader(network.fromPeers);
-  for (const at of [client, peer]) {
-    connectAndSend(t, at, EVE, 'unknown');
-    connectAndSend(t, at, null, 'no key');
-    connectAndSend(t, at, ALICE, 'another cluster', {}, EVE.publicKey);
+  for (const endpoint of [client, peer]) {
+    connectAndSend(t, endpoint, EVE, 'unknown');
+    connectAndSend(t, endpoint, null, 'no key');
+    connectAndSend(t, endpoint, ALICE, 'another cluster', {}, EVE.publicKey);
   }
-  connectAndSend(t, peer, ALICE, 'a client where nodes meet');
+  connectAndSend(t, peer, ALICE, 'a client key on the peer port');
   for (const keys of [EVE, null]) connect(t, Subscriber, events, keys).subscribe('kv.');
   const rejected = () =>
     counts.metrics.raftmq_handshakes_refused_total
-      .filter(([, times]) => times > 0)
+      .filter(([, count]) => count > 0)
       // A client without a key may disconnect before ZeroMQ reports the mismatch.
       .map(([labels]) => `${labels['port']} ${labels['reason']}`.replace('broken-off', 'no-key'));
   await eventually(() => new Set(rejected()).size === 9, 'not all connections were rejected');
@@ -84,30 +84,30 @@ test('unauthorized connections are rejected, logged and counted on every port', 
   t.deepEqual(text((await received.next()).frames), ['alice']);
   t.deepEqual(text(await peerMessages.next()), ['a node']);
   t.false(network.hasSubscriberUnder('kv.'));
-  const unknown = logged.map(([event, fields]) => [
+  const rejections = logged.map(([event, fields]) => [
     event,
     fields['port'],
     fields['key'] ?? fields['client'],
   ]);
   for (const port of ['client', 'events', 'peer']) {
-    t.true(contains(unknown, ['access.refused', port, EVE.publicKey]), port);
+    t.true(contains(rejections, ['access.refused', port, EVE.publicKey]), port);
   }
-  t.true(contains(unknown, ['access.refused', 'peer', 'alice']));
+  t.true(contains(rejections, ['access.refused', 'peer', 'alice']));
 });
 
 test('many rejected clients that keep reconnecting do not block an authorized one', async (t) => {
-  const all = await addresses(1);
-  const [{ client }] = all as [NodeEndpoints];
+  const nodes = await addresses(1);
+  const [{ client }] = nodes as [NodeEndpoints];
   const counts = new AuthMetrics();
-  const network = await openWithKeys(t, all, { counts });
-  const crowd = 12;
-  for (let i = 0; i < crowd; i++) {
+  const network = await openWithKeys(t, nodes, { counts });
+  const clientCount = 12;
+  for (let i = 0; i < clientCount; i++) {
     const other = i % 2 === 0 ? CLUSTER : EVE;
     connectAndSend(t, client, i % 3 === 0 ? null : EVE, 'let me in', {}, other.publicKey);
   }
   const rejected = () =>
-    counts.metrics.raftmq_handshakes_refused_total.reduce((sum, [, times]) => sum + times, 0);
-  await eventually(() => rejected() > 3 * crowd, 'the clients did not reconnect');
+    counts.metrics.raftmq_handshakes_refused_total.reduce((sum, [, count]) => sum + count, 0);
+  await eventually(() => rejected() > 3 * clientCount, 'the clients did not reconnect');
   const alice = connectAndSend(t, client, ALICE, '0');
   const received = reader(network.fromClients);
   for (let i = 0; i < 100; i++) {
@@ -119,17 +119,17 @@ test('many rejected clients that keep reconnecting do not block an authorized on
   }
 });
 
-function contains(all: readonly unknown[], item: unknown): boolean {
-  return all.some((other) => isDeepStrictEqual(other, item));
+function contains(items: readonly unknown[], item: unknown): boolean {
+  return items.some((other) => isDeepStrictEqual(other, item));
 }
 
 /** Attempts to skip or downgrade the CURVE handshake. */
-const OLD_PROTOCOLS: Readonly<Record<string, Buffer>> = {
+const BYPASS_ATTEMPTS: Readonly<Record<string, Buffer>> = {
   'ZMTP 1': Buffer.from('\x01\x00\x07\x00old v1', 'latin1'),
   'ZMTP 2': Buffer.concat([greeting(1, '').subarray(0, 11), frame(5, ''), frame(0, 'old v2')]),
   'NULL, and a frame': Buffer.concat([greeting(3, 'NULL'), ready(), frame(0, 'null')]),
   PLAIN: Buffer.concat([greeting(3, 'PLAIN'), frame(4, '\x05HELLO\x01a\x01b'), frame(0, 'plain')]),
-  'CURVE, and a frame at once': Buffer.concat([greeting(3, 'CURVE'), frame(0, 'early')]),
+  'CURVE, and an immediate frame': Buffer.concat([greeting(3, 'CURVE'), frame(0, 'early')]),
   'CURVE, and READY': Buffer.concat([greeting(3, 'CURVE'), ready(), frame(0, '\x01kv.')]),
   'CURVE, and MESSAGE': Buffer.concat([
     greeting(3, 'CURVE'),
@@ -153,12 +153,12 @@ function ready(): Buffer {
 }
 
 test('a connection that skips or downgrades the CURVE handshake delivers no message', async (t) => {
-  const all = await addresses(1);
-  const [{ client, events, peer }] = all as [NodeEndpoints];
-  const network = await openWithKeys(t, all);
+  const nodes = await addresses(1);
+  const [{ client, events, peer }] = nodes as [NodeEndpoints];
+  const network = await openWithKeys(t, nodes);
   const [received, peerMessages] = [reader(network.fromClients), reader(network.fromPeers)];
-  const ended = [client, events, peer].flatMap((endpoint) =>
-    Object.values(OLD_PROTOCOLS).map((bytes) => {
+  const closedConnections = [client, events, peer].flatMap((endpoint) =>
+    Object.values(BYPASS_ATTEMPTS).map((bytes) => {
       return new Promise<void>((resolve) => {
         const port = Number(new URL(endpoint).port);
         const socket = connectTcp(port, '127.0.0.1', () => socket.write(bytes));
@@ -167,7 +167,7 @@ test('a connection that skips or downgrades the CURVE handshake delivers no mess
       });
     }),
   );
-  await Promise.all(ended);
+  await Promise.all(closedConnections);
   connectAndSend(t, client, ALICE, 'alice');
   connectAndSend(t, peer, CLUSTER, 'a node');
   t.deepEqual(text((await received.next()).frames), ['alice']);
@@ -209,8 +209,8 @@ test('each ZAP request gets one reply: after the barrier if accepted, after a de
     SILENT,
   );
   const context = new Context();
-  const held: (() => void)[] = [];
-  const barrier = { runAfter: (task: () => void) => held.push(task), close: async () => {} };
+  const heldTasks: (() => void)[] = [];
+  const barrier = { runAfter: (task: () => void) => heldTasks.push(task), close: async () => {} };
   const gate = new ConnectionGate(context, null, SILENT, undefined, authenticator, barrier);
   const zap = new Dealer({ context, linger: 0 });
   t.teardown(async () => {
@@ -223,11 +223,11 @@ test('each ZAP request gets one reply: after the barrier if accepted, after a de
   await sendZapRequest('eve', 'client', EVE.publicKey);
   await sendZapRequest('alice', 'client', ALICE.publicKey);
   await sendZapRequest('node', 'peer', CLUSTER.publicKey);
-  await eventually(() => held.length === 2, 'the replies did not reach the barrier');
+  await eventually(() => heldTasks.length === 2, 'the replies did not reach the barrier');
   zap.receiveTimeout = 0;
   await t.throwsAsync(zap.receive(), { code: 'EAGAIN' }, 'no reply is sent before the barrier');
   zap.receiveTimeout = -1;
-  for (const release of held) release();
+  for (const release of heldTasks) release();
   const replies: string[] = [];
   for (let i = 0; i < 3; i++) {
     const [, , id, status, , , properties] = await zap.receive();
@@ -243,18 +243,18 @@ function decodeZ85(key: string): Buffer {
   const digits =
     '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#';
   const bytes = Buffer.alloc(32);
-  for (let five = 0; five < 8; five++) {
-    const characters = [...key.slice(five * 5, five * 5 + 5)];
+  for (let group = 0; group < 8; group++) {
+    const characters = [...key.slice(group * 5, group * 5 + 5)];
     const value = characters.reduce((sum, item) => sum * 85 + digits.indexOf(item), 0);
-    bytes.writeUInt32BE(value, five * 4);
+    bytes.writeUInt32BE(value, group * 4);
   }
   return bytes;
 }
 
 test('revoking a key also denies its existing connections', async (t) => {
-  const all = await addresses(1);
-  const [{ client, events }] = all as [NodeEndpoints];
-  const network = await openWithKeys(t, all);
+  const nodes = await addresses(1);
+  const [{ client, events }] = nodes as [NodeEndpoints];
+  const network = await openWithKeys(t, nodes);
   const received = reader(network.fromClients);
   const [alice, bob] = [connectAndSend(t, client, ALICE, 'a'), connectAndSend(t, client, BOB, 'b')];
   const feeds = [ALICE, BOB].map((keys) => connect(t, Subscriber, events, keys));
@@ -327,16 +327,19 @@ for (const [name, ...settings] of [
   ['the old key removed on one node', { keyring: SWITCHED }, { keyring: NEW }],
 ] as const) {
   test(`two nodes exchange messages and heartbeats with ${name}`, async (t) => {
-    const all = await addresses(2);
+    const nodes = await addresses(2);
     const [a, b] = await Promise.all(
-      settings.map((item, i) => openWithKeys(t, all, { id: i + 1, ...item })),
+      settings.map((item, i) => openWithKeys(t, nodes, { id: i + 1, ...item })),
     );
     if (!a || !b) return t.fail();
     await Promise.all([waitForLinks(a), waitForLinks(b)]);
-    const [atA, atB] = [reader(a.fromPeers), reader(b.fromPeers)];
+    const [receivedByA, receivedByB] = [reader(a.fromPeers), reader(b.fromPeers)];
     t.true(a.toPeer(2, [Buffer.from('to b')]));
     t.true(b.toPeer(1, [Buffer.from('to a')]));
-    t.deepEqual([text(await atA.next()), text(await atB.next())], [['to a'], ['to b']]);
+    t.deepEqual(
+      [text(await receivedByA.next()), text(await receivedByB.next())],
+      [['to a'], ['to b']],
+    );
     const heartbeats = reader(b.heartbeats);
     const timer = setInterval(() => a.publish('raft.heartbeat', Buffer.from('heartbeat')), 20);
     t.teardown(() => clearInterval(timer));

@@ -7,9 +7,9 @@ import { addresses, eventually, open, reader, text, withTimeout } from './networ
 import { dialAndHandshake } from './zmtp.ts';
 
 async function openNode(t: ExecutionContext, logger?: Logger) {
-  const all = await addresses(1);
-  const network = await open(t, all, 1, logger);
-  return { network, endpoint: all[0]?.client ?? '', requests: reader(network.fromClients) };
+  const nodes = await addresses(1);
+  const network = await open(t, nodes, 1, logger);
+  return { network, endpoint: nodes[0]?.client ?? '', requests: reader(network.fromClients) };
 }
 
 function dealer(t: ExecutionContext, endpoint: string): Dealer {
@@ -74,19 +74,19 @@ test('received frames are never overwritten and retain little extra memory', asy
   const { endpoint, requests } = await openNode(t);
   const client = dealer(t, endpoint);
   const sizes = [1, 128, 129, 1000, 4095, 4096, 8192, 8193, 100_000];
-  const kept: ClientMessage[] = [];
+  const retained: ClientMessage[] = [];
   for (const size of sizes) {
     await client.send(Buffer.alloc(size, size % 251));
-    kept.push(await requests.next());
+    retained.push(await requests.next());
   }
   // Later messages would overwrite a receive buffer that was reused.
   for (let i = 0; i < 100; i++) await client.send(Buffer.alloc(5000, 0xff));
   await requests.take(100);
   for (const [i, size] of sizes.entries()) {
-    const [frame] = kept[i]?.frames ?? [];
+    const [frame] = retained[i]?.frames ?? [];
     t.deepEqual(frame, Buffer.alloc(size, size % 251));
   }
-  const small = kept.flatMap(({ frames }) => frames).filter(({ length }) => length < 4096);
+  const small = retained.flatMap(({ frames }) => frames).filter(({ length }) => length < 4096);
   for (const { length, buffer } of small) t.is(buffer.byteLength, length);
 
   await client.send([Buffer.alloc(200, 1), Buffer.alloc(300, 2), Buffer.alloc(50, 3)]);
@@ -138,17 +138,17 @@ test('a client that does not read loses replies with a warning, and others are s
   const stuck = await dialAndHandshake(t, endpoint, 'DEALER');
   stuck.pause();
   stuck.write(Buffer.from([0, 1, 0x3f]));
-  const { client: full } = await requests.next();
+  const { client: stuckRoute } = await requests.next();
   const client = dealer(t, endpoint);
   await client.send('?');
-  const { client: reading } = await requests.next();
+  const { client: healthyRoute } = await requests.next();
   const large = Buffer.alloc(64 << 10);
   const checkReply = async (i: number): Promise<void> => {
-    network.toClient(reading, [Buffer.from(`${i}`)]);
+    network.toClient(healthyRoute, [Buffer.from(`${i}`)]);
     t.deepEqual(await receiveReply(client), [`${i}`]);
   };
   for (let i = 0; log.lines.length === 0 && i < 5000; i++) {
-    network.toClient(full, [large]);
+    network.toClient(stuckRoute, [large]);
     if (i % 100 === 0) await checkReply(i);
   }
   t.deepEqual(log.lines, ['warn reply.undelivered full']);
@@ -203,10 +203,10 @@ test('a node that does not read requests applies backpressure and loses none', a
     for (; sent < COUNT; sent++) await client.send([`${sent + 1}`, request]);
   };
   const sending = send();
-  let before = -1;
+  let previouslySent = -1;
   await eventually(() => {
-    const isStalled = sent === before && sent > 0;
-    before = sent;
+    const isStalled = sent === previouslySent && sent > 0;
+    previouslySent = sent;
     return isStalled;
   }, 'the client was never slowed down');
   t.true(sent < COUNT, 'the client is blocked');

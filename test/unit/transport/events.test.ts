@@ -21,9 +21,9 @@ import { dialAndHandshake } from './zmtp.ts';
 const BODY = Buffer.from('body');
 
 test('an event reaches a subscriber of a prefix of its topic', async (t) => {
-  const all = await addresses(1);
-  const node = await open(t, all);
-  const subscriber = createSubscriber(t, all[0]?.events ?? '', 'kv.orders/');
+  const nodes = await addresses(1);
+  const node = await open(t, nodes);
+  const subscriber = createSubscriber(t, nodes[0]?.events ?? '', 'kv.orders/');
   await eventually(() => node.hasSubscriber('kv.orders/1'), 'the subscription did not arrive');
   node.publish('kv.other', BODY);
   node.publish('kv.orders/é', BODY);
@@ -31,10 +31,10 @@ test('an event reaches a subscriber of a prefix of its topic', async (t) => {
 });
 
 test('hasSubscriber follows the subscriptions, and is always true for heartbeats', async (t) => {
-  const all = await addresses(1);
-  const node = await open(t, all);
+  const nodes = await addresses(1);
+  const node = await open(t, nodes);
   t.false(node.hasSubscriber('kv.a'));
-  const [one, two] = [0, 1].map(() => createSubscriber(t, all[0]?.events ?? '', 'kv.'));
+  const [one, two] = [0, 1].map(() => createSubscriber(t, nodes[0]?.events ?? '', 'kv.'));
   await eventually(() => node.hasSubscriber('kv.a'), 'the subscription did not arrive');
   t.false(node.hasSubscriber('raft.role'));
   one?.subscribe('raft.');
@@ -51,43 +51,44 @@ test('hasSubscriber follows the subscriptions, and is always true for heartbeats
 });
 
 test('a subscriber that does not read does not block the others', async (t) => {
-  const all = await addresses(1);
-  const node = await open(t, all);
-  const stuck = await dialAndHandshake(t, all[0]?.events ?? '', 'SUB');
+  const nodes = await addresses(1);
+  const node = await open(t, nodes);
+  const stuck = await dialAndHandshake(t, nodes[0]?.events ?? '', 'SUB');
   stuck.pause();
   stuck.write(Buffer.from([0, 4, 1, ...Buffer.from('kv.')]));
-  const reading = createSubscriber(t, all[0]?.events ?? '', 'kv.', 'end');
+  const healthySubscriber = createSubscriber(t, nodes[0]?.events ?? '', 'kv.', 'end');
   await eventually(
     () => node.hasSubscriber('kv.a') && node.hasSubscriber('end'),
     'no subscriptions',
   );
   const large = Buffer.alloc(4 << 10);
-  let read = 0;
-  let last = '';
+  let receivedCount = 0;
+  let lastTopic = '';
   const done = (async () => {
-    for await (const [topic] of reading) {
-      last = String(topic);
-      if (last === 'end') return;
-      read++;
+    for await (const [topic] of healthySubscriber) {
+      lastTopic = String(topic);
+      if (lastTopic === 'end') return;
+      receivedCount++;
     }
   })();
   const count = 10_000;
   for (let i = 0; i < count; i++) {
     node.publish('kv.a', large);
     // Publish a realistic burst, then let the healthy subscriber catch up.
-    if (i % 50 === 49) await eventually(() => read > i - 500, 'the healthy subscriber stalled');
+    if (i % 50 === 49)
+      await eventually(() => receivedCount > i - 500, 'the healthy subscriber stalled');
   }
   node.publish('end', BODY);
   await withTimeout(done, 'the healthy subscriber stalled');
-  t.is(read, count, 'the healthy subscriber loses nothing');
+  t.is(receivedCount, count, 'the healthy subscriber loses nothing');
 });
 
 test('the event port ignores oversized subscriptions and other XSUB messages', async (t) => {
-  const all = await addresses(1);
-  const node = await open(t, all);
+  const nodes = await addresses(1);
+  const node = await open(t, nodes);
   const xsub = new XSubscriber({ linger: 0 });
   t.teardown(() => xsub.close());
-  xsub.connect(all[0]?.events ?? '');
+  xsub.connect(nodes[0]?.events ?? '');
   await xsub.send('neither a subscription nor a cancellation');
   await xsub.send(['a message', 'of two frames']);
   await xsub.send(Buffer.concat([Buffer.from([1]), Buffer.alloc(2000, 'x')]));
@@ -139,13 +140,13 @@ async function startHttpServer(
   t: ExecutionContext,
   sources: Partial<AdminSources> = {},
 ): Promise<string> {
-  const opened = await openHttp(
+  const server = await openHttp(
     'http://127.0.0.1:0',
     adminRoutes({ ...SOURCES, ...sources }),
     SILENT,
   );
-  t.teardown(opened.close);
-  return opened.address;
+  t.teardown(server.close);
+  return server.address;
 }
 
 test('/health returns 200 while the node knows a leader, and 503 otherwise', async (t) => {
@@ -177,8 +178,8 @@ test('/readyz and /livez report whether all checks pass, with the reason for a f
     const reply = await fetch(address + path);
     return [reply.status, await reply.text()];
   };
-  const listed = '[+]disk ok\n[-]leader failed: there is none\nreadyz check failed\n';
-  t.deepEqual(await get('/readyz'), [503, listed]);
+  const failureReport = '[+]disk ok\n[-]leader failed: there is none\nreadyz check failed\n';
+  t.deepEqual(await get('/readyz'), [503, failureReport]);
   t.deepEqual(await get('/readyz?exclude=leader'), [200, 'ok']);
   t.deepEqual(await get('/livez'), [200, 'ok']);
   t.deepEqual(await get('/livez?verbose'), [200, '[+]loop ok\nlivez check passed\n']);
@@ -227,15 +228,15 @@ test('the HTTP server closes a connection whose request never completes', async 
 });
 
 test('closing the HTTP server does not wait for idle or incomplete connections', async (t) => {
-  const opened = await openHttp('http://127.0.0.1:0', adminRoutes(SOURCES), SILENT);
-  const idle = connect(Number(new URL(opened.address).port), '127.0.0.1');
+  const server = await openHttp('http://127.0.0.1:0', adminRoutes(SOURCES), SILENT);
+  const idle = connect(Number(new URL(server.address).port), '127.0.0.1');
   idle.on('error', () => {}); // The server is expected to close the connection mid-request.
   const connected = new Promise((resolve) => idle.once('connect', resolve));
   await connected;
   idle.write('GET /status HTTP/1.1\r\nHost: x\r\n');
   const disconnected = new Promise((resolve) => idle.once('close', resolve));
-  await fetch(`${opened.address}/status`);
-  await opened.close();
+  await fetch(`${server.address}/status`);
+  await server.close();
   await disconnected;
-  await t.throwsAsync(fetch(`${opened.address}/status`));
+  await t.throwsAsync(fetch(`${server.address}/status`));
 });

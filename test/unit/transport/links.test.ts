@@ -19,26 +19,26 @@ import { PeerProcess } from './peer-processes.ts';
 import { dial, dialAndHandshake, frame, GREETING, ready, startFakePeer } from './zmtp.ts';
 
 test('links reports when a peer connects and disconnects', async (t) => {
-  const all = await addresses(3);
-  const node1 = await open(t, all);
+  const nodes = await addresses(3);
+  const node1 = await open(t, nodes);
   const links = reader(node1.links);
-  const node2 = await open(t, all, 2);
+  const node2 = await open(t, nodes, 2);
   t.deepEqual(await links.next(), up(2));
-  const node3 = await open(t, all, 3);
+  const node3 = await open(t, nodes, 3);
   t.deepEqual(await links.next(), up(3));
   await node2.close();
   t.deepEqual(await links.next(), down(2));
   await node3.close();
   t.deepEqual(await links.next(), down(3));
-  await open(t, all, 2);
+  await open(t, nodes, 2);
   t.deepEqual(await links.next(), up(2));
 });
 
 test('setPeers dials new and moved peers, and disconnects removed ones', async (t) => {
-  const all = await addresses(3);
-  const [, second, third] = all as [NodeEndpoints, NodeEndpoints, NodeEndpoints];
-  const node1 = await open(t, all.slice(0, 1));
-  const [node2, node3] = await Promise.all([open(t, all, 2), open(t, all, 3)]);
+  const nodes = await addresses(3);
+  const [, second, third] = nodes as [NodeEndpoints, NodeEndpoints, NodeEndpoints];
+  const node1 = await open(t, nodes.slice(0, 1));
+  const [node2, node3] = await Promise.all([open(t, nodes, 2), open(t, nodes, 3)]);
   const links = reader(node1.links);
   t.deepEqual(node1.setPeers([second]), []);
   t.deepEqual(await links.next(), up(2));
@@ -57,10 +57,10 @@ test('setPeers dials new and moved peers, and disconnects removed ones', async (
 });
 
 test('setPeers keeps an unchanged link, and reports and skips an invalid endpoint', async (t) => {
-  const all = await addresses(2);
-  const [, second] = all as [NodeEndpoints, NodeEndpoints];
-  const node1 = await open(t, all);
-  await open(t, all, 2);
+  const nodes = await addresses(2);
+  const [, second] = nodes as [NodeEndpoints, NodeEndpoints];
+  const node1 = await open(t, nodes);
+  await open(t, nodes, 2);
   await waitForLinks(node1);
   const problems = node1.setPeers([{ ...second }, { ...second, id: 7, peer: 'tcp://*:1' }]);
   t.is(problems.length, 1);
@@ -70,9 +70,9 @@ test('setPeers keeps an unchanged link, and reports and skips an invalid endpoin
 });
 
 test.serial('after a failed send, the link reconnects and delivers the next message', async (t) => {
-  const all = await addresses(2);
-  const node1 = await open(t, all);
-  const node2 = await open(t, all, 2);
+  const nodes = await addresses(2);
+  const node1 = await open(t, nodes);
+  const node2 = await open(t, nodes, 2);
   const links = reader(node1.links);
   t.deepEqual(await links.next(), up(2));
   // Simulate a link that breaks after the first frame, where ZeroMQ drops the remaining ones.
@@ -93,35 +93,35 @@ test('a full AsyncQueue keeps the newest items', async (t) => {
   const heartbeats = Array.from({ length: 500 }, (_, i) => i + 1);
   for (const heartbeat of heartbeats) queue.push(heartbeat);
   queue.end();
-  const read: number[] = [];
-  for await (const heartbeat of queue) read.push(heartbeat);
-  t.deepEqual(read, heartbeats.slice(-64));
+  const received: number[] = [];
+  for await (const heartbeat of queue) received.push(heartbeat);
+  t.deepEqual(received, heartbeats.slice(-64));
 });
 
 test('ending an AsyncQueue wakes a waiting consumer, with the error if there is one', async (t) => {
-  const ends = new AsyncQueue<LinkEvent>();
-  const ended = reader(ends).next();
-  ends.end();
+  const endingQueue = new AsyncQueue<LinkEvent>();
+  const ended = reader(endingQueue).next();
+  endingQueue.end();
   await t.throwsAsync(ended, { message: 'the iterator has ended' });
-  const fails = new AsyncQueue<LinkEvent>();
-  const failed = reader(fails).next();
-  fails.end(new Error('no more sockets'));
+  const failingQueue = new AsyncQueue<LinkEvent>();
+  const failed = reader(failingQueue).next();
+  failingQueue.end(new Error('no more sockets'));
   await t.throwsAsync(failed, { message: 'no more sockets' });
 });
 
 /** ZeroMQ alone would never reconnect after any of these responses. */
 const comesUpAfter = test.macro({
   async exec(t, response: Buffer) {
-    const all = await addresses(2);
-    const [peer, events] = [all[1]?.peer ?? '', all[1]?.events ?? ''];
+    const nodes = await addresses(2);
+    const [peer, events] = [nodes[1]?.peer ?? '', nodes[1]?.events ?? ''];
     const fakePeers = await Promise.all([
       startFakePeer(t, peer, (socket) => socket.write(response)),
       startFakePeer(t, events, (socket) => socket.write(response)),
     ]);
-    const node1 = await open(t, all);
+    const node1 = await open(t, nodes);
     await Promise.all(fakePeers.map(({ connected }) => connected));
     await Promise.all(fakePeers.map(({ shutDown }) => shutDown()));
-    const node2 = await open(t, all, 2);
+    const node2 = await open(t, nodes, 2);
     await waitForLinks(node1);
     await assertSingleConnection(t, node1, node2);
   },
@@ -164,22 +164,22 @@ test('a socket of the wrong type', comesUpAfter, Buffer.concat([GREETING, ready(
 test('a web server', comesUpAfter, Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'.padEnd(100)));
 
 test('a link comes up even if an earlier server left the handshake unfinished', async (t) => {
-  const all = await addresses(2);
-  const node1 = await open(t, all);
-  const { connected, close } = await startFakePeer(t, all[1]?.peer ?? '', (socket) =>
+  const nodes = await addresses(2);
+  const node1 = await open(t, nodes);
+  const { connected, close } = await startFakePeer(t, nodes[1]?.peer ?? '', (socket) =>
     socket.write('HTTP/1.1 200 OK\r\n\r\n'),
   );
   await connected;
   close();
-  await open(t, all, 2);
+  await open(t, nodes, 2);
   await waitForLinks(node1);
   t.true(node1.toPeer(2, [Buffer.from('to the node')]));
 });
 
 test('garbage on every port does not affect the peer links', async (t) => {
-  const all = await addresses(2);
-  const [node1, node2] = (await openAll(t, all)) as [Network, Network];
-  const { peer, client, events } = all[1] as (typeof all)[number];
+  const nodes = await addresses(2);
+  const [node1, node2] = (await openAll(t, nodes)) as [Network, Network];
+  const { peer, client, events } = nodes[1] as (typeof nodes)[number];
   const garbage = [
     Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'),
     Buffer.alloc(4096, 0xff),
@@ -207,13 +207,13 @@ async function sendAndClose(socket: Socket, bytes: Buffer): Promise<void> {
   await closed;
 }
 
-const KIB = Buffer.alloc(1024);
+const ONE_KIB_FRAME = Buffer.alloc(1024);
 
 /** Sends to `peer` until its link is full, and returns the number of accepted messages. */
-async function fill(network: Network, peer: number): Promise<number> {
+async function fillLink(network: Network, peer: number): Promise<number> {
   let accepted = 0;
   for (let consecutiveFailures = 0; consecutiveFailures < 20; ) {
-    if (network.toPeer(peer, [Buffer.from(`${accepted}`), KIB])) {
+    if (network.toPeer(peer, [Buffer.from(`${accepted}`), ONE_KIB_FRAME])) {
       accepted++;
       consecutiveFailures = 0;
     } else {
@@ -226,65 +226,65 @@ async function fill(network: Network, peer: number): Promise<number> {
 
 test('a peer message arrives unchanged and without a routing ID', async (t) => {
   const [node1, node2] = await openAll(t, await addresses(2));
-  t.true(node1?.toPeer(2, [Buffer.from('header'), KIB]));
+  t.true(node1?.toPeer(2, [Buffer.from('header'), ONE_KIB_FRAME]));
   t.true(node1?.toPeer(2, [Buffer.from('alone')]));
   const messages = reader((node2 as Network).fromPeers);
-  t.deepEqual(await messages.next(), [Buffer.from('header'), KIB]);
+  t.deepEqual(await messages.next(), [Buffer.from('header'), ONE_KIB_FRAME]);
   t.deepEqual(text(await messages.next()), ['alone']);
 });
 
 test('toPeer returns false for an unknown or disconnected peer', async (t) => {
-  const all = await addresses(2);
-  const node1 = await open(t, all);
-  t.false(node1.toPeer(2, [KIB]), 'no link yet');
-  t.false(node1.toPeer(3, [KIB]), 'no such peer');
+  const nodes = await addresses(2);
+  const node1 = await open(t, nodes);
+  t.false(node1.toPeer(2, [ONE_KIB_FRAME]), 'no link yet');
+  t.false(node1.toPeer(3, [ONE_KIB_FRAME]), 'no such peer');
   await node1.close();
-  t.false(node1.toPeer(2, [KIB]), 'closed');
+  t.false(node1.toPeer(2, [ONE_KIB_FRAME]), 'closed');
 });
 
 test('a node that does not read peer messages applies backpressure and loses none', async (t) => {
   const [node1, node2] = await openAll(t, await addresses(2));
-  const accepted = await fill(node1 as Network, 2);
+  const accepted = await fillLink(node1 as Network, 2);
   const messages = await reader((node2 as Network).fromPeers).take(accepted);
   t.deepEqual(
     messages.map(([first]) => String(first)),
     Array.from({ length: accepted }, (_, i) => `${i}`),
   );
-  t.true(node1?.toPeer(2, [KIB]), 'the link has capacity again');
+  t.true(node1?.toPeer(2, [ONE_KIB_FRAME]), 'the link has capacity again');
 });
 
 test('a peer that restarts after a kill receives no stale messages', async (t) => {
-  const all = await addresses(2);
-  const node1 = await open(t, all);
+  const nodes = await addresses(2);
+  const node1 = await open(t, nodes);
   const links = reader(node1.links);
-  const before = await PeerProcess.start(t, all, 2);
+  const firstProcess = await PeerProcess.start(t, nodes, 2);
   t.true((await links.next()).up);
   t.true(node1.toPeer(2, [Buffer.from('before')]));
-  await eventually(() => before.received.length === 1, 'the message did not arrive');
-  before.pause();
-  await fill(node1, 2);
-  await before.kill();
+  await eventually(() => firstProcess.received.length === 1, 'the message did not arrive');
+  firstProcess.pause();
+  await fillLink(node1, 2);
+  await firstProcess.kill();
   t.false((await links.next()).up);
   for (let i = 0; i < 500; i++) t.false(node1.toPeer(2, [Buffer.from('while it is away')]));
-  const after = await PeerProcess.start(t, all, 2);
+  const restartedProcess = await PeerProcess.start(t, nodes, 2);
   t.true((await links.next()).up);
   t.true(node1.toPeer(2, [Buffer.from('after')]));
-  await eventually(() => after.received.length > 0, 'the message did not arrive');
-  t.deepEqual(after.received, ['after']);
+  await eventually(() => restartedProcess.received.length > 0, 'the message did not arrive');
+  t.deepEqual(restartedProcess.received, ['after']);
 });
 
 test('a peer that is stopped or does not read does not block the others', async (t) => {
-  const all = await addresses(4);
-  const node1 = await open(t, all);
-  await PeerProcess.start(t, all, 2, 'ignores');
-  const stopped = await PeerProcess.start(t, all, 3);
-  const healthy = await open(t, all, 4);
+  const nodes = await addresses(4);
+  const node1 = await open(t, nodes);
+  await PeerProcess.start(t, nodes, 2, 'ignores');
+  const stopped = await PeerProcess.start(t, nodes, 3);
+  const healthy = await open(t, nodes, 4);
   await waitForLinks(node1, 3);
   stopped.pause();
-  await Promise.all([fill(node1, 2), fill(node1, 3)]);
+  await Promise.all([fillLink(node1, 2), fillLink(node1, 3)]);
   const messages = reader(healthy.fromPeers);
   for (let i = 0; i < 200; i++) {
-    for (const peer of [2, 3]) node1.toPeer(peer, [KIB]);
+    for (const peer of [2, 3]) node1.toPeer(peer, [ONE_KIB_FRAME]);
     t.true(node1.toPeer(4, [Buffer.from(`${i}`)]));
     t.deepEqual(text(await messages.next()), [`${i}`]);
   }
@@ -293,11 +293,11 @@ test('a peer that is stopped or does not read does not block the others', async 
 });
 
 test('an oversized frame closes only its own connection', async (t) => {
-  const all = await addresses(2);
-  const [node1, node2] = await openAll(t, all);
+  const nodes = await addresses(2);
+  const [node1, node2] = await openAll(t, nodes);
   const sender = new Dealer({ linger: 0 });
   t.teardown(() => sender.close());
-  sender.connect(all[1]?.peer ?? '');
+  sender.connect(nodes[1]?.peer ?? '');
   await sender.send('first');
   const messages = reader((node2 as Network).fromPeers);
   t.deepEqual(text(await messages.next()), ['first']);

@@ -8,7 +8,7 @@ import { SILENT } from '../../../lib/util/logger.ts';
 export const LIMITS = { peerFrameBytes: 1 << 20, clientFrameBytes: 1 << 20, peerMessages: 64 };
 
 /** A timeout that only a hang can exceed. */
-const HANG_MS = 15_000;
+const HANG_TIMEOUT_MS = 15_000;
 
 /** Returns endpoints on free loopback ports for `count` nodes, numbered from 1. */
 export async function addresses(count: number): Promise<readonly NodeEndpoints[]> {
@@ -77,6 +77,7 @@ export function reader<T>(source: AsyncIterable<T>): Reader<T> {
   return { next, take };
 }
 
+/** Decodes each frame as UTF-8. */
 export function text(frames: readonly Uint8Array[]): string[] {
   return frames.map((frame) => Buffer.from(frame).toString());
 }
@@ -89,20 +90,23 @@ export function up(peer: number): LinkEvent {
   return { peer, up: true };
 }
 
-/** Rejects if `promise` does not settle within HANG_MS. */
+/** Rejects if `promise` does not settle within HANG_TIMEOUT_MS. */
 export async function withTimeout<T>(promise: Promise<T>, failure: string): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const expired = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`${failure} within ${HANG_MS} ms`)), HANG_MS);
+    timer = setTimeout(
+      () => reject(new Error(`${failure} within ${HANG_TIMEOUT_MS} ms`)),
+      HANG_TIMEOUT_MS,
+    );
   });
   return Promise.race([promise, expired]).finally(() => clearTimeout(timer));
 }
 
 /** Polls until `condition` holds, for changes that ZeroMQ's I/O thread does not report. */
 export async function eventually(condition: () => boolean, failure: string): Promise<void> {
-  const deadline = performance.now() + HANG_MS;
+  const deadline = performance.now() + HANG_TIMEOUT_MS;
   while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`${failure} within ${HANG_MS} ms`);
+    if (performance.now() > deadline) throw new Error(`${failure} within ${HANG_TIMEOUT_MS} ms`);
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }

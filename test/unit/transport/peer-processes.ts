@@ -5,7 +5,7 @@ import type { ExecutionContext } from 'ava';
 import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { withTimeout } from './network-fixture.ts';
 
-const PROGRAM = fileURLToPath(new URL('peer-process.js', import.meta.url));
+const PEER_SCRIPT = fileURLToPath(new URL('peer-process.js', import.meta.url));
 
 /** Controls a peer in a child process, which is killed after the test. */
 export class PeerProcess {
@@ -27,7 +27,7 @@ export class PeerProcess {
     id: number,
     mode: 'reads' | 'ignores' = 'reads',
   ): Promise<PeerProcess> {
-    const child = fork(PROGRAM, [`${id}`, mode, JSON.stringify(nodes)]);
+    const child = fork(PEER_SCRIPT, [`${id}`, mode, JSON.stringify(nodes)]);
     t.teardown(() => child.kill('SIGKILL'));
     const peer = new PeerProcess(child);
     const exit = once(child, 'exit').then(([code]) => Promise.reject(new Error(`exit ${code}`)));

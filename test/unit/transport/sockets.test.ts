@@ -57,9 +57,10 @@ test('receiveMessages ends normally when the socket closes, whatever the error c
         throw Object.assign(new Error(code), { code });
       },
     };
-    const read: number[] = [];
-    for await (const message of receiveMessages(socket, (message) => message)) read.push(message);
-    t.deepEqual(read, []);
+    const received: number[] = [];
+    for await (const message of receiveMessages(socket, (message) => message))
+      received.push(message);
+    t.deepEqual(received, []);
   }
 });
 
@@ -78,8 +79,8 @@ test('clients are rejected while file descriptors are scarce, and reconnect afte
     ...SILENT,
     warn: (_: string, fields: LogFields = {}) => void reported.push(fields),
   };
-  let open = 80;
-  const gate = new ConnectionGate(context, 100, logger, () => open);
+  let openFiles = 80;
+  const gate = new ConnectionGate(context, 100, logger, () => openFiles);
   const port = new Router({ context, linger: 0, zapDomain: 'client' });
   await port.bind('tcp://127.0.0.1:*');
   const client = new Dealer({ linger: 0, reconnectInterval: 10 });
@@ -93,7 +94,7 @@ test('clients are rejected while file descriptors are scarce, and reconnect afte
   const received = port.receive();
   while (reported.length === 0) await new Promise((resolve) => setTimeout(resolve, 10));
   t.deepEqual(reported, [{ max: 100 }]);
-  open = 50;
+  openFiles = 50;
   const [, message] = await received;
   t.is(String(message), 'hello');
 });
@@ -137,8 +138,8 @@ test('Subscriptions agrees with a linear scan of all prefixes', (t) => {
 });
 
 test('hasSubscriber is true for every topic while there are too many prefixes', (t) => {
-  const many = Array.from({ length: PREFIXES_MAX }, (_, i) => `kv.${i}/`);
-  const subscriptions = createSubscriptions(...many.map(subscribe));
+  const prefixes = Array.from({ length: PREFIXES_MAX }, (_, i) => `kv.${i}/`);
+  const subscriptions = createSubscriptions(...prefixes.map(subscribe));
   t.false(subscriptions.hasSubscriber('raft.role'));
   subscriptions.handleMessage(subscribe('kv.one-more'));
   t.true(subscriptions.hasSubscriber('raft.role'));
@@ -174,10 +175,10 @@ for (const port of PORTS) {
     const error = await t.throwsAsync(openWithoutRetry({ ...self, [port]: holder[port] }), {
       instanceOf: TransportError,
     });
-    const { port: taken } = new URL(holder[port]);
+    const { port: usedPort } = new URL(holder[port]);
     t.is(
       error.message,
-      `cannot listen on ${holder[port]} (${port} of node 2): the port is in use; stop the process that listens on it (possibly another node; find it with lsof -i :${taken}), or give this node another port`,
+      `cannot listen on ${holder[port]} (${port} of node 2): the port is in use; stop the process that listens on it (possibly another node; find it with lsof -i :${usedPort}), or give this node another port`,
     );
     await (await openWithoutRetry(self)).close();
     t.pass('the other ports are free again');
@@ -242,34 +243,36 @@ test(failsToListen, 'udp://127.0.0.1:7101', /tcp:\/\/HOST:PORT/);
 );
 
 test('a node can listen on and dial a host name', async (t) => {
-  const named = (await addresses(2)).map((node) => ({
+  const nodesWithHostNames = (await addresses(2)).map((node) => ({
     ...node,
     peer: node.peer.replace('127.0.0.1', 'localhost'),
   }));
-  const [one, two] = await openAll(t, named);
-  one?.toPeer(2, [Buffer.from('hello')]);
-  t.deepEqual(await reader((two as NonNullable<typeof two>).fromPeers).next(), [
+  const [node1, node2] = await openAll(t, nodesWithHostNames);
+  node1?.toPeer(2, [Buffer.from('hello')]);
+  t.deepEqual(await reader((node2 as NonNullable<typeof node2>).fromPeers).next(), [
     Buffer.from('hello'),
   ]);
 });
 
 test('close ends all iterables, frees the ports, and is idempotent', async (t) => {
-  const all = await addresses(2);
-  const [one, two] = await openAll(t, all);
-  if (!one || !two) return t.fail();
-  const reads = [one.fromPeers, one.fromClients, one.heartbeats, one.links].map(async (source) => {
-    const read: unknown[] = [];
-    for await (const value of source) read.push(value);
-    return read;
-  });
-  await Promise.all([one.close(), one.close()]);
+  const nodes = await addresses(2);
+  const [node1, node2] = await openAll(t, nodes);
+  if (!node1 || !node2) return t.fail();
+  const reads = [node1.fromPeers, node1.fromClients, node1.heartbeats, node1.links].map(
+    async (source) => {
+      const received: unknown[] = [];
+      for await (const value of source) received.push(value);
+      return received;
+    },
+  );
+  await Promise.all([node1.close(), node1.close()]);
   t.deepEqual(await withTimeout(Promise.all(reads), 'an iterable did not end'), [[], [], [], []]);
-  await one.close();
-  t.false(one.toPeer(2, [Buffer.from('x')]));
-  one.toClient({ route: Buffer.from('x'), envelope: [] }, [Buffer.from('x')]);
-  one.publish('raft.role', Buffer.from('x'));
+  await node1.close();
+  t.false(node1.toPeer(2, [Buffer.from('x')]));
+  node1.toClient({ route: Buffer.from('x'), envelope: [] }, [Buffer.from('x')]);
+  node1.publish('raft.role', Buffer.from('x'));
   for (let i = 0; i < 100; i++)
-    await (await openWithoutRetry(all[0] as NodeEndpoints, all.slice(1))).close();
+    await (await openWithoutRetry(nodes[0] as NodeEndpoints, nodes.slice(1))).close();
 });
 
 test('a process exits by itself after its network is closed', async (t) => {

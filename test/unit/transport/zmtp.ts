@@ -11,6 +11,7 @@ export const GREETING = Buffer.alloc(64);
 GREETING.set([0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 0]);
 GREETING.write('NULL', MECHANISM_OFFSET);
 
+/** Encodes the READY command, which completes the handshake. */
 export function ready(socketType: string): Buffer {
   const name = Buffer.from('Socket-Type');
   const value = Buffer.alloc(4 + socketType.length);
@@ -19,6 +20,7 @@ export function ready(socketType: string): Buffer {
   return command(Buffer.from([5]), Buffer.from('READY'), Buffer.from([name.length]), name, value);
 }
 
+/** Encodes a message frame. `more` indicates that another frame of the message follows. */
 export function frame(body: Uint8Array, more = false): Buffer {
   const flags = more ? 1 : 0;
   if (body.length < 256) return Buffer.concat([Buffer.from([flags, body.length]), body]);

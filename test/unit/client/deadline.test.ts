@@ -9,7 +9,7 @@ import { FakeNode, FakeStore, fakeErrorReply, unusedEndpoint } from './fake-node
 /** Module scope keeps the socket from being garbage collected, which would close it. */
 const events = new Publisher({ linger: 0 });
 
-async function port(server: Server): Promise<string> {
+async function listenOnFreePort(server: Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1').unref(), 'listening');
   return `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
@@ -39,7 +39,7 @@ test('without a quorum, a request with no explicit timeout fails early and names
     messages.push('late', message),
   );
   // This node has just started, so the others may be starting too.
-  void tryWrite(0, {}).then((message) => messages.push('young', message));
+  void tryWrite(0, {}).then((message) => messages.push('starting', message));
   messages.push(await tryWrite(60_000, {}));
   await withTimeout;
 
@@ -50,7 +50,7 @@ test('without a quorum, a request with no explicit timeout fails early and names
   t.is(messages.length, 3);
 });
 
-const absent = test.macro({
+const diagnosesEndpoint = test.macro({
   async exec(t, listen: () => Promise<string>, expected: RegExp) {
     const endpoint = await listen();
     const client = connect({ endpoints: [endpoint], awaitStart: false });
@@ -62,17 +62,20 @@ const absent = test.macro({
   title: (name) => `the error identifies an endpoint that ${name}`,
 });
 
-test('is closed', absent, unusedEndpoint, /nothing is listening at HERE/);
+test('is closed', diagnosesEndpoint, unusedEndpoint, /nothing is listening at HERE/);
 test(
   'belongs to another service',
-  absent,
+  diagnosesEndpoint,
   // The client may disconnect first.
-  () => port(createServer((socket) => socket.on('error', () => {}).end('HTTP/1.1 400\r\n\r\n'))),
+  () =>
+    listenOnFreePort(
+      createServer((socket) => socket.on('error', () => {}).end('HTTP/1.1 400\r\n\r\n')),
+    ),
   /the service at HERE is not a raftmq node/,
 );
 test(
   'is an events port',
-  absent,
+  diagnosesEndpoint,
   async () => {
     await events.bind('tcp://127.0.0.1:*');
     return events.lastEndpoint ?? '';
@@ -115,7 +118,7 @@ test("a node's error reply takes precedence over the client's timeout", async (t
   t.like(error, { code: 'NO_LEADER', outcome: 'rejected' });
 });
 
-const malformed = test.macro({
+const ignoresMalformedReply = test.macro({
   async exec(t, frame: Buffer, hint: RegExp) {
     const { nodes, client } = await start(t, 1);
     const [node] = nodes as [FakeNode];
@@ -136,10 +139,20 @@ const malformed = test.macro({
   title: (name) => `${name} is ignored and mentioned in the timeout error`,
 });
 
-test('a reply that is not msgpack', malformed, Buffer.from([0xc1]), /could not be decoded/);
-test('an empty reply', malformed, Buffer.alloc(0), /could not be decoded/);
-test('a reply that is not a map', malformed, Buffer.from([0x93, 1, 2, 3]), /not a map/);
-test('a truncated reply', malformed, Buffer.from([0x82, 0xa2, 0x69]), /could not be decoded/);
+test(
+  'a reply that is not msgpack',
+  ignoresMalformedReply,
+  Buffer.from([0xc1]),
+  /could not be decoded/,
+);
+test('an empty reply', ignoresMalformedReply, Buffer.alloc(0), /could not be decoded/);
+test('a reply that is not a map', ignoresMalformedReply, Buffer.from([0x93, 1, 2, 3]), /not a map/);
+test(
+  'a truncated reply',
+  ignoresMalformedReply,
+  Buffer.from([0x82, 0xa2, 0x69]),
+  /could not be decoded/,
+);
 
 test('a reply with an unknown request ID is ignored', async (t) => {
   const { nodes, client } = await start(t, 1);

@@ -14,8 +14,8 @@ function reportMembers(node: FakeNode, members: readonly FakeNode[], index: numb
   };
 }
 
-async function repeatUntilServedBy(from: FakeNode, request: () => Promise<unknown>): Promise<void> {
-  for (const before = from.requests.length; from.requests.length === before; ) await request();
+async function repeatUntilServedBy(node: FakeNode, request: () => Promise<unknown>): Promise<void> {
+  for (const before = node.requests.length; node.requests.length === before; ) await request();
 }
 
 test('a client keeps working after all of its seed nodes stop', async (t) => {
@@ -61,7 +61,7 @@ test('a removed member receives no requests', async (t) => {
 test('a read in flight to a removed member is retried on another node', async (t) => {
   const { nodes, client } = await start(t, 3, { known: 2, silenceMs: 50, timeoutMs: 2000 });
   const [one, two, three] = nodes as [FakeNode, FakeNode, FakeNode];
-  const leads = (members: readonly FakeNode[], index: number): void => {
+  const reportWithLeaderThree = (members: readonly FakeNode[], index: number): void => {
     for (const node of nodes) {
       const behaviour = reportMembers(node, members, index);
       node.behaviour = (request) => {
@@ -72,9 +72,9 @@ test('a read in flight to a removed member is retried on another node', async (t
       };
     }
   };
-  leads(nodes, 5);
+  reportWithLeaderThree(nodes, 5);
   await repeatUntilServedBy(three, () => client.get('a'));
-  leads([one, two], 6);
+  reportWithLeaderThree([one, two], 6);
   three.behaviour = () => 'die';
   t.like(await client.get('a'), { found: false });
 });

@@ -10,15 +10,15 @@ test('the pending table finds requests and keeps their order when it grows and I
     table.add(pending, 1000);
     return pending;
   };
-  const left = [add()];
+  const remaining = [add()];
   for (let i = 0; i < 1000; i += 1) {
     const pending = add();
-    if (i % 8 === 0) left.push(pending);
+    if (i % 8 === 0) remaining.push(pending);
     else table.remove(pending);
   }
 
-  t.deepEqual(table.all, left);
-  t.true(left.every((pending) => table.find(pending.id) === pending));
-  t.is(new Set(left.map(({ id }) => id)).size, left.length);
-  t.is(table.find((left[1] as ClientRequest).id + 1), null);
+  t.deepEqual(table.all, remaining);
+  t.true(remaining.every((pending) => table.find(pending.id) === pending));
+  t.is(new Set(remaining.map(({ id }) => id)).size, remaining.length);
+  t.is(table.find((remaining[1] as ClientRequest).id + 1), null);
 });

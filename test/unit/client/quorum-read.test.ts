@@ -19,7 +19,7 @@ type Cluster = {
  * Starts three voters that support quorum reads. By default, each quorum ID is ten times the node
  * ID.
  */
-async function cluster(t: ExecutionContext, quorumIds = [10, 20, 30]): Promise<Cluster> {
+async function startVoters(t: ExecutionContext, quorumIds = [10, 20, 30]): Promise<Cluster> {
   const { nodes, client } = await start(t, 3);
   const [leader, ...followers] = nodes as [FakeNode, ...FakeNode[]];
   const members = nodes.map(({ id, endpoint }) => ({ id, client: endpoint, role: 'voter' }));
@@ -32,10 +32,10 @@ async function cluster(t: ExecutionContext, quorumIds = [10, 20, 30]): Promise<C
     if (op !== 'status') return undefined;
     if (fixture.isSilent && node !== leader) return 'silent';
     const quorumId = quorumIds[node.id - 1];
-    const known = { node: node.id, cluster: 'fake', term: 1, leader: 1, membersIndex: 1 };
+    const statusFields = { node: node.id, cluster: 'fake', term: 1, leader: 1, membersIndex: 1 };
     return {
       ok: true,
-      ...known,
+      ...statusFields,
       ...(quorumId && { quorumId }),
       ...(node !== leader && statusOverrides),
     };
@@ -53,17 +53,17 @@ async function warmUp(fixture: Cluster): Promise<Cluster> {
 }
 
 test('a single read takes one round trip because the client checks the quorum itself', async (t) => {
-  const { client, reads } = await warmUp(await cluster(t));
+  const { client, reads } = await warmUp(await startVoters(t));
   t.deepEqual(await client.get('a'), { ok: true, found: false, at: 0 });
-  const [named] = reads() as [number[]];
+  const [quorum] = reads() as [number[]];
   t.is(reads().length, 1);
-  t.true(named.length === 1 && [20, 30].includes(named[0] as number));
+  t.true(quorum.length === 1 && [20, 30].includes(quorum[0] as number));
 });
 
 const isResent = test.macro({
   title: (_, condition) => `a quorum read is resent as an ordinary read if ${condition}`,
   async exec(t, _: string, change: (fixture: Cluster) => void) {
-    const fixture = await warmUp(await cluster(t));
+    const fixture = await warmUp(await startVoters(t));
     fixture.leader.store.cells.set('a', { value: 'newer', rev: 1, created: 1, version: 1 });
     change(fixture);
     t.like(await fixture.client.get('a'), { value: 'newer' });
@@ -88,7 +88,7 @@ test(isResent, 'a follower returns an error', ({ followers }) => {
 });
 
 test('quorum reads are suspended after a follower was late', async (t) => {
-  const fixture = await warmUp(await cluster(t));
+  const fixture = await warmUp(await startVoters(t));
   fixture.isSilent = true;
   await fixture.client.get('a');
   await fixture.client.get('a');
@@ -98,7 +98,7 @@ test('quorum reads are suspended after a follower was late', async (t) => {
 });
 
 test('large batches, stale reads and lease reads do not use quorum reads', async (t) => {
-  const { client, reads } = await warmUp(await cluster(t));
+  const { client, reads } = await warmUp(await startVoters(t));
   await Promise.all(Array.from({ length: 20 }, (_, i) => client.get(`a${i}`)));
   await client.get('a', { read: 'stale' });
   await client.get('a', { read: 'lease' });
@@ -106,14 +106,14 @@ test('large batches, stale reads and lease reads do not use quorum reads', async
 });
 
 test('quorum reads are not used when followers have no quorum ID', async (t) => {
-  const { client, leader, reads } = await cluster(t, [10, 0, 0]);
+  const { client, leader, reads } = await startVoters(t, [10, 0, 0]);
   await leader.nextRequest('members');
   for (let i = 0; i < 20; i += 1) await client.get('a');
   t.deepEqual(reads(), Array(20).fill(undefined));
 });
 
 test('closing the client during a quorum check fails the read', async (t) => {
-  const fixture = await warmUp(await cluster(t));
+  const fixture = await warmUp(await startVoters(t));
   fixture.isSilent = true;
   const read = fixture.client.get('a');
   await fixture.leader.nextRequest('get');

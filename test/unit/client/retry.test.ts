@@ -2,7 +2,7 @@ import test from 'ava';
 import { expectError, start } from './client-fixture.ts';
 import { type FakeNode, type FakeReply, fakeErrorReply } from './fake-node.ts';
 
-const retries = test.macro({
+const retriesWrite = test.macro({
   async exec(t, code: string) {
     const { nodes, client } = await start(t, 3);
     let rejections = 0;
@@ -18,14 +18,14 @@ const retries = test.macro({
   title: (_, code) => `a write rejected with ${code} is retried until it succeeds`,
 });
 
-test(retries, 'NOT_LEADER');
-test(retries, 'NO_LEADER');
-test(retries, 'BUSY');
-test(retries, 'NOT_READY');
-test(retries, 'SHUTTING_DOWN');
-test(retries, 'TRANSFERRING');
+test(retriesWrite, 'NOT_LEADER');
+test(retriesWrite, 'NO_LEADER');
+test(retriesWrite, 'BUSY');
+test(retriesWrite, 'NOT_READY');
+test(retriesWrite, 'SHUTTING_DOWN');
+test(retriesWrite, 'TRANSFERRING');
 
-const fails = test.macro({
+const failsWithoutRetry = test.macro({
   async exec(t, reply: FakeReply) {
     const { nodes, client } = await start(t, 3);
     for (const node of nodes) node.behaviour = ({ op }) => (op === 'put' ? reply : undefined);
@@ -39,21 +39,21 @@ const fails = test.macro({
     `a write that fails with ${code} (${outcome}) is not retried`,
 });
 
-test(fails, { ...fakeErrorReply('BUSY'), limit: 'client.leases' });
-test(fails, fakeErrorReply('BAD_REQUEST'));
-test(fails, fakeErrorReply('TOO_LARGE'));
-test(fails, fakeErrorReply('COMPACTED'));
-test(fails, fakeErrorReply('TIMEOUT'));
-test(fails, fakeErrorReply('LEADERSHIP_LOST'));
-test(fails, { ...fakeErrorReply('NO_LEADER'), outcome: 'unknown' });
-test(fails, { ...fakeErrorReply('A_CODE_OF_TOMORROW'), outcome: 'unknown' });
+test(failsWithoutRetry, { ...fakeErrorReply('BUSY'), limit: 'client.leases' });
+test(failsWithoutRetry, fakeErrorReply('BAD_REQUEST'));
+test(failsWithoutRetry, fakeErrorReply('TOO_LARGE'));
+test(failsWithoutRetry, fakeErrorReply('COMPACTED'));
+test(failsWithoutRetry, fakeErrorReply('TIMEOUT'));
+test(failsWithoutRetry, fakeErrorReply('LEADERSHIP_LOST'));
+test(failsWithoutRetry, { ...fakeErrorReply('NO_LEADER'), outcome: 'unknown' });
+test(failsWithoutRetry, { ...fakeErrorReply('UNRECOGNIZED_CODE'), outcome: 'unknown' });
 
 test('a read with an unknown outcome is retried', async (t) => {
   const { nodes, client } = await start(t, 2);
-  let lost = 0;
+  let failures = 0;
   for (const node of nodes) {
     node.behaviour = ({ op }) =>
-      op === 'get' && lost++ < 2 ? fakeErrorReply('LEADERSHIP_LOST') : undefined;
+      op === 'get' && failures++ < 2 ? fakeErrorReply('LEADERSHIP_LOST') : undefined;
   }
 
   t.like(await client.get('a'), { found: false });
@@ -62,8 +62,8 @@ test('a read with an unknown outcome is retried', async (t) => {
 test('RaftmqError exposes all fields of the error reply', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
-  const gone = { ...fakeErrorReply('COMPACTED', 'history is gone'), oldest: 17 };
-  node.behaviour = ({ op }) => (op === 'changes' ? gone : undefined);
+  const compacted = { ...fakeErrorReply('COMPACTED', 'history is gone'), oldest: 17 };
+  node.behaviour = ({ op }) => (op === 'changes' ? compacted : undefined);
 
   const error = await expectError(t, client.changes(3));
 
@@ -74,8 +74,8 @@ test('RaftmqError exposes all fields of the error reply', async (t) => {
 test('an error message does not repeat the operation name', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
-  const wrong = fakeErrorReply('BAD_REQUEST', 'cas: expect is missing');
-  node.behaviour = ({ op }) => (op === 'cas' ? wrong : undefined);
+  const badRequest = fakeErrorReply('BAD_REQUEST', 'cas: expect is missing');
+  node.behaviour = ({ op }) => (op === 'cas' ? badRequest : undefined);
   const error = await expectError(t, client.cas('a', { absent: true }, 1));
   t.is(error?.message, 'cas: expect is missing (BAD_REQUEST, rejected)');
 });

@@ -71,12 +71,12 @@ test.serial('bench preloads the keys and prints one JSON line per concurrency le
   const options = parse(argv.split(' '));
   const harness = new TestHarness(t, options, cluster);
   t.true(await runBenchmark(harness));
-  const [line, ...others] = harness.printed.map((text) => JSON.parse(text));
-  t.deepEqual(others, []);
+  const [result, ...extraResults] = harness.printed.map((text) => JSON.parse(text));
+  t.deepEqual(extraResults, []);
   const expected = { system: 'raftmq', op: 'mixed', outstanding: 16, nodes: 3, size: 100 };
-  t.like(line, { ...expected, keys: 50, library: false, fsync: true, failures: {} });
-  t.true(line.ops_per_s > 0);
-  t.true(0 < line.p50_ms && line.p50_ms <= line.p99_ms && line.p99_ms <= line.max_ms);
+  t.like(result, { ...expected, keys: 50, library: false, fsync: true, failures: {} });
+  t.true(result.ops_per_s > 0);
+  t.true(0 < result.p50_ms && result.p50_ms <= result.p99_ms && result.p99_ms <= result.max_ms);
   const [host = '', title = ''] = harness.warned;
   t.regex(host, /^\d+ cores .* fdatasync [\d.]+ ms \(p50\)$/);
   t.regex(title, /mixed: 3 nodes .* 100-byte values, 50 keys, fsync on/);
@@ -95,9 +95,9 @@ test.serial('bench compares two runtimes and prints their throughput ratio', asy
   t.true(await runBenchmark(harness), harness.warned.join('\n'));
   const started = harness.started.map(({ settings }) => settings?.['runtime']);
   t.deepEqual(started, ['async', 'threaded']);
-  const [line] = harness.printed.map((text) => JSON.parse(text));
-  t.like(line, { op: 'put', outstanding: 4, pairs: 1, sides: started.map((side) => ({ side })) });
-  t.true(line.ratio > 0 && line.sides.every(({ ops_per_s }: LevelResult) => ops_per_s > 0));
+  const [result] = harness.printed.map((text) => JSON.parse(text));
+  t.like(result, { op: 'put', outstanding: 4, pairs: 1, sides: started.map((side) => ({ side })) });
+  t.true(result.ratio > 0 && result.sides.every(({ ops_per_s }: LevelResult) => ops_per_s > 0));
 });
 
 test.serial('bench preloads both clusters before it compares two key counts', async (t) => {
@@ -115,12 +115,12 @@ test.serial('bench preloads both clusters before it compares two key counts', as
   t.deepEqual([new Set(firstPreload).size, new Set(secondPreload).size], [20, 50]);
   t.true(measured.length > 0 && measured.every((key) => secondPreload.includes(key)));
   t.regex(harness.warned.join('\n'), /put: .* 20 or 50 keys, fsync on/);
-  const [line] = harness.printed.map((text) => JSON.parse(text));
-  t.like(line, { op: 'put', first: '20 keys', second: '50 keys', pairs: 1 });
-  const [first, second] = line.sides;
+  const [result] = harness.printed.map((text) => JSON.parse(text));
+  t.like(result, { op: 'put', first: '20 keys', second: '50 keys', pairs: 1 });
+  const [first, second] = result.sides;
   t.like(first, { side: '20 keys', keys: 20, library: false });
   t.like(second, { side: '50 keys', keys: 50, library: false });
-  t.true(line.ratio > 0);
+  t.true(result.ratio > 0);
 });
 
 test.serial('bench fails with a connection error if the cluster is unreachable', async (t) => {
@@ -155,11 +155,11 @@ test('the closed loop batches requests and counts failures by error code', async
 test.serial('the library target sends the workload through the client library', async (t) => {
   const node = await fakeCluster();
   t.teardown(() => node.close());
-  const open = await loadLibraryTarget(
+  const openTarget = await loadLibraryTarget(
     new URL('../../../lib/client/client.js', import.meta.url).href,
   );
   const loop = new ClosedLoop(16, preloadOperations(WORKLOAD));
-  const target = await open(node.endpoint, WORKLOAD, loop.onComplete);
+  const target = await openTarget(node.endpoint, WORKLOAD, loop.onComplete);
   loop.isMeasuring = true;
   loop.start(target);
   await loop.drained;
@@ -172,13 +172,13 @@ test('an interleaved comparison alternates the order and reports throughput and 
   const order: string[] = [];
   // The first sample is the warm-up.
   const fastSamples = [2000, 2200, 1800];
-  const load = async (cluster: BenchCluster, { timing }: LoadSpec): Promise<LoadResult> => {
+  const fakeRunLoad = async (cluster: BenchCluster, { timing }: LoadSpec): Promise<LoadResult> => {
     const endpoint = await cluster.leaderEndpoint();
     order.push(endpoint);
     const elapsedMs = timing?.measureMs ?? 0;
     const operations = endpoint === 'slow' ? 1000 : (fastSamples.shift() ?? 0);
-    const times = { p50_ms: 1, p99_ms: 2, p999_ms: 3, max_ms: 4 };
-    const stats = { ...times, failures: {}, driver_cpu: 0.5 };
+    const latencies = { p50_ms: 1, p99_ms: 2, p999_ms: 3, max_ms: 4 };
+    const stats = { ...latencies, failures: {}, driver_cpu: 0.5 };
     const cpuMicros = [operations * 7];
     return { endpoint, operations, elapsedMs, stats, cpuMicros };
   };
@@ -194,7 +194,7 @@ test('an interleaved comparison alternates the order and reports throughput and 
   });
   const options = parse('--outstanding 64 --seconds 2 --rounds 2'.split(' '));
   const harness = new TestHarness(t, options);
-  harness.runLoad = load as Harness['runLoad'];
+  harness.runLoad = fakeRunLoad as Harness['runLoad'];
   harness.printResult = (record, text) => {
     const [slow, fast] = (record as { sides: object[] }).sides;
     t.like(slow, { side: 'slow', ops_per_s: 500, p50_ms: 1, p999_ms: 3, load_us: 1000 });

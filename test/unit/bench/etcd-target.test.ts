@@ -13,16 +13,16 @@ async function fakeEtcd(t: ExecutionContext): Promise<string> {
     const body = await buffer(stream);
     const key = body.toString('latin1', 7, 7 + (body[6] ?? 0));
     const isValid = headers['te'] === 'trailers' && body.readUInt32BE(1) === body.length - 5;
-    const status = { ':status': 200, 'content-type': headers['content-type'] };
+    const responseHeaders = { ':status': 200, 'content-type': headers['content-type'] };
     if (key === 'failing' || !isValid) {
-      return stream.respond({ ...status, 'grpc-status': '14' }, { endStream: true });
+      return stream.respond({ ...responseHeaders, 'grpc-status': '14' }, { endStream: true });
     }
-    stream.respond(status, { waitForTrailers: true });
+    stream.respond(responseHeaders, { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
     // The message is a 4-byte response header, followed by a result if the get found its key.
-    const found =
+    const resultBytes =
       headers[':path'] === '/etcdserverpb.KV/Range' && key !== 'missing' ? [0x12, 0] : [];
-    stream.end(Buffer.from([0, 0, 0, 0, 4 + found.length, 0x0a, 2, 8, 1, ...found]));
+    stream.end(Buffer.from([0, 0, 0, 0, 4 + resultBytes.length, 0x0a, 2, 8, 1, ...resultBytes]));
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

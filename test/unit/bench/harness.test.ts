@@ -16,7 +16,7 @@ import type { ExitStatus, NodeProcess } from '../../../lib/cli/processes.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-const inDirectory = (parent: string) =>
+const optionsWithDataDirectory = (parent: string) =>
   parseBenchOptions(parseCommandLine(['--data', parent], BENCH));
 
 test('describeHost reports cores, Node.js version, OS, file system and fsync latency', (t) => {
@@ -31,7 +31,7 @@ test('the harness rejects a data directory on an in-memory file system', async (
     return;
   }
   const error = await t.throwsAsync(
-    withHarness(inDirectory(inMemory), async () => true),
+    withHarness(optionsWithDataDirectory(inMemory), async () => true),
     { instanceOf: ConfigError },
   );
   t.regex(error.message, /tmpfs is an in-memory file system/);
@@ -39,27 +39,28 @@ test('the harness rejects a data directory on an in-memory file system', async (
 
 test('the harness closes resources and then removes the work directory when a benchmark fails', async (t) => {
   const parent = temporaryDirectory(t);
-  const closed: boolean[] = [];
+  const directoryExistedOnClose: boolean[] = [];
   let directory = '';
-  const work = withHarness(inDirectory(parent), async (harness) => {
+  const benchmarkRun = withHarness(optionsWithDataDirectory(parent), async (harness) => {
     directory = harness.directory;
-    harness.use({ close: () => void closed.push(existsSync(directory)) });
+    harness.use({ close: () => void directoryExistedOnClose.push(existsSync(directory)) });
     throw new Error('benchmark failed');
   });
-  await t.throwsAsync(work, { message: 'benchmark failed' });
-  t.deepEqual(closed, [true]);
+  await t.throwsAsync(benchmarkRun, { message: 'benchmark failed' });
+  t.deepEqual(directoryExistedOnClose, [true]);
   t.false(existsSync(directory));
 });
 
 test('the harness removes the work directories of dead processes only', async (t) => {
   const parent = temporaryDirectory(t);
-  const { pid: dead } = spawnSync(process.execPath, ['--version']);
-  const [orphaned, running, other] = [dead, process.pid, 'x'].map((pid) => {
+  const { pid: deadPid } = spawnSync(process.execPath, ['--version']);
+  const [orphaned, running, unrelated] = [deadPid, process.pid, 'x'].map((pid) => {
     return join(parent, `.raftmq-bench-${pid}-a`);
   }) as [string, string, string];
-  for (const path of [orphaned, running, other]) mkdirSync(join(path, 'data'), { recursive: true });
-  await withHarness(inDirectory(parent), async () => true);
-  t.deepEqual(readdirSync(parent).sort(), [basename(running), basename(other)].sort());
+  for (const path of [orphaned, running, unrelated])
+    mkdirSync(join(path, 'data'), { recursive: true });
+  await withHarness(optionsWithDataDirectory(parent), async () => true);
+  t.deepEqual(readdirSync(parent).sort(), [basename(running), basename(unrelated)].sort());
 });
 
 test('readCpuMicros and readMemoryUsage report the resource use of a process', (t) => {
@@ -70,46 +71,46 @@ test('readCpuMicros and readMemoryUsage report the resource use of a process', (
   const before = readCpuMicros(process.pid);
   const usageBefore = process.cpuUsage();
   while (process.cpuUsage(usageBefore).user < 50_000);
-  const spent = readCpuMicros(process.pid) - before;
+  const cpuMicros = readCpuMicros(process.pid) - before;
   const { user, system } = process.cpuUsage(usageBefore);
-  t.true(spent > 25_000, `${spent} µs`);
-  t.true(spent < 3 * (user + system), `${spent} µs of ${user + system}`);
+  t.true(cpuMicros > 25_000, `${cpuMicros} µs`);
+  t.true(cpuMicros < 3 * (user + system), `${cpuMicros} µs of ${user + system}`);
   const { resident, anonymous } = readMemoryUsage(process.pid);
   t.true(resident > anonymous && anonymous > 0);
 });
 
 test.serial('freePorts skips ports that are reserved or in use', async (t) => {
-  const [last = 0] = await freePorts(1);
-  const reserved = createSocket('udp4').bind(last + 1, '127.0.0.1');
+  const [lastPort = 0] = await freePorts(1);
+  const reserved = createSocket('udp4').bind(lastPort + 1, '127.0.0.1');
   await once(reserved, 'listening');
   t.teardown(() => reserved.close());
-  const listener = createServer().listen(last + 2, '127.0.0.1');
+  const listener = createServer().listen(lastPort + 2, '127.0.0.1');
   await once(listener, 'listening');
   t.teardown(() => listener.close());
 
   const ports = await freePorts(3);
-  t.is(new Set([last, last + 1, last + 2, ...ports]).size, 6);
+  t.is(new Set([lastPort, lastPort + 1, lastPort + 2, ...ports]).size, 6);
 });
 
 test.serial('freePorts keeps a port reserved while no server listens on it', async (t) => {
   const [port] = await freePorts(1);
-  const another = createSocket('udp4').bind(port, '127.0.0.1');
-  t.teardown(() => another.close());
-  const [reason] = await once(another, 'error');
+  const competingSocket = createSocket('udp4').bind(port, '127.0.0.1');
+  t.teardown(() => competingSocket.close());
+  const [reason] = await once(competingSocket, 'error');
   t.like(reason, { code: 'EADDRINUSE' });
 });
 
 /** Spawns fake nodes. Node `failingId` logs a line and exits; the others run until they are stopped. */
-function fakeSpawn(failingId: number, ending: ExitStatus) {
+function fakeSpawn(failingId: number, exitStatus: ExitStatus) {
   return (id: number, _: readonly string[], onLine: (line: string) => void): NodeProcess => {
-    let end: (ending: ExitStatus) => void = () => {};
+    let exit: (exitStatus: ExitStatus) => void = () => {};
     const exited = new Promise<ExitStatus>((resolve) => {
-      end = resolve;
+      exit = resolve;
     });
-    const kill = (): void => end({ code: null, signal: 'SIGKILL' });
+    const kill = (): void => exit({ code: null, signal: 'SIGKILL' });
     if (id === failingId) {
       onLine('fatal: no space');
-      end(ending);
+      exit(exitStatus);
     }
     return { id, pid: undefined, exited, stop: kill, kill };
   };

@@ -48,9 +48,9 @@ test('node settings on the command line are passed to the nodes', (t) => {
 test('--runtime sets a node setting with one value and requests a comparison with two', (t) => {
   const single = parse(['--runtime', 'threaded']);
   t.like(single, { settings: { runtime: 'threaded' }, comparison: null });
-  const both = parse(['--runtime', 'threaded,async', '--rounds', '3']);
+  const compared = parse(['--runtime', 'threaded,async', '--rounds', '3']);
   const variants = ['threaded', 'async'].map((name) => ({ name, runtime: name }));
-  t.like(both, { settings: {}, comparison: { option: '--runtime', variants }, rounds: 3 });
+  t.like(compared, { settings: {}, comparison: { option: '--runtime', variants }, rounds: 3 });
 });
 
 const rejects = test.macro({

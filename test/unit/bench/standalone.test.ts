@@ -4,14 +4,14 @@ import test from 'ava';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Runs the script behind `npm run bench:NAME`. */
-function run(name: string, ...argv: readonly string[]) {
+function runBenchScript(name: string, ...argv: readonly string[]) {
   const script = join(import.meta.dirname, `../../../bench/${name}.js`);
   return spawnSync(process.execPath, [script, ...argv], { encoding: 'utf8' });
 }
 
 for (const name of ['compare', 'cost', 'restart', 'watch']) {
   test(`bench:${name} rejects two key counts and points to npm run bench`, (t) => {
-    const { status, stderr } = run(name, '--keys', '10,20');
+    const { status, stderr } = runBenchScript(name, '--keys', '10,20');
     t.is(stderr, '--keys: this comparison is only available in npm run bench\n');
     t.is(status, 2);
   });
@@ -19,7 +19,7 @@ for (const name of ['compare', 'cost', 'restart', 'watch']) {
 
 for (const comparison of ['--curve', '--runtime=async,threaded']) {
   test(`bench:restart rejects ${comparison}`, (t) => {
-    const { status, stderr } = run('restart', comparison);
+    const { status, stderr } = runBenchScript('restart', comparison);
     t.regex(stderr, /^--(?:curve|runtime): this comparison is only available in npm run bench$/m);
     t.is(status, 2);
   });
@@ -37,20 +37,20 @@ const CLIENT_MODES: readonly (readonly [string, string])[] = [
 for (const [line, mode] of CLIENT_MODES) {
   test(`bench:${line} reports the client mode "${mode}"`, (t) => {
     const [name = '', ...argv] = line.split(' ');
-    const { status, stdout } = run(name, '--data', temporaryDirectory(t), ...argv);
+    const { status, stdout } = runBenchScript(name, '--data', temporaryDirectory(t), ...argv);
     t.regex(stdout, new RegExp(`^Measures .*; raftmq load: ${mode}$`, 'm'));
     t.is(status, 2);
   });
 }
 
 test('bench:cost lists its options with --help', (t) => {
-  const { status, stdout } = run('cost', '--help');
+  const { status, stdout } = runBenchScript('cost', '--help');
   t.regex(stdout, /--other DIR/);
   t.is(status, 0);
 });
 
 test('bench:cost rejects an unknown operation in --ops', (t) => {
-  const { status, stderr } = run('cost', '--ops', 'put,scan');
+  const { status, stderr } = runBenchScript('cost', '--ops', 'put,scan');
   t.regex(stderr, /^--ops put,scan: /);
   t.is(status, 2);
 });

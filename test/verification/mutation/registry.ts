@@ -1,3 +1,4 @@
+import { resolveDeprecatedNames } from './deprecated.ts';
 import type { Mutation } from './inject.ts';
 import {
   CLIENTS,
@@ -50,16 +51,20 @@ export const MUTANTS: readonly Mutant[] = GROUPS.flatMap(([group, detectors, mut
 
 /**
  * Returns the mutants that `wanted` selects by name or group, or all of them if it is empty.
+ * Deprecated names are accepted too.
  *
  * @throws {Error} if a selector matches no mutant.
  */
 export function selectMutants(wanted: readonly string[]): readonly Mutant[] {
   if (wanted.length === 0) return MUTANTS;
+  const selectors = resolveDeprecatedNames(wanted);
   const isNamed = ({ name, group }: Mutant, selector: string): boolean =>
     name === selector || group === selector;
-  const unknown = wanted.filter((selector) => !MUTANTS.some((mutant) => isNamed(mutant, selector)));
+  const unknown = selectors.filter(
+    (selector) => !MUTANTS.some((mutant) => isNamed(mutant, selector)),
+  );
   if (unknown.length > 0) throw new Error(`unknown mutant or group: ${unknown.join(', ')}`);
-  return MUTANTS.filter((mutant) => wanted.some((selector) => isNamed(mutant, selector)));
+  return MUTANTS.filter((mutant) => selectors.some((selector) => isNamed(mutant, selector)));
 }
 
 /** Reorders mutants: the first of each group, then the second of each group, and so on. */

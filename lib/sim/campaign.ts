@@ -11,7 +11,10 @@ import { Violation } from './violation.ts';
 const MIN_FAULT_RATE = 0.05;
 /** With fewer runs than this, a low fault rate may be coincidence. */
 const MIN_RUNS_FOR_FAULT_RATE = 200;
-/** The same threshold for coverage points, some of which occur once in hundreds of runs. */
+/**
+ * With fewer runs than this, a missed coverage point may be coincidence, because some points occur
+ * once in hundreds of runs.
+ */
 const MIN_RUNS_FOR_COVERAGE = 5000;
 /** The CPU time budget for shrinking a failing run. */
 const SHRINK_SECONDS = 30;

@@ -117,10 +117,12 @@ const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boole
   transferred: ({ transferred, state }) => transferred.some(({ leader }) => leader !== state.id),
   // Requests that arrived in this turn were not yet in flight.
   refusedRead: ({ rejected, lostLeadership, inputs }) => {
-    const fresh = new Set(lostLeadership ? inputs.flatMap(getRequestIds) : []);
+    const newRequestIds = new Set(lostLeadership ? inputs.flatMap(getRequestIds) : []);
     return (
       lostLeadership &&
-      rejected.some(({ requestIds }) => requestIds.some((token) => !fresh.has(token)))
+      rejected.some(({ requestIds }) =>
+        requestIds.some((requestId) => !newRequestIds.has(requestId)),
+      )
     );
   },
   switchedOn: ({ change }) =>

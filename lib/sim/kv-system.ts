@@ -49,7 +49,7 @@ class KvWorkload implements Workload<KvRequest> {
   readonly sessions?: SessionWorkload<KvRequest>;
   readonly #plan: ClientsPlan;
   /** The last rev and value that any client has seen for each key. */
-  readonly #known = new Map<string, { rev: number; value: string | null }>();
+  readonly #lastSeen = new Map<string, { rev: number; value: string | null }>();
   /** The granted leases, newest first. */
   readonly #leases: number[] = [];
 
@@ -85,14 +85,14 @@ class KvWorkload implements Workload<KvRequest> {
    * hold.
    */
   #generateExpectation(prng: Prng, key: string): KvExpectation {
-    const seen = this.#known.get(key);
+    const seen = this.#lastSeen.get(key);
     if (!seen || seen.value === null || prng.happens(0.2)) return { absent: true };
     return prng.happens(0.5) ? { rev: seen.rev } : { value: seen.value };
   }
 
   #generateRead(key: string, roll: number): KvRequest {
     const { hasTransactions, hasLeaseReads } = this.#plan;
-    const last = Math.max(0, ...[...this.#known.values()].map(({ rev }) => rev));
+    const last = Math.max(0, ...[...this.#lastSeen.values()].map(({ rev }) => rev));
     if (roll < 0.08) return { op: 'get', key, read: 'stale' };
     if (roll < 0.16) return { op: 'get', key, read: 'stale', atLeast: last };
     if (hasTransactions && roll < 0.22) return { op: 'range', prefix: 'k' };
@@ -144,7 +144,7 @@ class KvWorkload implements Workload<KvRequest> {
     if (key === undefined || typeof rev !== 'number' || swapped === false) return;
     const isAbsent = deleted !== undefined || found === false;
     const written = String(op === 'get' ? value : request.value);
-    this.#known.set(key, { rev, value: isAbsent ? null : written });
+    this.#lastSeen.set(key, { rev, value: isAbsent ? null : written });
   }
 }
 

@@ -9,7 +9,7 @@ import { derivePrng, type Prng } from './prng.ts';
 /**
  * The parameters of one run. Each seed generates its own cluster size, timings and faults, and
  * disables some kinds of fault, so that rare combinations occur. Times are in simulated
- * milliseconds. Fields named `part` or `parts` are probabilities.
+ * milliseconds. `threadedPart` and the values in `network.parts` are probabilities.
  */
 export type Plan = Readonly<ReturnType<typeof generateBasePlan>>;
 export type NetworkPlan = Readonly<ReturnType<typeof generateNetwork>>;
@@ -87,6 +87,7 @@ function generateBasePlan(
       const isNewer = action.fault === 'upgrade' && action.version === NEWEST_VERSION;
       return isNewer && !isSpare(action.whom.id) ? [action.whom.id] : [];
     }),
+    /** The faults to inject into the healthy cluster at the end of the run. */
     endings: FINAL_FAULTS.filter(() => prng.happens(FINAL_FAULT_PROBABILITY)),
     /** The number of disks that each node had before this run. */
     disksBefore: 0,
@@ -168,6 +169,7 @@ function generateClients(prng: Prng, electionMsMax: number) {
      * assume.
      */
     hasLeaseReads: false,
+    /** The maximum number of client requests that a node keeps pending. */
     pendingRequests: prng.pick([2, 8, 10_000]),
     /** Whether writes use sessions, and are retried while their outcome is unknown. */
     hasSessions: prng.happens(0.5),
@@ -195,6 +197,7 @@ function generateNetwork(prng: Prng, electionMsMax: number) {
       deaf: Number(prng.happens(0.3)),
       corrupt: probability(0.3),
     },
+    /** The maximum number of unread messages on a peer connection. */
     messagesMax: prng.pick([20, 100, 1024]),
     /** The time to detect an unresponsive peer. A process that exits is detected immediately. */
     detectMs: electionMsMax * prng.pick([0.2, 2, 8]),
@@ -210,7 +213,7 @@ function generateDisk(prng: Prng, electionMsMax: number) {
     /** The size of the largest batch that may be synced on the main thread. */
     inThreadBytes: prng.pick([0, 4096]),
     segmentBytes: prng.pick([2048, 8192, 65_536]),
-    /** The idle time after which the log writes a marker. */
+    /** The idle time after which the log writes a marker to confirm its last batch. */
     idleMs: prng.pick([5, 50]),
   };
 }

@@ -41,7 +41,10 @@ export class CommittedChanges {
 
   /** Returns the first change after `rev` to a key with this prefix. */
   next(rev: number, prefix: string): Change | null {
-    return this.#changes.find((change, at) => at >= rev && change.key.startsWith(prefix)) ?? null;
+    return (
+      this.#changes.find((change, position) => position >= rev && change.key.startsWith(prefix)) ??
+      null
+    );
   }
 
   isWrittenAfter(rev: number, key: string): boolean {
@@ -130,6 +133,7 @@ export class WatchChecker {
     }
   }
 
+  /** Describes what the watch has yet to deliver. Null if the watch has caught up. */
   get missing(): string | null {
     if (this.#reread) return `${this.#name} has not finished rereading`;
     const next = this.#changes.next(this.#deliveredRev ?? 0, this.#prefix);

@@ -7,17 +7,17 @@ import type { Millis, NodeId, Term } from '../../raft/types.ts';
 import { invariant } from '../violation.ts';
 import { isQuorum } from './members.ts';
 
-/** A clock entry may leave less than a millisecond for the next one to record. */
+/** Clock entries record whole milliseconds. The remainder carries over to the next entry. */
 const ROUNDING_MS = 1;
 
 /**
  * Checks that log time neither stalls nor runs ahead, so that no TTL expires early.
- *
- * A leader's clock entry must record all the time that has elapsed on its own clock since it
- * received the last entry that marks a point in time, or since its process started. This holds
- * regardless of which node, if any, was leader in between.
+ * A leader's clock entry must record all the time that has elapsed on its own clock since the
+ * latest of these events: its process started, it wrote a clock entry or a snapshot, or it received
+ * another leader's no-op entry.
  */
 export class LogTimeChecker {
+  /** The time on the node's clock up to which the log has recorded elapsed time. */
   #accountedUntil: Millis;
   /**
    * The term in which the node was leader before this turn. Entries of that term are its own, even
@@ -67,9 +67,9 @@ type TimedNode = {
  */
 export function checkLeaderLease({ id, state }: TimedNode, nodes: readonly TimedNode[]): void {
   if (state?.role.name !== 'leader' || !holdsLease(state, state.role)) return;
-  const available = nodes.filter((node) => node.id !== id && canVote(node));
+  const freeVoters = nodes.filter((node) => node.id !== id && canVote(node));
   const canElect = isQuorum(state.configuration, (voter) =>
-    available.some((node) => node.id === voter),
+    freeVoters.some((node) => node.id === voter),
   );
   invariant(!canElect, `n${id} holds a leader lease while a quorum could elect another leader`);
 }

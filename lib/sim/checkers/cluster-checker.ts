@@ -42,6 +42,7 @@ export class ClusterChecker {
   readonly oracle: Oracle;
   readonly #nodes: ReadonlyMap<NodeId, NodeChecker>;
   readonly initialConfiguration: Configuration;
+  /** The number of disks that each node had before this run. */
   readonly disksBefore: number;
   /**
    * Nodes whose data was lost, rolled back or copied. Their votes and acknowledgements are not
@@ -52,7 +53,7 @@ export class ClusterChecker {
   readonly rolledBack = new Set<NodeId>();
   readonly coverage = createCounters(COVERAGE_POINTS);
   /** The checksum of the reply to each applied entry, by index. */
-  readonly #replies: number[] = [];
+  readonly #replyChecksums: number[] = [];
   /** The state machine digest at each snapshot index. A restored snapshot must match it. */
   readonly #digests = new Map<Index, string>();
 
@@ -96,7 +97,8 @@ export class ClusterChecker {
   }
 
   /**
-   * Checks that a node that was notified of its removal was removed by a committed entry at `at`.
+   * Checks that the committed configuration at index `at` excludes a node that was notified of its
+   * removal.
    */
   checkRemoval(id: NodeId, at: Index): void {
     const { committed, log } = this.oracle;
@@ -136,8 +138,8 @@ export class ClusterChecker {
   /** Checks that an entry produces the same reply on every node. */
   checkReply(id: NodeId, { index, reply }: Applied): void {
     const sum = reply === null ? 0 : checksum(pack(reply));
-    this.#replies[index] ??= sum;
-    const isSame = this.#replies[index] === sum;
+    this.#replyChecksums[index] ??= sum;
+    const isSame = this.#replyChecksums[index] === sum;
     invariant(isSame, `n${id} produced a different reply to entry ${index} than other nodes`);
   }
 
@@ -159,12 +161,12 @@ class NodeChecker implements ObservedNode {
   /**
    * A copy of the relevant state after the last turn, because the core mutates the state in place.
    */
-  #facts: StateSummary | null = null;
+  #previousState: StateSummary | null = null;
   #clock = new LogTimeChecker();
   /** Messages that are waiting for fsync. They must be sent in this order. */
   #awaitingSync: OutgoingMessage[] = [];
   /** The last rev that the current process published, or null before the first. */
-  #published: number | null = null;
+  #publishedRev: number | null = null;
   /** The revs of restored snapshots. Published changes may skip ahead to follow any of them. */
   #snapshotRevs: number[] = [];
   /** Writes that were submitted to the disk but are not yet durable. */
@@ -186,19 +188,19 @@ class NodeChecker implements ObservedNode {
     const { disk } = this;
     const after = this.#afterPendingWrites(disk.log.upTo(disk.log.last));
     const [actual, minimum, maximum] = [found, disk, after].map(formatDurableState);
-    const isBefore = actual === minimum;
+    const isUnchanged = actual === minimum;
     const isValid =
-      isBefore || actual === maximum || isReplacedBySnapshot([disk, after], found, base);
+      isUnchanged || actual === maximum || isReplacedBySnapshot([disk, after], found, base);
     invariant(
       isValid,
       `n${this.id} recovered ${actual}; expected ${minimum}, or at most ${maximum}`,
     );
     if (notes.some((note) => note.includes('dropped'))) coverage.tornTail += 1;
-    if (!isBefore) coverage.survivingWrite += 1;
-    this.disk = isBefore ? disk : found;
+    if (!isUnchanged) coverage.survivingWrite += 1;
+    this.disk = isUnchanged ? disk : found;
     this.#pendingWrites = [];
     this.#awaitingSync = [];
-    this.#published = null;
+    this.#publishedRev = null;
     this.#snapshotRevs = [];
     this.log = this.disk.log.upTo(this.disk.log.last);
   }
@@ -206,7 +208,7 @@ class NodeChecker implements ObservedNode {
   onStart(state: RaftState): void {
     checkState(state);
     this.#clock = new LogTimeChecker(state.now);
-    this.#facts = summarizeState(state);
+    this.#previousState = summarizeState(state);
   }
 
   /** Checks a turn before any of its output takes effect. */
@@ -234,12 +236,12 @@ class NodeChecker implements ObservedNode {
       this.#snapshotRevs.push(applyBatch.install.rev);
     }
     this.log.put(write?.entries ?? []);
-    const before = this.#facts as StateSummary;
+    const before = this.#previousState as StateSummary;
     checkStep(before, output);
     this.#clock.checkTurn(id, output);
     countCoverage(coverage, before, turn, output);
     oracle.checkTurn(this, before, output);
-    this.#facts = summarizeState(state);
+    this.#previousState = summarizeState(state);
     const version = committedVersion(state);
     oracle.versions.checkUse(id, version);
     if (state.snapshot) oracle.versions.checkSnapshot(id, state.snapshot);
@@ -267,8 +269,11 @@ class NodeChecker implements ObservedNode {
     const incarnation = initialIncarnation(id, this.#checker.disksBefore);
     const identity = { cluster: CLUSTER, node: id, incarnation };
     const [header = Buffer.alloc(0)] = encodeRaftMessage(envelope, identity, outgoing.version);
-    const isDecided = frames[0] !== undefined && Buffer.compare(frames[0], header) === 0;
-    invariant(isDecided, `n${id} sent n${to} a different message than its Raft core produced`);
+    const matchesCoreOutput = frames[0] !== undefined && Buffer.compare(frames[0], header) === 0;
+    invariant(
+      matchesCoreOutput,
+      `n${id} sent n${to} a different message than its Raft core produced`,
+    );
     this.#checker.oracle.checkSend(this, outgoing);
   }
 
@@ -280,10 +285,10 @@ class NodeChecker implements ObservedNode {
     const event = decodeEvent(Buffer.from(topic), body);
     invariant(typeof event !== 'string', `n${this.id} published an event that cannot be decoded`);
     const rev = Number(event.event['rev']);
-    const last = this.#published ?? rev - 1;
+    const last = this.#publishedRev ?? rev - 1;
     const isNext = rev === last + 1 || (rev > last && this.#snapshotRevs.includes(rev - 1));
     invariant(isNext, `n${this.id} published rev ${rev} after rev ${last}`);
-    this.#published = rev;
+    this.#publishedRev = rev;
   }
 
   onWriteStart(writes: readonly LogWrite[]): void {
@@ -355,6 +360,6 @@ function isReplacedBySnapshot(
 
 /** Formats a durable state. Equal strings mean equal states, so callers compare the strings. */
 function formatDurableState({ hard, log }: DurableState): string {
-  const name = log.hashAt(log.last)?.toString(16);
-  return `term ${hard.term}, vote ${hard.vote} and ${log.last} entries (hash ${name})`;
+  const logHash = log.hashAt(log.last)?.toString(16);
+  return `term ${hard.term}, vote ${hard.vote} and ${log.last} entries (hash ${logHash})`;
 }

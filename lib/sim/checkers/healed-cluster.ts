@@ -10,8 +10,8 @@ import { isQuorum } from './members.ts';
 /**
  * Deadlines after the faults end, in maximum election timeouts: to elect a leader, and to converge.
  */
-const LEADER_ELECTIONS = 20;
-export const CONVERGED_ELECTIONS = 60;
+const LEADER_ELECTION_TIMEOUTS = 20;
+export const CONVERGED_ELECTION_TIMEOUTS = 60;
 
 /** The nodes that were healed after the fault phase, with helpers for checking their liveness. */
 export class HealedCluster {
@@ -45,7 +45,7 @@ export class HealedCluster {
 
   /** The time within which a connected quorum must have a leader. */
   get leaderDeadlineMs(): Millis {
-    return this.electionTimeouts(LEADER_ELECTIONS);
+    return this.electionTimeouts(LEADER_ELECTION_TIMEOUTS);
   }
 
   /** Runs the simulation for `ms`, or until `isDone` returns true. */
@@ -78,7 +78,7 @@ export class HealedCluster {
 
   /** Waits until every healthy node has applied every committed entry. */
   waitForConvergence(): Promise<void> {
-    return this.waitUntilResolved(this.electionTimeouts(CONVERGED_ELECTIONS), () =>
+    return this.waitUntilResolved(this.electionTimeouts(CONVERGED_ELECTION_TIMEOUTS), () =>
       findConvergenceProblem(this),
     );
   }

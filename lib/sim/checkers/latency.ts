@@ -8,14 +8,14 @@ import { LATENCY_BOUNDS, type LatencyBound } from './latency-bounds.ts';
 
 const SCENARIO_PROBABILITY = 0.4;
 /** A leader must notice that it lost its quorum within this many maximum election timeouts. */
-const STEP_DOWN_ELECTIONS = 3;
+const STEP_DOWN_ELECTION_TIMEOUTS = 3;
 /** The term must then stay the same for this many maximum election timeouts. */
-const STABLE_ELECTIONS = 8;
+const STABLE_ELECTION_TIMEOUTS = 8;
 /**
  * A partitioned leader must reply to its pending requests within this many maximum election
  * timeouts after it reconnects.
  */
-const REPLY_ELECTIONS = 4;
+const REPLY_ELECTION_TIMEOUTS = 4;
 const IN_FLIGHT_REQUESTS = 4;
 /** The number of timed requests that are sent one at a time, and then all at once. */
 const SEQUENTIAL_REQUESTS = 16;
@@ -70,33 +70,32 @@ function checkBound(
 ): void {
   sim.latencyRatios[bound] = Math.max(sim.latencyRatios[bound], ms / limitMs);
   if (ms <= limitMs) return;
-  const times = `${Math.round(ms)} ms; the limit is ${Math.round(limitMs)} ms`;
-  throw new Violation('service', `${LATENCY_BOUNDS[bound]} took ${times}`);
+  const comparison = `${Math.round(ms)} ms; the limit is ${Math.round(limitMs)} ms`;
+  throw new Violation('service', `${LATENCY_BOUNDS[bound]} took ${comparison}`);
 }
 
 async function checkLatency(cluster: HealedCluster, nodes: readonly SimNode[]): Promise<void> {
   const { leader } = cluster;
   const { eventQueue, plan } = cluster.sim;
   const baseline = baselineLatencyMs(plan);
-  let from = eventQueue.now;
+  let startMs = eventQueue.now;
   for (let i = 0; i < SEQUENTIAL_REQUESTS; i += 1) await checkRequestsSucceed(cluster, nodes, 1);
-  checkBound(cluster, 'alone', (eventQueue.now - from) / SEQUENTIAL_REQUESTS, 1.5 * baseline);
-  from = eventQueue.now;
-  // Check the followers' logs directly, because the leader may defer acknowledgements that change
-  // nothing.
+  checkBound(cluster, 'alone', (eventQueue.now - startMs) / SEQUENTIAL_REQUESTS, 1.5 * baseline);
+  startMs = eventQueue.now;
+  // Check the followers' logs directly, because the leader may learn of their progress late.
   const isReplicated = (): boolean => {
     const last = leader.state?.log.last.index;
     return nodes.every(({ state }) => state !== null && state.log.last.index === last);
   };
   // `run` tests its condition only after an event, and the next event may be a heartbeat away.
   if (!isReplicated()) await cluster.run(cluster.leaderDeadlineMs, isReplicated);
-  checkBound(cluster, 'followers', eventQueue.now - from, 3 * baseline);
-  from = eventQueue.now;
+  checkBound(cluster, 'followers', eventQueue.now - startMs, 3 * baseline);
+  startMs = eventQueue.now;
   await checkRequestsSucceed(cluster, nodes, BURST_REQUESTS);
   checkBound(
     cluster,
     'crowd',
-    eventQueue.now - from,
+    eventQueue.now - startMs,
     (6 + 0.7 * countRoundTrips(plan, BURST_REQUESTS)) * baseline,
   );
   await checkRequestsSucceed(cluster, nodes, 2 * WAVE_REQUESTS, plan.network.delayMs);
@@ -104,7 +103,7 @@ async function checkLatency(cluster: HealedCluster, nodes: readonly SimNode[]): 
 
 /**
  * Returns the expected latency from a client through a follower to the leader and back. A follower
- * that receives no heartbeats learns of a commit later, from a direct message.
+ * that receives no published heartbeats learns of a commit later, over its peer connection.
  */
 function baselineLatencyMs({ network, disk, loopMs, settings }: Plan): Millis {
   const syncs = disk.segmentBytes <= ONE_BATCH_BYTES ? 2 + NEW_SEGMENT_SYNCS : 2;
@@ -114,17 +113,16 @@ function baselineLatencyMs({ network, disk, loopMs, settings }: Plan): Millis {
 
 /** Returns the number of round trips that a leader needs to replicate this many entries. */
 function countRoundTrips({ settings, clients }: Plan, entries: number): number {
-  const bytes = ENTRY_BYTES + clients.paddingBytes / 2;
-  const entriesPerMessage = Math.max(1, settings.messageBytesMax / bytes);
+  const entryBytes = ENTRY_BYTES + clients.paddingBytes / 2;
+  const entriesPerMessage = Math.max(1, settings.messageBytesMax / entryBytes);
   const inflight = settings.inflightMessagesMax * entriesPerMessage;
-  return entries / Math.max(1, Math.min(inflight, settings.inflightBytesMax / bytes));
+  return entries / Math.max(1, Math.min(inflight, settings.inflightBytesMax / entryBytes));
 }
 
 /**
  * Sends `count` requests and checks that each succeeds or fails with an expected error.
- *
- * @param maxGapMs the maximum gap after a spaced request. If it is above zero, spaced requests
- * alternate with waves, and each arrives while earlier ones are still pending.
+ * @param maxGapMs the maximum pause after each of the first `SPACED_REQUESTS` requests of a wave.
+ * Pauses make requests arrive while earlier ones are pending. Zero sends all requests at once.
  */
 async function checkRequestsSucceed(
   cluster: HealedCluster,
@@ -133,8 +131,8 @@ async function checkRequestsSucceed(
   maxGapMs = 0,
 ): Promise<void> {
   const { clients, plan } = cluster.sim;
-  const before = clients.operations.length;
-  const prng = derivePrng(plan.seed, 'asked', before);
+  const operationsBefore = clients.operations.length;
+  const prng = derivePrng(plan.seed, 'asked', operationsBefore);
   const requestIds: number[] = [];
   for (let i = 0; i < count; i += 1) {
     requestIds.push(cluster.sendRequests(prng.pick(nodes), 1, cluster.leaderDeadlineMs));
@@ -146,11 +144,11 @@ async function checkRequestsSucceed(
     2 * cluster.leaderDeadlineMs,
     () => !requestIds.some((id) => clients.isPending(id)),
   );
-  // If heartbeats never arrive, direct messages can be so late that a follower briefly has no
-  // leader.
+  // If published heartbeats never arrive, the leader's peer messages can be so late that a follower
+  // briefly has no leader.
   const leaderErrors = plan.network.parts.deaf ? ['NO_LEADER'] : [];
   const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(count > 1 ? ['BUSY'] : [])];
-  for (const { id, answer } of clients.operations.slice(before)) {
+  for (const { id, answer } of clients.operations.slice(operationsBefore)) {
     const isAllowed = answer.kind === 'rejected' && allowed.includes(answer.code);
     if (answer.kind === 'ok' || isAllowed || !requestIds.includes(id)) continue;
     const result = JSON.stringify(answer);
@@ -175,11 +173,12 @@ async function restartFollower(cluster: HealedCluster, prng: Prng): Promise<void
   cluster.sendRequests(follower, IN_FLIGHT_REQUESTS, cluster.leaderDeadlineMs);
   await cluster.run(electionMsMin / 4);
   await restart();
-  const first = cluster.sendRequests(follower, IN_FLIGHT_REQUESTS, cluster.leaderDeadlineMs);
+  const firstId = cluster.sendRequests(follower, IN_FLIGHT_REQUESTS, cluster.leaderDeadlineMs);
   await cluster.run(2 * cluster.leaderDeadlineMs, () => clients.pendingCount === 0);
   // Only the requests sent before the restart may be lost.
   const lost = clients.operations.find(
-    ({ id, answer }) => id >= first && id < first + IN_FLIGHT_REQUESTS && answer.kind === 'unknown',
+    ({ id, answer }) =>
+      id >= firstId && id < firstId + IN_FLIGHT_REQUESTS && answer.kind === 'unknown',
   );
   if (lost)
     throw new Violation(
@@ -202,9 +201,9 @@ async function shutDownLeader(cluster: HealedCluster): Promise<void> {
 }
 
 /**
- * Cuts random links, in one or both directions, while one hub node still reaches all others. This
- * produces bridges, rings and leaders that receive no replies. The cluster must keep one stable
- * leader, the hub must serve requests, and healing the links must not cause an election.
+ * Cuts random links, in one or both directions, while one hub node still reaches all others. Some
+ * nodes then share only the hub, and a leader may receive no replies. The cluster must keep one
+ * stable leader, the hub must serve requests, and healing the links must not cause an election.
  */
 async function partitionPartially(cluster: HealedCluster, prng: Prng): Promise<void> {
   const { healthy, sim } = cluster;
@@ -221,21 +220,23 @@ async function partitionPartially(cluster: HealedCluster, prng: Prng): Promise<v
       : `n${hub.id} does not follow the leader`;
   };
   // A leader that lost its quorum needs time to notice.
-  await cluster.run(sim.plan.network.detectMs + cluster.electionTimeouts(STEP_DOWN_ELECTIONS));
+  await cluster.run(
+    sim.plan.network.detectMs + cluster.electionTimeouts(STEP_DOWN_ELECTION_TIMEOUTS),
+  );
   await cluster.run(cluster.leaderDeadlineMs, () => findLeaderProblem() === null);
   const problem = findLeaderProblem();
   if (problem !== null)
     throw new Violation('service', `${problem}, although n${hub.id} can reach all other nodes`);
   await cluster.checkTermsStable(
     [hub],
-    cluster.electionTimeouts(STABLE_ELECTIONS),
+    cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS),
     'during a partial partition',
   );
   await checkRequestsSucceed(cluster, [hub], 1);
   heal();
   await cluster.checkTermsStable(
     [hub],
-    cluster.electionTimeouts(STABLE_ELECTIONS),
+    cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS),
     'after a partial partition healed',
   );
 }
@@ -249,21 +250,21 @@ async function isolateLeader(cluster: HealedCluster): Promise<void> {
   const { detectMs, reconnectMs } = sim.plan.network;
   const others = cluster.without(leader);
   const heal = isolate(cluster, leader);
-  let from = sim.eventQueue.now;
+  let startMs = sim.eventQueue.now;
   cluster.sendRequests(leader, IN_FLIGHT_REQUESTS, 10 * leaderDeadlineMs);
   const hasLeader = (): boolean => others.some(({ isLeader }) => isLeader);
   await cluster.run(leaderDeadlineMs, hasLeader);
   checkBound(
     cluster,
     'leaderless',
-    hasLeader() ? sim.eventQueue.now - from : 2 * leaderDeadlineMs,
+    hasLeader() ? sim.eventQueue.now - startMs : 2 * leaderDeadlineMs,
     leaderDeadlineMs,
   );
   heal();
-  from = sim.eventQueue.now;
-  const limitMs = cluster.electionTimeouts(REPLY_ELECTIONS) + detectMs + reconnectMs;
+  startMs = sim.eventQueue.now;
+  const limitMs = cluster.electionTimeouts(REPLY_ELECTION_TIMEOUTS) + detectMs + reconnectMs;
   await cluster.run(2 * limitMs, () => sim.clients.pendingCount === 0);
-  checkBound(cluster, 'cutOff', sim.eventQueue.now - from, limitMs);
+  checkBound(cluster, 'cutOff', sim.eventQueue.now - startMs, limitMs);
 }
 
 /**
@@ -276,8 +277,8 @@ async function readAtStaleLeader(cluster: HealedCluster): Promise<void> {
   const others = cluster.without(leader);
   const heal = isolate(cluster, leader);
   await cluster.run(leaderDeadlineMs, () => others.some(({ isLeader }) => isLeader));
-  const next = others.find(({ isLeader }) => isLeader);
-  if (next) cluster.sendRequests(next, WAVE_REQUESTS, leaderDeadlineMs);
+  const newLeader = others.find(({ isLeader }) => isLeader);
+  if (newLeader) cluster.sendRequests(newLeader, WAVE_REQUESTS, leaderDeadlineMs);
   await cluster.run(leaderDeadlineMs, () => !leader.isLeader || clients.pendingCount === 0);
   cluster.sendRequests(leader, BURST_REQUESTS, leaderDeadlineMs);
   await cluster.run(4 * plan.network.delayMs);

@@ -9,18 +9,23 @@ import type { MembershipOperator } from '../faults/membership-changes.ts';
 import { isSpare } from '../identity.ts';
 import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
-import { CONVERGED_ELECTIONS, findConvergenceProblem, HealedCluster } from './healed-cluster.ts';
+import {
+  CONVERGED_ELECTION_TIMEOUTS,
+  findConvergenceProblem,
+  HealedCluster,
+} from './healed-cluster.ts';
 import { checkAvailability } from './latency.ts';
 import { isQuorum } from './members.ts';
 
 /** After converging, the term must stay the same for this many maximum election timeouts. */
-const STABLE_ELECTIONS = 10;
+const STABLE_ELECTION_TIMEOUTS = 10;
 /** The deadline for a graceful shutdown. */
 const SHUTDOWN_MS = 6000;
 /** The deadline for membership changes to complete and for the affected nodes to learn of them. */
 const MEMBERSHIP_MS = 40_000;
 /**
- * The deadline for a watch to catch up. It allows for event timeouts and for pages of one change.
+ * The deadline for a watch to catch up. It allows for event timeouts, and for queries that return
+ * only one change each.
  */
 const WATCH_MS = 60_000;
 
@@ -46,7 +51,7 @@ export async function runLivenessPhase(
   });
   sim.clients.stop();
   for (const workload of sim.recipes) await workload.checkLiveness();
-  const ms = cluster.electionTimeouts(CONVERGED_ELECTIONS) + sim.plan.clients.timeoutMs;
+  const ms = cluster.electionTimeouts(CONVERGED_ELECTION_TIMEOUTS) + sim.plan.clients.timeoutMs;
   const membershipMs = sim.plan.spares.length > 0 ? MEMBERSHIP_MS : 0;
   await cluster.waitUntilResolved(
     Math.max(ms, membershipMs),
@@ -67,7 +72,7 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   const { sim, healthy } = cluster;
   await cluster.checkTermsStable(
     healthy,
-    cluster.electionTimeouts(STABLE_ELECTIONS),
+    cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS),
     'in a healthy cluster',
   );
   await checkExpiry(cluster);
@@ -116,7 +121,7 @@ function chooseHealthyNodes(sim: Simulation, operator: MembershipOperator): read
   const surplus = recoverable.length - majority(plan.size);
   if (surplus < 0)
     throw new Error(`only ${recoverable.length} nodes can recover, which is not a majority`);
-  const possible = checker
+  const possibleConfigurations = checker
     .possibleConfigurations()
     .flatMap((candidate) => operator.withVoteChanges(candidate))
     .flatMap((candidate) => [candidate, operator.withoutRemoved(candidate)]);
@@ -124,7 +129,8 @@ function chooseHealthyNodes(sim: Simulation, operator: MembershipOperator): read
   for (const candidate of prng.happens(0.4) ? prng.some(recoverable, surplus) : []) {
     const remaining = healthy.filter((node) => node !== candidate);
     const stays = (id: NodeId): boolean => remaining.some((node) => node.id === id);
-    if (possible.every((configuration) => isQuorum(configuration, stays))) healthy = remaining;
+    if (possibleConfigurations.every((configuration) => isQuorum(configuration, stays)))
+      healthy = remaining;
   }
   for (const node of nodes.filter((candidate) => !healthy.includes(candidate))) {
     node.kill();

@@ -75,24 +75,25 @@ function isInSnapshot(index: Index, { base }: RaftState['log']): boolean {
 
 function checkTransition(
   previous: Configuration,
-  { index, configuration: now }: ConfigurationAt,
+  { index, configuration: current }: ConfigurationAt,
 ): void {
   // A node that restored its configuration from a snapshot must record the member versions again.
-  const recordsVersions = !isSame(now, forSnapshot(now));
+  const recordsVersions = !isSame(current, forSnapshot(current));
   invariant(
-    recordsVersions || !isSame(previous, now),
+    recordsVersions || !isSame(previous, current),
     `the configuration at index ${index} changes nothing`,
   );
   if (previous.outgoing.length > 0) {
-    const hasLeftJoint = now.outgoing.length === 0 && isSameSet(previous.voters, now.voters);
+    const hasLeftJoint =
+      current.outgoing.length === 0 && isSameSet(previous.voters, current.voters);
     invariant(
       hasLeftJoint,
       `the configuration at index ${index} does not leave the preceding joint configuration`,
     );
     return;
   }
-  const deciding = now.outgoing.length === 0 ? now.voters : now.outgoing;
-  const includesOldVoters = isSameSet(previous.voters, deciding);
+  const oldVoters = current.outgoing.length === 0 ? current.voters : current.outgoing;
+  const includesOldVoters = isSameSet(previous.voters, oldVoters);
   invariant(includesOldVoters, `the voters change at index ${index} without a joint configuration`);
 }
 
@@ -152,8 +153,9 @@ export function isVersionError(reason: unknown): boolean {
 export class VersionChecker {
   /** The version that each process of a node supported. The last is that of the current process. */
   readonly #supported = new Map<NodeId, number[]>();
-  /** The highest version in any log, and the highest committed version. */
+  /** The highest cluster version in any log, committed or not. */
   #appended = OLDEST_VERSION;
+  /** The highest committed cluster version. */
   #committed = OLDEST_VERSION;
 
   recordSupport(id: NodeId, version: number): void {
@@ -210,6 +212,7 @@ export class VersionChecker {
     );
   }
 
+  /** Checks that a node that was rejected as too old does lack a version that is in some log. */
   checkRejection(id: NodeId): void {
     const supported = this.#supported.get(id)?.at(-1) ?? OLDEST_VERSION;
     invariant(

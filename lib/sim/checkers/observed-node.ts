@@ -1,7 +1,7 @@
 import type { HardState, NodeId } from '../../raft/types.ts';
 import type { HashedLog } from './hashed-log.ts';
 
-/** What the checkers know about a node. */
+/** The log and durable state of a node, as tracked by the checkers. */
 export type ObservedNode = {
   readonly id: NodeId;
   /** The log as the core sees it, including entries that are not durable yet. */

@@ -30,11 +30,13 @@ const DISK_DEPENDENT_KINDS: ReadonlySet<Message['kind']> = new Set([
 /** Checks the Raft safety properties that span several nodes or turns (thesis figure 3.2). */
 export class Oracle {
   readonly #nodes: ReadonlyMap<NodeId, ObservedNode>;
-  /** Nodes whose disk contents are unknown. */
+  /** Nodes whose data was lost, rolled back or copied, so that their disks cannot be checked. */
   readonly #untrusted: ReadonlySet<NodeId>;
   readonly versions = new VersionChecker();
   readonly #leaders = new Map<Term, NodeId>();
+  /** The hash of the log up to each entry, keyed by `index/term`. */
   readonly #prefixHashes = new Map<string, number>();
+  /** The candidate that received each vote, keyed by `voter@term`. */
   readonly #votes = new Map<string, NodeId>();
   /** All committed entries. */
   readonly log: HashedLog;

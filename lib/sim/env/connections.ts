@@ -28,6 +28,7 @@ export class SimConnection {
   #inFlight: Deliver[] = [];
   #arrived = 0;
   #lastArrival: Millis = 0;
+  /** The number of messages that were sent but that the receiver has not read yet. */
   unread = 0;
 
   /** @param onStateChange notifies the sender when the connection is established or lost. */

@@ -20,7 +20,7 @@ export type MemoryDiskOptions = {
   readonly random?: RandomSource;
   /** Schedules the completion of each `sync` and `syncDirectory`. */
   readonly scheduleSync?: (done: () => void) => void;
-  /** Called for each `syncNow`, which blocks the caller's thread. */
+  /** Called for each `syncBlocking`, which blocks the caller's thread. */
   readonly onBlockingSync?: () => void;
 };
 

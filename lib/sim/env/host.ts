@@ -6,7 +6,9 @@ import { derivePrng, type Prng } from '../prng.ts';
 
 /** The wall-clock time at which every run starts. */
 const EPOCH_MS = 1_700_000_000_000;
-/** Blocking the thread for longer than this counts as an outage, which excuses a late reply. */
+/**
+ * Blocking the thread for longer than this counts as an outage, during which replies may be late.
+ */
 const BLOCKED_MS_MIN = 50;
 
 /**
@@ -20,7 +22,7 @@ export class SimHost {
   readonly #loopMs: Millis;
   readonly #offset: Millis;
   readonly #rate: number;
-  #jumped: Millis = 0;
+  #totalJumpMs: Millis = 0;
   readonly #jumps: { readonly at: Millis; readonly ms: Millis }[] = [];
   /** Incremented whenever a process starts or stops. */
   generation = 0;
@@ -31,7 +33,7 @@ export class SimHost {
   #busyUntil: Millis = 0;
   startedAt: Millis = 0;
   #unavailableUntil: Millis = 0;
-  #outages = 0;
+  #activeOutages = 0;
   #waiting: (() => void)[] = [];
   /** Identifies the latest scheduled drain of the waiting tasks. Earlier ones do nothing. */
   #drainId = 0;
@@ -48,14 +50,14 @@ export class SimHost {
 
   /** The end of the latest period in which the process could not run or be reached. */
   get unavailableUntil(): Millis {
-    return this.#outages > 0 ? Number.POSITIVE_INFINITY : this.#unavailableUntil;
+    return this.#activeOutages > 0 ? Number.POSITIVE_INFINITY : this.#unavailableUntil;
   }
 
   /** Marks the process as unreachable for clients. Returns a function that ends the outage. */
   startOutage(): () => void {
-    this.#outages += 1;
+    this.#activeOutages += 1;
     return () => {
-      this.#outages -= 1;
+      this.#activeOutages -= 1;
       this.#unavailableUntil = Math.max(this.#unavailableUntil, this.#eventQueue.now);
     };
   }
@@ -78,7 +80,9 @@ export class SimHost {
   /** Returns the monotonic clock of this host, which has its own offset and rate. */
   now(): Millis {
     return (
-      this.#offset + this.#jumped + Math.max(this.#eventQueue.now, this.#busyUntil) * this.#rate
+      this.#offset +
+      this.#totalJumpMs +
+      Math.max(this.#eventQueue.now, this.#busyUntil) * this.#rate
     );
   }
 
@@ -87,6 +91,7 @@ export class SimHost {
     return Math.max(0, this.#busyUntil - this.#eventQueue.now);
   }
 
+  /** Blocks the thread of this process for `ms`. */
   spend(ms: Millis): void {
     this.#busyUntil = Math.max(this.#busyUntil, this.#eventQueue.now) + ms;
     this.#freeAt = Math.max(this.#freeAt, this.#busyUntil);
@@ -113,8 +118,9 @@ export class SimHost {
     if (this.#waiting.length > 0) this.#scheduleDrain();
   }
 
+  /** Moves the clocks of this host forward by `ms`. */
   jump(ms: Millis): void {
-    this.#jumped += ms;
+    this.#totalJumpMs += ms;
     this.#jumps.push({ at: this.#eventQueue.now, ms });
   }
 
@@ -169,7 +175,7 @@ export class SimHost {
    */
   readonly clock: Clock = {
     now: () => this.now(),
-    wall: () => EPOCH_MS + Math.round(this.#eventQueue.now + this.#jumped),
+    wall: () => EPOCH_MS + Math.round(this.#eventQueue.now + this.#totalJumpMs),
     defer: (task) => {
       this.after(this.aheadMs + this.#prng.between(0, this.#loopMs), task);
     },

@@ -12,6 +12,7 @@ export type CrashOptions = {
   readonly torn: number;
 };
 
+/** The content of a sector after one write. `write` is that write's sequence number in the file. */
 export type SectorVersion = { readonly write: number; readonly content: Buffer };
 
 /**
@@ -22,11 +23,12 @@ export type SectorVersion = { readonly write: number; readonly content: Buffer }
 export class MemoryFile {
   /** The current name of the file, or its last name if it was removed. */
   name = '';
+  /** The content in the page cache, which reads return. */
   cached: Buffer;
   /** The content that is certain to be durable. Callers must not modify it. */
   durable: Buffer;
   readonly #dirty = new Map<number, SectorVersion[]>();
-  #writes = 0;
+  #writeCount = 0;
 
   constructor(content: Uint8Array = Buffer.alloc(0)) {
     this.cached = Buffer.from(content);
@@ -47,7 +49,7 @@ export class MemoryFile {
   copy(): MemoryFile {
     const copy = new MemoryFile(this.durable);
     copy.cached = Buffer.from(this.cached);
-    copy.#writes = this.#writes;
+    copy.#writeCount = this.#writeCount;
     for (const [sector, versions] of this.#dirty) copy.#dirty.set(sector, [...versions]);
     return copy;
   }
@@ -60,7 +62,7 @@ export class MemoryFile {
     const end = position + bytes.length;
     if (end > this.cached.length) this.cached = extend(this.cached, end);
     this.cached.set(bytes, position);
-    this.#writes += 1;
+    this.#writeCount += 1;
     const first = Math.floor(position / SECTOR_BYTES);
     const last = Math.floor((end - 1) / SECTOR_BYTES);
     // Copy the written sectors once. Each version is a view into that copy.
@@ -71,7 +73,7 @@ export class MemoryFile {
       const versions = this.#dirty.get(sector) ?? [];
       const start = (sector - first) * SECTOR_BYTES;
       const content = written.subarray(start, start + SECTOR_BYTES);
-      versions.push({ write: this.#writes, content });
+      versions.push({ write: this.#writeCount, content });
       this.#dirty.set(sector, versions);
     }
   }
@@ -81,11 +83,11 @@ export class MemoryFile {
    */
   sync(): () => void {
     const size = this.size;
-    const upTo = this.#writes;
+    const lastSyncedWrite = this.#writeCount;
     return () => {
       if (this.durable.length < size) this.durable = extend(this.durable, size);
       for (const [sector, versions] of this.#dirty) {
-        const newest = versions.findLastIndex(({ write }) => write <= upTo);
+        const newest = versions.findLastIndex(({ write }) => write <= lastSyncedWrite);
         if (newest < 0) continue;
         this.#persistSector(sector, (versions[newest] as SectorVersion).content);
         if (newest === versions.length - 1) this.#dirty.delete(sector);
@@ -137,9 +139,9 @@ export class MemoryFile {
     const torn = Buffer.alloc(content.length);
     torn.set(this.durable.subarray(start, start + content.length));
     const words = Math.ceil(content.length / WORD_BYTES);
-    const cut = Math.floor(random() * (words + 1)) * WORD_BYTES;
-    if (random() < 0.5) torn.set(content.subarray(0, cut));
-    else torn.set(content.subarray(cut), Math.min(cut, content.length));
+    const tearOffset = Math.floor(random() * (words + 1)) * WORD_BYTES;
+    if (random() < 0.5) torn.set(content.subarray(0, tearOffset));
+    else torn.set(content.subarray(tearOffset), Math.min(tearOffset, content.length));
     return torn;
   }
 }

@@ -96,6 +96,7 @@ export class SimNetwork {
     if (this.#sockets.delete(id)) this.connections.onProcessExit(id, isDetected);
   }
 
+  /** Adds `ms` of delay to every message to or from a node. Zero removes the delay. */
   clog(id: NodeId, ms: Millis): void {
     this.#extraDelayMs.set(id, ms);
   }
@@ -114,10 +115,10 @@ export class SimNetwork {
   }
 
   #delay({ prng, from, to }: SimConnection): Millis {
-    const slow = (this.#extraDelayMs.get(from) ?? 0) + (this.#extraDelayMs.get(to) ?? 0);
+    const extraDelayMs = (this.#extraDelayMs.get(from) ?? 0) + (this.#extraDelayMs.get(to) ?? 0);
     // A message that is sent after blocking work leaves when that work has finished.
     const aheadMs = this.#hosts.get(from)?.aheadMs ?? 0;
-    return prng.between(0.1, 1) * this.#plan.delayMs + slow + aheadMs;
+    return prng.between(0.1, 1) * this.#plan.delayMs + extraDelayMs + aheadMs;
   }
 
   #shouldInject(prng: Prng, fault: keyof NetworkPlan['parts']): boolean {
@@ -213,8 +214,8 @@ export class SimNetwork {
     principal?: Principal,
   ): boolean {
     const link = this.connections.find('requests', from, to);
-    const isBothWays = this.connections.find('replies', to, from)?.isUp;
-    if (!link?.isUp || !isBothWays) return false;
+    const canReply = this.connections.find('replies', to, from)?.isUp;
+    if (!link?.isUp || !canReply) return false;
     const envelope = delimited ? [Buffer.alloc(0)] : [];
     const client = {
       route: createRoute(from, link.epoch),

@@ -44,7 +44,11 @@ type SimNodeContext = InstrumentationContext & {
 /** Keeps the internal request IDs of successive processes far apart. */
 const REQUEST_IDS_PER_PROCESS = 1e9;
 
-/** @param node the node ID in the directory. It differs from the host's ID only for copied data. */
+/**
+ * Returns the identity state of a new data directory. `switchedTo` is the enabled cluster version,
+ * and `history` is the cluster ID.
+ * @param node the node ID in the directory. It differs from the host's ID only for copied data.
+ */
 function createEmptyDirectory(node: NodeId, incarnation: number) {
   const history = null as number | null;
   return { node, incarnation, hasLog: false, switchedTo: OLDEST_VERSION, history };
@@ -156,7 +160,8 @@ export class SimNode {
     this.#runningVersion = version;
     this.#sim.observe(() => checker.oracle.versions.recordSupport(this.id, version));
     checkVersionSupported('the data directory', this.#directory.switchedTo, version);
-    // As in a real data directory, files do not count as a log until the identity says so.
+    // As in a real data directory, log files are discarded unless the identity records that the log
+    // was created.
     if (!this.#directory.hasLog) this.storage.clear();
     const { disk: wal, snapshots } = this.storage;
     const { segmentBytes } = plan.disk;

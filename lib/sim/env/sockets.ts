@@ -33,7 +33,7 @@ export class SimSockets implements Network {
 
   /** The address of each dialed peer, by link ID. */
   #dialled = new Map<number, NodeId>();
-  readonly #up = new Set<NodeId>();
+  readonly #connected = new Set<NodeId>();
 
   constructor(id: NodeId, sim: SocketsContext) {
     this.#id = id;
@@ -45,7 +45,8 @@ export class SimSockets implements Network {
     this.#dialled = new Map(peers.map((peer) => [peer.id, parseAddress(peer.peer)]));
     const reportChanges = (now: typeof before, other: typeof before, up: boolean): void => {
       for (const [peer, address] of now)
-        if (other.get(peer) !== address && this.#up.has(address)) this.links.push({ peer, up });
+        if (other.get(peer) !== address && this.#connected.has(address))
+          this.links.push({ peer, up });
     };
     reportChanges(before, this.#dialled, false);
     reportChanges(this.#dialled, before, true);
@@ -54,8 +55,8 @@ export class SimSockets implements Network {
 
   /** Records that a connection went up or down, and notifies the node if it dials that address. */
   onConnectionChange(address: NodeId, up: boolean): void {
-    if (up) this.#up.add(address);
-    else this.#up.delete(address);
+    if (up) this.#connected.add(address);
+    else this.#connected.delete(address);
     for (const [peer, to] of this.#dialled) if (to === address) this.links.push({ peer, up });
   }
 

@@ -15,6 +15,7 @@ import { MemoryTables } from './tables-memory.ts';
 const SLOW_READ_PROBABILITY = 0.1;
 
 type ScheduledFailure = {
+  /** The number of disk operations that still succeed before the failure. */
   operations: number;
   readonly fault: 'ioError' | 'lie' | 'boundary';
   /** Crashes the process just before the operation. */
@@ -25,7 +26,7 @@ type ScheduledFailure = {
 type DiskFaults = {
   /**
    * A failure that occurs after a number of operations, unless the process exits first. A `lie`
-   * waits for the next sync after that.
+   * fault (see `DiskFault`) is delayed further, until the next sync.
    */
   readonly failure: ScheduledFailure | null;
   readonly stalledUntil: Millis;

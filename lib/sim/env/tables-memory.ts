@@ -88,7 +88,7 @@ class MemoryTable implements Table {
   readonly #recordUndo: (undo: () => void) => void;
   readonly #values = new Map<string, Buffer>();
   /** The sorted keys, or null after a key was added or removed. */
-  #names: readonly string[] | null = null;
+  #sortedKeys: readonly string[] | null = null;
 
   /** @param recordUndo receives, for each write, a function that reverts it. */
   constructor(recordUndo: (undo: () => void) => void) {
@@ -125,14 +125,14 @@ class MemoryTable implements Table {
 
   /** Writes a value, or removes the key if the value is undefined, bypassing the transaction. */
   set(name: string, value: Buffer | undefined): void {
-    if (this.#values.has(name) !== (value !== undefined)) this.#names = null;
+    if (this.#values.has(name) !== (value !== undefined)) this.#sortedKeys = null;
     if (value === undefined) this.#values.delete(name);
     else this.#values.set(name, value);
   }
 
   clear(): void {
     this.#values.clear();
-    this.#names = null;
+    this.#sortedKeys = null;
   }
 
   #write(name: string, value: Buffer | undefined): void {
@@ -142,10 +142,10 @@ class MemoryTable implements Table {
   }
 
   #between(from: Uint8Array | null, to: Uint8Array | null, order?: ScanOrder): readonly string[] {
-    this.#names ??= [...this.#values.keys()].sort();
+    this.#sortedKeys ??= [...this.#values.keys()].sort();
     const low = from === null ? '' : latin1(from);
     const high = to === null ? null : latin1(to);
-    const names = this.#names.filter((name) => name >= low && (high === null || name < high));
+    const names = this.#sortedKeys.filter((name) => name >= low && (high === null || name < high));
     return order === 'falling' ? names.reverse() : names;
   }
 }

@@ -44,15 +44,15 @@ export function startThreadedNode(
  */
 function createChannel(clock: ChannelClock): readonly [ChannelPort, ChannelPort] {
   const listeners: ((value: unknown) => void)[] = [];
-  const port = (mainPort: number): ChannelPort => {
+  const port = (side: number): ChannelPort => {
     const waiting: unknown[] = [];
     return {
       postMessage: (value, transfer) => {
         waiting.push(structuredClone(value, { transfer: [...transfer] }));
-        clock.defer(() => listeners[1 - mainPort]?.(waiting.shift()));
+        clock.defer(() => listeners[1 - side]?.(waiting.shift()));
       },
       on: (_, listener) => {
-        listeners[mainPort] = listener;
+        listeners[side] = listener;
       },
     };
   };

@@ -9,12 +9,12 @@ import { Violation } from '../violation.ts';
 /** The maximum number of random requests to send until the follower acknowledges a write. */
 const REQUESTS_MAX = 30;
 /** A rollback must be detected within this many maximum election timeouts after reconnecting. */
-const DETECTION_ELECTIONS = 20;
+const DETECTION_ELECTION_TIMEOUTS = 20;
 /** The deadline for rejecting a duplicate process, which takes several handshakes. */
 const REJECTION_MS = 30_000;
-const THINK_MS = 200;
+const MEAN_REQUEST_GAP_MS = 200;
 
-/** Replaces a node's disk with an empty one. Its peers must reject it from then on. */
+/** Replaces a node's disk with an empty one. The other nodes must reject that node from then on. */
 export function wipeDisk(sim: Simulation, node: SimNode): void {
   node.wipe();
   markUntrusted(sim, node, 'wipe', 'loses its disk');
@@ -46,7 +46,7 @@ export async function checkDiskRollback(cluster: HealedCluster): Promise<void> {
   if (!plan.endings.includes('older') || !node || !state) return;
   if (!cluster.isQuorum(cluster.without(node))) return;
   const { term } = state.hard;
-  const { index } = state.log.last;
+  const backupIndex = state.log.last.index;
   const { disk, snapshots } = node.storage;
   const backup = { disk: disk.fork(), snapshots: snapshots.fork() };
   /** Returns the highest index that the leader knows this follower has acknowledged. */
@@ -54,24 +54,25 @@ export async function checkDiskRollback(cluster: HealedCluster): Promise<void> {
     const role = leader.state?.role;
     return role?.name === 'leader' ? (role.progress.get(node.id)?.ackedIndex ?? 0) : 0;
   };
-  const hasAckedMore = (): boolean => getAckedIndex() > index;
+  const hasAckedMore = (): boolean => getAckedIndex() > backupIndex;
   for (let i = 0; i < REQUESTS_MAX && !hasAckedMore(); i += 1) {
     cluster.sendRequests(leader, 1, plan.settings.electionMsMax);
     await cluster.run(4 * plan.settings.heartbeatMs, hasAckedMore);
   }
   const ackedIndex = getAckedIndex();
-  if (leader.state?.hard.term !== term || ackedIndex <= index) return;
+  if (leader.state?.hard.term !== term || ackedIndex <= backupIndex) return;
   node.kill();
   node.storage.copyFrom(backup);
   sim.checker.rolledBack.add(node.id);
   markUntrusted(sim, node, 'older', 'has its disk rolled back');
   node.start();
   const { detectMs, reconnectMs } = plan.network;
-  // A snapshot that arrives before the leader is certain restores the missing entries.
+  // The leader may send a snapshot before it detects the rollback. That restores the missing
+  // entries, so the follower need not exit.
   const isResolved = (): boolean =>
     offline.has(node.id) || (node.state?.log.base.index ?? 0) >= ackedIndex;
   await cluster.run(
-    detectMs + reconnectMs + cluster.electionTimeouts(DETECTION_ELECTIONS),
+    detectMs + reconnectMs + cluster.electionTimeouts(DETECTION_ELECTION_TIMEOUTS),
     isResolved,
   );
   // A new leader knows nothing of the earlier acknowledgements, and simply replicates the entries.
@@ -100,7 +101,7 @@ export async function checkDuplicateProcess(cluster: HealedCluster): Promise<voi
   const endMs = eventQueue.now + REJECTION_MS;
   while (duplicate.isUp && eventQueue.now < endMs) {
     cluster.sendRequests(prng.pick(healthy), 1, REJECTION_MS);
-    await cluster.run(prng.between(0, 2 * THINK_MS));
+    await cluster.run(prng.between(0, 2 * MEAN_REQUEST_GAP_MS));
   }
   if (checker.coverage.refusedTwin > 0) return;
   throw new Violation('liveness', `two processes run as n${original.id}, and neither was rejected`);

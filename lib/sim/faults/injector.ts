@@ -73,14 +73,16 @@ export class FaultInjector {
 
   /** Calls `end` after `ms`, or when the fault phase ends, whichever comes first. */
   #endAfter(ms: Millis, end: () => void): void {
-    const once = (): void => {
-      if (this.#activeFaults.delete(once)) end();
+    const endOnce = (): void => {
+      if (this.#activeFaults.delete(endOnce)) end();
     };
-    this.#activeFaults.add(once);
-    this.#sim.eventQueue.after(ms, once);
+    this.#activeFaults.add(endOnce);
+    this.#sim.eventQueue.after(ms, endOnce);
   }
 
-  /** Like `#endAfter`, for a fault that excuses the node from replying to its clients. */
+  /**
+   * Like `#endAfter`, for a fault during which the node is not required to reply to its clients.
+   */
   #endOutageAfter({ host }: SimNode, ms: Millis, end: () => void): void {
     this.#endAfter(ms, host.startOutage());
     this.#endAfter(ms, end);
@@ -142,13 +144,13 @@ export class FaultInjector {
       this.#endOutageAfter(node, ms, () => network.clog(node.id, 0));
     },
     cut: ({ id }, { side, ms }) => {
-      const apart = [id, ...side];
-      return this.#cut(ms, (a, b) => apart.includes(a) !== apart.includes(b));
+      const isolated = [id, ...side];
+      return this.#cut(ms, (a, b) => isolated.includes(a) !== isolated.includes(b));
     },
     commitCut: (_, { ms }) => this.#commitCuts.push(ms),
     oneWay: ({ id }, { side, ms }) => {
-      const apart = [id, ...side];
-      return this.#cut(ms, (a, b) => apart.includes(a) && !apart.includes(b));
+      const isolated = [id, ...side];
+      return this.#cut(ms, (a, b) => isolated.includes(a) && !isolated.includes(b));
     },
     partial: (_, { links, ms }) =>
       this.#cut(ms, (a, b) => links.some((link) => link.includes(a) && link.includes(b))),
@@ -198,6 +200,7 @@ export class FaultInjector {
     }
   }
 
+  /** Cuts the links that `isCut` selects for `ms`. Returns false if it selects none. */
   #cut(ms: Millis, isCut: (from: NodeId, to: NodeId) => boolean): boolean {
     const ids = this.#sim.nodes.map(({ id }) => id);
     const links = ids
@@ -224,6 +227,7 @@ export class FaultInjector {
   /**
    * Picks a node from the fixed minority that may lose its data. Damaging a majority would cause
    * data loss that Raft cannot prevent.
+   * @param position a random number from 0 to 1 that selects the node.
    */
   #pickExpendableNode(position: number): SimNode | null {
     const count = maxFailures(this.#sim.plan.size);
@@ -245,8 +249,8 @@ export class FaultInjector {
   }
 
   /**
-   * Wipes a disk once all peers know the node's incarnation. A peer that did not would accept the
-   * wiped node.
+   * Wipes a disk once all peers know the node's incarnation. A peer that does not know the old
+   * incarnation would accept the wiped node.
    */
   #wipe(position: number, downMs: Millis): void {
     const { eventQueue, plan, unrecoverable, nodes, offline } = this.#sim;

@@ -10,15 +10,19 @@ import type { Prng } from '../prng.ts';
 type Generator = (prng: Prng, from: NodeId, to: NodeId) => readonly Uint8Array[];
 
 /** A term far in the future. A node that accepted it would depose the leader. */
-const TERM = 1_000_000;
+const FUTURE_TERM = 1_000_000;
 const APPEND: Message = {
   kind: 'AppendEntries',
-  term: TERM,
+  term: FUTURE_TERM,
   prev: { index: 0, term: 0 },
   entries: [],
   commit: 0,
 };
-const VOTE: Message = { kind: 'RequestVote', term: TERM, last: { index: 900, term: TERM - 1 } };
+const VOTE: Message = {
+  kind: 'RequestVote',
+  term: FUTURE_TERM,
+  last: { index: 900, term: FUTURE_TERM - 1 },
+};
 
 function encode(cluster: string, from: NodeId, to: NodeId, message: Message): Uint8Array[] {
   return encodeRaftMessage(
@@ -44,7 +48,8 @@ const GENERATORS: readonly Generator[] = [
   (_, from, to) => encode(CLUSTER, from, to, { ...VOTE, term: 2 ** 53 - 1 }),
   (_, from, to) => encode(CLUSTER, from, to, { ...VOTE, term: Number.NaN }),
   (_, from, to) => encode(CLUSTER, from, to, { ...VOTE, term: -1 }),
-  (_, from, to) => encode(CLUSTER, from, to, { ...VOTE, last: { index: 5, term: TERM + 1 } }),
+  (_, from, to) =>
+    encode(CLUSTER, from, to, { ...VOTE, last: { index: 5, term: FUTURE_TERM + 1 } }),
   (_, from, to) => encode(CLUSTER, from, to, appendWithGap()),
   // A valid header followed by random bytes instead of entries.
   (prng, from, to) => {
@@ -63,10 +68,10 @@ export function generateInvalidHeartbeat(prng: Prng, from: NodeId): readonly Buf
   const [cluster, node, changed] = prng.pick([
     ['another', from, {}],
     [CLUSTER, 99, {}],
-    [CLUSTER, from, { term: TERM + 1 }],
+    [CLUSTER, from, { term: FUTURE_TERM + 1 }],
   ] as const);
   const commit = { index: 0, term: 0 };
-  const heartbeat = { kind: 'Heartbeat', term: TERM, round: 1, commit } as const;
+  const heartbeat = { kind: 'Heartbeat', term: FUTURE_TERM, round: 1, commit } as const;
   const fields = createHeartbeatFields(heartbeat, {
     cluster,
     node,
@@ -78,8 +83,14 @@ export function generateInvalidHeartbeat(prng: Prng, from: NodeId): readonly Buf
 
 /** Returns an AppendEntries message whose entries do not follow `prev`. */
 function appendWithGap(): Message {
-  const entries = [makeEntry(12, TERM, 'noop')];
-  return { kind: 'AppendEntries', term: TERM, prev: { index: 10, term: 2 }, entries, commit: 12 };
+  const entries = [makeEntry(12, FUTURE_TERM, 'noop')];
+  return {
+    kind: 'AppendEntries',
+    term: FUTURE_TERM,
+    prev: { index: 10, term: 2 },
+    entries,
+    commit: 12,
+  };
 }
 
 function randomBytes(prng: Prng, length: number): Buffer {

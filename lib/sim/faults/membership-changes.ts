@@ -36,12 +36,12 @@ export class MembershipOperator {
    * for replies, so a request can take effect after the faults have ended.
    */
   withVoteChanges(configuration: Configuration): readonly Configuration[] {
-    let sets = [configuration.voters];
+    let voterSets = [configuration.voters];
     for (const id of this.#pendingVoteChanges) {
-      const others = sets.map((voters) => voters.filter((voter) => voter !== id));
-      sets = others.flatMap((voters) => [voters, [...voters, id]]);
+      const others = voterSets.map((voters) => voters.filter((voter) => voter !== id));
+      voterSets = others.flatMap((voters) => [voters, [...voters, id]]);
     }
-    return sets.map((voters) => ({ ...configuration, voters }));
+    return voterSets.map((voters) => ({ ...configuration, voters }));
   }
 
   /** Requests promotions and demotions. Returns false if there is no connection to the node. */
@@ -109,7 +109,11 @@ export class MembershipOperator {
     return true;
   }
 
-  /** @param change returns the change to request from the leader, or null if it is in progress. */
+  /**
+   * Requests a change from the leader once per maximum election timeout, until `isDone` returns
+   * true.
+   * @param change returns the change to request, or null if it is already in progress.
+   */
   #retryUntil(change: (leader: SimNode) => object | null, isDone: () => boolean): void {
     const { eventQueue, plan, leaders } = this.#sim;
     if (this.#isStopped || isDone()) return;
@@ -119,7 +123,7 @@ export class MembershipOperator {
     eventQueue.after(plan.settings.electionMsMax, () => this.#retryUntil(change, isDone));
   }
 
-  /** Checks the leader's latest configuration, whether or not it is committed. */
+  /** Returns true if a leader's latest configuration, committed or not, includes the node. */
   #isMember(id: NodeId): boolean {
     return this.#sim.leaders.some((leader) => hasMember(leader, id));
   }

@@ -12,9 +12,10 @@ const DEADLINE_MS = 60_000;
 /** The maximum number of old sessions, and of old leases, that stale clients try to use. */
 const STALE_IDS_MAX = 4;
 /**
- * The number of sessions and leases to open, so that they occupy the same indexes as the old ones.
+ * The number of sessions and leases to open in the new cluster, so that they are created at the
+ * same log indexes as those of the old cluster.
  */
-const SESSIONS = 60;
+const NEW_SESSIONS_AND_LEASES = 60;
 
 /**
  * Re-creates the cluster with the same name and addresses at the end of some runs. One node
@@ -106,14 +107,14 @@ function pickStaleNode({ nodes, unrecoverable, offline, plan }: Simulation): Sim
 /** Returns a plan for the same cluster with new disks and no faults. */
 function createFaultFreePlan(plan: Plan): Plan {
   const without = FAULT_NAMES.filter((fault) => fault !== 'drift');
-  const quiet = applyPlanChanges(plan, { keep: [], without });
+  const faultFree = applyPlanChanges(plan, { keep: [], without });
   return {
-    ...quiet,
+    ...faultFree,
     seed: (plan.seed ^ 0x5bd1e995) >>> 0,
     spares: [],
     disksBefore: plan.disksBefore + 1,
     clients: {
-      ...quiet.clients,
+      ...faultFree.clients,
       pendingRequests: 10_000,
       ttlMs: 10 * DEADLINE_MS,
       isWatched: false,
@@ -131,7 +132,7 @@ function waitFor(sim: Simulation, condition: () => boolean, description: string)
 }
 
 async function openSessionsAndLeases(sim: Simulation, [node]: readonly SimNode[]): Promise<void> {
-  for (let i = 0; i < SESSIONS; i += 1) {
+  for (let i = 0; i < NEW_SESSIONS_AND_LEASES; i += 1) {
     const request = { op: i % 2 === 0 ? 'session.open' : 'lease.grant', ttl: 10 * DEADLINE_MS };
     sim.clients.sendOnce(node?.id ?? 1, request, DEADLINE_MS);
   }
@@ -145,12 +146,14 @@ async function checkStaleRequestsFail(
   requests: readonly KvRequest[],
 ): Promise<void> {
   const { clients, plan } = sim;
-  const before = clients.operations.length;
+  const operationsBefore = clients.operations.length;
   const timeoutMs = plan.settings.electionMsMax * 20;
   for (const { id } of nodes)
     for (const request of requests) clients.sendOnce(id, request, timeoutMs);
   await waitFor(sim, () => clients.pendingCount === 0, 'replies to old clients');
-  const succeeded = clients.operations.slice(before).find(({ answer }) => answer.kind === 'ok');
+  const succeeded = clients.operations
+    .slice(operationsBefore)
+    .find(({ answer }) => answer.kind === 'ok');
   const description = `a request meant for the previous cluster succeeded: ${JSON.stringify(succeeded?.ask)}`;
   if (succeeded) throw new Violation('history', description);
 }

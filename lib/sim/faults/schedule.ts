@@ -20,6 +20,7 @@ type GeneratorContext = {
   readonly prng: Prng;
   readonly size: number;
   readonly randomNode: () => NodeId;
+  /** Returns a duration between `min` and `max` maximum election timeouts. */
   readonly randomTimeouts: (min: number, max: number) => number;
   /** How long a crashed node stays down, and what a power failure does to its unsynced writes. */
   readonly crash: { readonly downMs: number; readonly kept: number; readonly torn: number };
@@ -130,6 +131,7 @@ type ScheduleOptions = {
   readonly size: number;
   readonly troubleMs: number;
   readonly electionMsMax: number;
+  /** The number of faults to schedule. */
   readonly actions: number;
   readonly without: readonly Fault[];
 };

@@ -8,7 +8,9 @@ type Change = { readonly rev: number; readonly key: string; readonly [more: stri
 /** A session or lease, with its expiry time and the time at which its expiry is next checked. */
 type Expiring = { readonly ttl: number; expiresAt: number; checkAt: number };
 type Session = Expiring & {
+  /** Replies up to this sequence number are no longer available. */
   floor: number;
+  /** The highest sequence number that has been applied. */
   newest: number;
   readonly replies: Map<number, ReplyFields>;
 };

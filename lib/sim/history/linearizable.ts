@@ -50,7 +50,8 @@ export interface Model<State, A, R> {
 
   /**
    * Returns true if the effect of `request` is determined by the state, even when its reply is
-   * unknown. Otherwise `step` may assume that it took effect, and the log is not used to bound it.
+   * unknown. If this returns false, `step` may assume that the request took effect, and the checker
+   * does not use the log to bound when it did.
    */
   isCertain(request: A): boolean;
 
@@ -113,8 +114,8 @@ export function checkLinearizable<State, A>(
     const { result, stuck, steps: more } = search(model, part, stepsMax);
     const steps = verdict.steps + more;
     if (result === 'violated') return { result, partition, stuck, steps };
-    const isFirst = result === 'undecided' && verdict.result === 'linearizable';
-    verdict = { ...verdict, steps, ...(isFirst && { result, partition }) };
+    const isFirstUndecided = result === 'undecided' && verdict.result === 'linearizable';
+    verdict = { ...verdict, steps, ...(isFirstUndecided && { result, partition }) };
   }
   return verdict;
 }
@@ -202,11 +203,15 @@ function search<State, A>(
    * rule out any later order.
    */
   const enter = (state: State, linearized: Uint8Array): SearchState<State> => {
-    const isFree = (call: number): boolean =>
+    const isMatchingRead = (call: number): boolean =>
       model.kind((calls[call] as Call<A>).operation.ask) === 'read' && step(state, call) === state;
     let candidates = findCandidates(calls, linearized);
-    for (let free = candidates.filter(isFree); free.length > 0; free = candidates.filter(isFree)) {
-      for (const call of free) linearized[call] = 1;
+    for (
+      let reads = candidates.filter(isMatchingRead);
+      reads.length > 0;
+      reads = candidates.filter(isMatchingRead)
+    ) {
+      for (const call of reads) linearized[call] = 1;
       candidates = findCandidates(calls, linearized);
     }
     const isLate = candidates.some((call) => {
@@ -215,7 +220,7 @@ function search<State, A>(
     });
     return { state, linearized, candidates: isLate ? [] : candidates };
   };
-  let fewest = Number.POSITIVE_INFINITY;
+  let fewestRemaining = Number.POSITIVE_INFINITY;
   let stuck: Operation<A> | null = null;
   const stack = [enter(model.init, new Uint8Array(calls.length))];
   for (let current = stack.at(-1); current; current = stack.at(-1)) {
@@ -223,8 +228,8 @@ function search<State, A>(
     const required = calls.filter((call, i) => call.returnedAt !== null && previous[i] === 0);
     if (required.length === 0) return { result: 'linearizable', stuck: null, steps };
     if (steps > stepsMax) return { result: 'undecided', stuck: null, steps };
-    if (required.length < fewest) stuck = firstReturned(required);
-    fewest = Math.min(fewest, required.length);
+    if (required.length < fewestRemaining) stuck = firstReturned(required);
+    fewestRemaining = Math.min(fewestRemaining, required.length);
     const call = candidates.shift();
     if (call === undefined) stack.pop();
     const state = call === undefined ? null : step(before, call);
@@ -255,13 +260,13 @@ function encodeSet(linearized: Uint8Array): string {
 function findCandidates(calls: readonly Call<unknown>[], linearized: Uint8Array): number[] {
   const required: number[] = [];
   const optional: number[] = [];
-  let due = Number.POSITIVE_INFINITY;
+  let earliestReturn = Number.POSITIVE_INFINITY;
   for (const [call, { operation, returnedAt }] of calls.entries()) {
     if (linearized[call] === 1) continue;
-    if (operation.calledAt > due) break;
+    if (operation.calledAt > earliestReturn) break;
     if (returnedAt === null) optional.unshift(call);
     else required.push(call);
-    due = Math.min(due, returnedAt ?? due);
+    earliestReturn = Math.min(earliestReturn, returnedAt ?? earliestReturn);
   }
   return [...required, ...optional];
 }

@@ -217,12 +217,14 @@ class Witness<A> {
     expected: ReplyFields,
     source: string,
   ): void {
-    const wrong = Object.keys({ ...actual, ...expected }).filter(
+    const differingFields = Object.keys({ ...actual, ...expected }).filter(
       (name) => name !== 'ok' && !isDeepStrictEqual(actual[name], expected[name]),
     );
-    if (wrong.length === 0) return;
+    if (differingFields.length === 0) return;
     const formatFields = (fields: ReplyFields): string =>
-      wrong.map((name) => `${name} ${JSON.stringify(fields[name]) ?? 'missing'}`).join(', ');
+      differingFields
+        .map((name) => `${name} ${JSON.stringify(fields[name]) ?? 'missing'}`)
+        .join(', ');
     this.#reportOperation(
       'reply',
       operation,

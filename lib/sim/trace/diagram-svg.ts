@@ -8,17 +8,17 @@ import {
 } from './recording.ts';
 
 /** The side margin, the top margin, the distance between lanes, and half the height of a lane. */
-const SIDE = 64;
-const TOP = 120;
-const GAP = 120;
-const HALF = 7;
+const SIDE_MARGIN = 64;
+const TOP_MARGIN = 120;
+const LANE_GAP = 120;
+const HALF_LANE_HEIGHT = 7;
 /** The width of the time axis grows with the number of messages, within these limits. */
 const WIDTH_MIN = 1320;
 const WIDTH_MAX = 5000;
 const WIDTH_PER_MESSAGE = 2.5;
 const TICKS = 12;
 /** Fault labels cycle through this many rows, so that they overlap less. */
-const ROWS = 4;
+const LABEL_ROWS = 4;
 
 /** The colors are readable on both light and dark backgrounds. */
 const STYLE = `
@@ -60,20 +60,20 @@ type Layout = { readonly x: (at: Millis) => number; readonly y: (id: NodeId) => 
  */
 export function renderSvg(diagram: Diagram, title: string, violation: string | null): string {
   const { from, to, nodes, messages, marks } = diagram;
-  const inner = Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, messages.length * WIDTH_PER_MESSAGE));
+  const axisWidth = Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, messages.length * WIDTH_PER_MESSAGE));
   const layout: Layout = {
-    x: (at) => SIDE + ((at - from) * inner) / Math.max(to - from, 0.001),
-    y: (id) => TOP + GAP * nodes.indexOf(id),
+    x: (at) => SIDE_MARGIN + ((at - from) * axisWidth) / Math.max(to - from, 0.001),
+    y: (id) => TOP_MARGIN + LANE_GAP * nodes.indexOf(id),
   };
-  const width = inner + 2 * SIDE;
-  const height = TOP + GAP * nodes.length;
+  const width = axisWidth + 2 * SIDE_MARGIN;
+  const height = TOP_MARGIN + LANE_GAP * nodes.length;
   const ticks = Array.from({ length: TICKS + 1 }, (_, i) => from + ((to - from) * i) / TICKS);
   const parts = [
     `<style>${STYLE}</style>`,
     `<rect class="paper" width="${width}" height="${height}"/>`,
-    label(SIDE, 26, 'title', title),
-    label(SIDE, 44, 'fault', violation?.split('\n')[0] ?? ''),
-    label(SIDE, 62, '', LEGEND),
+    label(SIDE_MARGIN, 26, 'title', title),
+    label(SIDE_MARGIN, 44, 'fault', violation?.split('\n')[0] ?? ''),
+    label(SIDE_MARGIN, 62, '', LEGEND),
     ...ticks.flatMap((at) => [
       line('grid', [layout.x(at), 76], [layout.x(at), height - 40], ''),
       label(layout.x(at) - 20, height - 24, '', `${at.toFixed(0)} ms`),
@@ -82,9 +82,13 @@ export function renderSvg(diagram: Diagram, title: string, violation: string | n
     ...nodes.flatMap((id) => renderLane(diagram, layout, id)),
     ...marks.flatMap(({ at, id, kind, text }, i) => {
       const [x, y] = [layout.x(at), layout.y(id)];
-      if (kind === 'commit') return line('commit', [x, y - HALF + 2], [x, y + HALF - 2], text);
-      const top = y - 20 - 12 * (i % ROWS);
-      return [line('note', [x, top], [x, y + HALF], text), label(x + 3, top, 'fault', text)];
+      if (kind === 'commit')
+        return line('commit', [x, y - HALF_LANE_HEIGHT + 2], [x, y + HALF_LANE_HEIGHT - 2], text);
+      const top = y - 20 - 12 * (i % LABEL_ROWS);
+      return [
+        line('note', [x, top], [x, y + HALF_LANE_HEIGHT], text),
+        label(x + 3, top, 'fault', text),
+      ];
     }),
   ];
   const size = `viewBox="0 0 ${width} ${height}" width="${width}" height="${height}"`;
@@ -94,18 +98,20 @@ export function renderSvg(diagram: Diagram, title: string, violation: string | n
 /** Renders a node's lane, with one segment for each role. */
 function renderLane(diagram: Diagram, { x, y }: Layout, id: NodeId): readonly string[] {
   const changes = diagram.roleChanges.filter((change) => change.id === id);
-  const pieces = changes.map((change, i) => {
+  const segments = changes.map((change, i) => {
     const start = x(change.at);
     const length = Math.max(1, x(changes[i + 1]?.at ?? diagram.to) - start);
-    const position = `x="${round(start)}" y="${y(id) - HALF}" width="${round(length)}"`;
+    const position = `x="${round(start)}" y="${y(id) - HALF_LANE_HEIGHT}" width="${round(length)}"`;
     const tooltip = `<title>${escapeXml(formatRoleChange(change))}</title>`;
-    return `<rect class="role ${change.role}" ${position} height="${2 * HALF}">${tooltip}</rect>`;
+    return `<rect class="role ${change.role}" ${position} height="${2 * HALF_LANE_HEIGHT}">${tooltip}</rect>`;
   });
   const leaderships = changes.filter(({ role }) => role === 'leader');
   return [
-    label(SIDE - 56, y(id) + 4, 'title', `n${id}`),
-    ...pieces,
-    ...leaderships.map(({ at, term }) => label(x(at), y(id) + HALF + 12, '', `term ${term}`)),
+    label(SIDE_MARGIN - 56, y(id) + 4, 'title', `n${id}`),
+    ...segments,
+    ...leaderships.map(({ at, term }) =>
+      label(x(at), y(id) + HALF_LANE_HEIGHT + 12, '', `term ${term}`),
+    ),
   ];
 }
 
@@ -117,13 +123,13 @@ function renderMessage(
 ): string {
   const { sentAt, at, isInFlight, description } = message;
   const until = at ?? (sentAt ?? from) + delayMs;
-  const side = Math.sign(y(message.to) - y(message.from)) * HALF;
+  const side = Math.sign(y(message.to) - y(message.from)) * HALF_LANE_HEIGHT;
   const start = [x(sentAt ?? until - delayMs), y(message.from) + side] as const;
   const end = [x(until), y(message.to) - side] as const;
-  const kinds = `message ${classifyMessage(description.kind)}`;
-  if (at !== null) return line(kinds, start, end, formatDiagramMessage(message));
+  const classes = `message ${classifyMessage(description.kind)}`;
+  if (at !== null) return line(classes, start, end, formatDiagramMessage(message));
   const [cx, cy] = [(start[0] + end[0]) / 2, (start[1] + end[1]) / 2];
-  const svg = line(`${kinds} lost`, start, [cx, cy], formatDiagramMessage(message));
+  const svg = line(`${classes} lost`, start, [cx, cy], formatDiagramMessage(message));
   if (isInFlight) return svg;
   return `${svg}<path class="cross" d="M${round(cx - 3)} ${round(cy - 3)}l6 6m0 -6l-6 6"/>`;
 }
@@ -138,9 +144,9 @@ function classifyMessage(kind: DiagramMessageKind): string {
 
 type Point = readonly [x: number, y: number];
 
-function line(kinds: string, [x1, y1]: Point, [x2, y2]: Point, tooltip: string): string {
+function line(classes: string, [x1, y1]: Point, [x2, y2]: Point, tooltip: string): string {
   const position = `x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}"`;
-  return `<line class="${kinds}" ${position}><title>${escapeXml(tooltip)}</title></line>`;
+  return `<line class="${classes}" ${position}><title>${escapeXml(tooltip)}</title></line>`;
 }
 
 function label(x: number, y: number, kind: string, text: string): string {

@@ -11,7 +11,7 @@ const LINES_MAX = 400;
 /** The width of the time column and of each node's lane, in characters. */
 const TIME_WIDTH = 10;
 const LANE_WIDTH = 9;
-const MIDDLE = 4;
+const LANE_CENTER = 4;
 
 /** For each role, the character that draws its lane and the letter that marks a change to it. */
 const ROLE_SYMBOLS: Readonly<Record<RoleChange['role'], readonly [lane: string, letter: string]>> =
@@ -39,14 +39,14 @@ type DiagramRow = {
  * shown at its arrival time, or at its send time if it was lost.
  */
 export function renderDiagram({ from, to, nodes, marks, messages, roleChanges }: Diagram): string {
-  const laneColumn = (id: NodeId): number => nodes.indexOf(id) * LANE_WIDTH + MIDDLE;
-  const sign = (id: NodeId, text: string) => (cells: string[]) => {
+  const laneColumn = (id: NodeId): number => nodes.indexOf(id) * LANE_WIDTH + LANE_CENTER;
+  const drawSymbol = (id: NodeId, text: string) => (cells: string[]) => {
     cells.splice(laneColumn(id), text.length, ...text);
   };
   // The sort is stable, so this order puts causes before effects that have the same time.
   const rows: readonly DiagramRow[] = [
     ...marks.map(({ at, id, kind, text }) => {
-      return { at, text, render: sign(id, kind === 'note' ? '!' : '●') };
+      return { at, text, render: drawSymbol(id, kind === 'note' ? '!' : '●') };
     }),
     ...messages.map((message) => {
       const render = (cells: string[]): void =>
@@ -56,7 +56,7 @@ export function renderDiagram({ from, to, nodes, marks, messages, roleChanges }:
     ...roleChanges.map((change) => {
       const { at, id, role, term } = change;
       const letter = `${ROLE_SYMBOLS[role][1]}${role === 'down' ? '' : term}`;
-      return { at, text: formatRoleChange(change), render: sign(id, letter), change };
+      return { at, text: formatRoleChange(change), render: drawSymbol(id, letter), change };
     }),
   ]
     .filter(({ at }) => at >= from && at <= to)
@@ -69,7 +69,7 @@ export function renderDiagram({ from, to, nodes, marks, messages, roleChanges }:
     return `${at.toFixed(2).padStart(TIME_WIDTH)} ${cells.join('')} ${text}`;
   });
   const omitted = Math.max(0, rows.length - LINES_MAX);
-  const names = nodes.map((id) => `n${id}`.padStart(MIDDLE + 2).padEnd(LANE_WIDTH));
+  const names = nodes.map((id) => `n${id}`.padStart(LANE_CENTER + 2).padEnd(LANE_WIDTH));
   return [
     LEGEND,
     ...(omitted > 0 ? [`${omitted} earlier lines omitted`] : []),

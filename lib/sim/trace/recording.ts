@@ -45,7 +45,7 @@ export type TimeRange = { readonly fromMs?: number; readonly toMs?: number };
 export type Diagram = ReturnType<TraceRecorder['toDiagram']>;
 export type DiagramMessage = Diagram['messages'][number];
 
-const LAST_MS = 1000;
+const DEFAULT_RANGE_MS = 1000;
 
 /**
  * Records a run for rendering as a diagram. Arrivals are matched to sends by the object identity of
@@ -127,7 +127,7 @@ export class TraceRecorder implements Tracer {
     /** The maximum message delay without faults. */
     const { delayMs } = network;
     const to = Math.min(this.#end, toMs);
-    const from = Math.max(0, fromMs ?? to - LAST_MS);
+    const from = Math.max(0, fromMs ?? to - DEFAULT_RANGE_MS);
     const nodes = [...Array.from({ length: size }, (_, i) => i + 1), ...spares];
     const isWithin = (at: Millis | null): boolean => at !== null && at >= from && at <= to;
     const known = this.#roleChanges.filter(({ id, at }) => nodes.includes(id) && at <= to);
@@ -137,7 +137,7 @@ export class TraceRecorder implements Tracer {
       .filter((item) => nodes.includes(item.from) && nodes.includes(item.to))
       .filter(({ sentAt, at }) => isWithin(sentAt) || isWithin(at))
       .map((transmission) => {
-        /** A message that was sent just before the end of the run may not be lost. */
+        /** A message that was sent just before the end of the run is in flight rather than lost. */
         const isInFlight =
           transmission.at === null && this.#end - Number(transmission.sentAt) < delayMs;
         return {

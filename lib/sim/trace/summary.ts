@@ -10,14 +10,15 @@ import { formatRoleChange } from './recording.ts';
 import { type Tracer, TranscriptTracer } from './tracer.ts';
 
 /** The number of recent lines to keep, separately for details and for other lines. */
-const KEPT_MAX = 4000;
+const KEPT_LINES_MAX = 4000;
 /**
- * The shares of a summary for details related to the violation, and for the last events in full.
+ * The fractions of a summary's lines that are reserved for details related to the violation, and
+ * for the full transcript of the last events.
  */
 const RELATED_SHARE = 0.4;
 const TAIL_SHARE = 0.25;
 const TAIL_LINES_MAX = 40;
-const WIDTH = 150;
+const LINE_WIDTH = 150;
 /** Fewer client replies than this do not get a progress line of their own. */
 const MIN_REPLIES_TO_REPORT = 10;
 
@@ -110,11 +111,11 @@ export class RunSummary implements Tracer {
     const lastMax = Math.min(TAIL_LINES_MAX, Math.floor(linesMax * TAIL_SHARE));
     const last = lastMax === 0 ? [] : this.#tail.slice(-lastMax);
     const budget = Math.max(1, linesMax - last.length - 2);
-    const named = extractNumbers(violation?.message.split('\n')[0] ?? '');
+    const mentioned = extractNumbers(violation?.message.split('\n')[0] ?? '');
     // The text after a colon is the content of a request, whose numbers are irrelevant.
-    const isNamed = ({ text }: SummaryLine): boolean =>
-      extractNumbers(text.split(': ')[0] ?? '').some((item) => named.includes(item));
-    const related = this.#details.filter(isNamed).slice(-Math.floor(budget * RELATED_SHARE));
+    const isMentioned = ({ text }: SummaryLine): boolean =>
+      extractNumbers(text.split(': ')[0] ?? '').some((item) => mentioned.includes(item));
+    const related = this.#details.filter(isMentioned).slice(-Math.floor(budget * RELATED_SHARE));
     const rank = ({ importance }: SummaryLine): number =>
       ['detail', 'event', 'step'].indexOf(importance);
     const ranked = [...this.#lines, ...related].sort(
@@ -127,7 +128,7 @@ export class RunSummary implements Tracer {
       ...selected.map(({ at, text }) => `${at.toFixed(2).padStart(9)}  ${text}`),
       ...(last.length > 0 ? ['last events in full:'] : []),
       ...last.map((line) => `  ${line}`),
-    ].map((line) => (line.length > WIDTH ? `${line.slice(0, WIDTH - 1)}…` : line));
+    ].map((line) => (line.length > LINE_WIDTH ? `${line.slice(0, LINE_WIDTH - 1)}…` : line));
   }
 
   #addLine(at: Millis, importance: Importance, text: string): void {
@@ -148,7 +149,7 @@ export class RunSummary implements Tracer {
   }
 }
 
-function pushBounded<T>(list: T[], item: T, limit = KEPT_MAX): void {
+function pushBounded<T>(list: T[], item: T, limit = KEPT_LINES_MAX): void {
   list.push(item);
   if (list.length > 2 * limit) list.splice(0, limit);
 }
@@ -158,7 +159,7 @@ function extractNumbers(text: string): readonly number[] {
   const rest = text.replaceAll(/\b(?:client|term|round)[ =]\d+|\/\d+/g, '');
   return [...rest.matchAll(/(?<![\w.])(\d+)(?:\.\.(\d+))?/g)].flatMap(([, first, last]) => {
     const from = Number(first);
-    const count = Math.min(KEPT_MAX, Number(last ?? first) - from + 1);
+    const count = Math.min(KEPT_LINES_MAX, Number(last ?? first) - from + 1);
     return Array.from({ length: count }, (_, i) => from + i);
   });
 }

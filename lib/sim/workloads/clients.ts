@@ -18,7 +18,7 @@ import { QuorumReads } from './quorum-reads.ts';
 
 type ClientsContext = QuorumReadContext & { readonly network: SimNetwork };
 
-/** A client waits this much longer than the request's timeout before it gives up. */
+/** A client gives up after the request's timeout, plus `GRACE_FRACTION` of it, plus this time. */
 const GRACE_MS = 400;
 const GRACE_FRACTION = 0.25;
 /** The factor by which think time increases after a rejection. */
@@ -26,7 +26,7 @@ const BACKOFF_FACTOR = 8;
 /** The probability that a completed write in a session is delivered again later. */
 const LATE_DUPLICATE_PROBABILITY = 0.1;
 /** The maximum delay of such a duplicate, in maximum election timeouts. It can span a restart. */
-const LATE_ELECTIONS = 3;
+const LATE_ELECTION_TIMEOUTS = 3;
 const ATTEMPTS_MAX = 8;
 /** The probability that an eligible read is sent as a quorum read. */
 const QUORUM_READ_PROBABILITY = 0.5;
@@ -46,6 +46,7 @@ type Client = {
   readonly number: number;
   readonly connection: SimAddress;
   readonly prng: Prng;
+  /** True if the client sends a single request instead of running the workload in a loop. */
   readonly isOnce: boolean;
   /** Always sends its read as a quorum read, and contacts enough nodes for the leader to accept it. */
   readonly usesFullQuorum?: boolean;
@@ -191,12 +192,12 @@ export class SimClients {
   /**
    * Sends a request that is not recorded in the history. Returns false if there is no connection.
    */
-  sendAndForget(node: NodeId, op: string, args: object, visitor?: Principal): boolean {
+  sendAndForget(node: NodeId, op: string, args: object, principal?: Principal): boolean {
     const { network, plan } = this.#sim;
     this.#lastId += 1;
     const timeoutMs = Math.max(1, Math.round(plan.clients.timeoutMs));
     const frame = encodeRequest(this.#lastId, op, { ...args }, timeoutMs);
-    return network.sendRequest(plan.size + 1, node, [frame], false, visitor);
+    return network.sendRequest(plan.size + 1, node, [frame], false, principal);
   }
 
   #send(pending: PendingRequest): void {
@@ -240,7 +241,7 @@ export class SimClients {
     if (!prng.happens(LATE_DUPLICATE_PROBABILITY)) return;
     this.#retried.add(id);
     const node = this.#pickNode(client);
-    eventQueue.after(prng.between(0, LATE_ELECTIONS) * plan.settings.electionMsMax, () => {
+    eventQueue.after(prng.between(0, LATE_ELECTION_TIMEOUTS) * plan.settings.electionMsMax, () => {
       if (!this.#isStopped)
         network.sendRequest(client.connection, node, [encodeFrame(pending)], false);
     });
@@ -291,8 +292,14 @@ export class SimClients {
     eventQueue.after(0, () => {
       this.#outbox.delete(name);
       const message = connection % 3 === 0 ? [Buffer.concat(frames)] : frames;
-      const visitor = connection % 2 === 0 ? WRITER : undefined;
-      const isAccepted = network.sendRequest(connection, node, message, number % 5 === 0, visitor);
+      const principal = connection % 2 === 0 ? WRITER : undefined;
+      const isAccepted = network.sendRequest(
+        connection,
+        node,
+        message,
+        number % 5 === 0,
+        principal,
+      );
       if (!isAccepted) this.onDisconnect(connection, node, eventQueue.now);
     });
   }
@@ -326,8 +333,8 @@ export class SimClients {
   /** Fails the attempts sent over a connection before it broke. Their outcome is unknown. */
   onDisconnect(connection: SimAddress, node: NodeId, disconnectedAt: Millis): void {
     for (const pending of [...this.#pending.values()]) {
-      const { client, sentMs: firstSentMs } = pending;
-      if (client.connection !== connection || pending.node !== node || firstSentMs > disconnectedAt)
+      const { client, sentMs } = pending;
+      if (client.connection !== connection || pending.node !== node || sentMs > disconnectedAt)
         continue;
       client.node = this.#pickNode(client);
       this.#onAttemptFailed(pending, null);
@@ -368,7 +375,8 @@ export class SimClients {
       node,
       () => `receives reply ${id}: ${JSON.stringify(result)}`,
     );
-    // Hide this result from the workload, so that other clients do not touch its keys and leases.
+    // A result with its own callback is hidden from the workload, so that other clients do not
+    // touch the keys and leases of that request.
     if (onReply) onReply(received);
     else this.#sessionWorkload.learn(number, request, result);
     if (result.kind === 'ok') this.#maybeSendLateDuplicate(pending);

@@ -19,7 +19,9 @@ type Reader = {
 
 type Read = {
   readonly id: number;
+  /** The number of status replies that have not arrived yet. */
   awaited: number;
+  /** The terms that the queried nodes reported. All must equal the term of the reply. */
   readonly terms: Set<unknown>;
   reply: Reply | null;
 };

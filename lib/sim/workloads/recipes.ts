@@ -24,11 +24,11 @@ export const RECIPE_KINDS = ['lock', 'election'] as const;
 type RecipeKind = (typeof RECIPE_KINDS)[number];
 
 /** The possible lease TTLs, in maximum election timeouts. */
-const TTL_ELECTIONS = [2, 5];
+const TTL_ELECTION_TIMEOUTS = [2, 5];
 /** The request timeout, in maximum election timeouts. */
-const TIMEOUT_ELECTIONS = 10;
+const REQUEST_ELECTION_TIMEOUTS = 10;
 /** In the liveness phase, a waiter must acquire within this many election timeouts plus TTLs. */
-const ACQUIRE_ELECTIONS = 20;
+const ACQUIRE_ELECTION_TIMEOUTS = 20;
 const ACQUIRE_TTLS = 20;
 /** With more clock drift than this, a lease may expire before its holder knows. */
 const DRIFT_MAX = 0.001;
@@ -49,7 +49,7 @@ export class RecipeWorkload {
     const { seed, settings } = sim.plan;
     this.sim = sim;
     this.kind = kind;
-    this.ttlMs = settings.electionMsMax * derivePrng(seed, 'programs').pick(TTL_ELECTIONS);
+    this.ttlMs = settings.electionMsMax * derivePrng(seed, 'programs').pick(TTL_ELECTION_TIMEOUTS);
     this.#contenders = [1, 2].map((number) => new Contender(this, number));
   }
 
@@ -63,7 +63,8 @@ export class RecipeWorkload {
    */
   async checkLiveness(): Promise<void> {
     const { sim, kind } = this;
-    const ms = ACQUIRE_TTLS * this.ttlMs + ACQUIRE_ELECTIONS * sim.plan.settings.electionMsMax;
+    const ms =
+      ACQUIRE_TTLS * this.ttlMs + ACQUIRE_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
     const waitFor = (condition: () => boolean, detail: string): Promise<void> =>
       sim.waitFor(
         ms,
@@ -96,19 +97,19 @@ export class RecipeWorkload {
    */
   checkExclusive(fence: number): void {
     const { clients, drift } = this.sim.plan;
-    const isLast = fence === this.#latestFence || !clients.hasLeaseReads || drift > DRIFT_MAX;
+    const mayHold = fence === this.#latestFence || !clients.hasLeaseReads || drift > DRIFT_MAX;
     invariant(
-      isLast,
+      mayHold,
       `two clients hold the ${this.kind}, with fences ${fence} and ${this.#latestFence}`,
     );
   }
 }
 
 const POLL_MS = 50;
-const LOST: ErrorReply = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'lost' };
+const LOST_REPLY: ErrorReply = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'lost' };
 /** The probability that a holder is paused before a step of its work, for up to three TTLs. */
 const PAUSE_PROBABILITY = 0.2;
-const FIRST_ID = 1000;
+const CONTENDER_HOST_ID_BASE = 1000;
 
 /**
  * A client process that repeatedly acquires the lock, works for a while and releases it. It runs
@@ -126,7 +127,7 @@ class Contender {
   constructor(workload: RecipeWorkload, number: number) {
     this.#workload = workload;
     this.#prng = derivePrng(workload.sim.plan.seed, workload.kind, number);
-    this.host = new SimHost(workload.sim, FIRST_ID + number);
+    this.host = new SimHost(workload.sim, CONTENDER_HOST_ID_BASE + number);
     this.#client = this.#createClient();
   }
 
@@ -211,9 +212,9 @@ class Contender {
   ): Promise<ReplyFields> {
     const { now } = this.host.clock;
     const { settings } = this.#workload.sim.plan;
-    const endMs = now() + (timeoutMs ?? settings.electionMsMax * TIMEOUT_ELECTIONS);
+    const endMs = now() + (timeoutMs ?? settings.electionMsMax * REQUEST_ELECTION_TIMEOUTS);
     for (let attempt = 1; ; attempt += 1) {
-      const reply = (await this.#sendOnce({ op, ...args }, endMs - now())) ?? LOST;
+      const reply = (await this.#sendOnce({ op, ...args }, endMs - now())) ?? LOST_REPLY;
       if (reply.ok) return reply;
       const waitMs = backoffMs(attempt, this.#prng.between(0, 1));
       const isFinal = !shouldRetry(reply, op, isReadOnly(op));

@@ -18,7 +18,7 @@ import type { ReceivedReply, SimClients } from './clients.ts';
 type WatchContext = SimContext & { readonly network: SimNetwork; readonly clients: SimClients };
 
 /** The size of a subscriber's queue. Further events are dropped, as by a PUB socket. */
-const WAITING_MAX = 12;
+const SUBSCRIBER_QUEUE_MAX = 12;
 
 /** A workload that watches key prefixes. Each watch must deliver every change once and in order. */
 export class WatchWorkload {
@@ -58,7 +58,7 @@ export class WatchWorkload {
     if (!connection?.isUp || !this.#topics.some((prefix) => topic.startsWith(prefix))) return;
     const { prng } = connection;
     const isLost = eventQueue.now < plan.troubleMs && prng.happens(plan.network.parts.beats);
-    if (isLost || connection.unread >= WAITING_MAX) {
+    if (isLost || connection.unread >= SUBSCRIBER_QUEUE_MAX) {
       faults.beats += 1;
       return;
     }
@@ -68,6 +68,7 @@ export class WatchWorkload {
     });
   }
 
+  /** Describes what some watch has yet to deliver. Null if all watches have caught up. */
   get missing(): string | null {
     return this.#watches.find(({ checker }) => checker.missing)?.checker.missing ?? null;
   }
@@ -155,6 +156,7 @@ class SimWatch {
     this.#pump();
   }
 
+  /** Sends the next query that the watch needs, if any. */
   #pump(): void {
     const { eventQueue, clients, checker, plan } = this.#sim;
     const query = this.#state.nextQuery(eventQueue.now);

@@ -13,10 +13,10 @@ export const HEARTBEAT_MS = 20;
 export const ELECTION_MS = 200;
 export const ELECTION_MS_MAX = 2 * ELECTION_MS;
 
-const GENERATED = generatePlan(1, { keep: [], without: FAULT_NAMES });
+const BASE_PLAN = generatePlan(1, { keep: [], without: FAULT_NAMES });
 
-const QUIET: Omit<Plan, 'size'> = {
-  ...GENERATED,
+const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
+  ...BASE_PLAN,
   spares: [],
   troubleMs: 0,
   loopMs: 0.2,
@@ -35,7 +35,7 @@ const QUIET: Omit<Plan, 'size'> = {
     keepEntries: 10,
   },
   network: {
-    ...GENERATED.network,
+    ...BASE_PLAN.network,
     delayMs: 2,
     messagesMax: 1024,
     detectMs: ELECTION_MS,
@@ -73,24 +73,24 @@ export type PlanOverrides = Partial<Omit<Plan, 'size' | Section>> & {
   readonly [P in Section]?: Partial<Plan[P]>;
 };
 
-/** Returns a plan without faults, so that only what the test does happens. */
+/** Returns a plan without faults, so that the test controls every fault. */
 export function quietPlan(size: number, changes: PlanOverrides = {}): Plan {
   return {
-    ...QUIET,
+    ...FAULT_FREE_PLAN,
     ...changes,
     size,
-    settings: { ...QUIET.settings, ...changes.settings },
-    network: { ...QUIET.network, ...changes.network },
-    disk: { ...QUIET.disk, ...changes.disk },
-    snapshots: { ...QUIET.snapshots, ...changes.snapshots },
-    clients: { ...QUIET.clients, ...changes.clients },
+    settings: { ...FAULT_FREE_PLAN.settings, ...changes.settings },
+    network: { ...FAULT_FREE_PLAN.network, ...changes.network },
+    disk: { ...FAULT_FREE_PLAN.disk, ...changes.disk },
+    snapshots: { ...FAULT_FREE_PLAN.snapshots, ...changes.snapshots },
+    clients: { ...FAULT_FREE_PLAN.clients, ...changes.clients },
   };
 }
 
 /** The deadline for electing a leader, in simulated milliseconds. */
-const LEADER_MS = 20 * ELECTION_MS;
+const LEADER_DEADLINE_MS = 20 * ELECTION_MS;
 /** The deadline for replicating a value, in simulated milliseconds. */
-const AGREE_MS = 10_000;
+const REPLICATION_DEADLINE_MS = 10_000;
 /** The number of keys that generated writes cycle through. */
 const KEYS = 3;
 
@@ -101,7 +101,7 @@ const KEYS = 3;
 export class ScriptedCluster {
   readonly sim: Simulation;
   readonly ids: readonly NodeId[];
-  #values = 0;
+  #writeCount = 0;
 
   constructor(size: number, changes: PlanOverrides = {}) {
     this.sim = new Simulation(quietPlan(size, changes), kvSystem);
@@ -151,20 +151,24 @@ export class ScriptedCluster {
   async waitFor(
     condition: () => boolean,
     description: string,
-    ms: Millis = AGREE_MS,
+    ms: Millis = REPLICATION_DEADLINE_MS,
   ): Promise<void> {
-    const from = this.now;
+    const startMs = this.now;
     if (!condition()) await this.sim.run(this.now + ms, condition);
     if (condition()) return;
     throw new Violation(
       'liveness',
-      `expected that ${description} between ${from.toFixed(0)} and ${this.now} ms`,
+      `expected that ${description} between ${startMs.toFixed(0)} and ${this.now} ms`,
     );
   }
 
   /** Waits for a leader in the highest term, and returns its ID. */
   async leader(): Promise<NodeId> {
-    await this.waitFor(() => this.#findLeader() !== null, 'a leader is elected', LEADER_MS);
+    await this.waitFor(
+      () => this.#findLeader() !== null,
+      'a leader is elected',
+      LEADER_DEADLINE_MS,
+    );
     return this.#findLeader() as NodeId;
   }
 
@@ -182,9 +186,10 @@ export class ScriptedCluster {
 
   /** Waits for the result of a request, whether or not it succeeds. */
   async waitForResult(id: number): Promise<Operation<KvRequest>['answer']> {
-    const found = () => this.sim.clients.operations.findLast((operation) => operation.id === id);
-    await this.waitFor(() => found() !== undefined, `request ${id} completes`);
-    return found()?.answer ?? { kind: 'unknown' };
+    const findOperation = () =>
+      this.sim.clients.operations.findLast((operation) => operation.id === id);
+    await this.waitFor(() => findOperation() !== undefined, `request ${id} completes`);
+    return findOperation()?.answer ?? { kind: 'unknown' };
   }
 
   request(
@@ -197,8 +202,12 @@ export class ScriptedCluster {
 
   /** Returns a write with a unique value. */
   command(): KvRequest {
-    this.#values += 1;
-    return { op: 'put', key: `k${1 + (this.#values % KEYS)}`, value: `value ${this.#values}` };
+    this.#writeCount += 1;
+    return {
+      op: 'put',
+      key: `k${1 + (this.#writeCount % KEYS)}`,
+      value: `value ${this.#writeCount}`,
+    };
   }
 
   /**
@@ -210,7 +219,7 @@ export class ScriptedCluster {
     request: KvRequest = this.command(),
     timeoutMs?: Millis,
   ): Promise<number> {
-    const end = this.now + AGREE_MS;
+    const end = this.now + REPLICATION_DEADLINE_MS;
     while (this.now < end) {
       for (const node of this.running) {
         const id = this.send(node, request, timeoutMs);
@@ -228,8 +237,8 @@ export class ScriptedCluster {
   }
 
   /** Returns the log index of a request, or null if it is not committed. */
-  indexOf(request: number): number | null {
-    return this.sim.committed.findLast(({ id }) => id === request)?.index ?? null;
+  indexOf(requestId: number): number | null {
+    return this.sim.committed.findLast(({ id }) => id === requestId)?.index ?? null;
   }
 
   /** Returns the number of nodes that have applied the entry at `index`. */
@@ -238,15 +247,15 @@ export class ScriptedCluster {
   }
 
   /**
-   * Waits until the given nodes have applied all committed entries, and checks that they are equal.
+   * Waits until the given nodes have applied all committed entries, and compares their databases.
    */
   async checkConverged(...ids: readonly NodeId[]): Promise<void> {
-    const hasAll = (id: NodeId): boolean => {
+    const isCaughtUp = (id: NodeId): boolean => {
       const { stateMachine, state } = this.node(id);
       const { committed } = this.sim.checker.oracle;
       return stateMachine?.applied === committed && state?.log.last.index === committed;
     };
-    await this.waitFor(() => ids.every(hasAll), `n${ids.join(', n')} have the same log`);
+    await this.waitFor(() => ids.every(isCaughtUp), `n${ids.join(', n')} have the same log`);
     const digests = new Set(
       ids.map((id) => {
         const { stateMachine } = this.node(id);

@@ -8,11 +8,11 @@ import {
 } from 'rxjs';
 
 /**
- * Calls `action` with each value and emits nothing; use it where a pipeline ends. It is much cheaper
- * per value than `tap` followed by `ignoreElements`.
+ * Calls `action` with each value and emits nothing; use it where a pipeline ends. It is much
+ * cheaper per value than `tap` followed by `ignoreElements`.
  *
- * An error thrown by `action` fails the stream, which stops the node. In a plain subscriber, the error
- * would only be reported.
+ * An error thrown by `action` fails the stream, which stops the node. In a plain subscriber, the
+ * error would only be reported.
  */
 export function effect<T>(action: (value: T) => void): OperatorFunction<T, never> {
   return (source) =>

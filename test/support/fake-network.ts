@@ -21,7 +21,9 @@ export class FakeNetwork implements Network {
   readonly replies: { readonly client: ClientRoute; readonly frames: readonly Uint8Array[] }[] = [];
   readonly published: { readonly topic: string; readonly body: Uint8Array }[] = [];
   readonly unreachable = new Set<number>();
-  wanted: string | null = '';
+  /** The topic prefix that counts as subscribed: '' for every topic, or null for none. */
+  subscribedPrefix: string | null = '';
+  /** The subscriptions that `listSubscriptions` selects from. */
   subscriptions: readonly string[] = [];
 
   readonly peers: PeerEndpoints[] = [];
@@ -42,12 +44,15 @@ export class FakeNetwork implements Network {
   }
 
   hasSubscriber(topic: string): boolean {
-    return this.wanted !== null && topic.startsWith(this.wanted);
+    return this.subscribedPrefix !== null && topic.startsWith(this.subscribedPrefix);
   }
 
   hasSubscriberUnder(prefix: string): boolean {
-    const { wanted } = this;
-    return wanted !== null && (wanted.startsWith(prefix) || prefix.startsWith(wanted));
+    const { subscribedPrefix } = this;
+    return (
+      subscribedPrefix !== null &&
+      (subscribedPrefix.startsWith(prefix) || prefix.startsWith(subscribedPrefix))
+    );
   }
 
   listSubscriptions(start: string): readonly string[] {
@@ -59,7 +64,8 @@ export class FakeNetwork implements Network {
   }
 
   async close(): Promise<void> {
-    for (const pipe of [this.fromPeers, this.fromClients, this.heartbeats, this.links]) pipe.end();
+    for (const queue of [this.fromPeers, this.fromClients, this.heartbeats, this.links])
+      queue.end();
   }
 
   /** Returns the decoded replies sent since the last call. */

@@ -51,16 +51,16 @@ export class InProcessCluster {
 /** @param historyRevs the minimum number of revs that each node keeps in its change log. */
 export async function startInProcessCluster(
   t: { teardown(cleanup: () => unknown): void },
-  count: number,
+  nodeCount: number,
   historyRevs = 100_000,
 ): Promise<InProcessCluster> {
-  const ports = await freePorts(count * 3);
-  const at = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
-  const nodes = Array.from({ length: count }, (_, i) => ({
+  const ports = await freePorts(nodeCount * 3);
+  const endpointAt = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
+  const nodes = Array.from({ length: nodeCount }, (_, i) => ({
     id: i + 1,
-    peer: at(3 * i),
-    client: at(3 * i + 1),
-    events: at(3 * i + 2),
+    peer: endpointAt(3 * i),
+    client: endpointAt(3 * i + 1),
+    events: endpointAt(3 * i + 2),
   }));
   const data = temporaryDirectory(t);
   const cluster = new InProcessCluster(

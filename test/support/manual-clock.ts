@@ -10,7 +10,7 @@ export type ManualClock = Clock & {
   readonly firedCount: () => number;
 };
 
-type Timer = { readonly at: number; readonly task: () => void };
+type Timer = { readonly dueAt: number; readonly task: () => void };
 
 export function manualClock(start = 0): ManualClock {
   let now = start;
@@ -18,8 +18,8 @@ export function manualClock(start = 0): ManualClock {
   const timers = new Set<Timer>();
   let firedCount = 0;
 
-  const due = (): Timer | undefined =>
-    [...timers].filter(({ at }) => at <= now).sort((a, b) => a.at - b.at)[0];
+  const findDueTimer = (): Timer | undefined =>
+    [...timers].filter(({ dueAt }) => dueAt <= now).sort((a, b) => a.dueAt - b.dueAt)[0];
 
   return {
     now: () => now,
@@ -31,13 +31,13 @@ export function manualClock(start = 0): ManualClock {
       deferred.push(task);
     },
     after: (ms, task) => {
-      const timer = { at: now + ms, task };
+      const timer = { dueAt: now + ms, task };
       timers.add(timer);
       return () => timers.delete(timer);
     },
     advance: (ms) => {
       now += ms;
-      for (let timer = due(); timer; timer = due()) {
+      for (let timer = findDueTimer(); timer; timer = findDueTimer()) {
         timers.delete(timer);
         firedCount += 1;
         timer.task();

@@ -17,8 +17,10 @@ export function createSnapshotFile(
 /** An in-memory snapshot store, which also keeps partially received snapshots. */
 export class MemorySnapshots implements SnapshotStore {
   newest: Snapshot | null = null;
+  /** The complete files, by snapshot checksum. */
   readonly contents = new Map<number, Buffer>();
-  readonly parts = new Map<number, Buffer>();
+  /** The partially received files, by snapshot checksum. */
+  readonly partialFiles = new Map<number, Buffer>();
   readonly taken: Snapshot[] = [];
   /** Produces the result of the next call to `create`. */
   createNext: () => Promise<Snapshot | null> = async () => null;
@@ -51,18 +53,18 @@ export class MemorySnapshots implements SnapshotStore {
   }
 
   async receive(snapshot: Snapshot): Promise<SnapshotDownload> {
-    const { parts, contents } = this;
-    const written = (): Buffer => parts.get(snapshot.checksum) ?? Buffer.alloc(0);
+    const { partialFiles, contents } = this;
+    const written = (): Buffer => partialFiles.get(snapshot.checksum) ?? Buffer.alloc(0);
     return {
       get offset() {
         return written().length;
       },
       write: async (bytes) => {
-        parts.set(snapshot.checksum, Buffer.concat([written(), bytes]));
+        partialFiles.set(snapshot.checksum, Buffer.concat([written(), bytes]));
       },
       finish: async () => {
         const content = written();
-        parts.delete(snapshot.checksum);
+        partialFiles.delete(snapshot.checksum);
         if (checksum(content) !== snapshot.checksum) return 'damaged';
         contents.set(snapshot.checksum, content);
         if (!this.newest || !isSameSnapshot(this.newest, snapshot)) this.newest = snapshot;

@@ -9,13 +9,13 @@ import { createMemoryStateMachine } from '../unit/kv/state-machine-fixture.ts';
 const CIRCULAR: unknown[] = [];
 CIRCULAR.push(CIRCULAR);
 
-function keyOf({ args }: Request): string | null {
+function readKey({ args }: Request): string | null {
   const key = args.get('key');
   return key ? readString(key) : null;
 }
 
 /** Throws if `key` names the step that is running. */
-function failIn(step: string, key: string | null): void {
+function throwIfKeySelects(step: string, key: string | null): void {
   if (key === step) throw new TypeError(`a bug in ${step}`);
 }
 
@@ -24,18 +24,19 @@ export const openMachine: OpenStateMachine = async (): Promise<StateMachine> => 
   const database = createMemoryStateMachine();
   const overrides: Partial<StateMachine> = {
     check(request, version) {
-      failIn('check', keyOf(request));
+      throwIfKeySelects('check', readKey(request));
       return database.check(request, version);
     },
     read(request) {
-      failIn('read', keyOf(request));
-      if (keyOf(request) === 'storage') throw new StorageError('CORRUPT', 'a damaged page');
-      if (keyOf(request) === 'encode') return { ok: true, value: CIRCULAR };
+      throwIfKeySelects('read', readKey(request));
+      if (readKey(request) === 'storage') throw new StorageError('CORRUPT', 'a damaged page');
+      if (readKey(request) === 'encode') return { ok: true, value: CIRCULAR };
       return database.read(request);
     },
     apply(entries) {
       const applied = database.apply(entries);
-      for (const { key } of applied.flatMap(({ changes }) => changes)) failIn('apply', key);
+      for (const { key } of applied.flatMap(({ changes }) => changes))
+        throwIfKeySelects('apply', key);
       return applied;
     },
     keys: {
@@ -43,14 +44,14 @@ export const openMachine: OpenStateMachine = async (): Promise<StateMachine> => 
         return database.rev;
       },
       find(key, found) {
-        failIn('find', Buffer.from(key).toString());
+        throwIfKeySelects('find', Buffer.from(key).toString());
         return database.keys.find(key, found);
       },
     },
     logTime: Object.create(database.logTime, {
       isTimed: {
         value: (request: Request) => {
-          failIn('isTimed', keyOf(request));
+          throwIfKeySelects('isTimed', readKey(request));
           return database.logTime.isTimed(request);
         },
       },

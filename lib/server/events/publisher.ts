@@ -134,7 +134,7 @@ export class EventPublisher {
     this.publish('node.stop', { version: this.#context.version });
   }
 
-  /** Publishes that a snapshot was taken, sent or received. `#publishIfInstalled` reports installs. */
+  /** Publishes that a snapshot was taken, sent or received. See also `#publishIfInstalled`. */
   onSnapshot(event: SnapshotEvent): void {
     if (event.kind === 'failed' || event.kind === 'damaged' || event.kind === 'lost') return;
     const { kind, snapshot } = event;

@@ -111,8 +111,8 @@ export function checkVersion(
   );
   if (olderMember) {
     const hint =
-      `Node ${olderMember.id} supports at most version ${olderMember.version}; upgrade it, or restart it ` +
-      'without the clusterVersion setting';
+      `Node ${olderMember.id} supports at most version ${olderMember.version}; ` +
+      'upgrade it, or restart it without the clusterVersion setting';
     return { ...error, message: `${error.message}. ${hint}` };
   }
   const unreported = members.filter((member) => member.version === undefined).map(({ id }) => id);

@@ -10,8 +10,8 @@ import { computeRetentionIndex } from './retention.ts';
 /** A snapshot up to this size is cheap enough to take every `everyEntries` entries. */
 const SMALL_SNAPSHOT_BYTES = 4 << 20;
 /**
- * The log must grow by this many bytes for each byte of the snapshot above `SMALL_SNAPSHOT_BYTES`, so that
- * snapshots remain a small share of the total work.
+ * The log must grow by this many bytes for each byte of the snapshot above `SMALL_SNAPSHOT_BYTES`,
+ * so that snapshots remain a small share of the total work.
  */
 const LOG_GROWTH_FACTOR = 4;
 /**

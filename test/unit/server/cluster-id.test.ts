@@ -76,8 +76,8 @@ const CASES: readonly [string, Fixture, Parameters<typeof clusterInfo>[1], typeo
   ['no backup', setUp({ identity: { origin: 7 } }), {}, ACCEPTED],
 ];
 
-for (const [what, fixture, report, expected] of CASES) {
-  test(`the handshake ${expected.isAccepted ? 'accepts' : 'rejects'} a member with ${what}`, (t) => {
+for (const [description, fixture, report, expected] of CASES) {
+  test(`the handshake ${expected.isAccepted ? 'accepts' : 'rejects'} a member with ${description}`, (t) => {
     t.deepEqual(runHandshake(fixture, report), expected);
   });
 }
@@ -303,9 +303,13 @@ test('a leader waits for the cluster ID report of a member before pinning its in
     inputs.splice(0);
     peerMessage$.next(versionInfo(3, 3));
     peerMessage$.next(hello(3));
-    const before = inputs.length;
+    const countBeforeReport = inputs.length;
     peerMessage$.next(clusterInfo(3));
-    t.deepEqual([before, inputs.length], updateCounts, `a leader that supports version ${version}`);
+    t.deepEqual(
+      [countBeforeReport, inputs.length],
+      updateCounts,
+      `a leader that supports version ${version}`,
+    );
   }
 });
 
@@ -325,9 +329,12 @@ test('a leader does not pin a member that expects a different incarnation of the
 const [OLDER, NEWER, NEWEST] = [501, 502, 503];
 
 /** Receives node 2's process IDs at the given times. Returns the duplicate found after each. */
-function detect(all: readonly (readonly [processId: number, seconds: number])[], incarnation = 22) {
+function detect(
+  messages: readonly (readonly [processId: number, seconds: number])[],
+  incarnation = 22,
+) {
   const detector = new DuplicateDetector();
-  return all.map(([processId, seconds]) => {
+  return messages.map(([processId, seconds]) => {
     detector.onVersionInfo(
       { kind: 'Speaks', from: 2, incarnation, version: 2, processId },
       seconds * SECOND,
@@ -362,8 +369,11 @@ test('duplicate detection ignores repeated restarts', (t) => {
 });
 
 test('duplicate detection ignores messages that were in flight when a process exited', (t) => {
-  const late = Array.from({ length: 10 }, (_, i) => [i % 2 ? OLDER : NEWER, 2 + i / 100] as const);
-  const duplicates = detect([[OLDER, 0], [NEWER, 1], ...late, [NEWER, 4], [NEWER, 6]]);
+  const inFlight = Array.from(
+    { length: 10 },
+    (_, i) => [i % 2 ? OLDER : NEWER, 2 + i / 100] as const,
+  );
+  const duplicates = detect([[OLDER, 0], [NEWER, 1], ...inFlight, [NEWER, 4], [NEWER, 6]]);
   t.true(duplicates.every((duplicate) => duplicate === null));
 });
 
@@ -397,19 +407,19 @@ function sendFromBothProcesses(fixture: ReturnType<typeof setUp>): void {
     peerMessage$.next(hello(2));
     clock.advance(SECOND);
     peerMessage$.next(versionInfo(2, 2, NEWER));
-    peerMessage$.next(hello(2, COPY));
+    peerMessage$.next(hello(2, COPY_ENDPOINTS));
     clock.advance(SECOND);
   }
 }
 
-const COPY = { peer: 'tcp://copy:21', client: 'tcp://copy:22', events: 'tcp://copy:23' };
+const COPY_ENDPOINTS = { peer: 'tcp://copy:21', client: 'tcp://copy:22', events: 'tcp://copy:23' };
 
 test('a duplicate process is rejected at its own address, which is not recorded for the member', (t) => {
   const fixture = setUp({ members: [member(1, 11, 2), member(2, 22, 2), member(3, 33)] });
   const { network, link$, peerMessage$, emitOutput, inputs, sent } = fixture;
   emitOutput({ role: 'leader', leader: 1 });
   sendFromBothProcesses(fixture);
-  const auxiliaryLink = network.peers.find(({ peer }) => peer === COPY.peer)?.id ?? 0;
+  const auxiliaryLink = network.peers.find(({ peer }) => peer === COPY_ENDPOINTS.peer)?.id ?? 0;
   t.true(auxiliaryLink > 2 ** 31, 'the duplicate gets an auxiliary link');
   inputs.length = 0;
   sent();
@@ -425,17 +435,17 @@ test('a connected member keeps its address when a copy of it appears, until its 
   const fixture = setUp({ members: [member(1, 11, 2), member(2, 22, 2), member(3, 33)] });
   const { network, link$, peerMessage$, emitOutput, inputs } = fixture;
   emitOutput({ role: 'leader', leader: 1 });
-  const dialed = () => network.peers.find(({ id }) => id === 2)?.peer;
+  const dialedEndpoint = () => network.peers.find(({ id }) => id === 2)?.peer;
   link$.next({ peer: 2, up: true });
   for (const processId of [OLDER, NEWER]) {
     peerMessage$.next(versionInfo(2, 2, processId));
-    peerMessage$.next(hello(2, processId === OLDER ? {} : COPY));
+    peerMessage$.next(hello(2, processId === OLDER ? {} : COPY_ENDPOINTS));
   }
-  t.is(dialed(), endpointsOf(2).peer);
+  t.is(dialedEndpoint(), endpointsOf(2).peer);
   t.deepEqual(inputs, [], 'the member record is not updated');
   link$.next({ peer: 2, up: false });
-  peerMessage$.next(hello(2, COPY));
-  t.is(dialed(), COPY.peer);
+  peerMessage$.next(hello(2, COPY_ENDPOINTS));
+  t.is(dialedEndpoint(), COPY_ENDPOINTS.peer);
 });
 
 test('only the process named in a duplicate rejection exits', (t) => {

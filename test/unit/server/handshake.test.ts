@@ -143,7 +143,7 @@ test('a removed node records its removal once and shuts down without an error', 
   t.deepEqual([errors, removed], [[], [7]]);
 });
 
-for (const [what, received] of [
+for (const [description, received] of [
   [
     'with a configuration index',
     receivedWithConfigurationIndex('60/1', 7, { voters: [2, 3], members: [member(2), member(3)] }),
@@ -153,7 +153,7 @@ for (const [what, received] of [
     snapshotReceived('60/1', bootstrapConfiguration([member(2), member(3)])),
   ],
 ] as const) {
-  test(`a node removed by a snapshot ${what} shuts down when the leader confirms it`, (t) => {
+  test(`a node removed by a snapshot ${description} shuts down when the leader confirms it`, (t) => {
     const { peerMessage$, emitOutput, removed } = setUp();
     const n1 = createNode(1, { term: 1 });
     emitOutput(n1.status);
@@ -195,8 +195,8 @@ test('a leader reports lost entries only to followers that can decode the reject
   const { link$, emitOutput, sent } = setUp({ members });
   for (const peer of [2, 3]) link$.next({ peer, up: true });
   sent();
-  const lacking = [2, 3].map((id) => ({ id, ackedIndex: 7 }));
-  emitOutput({ role: 'leader', leader: 1 }, [], lacking);
+  const regressions = [2, 3].map((id) => ({ id, ackedIndex: 7 }));
+  emitOutput({ role: 'leader', leader: 1 }, [], regressions);
   t.deepEqual(sent(), [[2, 'forgetful']]);
 });
 
@@ -211,7 +211,10 @@ test('a node exits when it lacks an entry that it acknowledged, but not when it 
 });
 
 /** Returns a status in which `version` is enabled and committed. */
-const enabled = (version: number, ...members: readonly Member[]): Partial<RaftStatus> => ({
+const statusWithVersion = (
+  version: number,
+  ...members: readonly Member[]
+): Partial<RaftStatus> => ({
   configuration: { ...bootstrapConfiguration(members), version },
   configurationIndex: 4,
   commit: 5,
@@ -252,7 +255,11 @@ test('a version advertisement covers three hellos, after which version 1 is assu
 
 test('a member that does not support the cluster version is rejected and not recorded', (t) => {
   const { peerMessage$, link$, emitOutput, inputs, sent } = setUp();
-  emitOutput({ role: 'leader', leader: 1, ...enabled(2, member(1, 11, 2), member(2, 22, 2)) });
+  emitOutput({
+    role: 'leader',
+    leader: 1,
+    ...statusWithVersion(2, member(1, 11, 2), member(2, 22, 2)),
+  });
   link$.next({ peer: 2, up: true });
   sent();
   peerMessage$.next(versionInfo(2, 1));
@@ -273,12 +280,12 @@ test('a node rejected for its version exits only if it really lacks that version
 
 test('a node persists the cluster version once committed, and exits on an unsupported one', (t) => {
   const { emitOutput, persistedVersions, errors } = setUp();
-  emitOutput({ ...enabled(2, member(1, 11, 2)), configurationIndex: 6 });
+  emitOutput({ ...statusWithVersion(2, member(1, 11, 2)), configurationIndex: 6 });
   t.deepEqual(persistedVersions, []);
   emitOutput({ commit: 6 });
   emitOutput({ commit: 7 });
   t.deepEqual([persistedVersions, errors], [[2], []]);
-  emitOutput({ ...enabled(3, member(1, 11, 3)), configurationIndex: 9 });
+  emitOutput({ ...statusWithVersion(3, member(1, 11, 3)), configurationIndex: 9 });
   t.regex(String(errors[0]), /switched to version 3/);
 });
 
@@ -303,8 +310,8 @@ async function join(recordedAt: number): Promise<readonly unknown[]> {
     incarnation: 22,
     status: () => ({ configuration: bootstrapConfiguration([member(1), member(2)]) }),
   };
-  const joining = { id: 2, client, logger } as unknown as JoinContext;
-  await becomeMember(joining, node as unknown as RunningNode);
+  const joinContext = { id: 2, client, logger } as unknown as JoinContext;
+  await becomeMember(joinContext, node as unknown as RunningNode);
   return calls;
 }
 

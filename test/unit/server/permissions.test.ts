@@ -44,17 +44,17 @@ const createAuthorizer = (counts = new AuthMetrics()): Authorizer =>
 
 test('each role is allowed exactly its own operations and those of lower roles', (t) => {
   const authorizer = createAuthorizer();
-  const own = { ...stateMachine, route: () => null };
-  const builtIn = new Authorizer({
-    stateMachine: own as never,
+  const builtInStateMachine = { ...stateMachine, route: () => null };
+  const builtInAuthorizer = new Authorizer({
+    stateMachine: builtInStateMachine as never,
     logger: SILENT,
     clock: { now: () => 0 } as never,
   });
-  const all = ROLES.flatMap((role) => ALLOWED[role]);
+  const allOperations = ROLES.flatMap((role) => ALLOWED[role]);
   for (const [rank, role] of ROLES.entries()) {
     const allowed = new Set(ROLES.slice(0, rank + 1).flatMap((included) => ALLOWED[included]));
-    for (const op of all) {
-      const error = builtIn.check({ name: 'alice', role }, op);
+    for (const op of allOperations) {
+      const error = builtInAuthorizer.check({ name: 'alice', role }, op);
       t.is(error === null, allowed.has(op), `${role} ${op}`);
       if (error) t.like(error, { code: 'UNAUTHORIZED', outcome: 'rejected' });
     }
@@ -85,7 +85,7 @@ test('a client with a revoked key or without a name is denied every operation', 
     }
   }
   const denied = new Map(
-    counts.metrics.raftmq_requests_denied_total.map(([{ role }, times]) => [role, times]),
+    counts.metrics.raftmq_requests_denied_total.map(([{ role }, count]) => [role, count]),
   );
   t.is(denied.get('none'), 2 * (Object.keys(OPERATIONS).length + 1));
 });
@@ -98,18 +98,22 @@ for (const isThreaded of [false, true]) {
     });
     await settle();
     await becomeLeader();
-    const as = (principal: Principal) => ({ ...ALICE, principal });
-    const denied = await request(as({ name: 'bob', role: 'read' }), put(1));
+    const clientOf = (principal: Principal) => ({ ...ALICE, principal });
+    const denied = await request(clientOf({ name: 'bob', role: 'read' }), put(1));
     const message =
       'permission denied: put requires the write role, but client bob has the read role';
     t.like(denied[0] as object, { id: 1, code: 'UNAUTHORIZED', message });
-    t.like((await request(as({ name: 'alice', role: 'write' }), put(2)))[0] as object, { rev: 1 });
+    t.like((await request(clientOf({ name: 'alice', role: 'write' }), put(2)))[0] as object, {
+      rev: 1,
+    });
     t.like((await request(ALICE, put(3)))[0] as object, { rev: 2 });
     for (const frames of encodeForward([{ internalId: 7, frame: put(4) }], 1, identityOf(3))) {
       await receive(frames);
     }
     t.is(peers.drain(3, 'Answer').length, 1);
-    t.like((await request(as({ name: 'bob', role: 'read' }), get(5)))[0] as object, { value: 4 });
+    t.like((await request(clientOf({ name: 'bob', role: 'read' }), get(5)))[0] as object, {
+      value: 4,
+    });
     running.stop();
   });
 }

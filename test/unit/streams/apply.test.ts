@@ -37,11 +37,11 @@ class RecordingStateMachine {
 function setUp(applied: number, onDisk: readonly Entry[] = []) {
   const stateMachine = new RecordingStateMachine(applied);
   const clock = manualClock();
-  const read: [number, number][] = [];
+  const logReads: [number, number][] = [];
   const log = {
     pendingCommit: null as Promise<void> | null,
     read: async (from: number, bytesMax: number) => {
-      read.push([from, bytesMax]);
+      logReads.push([from, bytesMax]);
       return onDisk.filter(({ index }) => index >= from).slice(0, 10);
     },
   };
@@ -57,7 +57,7 @@ function setUp(applied: number, onDisk: readonly Entry[] = []) {
       applyBatch: { upTo, entries: inMemory },
       status: { role },
     } as unknown as Output);
-  return { stateMachine, clock, read, log, output$, applied$, commit };
+  return { stateMachine, clock, logReads, log, output$, applied$, commit };
 }
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -108,7 +108,7 @@ test('apply batches are limited by size when entries are large', (t) => {
 });
 
 test('committed entries that are not in memory are read from the log', async (t) => {
-  const { stateMachine, clock, read, applied$, commit } = setUp(5, noops(1, 40));
+  const { stateMachine, clock, logReads, applied$, commit } = setUp(5, noops(1, 40));
   applied$.subscribe();
   commit(42, noops(39, 42));
   for (let i = 0; i < 12; i += 1) {
@@ -121,7 +121,7 @@ test('committed entries that are not in memory are read from the log', async (t)
     noops(6, 42).map(({ index }) => index),
   );
   t.deepEqual(
-    read.map(([from]) => from),
+    logReads.map(([from]) => from),
     [6, 16, 26, 36],
   );
 });
@@ -129,7 +129,7 @@ test('committed entries that are not in memory are read from the log', async (t)
 test('entries beyond the memory limit of the apply queue are read from the log', async (t) => {
   const MEBIBYTE = new Uint8Array(1 << 20);
   const large = Array.from({ length: 20 }, (_, i) => makeEntry(2001 + i, 1, 'command', MEBIBYTE));
-  const { stateMachine, clock, read, applied$, commit } = setUp(0, large);
+  const { stateMachine, clock, logReads, applied$, commit } = setUp(0, large);
   applied$.subscribe();
   commit(2000, noops(1, 2000));
   for (const entry of large) commit(entry.index, [entry]);
@@ -142,7 +142,7 @@ test('entries beyond the memory limit of the apply queue are read from the log',
     Array.from({ length: 2020 }, (_, i) => i + 1),
   );
   t.deepEqual(
-    read.map(([from]) => from),
+    logReads.map(([from]) => from),
     [2016],
   );
 });
@@ -160,9 +160,9 @@ test('a read for a follower is skipped once a new leader has truncated the log',
   const loads = [2, 3].map((to) => ({ to, from: 4, bytesMax: 100 }));
   output$.next({ ...idleOutput({ role: 'leader', term: 1 }), loads });
   // In a real node, the write starts in the same turn as the status change.
-  const storing = store.commit([write(entries(2, 2, 'B'), hard(2))]);
+  const pendingWrite = store.commit([write(entries(2, 2, 'B'), hard(2))]);
   output$.next(idleOutput({ role: 'follower', term: 2 }));
-  await storing;
+  await pendingWrite;
   await new Promise(setImmediate);
   t.deepEqual(errors, []);
   t.deepEqual(
@@ -177,13 +177,13 @@ type Writable<T> = { -readonly [K in keyof T]: T[K] };
 /** Runs the expiry stage on a state machine whose next expiry is at log time `next`. */
 function setUpExpiry(next: number | null) {
   const clock = manualClock(1000);
-  const time: Writable<LogTime> = { now: 0, entries: 0, next, isTimed: () => false };
-  const stateMachine = { logTime: time } as unknown as StateMachine;
+  const logTime: Writable<LogTime> = { now: 0, entries: 0, next, isTimed: () => false };
+  const stateMachine = { logTime } as unknown as StateMachine;
   const output$ = new Subject<Output>();
   const applied$ = new Subject<readonly Applied[]>();
-  let requested = 0;
+  let requestCount = 0;
   scheduleExpiry({ clock, stateMachine }, output$, applied$).subscribe(() => {
-    requested += 1;
+    requestCount += 1;
   });
   const setLeaderTerm = (term: number | null): void =>
     output$.next({
@@ -191,9 +191,9 @@ function setUpExpiry(next: number | null) {
     } as unknown as Output);
   /** Applies a clock entry of `ms`, after which the next expiry is at `nextExpiry`. */
   const applyClockEntry = (ms: number, nextExpiry: number | null): void => {
-    time.now += ms;
-    time.entries += 1;
-    time.next = nextExpiry;
+    logTime.now += ms;
+    logTime.entries += 1;
+    logTime.next = nextExpiry;
     applied$.next([]);
   };
   /** Makes the node the leader, and applies its first clock entry. */
@@ -201,114 +201,114 @@ function setUpExpiry(next: number | null) {
     setLeaderTerm(1);
     clock.advance(0);
     applyClockEntry(0, nextExpiry);
-    requested = 0;
+    requestCount = 0;
   };
   return {
     clock,
-    time,
+    logTime,
     setLeaderTerm,
     becomeLeader,
     applyClockEntry,
     applied$,
-    requested: () => requested,
+    requestCount: () => requestCount,
   };
 }
 
 test('a new leader immediately requests a clock entry when a TTL is pending', (t) => {
-  const { clock, setLeaderTerm, requested } = setUpExpiry(500);
+  const { clock, setLeaderTerm, requestCount } = setUpExpiry(500);
   clock.advance(10_000);
-  t.is(requested(), 0, 'a follower requests nothing');
+  t.is(requestCount(), 0, 'a follower requests nothing');
   setLeaderTerm(1);
   clock.advance(0);
-  t.is(requested(), 1);
+  t.is(requestCount(), 1);
   setLeaderTerm(null);
   clock.advance(10_000);
   setLeaderTerm(2);
   clock.advance(0);
-  t.is(requested(), 2);
+  t.is(requestCount(), 2);
 });
 
 test('a leader requests one clock entry when the next expiry is due', (t) => {
-  const { clock, becomeLeader, requested } = setUpExpiry(500);
+  const { clock, becomeLeader, requestCount } = setUpExpiry(500);
   becomeLeader();
   clock.advance(499);
-  t.is(requested(), 0);
+  t.is(requestCount(), 0);
   clock.advance(1);
-  t.is(requested(), 1);
+  t.is(requestCount(), 1);
   clock.advance(10_000);
-  t.is(requested(), 1, 'no second request is made until the first entry is applied');
+  t.is(requestCount(), 1, 'no second request is made until the first entry is applied');
 });
 
 test('a leader requests another clock entry if the previous one fell short of the expiry', (t) => {
-  const { clock, becomeLeader, applyClockEntry, requested } = setUpExpiry(500);
+  const { clock, becomeLeader, applyClockEntry, requestCount } = setUpExpiry(500);
   becomeLeader();
   clock.advance(500);
   applyClockEntry(350, 500);
   clock.advance(149);
-  t.is(requested(), 1);
+  t.is(requestCount(), 1);
   clock.advance(1);
-  t.is(requested(), 2);
+  t.is(requestCount(), 2);
 });
 
 test('expiries that are close together share one clock entry', (t) => {
-  const { clock, becomeLeader, applyClockEntry, requested } = setUpExpiry(500);
+  const { clock, becomeLeader, applyClockEntry, requestCount } = setUpExpiry(500);
   becomeLeader();
   clock.advance(500);
   applyClockEntry(500, 501);
   clock.advance(99);
-  t.is(requested(), 1);
+  t.is(requestCount(), 1);
   clock.advance(1);
-  t.is(requested(), 2);
+  t.is(requestCount(), 2);
 });
 
 test('a leader immediately requests another clock entry while expired items remain', (t) => {
-  const { clock, becomeLeader, applyClockEntry, requested } = setUpExpiry(500);
+  const { clock, becomeLeader, applyClockEntry, requestCount } = setUpExpiry(500);
   becomeLeader();
   clock.advance(500);
   applyClockEntry(500, 500);
   clock.advance(0);
   applyClockEntry(0, 500);
   clock.advance(0);
-  t.is(requested(), 3);
+  t.is(requestCount(), 3);
   applyClockEntry(0, null);
   clock.advance(100_000);
-  t.is(requested(), 3);
+  t.is(requestCount(), 3);
 });
 
 test('a leader reschedules the clock entry when an earlier expiry appears', (t) => {
-  const { clock, time, becomeLeader, applied$, requested } = setUpExpiry(500);
+  const { clock, logTime, becomeLeader, applied$, requestCount } = setUpExpiry(500);
   becomeLeader();
   clock.advance(100);
-  time.next = 200;
+  logTime.next = 200;
   applied$.next([]);
   clock.advance(99);
-  t.is(requested(), 0);
+  t.is(requestCount(), 0);
   clock.advance(1);
-  t.is(requested(), 1);
+  t.is(requestCount(), 1);
 });
 
 const DAY_MS = 24 * 60 * 60 * 1000;
-const INTERVALS: readonly [what: string, leftMs: number, afterMs: number][] = [
+const INTERVALS: readonly [description: string, untilExpiryMs: number, intervalMs: number][] = [
   ['soon', 900, 900],
   ['in a few seconds', 3000, 1000],
   ['in a minute', 60_000, 15_000],
   ['in a month', 30 * DAY_MS, 60_000],
   ['in a year', 365 * DAY_MS, 60_000],
 ];
-for (const [what, leftMs, afterMs] of INTERVALS) {
-  test(`a leader requests a clock entry after ${afterMs} ms when the next expiry is ${what}`, (t) => {
-    const { clock, becomeLeader, requested } = setUpExpiry(leftMs);
+for (const [description, untilExpiryMs, intervalMs] of INTERVALS) {
+  test(`a leader requests a clock entry after ${intervalMs} ms when the next expiry is ${description}`, (t) => {
+    const { clock, becomeLeader, requestCount } = setUpExpiry(untilExpiryMs);
     becomeLeader();
-    clock.advance(afterMs - 1);
-    t.is(requested(), 0);
+    clock.advance(intervalMs - 1);
+    t.is(requestCount(), 0);
     clock.advance(1);
-    t.is(requested(), 1);
+    t.is(requestCount(), 1);
   });
 }
 
 test('a leader requests no clock entry when no TTL is pending', (t) => {
-  const { clock, setLeaderTerm, requested } = setUpExpiry(null);
+  const { clock, setLeaderTerm, requestCount } = setUpExpiry(null);
   setLeaderTerm(1);
   clock.advance(100_000);
-  t.is(requested(), 0);
+  t.is(requestCount(), 0);
 });

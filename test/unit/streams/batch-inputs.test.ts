@@ -126,7 +126,7 @@ function manualWork(): {
       });
     },
     finish: () => {
-      settle?.resolve(`did ${batches.at(-1)?.join(' ')}`);
+      settle?.resolve(`finished ${batches.at(-1)?.join(' ')}`);
       return nextTick();
     },
     fail: (reason) => {
@@ -175,16 +175,16 @@ test('withRecorder returns the output of step, and records a turn that throws', 
   const recorder = new FlightRecorder(await SegmentRing.open(disk, 1 << 20), options);
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
   const state = createState({ id: 1, configurations, settings: SETTINGS, seed: 1 });
-  const recorded = withRecorder(step, recorder);
+  const recordedStep = withRecorder(step, recorder);
 
-  const first = recorded({ state }, { now: 1, inputs: [tick] });
+  const first = recordedStep({ state }, { now: 1, inputs: [tick] });
   t.is(first.state, state);
   const reason = new Error('a bug');
-  const broken = withRecorder(() => {
+  const throwingStep = withRecorder(() => {
     throw reason;
   }, recorder);
   t.is(
-    t.throws(() => broken(first, { now: 2, inputs: [tick, tick] })),
+    t.throws(() => throwingStep(first, { now: 2, inputs: [tick, tick] })),
     reason,
   );
   await recorder.close();
@@ -217,14 +217,14 @@ test('the real clock does not fire a months-long timer immediately', async (t) =
 });
 
 test('the real clock does not fire a timer early', async (t) => {
-  let early = 0;
+  let earlyCount = 0;
   for (let i = 0; i < 10; i += 1) {
     const due = realClock.now() + 1.9;
     await new Promise<void>((resolve) => void after(1.9, resolve));
-    if (realClock.now() < due) early += 1;
+    if (realClock.now() < due) earlyCount += 1;
   }
   // A process that is paused between two statements can still observe an early timer.
-  t.true(early < 5);
+  t.true(earlyCount < 5);
 });
 
 test('the real clock does not fire a canceled timer', async (t) => {
@@ -263,8 +263,8 @@ test('a repeated heartbeat is skipped without a turn, but still postpones the el
   output$.subscribe((output) => turnFilter.onOutput(output));
   const ticks: number[] = [];
   wakeUps(clock, output$, new PauseDetector(), turnFilter).subscribe(() => ticks.push(clock.now()));
-  const isAccepted = (term: number, round: number, by = 2): boolean => {
-    const input = from(by, heartbeat(term, round));
+  const isAccepted = (term: number, round: number, sender = 2): boolean => {
+    const input = from(sender, heartbeat(term, round));
     if (!turnFilter.acceptHeartbeat(input)) return false;
     output$.next(step(state, { now: clock.now(), inputs: [input] }));
     return true;
@@ -300,16 +300,16 @@ test('batchInputs puts an input that is fed back during a turn into the next tur
   const trace: string[] = [];
   const turns = source.pipe(batchInputs(clock, 100));
   turns.subscribe(({ inputs }) => {
-    trace.push(`first sees ${inputs.length}`);
+    trace.push(`turn of ${inputs.length}`);
     if (inputs.includes(tick)) source.next(unreachable(7));
-    trace.push('first is done');
+    trace.push('turn ended');
   });
 
   source.next(tick);
   clock.runDeferred();
-  t.deepEqual(trace, ['first sees 1', 'first is done']);
+  t.deepEqual(trace, ['turn of 1', 'turn ended']);
   clock.runDeferred();
-  t.deepEqual(trace.slice(2), ['first sees 1', 'first is done']);
+  t.deepEqual(trace.slice(2), ['turn of 1', 'turn ended']);
 });
 
 test('batchMap completes only after the current and the waiting batches have finished', async (t) => {
@@ -325,7 +325,7 @@ test('batchMap completes only after the current and the waiting batches have fin
   t.deepEqual(trace, []);
   await finish();
   await finish();
-  t.deepEqual(trace, ['did 1', 'did 2', 'end']);
+  t.deepEqual(trace, ['finished 1', 'finished 2', 'end']);
 });
 
 const LEADER_STATUS: Partial<RaftStatus> = {
@@ -335,14 +335,14 @@ const LEADER_STATUS: Partial<RaftStatus> = {
   commit: 5,
   last: 9,
 };
-const output = (change: Partial<RaftStatus> = {}): Output =>
-  idleOutput({ ...LEADER_STATUS, ...change });
+const output = (overrides: Partial<RaftStatus> = {}): Output =>
+  idleOutput({ ...LEADER_STATUS, ...overrides });
 const summary = (
-  change: Partial<OutputSummary> = {},
+  overrides: Partial<OutputSummary> = {},
   status: Partial<RaftStatus> = {},
 ): OutputSummary => ({
   ...summarizeOutput(output(status)),
-  ...change,
+  ...overrides,
 });
 
 test('mergeSummaries concatenates lists, keeps the newer values and drops entries', (t) => {
@@ -362,9 +362,13 @@ test('mergeSummaries concatenates lists, keeps the newer values and drops entrie
   });
 });
 
-for (const change of [{ role: 'follower' }, { term: 3 }, { leader: 2 }] as Partial<RaftStatus>[]) {
-  test(`a leadership change is urgent and is never merged: ${JSON.stringify(change)}`, (t) => {
-    t.true(isUrgent(summary({}, change), summary()));
-    t.is(mergeSummaries(summary(), summary({}, change)), null);
+for (const overrides of [
+  { role: 'follower' },
+  { term: 3 },
+  { leader: 2 },
+] as Partial<RaftStatus>[]) {
+  test(`a leadership change is urgent and is never merged: ${JSON.stringify(overrides)}`, (t) => {
+    t.true(isUrgent(summary({}, overrides), summary()));
+    t.is(mergeSummaries(summary(), summary({}, overrides)), null);
   });
 }

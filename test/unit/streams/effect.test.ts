@@ -2,10 +2,10 @@ import test from 'ava';
 import { Subject } from 'rxjs';
 import { effect } from '../../../streams/operators/effect.ts';
 
-function subscribeWith(act: (value: number) => void) {
+function subscribeWith(action: (value: number) => void) {
   const source = new Subject<number>();
   const events: unknown[] = [];
-  source.pipe(effect(act)).subscribe({
+  source.pipe(effect(action)).subscribe({
     next: (value) => events.push(value),
     error: (reason: unknown) => events.push(reason),
     complete: () => events.push('complete'),
@@ -22,7 +22,7 @@ test('effect runs its action for each value and forwards only the completion', (
   t.deepEqual([seen, events], [[1, 2], ['complete']]);
 });
 
-test('effect fails the stream and leaves its source when the action throws', (t) => {
+test('effect fails the stream and unsubscribes from its source when the action throws', (t) => {
   const failure = new Error('action failed');
   const { source, events } = subscribeWith(() => {
     throw failure;

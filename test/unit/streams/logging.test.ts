@@ -14,9 +14,9 @@ import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
 /** Node 1's previous leader, what happened, and the expected log event and cause. */
-type Row = readonly [number, { gone?: number[]; lateMs?: number; term?: number }, string, string];
+type Case = readonly [number, { gone?: number[]; lateMs?: number; term?: number }, string, string];
 
-const ROWS: Readonly<Record<string, Row>> = {
+const CASES: Readonly<Record<string, Case>> = {
   'the leader disconnected': [3, { gone: [3] }, 'leader.lost', 'gone'],
   'the leader is connected but silent': [3, {}, 'leader.lost', 'silent'],
   'this process was paused': [3, { lateMs: 400 }, 'leader.lost', 'paused'],
@@ -24,10 +24,11 @@ const ROWS: Readonly<Record<string, Row>> = {
   'this node was the leader and lost its majority': [1, { gone: [2, 3] }, 'leader.left', 'gone'],
 };
 
-for (const [what, [leader, { gone = [], lateMs = 0, term = 8 }, event, why]] of Object.entries(
-  ROWS,
-)) {
-  test(`a node logs why it lost its leader when ${what}`, (t) => {
+for (const [
+  description,
+  [leader, { gone = [], lateMs = 0, term = 8 }, event, why],
+] of Object.entries(CASES)) {
+  test(`a node logs why it lost its leader when ${description}`, (t) => {
     const clock = manualClock();
     const logged: [string, LogFields | undefined][] = [];
     const record = (...args: [string, LogFields?]): void => void logged.push([args[0], args[1]]);
@@ -93,9 +94,9 @@ function slowLinkWarnings(ms: number, lateMs = 0): readonly (LogFields | undefin
 }
 
 test('a leader recommends timeouts once when a link is too slow for the election timeout', (t) => {
-  const [warning, ...more] = slowLinkWarnings(190);
+  const [warning, ...others] = slowLinkWarnings(190);
   t.like(warning, { peer: 2, ms: 190, heartbeat: 190, election: [1900, 3800] });
-  t.deepEqual(more, []);
+  t.deepEqual(others, []);
   t.deepEqual(slowLinkWarnings(10), []);
   t.deepEqual(slowLinkWarnings(10, 500), [], 'a busy process is not mistaken for a slow link');
 });

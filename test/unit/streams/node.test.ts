@@ -15,7 +15,7 @@ async function setUp() {
   return {
     ...node,
     /** Runs the actions, and returns what the node has written and sent since the last call. */
-    async after(...actions: readonly (() => unknown)[]): Promise<readonly string[]> {
+    async traceAfter(...actions: readonly (() => unknown)[]): Promise<readonly string[]> {
       for (const action of actions) {
         action();
         await node.settle();
@@ -26,11 +26,17 @@ async function setUp() {
 }
 
 test('a follower acknowledges entries only after the sync, and one sync covers all waiting entries', async (t) => {
-  const { after, peers, log, running } = await setUp();
-  t.deepEqual(await after(() => peers.send(2, FIRST_APPEND)), ['write 1 entries']);
-  t.deepEqual(await after(...LATER_APPENDS.map((message) => () => peers.send(2, message))), []);
-  t.deepEqual(await after(() => log.finishSync()), ['to 2: AppendEntriesReply', 'write 2 entries']);
-  t.deepEqual(await after(() => log.finishSync()), [
+  const { traceAfter, peers, log, running } = await setUp();
+  t.deepEqual(await traceAfter(() => peers.send(2, FIRST_APPEND)), ['write 1 entries']);
+  t.deepEqual(
+    await traceAfter(...LATER_APPENDS.map((message) => () => peers.send(2, message))),
+    [],
+  );
+  t.deepEqual(await traceAfter(() => log.finishSync()), [
+    'to 2: AppendEntriesReply',
+    'write 2 entries',
+  ]);
+  t.deepEqual(await traceAfter(() => log.finishSync()), [
     'to 2: AppendEntriesReply',
     'to 2: AppendEntriesReply',
   ]);
@@ -38,10 +44,10 @@ test('a follower acknowledges entries only after the sync, and one sync covers a
 });
 
 test('the reply to a duplicate AppendEntries waits for the sync of the original', async (t) => {
-  const { after, peers, log, running } = await setUp();
-  const again = () => peers.send(2, FIRST_APPEND);
-  t.deepEqual(await after(again, again), ['write 1 entries']);
-  t.deepEqual(await after(() => log.finishSync()), [
+  const { traceAfter, peers, log, running } = await setUp();
+  const sendFirstAppend = () => peers.send(2, FIRST_APPEND);
+  t.deepEqual(await traceAfter(sendFirstAppend, sendFirstAppend), ['write 1 entries']);
+  t.deepEqual(await traceAfter(() => log.finishSync()), [
     'to 2: AppendEntriesReply',
     'to 2: AppendEntriesReply',
   ]);
@@ -49,10 +55,10 @@ test('the reply to a duplicate AppendEntries waits for the sync of the original'
 });
 
 test('a follower replies to a heartbeat while a sync is in progress', async (t) => {
-  const { after, peers, running } = await setUp();
+  const { traceAfter, peers, running } = await setUp();
   const heartbeat = { kind: 'Heartbeat', term: 1, commit: LOG_START, round: 1 } as const;
   t.deepEqual(
-    await after(
+    await traceAfter(
       () => peers.send(2, FIRST_APPEND),
       () => peers.send(2, heartbeat),
     ),
@@ -62,14 +68,14 @@ test('a follower replies to a heartbeat while a sync is in progress', async (t) 
 });
 
 test('a candidate syncs its vote before requesting votes, and a leader replicates before syncing', async (t) => {
-  const { after, peers, log, clock, running, network } = await setUp();
-  t.deepEqual(await after(() => clock.advance(600)), ['to 2: PreVote', 'to 3: PreVote']);
+  const { traceAfter, peers, log, clock, running, network } = await setUp();
+  t.deepEqual(await traceAfter(() => clock.advance(600)), ['to 2: PreVote', 'to 3: PreVote']);
   const granted = { term: 1, granted: true };
-  t.deepEqual(await after(() => peers.send(2, { kind: 'PreVoteReply', ...granted })), [
+  t.deepEqual(await traceAfter(() => peers.send(2, { kind: 'PreVoteReply', ...granted })), [
     'write 0 entries',
   ]);
-  t.deepEqual(await after(() => log.finishSync()), ['to 2: RequestVote', 'to 3: RequestVote']);
-  t.deepEqual(await after(() => peers.send(2, { kind: 'RequestVoteReply', ...granted })), [
+  t.deepEqual(await traceAfter(() => log.finishSync()), ['to 2: RequestVote', 'to 3: RequestVote']);
+  t.deepEqual(await traceAfter(() => peers.send(2, { kind: 'RequestVoteReply', ...granted })), [
     'to 2: AppendEntries',
     'to 3: AppendEntries',
     'write 1 entries',
@@ -79,11 +85,11 @@ test('a candidate syncs its vote before requesting votes, and a leader replicate
 });
 
 test('a failed sync stops the node, which sends nothing afterwards', async (t) => {
-  const { after, peers, log, exitReasons } = await setUp();
-  await after(() => peers.send(2, FIRST_APPEND));
+  const { traceAfter, peers, log, exitReasons } = await setUp();
+  await traceAfter(() => peers.send(2, FIRST_APPEND));
   const reason = new StorageError('IO', 'the disk is gone');
   t.deepEqual(
-    await after(
+    await traceAfter(
       () => log.failSync(reason),
       () => peers.send(2, FIRST_APPEND),
     ),
@@ -93,11 +99,11 @@ test('a failed sync stops the node, which sends nothing afterwards', async (t) =
 });
 
 test('a node ignores malformed messages and messages from unknown nodes', async (t) => {
-  const { after, peers, exitReasons, running, network } = await setUp();
+  const { traceAfter, peers, exitReasons, running, network } = await setUp();
   network.fromPeers.push([]);
   network.fromPeers.push([Buffer.from('GET / HTTP/1.1')]);
   network.heartbeats.push([Buffer.from('raft.heartbeat')]);
-  t.deepEqual(await after(() => peers.send(9, FIRST_APPEND)), []);
+  t.deepEqual(await traceAfter(() => peers.send(9, FIRST_APPEND)), []);
   t.deepEqual(exitReasons, []);
   running.stop();
 });

@@ -10,7 +10,7 @@ import { startLocalNode } from '../../verification/fuzz/targets/network/local-no
 import { ALICE, createNodeFixture, get, identityOf, put } from './node-fixture.ts';
 
 const STATE_MACHINE = new URL('../../support/throwing-machine.js', import.meta.url);
-const FAILED = { code: 'INTERNAL_ERROR', outcome: 'rejected' };
+const INTERNAL_ERROR = { code: 'INTERNAL_ERROR', outcome: 'rejected' };
 
 async function start(t: ExecutionContext, runtime: Config['runtime']) {
   const node = await startLocalNode(runtime, STATE_MACHINE);
@@ -56,12 +56,12 @@ for (const runtime of ['async', 'threaded'] as const) {
       for (const rev of [1, 3]) {
         const expected = [
           { rev },
-          FAILED,
-          FAILED,
-          FAILED,
-          FAILED,
+          INTERNAL_ERROR,
+          INTERNAL_ERROR,
+          INTERNAL_ERROR,
+          INTERNAL_ERROR,
           ok,
-          FAILED,
+          INTERNAL_ERROR,
           ok,
           { rev: rev + 1 },
         ];
@@ -80,11 +80,11 @@ for (const runtime of ['async', 'threaded'] as const) {
     },
   );
 
-  for (const [what, request, reason] of [
+  for (const [description, request, reason] of [
     ['an exception in apply', put(1, { key: 'apply' }), /the node stopped: .*a bug in apply/],
     ['a storage error in a read', get(1, { key: 'storage', read: 'stale' }), /stopped: .*damaged/],
   ] as const) {
-    test.serial(`${what} stops the node (${runtime})`, async (t) => {
+    test.serial(`${description} stops the node (${runtime})`, async (t) => {
       const node = await start(t, runtime);
       const socket = new Dealer({ linger: 0 });
       t.teardown(() => socket.close());
@@ -97,7 +97,7 @@ for (const runtime of ['async', 'threaded'] as const) {
   }
 }
 
-async function leader(t: ExecutionContext): Promise<ReturnType<typeof createNodeFixture>> {
+async function createLeader(t: ExecutionContext): Promise<ReturnType<typeof createNodeFixture>> {
   const node = createNodeFixture();
   t.teardown(() => node.running.stop());
   await node.becomeLeader();
@@ -112,7 +112,7 @@ async function forward(node: ReturnType<typeof createNodeFixture>, frames: reado
 }
 
 test.serial('an exception in the request parser fails only its own request', async (t) => {
-  const node = await leader(t);
+  const node = await createLeader(t);
   // No known input makes the parser throw, so this injects a bug into the reading of one number.
   const { readDoubleBE } = Buffer.prototype;
   t.teardown(() => Object.assign(Buffer.prototype, { readDoubleBE }));
@@ -124,24 +124,27 @@ test.serial('an exception in the request parser fails only its own request', asy
   const requests = [put(1), pack({ id: 2, op: 'put', timeout: 0.123, key: 'k', value: 2 }), put(3)];
   const replies = await node.request(ALICE, Buffer.concat(requests));
   t.like(replies, [
-    { id: 2, ...FAILED },
+    { id: 2, ...INTERNAL_ERROR },
     { id: 1, rev: 1 },
     { id: 3, rev: 2 },
   ]);
-  const expected = [{ reply: { rev: 3 } }, { id: 2, reply: FAILED }, { reply: { rev: 4 } }];
+  const expected = [{ reply: { rev: 3 } }, { id: 2, reply: INTERNAL_ERROR }, { reply: { rev: 4 } }];
   t.like(await forward(node, requests), expected);
 });
 
 test.serial('a truncated forwarded request is not completed by the next one', async (t) => {
-  const node = await leader(t);
-  const both = Buffer.concat([put(1), put(2)]);
+  const node = await createLeader(t);
+  const twoRequests = Buffer.concat([put(1), put(2)]);
   const rejected = { reply: { code: 'BAD_REQUEST' } };
-  t.like(await forward(node, [both.subarray(0, 9), both.subarray(9)]), [rejected, rejected]);
+  t.like(await forward(node, [twoRequests.subarray(0, 9), twoRequests.subarray(9)]), [
+    rejected,
+    rejected,
+  ]);
   t.is(node.stateMachine.rev, 0);
 });
 
 test.serial('a frame with too many requests gets one error and has no effect', async (t) => {
-  const node = await leader(t);
+  const node = await createLeader(t);
   const frame = Buffer.concat([put(1), Buffer.alloc(FRAME_REQUESTS_MAX, 0x80)]);
   const replies = await node.request(ALICE, frame);
   t.is(replies.length, 1);

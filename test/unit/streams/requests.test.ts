@@ -38,14 +38,14 @@ function testBothRuntimes(
   }
 }
 
-const BEFORE = { index: 0, term: 0 };
-const FIRST = { index: 1, term: 1 };
+const LOG_START = { index: 0, term: 0 };
+const FIRST_ENTRY = { index: 1, term: 1 };
 
 /** Makes the node a follower of node 2 in term 1, with the first entry committed. */
-async function follow({ peers, settle }: Node): Promise<void> {
-  peers.send(2, append(1, BEFORE, [put(0)], 0));
+async function becomeFollower({ peers, settle }: Node): Promise<void> {
+  peers.send(2, append(1, LOG_START, [put(0)], 0));
   await settle();
-  peers.send(2, append(1, FIRST, [], 1));
+  peers.send(2, append(1, FIRST_ENTRY, [], 1));
   peers.leader = { id: 2, term: 1 };
   await settle();
 }
@@ -53,14 +53,14 @@ async function follow({ peers, settle }: Node): Promise<void> {
 /** Asserts that the replies match `expected` one for one. */
 function assertReplies(
   t: ExecutionContext,
-  all: readonly unknown[],
+  actual: readonly unknown[],
   expected: readonly object[],
 ): void {
-  t.is(all.length, expected.length);
-  for (const [i, reply] of expected.entries()) t.like(all[i], reply);
+  t.is(actual.length, expected.length);
+  for (const [i, reply] of expected.entries()) t.like(actual[i], reply);
 }
 
-/** These two build the expected error replies for the outcomes `rejected` and `unknown`. */
+/** `rejected` and `unknown` build the expected error replies for those outcomes. */
 const rejected = (code: string, ...ids: readonly (number | null)[]) =>
   ids.map((id) => ({ id, ok: false, code, outcome: 'rejected' }));
 const unknown = (code: string, ...ids: readonly number[]) =>
@@ -199,8 +199,8 @@ testBothRuntimes(
     const { becomeLeader, request, peers, settle, network, getStatus, advance } = node;
     await becomeLeader();
     peers.isResponding = false;
-    const all = [1, 2, 3, 4].map((id) => put(id));
-    assertReplies(t, await request(ALICE, Buffer.concat(all)), rejected('BUSY', 4));
+    const writes = [1, 2, 3, 4].map((id) => put(id));
+    assertReplies(t, await request(ALICE, Buffer.concat(writes)), rejected('BUSY', 4));
     const { last, term } = getStatus();
     const matched = {
       kind: 'AppendEntriesReply',
@@ -240,9 +240,9 @@ testBothRuntimes(
       first.map(({ rev }) => rev),
       [1, 2, 3],
     );
-    const again = (await request(ALICE, writes(1))) as typeof first;
-    t.deepEqual(again.slice(0, 2), first.slice(1));
-    t.is(again[2]?.rev, 4);
+    const retried = (await request(ALICE, writes(1))) as typeof first;
+    t.deepEqual(retried.slice(0, 2), first.slice(1));
+    t.is(retried[2]?.rev, 4);
   },
   { configuration: { version: 3, history: 7 } },
 );
@@ -299,7 +299,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes('a follower serves status and members itself', async (t, node) => {
-  await follow(node);
+  await becomeFollower(node);
   const replies = await node.request(
     ALICE,
     encodeRequest(1, 'status', {}),
@@ -314,7 +314,7 @@ testBothRuntimes('a follower serves status and members itself', async (t, node) 
 testBothRuntimes(
   'a follower forwards writes in one message and relays each reply from the leader once',
   async (t, node) => {
-    await follow(node);
+    await becomeFollower(node);
     const { request, peers, receive, network } = node;
     t.deepEqual(await request(ALICE, put(1), put(2)), []);
     const [forward, ...others] = peers.drain(2, 'Forward');
@@ -326,17 +326,14 @@ testBothRuntimes(
     const replyItems = (forward?.items ?? []).map(({ internalId }) => {
       return { internalId, frame: encodeReply(internalId, { ok: true, rev: 7 }) };
     });
-    for (const from of [3, 2, 2]) {
+    const relayed = [1, 2].map((id) => ({ id, rev: 7 }));
+    for (const [from, expected] of [
+      [3, []], // Nothing was forwarded to node 3.
+      [2, relayed],
+      [2, []], // Duplicate replies are dropped.
+    ] as const) {
       for (const frames of encodeForwardReply(replyItems, 1, identityOf(from)))
         await receive(frames);
-      // Nothing was forwarded to node 3, so its replies are ignored.
-      const expected =
-        from === 3 || network.replies.length === 0
-          ? []
-          : [
-              { id: 1, rev: 7 },
-              { id: 2, rev: 7 },
-            ];
       assertReplies(t, network.takeReplies(), expected);
     }
   },
@@ -345,7 +342,7 @@ testBothRuntimes(
 testBothRuntimes(
   'a request that cannot be forwarded is rejected with NO_LEADER or BUSY',
   async (t, node) => {
-    await follow(node);
+    await becomeFollower(node);
     const { request, network, settle } = node;
     network.unreachable.add(2);
     assertReplies(t, await request(ALICE, put(1), get(2)), rejected('NO_LEADER', 1, 2));
@@ -358,7 +355,7 @@ testBothRuntimes(
 testBothRuntimes(
   'when the link to the leader goes down, forwarded writes are unknown and reads are rejected',
   async (t, node) => {
-    await follow(node);
+    await becomeFollower(node);
     const { request, network, settle } = node;
     await request(ALICE, put(1), get(2));
     network.links.push({ peer: 3, up: false });
@@ -436,7 +433,7 @@ testBothRuntimes(
 testBothRuntimes(
   'a follower rejects a forwarded request instead of forwarding it again',
   async (t, node) => {
-    await follow(node);
+    await becomeFollower(node);
     const { receive, peers } = node;
     for (const frames of encodeForward([{ internalId: 70, frame: put(1) }], 1, identityOf(3))) {
       await receive(frames);
@@ -449,7 +446,7 @@ testBothRuntimes(
 testBothRuntimes(
   'a follower sends one ReadIndex per batch of reads and serves the reads itself',
   async (t, node) => {
-    await follow(node);
+    await becomeFollower(node);
     const { request, peers, receive, network, settle } = node;
     t.deepEqual(await request(ALICE, get(1), get(2), get(3, { read: 'lease' })), []);
     const [round, lease, ...others] = peers.drain(2, 'AskIndex');
@@ -459,7 +456,7 @@ testBothRuntimes(
     t.deepEqual(network.takeReplies(), [], 'a reply from another node is ignored');
     await receive(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
     t.deepEqual(network.takeReplies(), [], 'the reads wait until the index is applied');
-    peers.send(2, append(1, FIRST, [put(5)], 2));
+    peers.send(2, append(1, FIRST_ENTRY, [put(5)], 2));
     await settle();
     assertReplies(t, network.takeReplies(), [
       { id: 1, value: 5 },
@@ -483,11 +480,11 @@ testBothRuntimes(
 testBothRuntimes(
   'reads waiting for a ReadIndex reply are rejected when the leader changes',
   async (t, node) => {
-    await follow(node);
+    await becomeFollower(node);
     const { request, peers, receive, network, settle } = node;
     await request(ALICE, get(1));
     const [sent] = peers.drain(2, 'AskIndex');
-    peers.send(3, append(2, FIRST, [put(5)], 1));
+    peers.send(3, append(2, FIRST_ENTRY, [put(5)], 1));
     await settle();
     assertReplies(t, network.takeReplies(), [{ id: 1, code: 'NOT_LEADER', leader: { id: 3 } }]);
     await receive(
@@ -500,7 +497,7 @@ testBothRuntimes(
 testBothRuntimes(
   'a read delayed by the local disk is forwarded to the leader, while a stale read keeps waiting',
   async (t, node) => {
-    await follow(node);
+    await becomeFollower(node);
     const { request, peers, receive, network, advance, settle } = node;
     await request(ALICE, get(1), get(2, { read: 'stale', atLeast: 2 }), get(3, { timeout: 100 }));
     const [sent] = peers.drain(2, 'AskIndex');
@@ -512,7 +509,7 @@ testBothRuntimes(
     t.is(peers.drain(2, 'Forward').length, 0);
     await advance(150);
     t.is(peers.drain(2, 'Forward')[0]?.items.length, 1);
-    peers.send(2, append(1, FIRST, [put(5)], 2));
+    peers.send(2, append(1, FIRST_ENTRY, [put(5)], 2));
     await settle();
     assertReplies(t, network.takeReplies(), [{ id: 2, value: 5 }]);
   },
@@ -623,7 +620,7 @@ testBothRuntimes(
 testBothRuntimes(
   'a node that shuts down fails its pending requests and stops after the drain timeout',
   async (t, node) => {
-    await follow(node);
+    await becomeFollower(node);
     const { request, shutdown, advance, network, exitReasons } = node;
     await request(ALICE, put(1), get(2));
     shutdown();
@@ -638,9 +635,9 @@ testBothRuntimes(
   },
 );
 
-const add = (id: number, more: object = {}): Buffer => {
+const addNode4 = (id: number, extraArgs: object = {}): Buffer => {
   const { incarnation: _, ...node } = member(4);
-  return encodeRequest(id, 'member.add', { node, ...more });
+  return encodeRequest(id, 'member.add', { node, ...extraArgs });
 };
 
 testBothRuntimes(
@@ -654,16 +651,16 @@ testBothRuntimes(
       t,
       await request(
         ALICE,
-        add(1, { learner: true }),
+        addNode4(1, { learner: true }),
         encodeRequest(2, 'member.remove', { node: 3 }),
       ),
       rejected('CONFIG_IN_PROGRESS', 2),
     );
     peers.isResponding = true;
     await advance(1000);
-    const [done, ...others] = network.takeReplies() as { members: { id: number }[] }[];
-    t.like(done, { id: 1, ok: true, joint: false });
-    t.deepEqual([done?.members.map(({ id }) => id), others], [[1, 2, 3, 4], []]);
+    const [changeReply, ...others] = network.takeReplies() as { members: { id: number }[] }[];
+    t.like(changeReply, { id: 1, ok: true, joint: false });
+    t.deepEqual([changeReply?.members.map(({ id }) => id), others], [[1, 2, 3, 4], []]);
     assertReplies(
       t,
       await request(ALICE, encodeRequest(3, 'member.remove', { node: 9 })),
@@ -679,12 +676,12 @@ testBothRuntimes(
     await becomeLeader();
     await advance(100);
     peers.isResponding = false;
-    await request(ALICE, add(1));
+    await request(ALICE, addNode4(1));
     await completeTransfer(2, node);
     await settle();
     assertReplies(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 1));
     peers.drain(2, 'Forward');
-    assertReplies(t, await request(ALICE, add(2)), []);
+    assertReplies(t, await request(ALICE, addNode4(2)), []);
     t.is(peers.drain(2, 'Forward').length, 1);
   },
 );
@@ -696,12 +693,12 @@ testBothRuntimes(
   async (t, node) => {
     const { becomeLeader, request } = node;
     await becomeLeader();
-    const other = { history: 78 };
+    const otherClusterId = { history: 78 };
     const replies = await request(
       ALICE,
-      put(1, other),
-      get(2, other),
-      encodeRequest(3, 'status', other),
+      put(1, otherClusterId),
+      get(2, otherClusterId),
+      encodeRequest(3, 'status', otherClusterId),
       put(4, { history: 77 }),
     );
     assertReplies(t, replies, [...rejected('OTHER_HISTORY', 1, 2, 3), { id: 4, ok: true, rev: 1 }]);
@@ -726,7 +723,7 @@ testBothRuntimes(
 testBothRuntimes(
   'requests that depend on the cluster ID are rejected until the node knows it',
   async (t, node) => {
-    await follow(node);
+    await becomeFollower(node);
     const withClusterId = { history: 77 };
     const replies = await node.request(
       ALICE,

@@ -32,28 +32,28 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Returns the configuration of a single-node cluster on free ports. */
 async function singleNodeConfig(data: string) {
-  const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
+  const [peer, client, events] = (await freePorts(3)).map((port) => `tcp://127.0.0.1:${port}`);
   const nodes = JSON.stringify([{ id: 1, peer, client, events }]);
   return loadConfig({ flags: { data, nodes } });
 }
 
 test('a failed node reports the cause and releases its resources, even if closing the state machine fails', async (t) => {
   const config = await singleNodeConfig(temporaryDirectory(t));
-  const fail = (what: string) => (): never => {
-    throw new Error(what);
+  const fail = (message: string) => (): never => {
+    throw new Error(message);
   };
   const machine: StateMachine = {
     applied: 0,
     rev: 0,
     route: () => null,
     check: () => null,
-    apply: fail('it cannot be applied'),
-    read: fail('it cannot be read'),
-    close: async () => fail('it cannot be closed')(),
+    apply: fail('apply failed'),
+    read: fail('read failed'),
+    close: async () => fail('close failed')(),
   };
   for (const _ of ['first', 'again']) {
     const { closed } = await runNode(config, 1, SILENT, async () => machine);
-    await t.throwsAsync(closed, { message: 'it cannot be applied' });
+    await t.throwsAsync(closed, { message: 'apply failed' });
   }
 });
 
@@ -62,7 +62,7 @@ test('a node does not start its pipeline if its HTTP port is in use', async (t) 
   await once(other, 'listening');
   t.teardown(() => other.close());
   const { port } = other.address() as AddressInfo;
-  const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
+  const [peer, client, events] = (await freePorts(3)).map((port) => `tcp://127.0.0.1:${port}`);
   const node = { id: 1, peer, client, events, http: `http://127.0.0.1:${port}` };
   const settings = { data: temporaryDirectory(t), nodes: JSON.stringify([node]) };
   const config = loadConfig({ flags: settings });
@@ -77,9 +77,15 @@ test('a node does not start its pipeline if its HTTP port is in use', async (t) 
 
 test('a recovering node reports over HTTP that it is live but not ready, with the reason', async (t) => {
   const [peer, client, events, http] = await freePorts(4);
-  const at = (port?: number): string => `tcp://127.0.0.1:${port}`;
+  const toEndpoint = (port?: number): string => `tcp://127.0.0.1:${port}`;
   const page = `http://127.0.0.1:${http}`;
-  const node = { id: 1, peer: at(peer), client: at(client), events: at(events), http: page };
+  const node = {
+    id: 1,
+    peer: toEndpoint(peer),
+    client: toEndpoint(client),
+    events: toEndpoint(events),
+    http: page,
+  };
   const config = createConfig({ data: temporaryDirectory(t), nodes: [node] });
   const seen: unknown[] = [];
   const { stop } = await runNode(config, 1, SILENT, async (...args) => {
@@ -103,10 +109,10 @@ test('a recovering node reports over HTTP that it is live but not ready, with th
   while ((await fetch(`${page}/readyz`)).status !== 200) await sleep(5);
 });
 
-const MACHINE = new URL('../../support/counting-machine.js', import.meta.url);
+const COUNTING_MACHINE = new URL('../../support/counting-machine.js', import.meta.url);
 
 async function threadedConfig(t: ExecutionContext): Promise<Config> {
-  const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
+  const [peer, client, events] = (await freePorts(3)).map((port) => `tcp://127.0.0.1:${port}`);
   const flags = {
     data: temporaryDirectory(t),
     nodes: JSON.stringify([{ id: 1, peer, client, events }]),
@@ -142,7 +148,7 @@ test('a threaded node serves clients and watchers, stops on request and recovers
   t.like(event, { topic: 'kv.b', event: { node: 1, key: 'b', value: 2 } });
   await node.stop();
 
-  const again = await runNode(config, 1, SILENT);
+  const restarted = await runNode(config, 1, SILENT);
   const { value } = (await client.get('a')) as { value: unknown };
   t.is(value, 1);
   const { applied, uptime } = await client.status();
@@ -151,7 +157,7 @@ test('a threaded node serves clients and watchers, stops on request and recovers
     uptime >= 0 && uptime < 60_000,
     'the uptime in the worker counts from the start of the node',
   );
-  await again.stop();
+  await restarted.stop();
 });
 
 test('a threaded node reports a client port that is in use, and releases its resources', async (t) => {
@@ -161,7 +167,7 @@ test('a threaded node reports a client port that is in use, and releases its res
   await once(otherServer, 'listening');
   await t.throwsAsync(runNode(config, 1, SILENT), {
     instanceOf: TransportError,
-    message: /cannot listen on tcp:\S+ \(client of node 1\): the port is in use/,
+    message: /cannot listen on tcp:\S+ \(client identityOf node 1\): the port is in use/,
   });
   otherServer.close();
   await once(otherServer, 'close');
@@ -173,17 +179,17 @@ test('a custom state machine loads from a module, and the threaded runtime rejec
   const config = await threadedConfig(t);
   await t.throwsAsync(runNode(config, 1, SILENT, openStateMachine), {
     instanceOf: ConfigError,
-    message: /pass the URL of a module that exports openStateMachine/,
+    message: /pass the URL identityOf a module that exports openStateMachine/,
   });
-  const nothing = new URL('data:text/javascript,export const other = 1;');
-  await t.throwsAsync(runNode(config, 1, SILENT, nothing), {
+  const moduleWithoutFactory = new URL('data:text/javascript,export const other = 1;');
+  await t.throwsAsync(runNode(config, 1, SILENT, moduleWithoutFactory), {
     instanceOf: ConfigError,
-    message: /must export a function named openStateMachine/,
+    message: /must export a function restoredIndex openStateMachine/,
   });
   const logged: string[] = [];
   const logger = { ...SILENT, info: (event: string) => logged.push(event) };
   for (const runtime of ['threaded', 'async'] as const) {
-    const node = await runNode({ ...config, runtime }, 1, logger, MACHINE);
+    const node = await runNode({ ...config, runtime }, 1, logger, COUNTING_MACHINE);
     const client = connect({ endpoints: config.nodes.map((address) => address.client) });
     await client.request('add', {});
     t.like(await client.request('sum', {}), { sum: runtime === 'threaded' ? 1 : 2 });
@@ -196,14 +202,14 @@ test('a custom state machine loads from a module, and the threaded runtime rejec
 /** Process-wide flags, which a worker rejects if they are passed to it explicitly. */
 const FLAGS = ['--max-old-space-size=1000', '--title=raftmq', '--stack-trace-limit=50'];
 
-/** Starts a node in a child process, which then runs the code in `then` with `node` in scope. */
-function spawnNode(config: Config, then: string) {
+/** Starts a node in a child process, which then runs the code in `script` with `node` in scope. */
+function spawnNode(config: Config, script: string) {
   const run = new URL('../../../streams/run-node.js', import.meta.url).href;
   const program = `
     const { runNode } = await import(${JSON.stringify(run)});
     const quiet = { debug() {}, info() {}, warn() {}, error() {} };
     const node = await runNode(${JSON.stringify(config)}, 1, quiet);
-    ${then}`;
+    ${script}`;
   const child = spawn(process.execPath, [...FLAGS, '--input-type=module', '--eval', program], {
     stdio: ['pipe', 'ignore', 'pipe'],
   });
@@ -255,19 +261,21 @@ function isListening(port: number): Promise<boolean> {
 
 /** The values that older versions returned when they wrote the data (test/fixtures/README.md). */
 const FIXTURES = [
-  { name: 'version-1', lease: 9, session: 16, onceAt: 18 },
-  { name: 'version-2', lease: 11, session: 19, onceAt: 21 },
-  { name: 'version-3', lease: 146241398818648, session: 146241398818655, onceAt: 22 },
+  { name: 'version-1', lease: 9, session: 16, sessionWriteIndex: 18 },
+  { name: 'version-2', lease: 11, session: 19, sessionWriteIndex: 21 },
+  { name: 'version-3', lease: 146241398818648, session: 146241398818655, sessionWriteIndex: 22 },
 ];
 
-for (const { name, lease, session, onceAt } of FIXTURES) {
+for (const { name, lease, session, sessionWriteIndex } of FIXTURES) {
   test(`a node opens data written by an older version: ${name}`, async (t) => {
     const data = temporaryDirectory(t);
     const root = join(data, '1');
     mkdirSync(root);
     execFileSync('tar', ['-xzf', `test/fixtures/${name}.tar.gz`, '-C', root]);
-    const [peer, events, http] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
-    const endpoint = String(http);
+    const [peer, events, clientEndpoint] = (await freePorts(3)).map(
+      (port) => `tcp://127.0.0.1:${port}`,
+    );
+    const endpoint = String(clientEndpoint);
     const nodes = JSON.stringify([{ id: 1, peer, client: endpoint, events }]);
     const flags = { cluster: 'kept', data, nodes, 'wal.segmentBytes': '1048576' };
     const limits = { 'client.valueBytes': '32768' };
@@ -292,10 +300,10 @@ for (const { name, lease, session, onceAt } of FIXTURES) {
         if (tries === 600) throw new Error('the cluster was never assigned an ID');
         await sleep(50);
       }
-      const again = { key: 'once', value: 1, session, seq: 1 };
+      const retry = { key: 'once', value: 1, session, seq: 1 };
       t.like(
-        await client.request('put', again),
-        { rev: 3, index: onceAt },
+        await client.request('put', retry),
+        { rev: 3, index: sessionWriteIndex },
         'the retry returns the original result',
       );
       await client.revokeLease(lease);
@@ -318,8 +326,8 @@ const SNAPSHOT = { index: 20, term: 3, configuration: LATER, rev: 9, bytes: 100,
 const BASE = { index: 12, term: 2 };
 
 test('an uncompacted log starts with the initial configuration', (t) => {
-  const whole = { base: ORIGIN, configurations: [{ index: 5, configuration: LATER }] };
-  t.deepEqual(restoreConfigurations(INITIAL, SNAPSHOT, whole), [
+  const uncompacted = { base: ORIGIN, configurations: [{ index: 5, configuration: LATER }] };
+  t.deepEqual(restoreConfigurations(INITIAL, SNAPSHOT, uncompacted), [
     { index: 0, configuration: INITIAL },
     { index: 5, configuration: LATER },
   ]);
@@ -334,10 +342,10 @@ test('a compacted log starts with the configuration of its snapshot, placed at t
 
 test('a compacted log uses the configuration index of its snapshot when that entry was compacted', (t) => {
   const compacted = { base: BASE, configurations: [] };
-  const named = (configurationIndex: number) =>
+  const restoredIndex = (configurationIndex: number) =>
     restoreConfigurations(INITIAL, { ...SNAPSHOT, configurationIndex }, compacted)[0]?.index;
-  t.is(named(7), 7);
-  t.is(named(12), 12);
+  t.is(restoredIndex(7), 7);
+  t.is(restoredIndex(12), 12);
 });
 
 test('a compacted log ignores the configuration of its snapshot when it holds that entry itself', (t) => {
@@ -359,14 +367,14 @@ test('a restarted node assumes recent contact with a leader, even if it has stor
     snapshot: null,
     stateMachine: { applied: 0 },
   } as unknown as Parameters<typeof createInitialState>[1];
-  const [fresh, again] = [true, false].map((isNew) => {
+  const [fresh, restarted] = [true, false].map((isNew) => {
     return createInitialState(
       { id: 1, initialMembers: [], isNew, ...createStartOptions(createConfig({})) },
       recovered,
     );
   });
   t.like(fresh?.role, { name: 'follower', lastContactAt: Number.NEGATIVE_INFINITY });
-  t.like(again?.role, { name: 'follower', lastContactAt: again?.now });
+  t.like(restarted?.role, { name: 'follower', lastContactAt: restarted?.now });
 });
 
 test('a follower accepts the largest configurable value, whatever its own limit', (t) => {
@@ -375,8 +383,8 @@ test('a follower accepts the largest configurable value, whatever its own limit'
   const entries = [makeEntry(1, 1, 'command', Buffer.alloc(64 << 20))];
   const prev = { index: 0, term: 0 };
   const message = { kind: 'AppendEntries', term: 1, prev, entries, commit: 0 } as const;
-  const of = (node: number) => ({ cluster: 'test', node, incarnation: node });
-  const frames = encodeRaftMessage({ from: 1, to: 2, message }, of(1));
-  t.like(decodePeerMessage(frames, of(2), limits), { kind: 'Received', from: 1 });
+  const identityOf = (node: number) => ({ cluster: 'test', node, incarnation: node });
+  const frames = encodeRaftMessage({ from: 1, to: 2, message }, identityOf(1));
+  t.like(decodePeerMessage(frames, identityOf(2), limits), { kind: 'Received', from: 1 });
   t.true(frames.every(({ length }) => length <= limits.peerFrameBytes));
 });

@@ -79,11 +79,11 @@ function createReceiver(store = new MemorySnapshots(), commit = 0) {
     traffic,
     getStatus: () => status,
   } as unknown as SnapshotContext);
-  const take = async (message: Message<'InstallSnapshot'>) => ({
+  const receive = async (message: Message<'InstallSnapshot'>) => ({
     event: await receiver.receive({ from: 1, message }),
     replies: drainSent<Message<'InstallSnapshotReply'>>(network, 1),
   });
-  return { store, traffic, take };
+  return { store, traffic, receive };
 }
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -97,20 +97,20 @@ async function exchange(
     i: number,
   ) => readonly Message<'InstallSnapshot'>[] = (chunk) => [chunk],
 ): Promise<readonly SnapshotEvent[]> {
-  const all: SnapshotEvent[] = [];
+  const events: SnapshotEvent[] = [];
   let i = 0;
-  for (let silent = 0; silent < 3 && from.sendResults.length === 0 && i < 2000; ) {
+  for (let idleRounds = 0; idleRounds < 3 && from.sendResults.length === 0 && i < 2000; ) {
     await nextTick();
     const sent = from.sent();
-    silent = sent.length === 0 ? silent + 1 : 0;
+    idleRounds = sent.length === 0 ? idleRounds + 1 : 0;
     if (sent.length === 0) from.clock.advance(600);
     for (const chunk of sent.flatMap((message) => tamper(message, i++))) {
-      const { event, replies } = await to.take(chunk);
-      if (event) all.push(event);
+      const { event, replies } = await to.receive(chunk);
+      if (event) events.push(event);
       for (const reply of replies) from.sender.onReply(reply);
     }
   }
-  return all;
+  return events;
 }
 
 test('a snapshot sender never exceeds the credit granted by the follower', async (t) => {
@@ -147,19 +147,19 @@ test('a snapshot sender never exceeds the credit granted by the follower', async
 test('a snapshot receiver keeps chunks of two snapshots apart and follows the latest chunk', async (t) => {
   const to = createReceiver();
   const [old, newer] = [createSnapshotFile(5, 25), createSnapshotFile(9, 25)];
-  const part = ({ snapshot, content }: typeof old, offset: number, end = offset + 10) => {
+  const sendChunk = ({ snapshot, content }: typeof old, offset: number, end = offset + 10) => {
     const chunk = content.subarray(offset, end);
-    return to.take({ kind: 'InstallSnapshot', term: TERM, snapshot, offset, chunk });
+    return to.receive({ kind: 'InstallSnapshot', term: TERM, snapshot, offset, chunk });
   };
-  await part(old, 0);
-  t.like((await part(newer, 10)).replies, [{ index: 9, offset: 0, result: 'resume' }]);
-  await part(newer, 0);
+  await sendChunk(old, 0);
+  t.like((await sendChunk(newer, 10)).replies, [{ index: 9, offset: 0, result: 'resume' }]);
+  await sendChunk(newer, 0);
   t.like(
-    (await part(old, 10)).replies,
+    (await sendChunk(old, 10)).replies,
     [{ index: 5, offset: 20, result: 'continue' }],
     'the partial file was kept',
   );
-  t.like((await part(old, 20, 25)).event, { kind: 'received', snapshot: old.snapshot });
+  t.like((await sendChunk(old, 20, 25)).event, { kind: 'received', snapshot: old.snapshot });
   t.deepEqual(to.store.contents.get(old.snapshot.checksum), old.content);
   t.false(to.store.contents.has(newer.snapshot.checksum));
 });
@@ -168,7 +168,7 @@ test('a snapshot transfer resumes from a partial file, even with a new sender', 
   const source = new MemorySnapshots();
   const file = createSnapshotFile(9, 205);
   const store = new MemorySnapshots();
-  store.parts.set(file.snapshot.checksum, file.content.subarray(0, 150));
+  store.partialFiles.set(file.snapshot.checksum, file.content.subarray(0, 150));
   const from = createSender(source, source.add(file));
   const offsets: number[] = [];
   await exchange(from, createReceiver(store), (chunk) => {
@@ -184,13 +184,13 @@ test('a snapshot that arrives corrupted is discarded and sent again from the sta
   const from = createSender(source, source.add(file));
   const to = createReceiver();
   let isCorrupted = false;
-  const event = await exchange(from, to, (chunk) => {
+  const events = await exchange(from, to, (chunk) => {
     if (isCorrupted || chunk.offset !== 20) return [chunk];
     isCorrupted = true;
     return [{ ...chunk, chunk: Buffer.alloc(chunk.chunk.length) }];
   });
   t.deepEqual(
-    event.map(({ kind }) => kind),
+    events.map(({ kind }) => kind),
     ['damaged', 'received'],
   );
   t.deepEqual(to.store.contents.get(file.snapshot.checksum), file.content);
@@ -199,19 +199,19 @@ test('a snapshot that arrives corrupted is discarded and sent again from the sta
 test('a follower declines a snapshot whose index it has already committed', async (t) => {
   const to = createReceiver(new MemorySnapshots(), 9);
   const { snapshot } = createSnapshotFile(9, 25);
-  const { event, replies } = await to.take(probe(snapshot));
+  const { event, replies } = await to.receive(probe(snapshot));
   t.is(event, null);
   t.like(replies, [{ result: 'complete' }]);
 });
 
-test('a snapshot transfer fails and releases its hold when the file is gone', async (t) => {
+test('a snapshot transfer fails and unpins the snapshot when the file is gone', async (t) => {
   const store = new MemorySnapshots();
   const { snapshot } = createSnapshotFile(9, 25);
   const from = createSender(store, snapshot);
   t.is(store.pinCount, 1);
   const { index, checksum } = snapshot;
-  const head = { kind: 'InstallSnapshotReply', term: TERM, index, checksum } as const;
-  from.sender.onReply({ ...head, offset: 0, granted: 80, result: 'resume' });
+  const replyFields = { kind: 'InstallSnapshotReply', term: TERM, index, checksum } as const;
+  from.sender.onReply({ ...replyFields, offset: 0, granted: 80, result: 'resume' });
   await nextTick();
   t.deepEqual(from.sendResults, [false]);
   t.is(store.pinCount, 0);
@@ -275,7 +275,7 @@ test('the log growth that triggers a snapshot rises with the snapshot size', asy
   t.is(await entriesUntilTaken(1e12, MEBIBYTE), 300);
 });
 
-test('a large snapshot starts a cooldown of nine times its duration, and the next one follows it unprompted', async (t) => {
+test('a large snapshot starts a cooldown of nine times its duration, and the next one starts when it ends', async (t) => {
   const { taken, context, apply } = createSnapshotter(100 * MEBIBYTE, MEBIBYTE / 10);
   await apply(700);
   await apply(700);

@@ -16,22 +16,22 @@ import {
 } from '../../../lib/util/errors.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
-function createPorts(t: ExecutionContext): { near: MessagePort; far: MessagePort } {
-  const { port1: near, port2: far } = new MessageChannel();
-  t.teardown(() => near.close());
-  return { near, far };
+function createPorts(t: ExecutionContext): { localPort: MessagePort; remotePort: MessagePort } {
+  const { port1: localPort, port2: remotePort } = new MessageChannel();
+  t.teardown(() => localPort.close());
+  return { localPort, remotePort };
 }
 
 /** Creates a channel whose other end is a bare port, so the test controls acknowledgements. */
 function setUp(t: ExecutionContext) {
-  const { near, far } = createPorts(t);
+  const { localPort, remotePort } = createPorts(t);
   const clock = manualClock();
-  const channel = new WorkerChannel<string>(near, clock, () => {});
+  const channel = new WorkerChannel<string>(localPort, clock, () => {});
   const nextBatch = async (): Promise<{ messages: string[]; acked: number }> =>
-    (await once(far, 'message'))[0];
+    (await once(remotePort, 'message'))[0];
   const acknowledge = async (acked: number): Promise<void> => {
-    const received = once(near, 'message');
-    far.postMessage({ messages: [], acked });
+    const received = once(localPort, 'message');
+    remotePort.postMessage({ messages: [], acked });
     await received;
   };
   const fill = (): void => {
@@ -40,13 +40,13 @@ function setUp(t: ExecutionContext) {
       channel.flush();
     }
   };
-  return { channel, clock, far, nextBatch, acknowledge, fill };
+  return { channel, clock, remotePort, nextBatch, acknowledge, fill };
 }
 
 test('a full channel holds further messages and sends them as one batch after an acknowledgement', async (t) => {
-  const { channel, clock, far, acknowledge, fill } = setUp(t);
+  const { channel, clock, remotePort, acknowledge, fill } = setUp(t);
   const arrived: string[][] = [];
-  far.on('message', ({ messages }: { messages: string[] }) => arrived.push(messages));
+  remotePort.on('message', ({ messages }: { messages: string[] }) => arrived.push(messages));
   fill();
   t.true(channel.isFull);
   channel.send('x');
@@ -54,11 +54,11 @@ test('a full channel holds further messages and sends them as one batch after an
   clock.runDeferred();
   channel.flush();
   while (arrived.length < BATCHES_IN_FLIGHT_MAX) await new Promise(setImmediate);
-  const hasRoom = channel.waitForCapacity();
+  const hasCapacity = channel.waitForCapacity();
   await acknowledge(1);
-  await hasRoom;
+  await hasCapacity;
   t.is(arrived.length, BATCHES_IN_FLIGHT_MAX);
-  const last = once(far, 'message');
+  const last = once(remotePort, 'message');
   clock.runDeferred();
   await last;
   t.deepEqual(arrived.at(-1), ['x', 'y']);
@@ -83,12 +83,14 @@ test('withBackpressure stops reading a socket while the channel is full', async 
 });
 
 test('two channels that are both full do not deadlock', async (t) => {
-  const { near, far } = createPorts(t);
-  let taken = 0;
+  const { localPort, remotePort } = createPorts(t);
+  let receivedCount = 0;
   const count = (): void => {
-    taken += 1;
+    receivedCount += 1;
   };
-  const channels = [near, far].map((port) => new WorkerChannel<number>(port, realClock, count));
+  const channels = [localPort, remotePort].map(
+    (port) => new WorkerChannel<number>(port, realClock, count),
+  );
   for (const channel of channels) {
     for (let i = 0; i <= BATCHES_IN_FLIGHT_MAX; i += 1) {
       channel.send(i);
@@ -99,16 +101,20 @@ test('two channels that are both full do not deadlock', async (t) => {
     channels.map(({ isFull }) => isFull),
     [true, true],
   );
-  for (let trips = 0; trips < 1000 && taken < 2 * (BATCHES_IN_FLIGHT_MAX + 1); trips += 1) {
+  for (
+    let iterations = 0;
+    iterations < 1000 && receivedCount < 2 * (BATCHES_IN_FLIGHT_MAX + 1);
+    iterations += 1
+  ) {
     await new Promise(setImmediate);
   }
-  t.is(taken, 2 * (BATCHES_IN_FLIGHT_MAX + 1));
+  t.is(receivedCount, 2 * (BATCHES_IN_FLIGHT_MAX + 1));
 });
 
 test('sendLast posts immediately even if the channel is full', async (t) => {
-  const { channel, far, fill } = setUp(t);
+  const { channel, remotePort, fill } = setUp(t);
   const arrived: string[] = [];
-  far.on('message', ({ messages }: { messages: string[] }) => arrived.push(...messages));
+  remotePort.on('message', ({ messages }: { messages: string[] }) => arrived.push(...messages));
   fill();
   channel.send('before');
   channel.sendLast('last');
@@ -117,7 +123,7 @@ test('sendLast posts immediately even if the channel is full', async (t) => {
 });
 
 /** Simulates `postMessage`: clones the value and transfers the buffer of `bytes`. */
-function posted<T>(value: T, bytes?: Uint8Array<ArrayBuffer>): T {
+function simulatePost<T>(value: T, bytes?: Uint8Array<ArrayBuffer>): T {
   return structuredClone(value, { transfer: bytes && bytes.length > 0 ? [bytes.buffer] : [] });
 }
 
@@ -125,7 +131,7 @@ test('packing copies the bytes, so a transfer leaves the source buffer usable', 
   const batch = Buffer.allocUnsafeSlow(8192).fill(7);
   const frame = batch.subarray(100, 300);
   const items = packItems([{ internalId: 1, frame }]);
-  posted(items, items.packed);
+  simulatePost(items, items.packed);
   t.is(items.packed.length, 0, 'the packed buffer was transferred');
   t.is(frame[199], 7);
   const entry = makeEntry(1, 1, 'command', frame);
@@ -136,12 +142,12 @@ test('packing copies the bytes, so a transfer leaves the source buffer usable', 
 test('withCopiedBytes gives nested byte arrays their own buffers and preserves other values', (t) => {
   const view = Buffer.alloc(8192).subarray(10, 13);
   const value = { kind: 'x', list: [{ at: 1, bytes: view }], numbers: [1, 2], nothing: null };
-  const own = withCopiedBytes(value);
-  t.deepEqual(own, {
+  const copy = withCopiedBytes(value);
+  t.deepEqual(copy, {
     ...value,
     list: [{ at: 1, bytes: new Uint8Array(view) as Buffer }],
   });
-  t.is(own.list[0]?.bytes.buffer.byteLength, 3);
+  t.is(copy.list[0]?.bytes.buffer.byteLength, 3);
 });
 
 const ERRORS: readonly Error[] = [

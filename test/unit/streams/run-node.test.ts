@@ -167,7 +167,7 @@ test('a threaded node reports a client port that is in use, and releases its res
   await once(otherServer, 'listening');
   await t.throwsAsync(runNode(config, 1, SILENT), {
     instanceOf: TransportError,
-    message: /cannot listen on tcp:\S+ \(client identityOf node 1\): the port is in use/,
+    message: /cannot listen on tcp:\S+ \(client of node 1\): the port is in use/,
   });
   otherServer.close();
   await once(otherServer, 'close');
@@ -179,7 +179,7 @@ test('a custom state machine loads from a module, and the threaded runtime rejec
   const config = await threadedConfig(t);
   await t.throwsAsync(runNode(config, 1, SILENT, openStateMachine), {
     instanceOf: ConfigError,
-    message: /pass the URL identityOf a module that exports openStateMachine/,
+    message: /pass the URL of a module that exports openStateMachine/,
   });
   const moduleWithoutFactory = new URL('data:text/javascript,export const other = 1;');
   await t.throwsAsync(runNode(config, 1, SILENT, moduleWithoutFactory), {

@@ -184,7 +184,7 @@ test('a custom state machine loads from a module, and the threaded runtime rejec
   const moduleWithoutFactory = new URL('data:text/javascript,export const other = 1;');
   await t.throwsAsync(runNode(config, 1, SILENT, moduleWithoutFactory), {
     instanceOf: ConfigError,
-    message: /must export a function restoredIndex openStateMachine/,
+    message: /must export a function named openStateMachine/,
   });
   const logged: string[] = [];
   const logger = { ...SILENT, info: (event: string) => logged.push(event) };

@@ -9,7 +9,7 @@ import { type SettingError, toTree, Validator } from './validator.ts';
 /**
  * Adds a store for a config file and returns the errors in its settings.
  *
- * nconf's file store reads regular UTF-8 files, with the strict JSON parser as its format. It treats a missing
+ * nconf's file store reads regular UTF-8 files, with the strict JSON parser as its format. That store treats a missing
  * file as empty, replaces bytes that are not UTF-8, and cannot read a pipe twice, so `readConfigFile`
  * handles those cases.
  * @throws {ConfigError} if the file is unreadable or is not valid JSON.

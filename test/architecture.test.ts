@@ -125,18 +125,13 @@ test('findCycles reports a cycle but not a shared dependency', (t) => {
   t.deepEqual(findCycles(new Map(Object.entries({ ...diamond, d: ['b'] }))), [['b', 'd', 'b']]);
 });
 
-/** Folders that still contain type-only import cycles. Do not add to this list. */
-const FOLDERS_WITH_CYCLES: readonly string[] = ['lib/sim'];
-
 // Biome's noImportCycles rule skips type-only imports by default, so this test covers them.
 test('modules have no import cycles, including type-only and dynamic imports', (t) => {
   const graph = new Map(
-    SOURCES.filter(({ folder }) => !FOLDERS_WITH_CYCLES.includes(folder)).map(
-      ({ path, imports }) => {
-        const relative = imports.filter((target) => target.startsWith('.'));
-        return [path, relative.map((target) => posix.join(posix.dirname(path), target))] as const;
-      },
-    ),
+    SOURCES.map(({ path, imports }) => {
+      const relative = imports.filter((target) => target.startsWith('.'));
+      return [path, relative.map((target) => posix.join(posix.dirname(path), target))] as const;
+    }),
   );
   t.deepEqual(
     findCycles(graph).map((cycle) => cycle.join(' -> ')),

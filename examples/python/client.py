@@ -28,13 +28,13 @@ ENDPOINTS = ",".join(f"tcp://127.0.0.1:{7200 + n}" for n in range(1, 6))
 EVENTS = ",".join(f"tcp://127.0.0.1:{7300 + n}" for n in range(1, 6))
 
 # Transient errors: a retry, on the same node or another one, may succeed.
-TRANSIENT_CODES = {"NOT_LEADER", "NO_LEADER", "NOT_READY", "SHUTTING_DOWN", "BUSY", "TRANSFERRING", "OTHER_HISTORY"}
+ASK_AGAIN = {"NOT_LEADER", "NO_LEADER", "NOT_READY", "SHUTTING_DOWN", "BUSY", "TRANSFERRING", "OTHER_HISTORY"}
 READS = {"get", "range", "changes", "status", "members"}
 # A read is retried on another node if a connected node does not reply within this many seconds.
-NODE_TIMEOUT_S = 1.0
+SILENCE_S = 1.0
 
 
-def load_curve_options(path):
+def keys_in(path):
     """Returns the CURVE socket options from a key file, or no options if there is no path."""
     if not path:
         return {}
@@ -49,7 +49,7 @@ def load_curve_options(path):
 def connect():
     """Returns a client for RAFTMQ_ENDPOINTS, or for the cluster that `npm start` runs."""
     endpoints = os.environ.get("RAFTMQ_ENDPOINTS") or ENDPOINTS
-    return Client(endpoints.split(","), load_curve_options(os.environ.get("RAFTMQ_KEYS")))
+    return Client(endpoints.split(","), keys_in(os.environ.get("RAFTMQ_KEYS")))
 
 
 class Refused(Exception):
@@ -72,8 +72,8 @@ class Client:
         self.current = self.endpoints[0]
         self.last_id = 0
         # The ID of the first cluster that replies. It guards against another cluster reusing an address.
-        self.cluster_id = None
-        self.next_status_at = 0.0
+        self.history = None
+        self.look_again = 0.0
         for endpoint in self.endpoints:
             self.connect(endpoint)
 
@@ -89,42 +89,42 @@ class Client:
 
     def request(self, op, timeout=5.0, **arguments):
         """Sends a request and returns the reply as a dict. Raises Refused on failure."""
-        if op != "status" and self.cluster_id is None and time.monotonic() >= self.next_status_at:
-            self.cluster_id = self.request("status", timeout).get("history")
-            self.next_status_at = time.monotonic() + NODE_TIMEOUT_S  # A new cluster has no ID yet.
+        if op != "status" and self.history is None and time.monotonic() >= self.look_again:
+            self.history = self.request("status", timeout).get("history")
+            self.look_again = time.monotonic() + SILENCE_S  # A new cluster has no ID yet.
         self.last_id += 1
         request = {"id": self.last_id, "op": op, "timeout": int(timeout * 1000), **arguments}
-        if self.cluster_id is not None:
-            request["history"] = self.cluster_id
+        if self.history is not None:
+            request["history"] = self.history
         frame = msgpack.packb(request)
         deadline = time.monotonic() + timeout
-        last_error = Refused("UNREACHABLE", "rejected", f"cannot reach any node at {', '.join(self.endpoints)}")
+        last = Refused("UNREACHABLE", "rejected", f"cannot reach any node at {', '.join(self.endpoints)}")
         pause = 0.02
         while time.monotonic() < deadline:
             try:
                 self.sockets[self.current].send(frame)
             except zmq.Again:
-                self.switch_to_next_node()
+                self.ask_another()
                 time.sleep(0.01)
                 continue
-            reply_timeout = NODE_TIMEOUT_S if op in READS else timeout
+            reply_timeout = SILENCE_S if op in READS else timeout
             reply = self.receive(self.last_id, min(deadline, time.monotonic() + reply_timeout))
             if reply is None and op in READS:
-                self.switch_to_next_node()
+                self.ask_another()
                 continue
             if reply is None:
                 # The write may have been applied, so a retry could apply it twice.
                 raise Refused("TIMEOUT", "unknown", f"no reply within {timeout} s")
             if reply["ok"]:
                 return reply
-            last_error = Refused(reply["code"], reply["outcome"], reply["message"])
+            last = Refused(reply["code"], reply["outcome"], reply["message"])
             repeatable = reply["outcome"] == "rejected" or op in READS
-            if reply["code"] not in TRANSIENT_CODES or not repeatable:
-                raise last_error
+            if reply["code"] not in ASK_AGAIN or not repeatable:
+                raise last
             self.follow(reply.get("leader"))
             time.sleep(pause * random.uniform(0.5, 1))
             pause = min(pause * 2, 0.4)
-        raise last_error
+        raise last
 
     def prefix(self, prefix):
         """Returns the values of all keys under a prefix, and the revision to watch from."""
@@ -142,29 +142,29 @@ class Client:
         events = [member["events"] for member in self.request("members")["members"]]
         return Watch(self, events, prefix, since).changes()
 
-    def receive(self, request_id, deadline):
-        """Returns the reply with ID `request_id`, or None on a timeout. A message may hold several replies."""
+    def receive(self, wanted, deadline):
+        """Returns the reply with ID `wanted`, or None on a timeout. A message may hold several replies."""
         socket = self.sockets[self.current]
-        while (remaining := deadline - time.monotonic()) > 0:
-            if not socket.poll(remaining * 1000):
+        while (left := deadline - time.monotonic()) > 0:
+            if not socket.poll(left * 1000):
                 break
             for frame in socket.recv_multipart():
                 reply = msgpack.unpackb(frame, strict_map_key=False)
-                if reply["id"] == request_id:  # Other IDs are late replies to earlier requests.
+                if reply["id"] == wanted:  # Other IDs are late replies to earlier requests.
                     return reply
         return None
 
     def follow(self, leader):
         """Switches to the leader named in an error reply, or to the next node if there is none."""
         if leader is None:
-            self.switch_to_next_node()
+            self.ask_another()
             return
         if leader["client"] not in self.sockets:
             self.endpoints.append(leader["client"])
             self.connect(leader["client"])
         self.current = leader["client"]
 
-    def switch_to_next_node(self):
+    def ask_another(self):
         index = self.endpoints.index(self.current)
         self.current = self.endpoints[(index + 1) % len(self.endpoints)]
 
@@ -196,7 +196,7 @@ class Watch:
         self.socket.subscribe(f"mark.{self.prefix}")  # Enables progress notifications and `after`.
         self.socket.connect(self.endpoints[0])
         self.endpoints = self.endpoints[1:] + self.endpoints[:1]
-        self.is_same_cluster = False
+        self.is_ours = False
 
     def changes(self):
         self.listen()
@@ -208,15 +208,15 @@ class Watch:
             if reply["more"]:
                 continue
             self.rev = max(self.rev, reply["at"])
-            while self.socket.poll(NODE_TIMEOUT_S * 1000):
+            while self.socket.poll(SILENCE_S * 1000):
                 topic, body = self.socket.recv_multipart()
                 event = msgpack.unpackb(body, strict_map_key=False)
                 if topic.startswith(b"mark."):
-                    self.is_same_cluster = event.get("history") == self.client.cluster_id
-                    if not self.is_same_cluster:
+                    self.is_ours = event.get("history") == self.client.history
+                    if not self.is_ours:
                         self.listen()
                         break
-                after = self.after(topic.decode(), event) if self.is_same_cluster else None
+                after = self.after(topic.decode(), event) if self.is_ours else None
                 if after is None or event["rev"] <= self.rev:
                     continue
                 if after > self.rev:
@@ -234,9 +234,9 @@ class Watch:
         return dict(event.get("after", [])).get(len(self.prefix.encode()))
 
 
-def print_change(change):
-    description = "deleted" if change.get("deleted") else json.dumps(change["value"], default=repr)
-    print(f"rev {change['rev']}: {change['key']} {description}", flush=True)
+def show(change):
+    what = "deleted" if change.get("deleted") else json.dumps(change["value"], default=repr)
+    print(f"rev {change['rev']}: {change['key']} {what}", flush=True)
 
 
 def watch(client, events, prefix):
@@ -244,7 +244,7 @@ def watch(client, events, prefix):
     since = client.request("get", key=prefix or "-")["at"]
     print(f"watching from rev {since}", flush=True)
     for change in Watch(client, events, prefix, since).changes():
-        print_change(change)
+        show(change)
 
 
 def demonstrate(client, events):
@@ -253,12 +253,12 @@ def demonstrate(client, events):
     swap = client.request("cas", key="python/a", expect={"value": 1}, value=2)
     print("cas", "swapped" if swap["swapped"] else f"not swapped: {swap['current']}")
     since = client.request("get", key="python/a")["at"]
-    demo_watch = Watch(client, events, "python/", since)
+    watch_ = Watch(client, events, "python/", since)
     for n in range(3):
         client.request("put", key=f"python/{n}", value=n)
     client.request("delete", key="python/a")
-    for _, change in zip(range(4), demo_watch.changes()):
-        print_change(change)
+    for _, change in zip(range(4), watch_.changes()):
+        show(change)
 
 
 def main():
@@ -275,7 +275,7 @@ def main():
     commands.add_parser("watch", help="print changes").add_argument("prefix", nargs="?", default="")
     args = parser.parse_args()
 
-    client = Client(args.endpoints.split(","), load_curve_options(args.keys))
+    client = Client(args.endpoints.split(","), keys_in(args.keys))
     events = args.events.split(",")
     try:
         if args.command == "put":

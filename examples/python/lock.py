@@ -23,14 +23,14 @@ class Lock:
         self.released = threading.Event()
 
     def __enter__(self):
-        self.renewed_at = time.monotonic()
+        self.kept = time.monotonic()
         self.lease = self.client.request("lease.grant", ttl=int(self.ttl * 1000))["lease"]
-        threading.Thread(target=self.keep_alive, daemon=True).start()
+        threading.Thread(target=self.keep, daemon=True).start()
         try:
             key = f"{self.prefix}{self.lease}"
             self.fence = self.client.request("put", key=key, value=None, lease=self.lease)["rev"]
-            while (predecessor := self.find_predecessor(key)) is not None:
-                for change in self.client.watch(predecessor["key"], predecessor["rev"]):
+            while (before := self.before(key)) is not None:
+                for change in self.client.watch(before["key"], before["rev"]):
                     if change.get("deleted"):
                         break
         except BaseException:
@@ -42,28 +42,28 @@ class Lock:
         self.released.set()
         self.client.request("lease.revoke", lease=self.lease)
 
-    def find_predecessor(self, own_key):
+    def before(self, own):
         """Returns the entry of the waiter just ahead of this one, or None."""
         entries = self.client.request("range", prefix=self.prefix, limit=10_000)["entries"]
-        if not any(entry["key"] == own_key for entry in entries):
+        if not any(entry["key"] == own for entry in entries):
             raise Refused("LEASE_EXPIRED", "rejected", "the lease expired while waiting for the lock")
         earlier = [entry for entry in entries if entry["created"] < self.fence]
         return max(earlier, key=lambda entry: entry["created"], default=None)
 
-    def keep_alive(self):
+    def keep(self):
         client = connect()  # ZeroMQ sockets are not thread-safe.
         while not self.released.wait(self.ttl / 3):
             sent_at = time.monotonic()
             try:
                 client.request("lease.keep", self.ttl / 3, lease=self.lease)
-                self.renewed_at = sent_at
+                self.kept = sent_at
             except Refused as error:
                 if error.code == "LEASE_EXPIRED":
                     return
 
     def is_held(self):
         """Returns False once the lock may have expired, after a pause or a loss of connectivity."""
-        return time.monotonic() - self.renewed_at < self.ttl * 0.99
+        return time.monotonic() - self.kept < self.ttl * 0.99
 
 
 with Lock("reports", ttl=5) as lock:

@@ -257,8 +257,8 @@ test.serial('the flight recording of a killed node replays exactly', async (t) =
   const { code, stderr, lines } = await command('replay', cluster.dataOf(1), '--json').finish();
   t.deepEqual([code, stderr, lines.length], [0, '', 2]);
   const [killed, stopped] = lines.map((line) => JSON.parse(line));
-  t.regex(killed.end, /^no end marker: .* kill -9/, cluster.log(1).slice(-12_000));
-  t.is(stopped.end, 'the node closed the recording cleanly');
+  t.regex(killed.end, /^no end: .* kill -9/, cluster.log(1).slice(-12_000));
+  t.is(stopped.end, 'the node closed it in order');
   t.deepEqual([killed.alarms, stopped.alarms, killed.missing], [[], [], 0]);
   t.true(killed.inputs.Proposed > 0 && killed.inputs.AppendEntriesReply > 0);
   const elected = killed.roles.find(({ what }: { what: string }) => what.startsWith('leader'));

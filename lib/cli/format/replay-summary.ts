@@ -116,13 +116,14 @@ export class RecordingSummary {
 function describeEnd(end: SegmentEnd): string {
   switch (end.kind) {
     case 'closed':
-      return 'the node closed the recording cleanly';
+      // Scripts compare this value in `replay --json`, and match the prefixes `torn:` and `no end:`.
+      return 'the node closed it in order';
     case 'torn':
       return `torn: the last ${end.bytes === 1 ? 'byte is' : `${end.bytes} bytes are`} an incomplete block, as after a power failure`;
     case 'full':
       return 'the recording continues in a file that is missing';
     case 'open':
-      return 'no end marker: the process was killed (for example by kill -9) or is still recording';
+      return 'no end: the process was killed (for example by kill -9) or is still recording';
   }
 }
 

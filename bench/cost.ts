@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { matching } from '../config/values.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { compareInterleaved, type Side } from '../lib/cli/bench/interleaved.ts';
-import type { Workload } from '../lib/cli/bench/workload.ts';
+import type { BenchWorkload } from '../lib/cli/bench/workload.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { spawnNode } from '../lib/cli/processes.ts';
 import { throwConfigError } from '../lib/util/config-errors.ts';
@@ -38,7 +38,7 @@ await runStandalone(
   },
   async (harness, { other, ops = harness.options.op }) => {
     const sides = await startSides(harness, other);
-    for (const op of ops.split(',') as Workload['op'][]) {
+    for (const op of ops.split(',') as BenchWorkload['op'][]) {
       await compareInterleaved(harness, sides, op);
     }
     return true;

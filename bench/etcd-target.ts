@@ -1,5 +1,5 @@
 import type { OnComplete, Target } from '../lib/cli/bench/target.ts';
-import { createValue, type Workload } from '../lib/cli/bench/workload.ts';
+import { type BenchWorkload, createValue } from '../lib/cli/bench/workload.ts';
 import { type Call, Http2Connection } from './http2.ts';
 
 const PUT = '/etcdserverpb.KV/Put';
@@ -16,7 +16,7 @@ const CONNECTIONS = 4;
  */
 export async function openTarget(
   endpoint: string,
-  workload: Workload,
+  workload: BenchWorkload,
   onComplete: OnComplete,
 ): Promise<Target> {
   const { hostname, port } = new URL(endpoint);

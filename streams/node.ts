@@ -35,7 +35,7 @@ import { acknowledgeWrites, groupCommit, needsSync } from './persist.ts';
 import { type ClientService, createLocalService } from './service.ts';
 import { warnAboutSlowLinks } from './slow-links.ts';
 import { createSnapshotStage } from './snapshots.ts';
-import { wakeUps } from './timers.ts';
+import { scheduleTicks } from './timers.ts';
 
 /** The maximum number of inputs in one turn. The sockets yield before they produce this many. */
 const TURN_INPUTS_MAX = 4096;
@@ -104,7 +104,7 @@ export function raftLoop(
     log.failed ? from(log.failed) : NEVER,
     serviceInput$,
     loadEntries(log, activeOutput$),
-    wakeUps(clock, output$, pauses, turnFilter),
+    scheduleTicks(clock, output$, pauses, turnFilter),
     snapshotEvent$.pipe(mergeMap(({ inputs }) => inputs)),
     reportUnreachable(link$),
     runHandshake(context, addressBook, peerMessage$, anyLink$, activeOutput$),

@@ -12,7 +12,7 @@ import { effect, stage } from './operators/effect.ts';
  * Emits a `Tick` when the core's next deadline is due. Postponing a deadline does not touch the
  * timer: the timer fires at the earlier time and is restarted, without emitting a `Tick`.
  */
-export function wakeUps(
+export function scheduleTicks(
   clock: Clock,
   output$: Observable<Output>,
   pauses: Pick<PauseDetector, 'onTimerFired'>,

@@ -40,7 +40,7 @@ export function summarizeState(state: RaftState) {
     now,
     commit,
     /** The applying index: entries up to it have been handed to the state machine. */
-    released: applyingIndex,
+    applyingIndex,
     electionDeadline,
     unpersistedSince,
     base,
@@ -253,7 +253,7 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
     hard.term !== state.hard.term || hard.vote === null || hard.vote === state.hard.vote,
   'the commit index never decreases': ({ state }, before) => before.commit <= state.commit,
   'committed entries are never replaced': ({ state }, before) =>
-    state.log.last.index >= before.commit && state.log.persisted >= before.released,
+    state.log.last.index >= before.commit && state.log.persisted >= before.applyingIndex,
   'replacing entries starts a new log epoch': ({ state: { log } }, before) =>
     log.epoch !== before.epoch || log.has(before.last),
   'replacement entries do not count as persisted, unless they come from a snapshot': (
@@ -314,11 +314,11 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
         m.index <= state.log.last.index,
     ),
   'entries are applied in order and only once': ({ applyBatch, state }, before) =>
-    (applyBatch?.upTo ?? before.released) === state.applyingIndex &&
+    (applyBatch?.upTo ?? before.applyingIndex) === state.applyingIndex &&
     (applyBatch === null ||
       applyBatch.entries.every((entry, i) => {
         const index = applyBatch.upTo - applyBatch.entries.length + 1 + i;
-        const previous = Math.max(before.released, applyBatch.install?.index ?? 0);
+        const previous = Math.max(before.applyingIndex, applyBatch.install?.index ?? 0);
         return index > previous && entry.index === index && state.log.has(entry);
       })),
   'a log reset installs a snapshot that is ahead of the previous commit index': (

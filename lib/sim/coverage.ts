@@ -141,7 +141,7 @@ const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boole
   snapshotDropped: ({ inputs }) =>
     inputs.some((input) => input.kind === 'SnapshotSendFinished' && !input.ok),
   logReplaced: ({ applyBatch, before }) =>
-    !!applyBatch?.install && before.last.index > before.released,
+    !!applyBatch?.install && before.last.index > before.applyingIndex,
 };
 
 const DETECTOR_ENTRIES = Object.entries(DETECTORS) as [

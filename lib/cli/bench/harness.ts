@@ -11,10 +11,12 @@ import type { BenchOptions } from './options.ts';
 import { runDriver } from './run-driver.ts';
 import { formatFailures } from './table.ts';
 import { createWorkDirectory, removeWorkDirectory } from './work-directory.ts';
-import type { Workload } from './workload.ts';
+import type { BenchWorkload } from './workload.ts';
 
 /** Overrides for the load. Omitted fields come from the benchmark's options. */
-export type LoadOverrides = Pick<DriverJob, 'library'> & { readonly workload?: Partial<Workload> };
+export type LoadOverrides = Pick<DriverJob, 'library'> & {
+  readonly workload?: Partial<BenchWorkload>;
+};
 
 export type LoadSpec = LoadOverrides & Pick<DriverJob, 'concurrency' | 'timing' | 'monitoredPids'>;
 

@@ -10,7 +10,7 @@ import {
 } from './measure.ts';
 import { median, quartiles, round3 } from './stats.ts';
 import { createTable, formatFailures } from './table.ts';
-import type { Workload } from './workload.ts';
+import type { BenchWorkload } from './workload.ts';
 
 /** One of the two clusters in a comparison. */
 export type Side = {
@@ -53,7 +53,7 @@ type Sample = LevelResult & {
 export async function compareInterleaved(
   harness: Harness,
   sides: readonly [Side, Side],
-  op: Workload['op'] = harness.options.op,
+  op: BenchWorkload['op'] = harness.options.op,
 ): Promise<void> {
   const { rounds, seconds, size, outstanding: levels } = harness.options;
   const [first, second] = [sides[0].name, sides[1].name];
@@ -104,7 +104,7 @@ export async function compareInterleaved(
 async function takeSample(
   harness: Harness,
   { name, cluster, library, keys = harness.options.keys }: Side,
-  op: Workload['op'],
+  op: BenchWorkload['op'],
   concurrency: number,
 ): Promise<Sample> {
   const measureMs = 1000 * harness.options.seconds;

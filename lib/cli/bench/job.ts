@@ -1,9 +1,9 @@
-import type { Workload } from './workload.ts';
+import type { BenchWorkload } from './workload.ts';
 
 /** The work that the harness sends to a driver process. */
 export type DriverJob = {
   readonly endpoint: string;
-  readonly workload: Workload;
+  readonly workload: BenchWorkload;
   /** The number of requests kept in flight. */
   readonly concurrency: number;
   /** How long to warm up and to measure, or null to write every key once instead. */

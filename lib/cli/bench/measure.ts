@@ -4,12 +4,12 @@ import type { DriverReport } from './job.ts';
 import type { BenchOptions } from './options.ts';
 import { median, operationsPerSecond, round3 } from './stats.ts';
 import { createTable, formatFailures } from './table.ts';
-import type { Workload } from './workload.ts';
+import type { BenchWorkload } from './workload.ts';
 
 /** The result at one concurrency level. `--json` prints it as one line. */
 export type LevelResult = DriverReport['stats'] & {
   readonly system: string;
-  readonly op: Workload['op'];
+  readonly op: BenchWorkload['op'];
   /** The concurrency level: the number of requests in flight. */
   readonly outstanding: number;
   readonly ops_per_s: number;
@@ -85,7 +85,7 @@ export async function warmUp(
 export async function measureLevels(
   harness: Harness,
   cluster: BenchCluster,
-  op: Workload['op'] = harness.options.op,
+  op: BenchWorkload['op'] = harness.options.op,
 ): Promise<readonly LevelResult[]> {
   const { options } = harness;
   const measureMs = options.seconds * 1000;

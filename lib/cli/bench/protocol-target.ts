@@ -12,7 +12,7 @@ import { pack } from '../../protocol/msgpack/encode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { BenchError } from './errors.ts';
 import type { BenchRequest, OnComplete, Target } from './target.ts';
-import { createValue, type Workload } from './workload.ts';
+import { type BenchWorkload, createValue } from './workload.ts';
 
 const CONNECT_TIMEOUT_MS = 5_000;
 
@@ -26,7 +26,7 @@ const CONNECT_TIMEOUT_MS = 5_000;
  */
 export async function openProtocolTarget(
   endpoint: string,
-  workload: Workload,
+  workload: BenchWorkload,
   onComplete: OnComplete,
 ): Promise<Target> {
   const socket = new Dealer();

@@ -1,4 +1,4 @@
-import type { BenchOperation, Workload } from './workload.ts';
+import type { BenchOperation, BenchWorkload } from './workload.ts';
 
 /** An operation with an ID that is unique within one driver process. */
 export type BenchRequest = BenchOperation & { readonly id: number };
@@ -15,6 +15,6 @@ export type OnComplete = (id: number, failure: string | null) => void;
 
 export type OpenTarget = (
   endpoint: string,
-  workload: Workload,
+  workload: BenchWorkload,
   onComplete: OnComplete,
 ) => Promise<Target>;

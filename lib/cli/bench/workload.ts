@@ -1,6 +1,6 @@
 import { fraction, nextRandom } from '../../util/random.ts';
 
-export type Workload = {
+export type BenchWorkload = {
   /** `mixed` sends puts and gets in equal proportion. */
   readonly op: BenchOperation['op'] | 'mixed';
   /** The number of distinct keys. */
@@ -20,7 +20,7 @@ export type OperationSource = () => BenchOperation | null;
 const SEED = 20_140_619;
 
 /** Generates an endless sequence of operations on uniformly random keys. */
-export function randomOperations(workload: Workload): OperationSource {
+export function randomOperations(workload: BenchWorkload): OperationSource {
   const names = precomputeKeyNames(workload.keys);
   let state = SEED;
   const random = (): number => {
@@ -34,7 +34,7 @@ export function randomOperations(workload: Workload): OperationSource {
 }
 
 /** Generates one put for each key, so that every later get finds a value. */
-export function preloadOperations({ keys }: Workload): OperationSource {
+export function preloadOperations({ keys }: BenchWorkload): OperationSource {
   const names = precomputeKeyNames(keys);
   let nextIndex = 0;
   return () => {
@@ -53,7 +53,7 @@ function precomputeKeyNames(count: number): readonly string[] {
 }
 
 /** Creates a pseudorandom value, so that compression in a disk or network gains little. */
-export function createValue({ size }: Workload): string {
+export function createValue({ size }: BenchWorkload): string {
   const alphabet = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_';
   let state = SEED;
   let value = '';

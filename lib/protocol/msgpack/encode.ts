@@ -1,6 +1,6 @@
 import { appendFast } from './fast-write.ts';
 import { encode } from './packr.ts';
-import { Validator } from './validate.ts';
+import { ValueValidator } from './validate.ts';
 
 /**
  * Encodes a value as msgpack. Raw values are embedded unchanged. Types that msgpack lacks follow
@@ -9,7 +9,7 @@ import { Validator } from './validate.ts';
  * @throws {RangeError} with the path of a value that cannot be encoded or is nested too deeply.
  */
 export function pack(value: unknown): Buffer {
-  const validator = new Validator(false);
+  const validator = new ValueValidator(false);
   return encode(validator.validate(value, 0), validator.bytesMax);
 }
 
@@ -17,7 +17,7 @@ export function pack(value: unknown): Buffer {
 export function packAfter(head: Uint8Array, rest: readonly unknown[]): Buffer {
   const fastResult = appendFast(head, rest);
   if (fastResult !== null) return fastResult;
-  const validator = new Validator(false);
+  const validator = new ValueValidator(false);
   const items = rest.map((item) => validator.validate(item, 1));
   // An array of up to 15 items has a one-byte header, which `encode` replaces with `head`.
   return encode(items, validator.bytesMax, head);
@@ -28,6 +28,6 @@ export function packAfter(head: Uint8Array, rest: readonly unknown[]): Buffer {
  * read numbers instead of bigints. A reply must always be sent, so unsupported values become nil.
  */
 export function packPortable(value: unknown): Buffer {
-  const validator = new Validator(true);
+  const validator = new ValueValidator(true);
   return encode(validator.validate(value, 0), validator.bytesMax);
 }

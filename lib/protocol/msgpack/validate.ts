@@ -20,7 +20,7 @@ const NEGATIVE_ZERO = new Raw(Buffer.from('cb8000000000000000', 'hex'));
  *
  * The resulting bytes must never change: replicas store encoded replies and compare their digests.
  */
-export class Validator {
+export class ValueValidator {
   /** An upper bound of the encoded size of everything validated so far. */
   bytesMax = 0;
   readonly #isPortable: boolean;

@@ -45,7 +45,7 @@ export interface DiskFile {
 }
 
 /** A clock and timer for background work. */
-export interface Timer {
+export interface Scheduler {
   /** Returns monotonic time in milliseconds. */
   readonly now: () => Millis;
   /** Runs `task` after `ms`, and returns a function that cancels it. */

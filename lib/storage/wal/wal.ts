@@ -2,7 +2,7 @@ import type { Entry } from '../../raft/log/entry.ts';
 import type { EntryId, HardState, Index, Millis } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation } from '../../util/errors.ts';
-import type { Timer } from '../fs/disk.ts';
+import type { Scheduler } from '../fs/disk.ts';
 import type { LogStore } from '../log-store.ts';
 import { batchBytes } from './batch.ts';
 import { type BatchContent, type CoalescedWrite, coalesce, type WalWrite } from './coalesce.ts';
@@ -16,7 +16,7 @@ export type WalOptions = {
    * one batch needs more space.
    */
   readonly segmentBytes: number;
-  readonly timer: Timer;
+  readonly timer: Scheduler;
   /**
    * The size of the largest batch that may be synced in the calling thread instead of the thread
    * pool, or 0 to always use the pool.

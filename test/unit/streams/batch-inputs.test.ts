@@ -28,7 +28,7 @@ import { batchInputs } from '../../../streams/operators/batch-inputs.ts';
 import { batchMap } from '../../../streams/operators/batch-map.ts';
 import { fromSocket, totalBytes } from '../../../streams/operators/from-socket.ts';
 import { withRecorder } from '../../../streams/operators/record.ts';
-import { wakeUps } from '../../../streams/timers.ts';
+import { scheduleTicks } from '../../../streams/timers.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { createNode, from, heartbeat, SETTINGS } from '../raft/builders.ts';
@@ -262,7 +262,9 @@ test('a repeated heartbeat is skipped without a turn, but still postpones the el
   const output$ = new Subject<Output>();
   output$.subscribe((output) => turnFilter.onOutput(output));
   const ticks: number[] = [];
-  wakeUps(clock, output$, new PauseDetector(), turnFilter).subscribe(() => ticks.push(clock.now()));
+  scheduleTicks(clock, output$, new PauseDetector(), turnFilter).subscribe(() =>
+    ticks.push(clock.now()),
+  );
   const isAccepted = (term: number, round: number, sender = 2): boolean => {
     const input = from(sender, heartbeat(term, round));
     if (!turnFilter.acceptHeartbeat(input)) return false;

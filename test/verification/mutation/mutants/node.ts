@@ -48,7 +48,7 @@ export const NODES = {
     },
   ),
   'timers-never-fire': replace(() => import('../../../../streams/timers.ts'), {
-    wakeUps: () => NEVER,
+    scheduleTicks: () => NEVER,
   }),
   'changes-published-twice': replace(() => import('../../../../streams/events.ts'), {
     publishEvents: (real, publisher, decided$, applied$, ...others) =>

@@ -29,23 +29,23 @@ export function renderElectionDiagram(
     round(LEFT_MARGIN + ((at - from) / (to - from)) * (WIDTH - LEFT_MARGIN - 8));
   const y = (id: number): number => TOP_MARGIN + LANE_HEIGHT * (ids.indexOf(id) + 0.5);
   const height = TOP_MARGIN + LANE_HEIGHT * ids.length + 22;
-  const elected = x(leadership.from);
-  const gapFrom = x(Math.max(from, leadership.from - (leadership.gapMs ?? 0)));
+  const electedX = x(leadership.from);
+  const gapStartX = x(Math.max(from, leadership.from - (leadership.gapMs ?? 0)));
   const leaderBar = (id: number, start: number, end: number) =>
     svg`<rect class="leader-bar" x=${start} y=${y(id) - 4} width=${end - start} height="8" rx="4" />`;
   return html`<svg viewBox="0 0 ${WIDTH} ${height}" role="img">
     <title>${describeDiagram(diagram)}</title>
-    <rect class="gap" x=${gapFrom} y=${TOP_MARGIN - 6}
-      width=${elected - gapFrom} height=${LANE_HEIGHT * ids.length + 12} />
+    <rect class="gap" x=${gapStartX} y=${TOP_MARGIN - 6}
+      width=${electedX - gapStartX} height=${LANE_HEIGHT * ids.length + 12} />
     ${ids.map((id) => {
       return svg`<text class="name" x="4" y=${y(id) + 4}>node ${id}</text>
         <line class="lane" x1=${LEFT_MARGIN} x2=${WIDTH - 8} y1=${y(id)} y2=${y(id)} />`;
     })}
-    ${previous && leaderBar(previous.node, x(from), gapFrom)}
-    ${leaderBar(leadership.node, elected, x(to))}
+    ${previous && leaderBar(previous.node, x(from), gapStartX)}
+    ${leaderBar(leadership.node, electedX, x(to))}
     ${arrows.map((arrow) => renderArrow(arrow, x, y))}
     ${previous && svg`<text x=${LEFT_MARGIN} y="16">term ${previous.term}: node ${previous.node}</text>`}
-    <text x=${round((gapFrom + elected) / 2)} y="16" text-anchor="middle">
+    <text x=${round((gapStartX + electedX) / 2)} y="16" text-anchor="middle">
       ${leadership.gapMs === null ? nothing : formatDuration(leadership.gapMs)}</text>
     <text x=${x(to)} y="16" text-anchor="end">term ${leadership.term}: node ${leadership.node}</text>
     ${tickOffsets(diagram).map((ms) => {
@@ -60,9 +60,12 @@ function renderArrow(arrow: MessageArrow, x: (at: number) => number, y: (id: num
   const { from, to, kind, sentAt, receivedAt, detail } = arrow;
   const startAt = sentAt ?? (receivedAt ?? 0) - ASSUMED_DELAY_MS;
   const endAt = receivedAt ?? startAt + ASSUMED_DELAY_MS;
-  const fraction = receivedAt === null ? 0.45 : 1;
+  const drawnFraction = receivedAt === null ? 0.45 : 1;
   const [x1, y1] = [x(startAt), y(from)];
-  const [x2, y2] = [round(x1 + (x(endAt) - x1) * fraction), round(y1 + (y(to) - y1) * fraction)];
+  const [x2, y2] = [
+    round(x1 + (x(endAt) - x1) * drawnFraction),
+    round(y1 + (y(to) - y1) * drawnFraction),
+  ];
   const isRejection = kind.endsWith('Reply') && detail === 0;
   const suffix = receivedAt === null ? ' (not delivered)' : '';
   const end = kind === 'Heartbeat' ? nothing : svg`<circle cx=${x2} cy=${y2} r="2.5" />`;

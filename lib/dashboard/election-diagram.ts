@@ -11,6 +11,7 @@ export type MessageArrow = {
   readonly to: number;
   readonly kind: TracedMessageKind;
   readonly term: number;
+  /** 1 if a vote was granted and 0 otherwise, or the round of a heartbeat. */
   readonly detail: number;
   readonly sentAt: number | null;
   readonly receivedAt: number | null;
@@ -19,8 +20,9 @@ export type MessageArrow = {
 export type ElectionDiagram = ReturnType<typeof buildElectionDiagram>;
 
 /** The margins shown before the previous leader's last heartbeat and after the election, in ms. */
-const BEFORE_MS = 160;
-const AFTER_MS = 200;
+const MARGIN_BEFORE_MS = 160;
+const MARGIN_AFTER_MS = 200;
+/** The longest period without a leader that the diagram shows. */
 const MAX_GAP_MS = 5000;
 
 /** Builds the sequence diagram of an election. All times are on the new leader's clock. */
@@ -29,16 +31,17 @@ export function buildElectionDiagram(
   leadership: Leadership,
   previous: Leadership | null,
 ) {
-  const { node, term, from: elected, gapMs } = leadership;
+  const { node, term, from: electedAt, gapMs } = leadership;
   const firstRequest = [...(model.nodes.get(node)?.letters.values() ?? [])].find(
     ([, direction, , kind, messageTerm]) => {
       return direction === 'to' && messageTerm === term && kind !== 'Heartbeat';
     },
   );
-  const startedAt = gapMs === null ? (firstRequest?.[0] ?? elected) : elected - gapMs;
+  const startedAt = gapMs === null ? (firstRequest?.[0] ?? electedAt) : electedAt - gapMs;
   const from =
-    Math.max(startedAt, elected - MAX_GAP_MS) - (gapMs === null ? BEFORE_MS / 4 : BEFORE_MS);
-  const to = elected + AFTER_MS;
+    Math.max(startedAt, electedAt - MAX_GAP_MS) -
+    (gapMs === null ? MARGIN_BEFORE_MS / 4 : MARGIN_BEFORE_MS);
+  const to = electedAt + MARGIN_AFTER_MS;
   const ids = model.memberNodes.map(({ id }) => id);
   const messages = new Map(
     ids.map((id) => [id, [...(model.nodes.get(id)?.letters.values() ?? [])]]),
@@ -51,10 +54,10 @@ export function buildElectionDiagram(
     to + MAX_GAP_MS,
   );
   for (const [id, offset] of offsets) {
-    const own = messages.get(id) ?? [];
+    const nodeMessages = messages.get(id) ?? [];
     messages.set(
       id,
-      own.map(([at, ...rest]): TracedMessage => [at + offset, ...rest]),
+      nodeMessages.map(([at, ...rest]): TracedMessage => [at + offset, ...rest]),
     );
   }
   const arrows = matchAllMessages(ids, messages).filter(({ sentAt, receivedAt }) => {
@@ -84,6 +87,7 @@ function matchMessages(
   to: number,
   messages: MessagesByNode,
 ): readonly MessageArrow[] {
+  // Peer 0 marks a broadcast.
   const outgoing = (messages.get(from) ?? []).filter(([, direction, peer]) => {
     return direction === 'to' && (peer === to || peer === 0);
   });
@@ -118,6 +122,7 @@ function matchMessages(
   ];
 }
 
+/** Whether the first message is a heartbeat from a later round of the same term as the second. */
 function isLaterHeartbeat(
   [, , , kind, term, round]: TracedMessage,
   [, , , , otherTerm, otherRound]: TracedMessage,

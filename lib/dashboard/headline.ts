@@ -50,14 +50,14 @@ export function renderNotice(model: DashboardModel) {
   if (error !== null) return html`<p>${renderInlineCode(`${capitalize(error.message)}.`)}</p>`;
   if (!hello || model.memberNodes.length === 0) return nothing;
   const others = model.memberNodes.filter(({ id }) => id !== hello.node);
-  const reached = others.filter((node) => model.isReachable(node));
+  const reachable = others.filter((node) => model.isReachable(node));
   const isCutOff = model.isConnected && model.leader === null && model.failuresTolerated < 0;
   if (model.isConnected && !isCutOff) return nothing;
-  const reachedText =
-    reached.length === 0 ? 'no other node' : formatNodes(reached.map(({ id }) => id));
+  const reachableText =
+    reachable.length === 0 ? 'no other node' : formatNodes(reachable.map(({ id }) => id));
   const notice = isCutOff
     ? `Node ${hello.node}, which serves this dashboard, cannot reach a quorum. It is ` +
-      `connected to ${reachedText}. The other nodes may still have a leader.`
+      `connected to ${reachableText}. The other nodes may still have a leader.`
     : `Showing the last data received from node ${hello.node}. The dashboard will reconnect ` +
       'automatically.';
   const links = others.map(({ id, report }) =>
@@ -71,8 +71,8 @@ export function renderInlineCode(text: string) {
   return text.split('`').map((part, i) => (i % 2 === 0 ? part : html`<code>${part}</code>`));
 }
 
-const WIDTH = 120;
-const HEIGHT = 28;
+const SPARKLINE_WIDTH = 120;
+const SPARKLINE_HEIGHT = 28;
 
 export function renderStats({ rates, now }: DashboardModel): readonly TemplateResult[] {
   const latency = (quantile: number, kind: RateKind = 'writes'): string => {
@@ -100,12 +100,13 @@ function renderStat(value: string, name: string, series: readonly number[] = [])
 
 function renderSparkline(series: readonly number[]): TemplateResult {
   const max = Math.max(1, ...series);
-  const x = (i: number): number => Math.round((i / (series.length - 1)) * WIDTH * 10) / 10;
+  const x = (i: number): number =>
+    Math.round((i / (series.length - 1)) * SPARKLINE_WIDTH * 10) / 10;
   const y = (value: number): number =>
-    Math.round((HEIGHT - 2 - (value / max) * (HEIGHT - 4)) * 10) / 10;
+    Math.round((SPARKLINE_HEIGHT - 2 - (value / max) * (SPARKLINE_HEIGHT - 4)) * 10) / 10;
   const line = series.map((value, i) => `${x(i)} ${y(value)}`).join('L');
-  return html`<svg viewBox="0 0 ${WIDTH} ${HEIGHT}" preserveAspectRatio="none" aria-hidden="true">
-    <path class="area" d="M0 ${HEIGHT}L${line}L${WIDTH} ${HEIGHT}Z" />
+  return html`<svg viewBox="0 0 ${SPARKLINE_WIDTH} ${SPARKLINE_HEIGHT}" preserveAspectRatio="none" aria-hidden="true">
+    <path class="area" d="M0 ${SPARKLINE_HEIGHT}L${line}L${SPARKLINE_WIDTH} ${SPARKLINE_HEIGHT}Z" />
     <path class="line" d="M${line}" />
   </svg>`;
 }

@@ -24,11 +24,13 @@ import {
   SPANS,
 } from './timeline-view.ts';
 
-/** The shortest and the longest time between two renders. */
+/** The shortest time between two renders. */
 const RENDER_DELAY_MS = 250;
+/** The longest time between two renders. */
 const REFRESH_MS = 1000;
 
 const selection = {
+  /** The width of the visible time range, in ms. */
   span: SPANS[0]?.[1] as number,
   /** The term whose election is shown, or null for the latest. */
   term: null as number | null,
@@ -37,8 +39,9 @@ const selection = {
 
 const model = new DashboardModel();
 let timeline: Timeline = { leaderships: [], outages: [], items: [] };
-/** The model's `eventsVersion`, and the second, at the last full render. */
+/** The model's `eventsVersion` at the last full render. */
 let renderedEventsVersion = -1;
+/** The second of `model.now` in which the last full render ran. */
 let renderedSecond = -1;
 let isRenderScheduled = false;
 let renderedTerm = 0;
@@ -122,8 +125,8 @@ function renderTimelineSection(): void {
   renderInto('spans', renderSpanButtons(selection.span));
   renderInto('timeline', renderTimeline(timeline, ids, range, selectedElection()?.term ?? null));
   if (isAtEnd) container.scrollLeft = container.scrollWidth;
-  const visibleFraction = (container.scrollLeft + container.clientWidth) / container.scrollWidth;
-  const until = isAtEnd ? now : range.from + visibleFraction * (range.to - range.from);
+  const rightEdgeFraction = (container.scrollLeft + container.clientWidth) / container.scrollWidth;
+  const until = isAtEnd ? now : range.from + rightEdgeFraction * (range.to - range.from);
   renderInto('items', renderEventList(timeline.items, until, now));
 }
 
@@ -169,7 +172,8 @@ function renderKeyBrowser(): void {
 }
 
 /**
- * The latest key query: its number, whether it is pending, and the applied index when it was sent.
+ * The latest key query: its sequence number, whether it is pending, and the applied index when it
+ * was sent.
  */
 const keyQuery = { number: 0, isPending: false, applied: -1 };
 
@@ -212,9 +216,9 @@ const ACTIONS: Readonly<Record<string, (data: DOMStringMap) => void>> = {
 };
 
 document.addEventListener('click', ({ target }) => {
-  const pressed = (target as Element).closest<HTMLElement>('[data-do]');
-  if (!pressed) return;
-  ACTIONS[pressed.dataset['do'] ?? '']?.(pressed.dataset);
+  const control = (target as Element).closest<HTMLElement>('[data-do]');
+  if (!control) return;
+  ACTIONS[control.dataset['do'] ?? '']?.(control.dataset);
   renderAll(true);
 });
 element('prefix').addEventListener('input', () => void queryKeys());

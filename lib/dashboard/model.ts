@@ -12,7 +12,8 @@ import { Rates } from './rates.ts';
 /** Nodes report at least once per second. A node that has not reported for this long is down. */
 const REPORT_TIMEOUT_MS = 3500;
 /**
- * The most log events, and the most messages, kept per node. A dashboard may stay open for months.
+ * Limits the log events and the messages kept per node, because a dashboard may stay open for
+ * months.
  */
 const MAX_RETAINED_EVENTS = 2000;
 /**
@@ -132,12 +133,12 @@ export class DashboardModel {
 
   /** The leader of the highest known term, or null if there is none or it is unreachable. */
   get leader(): NodeModel | null {
-    const leading = this.memberNodes.filter((node) => {
+    const leaders = this.memberNodes.filter((node) => {
       return node.report?.role === 'leader' && this.isReachable(node);
     });
-    const term = Math.max(...leading.map(({ report }) => report?.term ?? 0));
+    const term = Math.max(...leaders.map(({ report }) => report?.term ?? 0));
     const highestTerm = Math.max(...this.memberNodes.map(({ report }) => report?.term ?? 0));
-    return leading.find(({ report }) => report?.term === term && term === highestTerm) ?? null;
+    return leaders.find(({ report }) => report?.term === term && term === highestTerm) ?? null;
   }
 
   role(node: NodeModel): DisplayRole {
@@ -152,12 +153,14 @@ export class DashboardModel {
 
   /** How many more voters can fail without losing quorum. Negative if quorum is already lost. */
   get failuresTolerated(): number {
-    const surplus = (ids: readonly number[]): number => {
+    const spareVoters = (ids: readonly number[]): number => {
       const up = ids.filter((id) => this.isReachable(this.#node(id))).length;
       return up - majority(ids.length);
     };
     const { voters, outgoing } = this.members;
-    return outgoing.length === 0 ? surplus(voters) : Math.min(surplus(voters), surplus(outgoing));
+    return outgoing.length === 0
+      ? spareVoters(voters)
+      : Math.min(spareVoters(voters), spareVoters(outgoing));
   }
 }
 

@@ -14,6 +14,7 @@ const WINDOW_SECONDS = 5;
 const IN_FLIGHT_SECONDS = 1;
 const WIDTH = 1000;
 
+/** The range of log indexes that the bars show, and the commit index of the cluster. */
 type LogWindow = { readonly from: number; readonly to: number; readonly commit: number };
 
 /** Renders one row per member, with its role, its log position and its replication lag. */
@@ -39,29 +40,28 @@ export function renderLegend(model: DashboardModel): TemplateResult {
 }
 
 function chooseLogWindow(model: DashboardModel): LogWindow {
-  const reached = model.memberNodes.filter((node) => model.isReachable(node));
+  const reachable = model.memberNodes.filter((node) => model.isReachable(node));
   const leader = model.leader;
-  const known = leader ? [leader] : reached;
-  const to = Math.max(0, ...known.map(({ report }) => report?.last ?? 0));
-  const commit = Math.max(0, ...known.map(({ report }) => report?.commit ?? 0));
+  const sources = leader ? [leader] : reachable;
+  const to = Math.max(0, ...sources.map(({ report }) => report?.last ?? 0));
+  const commit = Math.max(0, ...sources.map(({ report }) => report?.commit ?? 0));
   const others = leader?.report?.others ?? [];
-  const followers = others.filter(([id]) => reached.some((node) => node.id === id));
-  const lag = Math.max(0, ...followers.map(([, known]) => known ?? 0));
-  const written = (model.rates.current('writes', model.now) ?? 0) * WINDOW_SECONDS;
-  const wanted = Math.max(MIN_WINDOW_ENTRIES, WINDOW_LAG_FACTOR * lag, written);
-  const step = 10 ** Math.floor(Math.log10(wanted));
+  const followers = others.filter(([id]) => reachable.some((node) => node.id === id));
+  const lag = Math.max(0, ...followers.map(([, followerLag]) => followerLag ?? 0));
+  const recentWrites = (model.rates.current('writes', model.now) ?? 0) * WINDOW_SECONDS;
+  const minSpan = Math.max(MIN_WINDOW_ENTRIES, WINDOW_LAG_FACTOR * lag, recentWrites);
+  const step = 10 ** Math.floor(Math.log10(minSpan));
   // Round to a 1-2-5 scale, so that the window does not resize with every report.
-  const span = step * ([1, 2, 5, 10].find((times) => times * step >= wanted) ?? 10);
+  const span = step * ([1, 2, 5, 10].find((times) => times * step >= minSpan) ?? 10);
   return { from: Math.max(0, to - span), to, commit };
 }
 
 type RowContext = {
   readonly model: DashboardModel;
   readonly window: LogWindow;
-  /**
-   * The node's lag behind the leader, in entries. `delay` is its heartbeat round-trip time in ms.
-   */
+  /** The node's lag behind the leader, in entries. */
   readonly lag: number;
+  /** The node's heartbeat round-trip time, in ms. */
   readonly delay: number | null;
 };
 

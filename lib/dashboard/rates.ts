@@ -3,21 +3,27 @@ import type { LatencyHistograms, NodeReport } from '../protocol/dashboard-events
 /** Counts are aggregated into intervals of this length. */
 const INTERVAL_MS = 2000;
 const MAX_INTERVALS = 90;
+/** The number of completed intervals that the current rate averages. */
 const RECENT_INTERVALS = 3;
 
 export type RateKind = 'writes' | 'reads' | 'syncs';
+/** The histogram bucket counts of one interval. `at` is its start time divided by `INTERVAL_MS`. */
 type Interval = { readonly at: number } & Record<RateKind, number[]>;
 
 /** Computes recent rates and latency quantiles from the cumulative histograms in node reports. */
 export class Rates {
   readonly #intervals: Interval[] = [];
-  readonly #last = new Map<number, { readonly run: number; readonly work: LatencyHistograms }>();
+  readonly #previousReports = new Map<
+    number,
+    { readonly run: number; readonly work: LatencyHistograms }
+  >();
+  /** The upper bounds of the histogram buckets, in seconds. */
   #bounds: readonly number[] = [];
 
   record(node: number, { run, work }: NodeReport, now: number): void {
     if (!work) return;
-    const previous = this.#last.get(node);
-    this.#last.set(node, { run, work });
+    const previous = this.#previousReports.get(node);
+    this.#previousReports.set(node, { run, work });
     if (previous?.run !== run) return;
     this.#bounds = work.bounds;
     const interval = this.#intervalAt(now);

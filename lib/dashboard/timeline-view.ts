@@ -15,13 +15,13 @@ const MIN_LABELED_FRACTION = 0.07;
 /** How far the timeline scrolls back, as a multiple of the visible range. */
 const MAX_SCREENS = 60;
 const MIN_RANGE_MS = 60_000;
-const TICKS = 5;
+const MAX_TICKS_PER_SCREEN = 5;
 
 export type TimelineRange = { readonly from: number; readonly to: number; readonly span: number };
 
 export function chooseTimeRange({ items }: Timeline, span: number, now: number): TimelineRange {
-  const known = Math.max(MIN_RANGE_MS, (now - (items.at(-1)?.at ?? now)) * 1.04);
-  const length = Math.min(MAX_SCREENS * span, known);
+  const historyMs = Math.max(MIN_RANGE_MS, (now - (items.at(-1)?.at ?? now)) * 1.04);
+  const length = Math.min(MAX_SCREENS * span, historyMs);
   return { from: now - length, to: now, span: Math.min(span, length) };
 }
 
@@ -78,12 +78,12 @@ function renderLeadership(
     .style=${style}>${isWide ? html`<span>term ${term}</span>` : nothing}</button>`;
 }
 
-const STEPS = [10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, 86_400, 172_800].map(
-  (seconds) => seconds * 1000,
-);
+const TICK_STEPS_MS = [
+  10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, 86_400, 172_800,
+].map((seconds) => seconds * 1000);
 
 function tickTimes({ from, to, span }: TimelineRange): readonly number[] {
-  const step = STEPS.find((ms) => span / ms <= TICKS) ?? span;
+  const step = TICK_STEPS_MS.find((ms) => span / ms <= MAX_TICKS_PER_SCREEN) ?? span;
   const first = Math.ceil(from / step) * step;
   return Array.from({ length: Math.floor((to - first) / step) + 1 }, (_, i) => first + i * step);
 }

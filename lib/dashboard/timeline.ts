@@ -94,14 +94,14 @@ function findLeaderships(
  */
 function findElections(events: readonly NodeEvent[]) {
   const elections = new Map<number, Pick<Leadership, 'node' | 'term' | 'from'>>();
-  const isOwn = ({ event, fields }: NodeEvent): boolean =>
+  const isLoggedByLeader = ({ event, fields }: NodeEvent): boolean =>
     event === 'role' && fields['role'] === 'leader';
   for (const record of [
-    ...events.filter(isOwn),
+    ...events.filter(isLoggedByLeader),
     ...events.filter(({ event }) => event === 'leader'),
   ]) {
     const term = Number(record.fields['term']);
-    const node = isOwn(record) ? record.node : Number(record.fields['leader']);
+    const node = isLoggedByLeader(record) ? record.node : Number(record.fields['leader']);
     if (!elections.has(term)) elections.set(term, { node, term, from: record.at });
   }
   return [...elections.values()].sort((a, b) => a.term - b.term);
@@ -152,8 +152,8 @@ function explainEnd(
   }
   if (sentTimeoutNow) return 'it transferred leadership';
   const left = near.find((record) => record.event === 'leader.left' && record.node === node);
-  const own = STEP_DOWN_REASONS[String(left?.fields['why'])];
-  if (own) return own;
+  const stepDownReason = STEP_DOWN_REASONS[String(left?.fields['why'])];
+  if (stepDownReason) return stepDownReason;
   const lost = near.filter(({ event, fields }) => {
     return event === 'leader.lost' && fields['former'] === node;
   });
@@ -163,15 +163,13 @@ function explainEnd(
   return LEADER_LOST_REASONS[cause ?? ''] ?? 'its heartbeats did not arrive in time';
 }
 
-/**
- * Explanations by the `why` field of the leader's `leader.left` event, and of a follower's
- * `leader.lost` event.
- */
+/** Explanations for the `why` field of the leader's `leader.left` event. */
 const STEP_DOWN_REASONS: Readonly<Record<string, string>> = {
   disk: 'its disk stalled',
   gone: 'it lost contact with the quorum',
   paused: 'its process was paused',
 };
+/** Explanations for the `why` field of a follower's `leader.lost` event. */
 const LEADER_LOST_REASONS: Readonly<Record<string, string>> = {
   gone: 'all connections to it closed (process or host failure)',
   silent: 'it was connected but unresponsive (overloaded, paused or waiting for its disk)',
@@ -208,11 +206,11 @@ function findOutages(events: readonly NodeEvent[]): readonly NodeOutage[] {
       open.set(peer, outage);
       outages.push(outage);
     }
-    const back = event === 'peer.up' ? peer : event === 'node.start' ? node : null;
-    const outage = open.get(back);
+    const recoveredNode = event === 'peer.up' ? peer : event === 'node.start' ? node : null;
+    const outage = open.get(recoveredNode);
     if (!outage) continue;
     outage.until = at;
-    open.delete(back);
+    open.delete(recoveredNode);
   }
   return outages;
 }

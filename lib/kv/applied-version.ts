@@ -12,12 +12,12 @@ import type { KvDatabase } from './expiry.ts';
  * rebuild, a snapshot install or a restore. The version in the Raft state is not usable here,
  * because it can be ahead of the entry that is being applied.
  *
- * Versions below 4 are not recorded. Until the switch, the database therefore has the same content
- * as on a node that runs an older release, and the two can exchange snapshots.
+ * Versions below 4 are not recorded. Until version 4 is enabled, the database therefore has the
+ * same content as on a node that runs an older release, and the two can exchange snapshots.
  */
 
-/** Key of the row in the table `meta` that holds the version as a u48. */
-const KEY = Buffer.from('version');
+/** The key of the row in the table `meta` that holds the version as a u48. */
+const VERSION_KEY = Buffer.from('version');
 
 /** Records the version of a configuration entry that is being applied. */
 export function applyClusterVersion(database: KvDatabase, configuration: Configuration): void {
@@ -33,12 +33,12 @@ export function equalityRules({ appliedVersion: version, clusterId }: KvDatabase
 }
 
 export function writeAppliedVersion(meta: Table, version: number | null): void {
-  if (version !== null) meta.put(KEY, u48(version));
+  if (version !== null) meta.put(VERSION_KEY, u48(version));
 }
 
 /** @throws {StorageError} CORRUPT if the row has the wrong length. */
 export function readAppliedVersion(meta: Table): number | null {
-  const row = meta.get(KEY);
+  const row = meta.get(VERSION_KEY);
   if (row === null) return null;
   if (row.length === U48_BYTES) return readU48(row, 0);
   throw new StorageError(

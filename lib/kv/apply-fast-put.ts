@@ -6,14 +6,15 @@ import type { Applied, Change } from '../storage/state-machine.ts';
 import { ByteSlice, hashKey } from './engine/byte-slice.ts';
 import { type KvDatabase, renewSession } from './expiry.ts';
 
-const PUT = new FastRequest();
-const KEY = new ByteSlice();
-const VALUE = new ByteSlice();
+const SCRATCH_PUT = new FastRequest();
+const SCRATCH_KEY = new ByteSlice();
+const SCRATCH_VALUE = new ByteSlice();
 
 /** The number of entries that are parsed before the first of them is applied. */
 export const READ_AHEAD_ENTRIES = 128;
-const PUTS = Array.from({ length: READ_AHEAD_ENTRIES }, () => new FastRequest());
-const HASHES = new Int32Array(READ_AHEAD_ENTRIES);
+/** The results of `readAhead`. A `keyEnd` of 0 marks an entry that is not a fast-path put. */
+const PARSED_PUTS = Array.from({ length: READ_AHEAD_ENTRIES }, () => new FastRequest());
+const KEY_HASHES = new Int32Array(READ_AHEAD_ENTRIES);
 
 /**
  * Parses the fast-path puts among the entries starting at `first`, and prefetches their rows. The
@@ -23,12 +24,12 @@ export function readAhead({ state }: KvDatabase, entries: readonly Entry[], firs
   let count = 0;
   for (let i = first; i < entries.length && i < first + READ_AHEAD_ENTRIES; i += 1) {
     const { kind, run, start, end } = entries[i] as Entry;
-    const put = PUTS[i - first] as FastRequest;
+    const put = PARSED_PUTS[i - first] as FastRequest;
     const isFastPut = kind === 'command' && readFastPut(run, start + RECORD_HEADER_BYTES, end, put);
     if (!isFastPut) put.keyEnd = 0;
-    else HASHES[count++] = hashKey(run, put.keyStart, put.keyEnd);
+    else KEY_HASHES[count++] = hashKey(run, put.keyStart, put.keyEnd);
   }
-  state.values.prefetch(HASHES.subarray(0, count));
+  state.values.prefetch(KEY_HASHES.subarray(0, count));
 }
 
 /**
@@ -43,13 +44,13 @@ export function applyFastPut(
   { run, index }: Entry,
   slot: number,
 ): boolean {
-  const put = PUTS[slot] as FastRequest;
+  const put = PARSED_PUTS[slot] as FastRequest;
   if (put.keyEnd === 0) return false;
   const session = put.session === 0 ? null : sessions.find(put.session);
   if (put.session !== 0 && (session === null || put.seq <= session.replies.newest)) return false;
-  KEY.set(run, put.keyStart, put.keyEnd);
-  VALUE.set(run, put.valueStart, put.valueEnd);
-  const rev = state.putSlice(KEY, VALUE);
+  SCRATCH_KEY.set(run, put.keyStart, put.keyEnd);
+  SCRATCH_VALUE.set(run, put.valueStart, put.valueEnd);
+  const rev = state.putSlice(SCRATCH_KEY, SCRATCH_VALUE);
   if (session) {
     renewSession(session, now);
     session.replies.evictThrough(put.acked);
@@ -85,9 +86,13 @@ export class AppliedPuts implements Applied {
   get changes(): readonly Change[] {
     const entries = this.#entries.slice(this.#first, this.#first + this.count);
     return entries.map(({ run, start, end }, i) => {
-      readFastPut(run, start + RECORD_HEADER_BYTES, end, PUT);
-      const key = run.toString('latin1', PUT.keyStart, PUT.keyEnd);
-      return { rev: this.#rev + i, key, value: run.subarray(PUT.valueStart, PUT.valueEnd) };
+      readFastPut(run, start + RECORD_HEADER_BYTES, end, SCRATCH_PUT);
+      const key = run.toString('latin1', SCRATCH_PUT.keyStart, SCRATCH_PUT.keyEnd);
+      return {
+        rev: this.#rev + i,
+        key,
+        value: run.subarray(SCRATCH_PUT.valueStart, SCRATCH_PUT.valueEnd),
+      };
     });
   }
 }

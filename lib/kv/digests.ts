@@ -20,8 +20,8 @@ export const NO_DIGESTS: DigestState = { sum: 0, last: null, cursor: Buffer.allo
 /** A digest is computed after every entry whose index is a multiple of this. */
 const DIGEST_INTERVAL = 4096;
 /** The maximum number of rows, and roughly of bytes, that are scanned for one digest. */
-const SCAN_ROWS = 64;
-const SCAN_BYTES = 64 * 1024;
+const MAX_SCAN_ROWS = 64;
+const MAX_SCAN_BYTES = 64 * 1024;
 /** Several digests are retained, so that they can be compared with those of a lagging node. */
 const RETAINED_DIGESTS = 16;
 
@@ -113,7 +113,7 @@ export class Digests implements DigestTracker {
       bytes += value.length;
       rows += 1;
       this.#cursor = key;
-      if (rows === SCAN_ROWS || bytes >= SCAN_BYTES) return sum;
+      if (rows === MAX_SCAN_ROWS || bytes >= MAX_SCAN_BYTES) return sum;
     }
     this.#cursor = NO_DIGESTS.cursor;
     return sum;

@@ -11,7 +11,9 @@ export type KvDatabase = LogTime & {
   readonly deadlines: ExpiryIndex;
   readonly sessions: SessionTable;
   readonly state: KvState;
+  /** Log time in ms. */
   now: number;
+  /** The number of clock entries applied since the database was opened. */
   entries: number;
   /** The cluster ID, or 0 before one is assigned. */
   clusterId: number;

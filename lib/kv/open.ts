@@ -51,15 +51,15 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
   const reason = await findRebuildReason(directory, cache);
   if (reason !== null) await discard(directory, reason, notes);
   const file = new LmdbDatabaseFile(directory, cache, limits);
-  let opened: KvStateMachine;
+  let stateMachine: KvStateMachine;
   try {
-    opened = await file.open();
+    stateMachine = await file.open();
   } catch (error) {
     if (!isUnreadable(error)) throw error;
     await discard(directory, error.message, notes);
-    opened = await file.open();
+    stateMachine = await file.open();
   }
-  const machine = new SnapshottableKvStateMachine(opened, file);
+  const machine = new SnapshottableKvStateMachine(stateMachine, file);
   await throwIfAheadOfLog(machine, options);
   return { machine, notes };
 }

@@ -12,7 +12,7 @@ export type ResultFields = { readonly [field: string]: unknown };
  * The approximate limit on key and value bytes in one reply. The item that reaches the limit is the
  * last, and the client continues after its key or rev.
  */
-const REPLY_BYTES = 1 << 20;
+const MAX_REPLY_BYTES = 1 << 20;
 /** The limit for a range inside a txn. It is lower because a txn can contain many ranges. */
 export const STEP_REPLY_BYTES = 64 * 1024;
 
@@ -23,7 +23,7 @@ const READ_HANDLERS: {
   ) => ResultFields | ErrorReply;
 } = {
   get: executeGet,
-  range: (state, command) => executeRange(state, command, REPLY_BYTES),
+  range: (state, command) => executeRange(state, command, MAX_REPLY_BYTES),
   changes: executeChanges,
 };
 
@@ -45,6 +45,7 @@ type RangeEntry = { readonly key: string } & StoredKeyValue;
 export type RangePage = {
   readonly entries: readonly RangeEntry[];
   readonly more: boolean;
+  /** The revision at which the range was read. */
   readonly at: number;
 };
 
@@ -84,7 +85,7 @@ function executeChanges(
   let more = false;
   let bytes = 0;
   for (const { rev, key, value } of changeLog.changesFrom(command.since + 1, prefix)) {
-    more = changes.length === command.limit || bytes >= REPLY_BYTES;
+    more = changes.length === command.limit || bytes >= MAX_REPLY_BYTES;
     if (more) break;
     const name = key.toString('utf8');
     changes.push(
@@ -114,8 +115,8 @@ function toBounds({ from, to, prefix }: KeyRange): [Buffer | null, Buffer | null
   // UTF-8 never contains 0xff, so incrementing the last byte cannot overflow.
   if (first.length > 0)
     prefixEnd.writeUInt8(prefixEnd.readUInt8(first.length - 1) + 1, first.length - 1);
-  const sortedBounds = (command: string | null, prefixBound: Buffer): Buffer[] => {
-    const bounds = command === null ? [] : [Buffer.from(command)];
+  const sortedBounds = (bound: string | null, prefixBound: Buffer): Buffer[] => {
+    const bounds = bound === null ? [] : [Buffer.from(bound)];
     return (first.length > 0 ? [...bounds, prefixBound] : bounds).sort(Buffer.compare);
   };
   return [sortedBounds(from, first).at(-1) ?? null, sortedBounds(to, prefixEnd)[0] ?? null];

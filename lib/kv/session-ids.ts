@@ -2,8 +2,8 @@ import type { Configuration, Index } from '../raft/types.ts';
 import type { KvDatabase } from './expiry.ts';
 
 /**
- * In a cluster with a cluster ID, IDs start here. Without one, they are log indexes, which are
- * lower.
+ * The lowest session or lease ID in a cluster that has a cluster ID. Other clusters use log indexes
+ * as IDs, which are lower.
  */
 const FIRST_ID = 2 ** 47;
 /** Keeps the largest ID below 2^48 - 1. */

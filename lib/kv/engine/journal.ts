@@ -9,10 +9,10 @@ const TOMBSTONE = 0xffff_ffff;
 /** Marks a row whose value was written directly to the backing table. */
 const WRITTEN_THROUGH = 0xffff_fffe;
 /**
- * LMDB stores values of this size on their own pages, so journaling them would only write them
- * twice.
+ * LMDB stores values of at least this size on their own pages, so journaling them would only write
+ * them twice.
  */
-const LARGE_BYTES = 8192;
+const LARGE_VALUE_BYTES = 8192;
 
 /** Consecutive journal rows, stored as one LMDB value. */
 type JournalBatch = { readonly block: Buffer; bytes: number };
@@ -69,7 +69,7 @@ export class Journal {
    */
   add(memtable: Memtable, row: number): boolean {
     const [keyBytes, valueBytes] = [memtable.keyBytes(row), memtable.valueBytes(row)];
-    const isLarge = valueBytes >= LARGE_BYTES;
+    const isLarge = valueBytes >= LARGE_VALUE_BYTES;
     const length = HEADER_BYTES + keyBytes + (isLarge ? 0 : Math.max(0, valueBytes));
     let batch = this.#batches.at(-1);
     if (!batch || batch.bytes + length > batch.block.length) {

@@ -128,8 +128,8 @@ export class JournaledTable extends OverlayTable {
   /** Flushes up to `maxRows` rows. Must be called inside a transaction of the backing store. */
   flush(maxRows: number): OnCommit {
     const { memtable, firstBatch, journalBytes } = this.#oldest;
-    const removed = this.#journal.truncate(firstBatch);
-    if (this.#generations.length === 1 && !this.#isFlushDue) return removed;
+    const onTruncated = this.#journal.truncate(firstBatch);
+    if (this.#generations.length === 1 && !this.#isFlushDue) return onTruncated;
     this.#flush ??= {
       order: memtable.sortedRows,
       flushed: 0,
@@ -140,7 +140,7 @@ export class JournaledTable extends OverlayTable {
     const next = flush.order.subarray(flush.flushed, flush.flushed + maxRows);
     if (next.length > 0) this.#flushRows(memtable, next);
     return () => {
-      removed();
+      onTruncated();
       for (const row of next) memtable.markFlushed(row);
       flush.flushed += next.length;
       if (flush.flushed === flush.order.length) this.#finishFlush(flush);
@@ -193,7 +193,7 @@ export class JournaledTable extends OverlayTable {
 }
 
 /** Half of an LMDB page, which is 4 KiB on most hosts. */
-const FOLLOWING_BYTES = 2048;
+const MAX_FOLLOWING_BYTES = 2048;
 
 /**
  * Returns the rows that follow the range `first` to `last`, or null if the table has a key in that
@@ -210,7 +210,7 @@ function rowsAfterGap(table: Table, first: Buffer, last: Buffer): readonly Row[]
   let bytes = 0;
   for (const row of table.rows(first, null)) {
     bytes += row.key.length + row.value.length;
-    if (bytes > FOLLOWING_BYTES) break;
+    if (bytes > MAX_FOLLOWING_BYTES) break;
     following.push(row);
   }
   return following;

@@ -53,14 +53,16 @@ export class Memtable {
   readonly #arena: Arena;
   readonly #drafts: DraftMerger | null;
   #blocks: Buffer[] = [];
-  #block = 0;
-  #end = 0;
+  /** The index of the block that receives new rows. */
+  #currentBlock = 0;
+  /** The offset of the first free byte in the current block. */
+  #blockEnd = 0;
   #bytes = 0;
   #count = 0;
   #metadata = new Int32Array(64 * FIELD_COUNT);
   /**
-   * An open-addressing hash table with linear probing. Each slot is a key hash and a row number +
-   * 1.
+   * An open-addressing hash table with linear probing. Each slot holds two numbers: the key hash,
+   * and the row number plus one (0 marks an empty slot).
    */
   #slots = new Int32Array(256);
   readonly #index = new SortedIndex((row, key) => {
@@ -184,10 +186,10 @@ export class Memtable {
     if (row === NONE) return;
     this.#metadata[row * FIELD_COUNT + VALUE_BYTES] = WRITTEN_THROUGH;
     const valueAt = this.#field(row, OFFSET) + key.length;
-    const isLast = valueAt + this.#field(row, CAPACITY) === this.#end;
-    if (!isLast || this.#field(row, BLOCK) !== this.#block) return;
-    this.#bytes -= this.#end - valueAt;
-    this.#end = valueAt;
+    const isLast = valueAt + this.#field(row, CAPACITY) === this.#blockEnd;
+    if (!isLast || this.#field(row, BLOCK) !== this.#currentBlock) return;
+    this.#bytes -= this.#blockEnd - valueAt;
+    this.#blockEnd = valueAt;
     this.#metadata[row * FIELD_COUNT + CAPACITY] = 0;
   }
 
@@ -282,7 +284,7 @@ export class Memtable {
   clear(): void {
     this.#arena.release(this.#blocks);
     this.#blocks = [];
-    [this.#block, this.#end, this.#bytes, this.#count] = [0, 0, 0, 0];
+    [this.#currentBlock, this.#blockEnd, this.#bytes, this.#count] = [0, 0, 0, 0];
     this.#slots.fill(0);
     this.#index.clear();
   }
@@ -365,17 +367,17 @@ export class Memtable {
   /** Allocates space for a key and a value of `length` bytes, and copies the key into it. */
   #allocate(row: number, key: Uint8Array, length: number): void {
     const bytes = key.length + length;
-    if (this.#end + bytes > (this.#blocks[this.#block]?.length ?? 0)) {
-      this.#block = this.#blocks.push(this.#arena.allocate(bytes)) - 1;
-      this.#end = 0;
+    if (this.#blockEnd + bytes > (this.#blocks[this.#currentBlock]?.length ?? 0)) {
+      this.#currentBlock = this.#blocks.push(this.#arena.allocate(bytes)) - 1;
+      this.#blockEnd = 0;
     }
     const start = row * FIELD_COUNT;
-    this.#metadata[start + BLOCK] = this.#block;
-    this.#metadata[start + OFFSET] = this.#end;
+    this.#metadata[start + BLOCK] = this.#currentBlock;
+    this.#metadata[start + OFFSET] = this.#blockEnd;
     this.#metadata[start + KEY_BYTES] = key.length;
     this.#metadata[start + CAPACITY] = length;
-    (this.#blocks[this.#block] as Buffer).set(key, this.#end);
-    this.#end += bytes;
+    (this.#blocks[this.#currentBlock] as Buffer).set(key, this.#blockEnd);
+    this.#blockEnd += bytes;
     this.#bytes += bytes;
   }
 

@@ -85,7 +85,7 @@ export abstract class OverlayTable implements Table {
 
   rows(...bounds: RangeBounds): Iterable<Row> {
     return this.layers.reduceRight(
-      (older, rows) => (rows.size === 0 ? older : this.#merge(older, rows, bounds)),
+      (older, layer) => (layer.size === 0 ? older : this.#merge(older, layer, bounds)),
       this.backing.rows(...bounds),
     );
   }
@@ -98,18 +98,18 @@ export abstract class OverlayTable implements Table {
   /** Merges two sorted sequences. For equal keys, the row or tombstone in `newer` wins. */
   *#merge(older: Iterable<Row>, newer: Memtable, [from, to, order]: RangeBounds): Iterable<Row> {
     const sign = order === 'falling' ? -1 : 1;
-    const found = newer.between(from, to, order === 'falling')[Symbol.iterator]();
-    let next = found.next();
+    const newerRows = newer.between(from, to, order === 'falling')[Symbol.iterator]();
+    let next = newerRows.next();
     for (const row of older) {
       let comparison = 1;
-      for (; !next.done && comparison > 0; next = found.next()) {
+      for (; !next.done && comparison > 0; next = newerRows.next()) {
         comparison = sign * row.key.compare(newer.keyOf(next.value));
         if (comparison < 0) break;
         yield* this.#copyRow(newer, next.value);
       }
       if (comparison !== 0) yield row;
     }
-    for (; !next.done; next = found.next()) yield* this.#copyRow(newer, next.value);
+    for (; !next.done; next = newerRows.next()) yield* this.#copyRow(newer, next.value);
   }
 
   /** Returns an empty list for a tombstone. */

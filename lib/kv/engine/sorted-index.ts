@@ -2,7 +2,8 @@ import { ByteSlice, compareSlices } from './byte-slice.ts';
 
 /**
  * Row numbers in key order. Each row has an abbreviated key: the six bytes after the first
- * `skipped` bytes of its key, as one number. `skipped` is NONE until the abbreviation is computed.
+ * `skipped` bytes of its key, as one number. `skipped` is NOT_ABBREVIATED until the
+ * abbreviation is computed.
  */
 type SortedRun = {
   readonly rows: Int32Array;
@@ -15,10 +16,10 @@ type SortedRun = {
  */
 const MAX_SORT_ROWS = 2 ** 20;
 /** Groups up to this size are sorted by comparing their full keys. */
-const SMALL_GROUP = 8;
+const SMALL_GROUP_ROWS = 8;
 /** The number of rows of the longer run that are merged at a time. */
-const MERGE_CHUNK = 512;
-const NONE = 2 ** 16 - 1;
+const MERGE_CHUNK_ROWS = 512;
+const NOT_ABBREVIATED = 2 ** 16 - 1;
 
 /**
  * Keeps row numbers in key order. New rows are sorted into a run, and runs of similar length are
@@ -119,7 +120,7 @@ export class SortedIndex {
       while (next < rows.length && prefixAt(next) === prefixAt(i)) next += 1;
       const group = rows.subarray(i, next);
       // Keys that differ only in trailing zero bytes stay in one group, so recursion would not end.
-      if (group.length > SMALL_GROUP && group.length < rows.length) this.#sort(group);
+      if (group.length > SMALL_GROUP_ROWS && group.length < rows.length) this.#sort(group);
       else if (group.length > 1) group.sort((a, b) => this.#compare(a, b));
     }
   }
@@ -127,10 +128,10 @@ export class SortedIndex {
   #merge(a: SortedRun, b: SortedRun): SortedRun {
     const [length, lengthB] = [a.rows.length, b.rows.length];
     const merged = emptyRun(length + lengthB);
-    const chunkB = Math.ceil((MERGE_CHUNK * lengthB) / length);
+    const chunkB = Math.ceil((MERGE_CHUNK_ROWS * lengthB) / length);
     let [at, i, j] = [0, 0, 0];
     while (i < length && j < lengthB) {
-      const end = Math.min(i + MERGE_CHUNK, length);
+      const end = Math.min(i + MERGE_CHUNK_ROWS, length);
       const endB = Math.min(j + chunkB, lengthB);
       const skipped = this.#align(a, i, end, b, j, endB);
       const first = at;
@@ -226,7 +227,7 @@ function emptyRun(length: number): SortedRun {
   return {
     rows: new Int32Array(length),
     abbreviations: new Float64Array(length),
-    skipped: new Uint16Array(length).fill(NONE),
+    skipped: new Uint16Array(length).fill(NOT_ABBREVIATED),
   };
 }
 

@@ -18,7 +18,7 @@ export type WriteBackLimits = {
  * holds all writes between two snapshots of a large database, so they are flushed only once, for
  * the next snapshot.
  */
-const LIMITS: WriteBackLimits = { rows: 1024, bytes: 1 << 20, generationBytes: 64 << 20 };
+const DEFAULT_LIMITS: WriteBackLimits = { rows: 1024, bytes: 1 << 20, generationBytes: 64 << 20 };
 
 /**
  * The number of rows flushed per row written. At this rate a generation is released long before the
@@ -38,8 +38,8 @@ const FLUSH_RATIO = 8;
 export class WriteBackStore implements Tables {
   readonly #backing: Tables;
   readonly #limits: WriteBackLimits;
-  readonly #tables: BufferedTable[] = [];
-  readonly #journaled: JournaledTable[] = [];
+  readonly #bufferedTables: BufferedTable[] = [];
+  readonly #journaledTables: JournaledTable[] = [];
   readonly #shared: WriteBackState = {
     inTransaction: false,
     rows: 0,
@@ -48,13 +48,14 @@ export class WriteBackStore implements Tables {
   };
   /** The number of rows to flush, accumulated since the last flush step. */
   #rowsDue = 0;
-  #flushCaller: (() => undefined) | null = null;
+  /** The latest `flush` callback passed to `transaction`. It runs before the next write-back. */
+  #pendingCallerFlush: (() => undefined) | null = null;
   #hasFailed = false;
   /** True during a checkpoint, when new writes must stay in memory. */
   #isWriteBackPaused = false;
   #isClosed = false;
 
-  constructor(backing: Tables, limits = LIMITS) {
+  constructor(backing: Tables, limits = DEFAULT_LIMITS) {
     this.#backing = backing;
     this.#limits = limits;
   }
@@ -63,20 +64,20 @@ export class WriteBackStore implements Tables {
     const backing = this.#backing.open(name);
     if (!drafts) {
       const table = new BufferedTable(backing, this.#shared);
-      this.#tables.push(table);
+      this.#bufferedTables.push(table);
       return table;
     }
     const journal = this.#backing.open(`${name} journal`);
     const { generationBytes } = this.#limits;
     const table = new JournaledTable(backing, journal, this.#shared, drafts, generationBytes);
-    this.#journaled.push(table);
+    this.#journaledTables.push(table);
     return table;
   }
 
   transaction(work: () => undefined, flush?: () => undefined): void {
     const before = this.#shared.rows;
     this.#write(work);
-    this.#flushCaller = flush ?? this.#flushCaller;
+    this.#pendingCallerFlush = flush ?? this.#pendingCallerFlush;
     if (this.#isWriteBackPaused) return;
     const { rows, bytes } = this.#shared;
     this.#flushSome((rows - before) * FLUSH_RATIO);
@@ -93,7 +94,7 @@ export class WriteBackStore implements Tables {
     this.#writeBack();
     this.#isWriteBackPaused = true;
     try {
-      for (const table of this.#journaled) {
+      for (const table of this.#journaledTables) {
         table.startFlush();
         while (table.isFlushing) {
           this.#flush(table, this.#flushBatchRows);
@@ -118,23 +119,26 @@ export class WriteBackStore implements Tables {
   }
 
   #writeBack(): void {
-    if (this.#flushCaller) this.#write(this.#flushCaller);
-    this.#flushCaller = null;
+    if (this.#pendingCallerFlush) this.#write(this.#pendingCallerFlush);
+    this.#pendingCallerFlush = null;
     if (this.#shared.rows === 0) return;
-    this.#commit([...this.#tables, ...this.#journaled].map((table) => () => table.write()));
+    this.#commit(
+      [...this.#bufferedTables, ...this.#journaledTables].map((table) => () => table.write()),
+    );
     this.#shared.rows = 0;
     this.#shared.bytes = 0;
   }
 
   /**
-   * About a millisecond of LMDB work on a large database, which keeps the event loop responsive.
+   * The number of rows per flush step. A step is about a millisecond of LMDB work on a large
+   * database, which keeps the event loop responsive.
    */
   get #flushBatchRows(): number {
     return this.#limits.rows / 2;
   }
 
   #flushSome(rows: number): void {
-    const table = this.#journaled.find(({ isFlushing }) => isFlushing);
+    const table = this.#journaledTables.find(({ isFlushing }) => isFlushing);
     this.#rowsDue = table ? this.#rowsDue + rows : 0;
     if (!table || this.#rowsDue < this.#flushBatchRows) return;
     this.#flush(table, Math.min(this.#rowsDue, this.#limits.rows));

@@ -22,9 +22,9 @@ import {
  */
 const CHUNK_BYTES = 256 * 1024;
 /** Pages that are at most this far apart are fetched in a single read. */
-const GAP_PAGES = 8;
+const MAX_GAP_PAGES = 8;
 /** Pages 0 and 1 are the meta pages. */
-const FIRST_PAGE = 2;
+const FIRST_DATA_PAGE = 2;
 
 /**
  * An LMDB file. LMDB may write to it during the copy, but not to the pages that are in use at the
@@ -53,7 +53,7 @@ type WriteChunk = (bytes: Uint8Array) => Promise<void>;
  * The meta pages are read synchronously, so the copy reflects the state at the time of the call.
  */
 export async function copyFile(source: CopySource, write: WriteChunk): Promise<void> {
-  const head = Buffer.alloc(FIRST_PAGE * source.pageBytes);
+  const head = Buffer.alloc(FIRST_DATA_PAGE * source.pageBytes);
   const fd = openSync(source.path, 'r');
   try {
     readInto(fd, head, 0);
@@ -91,7 +91,7 @@ class LmdbCopy {
     await this.#write(head);
     const { pages } = this.#source;
     const step = this.#chunkPages;
-    for (let page = FIRST_PAGE; page < pages; page += step) {
+    for (let page = FIRST_DATA_PAGE; page < pages; page += step) {
       await this.#write(await this.#read(page, Math.min(step, pages - page)));
     }
   }
@@ -99,7 +99,7 @@ class LmdbCopy {
   async copyCompacted(meta: Buffer): Promise<void> {
     const tables = mainTree(meta);
     await this.#markTree(tables);
-    let count = FIRST_PAGE;
+    let count = FIRST_DATA_PAGE;
     for (const [page, isUsed] of this.#newNumbers.entries()) {
       if (isUsed) this.#newNumbers[page] = count++;
     }
@@ -137,7 +137,7 @@ class LmdbCopy {
 
   #markUsed(number: number, count: number): number {
     const end = number + count;
-    if (number < FIRST_PAGE || end > this.#newNumbers.length || count < 1)
+    if (number < FIRST_DATA_PAGE || end > this.#newNumbers.length || count < 1)
       throw this.#source.damaged(`page ${number} is out of range`);
     for (let page = number; page < end; page += 1) {
       if (this.#newNumbers[page]) throw this.#source.damaged(`page ${page} is referenced twice`);
@@ -153,7 +153,7 @@ class LmdbCopy {
       const first = numbers[i] as number;
       let end = i + 1;
       const isNear = (next = Number.POSITIVE_INFINITY) =>
-        next - (numbers[end - 1] as number) <= GAP_PAGES && next < first + this.#chunkPages;
+        next - (numbers[end - 1] as number) <= MAX_GAP_PAGES && next < first + this.#chunkPages;
       while (isNear(numbers[end])) end += 1;
       const bytes = await this.#read(first, (numbers[end - 1] as number) + 1 - first);
       for (; i < end; i += 1) {
@@ -171,8 +171,8 @@ class LmdbCopy {
       tree: ({ root }: Tree) => this.#newNumber(root ?? 0),
     };
     /** The remaining pages of an overflow value. They have no header to renumber. */
-    let overflowLeft = 0;
-    for (let first = this.#nextUsed(FIRST_PAGE); first < pages; ) {
+    let overflowPagesLeft = 0;
+    for (let first = this.#nextUsed(FIRST_DATA_PAGE); first < pages; ) {
       const end = Math.min(first + this.#chunkPages, pages);
       const bytes = await this.#read(first, end - first);
       let filled = 0;
@@ -180,13 +180,13 @@ class LmdbCopy {
         if (this.#newNumbers[number] === 0) continue;
         const at = (number - first) * pageBytes;
         const page = bytes.subarray(at, at + pageBytes);
-        if (overflowLeft === 0) {
+        if (overflowPagesLeft === 0) {
           if (!renumber(page, number, this.#newNumber(number)))
             throw this.#source.damaged(`page ${number} has the wrong page number in its header`);
-          overflowLeft = this.#checkedLength(page, number);
+          overflowPagesLeft = this.#checkedLength(page, number);
           rewriteReferences(page, visitor);
         }
-        overflowLeft -= 1;
+        overflowPagesLeft -= 1;
         bytes.copyWithin(filled, at, at + pageBytes);
         filled += pageBytes;
       }

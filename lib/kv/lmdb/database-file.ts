@@ -20,13 +20,13 @@ export const FILE_NAME = 'data.mdb';
  */
 export class LmdbDatabaseFile implements DatabaseFile {
   readonly #directory: string;
-  readonly #cache: PageCacheId;
+  readonly #pageCacheId: PageCacheId;
   readonly #limits: KvLimits;
-  #open: OpenFile | null = null;
+  #openFile: OpenFile | null = null;
 
   constructor(directory: string, cache: PageCacheId, limits: KvLimits) {
     this.#directory = directory;
-    this.#cache = cache;
+    this.#pageCacheId = cache;
     this.#limits = limits;
   }
 
@@ -40,7 +40,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
     try {
       const stateMachine = openKvStateMachine(tables, this.#limits);
       await writeMarker(realDisk(this.#directory), { ...marker, state: 'open' });
-      this.#open = { file, tables, stateMachine };
+      this.#openFile = { file, tables, stateMachine };
       return stateMachine;
     } catch (error) {
       await file.abandon();
@@ -49,7 +49,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
   }
 
   async copy(write: WriteBytes): Promise<SnapshotPoint> {
-    const { file, tables, stateMachine } = this.#opened();
+    const { file, tables, stateMachine } = this.#requireOpenFile();
     const { applied: index, appliedTerm: term, rev } = stateMachine;
     const copying = await tables.checkpoint(() => ({ done: file.copy(write) }), setImmediate);
     await copying.done;
@@ -60,8 +60,8 @@ export class LmdbDatabaseFile implements DatabaseFile {
     // If the process dies before the new file is complete, the marker makes the next start discard
     // it.
     await this.#markOpening();
-    await this.#opened().file.abandon();
-    this.#open = null;
+    await this.#requireOpenFile().file.abandon();
+    this.#openFile = null;
     await removeFile(join(this.#directory, FILE_NAME));
     const file = await realDisk(this.#directory).create(FILE_NAME);
     try {
@@ -81,14 +81,14 @@ export class LmdbDatabaseFile implements DatabaseFile {
    * describes a modified file.
    */
   async #markOpening(): Promise<ShutdownMarker> {
-    const marker: ShutdownMarker = { format: FORMAT, ...this.#cache, state: 'opening' };
+    const marker: ShutdownMarker = { format: FORMAT, ...this.#pageCacheId, state: 'opening' };
     await writeMarker(realDisk(this.#directory), marker);
     return marker;
   }
 
-  #opened(): OpenFile {
-    assert(this.#open !== null, 'the database must be open');
-    return this.#open;
+  #requireOpenFile(): OpenFile {
+    assert(this.#openFile !== null, 'the database must be open');
+    return this.#openFile;
   }
 }
 

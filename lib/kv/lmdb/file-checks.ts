@@ -21,7 +21,7 @@ const MAGIC_AT = 24;
 const MAGIC = 0xbeef_c0de;
 const VERSION_AT = 28;
 const PAGE_BYTES_AT = 48;
-const PAGE_BYTES = [4096, 8192, 16_384, 32_768, 65_536];
+const VALID_PAGE_SIZES = [4096, 8192, 16_384, 32_768, 65_536];
 const HEADER_BYTES = 168;
 /**
  * The most that may be missing at the end of a file: far more than one transaction leaves
@@ -39,13 +39,17 @@ export function findHeaderError(path: string): string | null {
     if (stats.size === 0) return null;
     const first = readHeader(fd, 0);
     const pageBytes = first.readUInt32LE(PAGE_BYTES_AT);
-    if (!PAGE_BYTES.includes(pageBytes)) return 'it does not start like an LMDB file';
+    if (!VALID_PAGE_SIZES.includes(pageBytes)) return 'it does not start like an LMDB file';
     const second = readHeader(fd, pageBytes);
-    const isPair =
+    const areBothMetaPages =
       first.readUInt32LE(MAGIC_AT) === MAGIC &&
       second.readUInt32LE(MAGIC_AT) === MAGIC &&
       second.readUInt32LE(VERSION_AT) === first.readUInt32LE(VERSION_AT);
-    if (!isPair || !isSupportedLayout(first) || second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) {
+    if (
+      !areBothMetaPages ||
+      !isSupportedLayout(first) ||
+      second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes
+    ) {
       return 'its meta pages are invalid';
     }
     const pages = Math.max(pageCountOf(first), pageCountOf(second));

@@ -21,9 +21,9 @@ const LEAF = 2;
 const OVERFLOW = 4;
 
 /** The offset of the ID of the transaction that wrote a page. */
-const WRITTEN_AT = 8;
+const PAGE_TRANSACTION_AT = 8;
 
-const NODE_BYTES = 8;
+const NODE_HEADER_BYTES = 8;
 const IS_OVERFLOW = 1;
 const IS_TREE = 2;
 /** A leaf refers to an overflow value by its first page, its transaction and its page count. */
@@ -37,8 +37,8 @@ const NO_ROOT = 0xffff_ffff_ffff_ffffn;
 
 const VERSION_AT = 28;
 const VERSION = 2;
-const FREE_AT = 48;
-const TABLES_AT = 96;
+const FREE_TREE_AT = 48;
+const MAIN_TREE_AT = 96;
 const LAST_PAGE_AT = 144;
 const TRANSACTION_AT = 152;
 
@@ -94,7 +94,7 @@ export function pageCountOf(meta: Buffer): number {
 
 /** Returns the main tree, whose leaves reference the tables. */
 export function mainTree(meta: Buffer): Tree {
-  return { ...readTree(meta, TABLES_AT), hasLeafReferences: true };
+  return { ...readTree(meta, MAIN_TREE_AT), hasLeafReferences: true };
 }
 
 /**
@@ -105,17 +105,17 @@ export function buildMetaPages(meta: Buffer, root: number | null, pages: number)
   const head = Buffer.alloc(2 * meta.length);
   const [empty, full] = [head.subarray(0, meta.length), head.subarray(meta.length)];
   for (const page of [empty, full]) {
-    meta.copy(page, 0, 0, FREE_AT + DEPTH_AT);
-    page.writeBigUInt64LE(NO_ROOT, FREE_AT + ROOT_AT);
-    meta.copy(page, TABLES_AT, TABLES_AT, TABLES_AT + DEPTH_AT);
-    page.writeBigUInt64LE(NO_ROOT, TABLES_AT + ROOT_AT);
+    meta.copy(page, 0, 0, FREE_TREE_AT + DEPTH_AT);
+    page.writeBigUInt64LE(NO_ROOT, FREE_TREE_AT + ROOT_AT);
+    meta.copy(page, MAIN_TREE_AT, MAIN_TREE_AT, MAIN_TREE_AT + DEPTH_AT);
+    page.writeBigUInt64LE(NO_ROOT, MAIN_TREE_AT + ROOT_AT);
     page.writeBigUInt64LE(1n, LAST_PAGE_AT);
   }
   empty.writeBigUInt64LE(0n, 0);
   full.writeBigUInt64LE(1n, 0);
   if (root === null) return head;
-  meta.copy(full, TABLES_AT, TABLES_AT, TABLES_AT + TREE_BYTES);
-  full.writeBigUInt64LE(BigInt(root), TABLES_AT + ROOT_AT);
+  meta.copy(full, MAIN_TREE_AT, MAIN_TREE_AT, MAIN_TREE_AT + TREE_BYTES);
+  full.writeBigUInt64LE(BigInt(root), MAIN_TREE_AT + ROOT_AT);
   full.writeBigUInt64LE(BigInt(pages - 1), LAST_PAGE_AT);
   full.writeBigUInt64LE(FIRST_TRANSACTION, TRANSACTION_AT);
   return head;
@@ -125,7 +125,7 @@ export function buildMetaPages(meta: Buffer, root: number | null, pages: number)
 export function renumber(page: Buffer, number: number, to: number): boolean {
   const matches = page.readUIntLE(0, 6) === number;
   page.writeUIntLE(to, 0, 6);
-  page.writeBigUInt64LE(FIRST_TRANSACTION, WRITTEN_AT);
+  page.writeBigUInt64LE(FIRST_TRANSACTION, PAGE_TRANSACTION_AT);
   return matches;
 }
 
@@ -137,8 +137,7 @@ export function pageSpan(page: Buffer): number {
 }
 
 /**
- * Replaces each page number in `page` with the number that `references` returns for it.
- *
+ * Replaces each page number in `page` with the number that `visitor` returns for it.
  * @throws {PageError} if the page is malformed.
  */
 export function rewriteReferences(page: Buffer, visitor: ReferenceVisitor): void {
@@ -148,7 +147,7 @@ export function rewriteReferences(page: Buffer, visitor: ReferenceVisitor): void
   checkInside(page, HEADER_BYTES + 2 * count);
   for (let i = 0; i < count; i += 1) {
     const node = HEADER_BYTES + page.readUInt16LE(HEADER_BYTES + 2 * i);
-    checkInside(page, node + NODE_BYTES);
+    checkInside(page, node + NODE_HEADER_BYTES);
     if (kind & BRANCH) page.writeUIntLE(visitor.page(page.readUIntLE(node, 6)), node, 6);
     else if (page[node + 4] !== 0) rewriteLeafReference(page, node, visitor);
   }
@@ -156,12 +155,12 @@ export function rewriteReferences(page: Buffer, visitor: ReferenceVisitor): void
 
 function rewriteLeafReference(page: Buffer, node: number, visitor: ReferenceVisitor): void {
   const kind = page.readUInt16LE(node + 4);
-  const value = node + NODE_BYTES + page.readUInt16LE(node + 6);
+  const value = node + NODE_HEADER_BYTES + page.readUInt16LE(node + 6);
   if (kind === IS_OVERFLOW) {
     checkInside(page, value + OVERFLOW_REFERENCE_BYTES);
     const [number, count] = [page.readUIntLE(value, 6), page.readUIntLE(value + 16, 6)];
     page.writeUIntLE(visitor.value(number, count), value, 6);
-    page.writeBigUInt64LE(FIRST_TRANSACTION, value + WRITTEN_AT);
+    page.writeBigUInt64LE(FIRST_TRANSACTION, value + PAGE_TRANSACTION_AT);
   } else if (kind === IS_TREE) {
     checkInside(page, value + TREE_BYTES);
     const tree = readTree(page, value);

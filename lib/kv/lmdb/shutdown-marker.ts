@@ -7,7 +7,7 @@ export type ShutdownMarker = {
   readonly format: number;
   /** The ID of the boot that last wrote the file, or null if the system has no boot IDs. */
   readonly boot: string | null;
-  /** The ID of the mount that it was last written to, or null if that was not recorded. */
+  /** The ID of the mount on which the file was last written, or null if it was not recorded. */
   readonly mount: string | null;
   /**
    * - `closed`: the file was closed cleanly and synced, so it is valid after a reboot.

@@ -20,7 +20,7 @@ import { extendFile, findHeaderError, isShorter } from './file-checks.ts';
 type LmdbDatabase = Database<Buffer, Buffer>;
 
 /** Disables LMDB's encoders, so that keys and values are raw bytes. */
-const BYTES = { encoding: 'binary', keyEncoding: 'binary' } as const;
+const BINARY_ENCODING = { encoding: 'binary', keyEncoding: 'binary' } as const;
 
 /**
  * Stores tables in one LMDB file, without syncing. A committed transaction survives a process
@@ -36,7 +36,7 @@ export class LmdbStore implements Tables {
   readonly #path: string;
   readonly #translateError: TranslateError;
   readonly #corruptionError: (reason: string) => StorageError;
-  #writing = false;
+  #isWriting = false;
   #copying: Promise<void> = Promise.resolve();
 
   /**
@@ -54,7 +54,7 @@ export class LmdbStore implements Tables {
     try {
       const error = findHeaderError(path);
       if (error !== null) throw corruptionError(path, error, onCorruption);
-      this.#env = open({ path, noSubdir: true, noSync: true, readOnly, ...BYTES });
+      this.#env = open({ path, noSubdir: true, noSync: true, readOnly, ...BINARY_ENCODING });
       const { root, lastPageNumber } = this.#env.getStats() as Stats;
       const bytes = (lastPageNumber + 1) * root.pageSize;
       if (!readOnly) extendFile(path, bytes);
@@ -66,12 +66,12 @@ export class LmdbStore implements Tables {
   }
 
   open(name: string): Table {
-    assert(!this.#writing, 'cannot open a table inside a transaction');
+    assert(!this.#isWriting, 'cannot open a table inside a transaction');
     try {
-      const store = this.#env.openDB<Buffer, Buffer>({ name, ...BYTES });
+      const store = this.#env.openDB<Buffer, Buffer>({ name, ...BINARY_ENCODING });
       // A read-only environment cannot create a table, and returns undefined for a missing one.
       if (!store) throw this.#corruptionError(`table ${name} is missing`);
-      return new LmdbTable(store, () => this.#writing, this.#translateError);
+      return new LmdbTable(store, () => this.#isWriting, this.#translateError);
     } catch (error) {
       throw this.#translateError(error);
     }
@@ -79,8 +79,8 @@ export class LmdbStore implements Tables {
 
   /** @param work In rare cases it is rolled back and run again (see `isSpuriousBadTxn`). */
   transaction(work: () => undefined, flush?: () => undefined): void {
-    assert(!this.#writing, 'transactions cannot be nested');
-    this.#writing = true;
+    assert(!this.#isWriting, 'transactions cannot be nested');
+    this.#isWriting = true;
     let isWritten = false;
     const write = (): undefined => {
       work();
@@ -98,7 +98,7 @@ export class LmdbStore implements Tables {
     } catch (error) {
       throw this.#translateError(error);
     } finally {
-      this.#writing = false;
+      this.#isWriting = false;
     }
   }
 
@@ -110,7 +110,7 @@ export class LmdbStore implements Tables {
    * @throws {StorageError} IO. Errors from `write` are passed on.
    */
   copy(write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
-    assert(!this.#writing, 'cannot copy the store inside a transaction');
+    assert(!this.#isWriting, 'cannot copy the store inside a transaction');
     const { root, lastPageNumber } = this.#env.getStats() as Stats;
     const reader = this.#env.useReadTransaction();
     const source = {
@@ -130,7 +130,7 @@ export class LmdbStore implements Tables {
 
   /** Closes the store after any copy in progress has ended. */
   async close(): Promise<void> {
-    assert(!this.#writing, 'cannot close the store inside a transaction');
+    assert(!this.#isWriting, 'cannot close the store inside a transaction');
     // The caller of `copy` handles its error.
     await this.#copying.catch(() => {});
     await this.#env.close();
@@ -139,12 +139,12 @@ export class LmdbStore implements Tables {
 
 class LmdbTable implements Table {
   readonly #store: LmdbDatabase;
-  readonly #writing: () => boolean;
+  readonly #isWriting: () => boolean;
   readonly #translateError: TranslateError;
 
   constructor(store: LmdbDatabase, writing: () => boolean, translateError: TranslateError) {
     this.#store = store;
-    this.#writing = writing;
+    this.#isWriting = writing;
     this.#translateError = translateError;
   }
 
@@ -156,7 +156,7 @@ class LmdbTable implements Table {
 
   put(key: Uint8Array, value: Uint8Array): void {
     // Outside a transaction, LMDB would write asynchronously on another thread.
-    assert(this.#writing(), 'put requires a transaction');
+    assert(this.#isWriting(), 'put requires a transaction');
     this.#call(() => this.#store.putSync(key as Buffer, value as Buffer));
   }
 
@@ -165,7 +165,7 @@ class LmdbTable implements Table {
   }
 
   remove(key: Uint8Array): void {
-    assert(this.#writing(), 'remove requires a transaction');
+    assert(this.#isWriting(), 'remove requires a transaction');
     this.#call(() => this.#store.removeSync(key as Buffer));
   }
 
@@ -255,9 +255,9 @@ function isSpuriousBadTxn(error: unknown): boolean {
 const BAD_TXN = -30_782;
 
 /**
- * Whether an LMDB error code indicates corruption. An intact file causes no errors such as a
- * missing key or an invalid size, so every code does, except those for resource limits, locks and
- * threads.
+ * Whether an LMDB error code indicates corruption. An intact file never causes errors such as a
+ * missing key or an invalid size, so every code counts as corruption except those for resource
+ * limits, locks and threads.
  */
 function isCorruption(code: number): boolean {
   return code >= LMDB_CODES.first && code <= LMDB_CODES.last && !RESOURCE_CODES.has(code);

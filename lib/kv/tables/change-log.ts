@@ -31,7 +31,8 @@ export class ChangeLog {
   readonly #limits: ChangeLogLimits;
   #bytes: number;
   /** The first revision of each stored block, oldest first. */
-  #blocks: number[];
+  #blockFirstRevs: number[];
+  /** The current block, which has not been written to the table yet. */
   #block = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES);
   #blockSize = 0;
   #blockFirstRev = 0;
@@ -45,7 +46,7 @@ export class ChangeLog {
     this.#limits = limits;
     this.#bytes = bytes;
     this.#sum = sum;
-    this.#blocks = Array.from(table.keys(null, null), firstRev);
+    this.#blockFirstRevs = Array.from(table.keys(null, null), firstRev);
   }
 
   /** The size of all stored blocks. The caller persists it in the transaction that changes them. */
@@ -82,30 +83,30 @@ export class ChangeLog {
   /** Writes the pending changes, and drops blocks that exceed the limits at revision `rev`. */
   flush(rev: number): void {
     if (this.#blockSize > 0) this.#writeBlock();
-    const horizon = this.#horizon(rev);
+    const oldestAllowed = this.#oldestRevWithinLimit(rev);
     let dropped = 0;
     // A block ends where the next one starts.
-    for (const next of this.#blocks.slice(1, MAX_TRIMMED_BLOCKS + 1)) {
-      if (next > horizon && this.#bytes <= this.#limits.bytes) break;
-      const block = u48(this.#blocks[dropped] as number);
+    for (const next of this.#blockFirstRevs.slice(1, MAX_TRIMMED_BLOCKS + 1)) {
+      if (next > oldestAllowed && this.#bytes <= this.#limits.bytes) break;
+      const block = u48(this.#blockFirstRevs[dropped] as number);
       this.#bytes -= this.#table.get(block)?.length ?? 0;
       this.#table.remove(block);
       dropped += 1;
     }
-    this.#blocks.splice(0, dropped);
+    this.#blockFirstRevs.splice(0, dropped);
   }
 
   /** Returns the oldest revision that can be read when the current revision is `rev`. */
   oldest(rev: number): number {
     const unwritten = this.#blockSize > 0 ? this.#blockFirstRev : rev + 1;
-    return Math.max(this.#horizon(rev), this.#blocks[0] ?? unwritten);
+    return Math.max(this.#oldestRevWithinLimit(rev), this.#blockFirstRevs[0] ?? unwritten);
   }
 
   /**
    * Yields the changes to keys with `prefix`, starting at revision `first`, which must be retained.
    */
   *changesFrom(first: number, prefix: Uint8Array): Iterable<RetainedChange> {
-    const start = this.#blocks.findLast((block) => block <= first) ?? 0;
+    const start = this.#blockFirstRevs.findLast((block) => block <= first) ?? 0;
     for (const { key, value } of this.#table.rows(u48(start), null)) {
       yield* decodeBlock(value, firstRev(key), first, prefix);
     }
@@ -113,7 +114,7 @@ export class ChangeLog {
     yield* decodeBlock(rest, this.#blockFirstRev, first, prefix);
   }
 
-  #horizon(rev: number): number {
+  #oldestRevWithinLimit(rev: number): number {
     return Math.max(rev - this.#limits.revs, 0) + 1;
   }
 
@@ -128,7 +129,7 @@ export class ChangeLog {
     this.#checksummedBytes = 0;
     this.#table.put(u48(this.#blockFirstRev), this.#block.subarray(0, this.#blockSize));
     this.#bytes += this.#blockSize;
-    this.#blocks.push(this.#blockFirstRev);
+    this.#blockFirstRevs.push(this.#blockFirstRev);
     this.#blockSize = 0;
   }
 }

@@ -7,6 +7,7 @@ export type Deadline = { readonly kind: ExpiringKind; readonly id: number; reado
 
 const KINDS: readonly ExpiringKind[] = ['session', 'lease'];
 const KEY_BYTES = 2 * U48_BYTES + 1;
+/** A placeholder row value. Only the row key carries information. */
 const PRESENT = Buffer.from([1]);
 
 /**
@@ -54,8 +55,8 @@ export class ExpiryIndex {
     const due: Deadline[] = [];
     const next = this.next;
     if (next === null || next > now) return due;
-    const after = encodeDeadline({ kind: 'session', id: 0, at: now + 1 });
-    for (const key of this.#table.keys(null, after)) {
+    const upperBound = encodeDeadline({ kind: 'session', id: 0, at: now + 1 });
+    for (const key of this.#table.keys(null, upperBound)) {
       due.push(decodeDeadline(key));
       if (due.length === max) break;
     }

@@ -7,8 +7,9 @@ import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 /** The current value and metadata of a key. */
 export type StoredKeyValue = {
   readonly value: Raw;
-  /** The revisions of the last write and of the key's creation. */
+  /** The revision of the last write. */
   readonly rev: number;
+  /** The revision at which the key was created. */
   readonly created: number;
   /** The number of writes since the key was created, starting at 1. */
   readonly version: number;
@@ -126,8 +127,8 @@ export const KEY_DRAFT_MERGER: DraftMerger = {
   finish(draft, previous) {
     writeU48(draft, 0, LEASE_AT);
     if (!previous) return;
-    const isSame = readU48(previous, 0) === readU48(draft, 0);
-    const draftWrites = isSame ? 0 : readU48(draft, VERSION_AT);
+    const isAlreadyFlushed = readU48(previous, 0) === readU48(draft, 0);
+    const draftWrites = isAlreadyFlushed ? 0 : readU48(draft, VERSION_AT);
     writeU48(draft, readU48(previous, CREATED_AT), CREATED_AT);
     writeU48(draft, readU48(previous, VERSION_AT) + draftWrites, VERSION_AT);
   },

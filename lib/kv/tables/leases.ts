@@ -104,6 +104,7 @@ export class LeaseTable {
   }
 }
 
+/** A placeholder row value for the table `leased`. Only the row key carries information. */
 const PRESENT = Buffer.from([1]);
 
 function leasedKey(id: number, key: Uint8Array): Buffer {

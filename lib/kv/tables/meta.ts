@@ -17,7 +17,7 @@ export type Meta = {
   readonly digests: DigestState;
 };
 
-const KEY = Buffer.from('state');
+const STATE_KEY = Buffer.from('state');
 const META_BYTES = 5 * U48_BYTES;
 const DIGESTS_AT = META_BYTES + U48_BYTES;
 const CURSOR_AT = DIGESTS_AT + 3 * U48_BYTES;
@@ -41,12 +41,12 @@ export function writeMeta(table: Table, meta: Meta): void {
   if (clusterId > 0) values.push(clusterId, sum, last?.index ?? 0, last?.sum ?? 0);
   const row = u48s(values, clusterId > 0 ? cursor.length : 0);
   if (clusterId > 0) row.set(cursor, CURSOR_AT);
-  table.put(KEY, row);
+  table.put(STATE_KEY, row);
 }
 
 /** @throws {StorageError} CORRUPT if the row is malformed, or is missing although keys exist. */
 export function readMeta(meta: Table, keys: Table): Meta {
-  const row = meta.get(KEY);
+  const row = meta.get(STATE_KEY);
   if (row === null) {
     for (const _ of keys.keys(null, null)) throw corrupt('has keys but no applied index');
     return { applied: ORIGIN, rev: 0, changeLogBytes: 0, logTime: 0, ...NO_CLUSTER_FIELDS };

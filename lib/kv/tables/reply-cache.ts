@@ -40,6 +40,7 @@ export class ReplyCache {
     return this.#floor;
   }
 
+  /** The highest seq whose reply has been added. */
   get newest(): number {
     return this.#newest;
   }
@@ -98,7 +99,7 @@ export class ReplyCache {
     }
   }
 
-  /** A single reply never exceeds the limit, whatever its size. */
+  /** Whether the cache exceeds `REPLIES_BYTES_MAX`. A cache with only one reply never does. */
   #isOverLimit(): boolean {
     if (this.#end - this.#start <= REPLIES_BYTES_MAX) return false;
     return this.#nextOffset(this.#start) < this.#end;

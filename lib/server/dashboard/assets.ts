@@ -16,7 +16,7 @@ const DASHBOARD_URL = '/lib/page/';
  */
 const LIT_URL = '/lib/lit-html/';
 /** Matches a static import or re-export of a path. */
-const IMPORT = /\b(?:from|import)\s*['"]([./][^'"]+\.js)['"]/g;
+const IMPORT_PATTERN = /\b(?:from|import)\s*['"]([./][^'"]+\.js)['"]/g;
 
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
@@ -28,7 +28,7 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
 /**
  * Security headers. The dashboard may contact only its own origin, and never executes user data.
  */
-const HEADERS = {
+const SECURITY_HEADERS = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
   'x-content-type-options': 'nosniff',
@@ -52,11 +52,11 @@ const serveAsset: HttpHandler = (request, response) => {
     // public.
     const { code = 'unknown error' } = error as NodeJS.ErrnoException;
     const message = `The dashboard files cannot be loaded (${code}). Reinstall raftmq.\n`;
-    return void response.writeHead(500, HEADERS).end(message);
+    return void response.writeHead(500, SECURITY_HEADERS).end(message);
   }
   const file = assets.get((request.url ?? '').split('?')[0] as string);
-  if (!file) return void response.writeHead(404, HEADERS).end('File not found.\n');
-  const headers = { ...HEADERS, 'content-type': file.type, etag: file.etag };
+  if (!file) return void response.writeHead(404, SECURITY_HEADERS).end('File not found.\n');
+  const headers = { ...SECURITY_HEADERS, 'content-type': file.type, etag: file.etag };
   if (request.headers['if-none-match'] === file.etag) {
     return void response.writeHead(304, headers).end();
   }
@@ -109,7 +109,7 @@ function loadAssets(): ReadonlyMap<string, Asset> {
     if (loaded.has(path)) continue;
     const asset = loadAsset(locateModule(path, root));
     loaded.set(path, asset);
-    for (const [, specifier = ''] of asset.body.toString().matchAll(IMPORT)) {
+    for (const [, specifier = ''] of asset.body.toString().matchAll(IMPORT_PATTERN)) {
       queue.push(new URL(specifier, `http://node${path}`).pathname);
     }
   }

@@ -12,17 +12,17 @@ type Source = { readonly endpoint: string; readonly events: EventSource; backlog
  * Backlogs are requested again at this interval, because PUB sockets drop messages and connections
  * break.
  */
-const RESYNC_MS = 60_000;
+const RESYNC_INTERVAL_MS = 60_000;
 
 /** Subscribes to the dashboard reports and events of all members. */
 export class ReportCollector {
-  readonly #access: ClientAuth;
+  readonly #auth: ClientAuth;
   readonly #onEvent: (event: DecodedEvent) => void;
   readonly #sources = new Map<NodeId, Source>();
-  #requestedAt = performance.now();
+  #backlogsRequestedAt = performance.now();
 
   constructor(access: ClientAuth, onEvent: (event: DecodedEvent) => void) {
-    this.#access = access;
+    this.#auth = access;
     this.#onEvent = onEvent;
   }
 
@@ -42,7 +42,7 @@ export class ReportCollector {
         // No socket is available. The next call tries again.
       }
     }
-    if (performance.now() - this.#requestedAt > RESYNC_MS) this.requestBacklogs();
+    if (performance.now() - this.#backlogsRequestedAt > RESYNC_INTERVAL_MS) this.requestBacklogs();
   }
 
   /**
@@ -50,7 +50,7 @@ export class ReportCollector {
    * request message is needed.
    */
   requestBacklogs(): void {
-    this.#requestedAt = performance.now();
+    this.#backlogsRequestedAt = performance.now();
     for (const source of this.#sources.values()) {
       source.events.unsubscribe([source.backlogTopic]);
       source.backlogTopic = newTopic();
@@ -63,7 +63,7 @@ export class ReportCollector {
     const events = new EventSource({
       endpoint,
       topics: ['page.report', 'page.news', backlogTopic],
-      auth: this.#access,
+      auth: this.#auth,
       onMessage: ([topic, body]) => {
         const decoded = topic && body ? decodeEvent(topic, body) : 'nothing';
         if (typeof decoded !== 'string' && decoded.event.node === id) this.#onEvent(decoded);

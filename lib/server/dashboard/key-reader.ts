@@ -9,11 +9,13 @@ import type {
 import { toText } from '../../protocol/msgpack/to-text.ts';
 
 const MAX_KEYS = 50;
-/** The number of characters shown for a value in a list, and for the selected value. */
+/** The number of characters shown for a value in a list. */
 const MAX_PREVIEW_LENGTH = 200;
+/** The number of characters shown for the selected value. */
 const MAX_VALUE_LENGTH = 100_000;
-/** The most versions shown for a key, and the most pages of changes read per query to find them. */
+/** The maximum number of versions shown for a key. */
 const MAX_VERSIONS = 100;
+/** The maximum number of pages of changes that one query reads to find those versions. */
 const MAX_CHANGE_PAGES = 20;
 /** The number of keys whose versions are cached: one for each browser that can be connected. */
 const MAX_CACHED_KEYS = 24;
@@ -67,10 +69,10 @@ export class KeyReader {
     for (let page = 0, more = true; more && page < MAX_CHANGE_PAGES; page += 1) {
       const next = await this.#readChanges(key, upTo);
       const changes = next.changes.filter((change) => change.key === key);
-      const fresh = changes.map((change): KeyVersion => {
+      const newVersions = changes.map((change): KeyVersion => {
         return [change.rev, 'value' in change ? truncate(change.value, MAX_PREVIEW_LENGTH) : null];
       });
-      versions = [...versions, ...fresh].slice(-MAX_VERSIONS);
+      versions = [...versions, ...newVersions].slice(-MAX_VERSIONS);
       more = next.more;
       upTo = more ? (next.changes.at(-1)?.rev ?? upTo) : next.at;
     }

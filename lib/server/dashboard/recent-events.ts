@@ -18,7 +18,8 @@ const MAX_MESSAGES = 600;
 const HEARTBEATS_AROUND_ELECTION = 6;
 
 /**
- * The messages of elections and leadership transfers. Other messages are too frequent to retain.
+ * Matches the message kinds of elections and leadership transfers. Other messages are too frequent
+ * to retain.
  */
 const ELECTION_MESSAGE = /^(?:PreVote|RequestVote|TimeoutNow)/;
 
@@ -37,7 +38,9 @@ export class RecentEvents {
   };
   /** Starts at the current time, so that IDs stay unique across restarts. */
   #lastEventId = Date.now();
+  /** The latest heartbeats, which are retained only if an election message follows. */
   readonly #recentHeartbeats: TracedMessage[] = [];
+  /** How many more heartbeats to retain after the last election message. */
   #heartbeatsToKeep = 0;
   #lastHeartbeat: { readonly round: number; readonly at: Millis } | null = null;
   /** The latest heartbeat round-trip time of each follower, in ms. */
@@ -109,6 +112,7 @@ export class RecentEvents {
     messagesAfterSync.forEach(record);
     if (heartbeat === null) return;
     this.#lastHeartbeat = { round: heartbeat.round, at: state.now };
+    // Peer 0 marks a broadcast.
     this.#recordHeartbeat('to', 0, heartbeat);
   }
 

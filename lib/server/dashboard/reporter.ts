@@ -21,8 +21,9 @@ import type { ServiceMetrics } from '../metrics/requests.ts';
 import type { DashboardAuth } from './auth.ts';
 import type { RecentEvents } from './recent-events.ts';
 
-/** The time between reports while the node's state is changing, and while it is idle. */
+/** The time between reports while the node's state is changing. */
 const REPORT_INTERVAL_MS = 250;
+/** The time between reports while the node is idle. */
 const IDLE_REPORT_INTERVAL_MS = 1000;
 
 /** The part of the node context that reports are built from. */
@@ -46,13 +47,13 @@ type Publisher = { publish<T extends Topic>(topic: T, fields: EventFields[T]): v
 export class Reporter {
   readonly recentEvents: RecentEvents;
   readonly #startedAt = Date.now();
-  readonly #links = new Set<NodeId>();
+  readonly #connectedPeers = new Set<NodeId>();
   #topics: readonly string[] = [];
   #checkedAt: Millis = Number.NEGATIVE_INFINITY;
   #reportedAt: Millis = Number.NEGATIVE_INFINITY;
   #status: RaftStatus | null = null;
   #reportedStatus: RaftStatus | null = null;
-  #applied = 0;
+  #reportedApplied = 0;
 
   constructor(recentEvents: RecentEvents) {
     this.recentEvents = recentEvents;
@@ -63,8 +64,8 @@ export class Reporter {
   }
 
   onLink({ peer, up }: LinkEvent): void {
-    if (up) this.#links.add(peer);
-    else this.#links.delete(peer);
+    if (up) this.#connectedPeers.add(peer);
+    else this.#connectedPeers.delete(peer);
     this.#reportedAt = Number.NEGATIVE_INFINITY;
     this.#checkedAt = Number.NEGATIVE_INFINITY;
   }
@@ -89,10 +90,10 @@ export class Reporter {
     if (events.happenings.length + events.letters.length > 0)
       publisher.publish('page.news', events);
     const { applied } = context.stateMachine;
-    const isUnchanged = status === this.#reportedStatus && applied === this.#applied;
+    const isUnchanged = status === this.#reportedStatus && applied === this.#reportedApplied;
     if (isUnchanged && now - this.#reportedAt < IDLE_REPORT_INTERVAL_MS) return;
     this.#reportedStatus = status;
-    this.#applied = applied;
+    this.#reportedApplied = applied;
     this.#reportedAt = now;
     publisher.publish('page.report', this.#buildReport(status, state, context));
   }
@@ -127,7 +128,7 @@ export class Reporter {
       applied,
       last,
       members,
-      links: [...this.#links],
+      links: [...this.#connectedPeers],
       others: this.#followers(state),
       logBytes: log.bytesAfter(first - 1),
       work: readHistograms(context),

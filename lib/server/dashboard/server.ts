@@ -50,6 +50,7 @@ export class DashboardServer {
   readonly #browsers = new Map<ServerResponse, AccessLevel>();
   /** Events that are waiting to be sent to all browsers. */
   #pendingText = '';
+  /** The resources that exist only while a browser is connected. */
   #active: {
     readonly collector: ReportCollector;
     readonly reader: KeyReader;
@@ -89,14 +90,15 @@ export class DashboardServer {
   }
 
   async close(): Promise<void> {
-    for (const response of this.#browsers.keys()) this.#end(response);
+    for (const response of this.#browsers.keys()) this.#endStream(response);
     await this.#stop();
   }
 
   /**
-   * Forgets the browser immediately, because writing to an ended response raises an uncaught error.
+   * Ends an event stream and removes it from `#browsers` immediately, because writing to an ended
+   * response raises an uncaught error.
    */
-  #end(response: ServerResponse): void {
+  #endStream(response: ServerResponse): void {
     this.#browsers.delete(response);
     response.end();
   }
@@ -196,7 +198,7 @@ export class DashboardServer {
     if (this.#active) this.#updateMembers(this.#active.collector);
     for (const [response, level] of this.#browsers) {
       // The session may have expired, or its client key may have been revoked.
-      if (this.#accessLevel(response.req) !== level) this.#end(response);
+      if (this.#accessLevel(response.req) !== level) this.#endStream(response);
       // Send a comment as a keep-alive, because the browser treats silence as a node failure.
       else response.write(':\n\n');
     }

@@ -15,11 +15,11 @@ const GC_TYPES = {
   weakcb: ['ProcessWeakCallbacks'],
 } as const;
 type GcKind = keyof typeof GC_TYPES;
-const KINDS = Object.keys(GC_TYPES) as readonly GcKind[];
+const GC_KINDS = Object.keys(GC_TYPES) as readonly GcKind[];
 
 /** Event loop and garbage collection metrics for one thread. */
 export class EventLoopMetrics {
-  static readonly SLOTS = (1 + KINDS.length) * Histogram.SLOTS + 2;
+  static readonly SLOTS = (1 + GC_KINDS.length) * Histogram.SLOTS + 2;
   /** How late the sampling timer fired. */
   readonly delays: Histogram;
   readonly collections: ReadonlyMap<GcKind, Histogram>;
@@ -29,7 +29,7 @@ export class EventLoopMetrics {
   constructor(allocate: (slots: number) => Float64Array) {
     this.delays = new Histogram(allocate(Histogram.SLOTS));
     this.collections = new Map(
-      KINDS.map((kind) => [kind, new Histogram(allocate(Histogram.SLOTS))]),
+      GC_KINDS.map((kind) => [kind, new Histogram(allocate(Histogram.SLOTS))]),
     );
     this.#activeSeconds = allocate(1);
     this.#sampledAt = allocate(1);
@@ -67,7 +67,7 @@ export class EventLoopMetrics {
 
   #recordCollections({ statistics }: GCProfilerResult): void {
     for (const { gcType, cost } of statistics) {
-      const kind = KINDS.find((candidate) =>
+      const kind = GC_KINDS.find((candidate) =>
         (GC_TYPES[candidate] as readonly string[]).includes(gcType),
       );
       this.collections.get(kind ?? 'minor')?.add(cost / 1000);

@@ -51,7 +51,7 @@ export class NodeHealth {
       failure: this.#isShuttingDown ? 'this node is shutting down' : null,
     };
     const now = this.#clock.now();
-    const checks = Object.entries(CHECKS).map(([name, check]) => {
+    const checks = Object.entries(READINESS_CHECKS).map(([name, check]) => {
       return { name, failure: check(state, this.#node as HealthContext, now) };
     });
     return [start, stop, ...checks];
@@ -66,14 +66,14 @@ export class NodeHealth {
   }
 
   #describeStartup(): string {
-    const since = formatSeconds(this.#clock.now() - this.#startedAt);
-    return `still loading the log and the database after ${since}`;
+    const elapsed = formatSeconds(this.#clock.now() - this.#startedAt);
+    return `still loading the log and the database after ${elapsed}`;
   }
 }
 
 type ReadinessCheck = (state: RaftState, node: HealthContext, now: Millis) => string | null;
 
-const CHECKS: Readonly<Record<string, ReadinessCheck>> = {
+const READINESS_CHECKS: Readonly<Record<string, ReadinessCheck>> = {
   member: ({ configuration }, { identity }) =>
     configuration.members.some(({ id }) => id === identity.node)
       ? null
@@ -81,9 +81,9 @@ const CHECKS: Readonly<Record<string, ReadinessCheck>> = {
 
   leader: ({ status: { leader } }, { identity, raftMetrics }, now) => {
     if (leader === null) {
-      const since = formatSeconds(now - (raftMetrics?.leaderlessSince ?? now));
+      const elapsed = formatSeconds(now - (raftMetrics?.leaderlessSince ?? now));
       return (
-        `no leader for ${since}: an election is in progress, or a majority of the voters ` +
+        `no leader for ${elapsed}: an election is in progress, or a majority of the voters ` +
         'cannot reach each other'
       );
     }
@@ -98,8 +98,8 @@ const CHECKS: Readonly<Record<string, ReadinessCheck>> = {
     if (stalenessMs === Number.POSITIVE_INFINITY) {
       return `replaying the log: applied ${applied} of ${log.last.index} entries`;
     }
-    const known = Math.max(commit, leaderCommit.index);
-    return `${formatSeconds(stalenessMs)} behind: applied ${applied} of ${known} committed entries`;
+    const knownCommit = Math.max(commit, leaderCommit.index);
+    return `${formatSeconds(stalenessMs)} behind: applied ${applied} of ${knownCommit} committed entries`;
   },
 
   thread: (_, { serviceMetrics }) => {

@@ -44,7 +44,7 @@ export class RaftMetrics {
   #targetIndex: Index | null = null;
   #targetSetAt: Millis = Number.NEGATIVE_INFINITY;
   #status: RaftStatus | null = null;
-  #leader: NodeId | null = null;
+  #lastKnownLeader: NodeId | null = null;
   /** The last index and the append time of each uncommitted batch, oldest first. */
   readonly #uncommitted: { readonly last: Index; readonly at: Millis }[] = [];
 
@@ -55,9 +55,9 @@ export class RaftMetrics {
     this.#status = status;
     if (status.leader !== null) this.leaderlessSince = null;
     else this.leaderlessSince ??= state.now;
-    if (status.leader !== null && status.leader !== this.#leader) {
+    if (status.leader !== null && status.leader !== this.#lastKnownLeader) {
       this.leaderChanges += 1;
-      this.#leader = status.leader;
+      this.#lastKnownLeader = status.leader;
     }
     if (status.role === 'candidate' && status.term !== previous?.term) this.elections += 1;
     if (status.role === 'leader') this.#timeCommits(status, previous, state.now);
@@ -75,10 +75,10 @@ export class RaftMetrics {
     const { log, commit, leaderCommit } = this.state;
     this.#targetIndex ??= log.last.index;
     // The log may have been truncated since startup.
-    const isFirst = this.freshAt === Number.NEGATIVE_INFINITY;
-    if (applied < (isFirst ? Math.min(this.#targetIndex, log.last.index) : this.#targetIndex))
+    const isStartingUp = this.freshAt === Number.NEGATIVE_INFINITY;
+    if (applied < (isStartingUp ? Math.min(this.#targetIndex, log.last.index) : this.#targetIndex))
       return;
-    this.freshAt = isFirst ? now : this.#targetSetAt;
+    this.freshAt = isStartingUp ? now : this.#targetSetAt;
     this.#targetIndex = Math.max(commit, leaderCommit.index);
     this.#targetSetAt = now;
   }

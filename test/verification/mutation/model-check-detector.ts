@@ -1,4 +1,4 @@
-import { performance } from 'node:perf_hooks';
+import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { BOUNDS, type Bounds } from '../model-check/bounds.ts';
 import { explore } from '../model-check/explore.ts';
 import { StateSpace } from '../model-check/global-state.ts';
@@ -22,7 +22,7 @@ const SPACES: readonly Bounds[] = [
 export const detectWithModelCheck: Detector = async ({ seconds }) => {
   for (const bounds of SPACES) {
     const limits = { states: STATES_MAX, seconds: seconds / SPACES.length };
-    const { found } = explore(new StateSpace(bounds), limits, () => performance.now() / 1000);
+    const { found } = explore(new StateSpace(bounds), limits, () => cpuUsedMs() / 1000);
     if (found) return { kind: found.kind === 'error' ? 'crash' : 'invariant', rule: found.rule };
   }
   return null;

@@ -1,5 +1,5 @@
 # promtool test rules test/unit/monitoring/alerts.test.yaml
-rule_files: [../../monitoring/alerts.yaml]
+rule_files: [../../../monitoring/alerts.yaml]
 evaluation_interval: 1m
 
 tests:

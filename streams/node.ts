@@ -37,7 +37,7 @@ import { warnAboutSlowLinks } from './slow-links.ts';
 import { createSnapshotStage } from './snapshots.ts';
 import { scheduleTicks } from './timers.ts';
 
-/** The maximum number of inputs in one turn. The sockets yield before they produce this many. */
+/** The maximum number of inputs in one turn. Socket readers yield before they reach this limit. */
 const TURN_INPUTS_MAX = 4096;
 const FIRST_TICK: Input = { kind: 'Tick' };
 

@@ -112,7 +112,7 @@ export async function runNode(
     return await start(options, cleanup);
   } catch (reason) {
     // Release everything that was opened, so that a supervisor can try again.
-    return await cleanup.closeAfter(reason);
+    return await cleanup.closeAndRethrow(reason);
   }
 }
 
@@ -274,7 +274,7 @@ function supervise(
   });
   const closed = finished.then(
     () => cleanup.close(),
-    (reason: unknown) => cleanup.closeAfter(reason),
+    (reason: unknown) => cleanup.closeAndRethrow(reason),
   );
   return withDeprecatedMembers({
     closed,

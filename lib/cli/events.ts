@@ -133,17 +133,17 @@ export class EventDeduplicator {
 
   isNew({ topic, event }: DecodedEvent): boolean {
     const { rev, term, leader, index, peer } = event;
-    if (topic.startsWith('kv.')) return this.#isLater('rev', rev);
+    if (topic.startsWith('kv.')) return this.#advanceIfLater('rev', rev);
     // Skip the loss of a leader, because the next leader is reported with its higher term.
-    if (topic === 'raft.leader') return leader !== null && this.#isLater('term', term);
-    if (topic === 'raft.members') return this.#isLater('members', index);
+    if (topic === 'raft.leader') return leader !== null && this.#advanceIfLater('term', term);
+    if (topic === 'raft.members') return this.#advanceIfLater('members', index);
     if (!/^peer\.(?:up|down)$/.test(topic)) return /^node\.(?:start|stop)$/.test(topic);
     const previous = this.#lastReported.get(peer);
     this.#lastReported.set(peer, topic);
     return previous !== topic;
   }
 
-  #isLater(kind: string, position: unknown): boolean {
+  #advanceIfLater(kind: string, position: unknown): boolean {
     if (Number(position) <= Number(this.#lastReported.get(kind) ?? -1)) return false;
     this.#lastReported.set(kind, Number(position));
     return true;

@@ -48,7 +48,8 @@ export const BATCH_MAX = 256;
 const BATCH_BYTES_MAX = 1024 * 1024;
 
 /**
- * The maximum size of unanswered requests per node. The rest stay queued and can still fail over.
+ * The maximum total size of unanswered requests per node. Further requests stay queued and can
+ * still fail over.
  */
 const INFLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -109,7 +110,8 @@ export class Connection {
   /** Whether the node has reported, in this epoch, that it accepts multi-request frames. */
   supportsMultiRequest = false;
   /**
-   * The node's ID for the `quorum` argument of a read, or null if it cannot be part of a quorum.
+   * The node's incarnation, which identifies it in the `quorum` argument of a read, or null if it
+   * cannot be part of a quorum.
    */
   quorumId: number | null = null;
   /** The round-trip time of the node's last quorum check. */

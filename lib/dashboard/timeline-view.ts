@@ -35,7 +35,8 @@ export function renderTimeline(
   const { from, to, span } = range;
   const leftPercent = (at: number): string =>
     `${(Math.min(1, Math.max(0, (at - from) / (to - from))) * 100).toFixed(3)}%`;
-  // Styles are set as DOM properties, because the content security policy forbids inline styles.
+  // Styles are set through the `style` property, because the content security policy forbids
+  // `style` attributes.
   const style = ({ from, until }: Leadership | NodeOutage): string =>
     `left: ${leftPercent(from)}; width: calc(${leftPercent(until ?? to)} - ${leftPercent(from)})`;
   const isVisible = ({ until }: Leadership | NodeOutage): boolean => (until ?? to) > from;

@@ -266,6 +266,7 @@ function eventItems(events: readonly NodeEvent[]): readonly TimelineItem[] {
 }
 
 export function formatNodeShare(part: number, total: number): string {
+  if (part === 1 && total === 1) return 'the only node';
   return part === total
     ? `all ${formatCount(total, 'node')}`
     : `${part} of ${formatCount(total, 'node')}`;

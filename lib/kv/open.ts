@@ -46,7 +46,7 @@ export type OpenedDatabase = {
 export async function openDatabase(options: DatabaseOptions): Promise<OpenedDatabase> {
   const { directory, limits } = options;
   const notes: string[] = [];
-  await withStorageError('make', directory, mkdir(directory, { recursive: true }));
+  await withStorageError('create', directory, mkdir(directory, { recursive: true }));
   const cache = options.cache ?? readPageCacheId(directory);
   const reason = await findRebuildReason(directory, cache);
   if (reason !== null) await discard(directory, reason, notes);

@@ -103,7 +103,8 @@ function onReceived(
  * Applies the term rules (thesis §3.3). A message with a higher term makes this node a follower,
  * and a message with a lower term is dropped.
  *
- * Pre-votes and vote requests are exempt, because their higher term must not always be adopted.
+ * Pre-votes and vote requests are exempt, because a node sometimes keeps its own term even if
+ * theirs is higher.
  * Their handlers check the term themselves.
  *
  * @returns true if the message should be passed to its handler.

@@ -8,7 +8,7 @@ import { majority } from '../util/majority.ts';
 import type { RaftContext } from './context.ts';
 import type { PauseDetector } from './pause-detector.ts';
 import { createVersionChangeDetector } from './requests/local-queries.ts';
-import { type SnapshotEvent, transferPeer } from './snapshots/events.ts';
+import { type SnapshotEvent, snapshotPeerFields } from './snapshots/events.ts';
 import { WARN_AFTER_ATTEMPTS } from './snapshots/transfers.ts';
 
 type LoggerContext = Pick<RaftContext, 'clock' | 'identity' | 'logger'>;
@@ -47,7 +47,7 @@ export class StateLogger {
     if (event.kind === 'failed') return logger.warn('snapshot.failed', { reason: event.reason });
     const { index, bytes } = event.snapshot;
     const level = event.kind === 'damaged' ? 'warn' : 'info';
-    logger[level](`snapshot.${event.kind}`, { ...transferPeer(event), index, bytes });
+    logger[level](`snapshot.${event.kind}`, { ...snapshotPeerFields(event), index, bytes });
   }
 
   /** Records which peers are connected, which helps to explain a lost leader. */

@@ -68,7 +68,7 @@ export async function recoverNode<Machine extends RecoverableStateMachine>(
       notes: [...notes, ...log.notes, ...restoreNotes],
     };
   } catch (error) {
-    return await cleanup.closeAfter(error);
+    return await cleanup.closeAndRethrow(error);
   }
 }
 

@@ -56,7 +56,8 @@ export class ConnectionGate {
   /**
    * @param filesMax the limit on open files, or null if it is high enough to ignore.
    * @param authenticator null if authentication is disabled.
-   * @param barrier delays each assignment of a routing ID until the client cannot override it.
+   * @param barrier delays the ZAP reply that assigns a routing ID, so that the client's own ID
+   * cannot replace it.
    */
   constructor(
     context: Context,

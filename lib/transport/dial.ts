@@ -91,8 +91,8 @@ export class Dial<S extends Dealer | Subscriber> {
   }
 
   /**
-   * Resolves when ZeroMQ has released the socket. If a thread exits before that, the process
-   * aborts.
+   * Resolves when ZeroMQ has released the socket. A worker thread must await this before it exits,
+   * or the process aborts.
    */
   async close(): Promise<void> {
     this.#isClosed = true;

@@ -62,7 +62,7 @@ export class EventPort {
       try {
         return this.#open();
       } catch (error) {
-        // An outgoing connection may have just been assigned the port.
+        // The kernel may have assigned the freed port to an outgoing connection, so retry.
         if (!(error instanceof ListenError)) throw error;
       }
     }

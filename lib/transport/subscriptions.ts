@@ -26,7 +26,7 @@ export class Subscriptions {
   readonly #prefixes = new Set<string>();
   /** The distinct lengths of the prefixes, of which there are few. Null after a change. */
   #lengths: readonly number[] | null = null;
-  /** The number of subscribed prefixes that exceeded PREFIXES_MAX. */
+  /** The number of subscriptions that are not tracked because PREFIXES_MAX was reached. */
   #overflowCount = 0;
   /** The results of `#find` since the last change. */
   readonly #matchCache = new Map<string, PrefixMatches>();

@@ -27,7 +27,7 @@ export class CleanupStack {
    * Closes all resources and throws `reason`. Errors from closing are ignored, so that the caller
    * sees the original failure.
    */
-  async closeAfter(reason: unknown): Promise<never> {
+  async closeAndRethrow(reason: unknown): Promise<never> {
     await this.close().catch(() => {});
     throw reason;
   }

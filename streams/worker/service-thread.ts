@@ -16,7 +16,8 @@ export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'
   const exitFlags = new SharedArrayBuffer(8);
   // The compiled entry point is next to this file.
   const entryPoint = new URL('./service-main.js', import.meta.url).href;
-  // The worker evaluates a string because Node.js rejects a file under --input-type. Overriding
+  // The worker evaluates a string because Node.js cannot start a worker from a file if the process
+  // has --input-type. Overriding
   // `execArgv` to drop that flag does not work: a worker can inherit process-wide flags, but
   // rejects them if they are passed explicitly.
   const worker = new Worker(`import(${JSON.stringify(entryPoint)})`, {

@@ -46,7 +46,7 @@ function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn
     bytes: 0,
     first_turn: firstTurn,
     turns: 0,
-    /** The number of turns in this range that were not recorded. */
+    /** The number of turns between this run's segments that were not recorded. */
     missing: 0,
     inputs: {} as Record<string, number>,
     roles: [] as TurnEvent[],

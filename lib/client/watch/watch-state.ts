@@ -194,8 +194,7 @@ export class WatchState {
       this.#sequencer = this.#createSequencer(reply.at);
       this.#lastContactAtMs = nowMs;
     }
-    // A linearizable read sees every revision of this cluster, so `since` must come from another
-    // cluster.
+    // A linearizable read sees the latest revision. If `since` is higher, it came from another cluster.
     else if (atLeast === null && reply.at < since) this.#onFutureRev(since, reply.at);
     else this.#onChanges(since, reply as ChangesResult);
   }
@@ -211,7 +210,7 @@ export class WatchState {
   }
 
   #onCompacted(oldest: number): void {
-    // Events filled the gap while the query was in flight.
+    // Ignore the error if events filled the gap while the query was in flight.
     if (!this.#scan && (this.deliveredRev ?? 0) >= oldest) return;
     const message =
       `the next changes under prefix ${JSON.stringify(this.#options.prefix)} have been compacted; ` +

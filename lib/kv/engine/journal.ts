@@ -97,8 +97,9 @@ export class Journal {
   }
 
   /**
-   * Removes a few of the oldest batches before `firstNeeded`. Any later write to the same keys is
-   * in a later batch. Must be called inside a transaction of the backing store.
+   * Removes a few of the oldest batches before `firstNeeded`. This is safe because their rows are
+   * flushed, and newer writes are in later batches. Must be called inside a transaction of the
+   * backing store.
    */
   truncate(firstNeeded: number): OnCommit {
     const end = Math.min(firstNeeded, this.first + MAX_BATCHES_REMOVED);

@@ -119,7 +119,7 @@ export class SortedIndex {
     for (let i = 0, next = 1; i < rows.length; i = next, next += 1) {
       while (next < rows.length && prefixAt(next) === prefixAt(i)) next += 1;
       const group = rows.subarray(i, next);
-      // Keys that differ only in trailing zero bytes stay in one group, so recursion would not end.
+      // Recurse only into a smaller group: keys that differ only in trailing zero bytes never split.
       if (group.length > SMALL_GROUP_ROWS && group.length < rows.length) this.#sort(group);
       else if (group.length > 1) group.sort((a, b) => this.#compare(a, b));
     }

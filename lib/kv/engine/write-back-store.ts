@@ -14,7 +14,8 @@ export type WriteBackLimits = {
 };
 
 /**
- * The larger a generation is, the more of its rows share a page when they are flushed. This size
+ * A generation is one memtable of a journaled table. The larger it is, the more of its rows share a
+ * page when they are flushed. This size
  * holds all writes between two snapshots of a large database, so they are flushed only once, for
  * the next snapshot.
  */
@@ -49,7 +50,7 @@ export class WriteBackStore implements Tables {
   /** The number of rows to flush, accumulated since the last flush step. */
   #rowsDue = 0;
   /** The latest `flush` callback passed to `transaction`. It runs before the next write-back. */
-  #pendingCallerFlush: (() => undefined) | null = null;
+  #beforeWriteBack: (() => undefined) | null = null;
   #hasFailed = false;
   /** True during a checkpoint, when new writes must stay in memory. */
   #isWriteBackPaused = false;
@@ -77,7 +78,7 @@ export class WriteBackStore implements Tables {
   transaction(work: () => undefined, flush?: () => undefined): void {
     const before = this.#shared.rows;
     this.#write(work);
-    this.#pendingCallerFlush = flush ?? this.#pendingCallerFlush;
+    this.#beforeWriteBack = flush ?? this.#beforeWriteBack;
     if (this.#isWriteBackPaused) return;
     const { rows, bytes } = this.#shared;
     this.#flushSome((rows - before) * FLUSH_RATIO);
@@ -119,8 +120,8 @@ export class WriteBackStore implements Tables {
   }
 
   #writeBack(): void {
-    if (this.#pendingCallerFlush) this.#write(this.#pendingCallerFlush);
-    this.#pendingCallerFlush = null;
+    if (this.#beforeWriteBack) this.#write(this.#beforeWriteBack);
+    this.#beforeWriteBack = null;
     if (this.#shared.rows === 0) return;
     this.#commit(
       [...this.#bufferedTables, ...this.#journaledTables].map((table) => () => table.write()),

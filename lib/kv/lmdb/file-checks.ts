@@ -24,8 +24,7 @@ const PAGE_BYTES_AT = 48;
 const VALID_PAGE_SIZES = [4096, 8192, 16_384, 32_768, 65_536];
 const HEADER_BYTES = 168;
 /**
- * The most that may be missing at the end of a file: far more than one transaction leaves
- * unwritten.
+ * How much shorter than its header claims a file may be. One transaction leaves far less unwritten.
  */
 const MAX_UNWRITTEN_BYTES = 2 ** 32;
 

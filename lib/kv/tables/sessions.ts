@@ -122,7 +122,8 @@ export function findCachedReply({ replies }: KvSession, seq: number): Reply | Er
   // The reply to a txn nests values more deeply than a request may.
   const [reply, rawFields] = [unpackMap(bytes), scanMap(bytes, MESSAGE_DEPTH_MAX)];
   if (typeof reply === 'string' || typeof rawFields === 'string') {
-    throw new TypeError(`cannot decode a cached reply: ${reply}`);
+    const reason = typeof reply === 'string' ? reply : rawFields;
+    throw new TypeError(`cannot decode a cached reply: ${reason}`);
   }
   if (reply['ok'] !== true) return reply as ErrorReply;
   return { ...Object.fromEntries(rawFields), ok: true };

@@ -12,7 +12,10 @@ export class FastGetResult {
 
 const EMPTY = Buffer.alloc(0);
 
-/** Replies are written to chunks of this size. A larger reply gets a chunk of its own. */
+/**
+ * Replies are written to chunks of this size. A larger chunk is allocated if replies need more
+ * space.
+ */
 const CHUNK_BYTES = 32 * 1024;
 /** The maximum size of a fast-path reply, excluding the value. */
 export const REPLY_BYTES_MAX = 96;

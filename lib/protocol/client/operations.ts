@@ -83,8 +83,8 @@ const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, defaultValu
 const LIMIT = { ...STEP_LIMIT, max: 10_000, defaultValue: 1_000, inStep: STEP_LIMIT } as const;
 
 /**
- * The options of every read: the consistency level, the minimum revision, and the nodes with which
- * the client itself confirms the leader's term.
+ * The options of every read: the consistency level, the minimum revision, and, for a quorum read,
+ * the nodes that the client asks to confirm the leader's term.
  */
 export const READ_OPTIONS = {
   read: { type: 'mode', optional: true, defaultValue: 'linearizable' },

@@ -2,7 +2,10 @@ import type { Packr } from 'msgpackr';
 import { msgpackr } from './msgpackr.ts';
 import { Raw } from './raw.ts';
 
-/** The msgpackr encoder, its options and its output memory. Input must come from `ValueValidator`. */
+/**
+ * Configures the msgpackr encoder and manages its output buffer. Input must come from
+ * `ValueValidator`.
+ */
 
 /**
  * A safe integer above 32 bits, to be written as uint64. msgpackr would write it as float64, or as

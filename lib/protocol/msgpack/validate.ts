@@ -46,10 +46,12 @@ export class ValueValidator {
     if (typeof value === 'boolean') return value;
     if (value === null || value === undefined) return null;
     if (typeof value === 'object') return this.#object(value, depth);
-    return typeof value === 'bigint' ? this.#bigint(value) : this.#reject(`a ${typeof value}`);
+    return typeof value === 'bigint'
+      ? this.#bigint(value)
+      : this.#rejectOrNull(`a ${typeof value}`);
   }
 
-  #reject(description: string): null {
+  #rejectOrNull(description: string): null {
     if (this.#isPortable) return null;
     throw new UnsupportedValue(description);
   }
@@ -71,7 +73,7 @@ export class ValueValidator {
   #bigint(value: bigint): unknown {
     if (Number.isSafeInteger(Number(value))) return this.#number(Number(value));
     if (value < -(2n ** 63n) || value >= 2n ** 64n) {
-      return this.#reject('an integer of more than 64 bits');
+      return this.#rejectOrNull('an integer of more than 64 bits');
     }
     if (value < 0n) return value;
     const bytes = Buffer.alloc(9, 0xcf);
@@ -114,13 +116,14 @@ export class ValueValidator {
       return this.#array([value.name, value.message, value.cause], depth);
     }
     if (types.isRegExp(value)) return this.#array([value.source, value.flags], depth);
-    if (typeof value['then'] === 'function') return this.#reject('a promise: is an await missing?');
+    if (typeof value['then'] === 'function')
+      return this.#rejectOrNull('a promise: is an await missing?');
     if (types.isBoxedPrimitive(value)) {
-      return this.#reject(`a boxed ${typeof value.valueOf()}`);
+      return this.#rejectOrNull(`a boxed ${typeof value.valueOf()}`);
     }
     const kind = Object.prototype.toString.call(value).slice(8, -1);
     if (kind !== 'Object' && Object.keys(value).length === 0) {
-      return this.#reject(`an object of type ${kind}, which has no enumerable properties`);
+      return this.#rejectOrNull(`an object of type ${kind}, which has no enumerable properties`);
     }
     return this.#record(value, depth);
   }
@@ -128,7 +131,7 @@ export class ValueValidator {
   #raw(bytes: Uint8Array): unknown {
     // Anything but exactly one value would corrupt the message around it.
     if (!this.#isPortable && valueEnd(bytes, 0) !== bytes.length) {
-      return this.#reject('a Raw that does not contain exactly one msgpack value');
+      return this.#rejectOrNull('a Raw that does not contain exactly one msgpack value');
     }
     this.bytesMax += bytes.length;
     return new Raw(bytes);
@@ -143,7 +146,7 @@ export class ValueValidator {
 
   #date(date: Date): unknown {
     const millis = date.getTime();
-    if (Number.isNaN(millis)) return this.#reject('an invalid date');
+    if (Number.isNaN(millis)) return this.#rejectOrNull('an invalid date');
     const override = timestampOverride(date);
     return override === null ? new Date(millis) : this.#raw(override);
   }

@@ -26,7 +26,7 @@ import type { Applied, Change } from '../../storage/state-machine.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import type { RaftContext } from '../context.ts';
 import { buildMembersReply, createVersionChangeDetector } from '../requests/local-queries.ts';
-import { type SnapshotEvent, transferPeer } from '../snapshots/events.ts';
+import { type SnapshotEvent, snapshotPeerFields } from '../snapshots/events.ts';
 import { PROGRESS_INTERVAL_MS, WatchProgress } from './watch-progress.ts';
 
 /** The minimum interval between two `raft.commit` events. */
@@ -139,7 +139,7 @@ export class EventPublisher {
     if (event.kind === 'failed' || event.kind === 'damaged' || event.kind === 'lost') return;
     const { kind, snapshot } = event;
     const { index, bytes } = snapshot;
-    this.publish('raft.snapshot', { kind, index, bytes, ...transferPeer(event) });
+    this.publish('raft.snapshot', { kind, index, bytes, ...snapshotPeerFields(event) });
   }
 
   #publishIfInstalled(): void {

@@ -14,7 +14,7 @@ export type SnapshotEvent = { readonly inputs: readonly Input[] } & (
 );
 
 /** Returns the sender or recipient of a transferred snapshot, as log or event fields. */
-export function transferPeer(event: SnapshotEvent): { from?: NodeId; to?: NodeId } {
+export function snapshotPeerFields(event: SnapshotEvent): { from?: NodeId; to?: NodeId } {
   if ('from' in event) return { from: event.from };
   return 'to' in event ? { to: event.to } : {};
 }

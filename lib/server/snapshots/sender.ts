@@ -28,7 +28,10 @@ export class SnapshotSender {
   readonly #progress: OutgoingSnapshot;
   #sentOffset = 0;
   #grantedOffset = 0;
-  /** The last resume offset. Every chunk after a gap reports it, but only the first one counts. */
+  /**
+   * The last resume offset. The follower repeats it for every chunk after a gap, but the sender
+   * rewinds once.
+   */
   #resumeOffset: number | null = null;
   #isReading = false;
   #isStopped = false;

@@ -147,8 +147,8 @@ export function isVersionError(reason: unknown): boolean {
 }
 
 /**
- * Checks the cluster version. It is enabled only after every member has reported support for it, it
- * never decreases, and no node uses it before it is committed or without supporting it.
+ * Checks the cluster version. A version is enabled only after every member has reported support for
+ * it. The version never decreases. A node uses only a committed version that it supports.
  */
 export class VersionChecker {
   /** The version that each process of a node supported. The last is that of the current process. */
@@ -212,7 +212,10 @@ export class VersionChecker {
     );
   }
 
-  /** Checks that a node that was rejected as too old does lack a version that is in some log. */
+  /**
+   * Checks that a node is rejected as too old only if some log has a version that it does not
+   * support.
+   */
   checkRejection(id: NodeId): void {
     const supported = this.#supported.get(id)?.at(-1) ?? OLDEST_VERSION;
     invariant(

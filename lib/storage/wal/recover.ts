@@ -204,8 +204,7 @@ function matchSnapshot(
     if (index < base.index) break;
     const snapshot = { index, term };
     if (entryIndex.contains(snapshot)) return { snapshot, isReplaced: false };
-    // A locally created snapshot covers only entries that were in this log, so the log has lost
-    // them.
+    // This node created the snapshot, so the log once held its last entry and has since lost it.
     if (!isReceived) throw lostEntriesError(files.last.path, last, snapshot);
     // A received snapshot may cover entries that this log never had. Ignore it if it is damaged.
     if (!isDamaged) return { snapshot, isReplaced: true };

@@ -34,7 +34,7 @@ import {
 } from './wal-corruption.ts';
 import { diskWith, hard, OWNER } from './wal-fixture.ts';
 
-// These files are malformed although their checksums, where they have any, are correct.
+// These tests use files that are malformed in ways that no checksum detects.
 
 const CORRUPT = { instanceOf: StorageError, code: 'CORRUPT' };
 

@@ -38,7 +38,7 @@ export class PeerProcess {
     return peer;
   }
 
-  /** Simulates a power failure, except that the kernel closes the connections. */
+  /** Kills the process with SIGKILL. The kernel closes its connections. */
   async kill(): Promise<void> {
     const exit = once(this.#child, 'exit');
     this.#child.kill('SIGKILL');

@@ -160,8 +160,8 @@ test('the Raft core uses no clock, randomness, I/O or promises', (t) => {
 
 test('no file consists only of re-exports', (t) => {
   assertNoViolations(t, ({ path, code }) => {
-    // Entry points keep renamed exports in a file of aliases.
-    if (path.endsWith('/deprecated.ts')) return [];
+    // A public entry point and its file of deprecated aliases exist to re-export.
+    if (path === 'streams/index.ts' || path.endsWith('/deprecated.ts')) return [];
     const own = code.replace(/^(?:import|export\s+(?:type\s+)?(?:\*|\{))[^;]*;/gm, '').trim();
     return own === '' ? ['a barrel: import from where it is declared'] : [];
   });

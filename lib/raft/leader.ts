@@ -137,7 +137,7 @@ function checkLogRegression(
   out.reportProtocolError(
     `node ${from} has lost acknowledged entries: its log ends at index ${last.index}, but it ` +
       `acknowledged index ${ackedIndex}. Either it was started from an older copy of its data, ` +
-      'a second process is running from such a copy, or its disk loses writes on power failure. ' +
+      'a second instance is running from such a copy, or its disk loses writes on power failure. ' +
       `Restore the current data directory, or remove node ${from} and add it again with an ` +
       'empty directory',
   );

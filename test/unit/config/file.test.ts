@@ -23,7 +23,10 @@ for (const [name, file] of Object.entries(ENCODINGS)) {
 
 test('a config file in Latin-1 is rejected with the position of the first invalid byte', (t) => {
   const [message = ''] = loadErrors(t, { file: Buffer.from(TEXT, 'latin1') });
-  t.regex(message, /^config file FILE cannot be decoded: line 2 is not UTF-8 \(byte E9, column 16/);
+  t.regex(
+    message,
+    /^config file FILE cannot be decoded: line 2 is not valid UTF-8 \(byte E9, column 16/,
+  );
 });
 
 test('an invalid setting is reported once, whichever encoding the file has', (t) => {
@@ -40,10 +43,10 @@ test('a config file may name a setting by its dotted path', (t) => {
 
 test('a missing config file or a directory is an error, not an empty configuration', (t) => {
   for (const [file, cause] of [
-    [join(directory, 'missing.json'), 'there is no such file or directory'],
+    [join(directory, 'missing.json'), 'no such file or directory'],
     [directory, 'it is a directory'],
   ] as const) {
-    const message = `config file ${file} cannot be read: ${cause}`;
+    const message = `cannot read config file ${file}: ${cause}`;
     t.throws(() => loadConfig({ file }), { instanceOf: ConfigError, message });
   }
 });

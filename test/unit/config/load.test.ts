@@ -244,17 +244,20 @@ testRejections([
   [file('// comment\n{}'), 'FILE is not valid JSON: line 1, column 1'],
   [file('{"data": "a",}'), 'FILE is not valid JSON: column 1'],
   [file(''), 'FILE is not valid JSON: column 1: found the end of the text'],
-  [variable('RAFTMQ_nodes', "[{'id': 1}]"), "invalid JSON: column 3: found ' where a name"],
+  [
+    variable('RAFTMQ_nodes', "[{'id': 1}]"),
+    "invalid JSON: column 3: found ' where a double-quoted name",
+  ],
 ]);
 
 // Unexpanded or badly quoted paths.
 testRejections([
-  [file({ data: 'kept ' }), 'data (in FILE): found "kept ", but it ends with a blank'],
-  [variable('RAFTMQ_DATA', 'kept\r'), 'ends with a carriage return', 'has line ends of Windows'],
-  [variable('RAFTMQ_DATA', '"kept"'), 'it is in quotes, which are taken as part of it'],
+  [file({ data: 'kept ' }), 'data (in FILE): found "kept ", but it ends with a space'],
+  [variable('RAFTMQ_DATA', 'kept\r'), 'ends with a carriage return', 'Windows line endings'],
+  [variable('RAFTMQ_DATA', '"kept"'), 'it includes its surrounding quotes'],
   [file({ data: '~/raftmq' }), '~ is not expanded: use /'],
   [flag('data', '$HOME/x'), '$HOME is not expanded: replace it with its value'],
-  [file('{"data": "C:\\new"}'), 'it holds a line end (U+000A): write a backslash as \\\\'],
+  [file('{"data": "C:\\new"}'), 'it contains a newline (U+000A): write a backslash as \\\\'],
   [flag('data', 'file:///x'), 'it is a URL or a Windows path'],
 ]);
 

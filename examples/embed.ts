@@ -1,5 +1,5 @@
 /**
- * Runs a replicated state machine of your own: the counter, which three nodes agree on, in one process.
+ * Runs a custom state machine, the counter, on a three-node cluster inside one process.
  *
  *     node dist/examples/embed.js
  */
@@ -8,10 +8,10 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'raftmq';
-import { configured, runNode, SILENT } from 'raftmq/node';
+import { createConfig, runNode, SILENT } from 'raftmq/node';
 import { Counter } from './counter.ts';
 
-/** Ports that are free now; held open until all are found, so that each is another one. */
+/** Finds free ports. Each stays open until all are found, so that they are distinct. */
 async function freePorts(count: number): Promise<readonly number[]> {
   const servers = Array.from({ length: count }, () => createServer());
   for (const server of servers) {
@@ -23,28 +23,28 @@ async function freePorts(count: number): Promise<readonly number[]> {
 }
 
 async function main(): Promise<void> {
-  const data = await mkdtemp(join(tmpdir(), 'raftmq-counter-'));
+  const dataDirectory = await mkdtemp(join(tmpdir(), 'raftmq-counter-'));
   const ports = await freePorts(9);
-  const at = (place: number): string => `tcp://127.0.0.1:${ports[place]}`;
+  const endpoint = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
   const nodes = [0, 1, 2].map((i) => ({
     id: i + 1,
-    peer: at(3 * i),
-    client: at(3 * i + 1),
-    events: at(3 * i + 2),
+    peer: endpoint(3 * i),
+    client: endpoint(3 * i + 1),
+    events: endpoint(3 * i + 2),
   }));
-  const config = configured({ cluster: 'counter', data, nodes });
+  const config = createConfig({ cluster: 'counter', data: dataDirectory, nodes });
 
   const running = await Promise.all(
     nodes.map(({ id }) => runNode(config, id, SILENT, async () => new Counter())),
   );
   const client = connect({ endpoints: nodes.map((node) => node.client) });
-  const sums = await Promise.all([1, 2, 3, 4].map((n) => client.request('add', { by: n })));
-  console.log('sums after each of four adds:', sums.map((reply) => reply['sum']).join(', '));
-  console.log('what the cluster agrees on:', (await client.request('sum'))['sum']);
+  const replies = await Promise.all([1, 2, 3, 4].map((n) => client.request('add', { by: n })));
+  console.log('sum after each add:', replies.map((reply) => reply['sum']).join(', '));
+  console.log('final sum:', (await client.request('sum'))['sum']);
 
   await client.close();
   await Promise.all(running.map((node) => node.stop()));
-  await rm(data, { recursive: true });
+  await rm(dataDirectory, { recursive: true });
 }
 
 await main();

@@ -1,18 +1,19 @@
 /**
- * A state machine of your own in the simulator: the counter, clients that ask it, and what they may be told.
+ * Tests a custom state machine in the simulator. It defines the requests that clients send to the
+ * counter, and a model that the replies are checked against.
  *
  *     node dist/examples/simulate.js
  */
 import { fileURLToPath } from 'node:url';
-import { checkLinearizable, type Model, type Subject, simulate } from 'raftmq/sim';
+import { checkLinearizable, type Model, type SystemUnderTest, simulate } from 'raftmq/sim';
 import { Counter } from './counter.ts';
 
-type Ask = { readonly op: 'add'; readonly by: number } | { readonly op: 'sum' };
+type CounterRequest = { readonly op: 'add'; readonly by: number } | { readonly op: 'sum' };
 
-const MODEL: Model<number, Ask, { readonly [member: string]: unknown }> = {
+const MODEL: Model<number, CounterRequest, { readonly [field: string]: unknown }> = {
   init: 0,
-  step: (before, ask, reply) => {
-    const sum = ask.op === 'add' ? before + ask.by : before;
+  step: (before, request, reply) => {
+    const sum = request.op === 'add' ? before + request.by : before;
     return reply === null || reply['sum'] === sum ? sum : null;
   },
   kind: ({ op }) => (op === 'sum' ? 'read' : 'write'),
@@ -22,27 +23,26 @@ const MODEL: Model<number, Ask, { readonly [member: string]: unknown }> = {
   name: (sum) => sum,
 };
 
-/** @param open makes the machine of a server; another one for the tests of raftmq. */
-export function counting(open = () => new Counter()): Subject<Ask> {
+/** @param open Creates the state machine of each node. Tests pass a faulty one here. */
+export function createCounterSystem(open = () => new Counter()): SystemUnderTest<CounterRequest> {
   return {
     openMachine: open,
     asking: () => ({
-      draw: (chance) =>
-        chance.happens(0.5) ? { op: 'sum' } : { op: 'add', by: chance.whole(1, 9) },
+      draw: (prng) => (prng.happens(0.5) ? { op: 'sum' } : { op: 'add', by: prng.integer(1, 9) }),
       learn: () => {},
       isLocal: () => false,
     }),
     checkHistory: ({ operations, committed }) => {
       const { result } = checkLinearizable(operations, MODEL, { committed });
-      return result === 'violated' ? 'the counter is wrong' : null;
+      return result === 'violated' ? 'the counter history is not linearizable' : null;
     },
-    digest: (machine) => (machine instanceof Counter ? `${machine.sum}` : ''),
+    digest: (counter) => (counter instanceof Counter ? `${counter.sum}` : ''),
   };
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const { failed, summary } = await simulate(counting(), { seeds: 5 });
+  const { failed, summary } = await simulate(createCounterSystem(), { seeds: 5 });
   console.log(
-    failed?.whole.violation?.message ?? `${summary['operations']} requests, no broken rule`,
+    failed?.original.violation?.message ?? `${summary['operations']} requests, no violations`,
   );
 }

@@ -1,24 +1,24 @@
 import type { Observable } from 'rxjs';
-import { Applier, type ApplyWorld, type Install } from '../lib/server/applier.ts';
-import type { Decided } from '../lib/server/output-summary.ts';
+import { Applier, type ApplyContext, type SnapshotInstaller } from '../lib/server/applier.ts';
+import type { OutputSummary } from '../lib/server/output-summary.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
-import { effect, station } from './operators/effect.ts';
+import { effect, stage } from './operators/effect.ts';
 
 /**
- * Applies what has become safe to apply, in order, each entry once, a batch at a time.
+ * Applies committed entries in order, exactly once, and emits the results in batches.
  *
- * A snapshot that is installed stands for all entries before it: whatever was to be applied is
- * forgotten, and an empty batch says that the database has jumped.
+ * An installed snapshot replaces all earlier entries. The queued entries are then discarded, and an
+ * empty batch signals that the state has changed.
  *
- * @param install left out if no snapshot ever comes.
+ * @param install installs a snapshot. Omit it if the node does not support snapshots.
  */
-export function applyReleased(
-  world: ApplyWorld,
-  decided$: Observable<Decided>,
-  install?: Install,
+export function applyCommitted(
+  context: ApplyContext,
+  output$: Observable<OutputSummary>,
+  install?: SnapshotInstaller,
 ): Observable<readonly Applied[]> {
-  return station((out) => {
-    const applier = new Applier(world, out, install);
-    return decided$.pipe(effect((decided) => applier.take(decided)));
+  return stage((out) => {
+    const applier = new Applier(context, out, install);
+    return output$.pipe(effect((output) => applier.onOutput(output)));
   });
 }

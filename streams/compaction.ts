@@ -9,35 +9,36 @@ import {
   type Observable,
   tap,
 } from 'rxjs';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { SnapshotContext } from '../lib/server/snapshots/context.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 
 /**
- * Gives back the space of what the core has let go of, once the database is past it: what is yet to
- * be applied is read from the log. One call at a time, the newest is enough.
+ * Deletes the log prefix that the core has discarded, and the snapshots that are no longer needed.
+ * It waits until the state machine has passed that prefix, since unapplied entries are read from
+ * the log. One compaction runs at a time, always to the latest target.
  */
 export function compactLog(
-  { log, machine, store }: Pick<SnapshotContext, 'log' | 'machine' | 'store'>,
-  decided$: Observable<Outcome>,
+  { log, stateMachine, store }: Pick<SnapshotContext, 'log' | 'stateMachine' | 'store'>,
+  output$: Observable<Output>,
   applied$: Observable<readonly Applied[]>,
 ): Observable<never> {
-  let upTo = 0;
-  let done = 0;
-  const isDue = (): boolean => upTo > done && machine.applied >= upTo;
+  let targetIndex = 0;
+  let compactedIndex = 0;
+  const isDue = (): boolean => targetIndex > compactedIndex && stateMachine.applied >= targetIndex;
   const compact = async (): Promise<void> => {
-    const index = upTo;
-    // it may begin earlier: what is given back are whole files
+    const index = targetIndex;
+    // The new base may be below `index`, because only whole segments are deleted.
     const base = await log.compact(index);
-    await store.keepFrom(base.index);
-    done = index;
+    await store.setLogBase(base.index);
+    compactedIndex = index;
   };
-  const noted$ = decided$.pipe(
-    tap(({ compact: given }) => {
-      if (given) upTo = given.index;
+  const target$ = output$.pipe(
+    tap(({ compact: target }) => {
+      if (target) targetIndex = target.index;
     }),
   );
-  return merge(noted$, applied$).pipe(
+  return merge(target$, applied$).pipe(
     filter(isDue),
     exhaustMap(() => from(compact()).pipe(expand(() => (isDue() ? compact() : EMPTY)))),
     ignoreElements(),

@@ -1,22 +1,22 @@
 import { EMPTY, merge, type Observable } from 'rxjs';
-import type { Outcome } from '../lib/raft/output.ts';
-import type { LoopWorld } from '../lib/server/context.ts';
-import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
-import type { Link } from '../lib/transport/network.ts';
+import type { Output } from '../lib/raft/output.ts';
+import type { RaftContext } from '../lib/server/context.ts';
+import type { SnapshotEvent } from '../lib/server/snapshots/events.ts';
+import type { LinkEvent } from '../lib/transport/network.ts';
 import { effect } from './operators/effect.ts';
 
 /** Updates the Raft metrics. Subscribes to nothing if the node does not serve metrics. */
 export function countMetrics(
-  { raftCounts: metrics }: Pick<LoopWorld, 'raftCounts'>,
-  decided$: Observable<Outcome>,
-  link$: Observable<Link>,
-  news$: Observable<SnapshotNews>,
+  { raftMetrics: metrics }: Pick<RaftContext, 'raftMetrics'>,
+  output$: Observable<Output>,
+  link$: Observable<LinkEvent>,
+  snapshotEvent$: Observable<SnapshotEvent>,
 ): Observable<never> {
   if (!metrics) return EMPTY;
   return merge(
-    decided$.pipe(effect((output) => metrics.turned(output))),
-    link$.pipe(effect((link) => metrics.link(link))),
-    news$.pipe(
+    output$.pipe(effect((output) => metrics.onTurn(output))),
+    link$.pipe(effect((link) => metrics.onLink(link))),
+    snapshotEvent$.pipe(
       effect(({ kind }) => {
         metrics.snapshots[kind] += 1;
       }),

@@ -1,71 +1,112 @@
-import { filter, map, type Observable } from 'rxjs';
-import { decodeBeat } from '../lib/protocol/events.ts';
-import { decodeMail, type Mail } from '../lib/protocol/peer/envelope.ts';
+import { filter, map, type Observable, share } from 'rxjs';
+import { decodeHeartbeat, PROGRESS_TOPIC_PREFIX } from '../lib/protocol/events.ts';
+import { decodePeerMessage, type PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
-import type { LoopWorld } from '../lib/server/context.ts';
-import { isAside, type Peers } from '../lib/server/peers/address-book.ts';
-import type { Link } from '../lib/transport/network.ts';
+import type { RaftContext } from '../lib/server/context.ts';
+import { type AddressBook, isAuxiliaryLink } from '../lib/server/peers/address-book.ts';
+import type { TurnFilter } from '../lib/server/turn-filter.ts';
+import type { LinkEvent } from '../lib/transport/network.ts';
 import { rateLimited } from '../lib/util/logger.ts';
-import { bytesIn, readAll } from './operators/from-socket.ts';
+import { fromSocket, totalBytes } from './operators/from-socket.ts';
 
-/**
- * Mail from peers, decoded and checked. What does not belong here (another cluster, another
- * receiver, bytes that are no mail) is told to the operator and has no other effect.
- */
-export function mailFromPeers(world: LoopWorld, peers: Peers): Observable<Mail> {
-  const { network, clock, identity, limits, reporter } = world;
-  const refuse = refusals(world, 'mail.refused');
-  const mailIn = (frames: readonly Buffer[]): Mail | null => {
-    const mail = decodeMail(frames, identity, limits);
-    if (typeof mail === 'string') return refuse(mail);
-    // Whoever introduces itself, or refuses us, need not be one that we know.
-    if (OF_ANYBODY.has(mail.kind)) return mail;
-    const objection = peers.objection(mail.from, mail.incarnation);
-    if (objection !== null) return refuse(objection);
-    if (mail.kind === 'Received')
-      reporter?.chronicle.onMessage(mail.from, mail.message, clock.now());
-    return mail;
-  };
-  return readAll(network.fromPeers, clock, mailIn, bytesIn);
+/** Everything that a node receives from its peers. */
+type Inbound = {
+  readonly peerMessage$: Observable<PeerMessage>;
+  /** The heartbeats that need a turn. Unlike the other streams, this one is not shared. */
+  readonly heartbeat$: Observable<Input>;
+  /** State changes of the links that carry Raft messages. */
+  readonly link$: Observable<LinkEvent>;
+  /** State changes of all links, including the auxiliary ones that only the handshake uses. */
+  readonly anyLink$: Observable<LinkEvent>;
+};
+
+export function receiveFromPeers(
+  context: RaftContext,
+  addressBook: AddressBook,
+  turnFilter: Pick<TurnFilter, 'acceptHeartbeat'>,
+): Inbound {
+  const { clock, network } = context;
+  const peerMessage$ = receivePeerMessages(context, addressBook).pipe(share());
+  const anyLink$ = fromSocket(network.links, clock).pipe(share());
+  // Progress notifications are published only during turns, so while a client is watching keys,
+  // every heartbeat must start a turn.
+  const isWatched = (): boolean => network.listSubscriptions(PROGRESS_TOPIC_PREFIX).length > 0;
+  const heartbeat$ = receiveHeartbeats(context, addressBook).pipe(
+    filter((heartbeat) => turnFilter.acceptHeartbeat(heartbeat) || isWatched()),
+  );
+  return { peerMessage$, heartbeat$, link$: primaryLinks(anyLink$), anyLink$ };
 }
 
-const OF_ANYBODY: ReadonlySet<string> = new Set(['Speaks', 'Belongs', 'Introduction', 'Refused']);
+/**
+ * Emits the decoded messages from peers. A message that is malformed, addressed to another cluster
+ * or node, or sent by an untrusted peer is logged and dropped.
+ */
+export function receivePeerMessages(
+  context: RaftContext,
+  addressBook: AddressBook,
+): Observable<PeerMessage> {
+  const { network, clock, identity, limits, reporter } = context;
+  const drop = createDropLogger(context, 'mail.refused');
+  const decode = (frames: readonly Buffer[]): PeerMessage | null => {
+    const message = decodePeerMessage(frames, identity, limits);
+    if (typeof message === 'string') return drop(message);
+    // Handshake messages may come from nodes that are not known yet.
+    if (HANDSHAKE_KINDS.has(message.kind)) return message;
+    const reason = addressBook.checkSender(message.from, message.incarnation);
+    if (reason !== null) return drop(reason);
+    if (message.kind === 'Received') {
+      reporter?.recentEvents.onMessage(message.from, message.message, clock.now());
+    }
+    return message;
+  };
+  return fromSocket(network.fromPeers, clock, decode, totalBytes);
+}
 
-/** Beats that peers publish for everybody. */
-export function beatsFromPeers(world: LoopWorld, peers: Peers): Observable<Input<'Received'>> {
-  const { network, clock, identity, reporter } = world;
-  const refuse = refusals(world, 'beat.refused');
-  return readAll(network.beats, clock, ([topic, body]): Input<'Received'> | null => {
-    if (!topic || !body) return refuse('a beat has two frames');
-    const beat = decodeBeat(topic, body, identity);
-    if (typeof beat === 'string') return refuse(beat);
-    const objection = peers.objection(beat.from, beat.incarnation);
-    if (objection !== null) return refuse(objection);
-    const { from, heartbeat: message } = beat;
-    reporter?.chronicle.onMessage(from, message, clock.now());
+const HANDSHAKE_KINDS: ReadonlySet<string> = new Set([
+  'Speaks',
+  'Belongs',
+  'Introduction',
+  'Refused',
+]);
+
+/** Emits the heartbeats that trusted peers publish. */
+function receiveHeartbeats(
+  context: RaftContext,
+  addressBook: AddressBook,
+): Observable<Input<'Received'>> {
+  const { network, clock, identity, reporter } = context;
+  const drop = createDropLogger(context, 'beat.refused');
+  return fromSocket(network.heartbeats, clock, ([topic, body]): Input<'Received'> | null => {
+    if (!topic || !body) return drop('a heartbeat must have two frames');
+    const decoded = decodeHeartbeat(topic, body, identity);
+    if (typeof decoded === 'string') return drop(decoded);
+    const reason = addressBook.checkSender(decoded.from, decoded.incarnation);
+    if (reason !== null) return drop(reason);
+    const { from, heartbeat: message } = decoded;
+    reporter?.recentEvents.onMessage(from, message, clock.now());
     return { kind: 'Received', from, message };
   });
 }
 
-export function linksToPeers(link$: Observable<Link>): Observable<Link> {
-  return link$.pipe(filter(({ peer }) => !isAside(peer)));
+export function primaryLinks(link$: Observable<LinkEvent>): Observable<LinkEvent> {
+  return link$.pipe(filter(({ peer }) => !isAuxiliaryLink(peer)));
 }
 
-/** A link that is down may have taken mail with it. */
-export function lostLinks(link$: Observable<Link>): Observable<Input> {
+/** Emits `Unreachable` when a link goes down, because messages on it may have been lost. */
+export function reportUnreachable(link$: Observable<LinkEvent>): Observable<Input> {
   return link$.pipe(
     filter(({ up }) => !up),
     map(({ peer }) => ({ kind: 'Unreachable', peer })),
   );
 }
 
-/** The part of the mail that is for the core. */
-export function received(mail$: Observable<Mail>): Observable<Input> {
-  return mail$.pipe(filter((mail) => mail.kind === 'Received'));
+/** Selects the peer messages that are addressed to the Raft core. */
+export function raftMessages(peerMessage$: Observable<PeerMessage>): Observable<Input> {
+  return peerMessage$.pipe(filter((message) => message.kind === 'Received'));
 }
 
-function refusals(world: LoopWorld, event: string): (reason: string) => null {
-  const logger = rateLimited(world.logger, { by: ['reason'] });
+function createDropLogger(context: RaftContext, event: string): (reason: string) => null {
+  const logger = rateLimited(context.logger, { by: ['reason'] });
   return (reason) => {
     logger.warn(event, { reason });
     return null;

@@ -1,9 +1,9 @@
 import type { Observable } from 'rxjs';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
-import type { LoopWorld, World } from '../lib/server/context.ts';
+import type { NodeContext, RaftContext } from '../lib/server/context.ts';
 import { raftLoop, raftNode } from './node.ts';
-import type { Service } from './service.ts';
+import type { ClientService } from './service.ts';
 
 /** Controls a running pipeline, for callers that do not use RxJS. */
 export type NodeHandle = {
@@ -15,7 +15,7 @@ export type NodeHandle = {
 
 export type NodeListener = {
   /** Called with the output of each Raft turn. */
-  readonly onOutput?: (output: Outcome) => void;
+  readonly onOutput?: (output: Output) => void;
   /** Called when a fatal error has ended the pipeline. */
   readonly onError: (error: unknown) => void;
   /** Called when a graceful shutdown has finished. */
@@ -23,21 +23,25 @@ export type NodeListener = {
 };
 
 /** Starts a node that applies entries and serves clients in the calling thread. */
-export function startNode(boot: RaftState, context: World, listener: NodeListener): NodeHandle {
-  return start(raftNode(boot, context), listener);
+export function startNode(
+  initialState: RaftState,
+  context: NodeContext,
+  listener: NodeListener,
+): NodeHandle {
+  return start(raftNode(initialState, context), listener);
 }
 
 /** Starts a node that applies entries and serves clients through `service`. */
 export function startNodeWithService(
-  boot: RaftState,
-  context: LoopWorld,
-  service: Service,
+  initialState: RaftState,
+  context: RaftContext,
+  service: ClientService,
   listener: NodeListener,
 ): NodeHandle {
-  return start(raftLoop(boot, context, service), listener);
+  return start(raftLoop(initialState, context, service), listener);
 }
 
-function start(node$: Observable<Outcome>, listener: NodeListener): NodeHandle {
+function start(node$: Observable<Output>, listener: NodeListener): NodeHandle {
   const { onOutput, onError, onComplete } = listener;
   const subscription = node$.subscribe({
     ...(onOutput && { next: onOutput }),

@@ -1,58 +1,71 @@
 import { mergeMap, type Observable, type OperatorFunction } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
 import { recordBytes } from '../lib/raft/log/entry.ts';
-import type { Outcome } from '../lib/raft/output.ts';
-import type { LoopWorld } from '../lib/server/context.ts';
+import type { Output } from '../lib/raft/output.ts';
+import type { RaftContext } from '../lib/server/context.ts';
 import type { LogStore } from '../lib/storage/log-store.ts';
 import { batchMap } from './operators/batch-map.ts';
 
 declare const durable: unique symbol;
 
-/** Proof that `T`, and everything decided before it, would survive a crash. Minted only here. */
+/** Marks that `T`, and every output before it, survives a crash. Only `groupCommit` creates it. */
 export type Durable<T> = T & { readonly [durable]: true };
 
-/** Bounded by what peers and clients may have in flight; far below this in any real trouble. */
+/**
+ * A safety limit on the outputs that wait for a sync. The in-flight limits of peers and clients
+ * keep the actual number far lower.
+ */
 const PENDING_MAX = 65_536;
 /**
- * Written and synced at a time: more gains nothing, holds up the loop, and would need larger segments of
- * the log than those that are made in advance.
+ * The maximum size of one write and fsync. A larger one would be no more efficient, would block the
+ * event loop, and would not fit in a preallocated log segment.
  */
 const BATCH_BYTES_MAX = 4 << 20;
 
 /**
- * Turns decisions into durable decisions, in order: one sync covers all that waited for the last.
+ * Persists outputs in order. One fsync covers all the outputs that arrived during the previous one.
  *
- * @throws {StorageError} through the stream, once and for all: a node that could not sync must
- *   not guess what the disk holds. It stops, and recovers by reading its log back.
+ * @throws {StorageError} as a stream error, without retrying. After a failed fsync the contents of
+ * the disk are unknown, so the node stops and recovers from its log when it restarts.
  */
 export function groupCommit(
   log: LogStore,
-  { clock, raftCounts }: Pick<LoopWorld, 'clock' | 'raftCounts'>,
-): OperatorFunction<Outcome, readonly Durable<Outcome>[]> {
+  { clock, raftMetrics }: Pick<RaftContext, 'clock' | 'raftMetrics'>,
+): OperatorFunction<Output, readonly Durable<Output>[]> {
   return batchMap(
-    (outcomes: readonly Outcome[]) => {
-      const proven = outcomes as readonly Durable<Outcome>[];
-      const writes = outcomes.map(({ write }) => write).filter((write) => write !== null);
-      if (writes.length === 0) return proven;
-      const begunAt = clock.now();
-      const settled = (): typeof proven => {
-        raftCounts?.syncs.add(clock.now() - begunAt);
-        return proven;
+    (outputs: readonly Output[]) => {
+      const durableOutputs = outputs as readonly Durable<Output>[];
+      const writes = outputs.map(({ write }) => write).filter((write) => write !== null);
+      if (writes.length === 0) return durableOutputs;
+      const startedAt = clock.now();
+      const onSynced = (): typeof durableOutputs => {
+        raftMetrics?.syncs.add(clock.now() - startedAt);
+        return durableOutputs;
       };
-      return log.commit(writes)?.then(settled) ?? settled();
+      return log.commit(writes)?.then(onSynced) ?? onSynced();
     },
     PENDING_MAX,
-    { weightOf: bytesOf, weightMax: BATCH_BYTES_MAX },
+    { weightOf: writeBytes, weightMax: BATCH_BYTES_MAX },
   );
 }
 
-function bytesOf({ write }: Outcome): number {
+function writeBytes({ write }: Output): number {
   return write === null ? 0 : recordBytes(write.entries);
 }
 
-/** The receipts of what has become durable: the core counts its own disk by them. */
-export function receipts(durable$: Observable<readonly Durable<Outcome>[]>): Observable<Input> {
+/**
+ * Emits `LogPersisted` for each durable write, so that the core knows how much of its log is on
+ * disk.
+ */
+export function acknowledgeWrites(
+  durable$: Observable<readonly Durable<Output>[]>,
+): Observable<Input> {
   return durable$.pipe(
-    mergeMap((outcomes) => outcomes.flatMap(({ write }) => (write ? [write.receipt] : []))),
+    mergeMap((outputs) => outputs.flatMap(({ write }) => (write ? [write.onPersisted] : []))),
   );
+}
+
+/** Returns true if an output has a write, or has messages that must wait for earlier writes. */
+export function needsSync({ write, messagesAfterSync }: Output): boolean {
+  return write !== null || messagesAfterSync.length > 0;
 }

@@ -1,84 +1,92 @@
 import { finalize, merge, type Observable } from 'rxjs';
-import type { Mail } from '../lib/protocol/peer/envelope.ts';
+import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
-import type { ServiceWorld } from '../lib/server/context.ts';
-import type { Decided } from '../lib/server/output-summary.ts';
-import { Desk } from '../lib/server/requests/request-handler.ts';
-import type { DeskWorld } from '../lib/server/requests/responder.ts';
+import type { ServiceContext } from '../lib/server/context.ts';
+import type { OutputSummary } from '../lib/server/output-summary.ts';
+import { RequestHandler } from '../lib/server/requests/request-handler.ts';
+import type { RequestContext } from '../lib/server/requests/responder.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
-import type { Link } from '../lib/transport/network.ts';
-import { effect, station } from './operators/effect.ts';
+import type { LinkEvent } from '../lib/transport/network.ts';
+import { effect, stage } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
-import { bytesIn, readAll } from './operators/from-socket.ts';
+import { fromSocket, totalBytes } from './operators/from-socket.ts';
 
-/** How exactly deadlines of requests are kept, in ms. */
-const CLOCK_TICK_MS = 50;
-/** How long a node that leaves waits for what is under way, in ms. */
-const FAREWELL_MS = 2000;
-/** How long it goes on refusing what clients had sent before they knew, in ms. */
-const STRAGGLERS_MS = 250;
+/** The interval at which request deadlines are checked. */
+const DEADLINE_CHECK_INTERVAL_MS = 50;
+/** During a shutdown, the node waits this long for pending requests to finish. */
+const DRAIN_TIMEOUT_MS = 2000;
+/**
+ * After draining, the node keeps rejecting late requests for up to this long, so they get a reply.
+ */
+const LINGER_MS = 250;
 
 /**
- * Serves clients: requests in, inputs for the core out, replies sent as a side effect. Completes
- * when the node was asked to leave and nobody waits for an answer any more.
+ * Serves client requests. Emits inputs for the Raft core, and sends replies as a side effect.
+ * Completes when a shutdown has been requested and no request is pending.
  */
-export function serve(
-  world: ServiceWorld,
-  mail$: Observable<Mail>,
-  link$: Observable<Link>,
-  decided$: Observable<Decided>,
+export function serveRequests(
+  context: ServiceContext,
+  peerMessage$: Observable<PeerMessage>,
+  link$: Observable<LinkEvent>,
+  output$: Observable<OutputSummary>,
   applied$: Observable<readonly Applied[]>,
-  snapshotter: DeskWorld['snapshotter'],
+  snapshotter: RequestContext['snapshotter'],
 ): Observable<Input> {
-  return station((out) => {
-    const desk = new Desk(world, { submit: (input) => out.next(input), snapshotter });
-    const { network, clock } = world;
-    const message$ = readAll(network.fromClients, clock, undefined, (one) => bytesIn(one.frames));
-    let leaveAt = Number.POSITIVE_INFINITY;
-    let doneAt = Number.POSITIVE_INFINITY;
+  return stage((out) => {
+    const handler = new RequestHandler(context, {
+      submit: (input) => out.next(input),
+      snapshotter,
+    });
+    const { network, clock } = context;
+    const clientMessage$ = fromSocket(network.fromClients, clock, undefined, (message) =>
+      totalBytes(message.frames),
+    );
+    let shutdownAt = Number.POSITIVE_INFINITY;
+    let drainedAt = Number.POSITIVE_INFINITY;
+    /** True if no client message has arrived since the last tick or the start of the shutdown. */
     let isQuiet = true;
 
-    /** The clock ticks while somebody waits: a node that nobody asks sleeps as long as Raft lets it. */
-    const wake = (): void => {
-      const isLeaving = leaveAt < Number.POSITIVE_INFINITY;
-      if (timer.isPending || (desk.isDone && !desk.isHeld && !isLeaving)) return;
-      timer.start(CLOCK_TICK_MS);
+    /** Ticks only while requests are waiting or during a shutdown, to save idle CPU time. */
+    const scheduleTick = (): void => {
+      const isShuttingDown = shutdownAt < Number.POSITIVE_INFINITY;
+      if (timer.isPending || (handler.isIdle && !handler.hasBacklog && !isShuttingDown)) return;
+      timer.start(DEADLINE_CHECK_INTERVAL_MS);
     };
     const tick = (): void => {
       const now = clock.now();
-      desk.onTime();
-      if (now >= leaveAt + FAREWELL_MS) desk.giveUp();
-      desk.flush();
-      if (leaveAt <= now && desk.isDone) {
-        doneAt = Math.min(doneAt, now);
-        if (isQuiet || now >= doneAt + STRAGGLERS_MS) return out.complete();
+      handler.onTick();
+      if (now >= shutdownAt + DRAIN_TIMEOUT_MS) handler.failAll();
+      handler.flush();
+      if (shutdownAt <= now && handler.isIdle) {
+        drainedAt = Math.min(drainedAt, now);
+        if (isQuiet || now >= drainedAt + LINGER_MS) return out.complete();
       }
       isQuiet = true;
-      wake();
+      scheduleTick();
     };
     const timer = new Timer(clock, tick);
-    const on = <T>(source$: Observable<T>, act: (value: T) => void): Observable<never> =>
+    const handle = <T>(source$: Observable<T>, action: (value: T) => void): Observable<never> =>
       source$.pipe(
         effect((value) => {
-          act(value);
-          desk.flush();
-          wake();
+          action(value);
+          handler.flush();
+          scheduleTick();
         }),
       );
 
     return merge(
-      on(decided$, (decided) => desk.onDecided(decided)),
-      on(applied$, (batch) => desk.onApplied(batch)),
-      on(message$, (message) => {
+      handle(output$, (output) => handler.onOutput(output)),
+      handle(applied$, (batch) => handler.onApplied(batch)),
+      handle(clientMessage$, (message) => {
         isQuiet = false;
-        desk.onMessage(message);
+        handler.onClientMessage(message);
       }),
-      on(mail$, (mail) => desk.onMail(mail)),
-      on(link$, (link) => desk.onLink(link)),
-      on(fromShutdown(world.shutdown), () => {
-        desk.close();
-        leaveAt = clock.now();
+      handle(peerMessage$, (message) => handler.onPeerMessage(message)),
+      handle(link$, (link) => handler.onLink(link)),
+      handle(fromShutdown(context.shutdown), () => {
+        handler.close();
+        shutdownAt = clock.now();
         isQuiet = true;
       }),
     ).pipe(finalize(() => timer.stop()));

@@ -3,177 +3,254 @@ import { join } from 'node:path';
 import type { Observable } from 'rxjs';
 import type { Config } from '../config/schema.ts';
 import type { FlightRecorder } from '../lib/diagnostics/recorder/recorder.ts';
-import { versionOf } from '../lib/raft/membership/cluster-version.ts';
-import type { Outcome } from '../lib/raft/output.ts';
-import type { View } from '../lib/raft/state/status.ts';
-import type { NodeId } from '../lib/raft/types.ts';
-import { bootState, type Ground, recoverFiles, snapshotsOf, startOf } from '../lib/server/boot.ts';
-import { realClock } from '../lib/server/clock.ts';
-import type { LoopWorld, Places } from '../lib/server/context.ts';
-import { livePage } from '../lib/server/dashboard/assets.ts';
-import { pageDoor } from '../lib/server/dashboard/auth.ts';
-import { Chronicle } from '../lib/server/dashboard/recent-events.ts';
-import { Reporter } from '../lib/server/dashboard/reporter.ts';
-import { NodeSite } from '../lib/server/http/admin-server.ts';
-import { Keys } from '../lib/server/keyring-watcher.ts';
-import { limitsOf } from '../lib/server/limits.ts';
-import type { OpenMachine } from '../lib/server/open-state-machine.ts';
+import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
+import type { Output } from '../lib/raft/output.ts';
+import type { RaftStatus } from '../lib/raft/state/status.ts';
+import type { Member, NodeId } from '../lib/raft/types.ts';
 import {
-  FOUNDER,
-  foundersFor,
+  createInitialState,
+  createSnapshotOptions,
+  createStartOptions,
+  type NodeSetup,
+  recoverFiles,
+} from '../lib/server/boot.ts';
+import { realClock } from '../lib/server/clock.ts';
+import type { Endpoints, RaftContext } from '../lib/server/context.ts';
+import { createLazyDashboard } from '../lib/server/dashboard/assets.ts';
+import { createDashboardAuth } from '../lib/server/dashboard/auth.ts';
+import { RecentEvents } from '../lib/server/dashboard/recent-events.ts';
+import { Reporter } from '../lib/server/dashboard/reporter.ts';
+import { AdminServer } from '../lib/server/http/admin-server.ts';
+import { KeyringWatcher } from '../lib/server/keyring-watcher.ts';
+import { computeLimits } from '../lib/server/limits.ts';
+import type { OpenStateMachine } from '../lib/server/open-state-machine.ts';
+import {
+  createIdentityWriter,
+  findMember,
   hasIdentity,
-  memberIn,
-  noting,
-  type Standing,
-  tellDifference,
-  unknownNode,
+  INITIAL_MEMBER,
+  type JoinOptions,
+  logMemberDifference,
+  resolveInitialMembers,
+  unknownNodeError,
 } from '../lib/server/peers/join-options.ts';
 import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
-import { foundersOf, refuseIfOutdated } from '../lib/storage/data-dir/identity.ts';
-import { dataBeside } from '../lib/storage/data-dir/misplaced.ts';
-import { Closers } from '../lib/util/cleanup-stack.ts';
+import { checkVersionSupported, toInitialMembers } from '../lib/storage/data-dir/identity.ts';
+import { findMisplacedData } from '../lib/storage/data-dir/misplaced.ts';
+import { CleanupStack } from '../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 import type { Logger } from '../lib/util/logger.ts';
 import { version } from '../lib/util/version.ts';
-import { runtimeOf } from './runtimes.ts';
+import { createRuntime, type Runtime } from './runtimes.ts';
 
-export type { OpenMachine } from '../lib/server/open-state-machine.ts';
+export type { OpenStateMachine } from '../lib/server/open-state-machine.ts';
 
-/** A node that runs in this process. */
+/** A node that is running in this process. */
 export type RunningNode = {
   /**
-   * Resolves after `stop`, or when the cluster has removed the node; rejects with what ended it if
-   * it died.
+   * Resolves once the node has shut down, after `stop` or after its removal from the cluster.
+   * Rejects with the cause if the node fails.
    */
-  readonly ended: Promise<void>;
-  /** It waits for a cluster to add it. */
+  readonly closed: Promise<void>;
+  /** True if the node was started in order to join a cluster that had not yet added it. */
   readonly isJoining: boolean;
-  /** Where it listens. */
-  readonly listens: Places;
-  /** Of its data directory. */
+  /** The endpoints on which the node listens. */
+  readonly endpoints: Endpoints;
+  /** The number that identifies the node's data directory. */
   readonly incarnation: number;
-  /** What it last decided, as far as that may be seen; null until its first turn. */
-  view(): View | null;
-  /** Takes nothing new, answers or refuses what is pending, flushes and closes. */
+  /** Returns the node's latest Raft status, or null before its first turn. */
+  status(): RaftStatus | null;
+  /** Shuts down gracefully: rejects new requests, drains pending ones, and closes all resources. */
   stop(): Promise<void>;
+
+  /** @deprecated Use `closed`. */
+  readonly ended: Promise<void>;
+  /** @deprecated Use `endpoints`. */
+  readonly listens: Endpoints;
+  /** @deprecated Use `status`. */
+  view(): RaftStatus | null;
 };
 
 /**
- * Runs one node of a cluster: takes its data directory, recovers log and database, opens the
- * sockets, and runs the loop until it is stopped or dies.
+ * Starts one node of a cluster. Locks its data directory, recovers the log and the state machine,
+ * opens the sockets, and runs until the node is stopped or fails.
  *
- * @param openMachine the key-value database if left out. A function, or the module (its URL) that
- *   exports it as `openMachine`: with the runtime `threaded` it must be a module.
- * @param place where it listens, and whether it is added to a cluster that is there; if left out
- *   the configuration says the first, and the node is one of those that its cluster begins with.
- * @throws {ConfigError} if nothing says where the node listens, or the runtime cannot take the state
- *   machine.
- * @throws {StorageError} if the directory is not ours, or what it holds must not be guessed about.
+ * @param openStateMachine a custom state machine, as a function or as the URL of a module that
+ * exports it as `openStateMachine`. The `threaded` runtime requires a URL. If omitted, the node
+ * runs the built-in key-value database.
+ * @param joinOptions the node's endpoints, and whether it joins an existing cluster. If omitted,
+ * the node is an initial member and takes its endpoints from `config`.
+ * @throws {ConfigError} if the node's endpoints are unknown, or the runtime cannot use the state
+ * machine.
+ * @throws {StorageError} if the data directory belongs to another node or cannot be recovered
+ * safely.
  * @throws {TransportError} if a socket cannot be bound.
  */
 export async function runNode(
   config: Config,
   id: NodeId,
   logger: Logger,
-  openMachine: OpenMachine | URL | null = null,
-  place: Partial<Standing> = {},
+  openStateMachine: OpenStateMachine | URL | null = null,
+  joinOptions: Partial<JoinOptions> = {},
 ): Promise<RunningNode> {
-  if (config.runtime === 'threaded' && typeof openMachine === 'function') {
+  if (config.runtime === 'threaded' && typeof openStateMachine === 'function') {
     throw new ConfigError([
-      'runtime: threaded cannot take a state machine that is a function of this thread: give the URL of a module that exports it as openMachine, or choose async',
+      'runtime: the threaded runtime cannot pass a function to its worker thread; pass the URL ' +
+        'of a module that exports openStateMachine, or use the async runtime',
     ]);
   }
-  const opened = new Closers();
+  const cleanup = new CleanupStack();
+  const options = {
+    config,
+    id,
+    logger,
+    customStateMachine: openStateMachine,
+    joinOptions: { ...INITIAL_MEMBER, ...joinOptions },
+  };
   try {
-    return await start(config, id, logger, openMachine, { ...FOUNDER, ...place }, opened);
+    return await start(options, cleanup);
   } catch (reason) {
-    // What was opened before the failure must not outlive it: a supervisor will try again.
-    return await opened.closeAfter(reason);
+    // Release everything that was opened, so that a supervisor can try again.
+    return await cleanup.closeAndRethrow(reason);
   }
 }
 
-async function start(
-  config: Config,
-  id: NodeId,
-  operator: Logger,
-  openMachine: OpenMachine | URL | null,
-  place: Standing,
-  opened: Closers,
-): Promise<RunningNode> {
-  const chronicle = new Chronicle();
-  const { cluster, nodes, clusterVersion: speaks } = config;
-  const known = nodes.find((node) => node.id === id);
-  const site = known?.http === undefined ? null : new NodeSite(known.http, chronicle);
-  const logger = chronicle.listenTo(operator);
-  const keys = Keys.read(config, logger);
-  const path = join(config.data, `${id}`);
-  if (!known && !place.listens && !hasIdentity(path)) throw unknownNode(config, id);
-  const joins = place.isJoining ? place.listens : null;
-  const applicant = { cluster, node: id, members: foundersOf(nodes), joins, version: speaks };
-  const directory = opened.add(await openDataDirectory(path, applicant));
-  await site?.open(directory, logger, opened);
-  const { incarnation, history, origin } = directory;
-  const self = { cluster, node: id, incarnation, history, origin };
-  const identity = { ...self, version: speaks, run: newRun() };
-  const ground = { config, identity, logger, directory, machine: openMachine, keys };
-  const runtime = runtimeOf(ground);
-  const recovered = await recoverFiles(ground, runtime.openMachine);
-  opened.add(recovered.log.store);
-  opened.add(recovered.machine);
-  const founders = await foundersFor(place, directory, recovered.log.last.index);
-  const boot = bootState({ id, founders, isNew: directory.isNew, ...startOf(config) }, recovered);
-  refuseIfOutdated(directory.path, versionOf(boot.configuration), speaks);
-  const { members } = boot.configuration;
-  const listens = place.listens ?? known ?? memberIn(members, id) ?? directory.listens;
-  if (!listens) throw unknownNode(config, id);
-  tellDifference(nodes, members, logger);
-  const { peer, client, events } = listens;
-  const places = { peer, client, events };
-  const recorder = await startRecorder(ground, opened);
+type NodeOptions = Pick<NodeSetup, 'config' | 'logger' | 'customStateMachine'> & {
+  readonly id: NodeId;
+  readonly joinOptions: JoinOptions;
+};
+
+async function start(options: NodeOptions, cleanup: CleanupStack): Promise<RunningNode> {
+  const { config, id, joinOptions } = options;
+  const recentEvents = new RecentEvents();
+  const http = config.nodes.find((node) => node.id === id)?.http;
+  const adminServer = http === undefined ? null : new AdminServer(http, recentEvents);
+  const logger = recentEvents.wrapLogger(options.logger);
+  const setup = await openSetup({ ...options, logger }, cleanup);
+  const { directory, identity, keyringWatcher } = setup;
+  // The admin server opens before recovery, so that health checks get a reply in the meantime.
+  await adminServer?.open(directory, logger, cleanup);
+
+  const runtime = createRuntime(setup);
+  const { recovered, initialState } = await recover(setup, runtime, joinOptions, cleanup);
+  const { members } = initialState.configuration;
+  const endpoints = resolveEndpoints(options, members, directory);
+  logMemberDifference(config.nodes, members, logger);
+
+  const recorder = await startRecorder(setup, cleanup);
   const shutdown = new ShutdownSignal();
   const common = {
     clock: realClock,
     log: recovered.log.store,
-    ...snapshotsOf(config, recovered),
+    ...createSnapshotOptions(config, recovered),
     logger,
     recorder,
-    reporter: new Reporter(chronicle),
-    page: pageDoor(known?.http, places, keys),
+    reporter: new Reporter(recentEvents),
+    page: createDashboardAuth(http, endpoints, keyringWatcher),
     identity,
-    listens: places,
-    configured: nodes,
-    limits: limitsOf(config),
-    accessCounts: keys?.access.counts,
-    ...site?.counted,
+    endpoints,
+    configuredNodes: config.nodes,
+    limits: computeLimits(config),
+    accessMetrics: keyringWatcher?.access.counts,
+    ...adminServer?.metrics,
     version: version(),
     startedAt: realClock.now(),
     shutdown,
-    isJoining: place.isJoining && (place.wasRemoved || !memberIn(members, id)),
-    note: noting(directory, logger, () => shutdown.request()),
+    isJoining: joinOptions.isJoining && (joinOptions.wasRemoved || !findMember(members, id)),
+    persistIdentity: createIdentityWriter(directory, logger, () => shutdown.request()),
   };
-  if (keys) opened.add(keys);
-  const { world, run } = await runtime.open(common, opened);
-  const { last, term } = boot.view;
-  const { path: data, isNew } = directory;
-  logger.info('node.start', { version: world.version, ...places, term, last, data, isNew });
-  const beside = isNew ? dataBeside(data, { cluster, node: id }) : null;
-  if (beside !== null) logger.warn('data.beside', { path: beside });
-  site?.begin(world, opened.add(livePage(world, config, keys)).routes);
-  return supervise(run(boot), world, shutdown, opened);
+  if (keyringWatcher) cleanup.add(keyringWatcher);
+  const { context, run } = await runtime.open(common, cleanup);
+  logStart(setup, context, initialState.status);
+  if (adminServer) {
+    const dashboard = cleanup.add(createLazyDashboard(context, config, keyringWatcher));
+    adminServer.attach(context, dashboard.routes);
+  }
+  return supervise(run(initialState), context, shutdown, cleanup);
 }
 
-/** The moment of the start, and a little chance: two starts may fall into one millisecond. */
-function newRun(): number {
-  return realClock.wall() * RUNS_IN_MS + randomInt(RUNS_IN_MS);
+/** Loads the keyring, and opens the data directory, which determines the node's identity. */
+async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<NodeSetup> {
+  const { config, id, logger, customStateMachine, joinOptions } = options;
+  const { cluster, nodes, clusterVersion: maxVersion } = config;
+  const keyringWatcher = KeyringWatcher.read(config, logger);
+  const path = join(config.data, `${id}`);
+  const isConfigured = nodes.some((node) => node.id === id);
+  if (!isConfigured && !joinOptions.listens && !hasIdentity(path)) {
+    throw unknownNodeError(config, id);
+  }
+  const expectedIdentity = {
+    cluster,
+    node: id,
+    members: toInitialMembers(nodes),
+    joinEndpoints: joinOptions.isJoining ? joinOptions.listens : null,
+    version: maxVersion,
+  };
+  const directory = cleanup.add(await openDataDirectory(path, expectedIdentity));
+  const { incarnation, history: clusterId, origin } = directory;
+  const self = { cluster, node: id, incarnation, clusterId, origin };
+  const identity = { ...self, version: maxVersion, processId: createProcessId() };
+  return { config, identity, logger, directory, customStateMachine, keyringWatcher };
 }
 
-const RUNS_IN_MS = 1024;
+/** Recovers the log, snapshots and state machine, and creates the Raft state from them. */
+async function recover(
+  setup: NodeSetup,
+  runtime: Runtime,
+  joinOptions: JoinOptions,
+  cleanup: CleanupStack,
+) {
+  const { config, directory, identity } = setup;
+  const recovered = await recoverFiles(setup, runtime.openStateMachine);
+  cleanup.add(recovered.log.store);
+  cleanup.add(recovered.stateMachine);
+  const lastIndex = recovered.log.last.index;
+  const initialMembers = await resolveInitialMembers(joinOptions, directory, lastIndex);
+  const initialState = createInitialState(
+    { id: identity.node, initialMembers, isNew: directory.isNew, ...createStartOptions(config) },
+    recovered,
+  );
+  const clusterVersion = enabledVersion(initialState.configuration);
+  checkVersionSupported(directory.path, clusterVersion, config.clusterVersion);
+  return { recovered, initialState };
+}
 
-/** The flight recorder, if the configuration wants one and its files can be made. */
+/** Takes the endpoints from the join options, the configuration, the log or the data directory. */
+function resolveEndpoints(
+  { config, id, joinOptions }: NodeOptions,
+  members: readonly Member[],
+  directory: NodeSetup['directory'],
+): Endpoints {
+  const configured = config.nodes.find((node) => node.id === id);
+  const source = joinOptions.listens ?? configured ?? findMember(members, id) ?? directory.listens;
+  if (!source) throw unknownNodeError(config, id);
+  const { peer, client, events } = source;
+  return { peer, client, events };
+}
+
+/** Logs the start, and warns if a new data directory seems to be the result of a wrong path. */
+function logStart(
+  { directory: { path: data, isNew }, identity: { cluster, node }, logger }: NodeSetup,
+  { version, endpoints }: RaftContext,
+  { term, last }: RaftStatus,
+): void {
+  logger.info('node.start', { version, ...endpoints, term, last, data, isNew });
+  const misplacedPath = isNew ? findMisplacedData(data, { cluster, node }) : null;
+  if (misplacedPath !== null) logger.warn('data.beside', { path: misplacedPath });
+}
+
+/** Combines the start time with a random number, as two starts can fall in the same millisecond. */
+function createProcessId(): number {
+  return realClock.wall() * PROCESS_IDS_PER_MS + randomInt(PROCESS_IDS_PER_MS);
+}
+
+const PROCESS_IDS_PER_MS = 1024;
+
+/** Opens the flight recorder. Returns null if it is disabled or its files cannot be created. */
 async function startRecorder(
-  { config: { record }, directory: { flightPath: path }, identity: owner, logger }: Ground,
-  opened: Closers,
+  { config: { record }, directory: { flightPath: path }, identity: owner, logger }: NodeSetup,
+  cleanup: CleanupStack,
 ): Promise<FlightRecorder | null> {
   if (record.bytes === 0) return null;
   const { openRecorder } = await import('../lib/diagnostics/recorder/recorder.ts');
@@ -181,33 +258,40 @@ async function startRecorder(
   const recorder = await openRecorder(path, record.bytes, options);
   if (!recorder) return null;
   logger.info('record.start', { path, bytes: record.bytes });
-  return opened.add(recorder);
+  return cleanup.add(recorder);
 }
 
-/** Runs the loop; whatever ends it, everything is closed before `ended` settles. */
+/** Runs the pipeline. However it ends, all resources are closed before `closed` settles. */
 function supervise(
-  node$: Observable<Outcome>,
-  world: LoopWorld,
+  node$: Observable<Output>,
+  context: RaftContext,
   shutdown: ShutdownSignal,
-  opened: Closers,
+  cleanup: CleanupStack,
 ): RunningNode {
-  let view: View | null = null;
-  const looped = node$.forEach((outcome) => {
-    view = outcome.view;
+  let status: RaftStatus | null = null;
+  const finished = node$.forEach((output) => {
+    status = output.status;
   });
-  const ended = looped.then(
-    () => opened.close(),
-    (reason: unknown) => opened.closeAfter(reason),
+  const closed = finished.then(
+    () => cleanup.close(),
+    (reason: unknown) => cleanup.closeAndRethrow(reason),
   );
-  return {
-    ended,
-    isJoining: world.isJoining,
-    listens: world.listens,
-    incarnation: world.identity.incarnation,
-    view: () => view,
+  return withDeprecatedMembers({
+    closed,
+    isJoining: context.isJoining,
+    endpoints: context.endpoints,
+    incarnation: context.identity.incarnation,
+    status: () => status,
     stop: () => {
       shutdown.request();
-      return ended;
+      return closed;
     },
-  };
+  });
+}
+
+/** Sets the deprecated members of a node from the members that replace them. */
+export function withDeprecatedMembers(
+  node: Omit<RunningNode, 'ended' | 'listens' | 'view'>,
+): RunningNode {
+  return { ...node, ended: node.closed, listens: node.endpoints, view: node.status };
 }

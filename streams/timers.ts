@@ -1,42 +1,42 @@
 import { finalize, type Observable } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { Millis } from '../lib/raft/types.ts';
 import type { Clock } from '../lib/server/context.ts';
 import type { PauseDetector } from '../lib/server/pause-detector.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { TurnFilter } from '../lib/server/turn-filter.ts';
-import { effect, station } from './operators/effect.ts';
+import { effect, stage } from './operators/effect.ts';
 
 /**
  * Emits a `Tick` when the core's next deadline is due. Postponing a deadline does not touch the
- * timer: the timer fires early and is restarted without a turn.
+ * timer: the timer fires at the earlier time and is restarted, without emitting a `Tick`.
  */
-export function wakeUps(
+export function scheduleTicks(
   clock: Clock,
-  decided$: Observable<Outcome>,
+  output$: Observable<Output>,
   pauses: Pick<PauseDetector, 'onTimerFired'>,
   turnFilter: Pick<TurnFilter, 'electionDelayMs'>,
 ): Observable<Input> {
-  return station((out) => {
+  return stage((out) => {
     let dueAt = Number.POSITIVE_INFINITY;
     let firesAt = Number.POSITIVE_INFINITY;
 
-    const schedule = (at: Millis, now: Millis): void => {
-      firesAt = at;
-      timer.start(Math.max(0, at - now));
+    const schedule = (time: Millis, now: Millis): void => {
+      firesAt = time;
+      timer.start(Math.max(0, time - now));
     };
 
     const timer = new Timer(clock, () => {
       const now = clock.now();
       pauses.onTimerFired(now - firesAt, now);
       firesAt = Number.POSITIVE_INFINITY;
-      const at = dueAt + turnFilter.electionDelayMs;
-      if (at > now) schedule(at, now);
+      const deadline = dueAt + turnFilter.electionDelayMs;
+      if (deadline > now) schedule(deadline, now);
       else out.next({ kind: 'Tick' });
     });
 
-    return decided$.pipe(
+    return output$.pipe(
       effect(({ wakeAt }) => {
         dueAt = wakeAt;
         if (wakeAt < firesAt) schedule(wakeAt, clock.now());

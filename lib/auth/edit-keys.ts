@@ -1,97 +1,135 @@
 import { constants, copyFileSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Role } from '../protocol/client/operations.ts';
-import { refuse, refuseIf } from '../util/config-errors.ts';
-import { type KeyPair, newKeyPair } from './curve.ts';
+import { throwConfigError, throwConfigErrorIf } from '../util/config-errors.ts';
+import { generateKeyPair, type KeyPair } from './curve.ts';
 import { readKeyFile, writeKeyFile } from './key-file.ts';
-import { CLIENTS, CLUSTER, clientNames, nameProblem, OTHERS, readClient } from './keyring.ts';
+import {
+  CLIENTS_DIRECTORY,
+  CLUSTER_KEY_NAME,
+  listClientNames,
+  ROTATION_KEY_NAMES,
+  readClientFile,
+  validateKeyName,
+} from './keyring.ts';
 
-/** Makes a pair for the cluster, and the directory if there is none. @returns the files. */
-export function makeClusterKeys(directory: string, name: typeof CLUSTER | 'next'): string[] {
+/** Creates a cluster key pair, and the directory if necessary. Returns the paths of the files. */
+export function createClusterKeys(
+  directory: string,
+  name: typeof CLUSTER_KEY_NAME | 'next',
+): string[] {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const path = join(directory, name);
-  const pair = newKeyPair();
-  const metadata = { name: CLUSTER };
+  const pair = generateKeyPair();
+  const metadata = { name: CLUSTER_KEY_NAME };
   const files = [`${path}.key_secret`, `${path}.key`] as const;
-  const found = files.find((file) => existsSync(file));
-  const another = name === CLUSTER ? '; for another one: raftmq keys new --next' : '';
-  refuseIf(!!found && `${found} is there already, and is left as it is${another}`);
-  // a node is a client of others, too
+  const existing = files.find((file) => existsSync(file));
+  const hint =
+    name === CLUSTER_KEY_NAME ? '; to rotate the cluster key, run raftmq keys new --next' : '';
+  throwConfigErrorIf(!!existing && `${existing} already exists and was not overwritten${hint}`);
+  // The file includes server-key because a node also connects to other nodes as a client.
   writeKeyFile(
     files[0],
     { ...pair, metadata: { ...metadata, 'server-key': pair.publicKey } },
-    'Whoever has this file is a node of the cluster, and may do everything.',
+    'Keep this file secret: it identifies a node and grants full access to the cluster.',
   );
   writeKeyFile(files[1], { ...pair, secretKey: null, metadata });
   return [...files];
 }
 
-/** Lets a client in, with the key that it has made itself, or else with a new one, which is written to `here`. */
+/**
+ * Authorizes a client, and returns the paths of the files written. If `publicFile` is given, the
+ * client's public key is read from it. Otherwise a new key pair is written to `outputDirectory`.
+ */
 export function addClient(
   directory: string,
   name: string,
   role: Role,
-  { publicFile, here }: { readonly publicFile: string | null; readonly here: string },
+  {
+    publicFile,
+    outputDirectory,
+  }: { readonly publicFile: string | null; readonly outputDirectory: string },
 ): string[] {
-  refuseIf(nameProblem(name));
-  const known = join(directory, CLIENTS, `${name}.key`);
-  const own = join(here, `${name}.key_secret`);
-  const serverKey = clusterKey(directory);
-  if (existsSync(known)) {
-    const { role: before } = readClient(known);
-    refuse(
-      `${known} is there already, with the role ${before}: write another role into it, or take it away first: raftmq keys remove ${name}`,
+  throwConfigErrorIf(validateKeyName(name));
+  const publicPath = join(directory, CLIENTS_DIRECTORY, `${name}.key`);
+  const secretPath = join(outputDirectory, `${name}.key_secret`);
+  const serverKey = readClusterPublicKey(directory);
+  if (existsSync(publicPath)) {
+    const { role: existingRole } = readClientFile(publicPath);
+    throwConfigError(
+      `${publicPath} already exists with role ${existingRole}: edit the role in that file, ` +
+        `or first run raftmq keys remove ${name}`,
     );
   }
-  const made: KeyPair | null = publicFile === null ? newKeyPair() : null;
-  const publicKey = made?.publicKey ?? readKeyFile(publicFile as string).publicKey;
-  for (const other of clientNames(directory)) {
-    const isSame = readClient(join(directory, CLIENTS, `${other}.key`)).publicKey === publicKey;
-    refuseIf(isSame && `${publicFile} holds the key of ${other}, who may come in already`);
+  const generatedPair: KeyPair | null = publicFile === null ? generateKeyPair() : null;
+  const publicKey = generatedPair?.publicKey ?? readKeyFile(publicFile as string).publicKey;
+  for (const otherName of listClientNames(directory)) {
+    const isDuplicate =
+      readClientFile(join(directory, CLIENTS_DIRECTORY, `${otherName}.key`)).publicKey ===
+      publicKey;
+    throwConfigErrorIf(
+      isDuplicate && `${publicFile} contains the key of ${otherName}, which is already authorized`,
+    );
   }
   const metadata = { name, role };
-  if (made !== null) {
-    const what = `Whoever has this file comes in as ${name}. server-key is the public key of the cluster.`;
-    writeKeyFile(own, { ...made, metadata: { ...metadata, 'server-key': serverKey } }, what);
+  if (generatedPair !== null) {
+    const comment = `This file authenticates the client ${name}. server-key is the cluster's public key.`;
+    writeKeyFile(
+      secretPath,
+      { ...generatedPair, metadata: { ...metadata, 'server-key': serverKey } },
+      comment,
+    );
   }
-  mkdirSync(join(directory, CLIENTS), { recursive: true, mode: 0o700 });
-  writeKeyFile(known, { publicKey, secretKey: null, metadata });
-  return made === null ? [known] : [known, own];
+  mkdirSync(join(directory, CLIENTS_DIRECTORY), { recursive: true, mode: 0o700 });
+  writeKeyFile(publicPath, { publicKey, secretKey: null, metadata });
+  return generatedPair === null ? [publicPath] : [publicPath, secretPath];
 }
 
-function clusterKey(directory: string): string {
-  const files = ['key', 'key_secret'].map((ending) => join(directory, `${CLUSTER}.${ending}`));
+function readClusterPublicKey(directory: string): string {
+  const files = ['key', 'key_secret'].map((extension) =>
+    join(directory, `${CLUSTER_KEY_NAME}.${extension}`),
+  );
   const file = files.find((path) => existsSync(path));
   if (file !== undefined) return readKeyFile(file).publicKey;
-  return refuse(`there is no key of the cluster in ${directory} yet: raftmq keys new`);
+  return throwConfigError(
+    `no cluster key found in ${directory}: run raftmq keys new to create one`,
+  );
 }
 
-/** Takes a client's key away, or a key of the cluster that is not in use. */
+/** Removes a client's key, or the `next` or `previous` cluster key. Returns the deleted paths. */
 export function removeKeys(directory: string, name: string): string[] {
-  const isOther = OTHERS.some((other) => other === name);
-  refuseIf(!isOther && nameProblem(name));
-  const paths = isOther
+  const isRotationKey = ROTATION_KEY_NAMES.some((rotationName) => rotationName === name);
+  throwConfigErrorIf(!isRotationKey && validateKeyName(name));
+  const paths = isRotationKey
     ? [join(directory, `${name}.key_secret`), join(directory, `${name}.key`)]
-    : [join(directory, CLIENTS, `${name}.key`)];
-  const found = paths.filter((path) => existsSync(path));
-  const missing = `there is no key called ${name} in ${directory}; raftmq keys list shows them`;
-  refuseIf(found.length === 0 && missing);
-  for (const path of found) rmSync(path);
-  return found;
+    : [join(directory, CLIENTS_DIRECTORY, `${name}.key`)];
+  const existing = paths.filter((path) => existsSync(path));
+  const notFoundMessage = `no key named ${name} in ${directory}: run raftmq keys list to see the keys`;
+  throwConfigErrorIf(existing.length === 0 && notFoundMessage);
+  for (const path of existing) rmSync(path);
+  return existing;
 }
 
-/** Nodes listen with the next key from their next start on. There is a key at any moment: they may be looking. */
+/**
+ * Makes the `next` key the cluster key, and keeps the old one as `previous`. Each node starts
+ * listening with the new key when it restarts. Running nodes poll the directory, so the cluster key
+ * is replaced atomically and is never missing.
+ */
 export function switchClusterKeys(directory: string): void {
-  const path = (name: string, ending: string): string => join(directory, `${name}.${ending}`);
-  const missing = `there is no next key in ${directory}: raftmq keys new --next makes one`;
-  refuseIf(!existsSync(path('next', 'key_secret')) && missing);
+  const path = (name: string, extension: string): string => join(directory, `${name}.${extension}`);
+  const notFoundMessage = `no next key found in ${directory}: run raftmq keys new --next to create one`;
+  throwConfigErrorIf(!existsSync(path('next', 'key_secret')) && notFoundMessage);
   const previous = path('previous', 'key_secret');
-  const remedy = 'once no node needs it, raftmq keys remove previous';
-  refuseIf(existsSync(previous) && `${previous} is still there: ${remedy}`);
-  for (const ending of ['key_secret', 'key']) {
-    if (!existsSync(path('next', ending))) continue;
-    if (existsSync(path(CLUSTER, ending)))
-      copyFileSync(path(CLUSTER, ending), path('previous', ending), constants.COPYFILE_EXCL);
-    renameSync(path('next', ending), path(CLUSTER, ending));
+  const remedy = 'when no node needs it any longer, run raftmq keys remove previous';
+  throwConfigErrorIf(existsSync(previous) && `${previous} still exists: ${remedy}`);
+  for (const extension of ['key_secret', 'key']) {
+    if (!existsSync(path('next', extension))) continue;
+    if (existsSync(path(CLUSTER_KEY_NAME, extension)))
+      copyFileSync(
+        path(CLUSTER_KEY_NAME, extension),
+        path('previous', extension),
+        constants.COPYFILE_EXCL,
+      );
+    renameSync(path('next', extension), path(CLUSTER_KEY_NAME, extension));
   }
 }

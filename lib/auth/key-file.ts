@@ -7,58 +7,71 @@ import {
   type Stats,
   writeFileSync,
 } from 'node:fs';
-import { refuse, refuseIf, refuseUnreadable } from '../util/config-errors.ts';
+import { throwConfigError, throwConfigErrorIf, throwUnreadable } from '../util/config-errors.ts';
 import { decodeText } from '../util/decode.ts';
 import { ConfigError } from '../util/errors.ts';
-import { isKey, type KeyPair, publicKeyOf } from './curve.ts';
+import { derivePublicKey, isValidKey, type KeyPair } from './curve.ts';
 
-/** As CZMQ (`zcert`) and pyzmq have them: NAME.key may be shown to anybody, NAME.key_secret holds the secret too. */
+/**
+ * A certificate in the format of CZMQ (`zcert`) and pyzmq. NAME.key is public, and NAME.key_secret
+ * also contains the secret key.
+ */
 export type KeyFile = {
   readonly publicKey: string;
   readonly secretKey: string | null;
   readonly metadata: { readonly [name: string]: string };
 };
 
-/** What is thrown names the file and the remedy, and never holds a part of a secret key. */
+/**
+ * Reads and validates a key file.
+ * @throws {ConfigError} that names the file and the remedy, and never quotes a secret key.
+ */
 export function readKeyFile(path: string): KeyFile {
-  const decoded = decodeText(bytesOf(path));
-  if ('problem' in decoded) refuse(`${path}: ${decoded.problem}`);
-  const { 'public-key': named, 'secret-key': secretKey, ...metadata } = read(path, decoded.text);
+  const decoded = decodeText(readBoundedFile(path));
+  if ('problem' in decoded) throwConfigError(`${path}: ${decoded.problem}`);
+  const {
+    'public-key': declaredKey,
+    'secret-key': secretKey,
+    ...metadata
+  } = parseEntries(path, decoded.text);
   const publicKey =
-    (secretKey === undefined ? named : publicKeyOf(secretKey)) ??
-    refuse(`${path} is no key file: there is no public-key = "…" in it`);
-  const remedy = 'take the file as it was made';
-  const isOfTwo = named !== undefined && named !== publicKey;
-  refuseIf(isOfTwo && `${path}: its public-key and its secret-key are of two pairs: ${remedy}`);
+    (secretKey === undefined ? declaredKey : derivePublicKey(secretKey)) ??
+    throwConfigError(`${path} is not a key file: it has no public-key = "…" line`);
+  const remedy = 'restore the original file';
+  const isMismatched = declaredKey !== undefined && declaredKey !== publicKey;
+  throwConfigErrorIf(isMismatched && `${path}: public-key does not match secret-key: ${remedy}`);
   return { publicKey, secretKey: secretKey ?? null, metadata };
 }
 
 export function readSecretFile(path: string): KeyFile & KeyPair {
   const { secretKey, ...file } = readKeyFile(path);
   if (secretKey !== null) return { ...file, secretKey };
-  const whole = existsSync(`${path}_secret`) ? `${path}_secret` : 'the file NAME.key_secret';
-  return refuse(`${path} holds the public half of a key only: ${whole} has both`);
+  const secretPath = existsSync(`${path}_secret`)
+    ? `${path}_secret`
+    : 'the matching NAME.key_secret file';
+  return throwConfigError(`${path} contains only a public key: use ${secretPath}`);
 }
 
-const BYTES_MAX = 64 * 1024;
+const FILE_BYTES_MAX = 64 * 1024;
 
-function bytesOf(path: string): Buffer {
+function readBoundedFile(path: string): Buffer {
   let file: number | null = null;
   try {
     file = openSync(path, 'r');
     const stats = fstatSync(file);
-    const isLarge = stats.isFile() && stats.size > BYTES_MAX;
-    refuseIf(isLarge && `${path} is no key file: it has ${stats.size} bytes`);
-    const bytes = readAtMost(file, BYTES_MAX + 1);
+    const isTooLarge = stats.isFile() && stats.size > FILE_BYTES_MAX;
+    throwConfigErrorIf(isTooLarge && `${path} is not a key file: it has ${stats.size} bytes`);
+    const bytes = readAtMost(file, FILE_BYTES_MAX + 1);
     // A pipe or a device does not report its size.
-    refuseIf(
-      bytes.length > BYTES_MAX && `${path} is not a key file: it has more than ${BYTES_MAX} bytes`,
+    throwConfigErrorIf(
+      bytes.length > FILE_BYTES_MAX &&
+        `${path} is not a key file: it has more than ${FILE_BYTES_MAX} bytes`,
     );
-    refuseIf(stats.isFile() && rightsProblem(path, stats, holdsSecret(bytes)));
+    throwConfigErrorIf(stats.isFile() && checkPermissions(path, stats, containsSecretKey(bytes)));
     return bytes;
-  } catch (reason) {
-    if (reason instanceof ConfigError) throw reason;
-    return refuseUnreadable(path, reason);
+  } catch (error) {
+    if (error instanceof ConfigError) throw error;
+    return throwUnreadable(path, error);
   } finally {
     if (file !== null) closeSync(file);
   }
@@ -75,74 +88,88 @@ function readAtMost(file: number, length: number): Buffer {
   return bytes.subarray(0, filled);
 }
 
-/** By its content, whatever it is called and however it is encoded. */
-function holdsSecret(bytes: Buffer): boolean {
+/** Detects a secret key by content, so the file's name and text encoding do not matter. */
+function containsSecretKey(bytes: Buffer): boolean {
   return bytes.toString('latin1').replaceAll('\0', '').includes('secret-key');
 }
 
-/** A file of root may be read by a group, as systems that hand out secrets make it. */
-export function rightsProblem(path: string, stats: Stats, isSecret: boolean): string | null {
+/**
+ * Returns an error message if the file's permissions are too open, and otherwise null. A secret
+ * owned by root may be group-readable, because secret managers install files that way.
+ */
+export function checkPermissions(path: string, stats: Stats, isSecret: boolean): string | null {
   if (process.platform === 'win32') return null;
-  const isOfSystem = stats.uid === 0 && process.getuid?.() !== 0;
+  const isOwnedByRoot = stats.uid === 0 && process.getuid?.() !== 0;
   const mode = stats.mode & 0o777;
-  if (isSecret && (mode & (isOfSystem ? 0o037 : 0o077)) !== 0) {
-    return `${path} holds a secret, and others can read it: chmod 600 ${inShell(path)}`;
+  if (isSecret && (mode & (isOwnedByRoot ? 0o037 : 0o077)) !== 0) {
+    return (
+      `${path} contains a secret key and is accessible to other users: ` +
+      `run chmod 600 ${shellQuote(path)}`
+    );
   }
   if ((mode & 0o002) === 0) return null;
-  return `${path} says who may come in, and everybody can change it: chmod o-w ${inShell(path)}`;
+  return `${path} controls access and is writable by all users: run chmod o-w ${shellQuote(path)}`;
 }
 
-export function inShell(path: string): string {
+export function shellQuote(path: string): string {
   return /^[\w./:@%+=-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
 }
 
-/** Quotes of any kind; keys, names and roles have none. */
+/** Matches any quotation mark. Keys, names and roles never contain one. */
 const QUOTE = /["'`\u2018-\u201f\u00ab\u00bb]/;
-const NAME = /^\s*([\w-]+)\s*=/;
-const QUOTED = /^"([^"]*)"\s*(?:#|$)/;
+const ENTRY_NAME = /^\s*([\w-]+)\s*=/;
+const QUOTED_VALUE = /^"([^"]*)"\s*(?:#|$)/;
 
 /**
  * Parses `name = "value"`, or returns null for any other line. The steps are separate because one
  * pattern for the whole line backtracks for minutes on long runs of blanks or quotes.
  */
 function parseEntry(line: string): { readonly name: string; readonly value: string } | null {
-  const [prefix = '', name] = NAME.exec(line) ?? [];
+  const [prefix = '', name] = ENTRY_NAME.exec(line) ?? [];
   if (name === undefined) return null;
-  const written = line.slice(prefix.length).trim();
-  const value = QUOTED.exec(written)?.[1] ?? written;
+  const rawValue = line.slice(prefix.length).trim();
+  const value = QUOTED_VALUE.exec(rawValue)?.[1] ?? rawValue;
   let [start, end] = [0, value.length];
   while (start < end && QUOTE.test(value.charAt(start))) start += 1;
   while (start < end && QUOTE.test(value.charAt(end - 1))) end -= 1;
   return { name, value: value.slice(start, end).trim() };
 }
 
-/** All `name = "value"`, in whatever section, and however it is indented. */
-function read(path: string, text: string): { readonly [name: string]: string } {
-  const found = new Map<string, string>();
+/** Parses every `name = "value"` line, ignoring sections and indentation. */
+function parseEntries(path: string, text: string): { readonly [name: string]: string } {
+  const entries = new Map<string, string>();
   for (const [index, line] of text.split(/\r\n|\n|\r/).entries()) {
     const entry = parseEntry(line);
     if (entry === null) continue;
     const { name, value } = entry;
-    const place = `${path}, line ${index + 1}: ${name}`;
-    if (name.endsWith('-key') && !isKey(value)) {
-      const why = value.length === 40 ? 'characters that no key has' : `${value.length} characters`;
-      refuse(`${place} has ${why}, and a key has 40: copy the file as a whole`);
+    const location = `${path}, line ${index + 1}: ${name}`;
+    if (name.endsWith('-key') && !isValidKey(value)) {
+      const detail = value.length === 40 ? 'invalid Z85 characters' : `${value.length} characters`;
+      throwConfigError(
+        `${location} has ${detail}, expected 40 characters of Z85: copy the complete file`,
+      );
     }
-    const isAnother = (found.get(name) ?? value) !== value;
-    refuseIf(isAnother && `${place} is there twice, with two values: remove one`);
-    found.set(name, value);
+    const isConflicting = (entries.get(name) ?? value) !== value;
+    throwConfigErrorIf(
+      isConflicting && `${location} appears twice with different values: remove one`,
+    );
+    entries.set(name, value);
   }
-  return Object.fromEntries(found);
+  return Object.fromEntries(entries);
 }
 
-/** Writes NAME.key_secret, if there is a secret, or NAME.key. No key is ever written over another one. */
-export function writeKeyFile(path: string, { publicKey, secretKey, metadata }: KeyFile, what = '') {
+/** Writes a key file, with mode 0600 if it contains a secret. It never overwrites a file. */
+export function writeKeyFile(
+  path: string,
+  { publicKey, secretKey, metadata }: KeyFile,
+  comment = '',
+) {
   const kind = secretKey === null ? 'Public' : '**Secret**';
   const created = new Date().toISOString().slice(0, 10);
   const entries = Object.entries({ ...metadata, created });
   const lines = [
     `#   ZeroMQ CURVE ${kind} Certificate`,
-    ...(what === '' ? [] : [`#   ${what}`]),
+    ...(comment === '' ? [] : [`#   ${comment}`]),
     ...['', 'metadata', ...entries.map(([name, value]) => `    ${name} = "${value}"`)],
     ...['curve', `    public-key = "${publicKey}"`],
     ...(secretKey === null ? [] : [`    secret-key = "${secretKey}"`]),
@@ -151,9 +178,9 @@ export function writeKeyFile(path: string, { publicKey, secretKey, metadata }: K
   try {
     const mode = secretKey === null ? 0o644 : 0o600;
     writeFileSync(path, lines.join('\n'), { flag: 'wx', mode });
-  } catch (reason) {
-    const { code, message } = reason as NodeJS.ErrnoException;
-    const why = code === 'EEXIST' ? 'it is there already, and is left as it is' : message;
-    refuse(`${path} cannot be written: ${why}`);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    const detail = code === 'EEXIST' ? 'it already exists and was not overwritten' : message;
+    throwConfigError(`cannot write ${path}: ${detail}`);
   }
 }

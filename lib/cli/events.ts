@@ -1,80 +1,91 @@
-import type { Access } from '../client/auth.ts';
+import type { ClientAuth } from '../client/auth.ts';
 import { EventSource } from '../client/event-source.ts';
 import { type DecodedEvent, decodeEvent } from '../protocol/events.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
-import { distinct, printable } from '../util/characters.ts';
-import { stopWith } from './processes.ts';
+import { printable, unambiguous } from '../util/characters.ts';
+import { plural } from '../util/plural.ts';
+import { onStopSignal } from './processes.ts';
 import { type Paint, type Style, timeOfDay, warn } from './terminal.ts';
 
-/** Silence may mean that nothing happens, or that nobody is there: says so if it is the latter. */
-const PATIENCE_MS = 2000;
-const NOTHING = Buffer.alloc(0);
+/**
+ * How long to wait before warning that no node is reachable, which would otherwise look like an
+ * idle cluster.
+ */
+const CONNECT_WARNING_MS = 2000;
+const EMPTY_FRAME = Buffer.alloc(0);
 
-/** @returns the exit code: 1 if nobody lets us listen. */
-export function hearEvents(
+/**
+ * Subscribes to every endpoint and passes events to `onEvent` until a stop signal.
+ *
+ * @returns the exit code, which is 1 if authentication failed and no node could be reached.
+ */
+export function subscribeToEvents(
   endpoints: readonly string[],
   topics: readonly string[],
-  access: Access,
-  take: (decoded: DecodedEvent) => void,
+  auth: ClientAuth,
+  onEvent: (decoded: DecodedEvent) => void,
 ): Promise<number> {
-  const last = new Map<number, number>();
-  const heard = ([topic, body]: readonly Buffer[]): void => {
-    const decoded = decodeEvent(topic ?? NOTHING, body ?? NOTHING);
-    if (typeof decoded === 'string') return warn(`what came is no event: ${decoded}`);
-    // whoever asked for a few topics does not get, and does not miss, the others
-    if (topics.length === 0) tellGap(decoded.event, last);
-    take(decoded);
+  const lastSeq = new Map<number, number>();
+  const onMessage = ([topic, body]: readonly Buffer[]): void => {
+    const decoded = decodeEvent(topic ?? EMPTY_FRAME, body ?? EMPTY_FRAME);
+    if (typeof decoded === 'string') return warn(`received an invalid event: ${decoded}`);
+    // A topic filter skips sequence numbers, so gaps can be detected only without one.
+    if (topics.length === 0) warnAboutGap(decoded.event, lastSeq);
+    onEvent(decoded);
   };
   return new Promise((resolve) => {
-    let isUp = false;
-    const refusals = new Map<string, string>();
-    const wanted = topics.length === 0 ? [''] : topics; // the prefix of every topic
+    let hasConnected = false;
+    const rejections = new Map<string, string>();
+    const prefixes = topics.length === 0 ? [''] : topics; // The empty prefix matches every topic.
     const sources = endpoints.map((endpoint) => {
-      const up = (): void => {
-        isUp = true;
+      const onUp = (): void => {
+        hasConnected = true;
       };
-      const barred = (cause: string): void => {
-        refusals.set(endpoint, cause);
-        if (refusals.size === endpoints.length) judge();
+      const onAuthRejected = (cause: string): void => {
+        rejections.set(endpoint, cause);
+        if (rejections.size === endpoints.length) checkConnected();
       };
-      return new EventSource({ endpoint, topics: wanted, access, heard, up, barred });
+      return new EventSource({ endpoint, topics: prefixes, auth, onMessage, onUp, onAuthRejected });
     });
     const stop = (code: number): void => {
-      clearTimeout(waiting);
+      clearTimeout(timer);
       for (const source of sources) source.close();
       resolve(code);
     };
-    // once nobody lets us in, it is said why; silence of the others may mean that they are down
-    const judge = (): void => {
-      const [refusal] = refusals.values();
-      if (isUp) return;
-      if (!refusal) {
-        return warn(`no node could be reached yet at ${endpoints.join(', ')}; still trying`);
+    // If no node is connected, an authentication failure is fatal. If there was no such failure,
+    // the nodes may just be down.
+    const checkConnected = (): void => {
+      const [rejection] = rejections.values();
+      if (hasConnected) return;
+      if (!rejection) {
+        return warn(`cannot reach any node at ${endpoints.join(', ')}; still trying`);
       }
-      warn(`${refusal} (${[...refusals.keys()].join(', ')})`);
+      warn(`${rejection} (${[...rejections.keys()].join(', ')})`);
       stop(1);
     };
-    const waiting = setTimeout(judge, PATIENCE_MS);
-    stopWith(() => stop(0));
+    const timer = setTimeout(checkConnected, CONNECT_WARNING_MS);
+    onStopSignal(() => stop(0));
   });
 }
 
 /**
- * Says what a node published and we did not get: PUB drops for those who do not keep up.
+ * Warns about missed events. A PUB socket drops messages for subscribers that fall behind.
  *
- * @param last the number of the newest event of each node.
+ * @param lastSeq the sequence number of the latest event from each node.
  */
-function tellGap({ node, seq }: Event, last: Map<number, number>): void {
-  const before = last.get(node);
-  last.set(node, seq);
-  // a node that was started again counts from 1
-  if (before === undefined || seq <= before + 1) return;
-  warn(`node ${node}: ${seq - before - 1} events were missed (${before + 1} to ${seq - 1})`);
+function warnAboutGap({ node, seq }: Event, lastSeq: Map<number, number>): void {
+  const previous = lastSeq.get(node);
+  lastSeq.set(node, seq);
+  // A restarted node starts counting at 1 again.
+  if (previous === undefined || seq <= previous + 1) return;
+  const missed = seq - previous - 1;
+  const range = missed === 1 ? `${seq - 1}` : `${previous + 1} to ${seq - 1}`;
+  warn(`node ${node}: missed ${plural(missed, 'event')} (${range})`);
 }
 
 type Event = DecodedEvent['event'];
 
-/** By the beginning of the topic; what is not here is not coloured. */
+/** Colors by topic prefix. Other topics are not colored. */
 const STYLES: readonly (readonly [string, Style])[] = [
   ['raft.heartbeat', 'dim'],
   ['raft.commit', 'dim'],
@@ -86,52 +97,55 @@ const STYLES: readonly (readonly [string, Style])[] = [
   ['kv.', 'cyan'],
 ];
 
-/** On every event, or of no use to people. */
-const NOT_SHOWN: readonly string[] = ['node', 'at', 'seq', 'cluster', 'incarnation', 'check'];
+/** Fields that are already in the line prefix, or that are useful only to programs. */
+const HIDDEN_FIELDS: readonly string[] = ['node', 'at', 'seq', 'cluster', 'incarnation', 'check'];
 
-export function showEvent(topic: string, event: Event, paint: Paint): string {
+export function formatEvent(topic: string, event: Event, paint: Paint): string {
   const style = STYLES.find(([start]) => topic.startsWith(start))?.[1];
-  // a key may hold anything, but an event is one line
-  const written = distinct(topic) === topic ? topic : distinct(JSON.stringify(topic));
-  const name = style === undefined ? written : paint(style, written);
-  const fields = topic.startsWith('kv.') ? showChange(event) : showFields(event);
+  // A key can contain any character, but each event must stay on one line.
+  const escaped = unambiguous(topic) === topic ? topic : unambiguous(JSON.stringify(topic));
+  const name = style === undefined ? escaped : paint(style, escaped);
+  const fields = topic.startsWith('kv.') ? formatChange(event) : formatFields(event);
   return `${paint('dim', timeOfDay(event.at))} node ${event.node}  ${name}  ${fields}`;
 }
 
-/** The key is in the topic. */
-function showChange({ rev, value, deleted }: Event): string {
+/** Formats a key change. The key is omitted because it is part of the topic. */
+function formatChange({ rev, value, deleted }: Event): string {
   return `${deleted === true ? 'deleted' : `= ${toText(value)}`}  rev ${rev}`;
 }
 
-function showFields(event: Event): string {
+function formatFields(event: Event): string {
   return Object.entries(event)
-    .filter(([name]) => !NOT_SHOWN.includes(name))
+    .filter(([name]) => !HIDDEN_FIELDS.includes(name))
     .map(([name, value]) => {
       return `${name} ${typeof value === 'string' ? printable(value) : toText(value)}`;
     })
     .join(', ');
 }
 
-/** Every node publishes most of what happens to a cluster: each thing is told once, by whoever is first. */
-export class News {
-  /** What was told last: of revs, terms and configurations the number, of each peer whether it is up. */
-  readonly #last = new Map<unknown, number | string>();
+/**
+ * Filters events down to one report per cluster change. Most changes are published by every node,
+ * and only the first report passes.
+ */
+export class EventDeduplicator {
+  /** The last reported revision, term and configuration index, and the last state of each peer. */
+  readonly #lastReported = new Map<unknown, number | string>();
 
   isNew({ topic, event }: DecodedEvent): boolean {
     const { rev, term, leader, index, peer } = event;
-    if (topic.startsWith('kv.')) return this.#isLater('rev', rev);
-    // one that nobody follows any more is followed by another, of a later term
-    if (topic === 'raft.leader') return leader !== null && this.#isLater('term', term);
-    if (topic === 'raft.members') return this.#isLater('members', index);
+    if (topic.startsWith('kv.')) return this.#advanceIfLater('rev', rev);
+    // Skip the loss of a leader, because the next leader is reported with its higher term.
+    if (topic === 'raft.leader') return leader !== null && this.#advanceIfLater('term', term);
+    if (topic === 'raft.members') return this.#advanceIfLater('members', index);
     if (!/^peer\.(?:up|down)$/.test(topic)) return /^node\.(?:start|stop)$/.test(topic);
-    const before = this.#last.get(peer);
-    this.#last.set(peer, topic);
-    return before !== topic;
+    const previous = this.#lastReported.get(peer);
+    this.#lastReported.set(peer, topic);
+    return previous !== topic;
   }
 
-  #isLater(what: string, number: unknown): boolean {
-    if (Number(number) <= Number(this.#last.get(what) ?? -1)) return false;
-    this.#last.set(what, Number(number));
+  #advanceIfLater(kind: string, position: unknown): boolean {
+    if (Number(position) <= Number(this.#lastReported.get(kind) ?? -1)) return false;
+    this.#lastReported.set(kind, Number(position));
     return true;
   }
 }

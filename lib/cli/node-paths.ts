@@ -1,36 +1,56 @@
 import { readdirSync } from 'node:fs';
-import { nodeDirectories } from '../tools/doctor/layout.ts';
-import { refuse, refuseUnreadable } from '../util/config-errors.ts';
+import { findNodeDirectories } from '../tools/doctor/layout.ts';
+import { throwConfigError, throwUnreadable } from '../util/config-errors.ts';
 
-/** What words of the command line mean; what they do not is refused. */
-
-export function nodesAt(path: string): readonly string[] {
-  const found = listing(path, nodeDirectories);
+/**
+ * Returns the node data directories at or directly under `path`.
+ *
+ * @throws {ConfigError} if there are none.
+ */
+export function resolveNodeDirectories(path: string): readonly string[] {
+  const found = readListing(path, findNodeDirectories);
   if (found.length > 0) return found;
-  return refuse(`${path} holds no data of a node: name a directory such as data or data/1`);
+  return throwConfigError(
+    `no node data found in ${path}; specify a directory such as data or data/1`,
+  );
 }
 
-/** @param whose asks which it is, where none is named; `advice` says which to take of several. */
-export function nodeAt(words: readonly string[], whose: string, advice: string): string {
-  const path = onlyOf(words, whose);
-  const [root = '', ...others] = nodesAt(path);
-  return others.length > 0 ? refuse(`${path} is of several nodes: ${advice}`) : root;
+/**
+ * Returns the single node data directory that the arguments specify.
+ *
+ * @param missingMessage the error to report if no directory is given.
+ * @param advice explains which node to choose if the directory contains several.
+ */
+export function findNodeDirectory(
+  positionals: readonly string[],
+  missingMessage: string,
+  advice: string,
+): string {
+  const path = singlePositional(positionals, missingMessage);
+  const [root = '', ...others] = resolveNodeDirectories(path);
+  return others.length > 0 ? throwConfigError(`${path} contains several nodes; ${advice}`) : root;
 }
 
-export function onlyOf(words: readonly string[], missing: string, what = 'directory'): string {
-  const [word = '', ...more] = words;
-  if (word === '') refuse(missing);
-  return more.length === 0 ? word : refuse(`${JSON.stringify(more[0])}: one ${what} at a time`);
+export function singlePositional(
+  positionals: readonly string[],
+  missingMessage: string,
+  noun = 'directory',
+): string {
+  const [first = '', ...extra] = positionals;
+  if (first === '') throwConfigError(missingMessage);
+  return extra.length === 0
+    ? first
+    : throwConfigError(`unexpected argument ${JSON.stringify(extra[0])}; specify only one ${noun}`);
 }
 
-export function namesAt(path: string): readonly string[] {
-  return listing(path, (directory) => readdirSync(directory));
+export function listDirectory(path: string): readonly string[] {
+  return readListing(path, (directory) => readdirSync(directory));
 }
 
-function listing(path: string, read: (path: string) => readonly string[]): readonly string[] {
+function readListing(path: string, read: (path: string) => readonly string[]): readonly string[] {
   try {
     return read(path);
   } catch (reason) {
-    return refuseUnreadable(path, reason);
+    return throwUnreadable(path, reason);
   }
 }

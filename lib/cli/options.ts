@@ -7,22 +7,29 @@ import {
   matching,
   type ValueType,
 } from '../../config/values.ts';
-import { operationOf } from '../protocol/client/operations.ts';
-import { refuse } from '../util/config-errors.ts';
+import { findOperation } from '../protocol/client/operations.ts';
+import { throwConfigError } from '../util/config-errors.ts';
 import { type LineCommand, takesValue } from './request-parser.ts';
-import { listing } from './terminal.ts';
+import { formatListing } from './terminal.ts';
 
-/** The options of one command, besides those that every command with a configuration has. */
-export type OptionTable = Readonly<Record<string, Option>>;
+/** The options of one command, by name. `CONFIG_OPTIONS` has those that commands share. */
+export type OptionTable = Readonly<Record<string, OptionSpec>>;
 
 /**
- * A switch takes no `value`. What may stand alone has the last text for its value then, and takes another only as
- * --name=VALUE. Of others the last says what they must be.
+ * Describes one option. `value` is the placeholder shown in the help, or null for a boolean flag.
+ * If `extra` is a ValueType, that type parses and validates the value. If `extra` is a string, it
+ * is the value of a bare `--name`, and any other value must be written as `--name=VALUE`.
  */
-export type Option = readonly [value: string | null, means: string, more?: string | ValueType];
+export type OptionSpec = readonly [
+  value: string | null,
+  description: string,
+  extra?: string | ValueType,
+];
 
-/** What was given of them: a switch is true, the others are text or what their kind makes of it. */
-export type Values<Table> = {
+/**
+ * The parsed options: true for a flag, the parsed value for a typed option, and otherwise a string.
+ */
+export type OptionValues<Table> = {
   readonly [Name in keyof Table]?: Table[Name] extends readonly [null, ...unknown[]]
     ? true
     : Table[Name] extends readonly [string, string, ValueType<infer Value>]
@@ -30,55 +37,65 @@ export type Values<Table> = {
       : string;
 };
 
-/** @throws {ConfigError} with all that are not what they must be. */
-export function valuesOf<Table extends OptionTable>(
-  given: Readonly<Record<string, string>>,
+/**
+ * Parses and validates the options in `table`.
+ *
+ * @throws {ConfigError} listing every invalid value.
+ */
+export function parseOptionValues<Table extends OptionTable>(
+  options: Readonly<Record<string, string>>,
   table: Table,
-): Values<Table> {
+): OptionValues<Table> {
   const problems: string[] = [];
-  const values = Object.entries(table).flatMap(([name, [value, , kind]]) => {
-    const written = given[name];
-    if (written === undefined) return [];
-    if (typeof kind !== 'object') return [[name, value === null || written]];
-    const read = kind.parse(written);
-    if (kind.validate(read).length > 0) {
-      problems.push(`--${name} ${written}: allowed is ${kind.expected}`);
+  const values = Object.entries(table).flatMap(([name, [value, , valueType]]) => {
+    const text = options[name];
+    if (text === undefined) return [];
+    if (typeof valueType !== 'object') return [[name, value === null || text]];
+    const parsed = valueType.parse(text);
+    if (valueType.validate(parsed).length > 0) {
+      problems.push(`--${name} ${text}: expected ${valueType.expected}`);
     }
-    return [[name, read]];
+    return [[name, parsed]];
   });
-  if (problems.length > 0) refuse(...problems);
+  if (problems.length > 0) throwConfigError(...problems);
   return Object.fromEntries(values);
 }
 
 export const CONFIG_OPTIONS: OptionTable = {
-  config: ['FILE', 'a JSON file with any part of the configuration'],
-  data: ['DIR', 'directory of all data; node N keeps its files in DIR/N'],
-  nodes: ['K', 'only the first K nodes of the configuration, as a cluster of K'],
-  runtime: ['NAME', 'async (one thread) or threaded (Raft in one, the rest in another)'],
-  log: ['LEVEL', 'what is logged: debug, info, warn or error'],
+  config: ['FILE', 'a JSON file with any subset of the settings'],
+  data: ['DIR', 'the data directory; node N stores its files in DIR/N'],
+  nodes: ['K', 'use only the first K configured nodes, as a cluster of K'],
+  runtime: [
+    'NAME',
+    'async (one thread) or threaded (Raft and request handling in separate threads)',
+  ],
+  log: ['LEVEL', 'the log level: debug, info, warn or error'],
 };
 
 export const KEYS = [
   'FILE',
-  'the key to come in with, NAME.key_secret (RAFTMQ_KEYS, or that of access.keys)',
+  'the key file to authenticate with (default: RAFTMQ_KEYS, or the cluster key in access.keys)',
 ] as const;
-export const REACH = {
+export const CONNECTION_OPTIONS = {
   endpoints: [
     'LIST',
-    'where to connect, as tcp://HOST:PORT,… (RAFTMQ_ENDPOINTS, or the nodes of the configuration)',
+    'the nodes to connect to: tcp://HOST:PORT,… (default: RAFTMQ_ENDPOINTS, or the configured nodes)',
   ],
   keys: KEYS,
-  plain: [null, 'while the cluster moves to keys: also ask nodes that take none yet, in the clear'],
+  plain: [
+    null,
+    'while a cluster migrates to keys, also allow plaintext connections to nodes without keys',
+  ],
 } as const;
-export const TIMEOUT = ['MS', 'how long a command may take (5000)'] as const;
+export const TIMEOUT = ['MS', 'the request timeout (default: 5000)'] as const;
 export const RECORD = [
   'BYTES',
-  'keep the newest turns on disk, for raftmq replay (64 MiB of them)',
+  'record recent Raft turns on disk for raftmq replay (default size: 64 MiB)',
   String(64 << 20),
 ] as const;
 
-export function jsonOf(what: string) {
-  return [null, `print ${what} as a line of JSON`] as const;
+export function jsonOption(subject: string) {
+  return [null, `print ${subject} as a line of JSON`] as const;
 }
 
 export const TYPED = [
@@ -86,29 +103,40 @@ export const TYPED = [
   'read and print values as typed JSON, which represents any value exactly',
 ] as const;
 
-export const ASK = { ...REACH, json: jsonOf('the reply'), timeout: TIMEOUT };
+export const REQUEST_OPTIONS = {
+  ...CONNECTION_OPTIONS,
+  json: jsonOption('the reply'),
+  timeout: TIMEOUT,
+};
 
-/** Of entries, turns, terms and the like. */
-const NUMBER = integer(1, Number.MAX_SAFE_INTEGER);
-export const TTL = ['MS', 'let the key end after so long (it stays)', NUMBER] as const;
+/** An index, turn, term, count or duration. */
+const POSITIVE_INTEGER = integer(1, Number.MAX_SAFE_INTEGER);
+export const TTL = [
+  'MS',
+  'expire the key after this many milliseconds (default: never)',
+  POSITIVE_INTEGER,
+] as const;
 
 export const REPLAY = {
-  at: ['MS', 'show the turn at MS since the recording began, or at a time of the log'],
-  turn: ['N', 'show turn N: inputs, decisions, state, and why', NUMBER],
-  from: ['N', 'tell all turns from N on, a line each thing', NUMBER],
-  to: ['N', 'tell all turns up to N', NUMBER],
-  find: ['TEXT', 'tell what says TEXT, such as alarm, candidate or term=7'],
-  json: jsonOf('each turn, or the summary,'),
+  at: [
+    'MS',
+    'show the turn at MS after the start of the recording, or at a timestamp from the log',
+  ],
+  turn: ['N', 'show turn N with its inputs, outputs, state and reasons', POSITIVE_INTEGER],
+  from: ['N', 'list the turns starting at turn N', POSITIVE_INTEGER],
+  to: ['N', 'list the turns up to turn N', POSITIVE_INTEGER],
+  find: ['TEXT', 'list the lines that contain TEXT, such as alarm, candidate or term=7'],
+  json: jsonOption('the summary or each turn'),
 } as const satisfies OptionTable;
 
 export const LOG = {
-  batches: [null, 'a line each batch: what one sync made durable'],
-  entries: [null, 'a line each entry, and what it asks for'],
-  from: ['INDEX', 'entries from this one on', NUMBER],
-  to: ['INDEX', 'entries up to this one', NUMBER],
-  term: ['T', 'only entries of this term', NUMBER],
-  limit: ['N', 'at most so many lines of entries or batches', NUMBER],
-  json: jsonOf('the summary, and each line,'),
+  batches: [null, 'list the batches; each batch is what one fsync made durable'],
+  entries: [null, 'list the entries and their commands'],
+  from: ['INDEX', 'list the entries starting at this index', POSITIVE_INTEGER],
+  to: ['INDEX', 'list the entries up to this index', POSITIVE_INTEGER],
+  term: ['T', 'list only the entries of this term', POSITIVE_INTEGER],
+  limit: ['N', 'list at most N entries or batches', POSITIVE_INTEGER],
+  json: jsonOption('the summary and each entry or batch'),
 } as const satisfies OptionTable;
 
 export const BENCH = {
@@ -142,47 +170,63 @@ export const BENCH = {
   curve: [null, 'compare a cluster with CURVE encryption to one without'],
   rounds: ['N', 'pairs of samples per level in a comparison (default: 5)', integer(1, 999)],
   data: ['DIR', 'where to create the temporary work directory (default: .)'],
-  json: jsonOf('each result'),
+  json: jsonOption('each result'),
 } as const satisfies OptionTable;
 
 export const SEED_MAX = 2 ** 32 - 1;
 
 export const SIMULATE = {
-  seed: ['N', 'the first seed (1); alone: just this run', integer(0, SEED_MAX)],
-  seeds: ['N', 'how many seeds', integer(1, SEED_MAX)],
-  seconds: ['S', 'for how long (20, unless seeds are given)', integer(1, 86_400)],
-  nodes: ['K', 'servers of each cluster (as the seed has it)', integer(1, 9)],
-  faults: ['LIST', 'only these classes of faults; none for none (as the seed)'],
+  seed: [
+    'N',
+    'the first seed (default: 1); without --seeds or --seconds, run only this seed',
+    integer(0, SEED_MAX),
+  ],
+  seeds: ['N', 'the number of seeds to run', integer(1, SEED_MAX)],
+  seconds: ['S', 'how long to run (default: 20, or unlimited with --seeds)', integer(1, 86_400)],
+  nodes: ['K', 'the number of nodes per cluster (default: chosen by the seed)', integer(1, 9)],
+  faults: ['LIST', 'inject only these faults, or none (default: chosen by the seed)'],
   keep: [
     'LIST',
-    'only these actions of the script, by place; none for none',
-    matching('none, or places such as 0,3,4', /^(?:none|\d+(?:,\d+)*)$/),
+    'run only the fault script actions with these indexes, or none',
+    matching('none, or indexes such as 0,3,4', /^(?:none|\d+(?:,\d+)*)$/),
   ],
   trouble: [
     'MS',
-    'how long there is trouble, in simulated time (as the seed)',
+    'the length of the fault phase in simulated time (default: chosen by the seed)',
     integer(1, 3_600_000),
   ],
-  connections: ['N', 'connections of clients (as the seed)', integer(1, 9)],
-  calm: ['X', 'clients pause so many times as long (1)', integer(1, 10_000)],
-  twice: [null, 'play every seed twice: both runs must be the same'],
+  connections: [
+    'N',
+    'the number of client connections (default: chosen by the seed)',
+    integer(1, 9),
+  ],
+  calm: ['X', 'multiply the pauses between client requests by X (default: 1)', integer(1, 10_000)],
+  twice: [null, 'run every seed twice and check that both runs are identical'],
   watch: [
     'HOW',
     'show one run as a transcript, story, diagram or svg',
     choice(['diagram', 'svg', 'transcript', 'story']),
   ],
-  from: ['MS', 'where the diagram begins (shortly before the end)', integer(0, 1e9)],
-  to: ['MS', 'where it ends (at the end)', integer(0, 1e9)],
-  json: jsonOf('the outcome'),
+  from: [
+    'MS',
+    'the start of the diagram in simulated time (default: shortly before the end)',
+    integer(0, 1e9),
+  ],
+  to: [
+    'MS',
+    'the end of the diagram in simulated time (default: the end of the run)',
+    integer(0, 1e9),
+  ],
+  json: jsonOption('the result'),
 } as const satisfies OptionTable;
 
-export function describeOptions(own: OptionTable, common: OptionTable): string {
-  const all = Object.entries({ ...own, ...common, ...own });
-  const rows = all.map(([name, [value, means, more]]) => {
-    const shown = typeof more !== 'string' ? ` ${value ?? ''}` : `[=${value}]`;
-    return [`--${name}${shown}`, means];
+export function formatOptions(commandOptions: OptionTable, common: OptionTable): string {
+  const entries = Object.entries({ ...commandOptions, ...common, ...commandOptions });
+  const rows = entries.map(([name, [value, description, extra]]) => {
+    const placeholder = typeof extra !== 'string' ? ` ${value ?? ''}` : `[=${value}]`;
+    return [`--${name}${placeholder}`, description];
   });
-  return listing(rows);
+  return formatListing(rows);
 }
 
 /** Returns whether a command reads or prints the values of keys. */
@@ -190,19 +234,22 @@ export function hasValues(command: LineCommand): boolean {
   return takesValue(command) || ['get', 'range', 'changes'].includes(command.op);
 }
 
-/** Those of a command for a running cluster. */
-export function optionsOf(command: LineCommand): OptionTable {
+/** Returns the options of a one-line command such as `get` or `put`. */
+export function requestOptionsFor(command: LineCommand): OptionTable {
   const { name, op } = command;
   return {
-    ...ASK,
-    ...(operationOf(op)?.kind === 'read' && {
-      stale: [null, 'what the node has, without a majority too; it may be old'],
+    ...REQUEST_OPTIONS,
+    ...(findOperation(op)?.kind === 'read' && {
+      stale: [
+        null,
+        "read the node's local state, even without a quorum; the result may be out of date",
+      ],
     }),
     ...(name === 'get' && {
-      bytes: [null, 'print text and bytes as they are, without a line end'],
+      bytes: [null, 'print a string or binary value verbatim, without a trailing newline'],
     }),
     ...(takesValue(command) && {
-      bytes: [null, 'with - as VALUE: store the very bytes of standard input'],
+      bytes: [null, 'with - as VALUE, store standard input as raw bytes'],
     }),
     ...(hasValues(command) && { typed: TYPED }),
     ...(name === 'put' && { ttl: TTL }),

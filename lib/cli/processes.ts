@@ -4,94 +4,118 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 
-/** How a process is told to stop. Neither promise ever rejects; the reasons are for the log. */
+/**
+ * The shutdown requests of a process. Each promise resolves with a reason for the log, and never
+ * rejects.
+ */
 export type StopSignals = {
-  readonly toStop: Promise<string>;
-  /** Somebody asked again, or the clean stop took too long: end now. */
-  readonly toEnd: Promise<string>;
+  readonly stopRequested: Promise<string>;
+  /**
+   * Resolves after a second signal or the shutdown timeout. The process must then exit immediately.
+   */
+  readonly exitForced: Promise<string>;
   close(): void;
 };
 
-/** What `raftmq start` says to its nodes. A signal could not be told from one of the terminal. */
+/**
+ * The IPC message with which `raftmq start` stops its nodes. A signal would look like a second
+ * Ctrl-C, because the terminal signals the whole process group.
+ */
 export const STOP_MESSAGE = 'stop';
 
-/** From the terminal, which signals the whole group, and from npm, which passes it on to its script. */
-const SAME_PRESS_MS = 500;
+/**
+ * Signals within this interval count as one. A single Ctrl-C arrives twice under npm: from the
+ * terminal, and forwarded by npm.
+ */
+const DUPLICATE_SIGNAL_MS = 500;
 
-type Source = EventEmitter & { readonly connected?: boolean };
+type SignalSource = EventEmitter & { readonly connected?: boolean };
 
-/** A parent may repeat itself; only a person's second signal is impatience. */
+/**
+ * Listens for stop signals and for the parent's stop message or exit. Only a repeated signal or the
+ * timeout forces an exit; the parent may repeat its request.
+ */
 export function listenForStop(
-  source: Source,
-  boundMs: number,
+  source: SignalSource,
+  timeoutMs: number,
   now: () => number = performance.now.bind(performance),
 ): StopSignals {
-  const told = new EventEmitter();
-  const toldTo = (what: string): Promise<string> => once(told, what).then(([reason]) => reason);
+  const emitter = new EventEmitter();
+  const reasonFor = (event: string): Promise<string> =>
+    once(emitter, event).then(([reason]) => reason);
   let stoppingSince: number | null = null;
-  let bound: NodeJS.Timeout | undefined;
+  let timer: NodeJS.Timeout | undefined;
 
-  const begin = (reason: string): void => {
+  const requestStop = (reason: string): void => {
     if (stoppingSince !== null) return;
     stoppingSince = now();
-    if (boundMs < Infinity) {
-      bound = setTimeout(() => told.emit('end', `not done after ${boundMs / 1000} s`), boundMs);
+    if (timeoutMs < Infinity) {
+      timer = setTimeout(
+        () => emitter.emit('forceExit', `shutdown timed out after ${timeoutMs / 1000} s`),
+        timeoutMs,
+      );
     }
-    told.emit('stop', reason);
+    emitter.emit('stop', reason);
   };
   const onSignal = (signal: string): void => {
-    const isAgain = stoppingSince !== null && now() - stoppingSince > SAME_PRESS_MS;
-    if (isAgain) told.emit('end', `${signal} again`);
-    else begin(signal);
+    const isRepeated = stoppingSince !== null && now() - stoppingSince > DUPLICATE_SIGNAL_MS;
+    if (isRepeated) emitter.emit('forceExit', `second ${signal}`);
+    else requestStop(signal);
   };
   const listeners: readonly (readonly [string, (value: string) => void])[] = [
     ['SIGINT', onSignal],
     ['SIGTERM', onSignal],
-    ['message', (message) => message === STOP_MESSAGE && begin('its parent stops')],
-    ['disconnect', () => begin('its parent is gone')],
+    [
+      'message',
+      (message) => message === STOP_MESSAGE && requestStop('the parent process is stopping'),
+    ],
+    ['disconnect', () => requestStop('the parent process exited')],
   ];
-  const [toStop, toEnd] = [toldTo('stop'), toldTo('end')];
+  const [stopRequested, exitForced] = [reasonFor('stop'), reasonFor('forceExit')];
   for (const [name, listener] of listeners) source.on(name, listener);
-  // a parent that died while this process was still being loaded is not told any more
-  if (source.connected === false) begin('its parent is gone');
+  // If the parent died while this process was loading, the disconnect event has already fired.
+  if (source.connected === false) requestStop('the parent process exited');
   return {
-    toStop,
-    toEnd,
+    stopRequested,
+    exitForced,
     close: () => {
-      clearTimeout(bound);
+      clearTimeout(timer);
       for (const [name, listener] of listeners) source.off(name, listener);
     },
   };
 }
 
-/** Told again, the process ends at once. */
-export function stopWith(stop: () => void): void {
-  const told = listenForStop(process, Infinity);
-  void told.toStop.then(stop);
-  void told.toEnd.then(() => process.exit(1));
+/** Calls `stop` on the first stop signal, and exits the process on the second. */
+export function onStopSignal(stop: () => void): void {
+  const signals = listenForStop(process, Infinity);
+  void signals.stopRequested.then(stop);
+  void signals.exitForced.then(() => process.exit(1));
 }
 
-export type Child = {
+export type NodeProcess = {
   readonly id: number;
-  /** Of its process; undefined if that could not be started. */
+  /** Undefined if the process could not be spawned. */
   readonly pid: number | undefined;
-  /** Settles once the process is gone and its last line has been handed over. Never rejects. */
-  readonly ended: Promise<Ending>;
+  /** Resolves once the process has exited and all its output has been delivered. Never rejects. */
+  readonly exited: Promise<ExitStatus>;
   stop(): void;
   kill(): void;
 };
 
-export type Ending = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
+export type ExitStatus = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
 
-/** If this process dies, however it dies, the child sees its channel close and stops by itself. */
+/**
+ * Runs a node as a child process. If this process dies for any reason, the child sees its IPC
+ * channel close and stops.
+ */
 export function spawnNode(
   id: number,
   argv: readonly string[],
   onLine: (line: string) => void,
   main: string = MAIN,
-): Child {
+): NodeProcess {
   const child = fork(main, ['node', '--id', String(id), ...argv], {
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   });
@@ -102,12 +126,13 @@ export function spawnNode(
   return {
     id,
     pid: child.pid,
-    ended: once(child, 'exit').then(async ([code, signal]) => {
+    exited: once(child, 'exit').then(async ([code, signal]) => {
       await outputs;
       return { code, signal };
     }),
     stop: () => {
-      // The callback takes the error of a channel that closed meanwhile: then it is gone already.
+      // The callback ignores the error from a closed channel, which means that the child has
+      // exited.
       if (child.connected) child.send(STOP_MESSAGE, () => {});
     },
     kill: () => {

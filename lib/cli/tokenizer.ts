@@ -1,93 +1,102 @@
-import { nameOf, TYPOGRAPHIC_QUOTE } from '../util/characters.ts';
-import { refuse } from '../util/config-errors.ts';
+import { describeCharacter, TYPOGRAPHIC_QUOTE } from '../util/characters.ts';
+import { throwConfigError } from '../util/config-errors.ts';
 import { readJson } from '../util/json.ts';
 
 export type Word = {
   readonly text: string;
-  /** The quotes around it, which keep it from being a keyword; '' if there are none. */
+  /** The quote character around the word, or ''. A quoted word is never a keyword. */
   readonly quote: '"' | "'" | '';
-  /** Where the text begins on its line, counted from 1. */
+  /** The 1-based column at which the text starts. */
   readonly column: number;
 };
 
 /**
- * The words of a line, one after another. A word ends at white space, unless it is in quotes or JSON brackets:
- * `"a \"b\""`, `'a b'`, `{"a": 1}`. What cannot be read is a ConfigError, here and below.
+ * Splits a line into words. A word ends at whitespace, except inside quotes or JSON brackets:
+ * `"a \"b\""`, `'a b'`, `{"a": 1}`. Invalid input causes a ConfigError.
  */
-export class Words {
+export class Tokenizer {
   readonly #line: string;
-  #at: number;
+  #offset: number;
 
   constructor(line: string) {
     this.#line = line.trimEnd();
-    this.#at = placeOf(/\S|$/, this.#line, 0);
+    this.#offset = searchFrom(/\S|$/, this.#line, 0);
   }
 
   isAtEnd(): boolean {
-    return this.#at >= this.#line.length;
+    return this.#offset >= this.#line.length;
   }
 
-  /** Null at the end. */
+  /** Returns the next word, or null at the end of the line. */
   next(): Word | null {
     if (this.isAtEnd()) return null;
     const line = this.#line;
-    const [word, end] = takeWord(line, this.#at);
+    const [word, end] = scanWord(line, this.#offset);
     if (/^\S/.test(line.slice(end))) {
-      return refuse(`white space is missing before ${JSON.stringify(line.slice(end))}`);
+      return throwConfigError(`missing whitespace before ${JSON.stringify(line.slice(end))}`);
     }
-    this.#at = placeOf(/\S|$/, line, end);
+    this.#offset = searchFrom(/\S|$/, line, end);
     return word;
   }
 
-  /** All that is left, as it was written; a single word in single quotes loses them. */
+  /**
+   * Returns the rest of the line verbatim. If that is one single-quoted word, the quotes are
+   * removed.
+   */
   rest(): Word | null {
     if (this.isAtEnd()) return null;
-    const text = this.#line.slice(this.#at);
-    const column = this.#at + 1;
-    this.#at = this.#line.length;
-    const whole = /^'([^']*)'$/.exec(text)?.[1];
-    return whole === undefined
+    const text = this.#line.slice(this.#offset);
+    const column = this.#offset + 1;
+    this.#offset = this.#line.length;
+    const unquoted = /^'([^']*)'$/.exec(text)?.[1];
+    return unquoted === undefined
       ? { text, quote: '', column }
-      : { text: whole, quote: "'", column: column + 1 };
+      : { text: unquoted, quote: "'", column: column + 1 };
   }
 }
 
-function takeWord(line: string, start: number): readonly [word: Word, end: number] {
+function scanWord(line: string, start: number): readonly [word: Word, end: number] {
   const first = line[start] ?? '';
   if (first === "'") {
     const close = line.indexOf("'", start + 1);
-    if (close < 0) refuse('a single quote is not closed');
+    if (close < 0) throwConfigError('unterminated single quote');
     return [{ text: line.slice(start + 1, close), quote: "'", column: start + 2 }, close + 1];
   }
   if (first === '"') {
-    const end = stringEnd(line, start) ?? refuse('a double quote is not closed');
-    // only JSON can say what its escapes mean, so what it refuses has no meaning here
-    const read = readJson(line.slice(start, end), start);
-    if ('problem' in read) refuse(read.problem);
-    return [{ text: read.value as string, quote: '"', column: start + 1 }, end];
+    const end = stringEnd(line, start) ?? throwConfigError('unterminated double quote');
+    // A double-quoted word follows the JSON rules for escapes.
+    const json = readJson(line.slice(start, end), start);
+    if ('problem' in json) throwConfigError(json.problem);
+    return [{ text: json.value as string, quote: '"', column: start + 1 }, end];
   }
-  // as an apostrophe one of them may begin a word
+  // U+2019 is allowed, because it is also the apostrophe and can start a word.
   if (TYPOGRAPHIC_QUOTE.test(first) && first !== '\u2019') {
-    refuse(`column ${start + 1}: ${nameOf(first)} is no quote here: write "`);
+    throwConfigError(
+      `column ${start + 1}: ${describeCharacter(first)} is not a valid quote; use "`,
+    );
   }
-  const end = '{['.includes(first) ? bracketsEnd(line, start) : placeOf(/\s|$/, line, start);
+  const end = '{['.includes(first) ? bracketsEnd(line, start) : searchFrom(/\s|$/, line, start);
   return [{ text: line.slice(start, end), quote: '', column: start + 1 }, end];
 }
 
-function placeOf(pattern: RegExp, line: string, from: number): number {
+function searchFrom(pattern: RegExp, line: string, from: number): number {
   return from + line.slice(from).search(pattern);
 }
 
-/** They may be in any order and need not be JSON: whoever uses the word finds out. */
+/**
+ * Returns the offset after the closing bracket. It only counts brackets; the JSON is validated
+ * later.
+ */
 function bracketsEnd(line: string, start: number): number {
   let depth = 0;
-  for (let at = start; at < line.length; at++) {
-    const char = line[at];
-    if (char === '"') at = (stringEnd(line, at) ?? refuse('a double quote is not closed')) - 1;
+  for (let offset = start; offset < line.length; offset++) {
+    const char = line[offset];
+    if (char === '"')
+      offset = (stringEnd(line, offset) ?? throwConfigError('unterminated double quote')) - 1;
     else if (char === '{' || char === '[') depth++;
-    else if ((char === '}' || char === ']') && --depth === 0) return at + 1;
+    else if ((char === '}' || char === ']') && --depth === 0) return offset + 1;
   }
-  return refuse('a bracket is not closed');
+  return throwConfigError('unclosed bracket');
 }
 
 /**
@@ -95,47 +104,53 @@ function bracketsEnd(line: string, start: number): number {
  * overflow its backtracking stack on a string of several megabytes.
  */
 function stringEnd(line: string, start: number): number | null {
-  for (let at = start + 1; at < line.length; at++) {
-    if (line[at] === '"') return at + 1;
-    if (line[at] === '\\') at++;
+  for (let offset = start + 1; offset < line.length; offset++) {
+    if (line[offset] === '"') return offset + 1;
+    if (line[offset] === '\\') offset++;
   }
   return null;
 }
 
-/** JSON where it is JSON, else text. What was meant as JSON and is none would be stored as text in silence. */
-export function jsonOrText({ text: written, column }: Word): unknown {
-  const read = readJson(written, column - 1);
-  if ('value' in read) return read.value;
-  if (!isMeantAsJson(written)) return written;
-  const { problem } = read;
-  if (NUMBER.test(written)) return refuse(problem);
-  const asText = JSON.stringify(written);
-  const shown = asText.length > 60 ? 'write it as a JSON string' : `write ${asText}`;
-  return refuse(`${problem}; to keep it as text, ${shown}`);
+/**
+ * Parses a word as JSON, and falls back to plain text. A word that looks like JSON but is invalid
+ * is an error, so that a typo is not silently stored as a string.
+ */
+export function parseJsonOrText({ text: source, column }: Word): unknown {
+  const json = readJson(source, column - 1);
+  if ('value' in json) return json.value;
+  if (!looksLikeJson(source)) return source;
+  const { problem } = json;
+  if (NUMBER.test(source)) return throwConfigError(problem);
+  const asText = JSON.stringify(source);
+  const remedy = asText.length > 60 ? 'quote it as a JSON string' : `use ${asText}`;
+  return throwConfigError(`${problem}; to store it as text, ${remedy}`);
 }
 
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 const IN_TYPOGRAPHIC_QUOTES =
   /^[\u2018-\u201f\u00ab\u00bb][^\u2018-\u201f\u00ab\u00bb]*[\u2018-\u201f\u00ab\u00bb]$/;
 
-/** By how it begins, or by being in quotes as a whole. */
-function isMeantAsJson(written: string): boolean {
-  if (/^[{[]/.test(written) || NUMBER.test(written)) return true;
-  if (!written.startsWith('"')) return IN_TYPOGRAPHIC_QUOTES.test(written);
-  const end = stringEnd(written, 0);
-  return end === null || end === written.length;
+/** Returns whether the text is a number, starts with a bracket, or is quoted as a whole. */
+function looksLikeJson(source: string): boolean {
+  if (/^[{[]/.test(source) || NUMBER.test(source)) return true;
+  if (!source.startsWith('"')) return IN_TYPOGRAPHIC_QUOTES.test(source);
+  const end = stringEnd(source, 0);
+  return end === null || end === source.length;
 }
 
-/** `absent`, `rev:N`, `{"value": …}` and the like, or else the value itself. */
-export function expectOf(word: Word): object {
-  const { text: written, quote } = word;
-  if (quote === '"') return { value: written };
-  if (quote === '' && written === 'absent') return { absent: true };
-  const rev = quote === '' ? /^rev:(\d+)$/.exec(written)?.[1] : undefined;
-  const expected = rev === undefined ? jsonOrText(word) : { rev: Number(rev) };
+/**
+ * Parses the EXPECT of `cas`: `absent`, `rev:N`, an object such as `{"value": …}`, or the expected
+ * value itself.
+ */
+export function parseExpectation(word: Word): object {
+  const { text: source, quote } = word;
+  if (quote === '"') return { value: source };
+  if (quote === '' && source === 'absent') return { absent: true };
+  const rev = quote === '' ? /^rev:(\d+)$/.exec(source)?.[1] : undefined;
+  const expected = rev === undefined ? parseJsonOrText(word) : { rev: Number(rev) };
   if (quote !== '' || !isExpectation(expected)) return { value: expected };
   if ('rev' in expected && !Number.isSafeInteger(expected.rev)) {
-    refuse(`${rev ?? written} is beyond all revs`);
+    throwConfigError(`revision ${rev ?? source} is out of range`);
   }
   return expected;
 }

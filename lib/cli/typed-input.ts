@@ -3,18 +3,18 @@ import { buffer } from 'node:stream/consumers';
 import { isObject } from '../protocol/msgpack/decode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { fromTypedJson } from '../protocol/typed-json/parse.ts';
-import { refuse } from '../util/config-errors.ts';
+import { throwConfigError } from '../util/config-errors.ts';
 import { decodeText } from '../util/decode.ts';
 import { readJson } from '../util/json.ts';
-import { expectOf, type Word } from './tokenizer.ts';
+import { parseExpectation, type Word } from './tokenizer.ts';
 
 /** Parses a VALUE under `--typed`. Unlike a plain value, it never falls back to text. */
 export function parseTypedValue({ text, quote, column }: Word, name = 'VALUE'): Raw {
   if (quote === '"') return new Raw(fromTypedJson(text, name));
-  const read = readJson(text, column - 1);
-  if ('value' in read) return new Raw(fromTypedJson(read.value, name));
-  return refuse(
-    `with --typed, ${name} must be JSON (a string needs double quotes): ${read.problem}`,
+  const json = readJson(text, column - 1);
+  if ('value' in json) return new Raw(fromTypedJson(json.value, name));
+  return throwConfigError(
+    `with --typed, ${name} must be JSON (a string needs double quotes): ${json.problem}`,
   );
 }
 
@@ -24,7 +24,7 @@ export function parseTypedValue({ text, quote, column }: Word, name = 'VALUE'): 
  */
 export function parseTypedExpectation(word: Word): object {
   const isKeyword = word.quote === '' && /^(?:absent|rev:\d+)$/.test(word.text);
-  return isKeyword ? expectOf(word) : { value: parseTypedValue(word, 'EXPECT') };
+  return isKeyword ? parseExpectation(word) : { value: parseTypedValue(word, 'EXPECT') };
 }
 
 /** The fields of a request that can contain further values. */
@@ -35,14 +35,14 @@ export function convertTypedFields(
   request: Readonly<Record<string, unknown>>,
   path = '',
 ): Record<string, unknown> {
-  const convert = (part: unknown, at: string): unknown =>
-    isObject(part) ? convertTypedFields(part, `${at}.`) : part;
+  const convert = (part: unknown, fieldPath: string): unknown =>
+    isObject(part) ? convertTypedFields(part, `${fieldPath}.`) : part;
   const fields = Object.entries(request).map(([name, field]) => {
-    const at = path + name;
-    if (name === 'value') return [name, new Raw(fromTypedJson(field, at))];
+    const fieldPath = path + name;
+    if (name === 'value') return [name, new Raw(fromTypedJson(field, fieldPath))];
     if (!NESTED_FIELDS.includes(name)) return [name, field];
-    if (!Array.isArray(field)) return [name, convert(field, at)];
-    return [name, field.map((item, i) => convert(item, `${at}[${i}]`))];
+    if (!Array.isArray(field)) return [name, convert(field, fieldPath)];
+    return [name, field.map((item, i) => convert(item, `${fieldPath}[${i}]`))];
   });
   return Object.fromEntries(fields);
 }
@@ -58,7 +58,7 @@ export async function loadTypedArguments(
   isValue: (index: number) => boolean,
 ): Promise<readonly string[]> {
   if (words.filter((word, i) => word === '-' && isValue(i)).length > 1) {
-    refuse('only one argument can be - (standard input); pass the other as @FILE');
+    throwConfigError('only one argument can be - (standard input); pass the other as @FILE');
   }
   return await Promise.all(words.map((word, i) => (isValue(i) ? loadArgument(word) : word)));
 }
@@ -68,10 +68,10 @@ async function loadArgument(word: string): Promise<string> {
   const name = word === '-' ? 'standard input' : word;
   const reading = word === '-' ? buffer(process.stdin) : readFile(word.slice(1));
   const bytes = await reading.catch(({ message }: Error) =>
-    refuse(`cannot read ${name}: ${message}`),
+    throwConfigError(`cannot read ${name}: ${message}`),
   );
   const decoded = decodeText(bytes);
-  if ('problem' in decoded) return refuse(`${name}: ${decoded.problem}`);
+  if ('problem' in decoded) return throwConfigError(`${name}: ${decoded.problem}`);
   const text = decoded.text.trimEnd();
-  return text === '' ? refuse(`${name} is empty; expected a value as typed JSON`) : text;
+  return text === '' ? throwConfigError(`${name} is empty; expected a value as typed JSON`) : text;
 }

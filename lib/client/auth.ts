@@ -1,37 +1,38 @@
 import { statSync } from 'node:fs';
 import { capability } from 'zeromq';
-import { type ClientKeys, readClientKeys } from '../auth/keyring.ts';
+import { type ClientCredentials, readClientCredentials } from '../auth/keyring.ts';
 import type * as Dial from '../transport/dial.ts';
-import { distinct } from '../util/characters.ts';
+import { unambiguous } from '../util/characters.ts';
 import { ConfigError } from '../util/errors.ts';
-import { type Greeting, greetingAt } from './probe.ts';
+import { type MechanismProbe, probeMechanism } from './probe.ts';
 
-export type AccessOptions = {
-  /** The file with its key, NAME.key_secret; null for none. */
+export type ClientAuthOptions = {
+  /** The path of the client's NAME.key_secret file, or null to connect without authentication. */
   readonly file: string | null;
-  /** It also asks nodes that take no keys yet, in the clear. */
+  /** Whether to fall back to plaintext for nodes that do not use keys yet. */
   readonly plain?: boolean | undefined;
 };
 
-/** The key of a client, and what it has learned of each endpoint. */
-export class Access {
-  readonly #options: AccessOptions;
-  readonly #approaches = new Map<string, Approach>();
-  keys: ClientKeys | null;
+/** Holds the client's CURVE credentials and the dial strategy of each endpoint. */
+export class ClientAuth {
+  readonly #options: ClientAuthOptions;
+  readonly #strategies = new Map<string, ClientDialStrategy>();
+  keys: ClientCredentials | null;
 
-  /** @throws {ConfigError} if the key cannot be used; says why. */
-  constructor(options: AccessOptions = { file: null }) {
+  /** @throws {ConfigError} If the key file cannot be used. */
+  constructor(options: ClientAuthOptions = { file: null }) {
     this.#options = options;
     const { file, plain = false } = options;
-    this.keys = file === null ? null : readClientKeys(file);
+    this.keys = file === null ? null : readClientCredentials(file);
     if (file === null && plain) {
-      const message = 'plain: only beside keys; without them a client always asks in the clear';
+      const message = 'plain: requires keys; a client without keys always connects in plaintext';
       throw new ConfigError([message]);
     }
-    if (this.keys !== null && !capability.curve) throw new ConfigError([WITHOUT_CURVE]);
+    if (this.keys !== null && !capability.curve) throw new ConfigError([CURVE_UNAVAILABLE]);
   }
 
-  get ways(): readonly (string | null)[] {
+  /** The cluster public keys to try, in order. Null stands for a plaintext connection. */
+  get serverKeys(): readonly (string | null)[] {
     if (this.keys === null) return [null];
     return [...this.keys.serverKeys, ...(this.#options.plain === true ? [null] : [])];
   }
@@ -40,53 +41,56 @@ export class Access {
     return this.#options.file ?? '';
   }
 
-  to(endpoint: string): Approach {
-    const known = this.#approaches.get(endpoint) ?? new Approach(this, endpoint);
-    this.#approaches.set(endpoint, known);
-    return known;
+  strategyFor(endpoint: string): ClientDialStrategy {
+    const strategy = this.#strategies.get(endpoint) ?? new ClientDialStrategy(this, endpoint);
+    this.#strategies.set(endpoint, strategy);
+    return strategy;
   }
 
-  /** Reads the file once more: the cluster, or this client, may have got another key since. */
-  reread(): void {
+  /** Reads the key file again, because the cluster key or the client key may have been rotated. */
+  reloadKeys(): void {
     const { file } = this.#options;
     try {
-      // a pipe can be read only once
-      if (file !== null && statSync(file).isFile()) this.keys = readClientKeys(file);
+      // A pipe can be read only once.
+      if (file !== null && statSync(file).isFile()) this.keys = readClientCredentials(file);
     } catch {
-      // what was known before still counts
+      // Keep using the keys that were loaded before.
     }
   }
 }
 
-const WITHOUT_CURVE =
-  'keys: the zeromq package was built without CURVE here: install the one that comes prebuilt';
+const CURVE_UNAVAILABLE =
+  'keys: the zeromq package was built without CURVE support; install its prebuilt binary';
 
-/** Handshakes that break off at once, before it is said that the key of the cluster is another one. */
-const ENDINGS_MAX = 3;
-/** Beyond what the way to the node takes. A node that is short of files ends them too, but later. */
-const AT_ONCE_MS = 20;
+/** The number of early closes per cluster key after which a key mismatch is reported. */
+const EARLY_CLOSES_MAX = 3;
+/**
+ * A handshake that fails within this time, plus network latency, is an early close, which suggests
+ * a wrong cluster key. A node that is out of file descriptors also closes connections, but later.
+ */
+const EARLY_CLOSE_MS = 20;
 
-/** When to dial again, in ms: another way, a node that is about to start, one that has refused. */
-const AGAIN_MS = { otherwise: 10, soon: 100, refused: 1000 } as const;
+/** Redial delays: to try the next key, for a node that may be starting, and after a rejection. */
+const REDIAL_MS = { nextKey: 10, starting: 100, rejected: 1000 } as const;
 
-export class Approach implements Dial.Approach {
-  /** In words, why nobody comes in; null while that is not known. */
-  refusal: string | null = null;
+export class ClientDialStrategy implements Dial.DialStrategy {
+  /** The reason that authentication fails, or null if no failure is known. */
+  authError: string | null = null;
   readonly endpoint: string;
-  readonly #access: Access;
-  /** The place of the present way among those of the client. */
-  #way = 0;
-  /** Handshakes in a row that broke off at once. */
-  #endings = 0;
+  readonly #auth: ClientAuth;
+  /** The index in `ClientAuth.serverKeys` of the key being tried. */
+  #keyIndex = 0;
+  /** The number of consecutive handshakes that the node closed early. */
+  #earlyCloses = 0;
 
-  constructor(access: Access, endpoint: string) {
-    this.#access = access;
+  constructor(auth: ClientAuth, endpoint: string) {
+    this.#auth = auth;
     this.endpoint = endpoint;
   }
 
-  /** The options of a socket that dials with a key, or in the clear. */
+  /** The CURVE options for a new socket. Empty for a plaintext connection. */
   get credentials() {
-    const { keys } = this.#access;
+    const { keys } = this.#auth;
     const curveServerKey = this.#serverKey;
     if (keys === null || curveServerKey === null) return {};
     const { publicKey: curvePublicKey, secretKey: curveSecretKey } = keys.pair;
@@ -94,59 +98,70 @@ export class Approach implements Dial.Approach {
   }
 
   get #serverKey(): string | null {
-    const { ways } = this.#access;
-    return ways[this.#way % ways.length] ?? null;
+    const { serverKeys } = this.#auth;
+    return serverKeys[this.#keyIndex % serverKeys.length] ?? null;
   }
 
-  welcomed(): void {
-    this.refusal = null;
-    this.#endings = 0;
+  onAccepted(): void {
+    this.authError = null;
+    this.#earlyCloses = 0;
   }
 
-  async failed({ status, code }: Dial.HandshakeError, tookMs: number): Promise<number> {
-    const { keys, file } = this.#access;
+  /** Diagnoses a failed handshake, and returns the redial delay in milliseconds. */
+  async onRejected({ status, code }: Dial.HandshakeError, tookMs: number): Promise<number> {
+    const { keys, file } = this.#auth;
     if (keys === null) {
-      if (code !== 'ERR_ZMTP_MECHANISM_MISMATCH') return AGAIN_MS.soon;
-      return this.#refuse(DEMANDED);
+      if (code !== 'ERR_ZMTP_MECHANISM_MISMATCH') return REDIAL_MS.starting;
+      return this.#recordAuthError(KEY_REQUIRED);
     }
-    if (status !== undefined) return this.#refuse(unknownKey(keys, file));
-    const greeting = await greetingAt(this.endpoint);
-    if (greeting === null) return AGAIN_MS.soon;
-    const isPlain = this.#serverKey === null;
-    if (isPlain !== (greeting.mechanism === 'NULL')) return this.#turnTo(greeting);
-    if (isPlain || tookMs > AT_ONCE_MS + 2 * greeting.tookMs) return AGAIN_MS.soon;
-    this.#endings++;
-    this.#way = (this.#way + 1) % keys.serverKeys.length;
-    if (this.#endings < ENDINGS_MAX * keys.serverKeys.length) return AGAIN_MS.otherwise;
-    return this.#refuse(anotherCluster(file));
+    if (status !== undefined) return this.#recordAuthError(formatUnknownKey(keys, file));
+    const probe = await probeMechanism(this.endpoint);
+    if (probe === null) return REDIAL_MS.starting;
+    const isPlaintext = this.#serverKey === null;
+    if (isPlaintext !== (probe.mechanism === 'NULL')) return this.#switchMechanism(probe);
+    if (isPlaintext || tookMs > EARLY_CLOSE_MS + 2 * probe.tookMs) return REDIAL_MS.starting;
+    this.#earlyCloses++;
+    this.#keyIndex = (this.#keyIndex + 1) % keys.serverKeys.length;
+    if (this.#earlyCloses < EARLY_CLOSES_MAX * keys.serverKeys.length) return REDIAL_MS.nextKey;
+    return this.#recordAuthError(formatClusterKeyMismatch(file));
   }
 
-  /** The node takes connections of the other kind. */
-  #turnTo({ mechanism }: Greeting): number {
-    const isPlain = mechanism === 'NULL';
-    const place = this.#access.ways.findIndex((way) => (way === null) === isPlain);
-    if (place < 0) return this.#refuse(NOT_TAKEN);
-    this.#way = place;
-    return AGAIN_MS.otherwise;
+  /** Switches between CURVE and plaintext to match the node. Returns the redial delay. */
+  #switchMechanism({ mechanism }: MechanismProbe): number {
+    const isPlaintext = mechanism === 'NULL';
+    const index = this.#auth.serverKeys.findIndex(
+      (serverKey) => (serverKey === null) === isPlaintext,
+    );
+    if (index < 0) return this.#recordAuthError(KEYS_NOT_ENABLED);
+    this.#keyIndex = index;
+    return REDIAL_MS.nextKey;
   }
 
-  #refuse(why: string): number {
-    this.refusal = why;
-    this.#endings = 0;
-    this.#access.reread();
-    return AGAIN_MS.refused;
+  #recordAuthError(message: string): number {
+    this.authError = message;
+    this.#earlyCloses = 0;
+    this.#auth.reloadKeys();
+    return REDIAL_MS.rejected;
   }
 }
 
-const DEMANDED =
-  'the cluster demands a key: give the file NAME.key_secret that was made for this client (--keys FILE, or keys of connect)';
-const NOT_TAKEN =
-  'the cluster takes no keys: leave them out, or add --plain (plain: true of connect) while it is moved to keys';
+const KEY_REQUIRED =
+  'the cluster requires a key: pass the NAME.key_secret file created for this client ' +
+  '(--keys FILE, or the keys option of connect)';
+const KEYS_NOT_ENABLED =
+  'the cluster does not use keys: omit the key, or add --plain (plain: true in connect) ' +
+  'while the cluster is being migrated to keys';
 
-function unknownKey({ name }: ClientKeys, file: string): string {
-  return `the nodes do not know the key of ${distinct(name)} in ${file}: have it added there (raftmq keys add), on every node`;
+function formatUnknownKey({ name }: ClientCredentials, file: string): string {
+  return (
+    `the cluster does not recognize the key of ${unambiguous(name)} in ${file}: ` +
+    'add it with raftmq keys add and install it on every node'
+  );
 }
 
-function anotherCluster(file: string): string {
-  return `this is not the cluster that ${file} is for: take the key of this one, or other endpoints. If the cluster has got a new key, put its cluster.key beside the file`;
+function formatClusterKeyMismatch(file: string): string {
+  return (
+    `cluster key mismatch: ${file} was created for a different cluster. Check the key file and ` +
+    'the endpoints. If the cluster key was rotated, put the new cluster.key next to the key file'
+  );
 }

@@ -3,23 +3,30 @@ import { ConfigError } from '../util/errors.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { RaftmqError } from './error.ts';
 import type * as Op from './operations.ts';
-import { type ClientOptions, checked, type WatchOptions } from './options.ts';
+import { type ClientOptions, resolveClientOptions, type WatchOptions } from './options.ts';
 import { Election } from './recipes/election.ts';
-import { KeptLease } from './recipes/keep-alive-lease.ts';
+import { KeepAliveLease } from './recipes/keep-alive-lease.ts';
 import type { Lock } from './recipes/lock.ts';
-import { KeptMap, type Mirror } from './recipes/mirror.ts';
-import { Line, type WaitOptions } from './recipes/wait-queue.ts';
-import { type Arguments, NONE, type RequestOptions, type Result, refused } from './request.ts';
-import { Transport } from './transport.ts';
+import { type Mirror, MirrorMap } from './recipes/mirror.ts';
+import { type WaitOptions, WaitQueue } from './recipes/wait-queue.ts';
+import {
+  type Arguments,
+  clientError,
+  NO_OPTIONS,
+  type RequestOptions,
+  type Result,
+} from './request.ts';
+import { ClientTransport } from './transport.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
 import type { Watch, WatchObserver } from './watch/watch.ts';
 
+export type * from './deprecated.ts';
 export type * from './operations.ts';
-export type { Elected, Election } from './recipes/election.ts';
+export type { Election, ElectionLeader } from './recipes/election.ts';
 export type {
   Arguments,
   ClientOptions,
-  KeptLease,
+  KeepAliveLease,
   Lock,
   Mirror,
   Ready,
@@ -35,8 +42,8 @@ export type {
 export { ConfigError, RaftmqError, Raw };
 
 /**
- * Connects to a cluster. Returns at once: connections are made in the background, and requests wait
- * for them.
+ * Creates a client for a cluster. Returns immediately; connections are established in the
+ * background, and requests wait for them.
  * @example
  * const client = connect({ endpoints: ['tcp://127.0.0.1:7201'] });
  * await client.put('greeting', 'hello');
@@ -48,23 +55,28 @@ export function connect(options: ClientOptions): Client {
 }
 
 /**
- * A client of a cluster, through one connection to each of its nodes. What is asked together leaves
- * together, so make many requests before awaiting any: these may take effect in any order.
- * What is safe to repeat is repeated until the deadline, and writes take effect once. Every
- * rejection is a RaftmqError, and its `outcome` says whether the request may have had an effect. It
- * keeps its process alive until it is closed.
+ * A raftmq client. It keeps one connection to each node, finds the leader and fails over
+ * automatically.
+ *
+ * Concurrent requests are batched, so start many before awaiting them for the best throughput. They
+ * may take effect in any order. The client retries a request until its deadline when that is safe,
+ * and a retried write takes effect only once. A failed request rejects with a `RaftmqError`, whose
+ * `outcome` indicates whether it may have taken effect.
+ *
+ * The client keeps the process alive until it is closed.
  */
 export class Client {
-  readonly #transport: Transport;
+  readonly #transport: ClientTransport;
+  /** Set by the first call to `close`. Resolves when the sockets have closed. */
   #closed: Promise<void> | null = null;
 
   constructor(options: ClientOptions) {
-    this.#transport = new Transport(checked(options));
+    this.#transport = new ClientTransport(resolveClientOptions(options));
   }
 
   /**
-   * Writes `value`, anything that msgpack can hold, under `key`. With `ttlMs` the key ends by
-   * itself after that time.
+   * Writes a value under a key. The value can be anything that msgpack can represent. With `ttlMs`,
+   * the key expires after that time.
    * @example
    * await client.put('orders/7', { item: 'tea', count: 2 });
    * await client.put('online/7', true, { ttlMs: 30_000 });
@@ -72,45 +84,47 @@ export class Client {
   put(
     key: string,
     value: unknown,
-    options: Op.PutOptions & Op.Ending & RequestOptions = NONE,
-  ): Promise<Op.Written> {
-    if (options.ttlMs === undefined) return this.#ask<Op.Written>('put', { key, value }, options);
-    return this.#putFor(key, value, options.ttlMs, { ...options, ttlMs: undefined });
+    options: Op.PutOptions & Op.TtlOptions & RequestOptions = NO_OPTIONS,
+  ): Promise<Op.PutResult> {
+    if (options.ttlMs === undefined)
+      return this.#call<Op.PutResult>('put', { key, value }, options);
+    return this.#putWithTtl(key, value, options.ttlMs, { ...options, ttlMs: undefined });
   }
 
-  async #putFor(
+  async #putWithTtl(
     key: string,
     value: unknown,
     ttlMs: number,
-    options: Op.PutOptions & Op.Ending & RequestOptions,
-  ): Promise<Op.Written> {
+    options: Op.PutOptions & Op.TtlOptions & RequestOptions,
+  ): Promise<Op.PutResult> {
     if (options.lease !== undefined) {
-      throw refused('put', 'BAD_REQUEST', 'a key ends with its lease or after ttlMs, not both');
+      throw clientError('put', 'BAD_REQUEST', 'specify either lease or ttlMs, not both');
     }
     const { lease } = await this.grantLease(ttlMs, options);
-    return await this.#ask<Op.Written>('put', { key, value, lease }, options);
+    return await this.#call<Op.PutResult>('put', { key, value, lease }, options);
   }
 
   /**
-   * What is under `key`: `value` is undefined if there is nothing.
+   * Reads a key. If it does not exist, `found` is false and `value` is undefined.
    * @example
    * const { found, value = 'blue', rev } = await client.get('settings/colour');
    */
-  get<Value = unknown>(key: string, options: Op.ReadOptions & RequestOptions = NONE) {
-    return this.#ask<Op.Found<Value> | Op.Absent>('get', { key }, options);
+  get<Value = unknown>(key: string, options: Op.ReadOptions & RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.GetResult<Value> | Op.MissingKeyResult>('get', { key }, options);
   }
 
   /**
-   * Removes a key; `deleted` says whether it was there.
+   * Deletes a key. `deleted` indicates whether it existed.
    * @example
    * const { deleted } = await client.delete('orders/7');
    */
-  delete(key: string, options: RequestOptions = NONE) {
-    return this.#ask<Op.Deleted>('delete', { key }, options);
+  delete(key: string, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.DeleteResult>('delete', { key }, options);
   }
 
   /**
-   * Writes `value` if the key is what `expect` says; else says what it is.
+   * Compares and swaps: writes `value` only if the key matches `expect`. Otherwise `swapped` is
+   * false and `current` holds the existing value.
    * @example
    * const { swapped } = await client.cas('owner', { absent: true }, 'me');
    * const { rev } = await client.put('stock', 5);
@@ -120,10 +134,10 @@ export class Client {
     key: string,
     expect: Op.Expect,
     value: unknown,
-    options: Op.CasOptions & RequestOptions = NONE,
+    options: Op.CasOptions & RequestOptions = NO_OPTIONS,
   ) {
     const requests: CasRequests<Value> = {
-      cas: (expect, value) => this.#ask('cas', { key, expect, value }, options),
+      cas: (expect, value) => this.#call('cas', { key, expect, value }, options),
       get: () => this.get(key, { timeoutMs: options.timeoutMs, signal: options.signal }),
     };
     return expectsContainer(expect)
@@ -132,121 +146,131 @@ export class Client {
   }
 
   /**
-   * Reads a key, and writes what `change` makes of its value, again while somebody else writes it
-   * in between. `change` is given undefined for a key that is not there, and may return undefined
-   * to leave it as it is.
+   * Reads a key, applies `change` and writes the result, retrying if another client wrote the key
+   * in between. `change` receives undefined for a missing key, and can return undefined to skip the
+   * write.
    * @example
    * const visits = await client.update('visits', (count = 0) => count + 1);
    */
   async update<Value>(
     key: string,
     change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
-    options: Op.CasOptions & RequestOptions = NONE,
+    options: Op.CasOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Value | undefined> {
-    const { lease, ...reading } = options;
+    const { lease, ...requestOptions } = options;
     for (;;) {
-      const now = await this.get<Value>(key, reading);
-      const next = await change(now.value);
-      if (next === undefined) return now.value;
-      const expect: Op.Expect = now.found ? { rev: now.rev } : { absent: true };
-      const { swapped } = await this.cas(key, expect, next, { ...reading, lease });
+      const current = await this.get<Value>(key, requestOptions);
+      const next = await change(current.value);
+      if (next === undefined) return current.value;
+      const expect: Op.Expect = current.found ? { rev: current.rev } : { absent: true };
+      const { swapped } = await this.cas(key, expect, next, { ...requestOptions, lease });
       if (swapped) return next;
     }
   }
 
   /**
-   * Keys from `from` on and before `to`, in the order of their bytes; null is an open end.
+   * Reads the keys from `from` (inclusive) to `to` (exclusive) in byte order. A null bound is open.
    * @example
    * const { entries, more } = await client.range('orders/100', 'orders/200', { limit: 10 });
    */
-  range(from: string | null, to: string | null, options: Op.RangeOptions & RequestOptions = NONE) {
-    const ends = { from: from ?? undefined, to: to ?? undefined };
-    return this.#ask<Op.Entries>('range', ends, options);
+  range(
+    from: string | null,
+    to: string | null,
+    options: Op.RangeOptions & RequestOptions = NO_OPTIONS,
+  ) {
+    const bounds = { from: from ?? undefined, to: to ?? undefined };
+    return this.#call<Op.RangeResult>('range', bounds, options);
   }
 
   /**
-   * Keys that start with `prefix`. For the next page give `from`: the last key and a zero
-   * character.
+   * Reads the keys that start with `prefix`. For the next page, set `from` to the last key followed
+   * by `'\0'`.
    * @example
    * for (const { key, value } of (await client.prefix('orders/')).entries) console.log(key, value);
    */
-  prefix(prefix: string, options: Op.PrefixOptions & RequestOptions = NONE) {
-    return this.#ask<Op.Entries>('range', { prefix }, options);
+  prefix(prefix: string, options: Op.PrefixOptions & RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.RangeResult>('range', { prefix }, options);
   }
 
   /**
-   * Several steps as one, if all conditions hold: nobody ever sees a part of them.
+   * Runs an atomic transaction: `then` if all conditions hold, and `else` otherwise.
    * @example
    * const { succeeded } = await client.txn({
    *   if: [{ key: 'stock/tea', expect: { value: 1 } }],
    *   then: [{ op: 'delete', key: 'stock/tea' }, { op: 'put', key: 'orders/8', value: 'tea' }],
    * });
    */
-  txn(txn: Op.Txn, options: RequestOptions = NONE) {
-    return this.#ask<Op.TxnResult>('txn', txn, options);
+  txn(txn: Op.Txn, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.TxnResult>('txn', txn, options);
   }
 
   /**
-   * Grants a lease: keys that are put with it go when nobody has kept it for `ttlMs`. Without a
-   * leader that time does not count.
+   * Grants a lease. Keys attached to it are deleted if it is not renewed within `ttlMs`. Time
+   * during which the cluster has no leader does not count.
    * @example
    * const { lease } = await client.grantLease(30_000);
    * await client.put('online/7', true, { lease });
    */
-  grantLease(ttlMs: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Leased>('lease.grant', { ttl: ttlMs }, options);
+  grantLease(ttlMs: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.LeaseResult>('lease.grant', { ttl: ttlMs }, options);
   }
 
   /**
-   * Lets a lease live for its ttl again. LEASE_EXPIRED if it has ended.
+   * Renews a lease for its full TTL. Fails with `LEASE_EXPIRED` if it has already expired.
    * @example
    * const { lease } = await client.grantLease(30_000);
-   * await client.keepLease(lease);
+   * await client.renewLease(lease);
    */
-  keepLease(lease: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Leased>('lease.keep', { lease }, options);
+  renewLease(lease: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.LeaseResult>('lease.keep', { lease }, options);
+  }
+
+  /** @deprecated Use {@link Client.renewLease}. */
+  keepLease(lease: number, options: RequestOptions = NO_OPTIONS) {
+    return this.renewLease(lease, options);
   }
 
   /**
-   * Ends a lease and deletes its keys now.
+   * Revokes a lease and deletes its keys immediately.
    * @example
    * const { lease } = await client.grantLease(30_000);
    * await client.revokeLease(lease);
    */
-  revokeLease(lease: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Revoked>('lease.revoke', { lease }, options);
+  revokeLease(lease: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.RevokeResult>('lease.revoke', { lease }, options);
   }
 
   /**
-   * Grants a lease and keeps it, until it is closed; `signal` of it aborts once it may have ended.
+   * Grants a lease and renews it automatically until it is closed. Its `signal` aborts as soon as
+   * the lease may have expired.
    * @example
    * const lease = await client.lease(10_000);
    * await client.put('workers/7', 'here', { lease: lease.id });
-   * await lease.close(); // and the key goes with it
+   * await lease.close(); // Also deletes the key.
    */
-  lease(ttlMs: number, options: RequestOptions = NONE): Promise<KeptLease> {
-    return KeptLease.open(this, ttlMs, options);
+  lease(ttlMs: number, options: RequestOptions = NO_OPTIONS): Promise<KeepAliveLease> {
+    return KeepAliveLease.open(this, ttlMs, options);
   }
 
   /**
-   * Waits until nobody else has the lock `name`. Those who wait get it in the order in which they came.
+   * Acquires the distributed lock `name`. Waiters acquire it in order of arrival.
    * @example
    * const lock = await client.lock('reports');
    * try {
-   *   if (!lock.signal.aborted) console.log(`writes reports, fence ${lock.fence}`);
+   *   if (!lock.signal.aborted) console.log(`holding the lock, fence ${lock.fence}`);
    * } finally {
    *   await lock.release();
    * }
    */
   async lock(name: string, options: WaitOptions = {}): Promise<Lock> {
-    return await new Line(this, 'locks', name).enter(null, options);
+    return await new WaitQueue(this, 'locks', name).acquire(null, options);
   }
 
   /**
-   * One leader at a time among programs that do the same work.
+   * Returns a handle for the leader election `name`, which elects one of several processes.
    * @example
    * const election = client.election('reports');
-   * await election.campaign('host-7'); // waits until it leads
+   * await election.campaign('host-7'); // Waits until this process is the leader.
    * console.log(await election.leader());
    * await election.resign();
    */
@@ -255,8 +279,8 @@ export class Client {
   }
 
   /**
-   * The keys that start with `prefix` as a Map that stays as the cluster has them. Resolves when
-   * all are there.
+   * Returns a local `Map` of the keys under `prefix` that is kept up to date. Resolves once all
+   * current keys are loaded.
    * @example
    * const settings = await client.mirror('settings/');
    * const colour = settings.get('settings/colour') ?? 'blue';
@@ -266,26 +290,29 @@ export class Client {
     prefix: string,
     options: Pick<RequestOptions, 'signal'> = {},
   ): Promise<Mirror<Value>> {
-    return KeptMap.open<Value>(this, prefix, options);
+    return MirrorMap.open<Value>(this, prefix, options);
   }
 
   /**
-   * What was written after the rev `since`; COMPACTED if that is no longer known.
+   * Reads the changes after revision `since`. Fails with `COMPACTED` if they are no longer kept.
    * @example
    * const { changes, at } = await client.changes(0, { prefix: 'orders/' });
    */
-  changes<Value = unknown>(since: number, options: Op.ChangesOptions & RequestOptions = NONE) {
-    return this.#ask<Op.Changes<Value>>('changes', { since }, options);
+  changes<Value = unknown>(
+    since: number,
+    options: Op.ChangesOptions & RequestOptions = NO_OPTIONS,
+  ) {
+    return this.#call<Op.ChangesResult<Value>>('changes', { since }, options);
   }
 
   /**
-   * Every change of the keys with a prefix, or of one key, once and in order, from now or from a
-   * rev on.
+   * Watches a prefix or a single key. Each change is delivered once and in order, starting now or
+   * after a given revision.
    * @example
    * await client.put('orders/9', 'tea');
    * for await (const { rev, key, value } of client.watch({ prefix: 'orders/', since: 0 })) {
    *   console.log(rev, key, value);
-   *   break; // which ends the watch
+   *   break; // Leaving the loop closes the watch.
    * }
    */
   watch<Value = unknown>(
@@ -303,128 +330,128 @@ export class Client {
   }
 
   /**
-   * What the node that is asked, the leader if possible, says of itself.
+   * Returns the status of one node, preferably the leader.
    * @example
    * const { node, role, leader, rev } = await client.status();
    */
-  status(options: RequestOptions = NONE) {
-    return this.#ask<Op.Status>('status', {}, options);
+  status(options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.Status>('status', {}, options);
   }
 
   /**
-   * The nodes of the cluster, and where they are.
+   * Returns the cluster's members and their endpoints.
    * @example
    * for (const { id, role, client: endpoint } of (await client.members()).members) {
    *   console.log(id, role, endpoint);
    * }
    */
-  members(options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('members', {}, options);
+  members(options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('members', {}, options);
   }
 
   /**
-   * Makes one node, the leader if possible, take a snapshot of its database. Takes as long as
-   * copying it.
+   * Takes a snapshot on one node, preferably the leader. This takes as long as copying the
+   * database.
    * @example
    * const { index, bytes } = await client.snapshot({ timeoutMs: 60_000 });
    */
-  snapshot(options: RequestOptions = NONE) {
-    return this.#ask<Op.SnapshotTaken>('snapshot', {}, options);
+  snapshot(options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.SnapshotResult>('snapshot', {}, options);
   }
 
   /**
-   * Adds a node, as a learner; it votes once it has caught up, unless `learner` says that it is to
-   * stay one.
+   * Adds a node as a learner. It becomes a voter once it has caught up, unless `learner` is true.
    * @example
-   * const at = (port) => `tcp://127.0.0.1:${port}`;
-   * await client.addMember({ id: 4, peer: at(7104), client: at(7204), events: at(7304) });
+   * const url = (port) => `tcp://127.0.0.1:${port}`;
+   * await client.addMember({ id: 4, peer: url(7104), client: url(7204), events: url(7304) });
    */
   addMember(
     node: Op.NodeToAdd,
-    options: { readonly learner?: boolean | undefined } & RequestOptions = NONE,
+    options: { readonly learner?: boolean | undefined } & RequestOptions = NO_OPTIONS,
   ) {
-    return this.#ask<Op.Members>('member.add', { node }, options);
+    return this.#call<Op.MembersResult>('member.add', { node }, options);
   }
 
   /**
-   * Lets a learner vote that has caught up; NOT_READY if it has not.
+   * Promotes a learner to a voter. Fails with `NOT_READY` if it has not caught up.
    * @example
    * await client.promoteMember(4);
    */
-  promoteMember(id: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.promote', { node: id }, options);
+  promoteMember(id: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.promote', { node: id }, options);
   }
 
   /**
-   * Makes a learner of a voter.
+   * Demotes a voter to a learner.
    * @example
    * await client.demoteMember(4);
    */
-  demoteMember(id: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.demote', { node: id }, options);
+  demoteMember(id: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.demote', { node: id }, options);
   }
 
   /**
-   * Removes a node, which stops; the leader as well, which then hands over.
+   * Removes a node from the cluster. The removed node stops; if it is the leader, it transfers
+   * its leadership.
    * @example
    * await client.removeMember(4);
    */
-  removeMember(id: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.remove', { node: id }, options);
+  removeMember(id: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.remove', { node: id }, options);
   }
 
   /**
-   * Writes down where a member is now. A member that runs says so itself.
+   * Updates a member's endpoints. A running member reports its new endpoints by itself.
    * @example
-   * const at = (port) => `tcp://10.0.0.4:${port}`;
-   * await client.updateMember({ id: 4, peer: at(7104), client: at(7204), events: at(7304) });
+   * const url = (port) => `tcp://10.0.0.4:${port}`;
+   * await client.updateMember({ id: 4, peer: url(7104), client: url(7204), events: url(7304) });
    */
-  updateMember(node: Op.NodeToAdd, options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.update', { node }, options);
+  updateMember(node: Op.NodeToAdd, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.update', { node }, options);
   }
 
   /**
-   * Several changes as one step: all of them are made, or none.
+   * Applies several membership changes atomically.
    * @example
    * await client.changeMembers([{ op: 'promote', id: 4 }, { op: 'remove', id: 3 }]);
    */
-  changeMembers(changes: readonly Op.MemberChange[], options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.change', { changes }, options);
+  changeMembers(changes: readonly Op.MemberChange[], options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.change', { changes }, options);
   }
 
   /**
-   * Makes another voter the leader: the node `to`, or the first that is ready. With TIMEOUT it may
-   * lead yet.
+   * Transfers leadership to the voter `to`, or to the first voter that is ready. After a `TIMEOUT`,
+   * the transfer may still complete.
    * @example
    * const { leader } = await client.transfer();
    */
-  transfer(to?: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Transferred>('transfer', { to }, options);
+  transfer(to?: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.TransferResult>('transfer', { to }, options);
   }
 
   /**
-   * Any operation by its name on the wire, for those that have no method here.
+   * Sends any operation by its wire name. Use it for operations that have no method of their own.
    * @example
    * const { found } = await client.request('get', { key: 'greeting' });
-   * @returns the reply as it came, without its id.
+   * @returns The fields of the reply, without the request ID.
    */
   request(
     op: Op.AnyOperation,
     args: Arguments = {},
-    options: RequestOptions = NONE,
+    options: RequestOptions = NO_OPTIONS,
   ): Promise<Result> {
     return this.#transport.submit(op, args, options);
   }
 
   /**
-   * Rejects what is unanswered, after `waitMs` if given, and closes every socket. A worker thread
-   * has to wait for that before it ends.
+   * Closes all sockets and rejects pending requests. With `waitMs`, it first waits up to that long
+   * for their replies. A worker thread must await this call before it exits.
    * @example
    * client.put('last/words', 'goodbye');
    * await client.close({ waitMs: 1000 });
    */
   async close({ waitMs = 0 }: { readonly waitMs?: number | undefined } = {}): Promise<void> {
-    if (waitMs > 0) await this.#transport.settle(waitMs);
+    if (waitMs > 0) await this.#transport.drain(waitMs);
     this.#closed ??= this.#transport.close();
     await this.#closed;
   }
@@ -433,7 +460,7 @@ export class Client {
     await this.close();
   }
 
-  #ask<T>(op: string, args: Arguments, options: object & RequestOptions): Promise<T> {
-    return this.#transport.ask(op, args, options) as Promise<T>;
+  #call<T>(op: string, args: Arguments, options: object & RequestOptions): Promise<T> {
+    return this.#transport.call(op, args, options) as Promise<T>;
   }
 }

@@ -1,23 +1,23 @@
 import { Context, type Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
-import { Dial, type DialOptions, HANDSHAKE_MS } from '../transport/dial.ts';
-import { make } from '../transport/sockets.ts';
-import { Hosts } from '../util/hosts.ts';
-import type { Approach } from './auth.ts';
+import { Dial, type DialOptions, HANDSHAKE_TIMEOUT_MS } from '../transport/dial.ts';
+import { createSocket } from '../transport/sockets.ts';
+import { HostResolver } from '../util/hosts.ts';
+import type { ClientDialStrategy } from './auth.ts';
 import { warn } from './warning.ts';
 
-/** That of all clients of this thread: the one that zeromq.js brings ends at 1023 sockets. */
+/** The context shared by all clients in this thread. The default one is limited to 1023 sockets. */
 let context: Context | null = null;
 
-const HOSTS = new Hosts(3);
+const HOST_RESOLVER = new HostResolver(3);
 
 /**
- * The kernel finds nodes that vanish without a word. With heartbeats of ZeroMQ, libzmq 4.3.5 aborts
- * a node that does not read from a client which dies.
+ * Dead nodes are detected with TCP keepalive. ZeroMQ heartbeats are not used, because they make
+ * libzmq 4.3.5 abort a node when a client dies while the node is not reading from it.
  */
-const CONNECTING = {
+const SOCKET_OPTIONS = {
   linger: 0,
   connectTimeout: 2000,
-  handshakeInterval: HANDSHAKE_MS,
+  handshakeInterval: HANDSHAKE_TIMEOUT_MS,
   tcpKeepalive: 1,
   tcpKeepaliveIdle: 15,
   tcpKeepaliveInterval: 5,
@@ -25,30 +25,34 @@ const CONNECTING = {
   tcpMaxRetransmitTimeout: 5000,
 } as const;
 
-type Events<S> = Pick<DialOptions<S>, 'told' | 'heard' | 'missed'>;
+type DialCallbacks<S> = Pick<DialOptions<S>, 'onStateChange' | 'onMessage' | 'onConnectFailure'>;
 
-/** A connection of a client to a node. @param prepare a socket that is new. */
+/**
+ * Opens a self-reconnecting client connection to a node.
+ * @param prepare Configures each new socket before it connects.
+ */
 export function dial<S extends Dealer | Subscriber>(
-  approach: Approach,
-  Type: new (options: SocketOptions<Socket>) => S,
+  strategy: ClientDialStrategy,
+  SocketClass: new (options: SocketOptions<Socket>) => S,
   options: Partial<S>,
-  events: Events<S>,
+  callbacks: DialCallbacks<S>,
   prepare = (_: S): void => {},
 ): Dial<S> {
-  const { endpoint } = approach;
+  const { endpoint } = strategy;
   context ??= new Context({ blocky: false, maxSockets: 65_535 });
-  const shared = context;
-  // without it a name could stand for an address where nobody binds
+  const sharedContext = context;
+  // Enable IPv6 only for literal addresses. Otherwise a host name could resolve to an IPv6 address
+  // that the node is not bound to.
   const ipv6 = endpoint.includes('[');
   return new Dial<S>({
-    ...events,
+    ...callbacks,
     endpoint,
-    approach,
-    hosts: HOSTS,
-    failed: warn,
-    make: () => {
-      const all = { ...CONNECTING, ...approach.credentials, ...options, ipv6 };
-      const socket = make<S>(Type, shared, all);
+    strategy,
+    hosts: HOST_RESOLVER,
+    onError: warn,
+    createSocket: () => {
+      const socketOptions = { ...SOCKET_OPTIONS, ...strategy.credentials, ...options, ipv6 };
+      const socket = createSocket<S>(SocketClass, sharedContext, socketOptions);
       prepare(socket);
       return socket;
     },

@@ -1,51 +1,55 @@
-import type { Code, Outcome, Refusal } from '../protocol/client/request.ts';
+import type { ErrorCode, ErrorReply, RequestOutcome } from '../protocol/client/request.ts';
 
 /**
- * What the client itself reports, beside the codes of the nodes:
+ * Error codes that the client generates itself, in addition to those that nodes return.
  *
  * - `UNREACHABLE`: no node could be reached before the deadline, so the request was never sent.
- * - `CONNECTION_LOST`: sent, and the connection went before the reply came.
- * - `TOO_MANY_PENDING`: the client's own limit on unanswered requests is reached.
- * - `CLOSED`: the client was closed; `unknown` if the request had been sent.
- * - `ABORTED`: its `signal` was aborted; the same.
+ * - `CONNECTION_LOST`: the request was sent, but the connection closed before the reply arrived.
+ * - `TOO_MANY_PENDING`: the client has reached its limit on pending requests.
+ * - `CLOSED`: the client was closed. The outcome is `unknown` if the request had been sent.
+ * - `ABORTED`: the request's `signal` was aborted. The outcome is as for `CLOSED`.
  */
-export type LocalCode =
+export type ClientErrorCode =
   | 'UNREACHABLE'
   | 'CONNECTION_LOST'
   | 'TOO_MANY_PENDING'
   | 'CLOSED'
   | 'ABORTED';
 
-/** A reply that is not ok as it came, or one that the client made up for its own codes. */
-export type Failure = Omit<Refusal, 'code'> & { readonly code: Code | LocalCode };
+/** An error reply as the client reports it: either received from a node or generated locally. */
+export type ClientErrorReply = Omit<ErrorReply, 'code'> & {
+  readonly code: ErrorCode | ClientErrorCode;
+};
 
-/** One that the client makes up. */
-export function failure(
-  code: Failure['code'],
+/** Creates an error reply for a failure that the client detected itself. */
+export function clientErrorReply(
+  code: ClientErrorReply['code'],
   message: string,
-  outcome: Outcome = 'rejected',
-): Failure {
+  outcome: RequestOutcome = 'rejected',
+): ClientErrorReply {
   return { ok: false, code, outcome, message };
 }
 
 /**
- * A request that was not carried out (`outcome` is `rejected`, and repeating it is safe), or of
- * which nobody knows whether it was or may yet be (`unknown`). What was safe to repeat was repeated
- * until the deadline.
+ * The error of a failed request. If `outcome` is `rejected`, the request had no effect and is safe
+ * to retry. If it is `unknown`, the request may have taken effect or may still do so. The client
+ * has already retried until the deadline where that was safe.
  */
 export class RaftmqError extends Error {
   override readonly name = 'RaftmqError';
-  readonly code: Code | LocalCode;
-  readonly outcome: Outcome;
-  readonly leader: Refusal['leader'];
+  readonly code: ErrorCode | ClientErrorCode;
+  readonly outcome: RequestOutcome;
+  /** The current leader, if the error reply names one. */
+  readonly leader: ErrorReply['leader'];
+  /** The name of the operation that failed. */
   readonly op: string;
-  readonly reply: Failure;
+  readonly reply: ClientErrorReply;
 
-  constructor(op: string, reply: Failure) {
+  constructor(op: string, reply: ClientErrorReply) {
     const { message, code, outcome } = reply;
-    // what a node says of arguments begins with the operation already
-    const place = message.startsWith(`${op}: `) ? '' : `${op}: `;
-    super(`${place}${message} (${code}, ${outcome})`);
+    // Validation errors from a node already start with the operation name.
+    const prefix = message.startsWith(`${op}: `) ? '' : `${op}: `;
+    super(`${prefix}${message} (${code}, ${outcome})`);
     this.op = op;
     this.reply = reply;
     this.code = code;

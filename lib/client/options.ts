@@ -1,37 +1,73 @@
 import { KEY_BYTES_MAX } from '../protocol/client/arguments.ts';
-import { operationOf } from '../protocol/client/operations.ts';
+import { findOperation } from '../protocol/client/operations.ts';
 import { isUint } from '../protocol/codec.ts';
-import { endpointProblem } from '../util/endpoint.ts';
+import { validateEndpoint } from '../util/endpoint.ts';
 import { ConfigError } from '../util/errors.ts';
 import { suggestion } from '../util/suggest.ts';
-import { isTimeout, refused, TIMEOUT_RANGE } from './request.ts';
+import { clientError, isTimeout, TIMEOUT_RANGE } from './request.ts';
 
 export type ClientOptions = {
-  /** Client endpoints of some nodes, or better of all: `tcp://HOST:PORT`. */
+  /** The client endpoints of some nodes, or preferably all, in the form `tcp://HOST:PORT`. */
   readonly endpoints: readonly string[];
-  /** Name of the cluster; left out, that of the first node that answers. */
+  /**
+   * The expected cluster name. If omitted, the client adopts that of the first node that replies.
+   */
   readonly cluster?: string | undefined;
-  /** The history that is meant, as `status` tells it: for revs and leases from an earlier run. */
+  /**
+   * The expected cluster ID, from the `history` field of `status`. Set it when you reuse revisions
+   * or leases from an earlier run.
+   */
   readonly history?: number | undefined;
-  /** The file with the key of this client, NAME.key_secret, for a cluster that demands one. */
+  /** The path of the client's NAME.key_secret file, for a cluster that requires authentication. */
   readonly keys?: string | undefined;
-  /** True, beside `keys`: nodes that take no keys yet are asked as well, in the clear (false). */
+  /**
+   * Also allows plaintext connections to nodes that do not use keys yet. Requires `keys`.
+   * @default false
+   */
   readonly plain?: boolean | undefined;
-  /** Deadline of requests that name none, in ms (5000, or sooner once no majority runs). */
+  /**
+   * The default request timeout in milliseconds. If neither this option nor the request sets a
+   * timeout, requests also fail early once it is certain that the cluster has no quorum.
+   * @default 5000
+   */
   readonly timeoutMs?: number | undefined;
-  /** False: where nothing listens at any endpoint, requests fail within a second (true). */
+  /**
+   * Whether to wait for the cluster to start. If false, requests without an explicit timeout fail
+   * within a second when nothing is listening at any endpoint.
+   * @default true
+   */
   readonly awaitStart?: boolean | undefined;
-  /** Most unanswered requests (16384). One more is rejected with TOO_MANY_PENDING. */
+  /**
+   * The maximum number of pending requests. Further requests fail with `TOO_MANY_PENDING`.
+   * @default 16384
+   */
   readonly pendingMax?: number | undefined;
-  /** Most bytes that they hold (64 MiB). One that would exceed it is rejected likewise. */
+  /**
+   * The maximum total size of pending requests. Further requests fail with `TOO_MANY_PENDING`.
+   * @default 64 MiB
+   */
   readonly pendingBytesMax?: number | undefined;
-  /** Largest request (16 MiB); a larger one is rejected with TOO_LARGE. */
+  /**
+   * The maximum size of one request. A larger request fails with `TOO_LARGE`.
+   * @default 16 MiB
+   */
   readonly requestBytesMax?: number | undefined;
-  /** A node that does not answer for so long, in ms (1000), is not asked until it does. */
+  /**
+   * The node timeout in milliseconds. A node that does not reply within this time receives no
+   * requests until it replies again.
+   * @default 1000
+   */
   readonly silenceMs?: number | undefined;
-  /** False: connects to `endpoints` only (true: to members as they come and go). */
+  /**
+   * Whether to discover and connect to other members. If false, only `endpoints` are used.
+   * @default true
+   */
   readonly follow?: boolean | undefined;
-  /** False: a write whose outcome is unknown is not sent again, and each is cheaper (true). */
+  /**
+   * Whether to use a session, which makes writes safe to retry. If false, writes are slightly
+   * cheaper, but a write with an unknown outcome is not retried.
+   * @default true
+   */
   readonly session?: boolean | undefined;
   /**
    * Returns the values of keys as `Raw`, with their stored msgpack bytes, instead of decoding them.
@@ -41,160 +77,204 @@ export type ClientOptions = {
 };
 
 export type WatchOptions = {
-  /** Changes of keys that start with this; '' or left out, of all keys. */
+  /** Watches the keys that start with this prefix. If empty or omitted, all keys are watched. */
   readonly prefix?: string | undefined;
-  /** Changes of this key only. Not together with `prefix`. */
+  /** Watches a single key. It cannot be combined with `prefix`. */
   readonly key?: string | undefined;
-  /** Begin after this rev, 0 for the very first change. Left out: with what is written from now on. */
+  /**
+   * Starts after this revision; 0 starts at the first change. If omitted, only new changes are
+   * delivered.
+   */
   readonly since?: number | undefined;
-  /** Begin with the keys as they are; then comes `{ ready: true, rev }`, and every change after. */
+  /**
+   * Delivers the current keys first, then `{ ready: true, rev }`, and then every later change.
+   * @default false
+   */
   readonly initial?: boolean | undefined;
   /**
-   * When changes that are next are gone: `fail` ends the watch (the default), with COMPACTED, or OTHER_HISTORY if the
-   * cluster has never got so far; `reread` hands over all keys between two `Reread` items, and goes on from there.
+   * The behavior when the next changes are no longer available. `fail` ends the watch with
+   * `COMPACTED`, or with `OTHER_HISTORY` if the cluster has never reached that revision. `reread`
+   * delivers all current keys between two `Reread` items and then continues.
+   * @default 'fail'
    */
   readonly onCompacted?: 'fail' | 'reread' | undefined;
-  /** About how many bytes of changes may wait to be taken (4 MiB). */
+  /**
+   * The approximate maximum size of changes buffered for a slow consumer.
+   * @default 4 MiB
+   */
   readonly bufferBytes?: number | undefined;
-  /** Ends the watch, as `close` does. */
+  /** Closes the watch when aborted. */
   readonly signal?: AbortSignal | undefined;
 };
 
-type Rule = {
-  /** What it is if it is left out. */
-  readonly otherwise: unknown;
-  readonly isSound: (value: unknown) => boolean;
-  readonly must: string;
+type OptionRule = {
+  readonly defaultValue: unknown;
+  readonly isValid: (value: unknown) => boolean;
+  readonly requirement: string;
 };
-type Rules = Readonly<Record<string, Rule>>;
-type SettingsOf<All extends Rules> = { readonly [Name in keyof All]: All[Name]['otherwise'] };
+type OptionRules = Readonly<Record<string, OptionRule>>;
+type ResolvedOptions<Rules extends OptionRules> = {
+  readonly [Name in keyof Rules]: Rules[Name]['defaultValue'];
+};
 
-const isFlag = (value: unknown): boolean => typeof value === 'boolean';
-const isText = (value: unknown): boolean => typeof value === 'string' && value !== '';
-const isCount = (value: unknown): boolean => isUint(value) && value >= 1;
+const isBoolean = (value: unknown): boolean => typeof value === 'boolean';
+const isNonEmptyString = (value: unknown): boolean => typeof value === 'string' && value !== '';
+const isPositiveInteger = (value: unknown): boolean => isUint(value) && value >= 1;
 const isKey = (value: unknown): boolean =>
   typeof value === 'string' && value.isWellFormed() && Buffer.byteLength(value) <= KEY_BYTES_MAX;
 
-const flag = (otherwise: boolean) => ({ otherwise, isSound: isFlag, must: 'be true or false' });
-const count = (otherwise: number) => {
-  return { otherwise, isSound: isCount, must: 'be an integer, at least 1' };
+const booleanOption = (defaultValue: boolean) => ({
+  defaultValue,
+  isValid: isBoolean,
+  requirement: 'be true or false',
+});
+const integerOption = (defaultValue: number) => {
+  return { defaultValue, isValid: isPositiveInteger, requirement: 'be a positive integer' };
 };
-/** One that may be left out for good. */
-const optional = <Value>(isSound: Rule['isSound'], must: string) => {
-  return { otherwise: null as Value | null, isSound, must };
+/** Creates the rule for an option that has no default. */
+const optional = <Value>(isValid: OptionRule['isValid'], requirement: string) => {
+  return { defaultValue: null as Value | null, isValid, requirement };
 };
 
-const RULES = {
+const CLIENT_RULES = {
   cluster: optional<string>(
-    isText,
-    'be the name of one; leave it out to take the first that answers',
+    isNonEmptyString,
+    'be a non-empty cluster name (omit it to accept the first cluster that replies)',
   ),
-  history: optional<number>(isCount, 'be the number that `status` tells'),
-  keys: optional<string>(isText, 'be the path of a file, NAME.key_secret'),
-  plain: flag(false),
+  history: optional<number>(
+    isPositiveInteger,
+    'be a cluster ID, as in the `history` field of `status`',
+  ),
+  keys: optional<string>(isNonEmptyString, 'be the path of a NAME.key_secret file'),
+  plain: booleanOption(false),
   timeoutMs: optional<number>(isTimeout, `be ${TIMEOUT_RANGE}`),
-  silenceMs: { otherwise: 1000, isSound: isTimeout, must: `be ${TIMEOUT_RANGE}` },
-  pendingMax: count(16_384),
-  pendingBytesMax: count(64 * 1024 * 1024),
-  requestBytesMax: count(16 * 1024 * 1024),
-  awaitStart: flag(true),
-  follow: flag(true),
-  session: flag(true),
-  rawValues: flag(false),
-} satisfies Record<Exclude<keyof ClientOptions, 'endpoints'>, Rule>;
+  silenceMs: { defaultValue: 1000, isValid: isTimeout, requirement: `be ${TIMEOUT_RANGE}` },
+  pendingMax: integerOption(16_384),
+  pendingBytesMax: integerOption(64 * 1024 * 1024),
+  requestBytesMax: integerOption(16 * 1024 * 1024),
+  awaitStart: booleanOption(true),
+  follow: booleanOption(true),
+  session: booleanOption(true),
+  rawValues: booleanOption(false),
+} satisfies Record<Exclude<keyof ClientOptions, 'endpoints'>, OptionRule>;
 
-const KEY = `be a string of at most ${KEY_BYTES_MAX} bytes of UTF-8`;
+const KEY_REQUIREMENT = `be a string of at most ${KEY_BYTES_MAX} bytes of UTF-8`;
 const WATCH_RULES = {
-  prefix: optional<string>(isKey, KEY),
-  key: optional<string>((key) => key !== '' && isKey(key), `${KEY}, and not empty`),
-  since: optional<number>(isUint, 'be a rev: 0 is before the first change'),
-  initial: flag(false),
+  prefix: optional<string>(isKey, KEY_REQUIREMENT),
+  key: optional<string>((key) => key !== '' && isKey(key), `${KEY_REQUIREMENT}, and not empty`),
+  since: optional<number>(isUint, 'be a revision (0 starts before the first change)'),
+  initial: booleanOption(false),
   onCompacted: {
-    otherwise: 'fail' as WatchOptions['onCompacted'],
-    isSound: (value) => value === 'fail' || value === 'reread',
-    must: 'be fail or reread',
+    defaultValue: 'fail' as WatchOptions['onCompacted'],
+    isValid: (value) => value === 'fail' || value === 'reread',
+    requirement: "be 'fail' or 'reread'",
   },
-  bufferBytes: count(4 << 20),
+  bufferBytes: integerOption(4 << 20),
   signal: optional<AbortSignal>((value) => value instanceof AbortSignal, 'be an AbortSignal'),
-} satisfies Record<keyof WatchOptions, Rule>;
+} satisfies Record<keyof WatchOptions, OptionRule>;
 
-export type Settings = SettingsOf<typeof RULES> & { readonly endpoints: readonly string[] };
-export type WatchSettings = SettingsOf<typeof WATCH_RULES>;
+export type ClientSettings = ResolvedOptions<typeof CLIENT_RULES> & {
+  readonly endpoints: readonly string[];
+};
+export type WatchSettings = ResolvedOptions<typeof WATCH_RULES>;
 
-/** @throws {ConfigError} naming every one that cannot be used. */
-export function checked(options: ClientOptions): Settings {
+/**
+ * Validates the client options and fills in defaults.
+ * @throws {ConfigError} Listing the invalid options.
+ */
+export function resolveClientOptions(options: ClientOptions): ClientSettings {
   if (typeof options !== 'object' || options === null) {
-    throw new ConfigError(["options are needed, such as { endpoints: ['tcp://10.0.0.1:7201'] }"]);
+    throw new ConfigError([
+      "an options object is required, such as { endpoints: ['tcp://10.0.0.1:7201'] }",
+    ]);
   }
-  const settings = settled(options, RULES, ['endpoints']);
+  const settings = resolveOptions(options, CLIENT_RULES, ['endpoints']);
   return { ...settings, endpoints: checkEndpoints(options.endpoints) };
 }
 
-/** @throws {ConfigError} with all that is wrong. */
-export function checkedWatch(options: WatchOptions): WatchSettings {
-  const settings = settled(options, WATCH_RULES);
+/**
+ * Validates the watch options and fills in defaults.
+ * @throws {ConfigError} Listing the invalid options.
+ */
+export function resolveWatchOptions(options: WatchOptions): WatchSettings {
+  const settings = resolveOptions(options, WATCH_RULES);
   const { prefix, key, since, initial } = settings;
-  if (initial && since !== null) throw new ConfigError(['initial: not together with since']);
-  if (prefix !== null && key !== null) throw new ConfigError(['key: not together with prefix']);
+  if (initial && since !== null) throw new ConfigError(['initial: cannot be combined with since']);
+  if (prefix !== null && key !== null)
+    throw new ConfigError(['key: cannot be combined with prefix']);
   return settings;
 }
 
-/** What was given, and for what was left out what it is then. */
-function settled<All extends Rules>(
+/**
+ * Checks `options` against `rules` and fills in defaults. `extraNames` are allowed but not checked.
+ */
+function resolveOptions<Rules extends OptionRules>(
   options: object,
-  rules: All,
-  others: readonly string[] = [],
-): SettingsOf<All> {
-  const given = options as Readonly<Record<string, unknown>>;
-  const problems = strayIn(options, [...others, ...Object.keys(rules)]);
-  const settings = Object.entries(rules).map(([name, { otherwise, isSound, must }]) => {
-    const value = given[name] ?? otherwise;
-    if (value !== otherwise && !isSound(value)) {
-      problems.push(`${name} must ${must}, found ${String(value)}`);
+  rules: Rules,
+  extraNames: readonly string[] = [],
+): ResolvedOptions<Rules> {
+  const values = options as Readonly<Record<string, unknown>>;
+  const errors = findUnknownOptions(options, [...extraNames, ...Object.keys(rules)]);
+  const settings = Object.entries(rules).map(([name, { defaultValue, isValid, requirement }]) => {
+    const value = values[name] ?? defaultValue;
+    if (value !== defaultValue && !isValid(value)) {
+      errors.push(`${name} must ${requirement}, found ${String(value)}`);
     }
     return [name, value];
   });
-  if (problems.length > 0) throw new ConfigError(problems);
+  if (errors.length > 0) throw new ConfigError(errors);
   return Object.fromEntries(settings);
 }
 
-/** The endpoints, each once. @throws {ConfigError} naming every one that cannot be used. */
+/**
+ * Validates the endpoints and removes duplicates.
+ * @throws {ConfigError} Listing the invalid endpoints.
+ */
 export function checkEndpoints(endpoints: readonly string[]): readonly string[] {
-  // a program without types may give one endpoint as a text, or none
+  // A JavaScript caller may pass a single string, or nothing.
   if (!Array.isArray(endpoints)) {
-    throw new ConfigError(['endpoints: a list is needed, such as ["tcp://10.0.0.1:7201"]']);
+    throw new ConfigError(['endpoints: must be an array, such as ["tcp://10.0.0.1:7201"]']);
   }
-  const problems = endpoints.flatMap((endpoint) => endpointProblem(endpoint) ?? []);
-  if (endpoints.length === 0) problems.push('none given, name at least one node to connect to');
-  if (problems.length > 0) throw new ConfigError(problems.map((what) => `endpoints: ${what}`));
+  const errors = endpoints.flatMap((endpoint) => validateEndpoint(endpoint) ?? []);
+  if (endpoints.length === 0) errors.push('the list is empty; specify at least one node');
+  if (errors.length > 0) throw new ConfigError(errors.map((error) => `endpoints: ${error}`));
   return [...new Set(endpoints)];
 }
 
-/** A sentence for each option that there is not: no compiler has told a program in plain JavaScript. */
-function strayIn(options: object, names: readonly string[]): string[] {
+/**
+ * Returns an error message for each unknown option. JavaScript callers have no compiler to catch
+ * them.
+ */
+function findUnknownOptions(options: object, names: readonly string[]): string[] {
   return Object.entries(options)
     .filter(([name, value]) => value !== undefined && !names.includes(name))
     .map(([name]) => {
-      const begun = names.find((known) => known.startsWith(name));
-      const hint = begun ? `did you mean ${begun}?` : suggestion(name, names);
-      return `${name} is no option; ${hint}`;
+      const completion = names.find((known) => known.startsWith(name));
+      const hint = completion ? `did you mean ${completion}?` : suggestion(name, names);
+      return `unknown option ${name}; ${hint}`;
     });
 }
 
-/** Of every request; the others are for programs that keep sessions of their own. */
-const COMMON = ['timeoutMs', 'signal', 'timeout', 'session', 'seq', 'history'];
+/**
+ * Options that every request accepts. `timeout`, `session`, `seq` and `history` are wire fields,
+ * for callers that set them directly.
+ */
+const COMMON_OPTIONS = ['timeoutMs', 'signal', 'timeout', 'session', 'seq', 'history'];
 
-/** @throws {RaftmqError} BAD_REQUEST for an option that the operation does not have: it would do nothing, silently. */
-export function refuseStray(op: string, options: object): void {
+/**
+ * Rejects options that the operation does not support, which would otherwise be silently ignored.
+ * @throws {RaftmqError} With code `BAD_REQUEST`.
+ */
+export function checkRequestOptions(op: string, options: object): void {
   if (Object.keys(options).length === 0) return;
-  const { args = {} } = operationOf(op) ?? {};
-  const own = Object.keys(args).filter((name) => args[name]?.optional === true);
-  const ending = op === 'put' ? ['ttlMs'] : [];
-  refuseOthers(op, options, [...own, ...ending, ...COMMON]);
+  const { args = {} } = findOperation(op) ?? {};
+  const operationOptions = Object.keys(args).filter((name) => args[name]?.optional === true);
+  const ttlOptions = op === 'put' ? ['ttlMs'] : [];
+  checkOptionNames(op, options, [...operationOptions, ...ttlOptions, ...COMMON_OPTIONS]);
 }
 
-/** @throws {RaftmqError} BAD_REQUEST for an option that is none of `names`. */
-export function refuseOthers(op: string, options: object, names: readonly string[]): void {
-  const [problem] = strayIn(options, names);
-  if (problem !== undefined) throw refused(op, 'BAD_REQUEST', problem);
+/** @throws {RaftmqError} With code `BAD_REQUEST` if an option is not in `names`. */
+export function checkOptionNames(op: string, options: object, names: readonly string[]): void {
+  const [error] = findUnknownOptions(options, names);
+  if (error !== undefined) throw clientError(op, 'BAD_REQUEST', error);
 }

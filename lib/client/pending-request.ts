@@ -1,94 +1,124 @@
-import { isWithoutEffect, repeats } from '../protocol/client/operations.ts';
-import type { Place } from '../protocol/client/request.ts';
+import { isIdempotentOperation, isReadOnly } from '../protocol/client/operations.ts';
+import type { RequestRouting } from '../protocol/client/request.ts';
 import type { Connection } from './connection.ts';
-import { type Failure, failure } from './error.ts';
-import type { Others } from './quorum-read.ts';
+import { type ClientErrorReply, clientErrorReply } from './error.ts';
+import type { QuorumCheck } from './quorum-read.ts';
 import type { Result } from './request.ts';
 
-export type Asked = {
+export type RequestSpec = {
   readonly op: string;
-  /** The client asks it on its own account, of one node or for its session: limits are for callers. */
-  readonly isOwn: boolean;
-  /** Asked of this node only, and once; it goes before all that waits there. */
-  readonly only: Connection | null;
+  /**
+   * Whether the client made the request itself, to poll a node or manage its session. Such requests
+   * are exempt from limits.
+   */
+  readonly isInternal: boolean;
+  /** If set, the request is sent once, to this node only, and bypasses the queue. */
+  readonly target: Connection | null;
   readonly timeoutMs: number;
-  /** Somebody has said how long: it is waited for that long, whatever is known of the cluster. */
-  readonly isPatient: boolean;
-  /** It reads what is so now, and not changes: by itself that takes one trip (quorum.ts). */
-  readonly isFresh: boolean;
+  /**
+   * Whether the caller chose the timeout. If so, the request does not fail early during an outage.
+   */
+  readonly hasExplicitTimeout: boolean;
+  /**
+   * Whether this is a linearizable `get` or `range`, which can be a quorum read (quorum-read.ts).
+   */
+  readonly isLinearizableRead: boolean;
   readonly resolve: (result: Result | Promise<never>) => void;
 };
 
-export class Pending {
+export class ClientRequest {
   readonly id: number;
-  readonly asked: Asked;
+  readonly spec: RequestSpec;
+  /** The size of the frame as first encoded. It counts toward `pendingBytesMax`. */
   readonly bytes: number;
   frame: Uint8Array;
-  /** Where a write stands in the session of the client, if it does. */
-  place: Place | null;
+  /** The session ID and sequence number of a write, or null if it has none. */
+  sessionFields: RequestRouting | null;
   isSettled = false;
-  /** Where it was handed to the network; null while that is certain not to have happened. */
+  /** The connection that carries the current attempt, or null if no attempt is in flight. */
   sentOn: Connection | null = null;
-  sentInLife = 0;
+  sentInEpoch = 0;
   attempts = 0;
-  /** An earlier attempt may have had its effect, or may yet. */
-  isUncertain = false;
-  endsAtMs = 0;
-  /** It is up, and only the grace for a reply that is on its way is left. */
+  /** Whether an earlier attempt may have been executed, or may still be. */
+  mayHaveExecuted = false;
+  /** The deadline on the `performance.now()` clock. */
+  deadlineMs = 0;
+  /** Whether the deadline has passed and only the grace period remains. */
   isOverdue = false;
-  refusal: Failure | null = null;
-  /** Whom the client asked besides, the first time. */
-  others: Others | null = null;
-  forgotten: (() => void) | null = null;
+  lastError: ClientErrorReply | null = null;
+  /** The quorum check that accompanied the first attempt of a quorum read. */
+  quorum: QuorumCheck | null = null;
+  /** Removes the abort listener when the request settles. */
+  cleanup: (() => void) | null = null;
 
-  constructor(id: number, asked: Asked, frame: Uint8Array, place: Place | null) {
+  constructor(
+    id: number,
+    spec: RequestSpec,
+    frame: Uint8Array,
+    sessionFields: RequestRouting | null,
+  ) {
     this.id = id;
-    this.asked = asked;
+    this.spec = spec;
     this.bytes = frame.length;
     this.frame = frame;
-    this.place = place;
+    this.sessionFields = sessionFields;
   }
 }
 
-/** Whether it may be sent again although an attempt may have had its effect. */
-export function isRepeatable({ asked: { op, isOwn, only }, place }: Pending): boolean {
-  return (repeats(op) || place !== null || isOwn) && only === null;
+/** Whether the request can be resent even though an earlier attempt may have been executed. */
+export function isSafeToResend({
+  spec: { op, isInternal, target },
+  sessionFields,
+}: ClientRequest): boolean {
+  return (isIdempotentOperation(op) || sessionFields !== null || isInternal) && target === null;
 }
 
-/** Whether it may have had an effect, as far as earlier attempts go. */
-export function isInDoubt({ asked, isUncertain }: Pending): boolean {
-  return isUncertain && !isWithoutEffect(asked.op);
+/** Whether the request is a write that an earlier attempt may have applied. */
+export function isInDoubt({ spec, mayHaveExecuted }: ClientRequest): boolean {
+  return mayHaveExecuted && !isReadOnly(spec.op);
 }
 
-/** As the caller is told: a refusal speaks of the last copy only, or answers the write itself. */
-export function failureOf(pending: Pending, failure: Failure): Failure {
-  const isCertain = !isInDoubt(pending) || failure.code === 'LEASE_EXPIRED';
-  return isCertain ? failure : { ...failure, outcome: 'unknown' };
+/**
+ * Sets the outcome to `unknown` if the write is in doubt, because an error reply describes only the
+ * last attempt. `LEASE_EXPIRED` is an exception: it is the result of the write itself.
+ */
+export function withFinalOutcome(
+  pending: ClientRequest,
+  errorReply: ClientErrorReply,
+): ClientErrorReply {
+  const isCertain = !isInDoubt(pending) || errorReply.code === 'LEASE_EXPIRED';
+  return isCertain ? errorReply : { ...errorReply, outcome: 'unknown' };
 }
 
-/** Why a request fails of which no copy is under way in the end. `nobody` is for one never sent. */
-export function neverAnswered(
-  pending: Pending,
-  nobody: string,
-  outage: Failure | null,
-  suspicion: string,
-): Failure {
-  const { attempts, asked } = pending;
-  const { timeoutMs } = asked;
-  // a node that has another reason has been there
-  const isOut = pending.refusal === null || pending.refusal.code === 'NO_LEADER';
-  const refusal = (isOut ? outage : null) ?? pending.refusal;
+/**
+ * Creates the error for a request that reaches its deadline with no attempt in flight.
+ * `unreachableMessage` is used if the request never received an error reply.
+ */
+export function createDeadlineError(
+  pending: ClientRequest,
+  unreachableMessage: string,
+  outage: ClientErrorReply | null,
+  hint: string,
+): ClientErrorReply {
+  const { attempts, spec } = pending;
+  const { timeoutMs } = spec;
+  // An error other than NO_LEADER is more specific than the outage, so it takes precedence.
+  const isOutageLikely = pending.lastError === null || pending.lastError.code === 'NO_LEADER';
+  const lastError = (isOutageLikely ? outage : null) ?? pending.lastError;
   if (isInDoubt(pending)) {
-    const last = refusal === null ? suspicion : `; at last: ${refusal.message}`;
-    const message = `not known within ${timeoutMs} ms (asked ${attempts} times)${last}`;
-    return failure('TIMEOUT', message, 'unknown');
+    const detail = lastError === null ? hint : `; last error: ${lastError.message}`;
+    const message =
+      `request timed out after ${timeoutMs} ms (attempts: ${attempts}); ` +
+      `it may still take effect${detail}`;
+    return clientErrorReply('TIMEOUT', message, 'unknown');
   }
-  if (refusal === null) return failure('UNREACHABLE', `${nobody}; is the cluster running?`);
-  if (refusal === outage) return outage;
+  if (lastError === null)
+    return clientErrorReply('UNREACHABLE', `${unreachableMessage}; is the cluster running?`);
+  if (lastError === outage) return outage;
   if (attempts > 0) {
-    const message = `${refusal.message} (asked ${attempts} times in ${timeoutMs} ms)`;
-    return { ...refusal, message };
+    const message = `${lastError.message} (attempts: ${attempts} in ${timeoutMs} ms)`;
+    return { ...lastError, message };
   }
-  const code = refusal.outcome === 'rejected' ? refusal.code : 'UNREACHABLE';
-  return failure(code, `no session could be opened for it: ${refusal.message}`);
+  const code = lastError.outcome === 'rejected' ? lastError.code : 'UNREACHABLE';
+  return clientErrorReply(code, `cannot open a session for the write: ${lastError.message}`);
 }

@@ -1,97 +1,116 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { packBehind } from '../protocol/msgpack/encode.ts';
+import { packAfter } from '../protocol/msgpack/encode.ts';
 import type { Connection } from './connection.ts';
-import { isThere, type Nodes } from './nodes.ts';
+import { isAvailable, type NodePool } from './nodes.ts';
 import type { Result } from './request.ts';
 
-/** The others may take as long as the leader, twice, and a little more. */
-const LATE_MS = 5;
-/** After one was late, or knew of another term, reads go the usual way for so long. */
-const REST_MS = 1000;
-/** The first byte of the largest map that tells its size there. */
-const SHORT_MAP_MAX = 0x8f;
+/** Followers may take twice as long as the leader to reply, plus this margin. */
+const FOLLOWER_GRACE_MS = 5;
+/** After a failed quorum check, reads rely on the leader's own check for this long. */
+const COOLDOWN_MS = 1000;
+/** The header of the largest msgpack fixmap, whose size is stored in its first byte. */
+const FIXMAP_HEADER_MAX = 0x8f;
 
-type Ask = (connection: Connection) => Promise<Result>;
+type RequestStatus = (connection: Connection) => Promise<Result>;
 
 /**
- * Saves reads a trip. A leader that is asked for a read has to hear from a quorum first that nobody else was elected.
- * If its client asks them, both happen at once:
+ * Saves a round trip on linearizable reads. Normally the leader receives a read and then confirms
+ * its leadership with a quorum. Here the client queries the followers itself, in parallel:
  *
- *     read, which names the others ──► leader ──► what it has, and its term ─┐
- *     status ────────────────────────► others ──► their terms ───────────────┴─► all the same: it is the reply
- *                                                                               else the read is asked anew
+ *     read, naming the followers ──► leader ─────► value and term ─┐
+ *     status ──────────────────────► followers ──► their terms ────┴─► compare
+ *
+ * If all terms are equal, the value is the result. Otherwise the read is resent the ordinary way.
  */
-export class QuorumReads {
-  readonly #nodes: Nodes;
-  readonly #ask: Ask;
-  #restsUntilMs = 0;
+export class QuorumReadPlanner {
+  readonly #nodes: NodePool;
+  readonly #requestStatus: RequestStatus;
+  #cooldownUntilMs = 0;
 
-  constructor(nodes: Nodes, ask: Ask) {
+  constructor(nodes: NodePool, requestStatus: RequestStatus) {
     this.#nodes = nodes;
-    this.#ask = ask;
+    this.#requestStatus = requestStatus;
   }
 
-  /** The quickest that are a quorum with the `leader`; null if there are not enough, or this is no time for it. */
-  with(leader: Connection): Others | null {
-    if (leader.quorumId === null || !this.#nodes.leads(leader)) return null;
-    if (performance.now() < this.#restsUntilMs) return null;
+  /**
+   * Selects the fastest followers that form a quorum with `leader`. Returns null if there are too
+   * few, or during a cooldown.
+   */
+  selectQuorum(leader: Connection): QuorumCheck | null {
+    if (leader.quorumId === null || !this.#nodes.isLeader(leader)) return null;
+    if (performance.now() < this.#cooldownUntilMs) return null;
     const voters = this.#nodes.voters();
-    const others = voters.filter((one) => one !== leader && one.quorumId !== null && isThere(one));
-    const needed = Math.floor(voters.length / 2);
-    if (!leader.isVoter || needed === 0 || others.length < needed) return null;
-    const quickest = others.sort((a, b) => a.tripMs - b.tripMs).slice(0, needed);
-    return new Others(quickest, this.#ask, () => {
-      this.#restsUntilMs = performance.now() + REST_MS;
+    const followers = voters.filter(
+      (node) => node !== leader && node.quorumId !== null && isAvailable(node),
+    );
+    const followersNeeded = Math.floor(voters.length / 2);
+    if (!leader.isVoter || followersNeeded === 0 || followers.length < followersNeeded) return null;
+    const fastest = followers
+      .sort((a, b) => a.roundTripMs - b.roundTripMs)
+      .slice(0, followersNeeded);
+    return new QuorumCheck(fastest, this.#requestStatus, () => {
+      this.#cooldownUntilMs = performance.now() + COOLDOWN_MS;
     });
   }
 }
 
-/** Whoever is a quorum with the leader that some reads were sent to. */
-export class Others {
-  readonly #ids: ReadonlyMap<Connection, number | null>;
-  readonly #ask: Ask;
-  readonly #failed: () => void;
+/** Checks the terms of the followers that form a quorum with the leader, for one batch of reads. */
+export class QuorumCheck {
+  readonly #quorumIds: ReadonlyMap<Connection, number | null>;
+  readonly #requestStatus: RequestStatus;
+  readonly #onFailure: () => void;
   readonly #terms = new Map<Connection, unknown>();
-  #askedAtMs = 0;
-  #answers: Promise<unknown> | null = null;
+  #startedAtMs = 0;
+  #replies: Promise<unknown> | null = null;
 
-  constructor(others: readonly Connection[], ask: Ask, failed: () => void) {
-    this.#ids = new Map(others.map((one) => [one, one.quorumId]));
-    this.#ask = ask;
-    this.#failed = failed;
+  constructor(
+    followers: readonly Connection[],
+    requestStatus: RequestStatus,
+    onFailure: () => void,
+  ) {
+    this.#quorumIds = new Map(followers.map((node) => [node, node.quorumId]));
+    this.#requestStatus = requestStatus;
+    this.#onFailure = onFailure;
   }
 
-  /** The frame of a read that names them. */
-  nameIn(frame: Uint8Array): Uint8Array {
-    if ((frame[0] as number) >= SHORT_MAP_MAX) return frame;
-    const named = packBehind(frame, ['quorum', [...this.#ids.values()]]);
-    (named[0] as number) += 1;
-    return named;
+  /** Returns the frame of a read with the followers' IDs appended as its `quorum` argument. */
+  addQuorumTo(frame: Uint8Array): Uint8Array {
+    if ((frame[0] as number) >= FIXMAP_HEADER_MAX) return frame;
+    const extended = packAfter(frame, ['quorum', [...this.#quorumIds.values()]]);
+    (extended[0] as number) += 1;
+    return extended;
   }
 
-  /** To be called once the reads have begun: what was so before says nothing. */
-  ask(): void {
-    this.#askedAtMs = performance.now();
-    this.#answers = Promise.all([...this.#ids].map((one) => this.#hear(...one)));
+  /**
+   * Queries the followers. Call it after the reads have started, because a term that was reported
+   * before a read does not rule out a newer leader.
+   */
+  start(): void {
+    this.#startedAtMs = performance.now();
+    this.#replies = Promise.all(
+      [...this.#quorumIds].map(([node, id]) => this.#fetchTerm(node, id)),
+    );
   }
 
-  async #hear(node: Connection, id: number | null): Promise<void> {
-    const status = await this.#ask(node).catch(() => null);
-    node.tripMs = performance.now() - this.#askedAtMs;
-    // another process may answer there by now, which has promised nothing
+  async #fetchTerm(node: Connection, id: number | null): Promise<void> {
+    const status = await this.#requestStatus(node).catch(() => null);
+    node.roundTripMs = performance.now() - this.#startedAtMs;
+    // A different quorum ID means another process or disk, which is not bound by the node's earlier
+    // votes.
     this.#terms.set(node, status?.['quorumId'] === id ? status?.['term'] : null);
   }
 
-  /** Whether all of them know of no other term than this, and say so in time. */
-  async agreeOn(term: unknown): Promise<boolean> {
-    const all = [...this.#ids.keys()];
-    if (this.#terms.size < all.length) {
-      const lateMs = LATE_MS + performance.now() - this.#askedAtMs;
-      await Promise.race([this.#answers, pause(lateMs, null, { ref: false })]);
+  /** Resolves to true if every follower reports `term` in time. */
+  async confirmsTerm(term: unknown): Promise<boolean> {
+    const nodes = [...this.#quorumIds.keys()];
+    if (this.#terms.size < nodes.length) {
+      const waitMs = FOLLOWER_GRACE_MS + performance.now() - this.#startedAtMs;
+      await Promise.race([this.#replies, pause(waitMs, null, { ref: false })]);
     }
-    if (all.every((one) => this.#terms.get(one) === term)) return true;
-    for (const one of all) if (!this.#terms.has(one)) one.tripMs = Number.POSITIVE_INFINITY;
-    this.#failed();
+    if (nodes.every((node) => this.#terms.get(node) === term)) return true;
+    for (const node of nodes)
+      if (!this.#terms.has(node)) node.roundTripMs = Number.POSITIVE_INFINITY;
+    this.#onFailure();
     return false;
   }
 }

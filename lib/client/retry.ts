@@ -1,48 +1,56 @@
-import { isWithoutEffect, operationOf } from '../protocol/client/operations.ts';
-import type { Code, Refusal } from '../protocol/client/request.ts';
+import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
+import type { ErrorCode, ErrorReply } from '../protocol/client/request.ts';
 
-/** What a node says that cannot help for now. */
-export const RESTING: ReadonlySet<string> = new Set<Code>([
+/** Error codes with which a node reports that it cannot serve requests at present. */
+export const UNAVAILABLE_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   'NOT_LEADER',
   'NO_LEADER',
   'NOT_READY',
   'SHUTTING_DOWN',
   'OTHER_HISTORY',
 ]);
-/** Refusals that pass: another node, or the same one a little later, may do what was asked. */
-const PASSING: ReadonlySet<string> = new Set([
-  ...RESTING,
+/** Error codes for which a retry, on another node or a little later, may succeed. */
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([
+  ...UNAVAILABLE_CODES,
   'BUSY',
   'TRANSFERRING',
   'TIMEOUT',
   'LEADERSHIP_LOST',
 ]);
-/** Of a transfer: its target cannot lead, or somebody wants another one to. */
-const FINAL_FOR_TRANSFERS: ReadonlySet<string> = new Set<Code>(['NOT_READY', 'TRANSFERRING']);
+/** A transfer is not retried if its target cannot lead or another transfer is in progress. */
+const FINAL_FOR_TRANSFERS: ReadonlySet<string> = new Set<ErrorCode>(['NOT_READY', 'TRANSFERRING']);
 
 /**
- * Whether a request that was refused is sent once more: if that may help, and the refused one provably had no
- * effect, or it `isSafe` to have it twice.
+ * Whether to retry after an error reply. The error must be transient, and the request must either
+ * have had no effect or be idempotent.
  */
-export function isAskedAgain(refusal: Refusal, op: string, isSafe: boolean): boolean {
-  const { code, outcome, limit } = refusal;
+export function shouldRetry(errorReply: ErrorReply, op: string, isIdempotent: boolean): boolean {
+  const { code, outcome, limit } = errorReply;
   if (op === 'transfer' && FINAL_FOR_TRANSFERS.has(code)) return false;
-  return (outcome === 'rejected' || isSafe) && limit === undefined && PASSING.has(code);
+  return (
+    (outcome === 'rejected' || isIdempotent) && limit === undefined && TRANSIENT_CODES.has(code)
+  );
 }
 
-/** Whether a request would mean something else in another history of the cluster. */
-export function isBound(op: string, args: Readonly<Record<string, unknown>>): boolean {
-  if (operationOf(op) === undefined) return false;
-  if (isWithoutEffect(op)) return op === 'changes' || args['atLeast'] !== undefined;
+/**
+ * Whether a request must carry the cluster ID, because it would mean something else in another
+ * cluster.
+ */
+export function needsClusterId(op: string, args: Readonly<Record<string, unknown>>): boolean {
+  if (findOperation(op) === undefined) return false;
+  if (isReadOnly(op)) return op === 'changes' || args['atLeast'] !== undefined;
   return args['session'] === undefined;
 }
 
 const BACKOFF_MS_MIN = 20;
-/** An election takes about so long: waiting longer would only delay the news. */
+/** An election takes about this long, so a longer backoff would only delay recovery. */
 const BACKOFF_MS_MAX = 400;
 
-/** Before attempt number `attempt` + 1: doubling, half of it left to chance. */
-export function backoffMs(attempt: number, chance: number): number {
-  const ms = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(attempt - 1, 10));
-  return ms * (0.5 + 0.5 * chance);
+/**
+ * Returns the delay after attempt number `attempt`: exponential backoff with jitter. `random` is in
+ * [0, 1).
+ */
+export function backoffMs(attempt: number, random: number): number {
+  const delayMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(attempt - 1, 10));
+  return delayMs * (0.5 + 0.5 * random);
 }

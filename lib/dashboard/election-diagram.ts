@@ -1,114 +1,163 @@
-import type { Letter, LetterKind } from '../protocol/dashboard-events.ts';
-import type { Model } from './model.ts';
+import type { TracedMessage, TracedMessageKind } from '../protocol/dashboard-events.ts';
+import type { DashboardModel } from './model.ts';
 import type { Leadership } from './timeline.ts';
 
-/** A message on its way: null for when nobody knows that it left, or when it never came. */
-export type Flight = {
+/**
+ * One message in the diagram. `sentAt` is null if the sender has no record of it, and `receivedAt`
+ * is null if it was not delivered.
+ */
+export type MessageArrow = {
   readonly from: number;
   readonly to: number;
-  readonly kind: LetterKind;
+  readonly kind: TracedMessageKind;
   readonly term: number;
+  /** 1 if a vote was granted and 0 otherwise, or the round of a heartbeat. */
   readonly detail: number;
   readonly sentAt: number | null;
-  readonly at: number | null;
+  readonly receivedAt: number | null;
 };
 
-export type Scene = ReturnType<typeof sceneOf>;
+export type ElectionDiagram = ReturnType<typeof buildElectionDiagram>;
 
-/** What is drawn before the last beat of the former leader, and after the election, in ms. */
-const BEFORE_MS = 160;
-const AFTER_MS = 200;
-const LONGEST_MS = 5000;
+/** The margins shown before the previous leader's last heartbeat and after the election, in ms. */
+const MARGIN_BEFORE_MS = 160;
+const MARGIN_AFTER_MS = 200;
+/** The longest period without a leader that the diagram shows. */
+const MAX_GAP_MS = 5000;
 
-/** A change of leader, message by message. Times are those of the clock of the node that leads then. */
-export function sceneOf(model: Model, leadership: Leadership, former: Leadership | null) {
-  const { node, term, from: elected, gapMs } = leadership;
-  const asked = [...(model.nodes.get(node)?.letters.values() ?? [])].find(([, way, , kind, of]) => {
-    return way === 'to' && of === term && kind !== 'Heartbeat';
-  });
-  const began = gapMs === null ? (asked?.[0] ?? elected) : elected - gapMs;
-  const from = Math.max(began, elected - LONGEST_MS) - (gapMs === null ? BEFORE_MS / 4 : BEFORE_MS);
-  const to = elected + AFTER_MS;
-  const ids = model.everybody.map(({ id }) => id);
-  const notes = new Map(ids.map((id) => [id, [...(model.nodes.get(id)?.letters.values() ?? [])]]));
-  const shifts = shiftsTo(leadership.node, ids, notes, from - LONGEST_MS, to + LONGEST_MS);
-  for (const [id, shift] of shifts) {
-    const own = notes.get(id) ?? [];
-    notes.set(
+/** Builds the sequence diagram of an election. All times are on the new leader's clock. */
+export function buildElectionDiagram(
+  model: DashboardModel,
+  leadership: Leadership,
+  previous: Leadership | null,
+) {
+  const { node, term, from: electedAt, gapMs } = leadership;
+  const firstRequest = [...(model.nodes.get(node)?.letters.values() ?? [])].find(
+    ([, direction, , kind, messageTerm]) => {
+      return direction === 'to' && messageTerm === term && kind !== 'Heartbeat';
+    },
+  );
+  const startedAt = gapMs === null ? (firstRequest?.[0] ?? electedAt) : electedAt - gapMs;
+  const from =
+    Math.max(startedAt, electedAt - MAX_GAP_MS) -
+    (gapMs === null ? MARGIN_BEFORE_MS / 4 : MARGIN_BEFORE_MS);
+  const to = electedAt + MARGIN_AFTER_MS;
+  const ids = model.memberNodes.map(({ id }) => id);
+  const messages = new Map(
+    ids.map((id) => [id, [...(model.nodes.get(id)?.letters.values() ?? [])]]),
+  );
+  const offsets = estimateClockOffsets(
+    leadership.node,
+    ids,
+    messages,
+    from - MAX_GAP_MS,
+    to + MAX_GAP_MS,
+  );
+  for (const [id, offset] of offsets) {
+    const nodeMessages = messages.get(id) ?? [];
+    messages.set(
       id,
-      own.map(([at, ...rest]): Letter => [at + shift, ...rest]),
+      nodeMessages.map(([at, ...rest]): TracedMessage => [at + offset, ...rest]),
     );
   }
-  const flights = flightsIn(ids, notes).filter(({ sentAt, at }) => {
-    const moment = sentAt ?? at ?? 0;
+  const arrows = matchAllMessages(ids, messages).filter(({ sentAt, receivedAt }) => {
+    const moment = sentAt ?? receivedAt ?? 0;
     return moment >= from && moment <= to;
   });
-  return { from, to, leadership, former, flights };
+  return { from, to, leadership, previous, arrows };
 }
 
-type Notes = ReadonlyMap<number, readonly Letter[]>;
+type MessagesByNode = ReadonlyMap<number, readonly TracedMessage[]>;
 
-/** Every message once: the n-th that one has sent of a kind is the n-th that the other has got of it. */
-function flightsIn(ids: readonly number[], notes: Notes): readonly Flight[] {
+/**
+ * Pairs sent and received records: the n-th message of a kind that one node sent is the n-th of
+ * that kind that the other node received.
+ */
+function matchAllMessages(
+  ids: readonly number[],
+  messages: MessagesByNode,
+): readonly MessageArrow[] {
   return ids.flatMap((from) =>
-    ids.filter((to) => to !== from).flatMap((to) => flightsBetween(from, to, notes)),
+    ids.filter((to) => to !== from).flatMap((to) => matchMessages(from, to, messages)),
   );
 }
 
-function flightsBetween(from: number, to: number, notes: Notes): readonly Flight[] {
-  const left = (notes.get(from) ?? []).filter(([, way, peer]) => {
-    return way === 'to' && (peer === to || peer === 0);
+function matchMessages(
+  from: number,
+  to: number,
+  messages: MessagesByNode,
+): readonly MessageArrow[] {
+  // Peer 0 marks a broadcast.
+  const outgoing = (messages.get(from) ?? []).filter(([, direction, peer]) => {
+    return direction === 'to' && (peer === to || peer === 0);
   });
-  const came = (notes.get(to) ?? []).filter(([, way, peer]) => way === 'from' && peer === from);
-  const waiting = new Map<string, number[]>();
-  for (const letter of came) {
-    const name = nameOf(letter);
-    waiting.set(name, [...(waiting.get(name) ?? []), letter[0]]);
+  const incoming = (messages.get(to) ?? []).filter(
+    ([, direction, peer]) => direction === 'from' && peer === from,
+  );
+  const unmatched = new Map<string, number[]>();
+  for (const message of incoming) {
+    const key = matchKey(message);
+    unmatched.set(key, [...(unmatched.get(key) ?? []), message[0]]);
   }
-  const sent = left.flatMap((letter): Flight[] => {
-    const [sentAt, , , kind, term, detail] = letter;
-    const at = waiting.get(nameOf(letter))?.shift() ?? null;
-    // a beat that its receiver has not kept was not lost for that
-    const isKept = kind !== 'Heartbeat' || at !== null || came.some((one) => isLater(one, letter));
-    return isKept ? [{ from, to, kind, term, detail, sentAt, at }] : [];
+  const sent = outgoing.flatMap((message): MessageArrow[] => {
+    const [sentAt, , , kind, term, detail] = message;
+    const receivedAt = unmatched.get(matchKey(message))?.shift() ?? null;
+    // Nodes retain only a few heartbeats, so an unmatched one counts as lost only if a later one
+    // arrived.
+    const isShown =
+      kind !== 'Heartbeat' ||
+      receivedAt !== null ||
+      incoming.some((other) => isLaterHeartbeat(other, message));
+    return isShown ? [{ from, to, kind, term, detail, sentAt, receivedAt }] : [];
   });
-  // who sent the others has ended since, and what it knew with it
-  const others = came.filter((letter) => waiting.get(nameOf(letter))?.includes(letter[0]));
+  // These messages have no send record, because their sender has exited and lost its records.
+  const receivedOnly = incoming.filter((message) =>
+    unmatched.get(matchKey(message))?.includes(message[0]),
+  );
   return [
     ...sent,
-    ...others.map(([at, , , kind, term, detail]): Flight => {
-      return { from, to, kind, term, detail, sentAt: null, at };
+    ...receivedOnly.map(([receivedAt, , , kind, term, detail]): MessageArrow => {
+      return { from, to, kind, term, detail, sentAt: null, receivedAt };
     }),
   ];
 }
 
-function isLater([, , , kind, term, round]: Letter, [, , , , ofTerm, ofRound]: Letter): boolean {
-  return kind === 'Heartbeat' && term === ofTerm && round > ofRound;
+/** Whether the first message is a heartbeat from a later round of the same term as the second. */
+function isLaterHeartbeat(
+  [, , , kind, term, round]: TracedMessage,
+  [, , , , otherTerm, otherRound]: TracedMessage,
+): boolean {
+  return kind === 'Heartbeat' && term === otherTerm && round > otherRound;
 }
 
-function nameOf([, , , kind, term, detail]: Letter): string {
+function matchKey([, , , kind, term, detail]: TracedMessage): string {
   return `${kind} ${term} ${detail}`;
 }
 
-/** Mail goes both ways, and none comes before it left: halfway between the two is as good as it gets. */
-function shiftsTo(
+/**
+ * Estimates each node's clock offset from the reference node. Like NTP, this assumes that the
+ * fastest message takes equally long in both directions.
+ */
+function estimateClockOffsets(
   reference: number,
   ids: readonly number[],
-  notes: Notes,
+  messages: MessagesByNode,
   from: number,
   to: number,
 ): ReadonlyMap<number, number> {
-  const quickest = (sender: number, receiver: number): number => {
-    const known = flightsBetween(sender, receiver, notes).flatMap(({ sentAt, at }) => {
-      return sentAt !== null && at !== null && sentAt > from && at < to ? [at - sentAt] : [];
+  const minDelay = (sender: number, receiver: number): number => {
+    const delays = matchMessages(sender, receiver, messages).flatMap(({ sentAt, receivedAt }) => {
+      return sentAt !== null && receivedAt !== null && sentAt > from && receivedAt < to
+        ? [receivedAt - sentAt]
+        : [];
     });
-    return Math.min(...known);
+    return Math.min(...delays);
   };
   return new Map(
     ids.map((id) => {
-      const [there, back] = [quickest(reference, id), quickest(id, reference)];
-      const shift = (back - there) / 2;
-      return [id, id !== reference && Number.isFinite(shift) ? shift : 0];
+      const [outbound, inbound] = [minDelay(reference, id), minDelay(id, reference)];
+      const offset = (inbound - outbound) / 2;
+      return [id, id !== reference && Number.isFinite(offset) ? offset : 0];
     }),
   );
 }

@@ -1,62 +1,68 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
-import type { KeySeen, KeysSeen, Version } from '../protocol/dashboard-events.ts';
-import { count, whole } from './format.ts';
-import type { Model } from './model.ts';
+import type { KeyDetails, KeyListing, KeyVersion } from '../protocol/dashboard-events.ts';
+import { formatCount, formatInteger } from './format.ts';
+import type { DashboardModel } from './model.ts';
 
-type Listed = Extract<KeysSeen, { keys: unknown }>;
+type SuccessfulListing = Extract<KeyListing, { keys: unknown }>;
 
-/** The keys that were looked for, and the chosen one with its past. All of it is text of users. */
-export function drawKeys({ keys, fresh }: Model): TemplateResult {
-  if (keys === null) return html`<p class="quiet">Reading the keys</p>`;
-  if ('problem' in keys) return html`<p class="quiet">${keys.problem}</p>`;
+/**
+ * Renders the key list and the selected key with its previous versions. Keys and values are
+ * untrusted input and must only be rendered as text.
+ */
+export function renderKeys({ keys, changedKeys }: DashboardModel): TemplateResult {
+  if (keys === null) return html`<p class="muted">Loading keys…</p>`;
+  if ('problem' in keys) return html`<p class="muted">${keys.problem}</p>`;
   const { chosen } = keys;
   const rows = repeat(
     keys.keys,
     ([key]) => key,
-    ([key, rev, value]) => html`<li class=${fresh.has(key) ? 'fresh' : ''}>
+    ([key, rev, value]) => html`<li class=${changedKeys.has(key) ? 'fresh' : ''}>
       <button type="button" data-do="key" data-key=${key} aria-pressed=${chosen?.key === key}>
         <b>${key}</b><span>${value}</span>
-        <small title="the write that gave it this value">${whole(rev)}</small>
+        <small title="Revision of the last write">${formatInteger(rev)}</small>
       </button></li>`,
   );
-  return html`${chosen && drawChosen(chosen, keys.versions)}
+  return html`${chosen && renderSelectedKey(chosen, keys.versions)}
     <ul class="keys">${rows}</ul>
-    <p class="quiet">${tellList(keys)}</p>`;
+    <p class="muted">${describeListing(keys)}</p>`;
 }
 
-function tellList({ prefix, keys, more }: Listed): string {
+function describeListing({ prefix, keys, more }: SuccessfulListing): string {
   if (keys.length > 0)
-    return more ? `the first ${count(keys.length, 'key')}` : count(keys.length, 'key');
-  return prefix === '' ? 'There are no keys yet.' : 'No key begins so.';
+    return more ? `first ${formatCount(keys.length, 'key')}` : formatCount(keys.length, 'key');
+  return prefix === '' ? 'There are no keys yet.' : 'No keys match this prefix.';
 }
 
-function drawChosen(chosen: KeySeen, versions: readonly Version[]): TemplateResult {
-  const past = [...versions].reverse().slice(chosen.found ? 1 : 0);
-  const rows = past.map(([rev, value]) => {
-    const what =
-      value === null ? html`<span class="quiet">deleted</span>` : html`<span>${value}</span>`;
-    return html`<li><small>${whole(rev)}</small>${what}</li>`;
+function renderSelectedKey(selected: KeyDetails, versions: readonly KeyVersion[]): TemplateResult {
+  const earlier = [...versions].reverse().slice(selected.found ? 1 : 0);
+  const rows = earlier.map(([rev, value]) => {
+    const content =
+      value === null ? html`<span class="muted">deleted</span>` : html`<span>${value}</span>`;
+    return html`<li><small>${formatInteger(rev)}</small>${content}</li>`;
   });
-  return html`<article class="chosen">
+  return html`<article class="selected">
     <div class="head">
-      <h3>${chosen.key}</h3><button type="button" data-do="close">close</button>
+      <h3>${selected.key}</h3><button type="button" data-do="close">Close</button>
     </div>
-    ${chosen.found ? html`<pre tabindex="0">${indented(chosen.value)}</pre>` : nothing}
-    <p class="quiet">${tellChosen(chosen)}</p>
-    ${past.length > 0 ? html`<h4>Before that</h4><ol>${rows}</ol>` : nothing}
+    ${selected.found ? html`<pre tabindex="0">${prettyPrint(selected.value)}</pre>` : nothing}
+    <p class="muted">${describeKey(selected)}</p>
+    ${earlier.length > 0 ? html`<h4>Previous versions</h4><ol>${rows}</ol>` : nothing}
   </article>`;
 }
 
-function tellChosen(chosen: KeySeen): string {
-  if (!chosen.found) return 'This key is not there.';
-  const { rev, created, version } = chosen;
-  if (version === 1) return `Written once, as write ${whole(rev)} of the cluster.`;
-  return `Written ${whole(version)} times since write ${whole(created)} of the cluster, last by write ${whole(rev)}.`;
+function describeKey(selected: KeyDetails): string {
+  if (!selected.found) return 'This key does not exist.';
+  const { rev, created, version } = selected;
+  if (version === 1) return `Version 1, created at revision ${formatInteger(rev)}.`;
+  return (
+    `Version ${formatInteger(version)}, created at revision ${formatInteger(created)}, ` +
+    `last modified at revision ${formatInteger(rev)}.`
+  );
 }
 
-/** JSON over several lines; what would not be the same afterwards stays as it is. */
-function indented(text: string): string {
+/** Indents a JSON value. Text that would not survive a round trip is returned unchanged. */
+function prettyPrint(text: string): string {
   if (!/^[{[]/.test(text)) return text;
   try {
     const value: unknown = JSON.parse(text);

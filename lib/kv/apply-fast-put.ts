@@ -1,66 +1,67 @@
-import { PlainRequest, readPlainPut } from '../protocol/client/fast-request.ts';
+import { FastRequest, readFastPut } from '../protocol/client/fast-request.ts';
 import type { Reply } from '../protocol/client/request.ts';
 import { type Entry, RECORD_HEADER_BYTES } from '../raft/log/entry.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied, Change } from '../storage/state-machine.ts';
-import { hashOf, Span } from './engine/byte-slice.ts';
-import { type Expiring, prolong } from './expiry.ts';
+import { ByteSlice, hashKey } from './engine/byte-slice.ts';
+import { type KvDatabase, renewSession } from './expiry.ts';
 
-const PUT = new PlainRequest();
-const KEY = new Span();
-const VALUE = new Span();
+const SCRATCH_PUT = new FastRequest();
+const SCRATCH_KEY = new ByteSlice();
+const SCRATCH_VALUE = new ByteSlice();
 
-/** So many entries are read before the first of them is applied. */
-export const AHEAD = 128;
-const PUTS = Array.from({ length: AHEAD }, () => new PlainRequest());
-const HASHES = new Int32Array(AHEAD);
+/** The number of entries that are parsed before the first of them is applied. */
+export const READ_AHEAD_ENTRIES = 128;
+/** The results of `readAhead`. A `keyEnd` of 0 marks an entry that is not a fast-path put. */
+const PARSED_PUTS = Array.from({ length: READ_AHEAD_ENTRIES }, () => new FastRequest());
+const KEY_HASHES = new Int32Array(READ_AHEAD_ENTRIES);
 
 /**
- * Reads what plain puts there are among the next entries, from `first` on, and tells the table of their keys: rows that
- * lie anywhere in memory come sooner if they are asked for together.
+ * Parses the fast-path puts among the entries starting at `first`, and prefetches their rows. The
+ * rows are scattered in memory, so fetching them together hides most of the cache misses.
  */
-export function readAhead({ state }: Expiring, entries: readonly Entry[], first: number): void {
+export function readAhead({ state }: KvDatabase, entries: readonly Entry[], first: number): void {
   let count = 0;
-  for (let i = first; i < entries.length && i < first + AHEAD; i += 1) {
+  for (let i = first; i < entries.length && i < first + READ_AHEAD_ENTRIES; i += 1) {
     const { kind, run, start, end } = entries[i] as Entry;
-    const put = PUTS[i - first] as PlainRequest;
-    const isPlain = kind === 'command' && readPlainPut(run, start + RECORD_HEADER_BYTES, end, put);
-    if (!isPlain) put.keyEnd = 0;
-    else HASHES[count++] = hashOf(run, put.keyStart, put.keyEnd);
+    const put = PARSED_PUTS[i - first] as FastRequest;
+    const isFastPut = kind === 'command' && readFastPut(run, start + RECORD_HEADER_BYTES, end, put);
+    if (!isFastPut) put.keyEnd = 0;
+    else KEY_HASHES[count++] = hashKey(run, put.keyStart, put.keyEnd);
   }
-  state.values.expect(HASHES.subarray(0, count));
+  state.values.prefetch(KEY_HASHES.subarray(0, count));
 }
 
 /**
- * Applies an entry that holds a plain put, as most do, without taking it to pieces. It does what `applyEntry`
- * would do.
- *
- * @param place among those that `readAhead` has read.
- * @returns false, with nothing done, if it holds anything else, or its session has to be asked first.
+ * Applies a fast-path put without decoding the request into objects. Most entries take this path.
+ * The effect is the same as that of `applyEntry`.
+ * @param slot The position of the entry among those that `readAhead` parsed.
+ * @returns false, with no effect, if the entry is not a fast-path put, its session does not exist,
+ * or it may be a duplicate.
  */
-export function applyPlainPut(
-  { state, sessions, now }: Expiring,
+export function applyFastPut(
+  { state, sessions, now }: KvDatabase,
   { run, index }: Entry,
-  place: number,
+  slot: number,
 ): boolean {
-  const put = PUTS[place] as PlainRequest;
+  const put = PARSED_PUTS[slot] as FastRequest;
   if (put.keyEnd === 0) return false;
   const session = put.session === 0 ? null : sessions.find(put.session);
   if (put.session !== 0 && (session === null || put.seq <= session.replies.newest)) return false;
-  KEY.set(run, put.keyStart, put.keyEnd);
-  VALUE.set(run, put.valueStart, put.valueEnd);
-  const rev = state.putSpan(KEY, VALUE);
+  SCRATCH_KEY.set(run, put.keyStart, put.keyEnd);
+  SCRATCH_VALUE.set(run, put.valueStart, put.valueEnd);
+  const rev = state.putSlice(SCRATCH_KEY, SCRATCH_VALUE);
   if (session) {
-    prolong(session, now);
-    session.replies.forget(put.acked);
-    session.replies.addWritten(put.seq, rev, index);
+    renewSession(session, now);
+    session.replies.evictThrough(put.acked);
+    session.replies.addPutReply(put.seq, rev, index);
   }
   return true;
 }
 
 /**
- * What plain puts did that were applied one after the other. On most nodes nobody asks: so all but the numbers is
- * made when somebody does.
+ * The result of consecutive fast-path puts. Replies and changes are built on demand, because most
+ * nodes never read them.
  */
 export class AppliedPuts implements Applied {
   readonly index: Index;
@@ -69,7 +70,7 @@ export class AppliedPuts implements Applied {
   readonly #entries: readonly Entry[];
   readonly #first: number;
 
-  /** @param rev of the first, which is that of `entries` at `first`. */
+  /** @param rev The revision of the first put, `entries[first]`. */
   constructor(entries: readonly Entry[], first: number, count: number, rev: number) {
     this.index = (entries[first] as Entry).index;
     this.count = count;
@@ -85,9 +86,13 @@ export class AppliedPuts implements Applied {
   get changes(): readonly Change[] {
     const entries = this.#entries.slice(this.#first, this.#first + this.count);
     return entries.map(({ run, start, end }, i) => {
-      readPlainPut(run, start + RECORD_HEADER_BYTES, end, PUT);
-      const key = run.toString('latin1', PUT.keyStart, PUT.keyEnd);
-      return { rev: this.#rev + i, key, value: run.subarray(PUT.valueStart, PUT.valueEnd) };
+      readFastPut(run, start + RECORD_HEADER_BYTES, end, SCRATCH_PUT);
+      const key = run.toString('latin1', SCRATCH_PUT.keyStart, SCRATCH_PUT.keyEnd);
+      return {
+        rev: this.#rev + i,
+        key,
+        value: run.subarray(SCRATCH_PUT.valueStart, SCRATCH_PUT.valueEnd),
+      };
     });
   }
 }

@@ -1,72 +1,74 @@
 import type { Index, NodeId } from '../raft/types.ts';
-import type { Comparison, Digest, Digesting } from '../storage/state-machine.ts';
+import type { DigestComparison, DigestTracker, StateDigest } from '../storage/state-machine.ts';
 import { checksum } from '../util/checksum.ts';
 import { u48s } from './engine/u48.ts';
-import type { KeyValueState } from './state.ts';
+import type { KvState } from './state.ts';
 
-/** Where the taking of digests stands, which is part of the database: so it is the same everywhere. */
+/**
+ * The state of digest computation. It is stored in the database, so it is the same on every node.
+ */
 export type DigestState = {
-  /** Of all changes up to now. */
+  /** The running checksum of all changes. */
   readonly sum: number;
-  readonly last: Digest | null;
-  /** The key after which the next part of the database is looked at; without bytes, the first. */
+  readonly last: StateDigest | null;
+  /** The next scan starts after this key, or at the first key if the cursor is empty. */
   readonly cursor: Buffer;
 };
 
 export const NO_DIGESTS: DigestState = { sum: 0, last: null, cursor: Buffer.alloc(0) };
 
-/** A digest is taken after every entry whose index is a multiple of this. */
-const EVERY = 4096;
-/** So many keys are read again for each of them, and about so many bytes at most. */
-const PART_ROWS = 64;
-const PART_BYTES = 64 * 1024;
-/** Digests that are remembered: another node may be behind. */
-const KEPT = 16;
+/** A digest is computed after every entry whose index is a multiple of this. */
+const DIGEST_INTERVAL = 4096;
+/** The maximum number of rows, and roughly of bytes, that are scanned for one digest. */
+const MAX_SCAN_ROWS = 64;
+const MAX_SCAN_BYTES = 64 * 1024;
+/** Several digests are retained, so that they can be compared with those of a lagging node. */
+const RETAINED_DIGESTS = 16;
 
-/** Numbers of which a digest is made besides the changes. */
-export type Facts = readonly number[];
+/** Counters that are included in a digest, in addition to the changes. */
+export type DigestCounters = readonly number[];
 
 /**
- * Digests of the database, so that nodes can find out whether they still have the same. Each is a
- * checksum of every change since the cluster began to take them, and of some of the keys as they are
- * in the database now, a few further on each time: a change that one node made differently shows in the
- * next digest and in all after it, and what a disk has lost when its turn comes. Reading it all at once
- * would take seconds.
+ * Computes database digests, which nodes compare to detect divergence.
  *
- * What goes into them must never change within one version of the cluster: nodes of two programs would
- * find each other different.
+ * A digest is a running checksum of every change since the cluster ID was assigned, plus a scan of
+ * a few stored rows. A change that one node applied differently affects all later digests.
+ * Corruption on disk is detected when the scan reaches it. The scan is incremental because reading
+ * the whole database would take seconds.
+ *
+ * The inputs must not change within a cluster version, or nodes that run different releases would
+ * report false mismatches.
  */
-export class Digests implements Digesting {
-  readonly #state: KeyValueState;
-  readonly #every: number;
-  readonly #recent: Digest[] = [];
+export class Digests implements DigestTracker {
+  readonly #state: KvState;
+  readonly #interval: number;
+  readonly #recent: StateDigest[] = [];
   readonly #differing = new Set<NodeId>();
   #cursor: Buffer;
 
-  constructor(state: KeyValueState, { last, cursor }: DigestState, every = EVERY) {
+  constructor(state: KvState, { last, cursor }: DigestState, interval = DIGEST_INTERVAL) {
     this.#state = state;
-    this.#every = every;
+    this.#interval = interval;
     this.#cursor = cursor;
     if (last) this.#recent.push(last);
   }
 
-  /** The newest ones, the oldest first. */
-  get recent(): readonly Digest[] {
+  /** The retained digests, oldest first. */
+  get recent(): readonly StateDigest[] {
     return this.#recent;
   }
 
-  /** Nodes whose latest digest that we have as well was another one. */
+  /** The nodes whose most recently compared digest did not match the local one. */
   get differing(): readonly NodeId[] {
     return [...this.#differing];
   }
 
   /**
-   * Compares with what `node` told of its own.
-   *
-   * @returns the newest digest that both have, and whether it is the same; null if they have none in
-   *   common, because one is far behind.
+   * Compares the digests that `node` reported with the local ones.
+   * @returns The result for the newest index that both nodes have, or null if one node lags so far
+   * that they have none in common.
    */
-  compare(node: NodeId, theirs: readonly Digest[]): Comparison | null {
+  compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
     const sums = new Map(theirs.map(({ index, sum }) => [index, sum]));
     const common = this.#recent.findLast(({ index }) => sums.has(index));
     if (!common) return null;
@@ -77,33 +79,33 @@ export class Digests implements Digesting {
   }
 
   isDue(index: Index): boolean {
-    return index % this.#every === 0;
+    return index % this.#interval === 0;
   }
 
-  /** From this entry on all nodes begin anew. */
-  begin(): void {
-    this.#state.history.sumFrom(0);
+  /** Restarts the checksum and the scan. All nodes do this at the same log entry. */
+  reset(): void {
+    this.#state.changeLog.resetSum(0);
     this.#cursor = NO_DIGESTS.cursor;
     this.#recent.length = 0;
     this.#differing.clear();
   }
 
-  /** Takes that after the entry at `index`, within the transaction that applies it. */
-  take(index: Index, facts: Facts): void {
-    const sum = this.#addPart(checksum(u48s([index, ...facts]), this.#state.history.sum));
-    this.#state.history.sumFrom(sum);
+  /** Computes the digest after the entry at `index`, inside the transaction that applies it. */
+  record(index: Index, counters: DigestCounters): void {
+    const sum = this.#scanNextKeys(checksum(u48s([index, ...counters]), this.#state.changeLog.sum));
+    this.#state.changeLog.resetSum(sum);
     this.#recent.push({ index, sum });
-    if (this.#recent.length > KEPT) this.#recent.shift();
+    if (this.#recent.length > RETAINED_DIGESTS) this.#recent.shift();
   }
 
-  /** What has to be kept in the transaction that changed it. */
-  toKeep(): DigestState {
+  /** Returns the state that must be stored in the same transaction as the applied entries. */
+  persistentState(): DigestState {
     const last = this.#recent.at(-1) ?? null;
-    return { sum: this.#state.history.sum, last, cursor: this.#cursor };
+    return { sum: this.#state.changeLog.sum, last, cursor: this.#cursor };
   }
 
-  #addPart(before: number): number {
-    let sum = before;
+  #scanNextKeys(seed: number): number {
+    let sum = seed;
     let bytes = 0;
     let rows = 0;
     for (const { key, value } of this.#state.values.after(this.#cursor)) {
@@ -111,7 +113,7 @@ export class Digests implements Digesting {
       bytes += value.length;
       rows += 1;
       this.#cursor = key;
-      if (rows === PART_ROWS || bytes >= PART_BYTES) return sum;
+      if (rows === MAX_SCAN_ROWS || bytes >= MAX_SCAN_BYTES) return sum;
     }
     this.#cursor = NO_DIGESTS.cursor;
     return sum;

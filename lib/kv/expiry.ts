@@ -1,79 +1,80 @@
-import { type Refusal, refuse } from '../protocol/client/request.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime } from '../storage/state-machine.ts';
 import type { Digests } from './digests.ts';
-import type { KeyValueState } from './state.ts';
-import type { Deadlines } from './tables/expiry-index.ts';
+import type { KvState } from './state.ts';
+import type { ExpiryIndex } from './tables/expiry-index.ts';
 import { LEASE_KEYS_MAX } from './tables/leases.ts';
-import type { Session, Sessions } from './tables/sessions.ts';
+import type { KvSession, SessionTable } from './tables/sessions.ts';
 
-/** What lives by log time, that itself, and what it holds. */
-export type Expiring = LogTime & {
-  readonly deadlines: Deadlines;
-  readonly sessions: Sessions;
-  readonly state: KeyValueState;
+/** The replicated state that log entries are applied to: keys, sessions, leases and log time. */
+export type KvDatabase = LogTime & {
+  readonly deadlines: ExpiryIndex;
+  readonly sessions: SessionTable;
+  readonly state: KvState;
+  /** Log time in ms. */
   now: number;
+  /** The number of clock entries applied since the database was opened. */
   entries: number;
-  /** Which history of the cluster this is; 0 before it has one. */
-  clusterHistory: number;
-  /** The cluster version at the last applied entry, or null below version 4 (applied-version.ts). */
+  /** The cluster ID, or 0 before one is assigned. */
+  clusterId: number;
+  /**
+   * The cluster version at the last applied entry, or null below version 4 (applied-version.ts).
+   */
   appliedVersion: number | null;
   readonly digests: Digests;
 };
 
 /**
- * When what begins or is prolonged now will end. Log time may be behind by almost CLOCK_STEP_MS, and
- * nothing may live shorter than its ttl.
+ * Returns the expiry time for a TTL that starts now. Log time can lag by almost CLOCK_STEP_MS, so
+ * that is added to ensure that nothing expires early.
  */
-export function endOf(now: number, ttlMs: number): number {
+export function expiryTime(now: number, ttlMs: number): number {
   return now + ttlMs + CLOCK_STEP_MS;
 }
 
-/** A session lives for its ttl after it was heard of last. */
-export function prolong(session: Session, now: number): void {
-  session.endsAt = endOf(now, session.ttlMs);
+/** Restarts the TTL of a session. */
+export function renewSession(session: KvSession, now: number): void {
+  session.expiresAt = expiryTime(now, session.ttlMs);
 }
-
-export function sessionExpired(session: number): Refusal {
-  const message = `there is no session ${session}: it has ended, or never was`;
-  return refuse('SESSION_EXPIRED', message);
-}
-
-/** Sessions, leases and keys of leases that one clock entry may end; one always may. */
-const ENDED_MAX = LEASE_KEYS_MAX;
 
 /**
- * Log time moves on, and what is due ends. Very much at once would block the loop of every node: the
- * rest is left to the next clock entry, which the leader then writes at once.
+ * Limits the sessions, leases and leased keys that one clock entry expires. A lease is never split.
  */
-export function passTime(expiring: Expiring, ms: number): void {
-  expiring.now += ms;
-  expiring.entries += 1;
-  const { now, deadlines, sessions, state } = expiring;
-  let left = ENDED_MAX;
-  for (const { kind, id } of deadlines.due(now, ENDED_MAX)) {
-    if (left <= 0) return;
-    left -= 1;
-    if (kind === 'session') endSession(sessions, id, now);
-    else left -= endLease(state, id, now);
+const MAX_EXPIRED_PER_ENTRY = LEASE_KEYS_MAX;
+
+/**
+ * Advances log time and expires the sessions and leases that are due. The work is limited, because
+ * a mass expiry would block the event loop on every node. If any are left, the leader immediately
+ * appends another clock entry.
+ */
+export function advanceLogTime(database: KvDatabase, ms: number): void {
+  database.now += ms;
+  database.entries += 1;
+  const { now, deadlines, sessions, state } = database;
+  let budget = MAX_EXPIRED_PER_ENTRY;
+  for (const { kind, id } of deadlines.due(now, MAX_EXPIRED_PER_ENTRY)) {
+    if (budget <= 0) return;
+    budget -= 1;
+    if (kind === 'session') expireSession(sessions, id, now);
+    else budget -= expireLease(state, id, now);
   }
 }
 
-function endSession(sessions: Sessions, id: number, now: number): void {
+function expireSession(sessions: SessionTable, id: number, now: number): void {
   const session = sessions.find(id);
   if (!session) return;
-  if (session.endsAt > now) sessions.putOff(session);
+  if (session.expiresAt > now) sessions.reschedule(session);
   else sessions.remove(session);
 }
 
-/** @returns how many keys went. */
-function endLease(state: KeyValueState, id: number, now: number): number {
+/** Expires a lease unless it was renewed, and returns the number of deleted keys. */
+function expireLease(state: KvState, id: number, now: number): number {
   const lease = state.leases.find(id);
   if (!lease) return 0;
-  if (lease.endsAt > now) {
-    state.leases.putOff(lease);
+  if (lease.expiresAt > now) {
+    state.leases.reschedule(lease);
     return 0;
   }
-  state.end(lease);
+  state.revokeLease(lease);
   return lease.keys;
 }

@@ -1,58 +1,61 @@
-import type { CopiedState } from '../storage/state-machine.ts';
+import type { SnapshotPoint } from '../storage/state-machine.ts';
 import { InvariantViolation } from '../util/errors.ts';
-import { KeyValueMachine } from './state-machine.ts';
+import { KvStateMachine } from './state-machine.ts';
 
-/** Takes bytes, one after the other. */
+/** Consumes the next chunk of a byte stream. */
 export type WriteBytes = (bytes: Uint8Array) => Promise<void>;
 
-/** What lies under the key-value database as a whole. */
-export interface Image {
-  /** See `StateMachine.copy`. */
-  copy(write: WriteBytes): Promise<CopiedState>;
-  /** See `StateMachine.install`. @returns the database that lies there then. */
-  replace(content: AsyncIterable<Uint8Array>): Promise<KeyValueMachine>;
+/** The storage of the whole key-value database, which can be copied or replaced. */
+export interface DatabaseFile {
+  /** Streams a snapshot of the database. See `StateMachine.copy`. */
+  copy(write: WriteBytes): Promise<SnapshotPoint>;
+  /** Replaces the database with a snapshot and opens the result. See `StateMachine.install`. */
+  replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine>;
 }
 
-/** The key-value database together with what it lies in, so that it has snapshots. */
-export class ReplaceableMachine extends KeyValueMachine {
-  readonly #image: Image;
-  #replacing: Promise<KeyValueMachine> | null = null;
+/** A key-value state machine that can create and restore snapshots of its database file. */
+export class SnapshottableKvStateMachine extends KvStateMachine {
+  readonly #file: DatabaseFile;
+  #replacing: Promise<KvStateMachine> | null = null;
   #isClosing = false;
 
-  constructor({ open }: KeyValueMachine, image: Image) {
-    super(open);
-    this.#image = image;
+  constructor({ context }: KvStateMachine, file: DatabaseFile) {
+    super(context);
+    this.#file = file;
   }
 
-  async copy(write: WriteBytes): Promise<CopiedState> {
-    this.#mustBeOpen();
-    return this.#image.copy(async (bytes) => {
+  async copy(write: WriteBytes): Promise<SnapshotPoint> {
+    this.#assertOpen();
+    return this.#file.copy(async (bytes) => {
       await write(bytes);
-      this.#mustBeOpen();
+      this.#assertOpen();
     });
   }
 
   async install(content: AsyncIterable<Uint8Array>): Promise<void> {
-    this.#mustBeOpen();
-    this.#replacing = this.#image.replace(this.#untilClosed(content));
-    this.open = (await this.#replacing).open;
+    this.#assertOpen();
+    this.#replacing = this.#file.replace(this.#untilClosed(content));
+    this.context = (await this.#replacing).context;
   }
 
   async *#untilClosed(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const bytes of content) {
-      this.#mustBeOpen();
+      this.#assertOpen();
       yield bytes;
     }
   }
 
-  #mustBeOpen(): void {
-    if (this.#isClosing) throw new InvariantViolation('the database was closed meanwhile');
+  #assertOpen(): void {
+    if (this.#isClosing)
+      throw new InvariantViolation('the database was closed during a snapshot operation');
   }
 
-  /** Breaks off what copies or replaces the state, which may take long: both can be done anew. */
+  /**
+   * Aborts any snapshot or restore in progress. Both can take a long time, and both can be retried.
+   */
   override async close(): Promise<void> {
     this.#isClosing = true;
-    // how it ends is told to who asked for it
+    // The caller of `install` handles its error.
     await this.#replacing?.catch(() => {});
     await super.close();
   }

@@ -1,16 +1,26 @@
 import { createHash } from 'node:crypto';
-import { type Command, isWrite, parseCommand, routeOf } from '../protocol/client/command.ts';
-import { operationOf } from '../protocol/client/operations.ts';
-import { type Refusal, type Reply, type Request, refuse } from '../protocol/client/request.ts';
+import {
+  type Command,
+  classifyOperation,
+  isWrite,
+  parseCommand,
+} from '../protocol/client/command.ts';
+import { findOperation } from '../protocol/client/operations.ts';
+import {
+  type ErrorReply,
+  errorReply,
+  type Reply,
+  type Request,
+} from '../protocol/client/request.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index, Term } from '../raft/types.ts';
 import type {
   Applied,
-  Digesting,
-  Keys,
+  DigestTracker,
+  FastPath,
   LogTime,
-  Sizes,
   StateMachine,
+  StateMachineSizes,
 } from '../storage/state-machine.ts';
 import { assert } from '../util/assert.ts';
 import { readAppliedVersion, writeAppliedVersion } from './applied-version.ts';
@@ -19,94 +29,109 @@ import { checkStoredNumbers } from './check-numbers.ts';
 import { Digests } from './digests.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
-import type { Expiring } from './expiry.ts';
-import { answerRead } from './reads.ts';
-import { KeyValueState } from './state.ts';
-import { History, type HistoryLimits } from './tables/change-log.ts';
-import { Deadlines } from './tables/expiry-index.ts';
-import { DRAFTS, KeyValues } from './tables/keys.ts';
-import { Leases } from './tables/leases.ts';
+import type { KvDatabase } from './expiry.ts';
+import { executeRead } from './reads.ts';
+import { KvState } from './state.ts';
+import { ChangeLog, type ChangeLogLimits } from './tables/change-log.ts';
+import { ExpiryIndex } from './tables/expiry-index.ts';
+import { KEY_DRAFT_MERGER, KeyTable } from './tables/keys.ts';
+import { LeaseTable } from './tables/leases.ts';
 import { readMeta, writeMeta } from './tables/meta.ts';
-import { Sessions } from './tables/sessions.ts';
+import { SessionTable } from './tables/sessions.ts';
 
-export type MachineLimits = {
-  /** Largest value of a key, in bytes; see `RequestLimits`. */
+export type KvLimits = {
+  /** The maximum size of a value. See `RequestLimits`. */
   readonly valueBytes: number;
-  readonly history: HistoryLimits;
-  /** Sessions, and leases, beyond which no more are opened; checked when a request comes in. */
+  readonly history: ChangeLogLimits;
+  /** The maximum numbers of sessions and leases. They are checked before a request is proposed. */
   readonly sessions: number;
   readonly leases: number;
-  /** A digest is taken every so many entries: the same number on all nodes. Left out, 4096. */
+  /**
+   * The number of entries between digests. It must be the same on all nodes.
+   * @default 4096
+   */
   readonly digestEvery?: number;
 };
 
 /**
- * Opens the key-value database, a function of the log (docs/protocol.md). Its tables are `keys` (see
- * `KeyValues`), `history`, `sessions`, `leases` and `leased` (see `Leases`), `deadlines`, and `meta`,
- * which says how far they are (see `writeMeta`). All of them change in one transaction, that of a batch of
- * entries or of many, so they never disagree.
+ * Opens the key-value state machine, which implements the operations in docs/protocol.md. It uses
+ * these tables:
  *
- * @param tables used by nobody else; closing the machine closes them.
- * @throws {StorageError} CORRUPT if the tables do not hold what a machine left there.
+ * - `keys`: the current keys and values (`KeyTable`)
+ * - `history`: recent changes (`ChangeLog`)
+ * - `sessions`: client sessions and their cached replies (`SessionTable`)
+ * - `leases` and `leased`: leases and their keys (`LeaseTable`)
+ * - `deadlines`: expiry times (`ExpiryIndex`)
+ * - `meta`: the applied index and other counters (`writeMeta`)
+ *
+ * All tables change in one transaction per batch of entries, so they are always consistent.
+ *
+ * @param tables Owned by the state machine, which closes them when it is closed.
+ * @throws {StorageError} CORRUPT if the tables do not hold a valid state.
  */
-export function openMachine(tables: Tables, limits: MachineLimits): KeyValueMachine {
-  const keys = tables.open('keys', DRAFTS);
+export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMachine {
+  const keys = tables.open('keys', KEY_DRAFT_MERGER);
   const meta = tables.open('meta');
-  const { applied, rev, historyBytes, logTime, clusterHistory, digests } = readMeta(meta, keys);
-  const deadlines = new Deadlines(tables.open('deadlines'));
-  const leases = new Leases(tables.open('leases'), tables.open('leased'), deadlines);
-  const sessions = new Sessions(tables.open('sessions'), deadlines);
-  const history = new History(tables.open('history'), limits.history, historyBytes, digests.sum);
-  const state = new KeyValueState(new KeyValues(keys), history, leases, rev);
-  const expiring: Expiring = {
+  const { applied, rev, changeLogBytes, logTime, clusterId, digests } = readMeta(meta, keys);
+  const deadlines = new ExpiryIndex(tables.open('deadlines'));
+  const leases = new LeaseTable(tables.open('leases'), tables.open('leased'), deadlines);
+  const sessions = new SessionTable(tables.open('sessions'), deadlines);
+  const changeLog = new ChangeLog(
+    tables.open('history'),
+    limits.history,
+    changeLogBytes,
+    digests.sum,
+  );
+  const state = new KvState(new KeyTable(keys), changeLog, leases, rev);
+  const database: KvDatabase = {
     deadlines,
     sessions,
     state,
     now: logTime,
     entries: 0,
-    clusterHistory,
+    clusterId,
     appliedVersion: readAppliedVersion(meta),
     digests: new Digests(state, digests, limits.digestEvery),
     get next() {
       return deadlines.next;
     },
-    isTimed: ({ op, session }) => session !== null || operationOf(op)?.prolongs === true,
+    isTimed: ({ op, session }) => session !== null || findOperation(op)?.renewsTtl === true,
   };
-  return new KeyValueMachine({ tables, meta, limits, applied, expiring });
+  return new KvStateMachine({ tables, meta, limits, applied, database });
 }
 
-/** What a machine works with. */
-export type OpenTables = {
+/** The open tables and state of a state machine. Restoring a snapshot replaces all of it. */
+export type KvContext = {
   readonly tables: Tables;
   readonly meta: Table;
-  readonly limits: MachineLimits;
+  readonly limits: KvLimits;
   applied: EntryId;
-  readonly expiring: Expiring;
+  readonly database: KvDatabase;
 };
 
-/** The key-value database; see `openMachine`. */
-export class KeyValueMachine implements StateMachine {
-  open: OpenTables;
+/** The key-value state machine. See `openKvStateMachine`. */
+export class KvStateMachine implements StateMachine {
+  context: KvContext;
 
-  constructor(open: OpenTables) {
-    this.open = open;
+  constructor(context: KvContext) {
+    this.context = context;
   }
 
-  get #expiring(): Expiring {
-    return this.open.expiring;
+  get #database(): KvDatabase {
+    return this.context.database;
   }
 
-  get #state(): KeyValueState {
-    return this.open.expiring.state;
+  get #state(): KvState {
+    return this.context.database.state;
   }
 
   get applied(): Index {
-    return this.open.applied.index;
+    return this.context.applied.index;
   }
 
-  /** Term of the entry at `applied`. */
+  /** The term of the entry at `applied`. */
   get appliedTerm(): Term {
-    return this.open.applied.term;
+    return this.context.applied.term;
   }
 
   get rev(): number {
@@ -114,78 +139,78 @@ export class KeyValueMachine implements StateMachine {
   }
 
   get logTime(): LogTime {
-    return this.#expiring;
+    return this.#database;
   }
 
-  get digests(): Digesting {
-    return this.#expiring.digests;
+  get digests(): DigestTracker {
+    return this.#database.digests;
   }
 
-  get sizes(): Sizes {
-    return { sessions: this.#expiring.sessions.count, leases: this.#state.leases.count };
+  get sizes(): StateMachineSizes {
+    return { sessions: this.#database.sessions.count, leases: this.#state.leases.count };
   }
 
-  get keys(): Keys {
+  get keys(): FastPath {
     return this.#state;
   }
 
   route(op: string): 'write' | 'read' | null {
-    return routeOf(op);
+    return classifyOperation(op);
   }
 
-  check(request: Request, version?: number): Refusal | null {
-    const command = parseCommand(request, this.open.limits, version);
+  check(request: Request, version?: number): ErrorReply | null {
+    const command = parseCommand(request, this.context.limits, version);
     if ('ok' in command) return command;
-    return checkStoredNumbers(request, command) ?? this.#objection(command);
+    return checkStoredNumbers(request, command) ?? this.#checkCapacity(command);
   }
 
   apply(entries: readonly Entry[]): readonly Applied[] {
-    let last = this.open.applied;
+    let last = this.context.applied;
     for (const entry of entries) {
       if (entry.index !== last.index + 1) {
-        assert(false, `entry ${entry.index} does not follow ${last.index}`);
+        assert(false, `cannot apply entry ${entry.index} after entry ${last.index}`);
       }
       last = entry;
     }
-    let done: readonly Applied[] = [];
-    this.open.tables.transaction(() => {
-      done = applyEntries(this.#expiring, entries);
-      this.open.applied = { index: last.index, term: last.term };
-      this.#expiring.sessions.flushMany();
-    }, this.#settle);
-    return done;
+    let results: readonly Applied[] = [];
+    this.context.tables.transaction(() => {
+      results = applyEntries(this.#database, entries);
+      this.context.applied = { index: last.index, term: last.term };
+      this.#database.sessions.flushIfLarge();
+    }, this.#flush);
+    return results;
   }
 
-  /** Writes down what is in memory only. */
-  readonly #settle = (): undefined => {
-    const { state, sessions, now: logTime, clusterHistory, digests } = this.#expiring;
-    const { rev, history } = state;
-    history.flush(rev);
+  /** Writes the state that is held only in memory to the tables. */
+  readonly #flush = (): undefined => {
+    const { state, sessions, now: logTime, clusterId, digests } = this.#database;
+    const { rev, changeLog } = state;
+    changeLog.flush(rev);
     sessions.flush();
-    const place = { logTime, clusterHistory, digests: digests.toKeep() };
-    writeMeta(this.open.meta, {
-      applied: this.open.applied,
+    const progress = { logTime, clusterId, digests: digests.persistentState() };
+    writeMeta(this.context.meta, {
+      applied: this.context.applied,
       rev,
-      historyBytes: history.bytes,
-      ...place,
+      changeLogBytes: changeLog.bytes,
+      ...progress,
     });
-    writeAppliedVersion(this.open.meta, this.#expiring.appliedVersion);
+    writeAppliedVersion(this.context.meta, this.#database.appliedVersion);
   };
 
-  read(request: Request): Reply | Refusal {
+  read(request: Request): Reply | ErrorReply {
     const command = parseCommand(request);
     if ('ok' in command) return command;
-    if (isWrite(command)) return refuse('BAD_REQUEST', `${command.op} is not a read`);
-    return answerRead(this.#state, command);
+    if (isWrite(command)) return errorReply('BAD_REQUEST', `${command.op} is not a read operation`);
+    return executeRead(this.#state, command);
   }
 
   /**
-   * A name for all keys, sessions and leases with what is known of them: equal on nodes that have
-   * applied the same.
+   * Returns a hash of all keys, sessions and leases. It is equal on nodes that have applied the
+   * same entries. Unlike the incremental `digests`, it reads the whole database.
    */
   digest(): string {
-    this.open.tables.transaction(() => this.#expiring.sessions.flush());
-    const { state, sessions, deadlines, now } = this.#expiring;
+    this.context.tables.transaction(() => this.#database.sessions.flush());
+    const { state, sessions, deadlines, now } = this.#database;
     const hash = createHash('sha256').update(u48(this.rev)).update(u48(now));
     for (const part of [state.values, state.leases, sessions, deadlines]) {
       for (const { key, value: row } of part.rows()) {
@@ -196,18 +221,24 @@ export class KeyValueMachine implements StateMachine {
   }
 
   close(): Promise<void> {
-    return this.open.tables.close();
+    return this.context.tables.close();
   }
 
-  /** As many are open as may be. Those that are under way already may still make it some more. */
-  #objection({ op }: Command): Refusal | null {
-    const { sessions, leases } = this.open.limits;
-    if (op === 'session.open' && this.#expiring.sessions.count >= sessions) {
-      return refuse('BUSY', `${sessions} sessions are open, which is client.sessions`);
+  /** Enforces the session and lease limits. Requests already in flight can exceed them slightly. */
+  #checkCapacity({ op }: Command): ErrorReply | null {
+    const { sessions, leases } = this.context.limits;
+    if (op === 'session.open' && this.#database.sessions.count >= sessions) {
+      return errorReply(
+        'BUSY',
+        `cannot open a session: the limit of ${sessions} is reached; close unused sessions or ` +
+          'raise client.sessions',
+      );
     }
     if (op === 'lease.grant' && this.#state.leases.count >= leases) {
-      const message = `${leases} leases are granted, which is client.leases: revoke some, or raise it`;
-      return { ...refuse('BUSY', message), limit: 'client.leases' };
+      const message =
+        `cannot grant a lease: the limit of ${leases} is reached; revoke unused leases or ` +
+        'raise client.leases';
+      return { ...errorReply('BUSY', message), limit: 'client.leases' };
     }
     return null;
   }

@@ -1,33 +1,34 @@
-import type { Write } from '../protocol/client/command.ts';
-import type { Asked, Expectation, Step } from '../protocol/client/operations.ts';
-import { type Refusal, refuse } from '../protocol/client/request.ts';
+import type { WriteCommand } from '../protocol/client/command.ts';
+import type { Expectation, ParsedOperation, TxnStep } from '../protocol/client/operations.ts';
+import type { ErrorReply } from '../protocol/client/request.ts';
 import { sameValue } from '../protocol/msgpack/equal.ts';
 import { unreachable } from '../util/assert.ts';
-import { equalityOf } from './applied-version.ts';
-import { type Expiring, endOf, prolong, sessionExpired } from './expiry.ts';
-import { answerGet, answerRange, type Members, STEP_REPLY_BYTES } from './reads.ts';
-import type { KeyValueState } from './state.ts';
-import type { KeyValue } from './tables/keys.ts';
+import { equalityRules } from './applied-version.ts';
+import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
+import { executeGet, executeRange, type ResultFields, STEP_REPLY_BYTES } from './reads.ts';
+import type { KvState } from './state.ts';
+import { leaseExpired, leaseFull, sessionExpired, txnReplyTooLarge } from './stored-errors.ts';
+import type { StoredKeyValue } from './tables/keys.ts';
 import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
-import type { Session } from './tables/sessions.ts';
+import type { KvSession } from './tables/sessions.ts';
 
 /**
- * What each write does. It depends on nothing but the command and the database, so that every node does the same; a
- * condition that does not hold is a result and no failure.
+ * The implementation of each write. A handler depends only on the command and the database, so that
+ * all nodes behave identically. A condition that does not hold is a result, not an error.
  *
- * @param id of what it makes, if that is known by a number.
- * @returns what a client is told (docs/protocol.md), but for the index; or a refusal, and then nothing was done. What
- *   may be a step of a txn is never refused: that could be too late for the steps before it.
+ * @param id The ID for a session or lease that the write creates.
+ * @returns The reply fields (docs/protocol.md) except `index`, or an error reply if the write had
+ * no effect. Operations that can be txn steps never fail, because earlier steps cannot be undone.
  */
-type Effects = {
-  readonly [Name in Write['op']]: (
-    database: Expiring,
-    asked: Asked<Name>,
+type WriteHandlers = {
+  readonly [Name in WriteCommand['op']]: (
+    database: KvDatabase,
+    command: ParsedOperation<Name>,
     id: number,
-  ) => Members | (Name extends Step['op'] ? never : Refusal);
+  ) => ResultFields | (Name extends TxnStep['op'] ? never : ErrorReply);
 };
 
-const EFFECTS: Effects = {
+const WRITE_HANDLERS: WriteHandlers = {
   put({ state }, { key, value, lease }) {
     state.put(key, value, lease);
     return { rev: state.rev };
@@ -39,38 +40,46 @@ const EFFECTS: Effects = {
   cas(database, { key, expect, value, lease }) {
     const { state } = database;
     const found = state.get(key);
-    const swapped = holds(database, found, expect);
+    const swapped = conditionHolds(database, found, expect);
     if (!swapped) return { swapped, current: found?.value, rev: state.rev };
     state.put(key, value, lease);
     return { swapped, rev: state.rev };
   },
   txn,
   'session.open'({ sessions, now }, { ttl }, id) {
-    sessions.open(id, ttl, endOf(now, ttl));
+    sessions.open(id, ttl, expiryTime(now, ttl));
     return { session: id, ttl };
   },
-  'session.keep': ofSession((session, { now }) => prolong(session, now)),
-  'session.close': ofSession((session, { sessions }) => sessions.remove(session)),
+  'session.keep': withSession((session, { now }) => renewSession(session, now)),
+  'session.close': withSession((session, { sessions }) => sessions.remove(session)),
   'lease.grant'({ state, now }, { ttl }, id) {
-    state.leases.grant(id, ttl, endOf(now, ttl));
+    state.leases.grant(id, ttl, expiryTime(now, ttl));
     return { lease: id, ttl };
   },
-  'lease.keep': ofLease((lease, { state, now }) => {
-    state.leases.prolong(lease, endOf(now, lease.ttlMs));
+  'lease.keep': withLease((lease, { state, now }) => {
+    state.leases.renew(lease, expiryTime(now, lease.ttlMs));
   }),
-  'lease.revoke': ofLease((lease, { state }) => state.end(lease)),
+  'lease.revoke': withLease((lease, { state }) => state.revokeLease(lease)),
 };
 
-export function doWrite(database: Expiring, asked: Write, id: number): Members | Refusal {
-  return leaseObjection(database.state, [asked]) ?? carryOut(database, asked, id);
+export function executeWrite(
+  database: KvDatabase,
+  command: WriteCommand,
+  id: number,
+): ResultFields | ErrorReply {
+  return checkLeases(database.state, [command]) ?? dispatchWrite(database, command, id);
 }
 
-function carryOut<Name extends Write['op']>(database: Expiring, asked: Asked<Name>, id: number) {
-  return EFFECTS[asked.op](database, asked, id);
+function dispatchWrite<Name extends WriteCommand['op']>(
+  database: KvDatabase,
+  command: ParsedOperation<Name>,
+  id: number,
+) {
+  return WRITE_HANDLERS[command.op](database, command, id);
 }
 
-function ofSession(change: (session: Session, database: Expiring) => void) {
-  return (database: Expiring, { session: id }: { readonly session: number }) => {
+function withSession(change: (session: KvSession, database: KvDatabase) => void) {
+  return (database: KvDatabase, { session: id }: { readonly session: number }) => {
     const session = database.sessions.find(id);
     if (!session) return sessionExpired(id);
     change(session, database);
@@ -78,8 +87,8 @@ function ofSession(change: (session: Session, database: Expiring) => void) {
   };
 }
 
-function ofLease(change: (lease: Lease, database: Expiring) => void) {
-  return (database: Expiring, { lease: id }: { readonly lease: number }) => {
+function withLease(change: (lease: Lease, database: KvDatabase) => void) {
+  return (database: KvDatabase, { lease: id }: { readonly lease: number }) => {
     const { state } = database;
     const lease = state.leases.find(id);
     if (!lease) return leaseExpired(id);
@@ -88,83 +97,83 @@ function ofLease(change: (lease: Lease, database: Expiring) => void) {
   };
 }
 
-/** All conditions are compared with the state before; the steps see those before them. */
-function txn(database: Expiring, asked: Asked<'txn'>): Members | Refusal {
+/** Evaluates all conditions against the state before the txn. Each step sees the earlier steps. */
+function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultFields | ErrorReply {
   const { state } = database;
-  const conditions = asked.if ?? [];
-  const succeeded = conditions.every(({ key, expect }) => holds(database, state.get(key), expect));
-  const steps = (succeeded ? asked.then : asked.else) ?? [];
-  if (isReplyTooLarge(state, steps)) {
-    const message = `the results of this txn could hold more than ${TXN_REPLY_BYTES} bytes: read less in one txn`;
-    return refuse('TOO_LARGE', message);
-  }
-  const objection = leaseObjection(state, steps);
-  if (objection) return objection;
-  return { succeeded, results: steps.map((step) => doStep(database, step)), rev: state.rev };
+  const conditions = command.if ?? [];
+  const succeeded = conditions.every(({ key, expect }) =>
+    conditionHolds(database, state.get(key), expect),
+  );
+  const steps = (succeeded ? command.then : command.else) ?? [];
+  if (isReplyTooLarge(state, steps)) return txnReplyTooLarge(TXN_REPLY_BYTES);
+  const error = checkLeases(state, steps);
+  if (error) return error;
+  return { succeeded, results: steps.map((step) => executeStep(database, step)), rev: state.rev };
 }
 
-function doStep(database: Expiring, step: Step): Members {
-  if (step.op === 'get') return answerGet(database.state, step);
-  if (step.op === 'range') return answerRange(database.state, step, STEP_REPLY_BYTES);
-  return carryOut(database, step, 0);
+function executeStep(database: KvDatabase, step: TxnStep): ResultFields {
+  if (step.op === 'get') return executeGet(database.state, step);
+  if (step.op === 'range') return executeRange(database.state, step, STEP_REPLY_BYTES);
+  return dispatchWrite(database, step, 0);
 }
 
-function holds(database: Expiring, found: KeyValue | null, expect: Expectation): boolean {
+function conditionHolds(
+  database: KvDatabase,
+  found: StoredKeyValue | null,
+  expect: Expectation,
+): boolean {
   switch (expect.kind) {
     case 'absent':
       return found === null;
     case 'rev':
       return found?.rev === expect.rev;
     case 'value':
-      return found !== null && sameValue(found.value, expect.value, equalityOf(database));
+      return found !== null && sameValue(found.value, expect.value, equalityRules(database));
     default:
       return unreachable(expect);
   }
 }
 
 /**
- * Why these writes cannot put keys under the leases that they name, or null. Looked at before
- * anything is done, so that a txn has all of its effect or none; the same on every node.
+ * Checks that the leases named by these writes exist and have capacity for their keys. This runs
+ * before any write, so that a txn is atomic.
  */
-function leaseObjection(state: KeyValueState, writes: readonly (Write | Step)[]): Refusal | null {
-  const more = new Map<number, Set<string>>();
+function checkLeases(
+  state: KvState,
+  writes: readonly (WriteCommand | TxnStep)[],
+): ErrorReply | null {
+  const addedKeys = new Map<number, Set<string>>();
   for (const write of writes) {
     if (!('key' in write && 'lease' in write)) continue;
     const { key, lease } = write;
-    // a key that keeps its lease is counted there already
+    // A key that keeps its lease is already counted.
     if (lease === null || lease === 'keep') continue;
     const found = state.leases.find(lease);
     if (found === null) return leaseExpired(lease);
-    const joining = more.get(lease) ?? new Set();
-    more.set(lease, joining);
-    if (state.values.leaseOf(key.bytes) !== lease) joining.add(key.text);
-    if (found.keys + joining.size > LEASE_KEYS_MAX) {
-      return refuse('TOO_LARGE', `lease ${lease} would hold more than ${LEASE_KEYS_MAX} keys`);
-    }
+    const added = addedKeys.get(lease) ?? new Set();
+    addedKeys.set(lease, added);
+    if (state.values.leaseOf(key.bytes) !== lease) added.add(key.text);
+    if (found.keys + added.size > LEASE_KEYS_MAX) return leaseFull(lease, LEASE_KEYS_MAX);
   }
   return null;
 }
 
-export function leaseExpired(lease: number): Refusal {
-  return refuse('LEASE_EXPIRED', `there is no lease ${lease}: it has ended, or never was`);
-}
-
 /**
- * About how many bytes of values the results of one txn may hold together. A single step that reads
- * always fits.
+ * The approximate limit on the total size of a txn's results. It does not apply to a txn with only
+ * one reading step.
  */
 const TXN_REPLY_BYTES = 1 << 20;
 
 /**
- * True if carrying out `steps` could make a reply that is too large for those who must pass it on:
- * a request of 2 KB can ask 128 times for a value of 1 MiB. Looked at before anything is done, so
- * that such a txn has no effect; the same on every node.
+ * Whether `steps` could produce an oversized reply. Without this check, a 2 KB request could read a
+ * 1 MiB value 128 times. It runs before any write, so that a rejected txn has no effect.
  *
- * It is a bound: what the txn itself writes counts for every step that could read it.
+ * The estimate is an upper bound: a value that the txn writes counts for every step that could read
+ * it.
  */
-function isReplyTooLarge(state: KeyValueState, steps: readonly Step[]): boolean {
-  const readings = steps.filter(({ op }) => op !== 'put' && op !== 'delete');
-  if (readings.length < 2) return false;
+function isReplyTooLarge(state: KvState, steps: readonly TxnStep[]): boolean {
+  const readSteps = steps.filter(({ op }) => op !== 'put' && op !== 'delete');
+  if (readSteps.length < 2) return false;
   const written = new Map<string, number>();
   let writtenBytes = 0;
   for (const step of steps) {
@@ -174,7 +183,7 @@ function isReplyTooLarge(state: KeyValueState, steps: readonly Step[]): boolean 
     writtenBytes += bytes;
   }
   let bytes = 0;
-  for (const step of readings) {
+  for (const step of readSteps) {
     if ('key' in step) {
       const before = state.get(step.key)?.value.bytes.length ?? 0;
       bytes += Math.max(before, written.get(step.key.text) ?? 0);
@@ -184,8 +193,8 @@ function isReplyTooLarge(state: KeyValueState, steps: readonly Step[]): boolean 
   return false;
 }
 
-function rangeBytes(state: KeyValueState, step: Extract<Step, { op: 'range' }>): number {
-  const { entries } = answerRange(state, step, STEP_REPLY_BYTES);
+function rangeBytes(state: KvState, step: Extract<TxnStep, { op: 'range' }>): number {
+  const { entries } = executeRange(state, step, STEP_REPLY_BYTES);
   let bytes = 0;
   for (const { key, value } of entries) bytes += key.length + value.bytes.length;
   return bytes;

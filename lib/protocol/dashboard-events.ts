@@ -1,21 +1,26 @@
 import type { Configuration, Index, NodeId, Term } from '../raft/types.ts';
 import type { LogFields, LogLevel } from '../util/logger.ts';
 
-/** What nodes tell live pages (lib/page), while one is open. Nodes may be of several versions. */
-export const PAGE = 'page.';
-export const PAST = `${PAGE}past.`;
-export type PastTopic = `page.past.${string}`;
+/**
+ * The events that nodes publish for the dashboard (lib/dashboard) while one is open. Nodes of
+ * different versions exchange them, so all property names and tuple positions are part of the wire
+ * format.
+ */
+export const DASHBOARD_TOPIC_PREFIX = 'page.';
+export const BACKLOG_TOPIC_PREFIX = `${DASHBOARD_TOPIC_PREFIX}past.`;
+export type BacklogTopic = `page.past.${string}`;
 
-/** How a node is, several times a second while something changes. */
-export type Report = {
-  /** When it was started, in ms since the epoch: tells runs of a node apart. */
+/** The state of a node, published several times per second while it changes. */
+export type NodeReport = {
+  /** The node's start time in ms since the epoch, which distinguishes its processes. */
   readonly run: number;
   readonly version: string;
-  /** Where its own page is; null if it has none. */
+  /** The address of the node's own dashboard, or null if it has none. */
   readonly http: string | null;
   readonly role: 'follower' | 'precandidate' | 'candidate' | 'leader';
   readonly term: Term;
   readonly leader: NodeId | null;
+  /** The first index in the log. `last` is the last one. */
   readonly first: Index;
   readonly commit: Index;
   readonly applied: Index;
@@ -23,51 +28,62 @@ export type Report = {
   readonly members: Pick<Configuration, 'voters' | 'outgoing' | 'learners'> & {
     readonly index: Index;
   };
+  /** The peers to which the node is connected. */
   readonly links: readonly NodeId[];
-  /** Of a leader: what each other node lacks of its log at this moment, and how long an answer takes, in ms. */
-  readonly others: readonly ReportedFollower[];
+  /** On a leader: the replication state of each other node. */
+  readonly others: readonly FollowerReport[];
   readonly logBytes: number;
-  /** What it has done since its start; null where nobody counts. */
-  readonly work: Work | null;
+  /** The node's latency histograms since startup, or null if metrics are not collected. */
+  readonly work: LatencyHistograms | null;
 };
 
-/** How many took how long: one number for each step of `bounds` (in seconds), and one for those beyond. */
-export type Work = Readonly<Record<'bounds' | 'writes' | 'reads' | 'syncs', readonly number[]>>;
+/** Counts for each histogram bucket in `bounds` (in seconds), followed by the overflow count. */
+export type LatencyHistograms = Readonly<
+  Record<'bounds' | 'writes' | 'reads' | 'syncs', readonly number[]>
+>;
 
-/** Null for what a new leader does not know yet. */
-export type ReportedFollower = readonly [id: NodeId, lacks: number | null, delayMs: number | null];
+/** A follower's lag in entries and its reply delay. Each is null until a new leader learns it. */
+export type FollowerReport = readonly [id: NodeId, lag: number | null, delayMs: number | null];
 
-/** What happened at a node since the last time, or all that it remembers. */
-export type News = {
-  readonly happenings: readonly Happening[];
-  readonly letters: readonly Letter[];
+/**
+ * A node's log events (`happenings`) and traced peer messages (`letters`). An update has either the
+ * items since the previous update, or the backlog: all recent items that the node has kept.
+ */
+export type TimelineUpdate = {
+  readonly happenings: readonly LogEvent[];
+  readonly letters: readonly TracedMessage[];
 };
 
-/** What is known of the past of a node: each thing once, however often it was told. */
-export type Past = {
-  readonly happenings: Map<number, Happening>;
-  readonly letters: Map<string, Letter>;
+/** The events and messages received from one node, deduplicated. */
+export type NodeTimeline = {
+  readonly happenings: Map<number, LogEvent>;
+  readonly letters: Map<string, TracedMessage>;
 };
 
-/** Adds what is new; `max` happenings and as many letters are kept, the newest. */
-export function addNews(past: Past, { happenings, letters }: News, max: number): void {
-  for (const happening of happenings) past.happenings.set(happening[0], happening);
-  for (const letter of letters) past.letters.set(letter.join(), letter);
-  forgetOldest(past.happenings, max);
-  forgetOldest(past.letters, max);
+/** Merges an update into a timeline, keeping the newest `itemsMax` events and `itemsMax` messages. */
+export function addToTimeline(
+  timeline: NodeTimeline,
+  { happenings, letters }: TimelineUpdate,
+  itemsMax: number,
+): void {
+  for (const event of happenings) timeline.happenings.set(event[0], event);
+  for (const message of letters) timeline.letters.set(message.join(), message);
+  evictOldest(timeline.happenings, itemsMax);
+  evictOldest(timeline.letters, itemsMax);
 }
 
-function forgetOldest(known: Map<unknown, unknown>, max: number): void {
-  for (const name of known.keys()) {
-    if (known.size <= max) return;
-    known.delete(name);
+function evictOldest(entries: Map<unknown, unknown>, itemsMax: number): void {
+  for (const name of entries.keys()) {
+    if (entries.size <= itemsMax) return;
+    entries.delete(name);
   }
 }
 
 /**
- * One line of the log of a node (lib/util/log-messages.ts has the words). Its number never comes again.
+ * One diagnostic log event of a node. `number` is a sequence number that the node never reuses. The
+ * message texts are in lib/util/log-messages.ts.
  */
-export type Happening = readonly [
+export type LogEvent = readonly [
   number: number,
   at: number,
   level: LogLevel,
@@ -76,19 +92,19 @@ export type Happening = readonly [
 ];
 
 /**
- * A message of an election, or a beat near one, with the node at the other side (0 for all).
- * `detail` says whether a vote was given, and the number of a beat.
+ * An election message, or a heartbeat close to an election. `peer` is the other node, or 0 for a
+ * broadcast. `detail` indicates whether a vote was granted, or is the round of a heartbeat.
  */
-export type Letter = readonly [
+export type TracedMessage = readonly [
   at: number,
-  way: 'to' | 'from',
+  direction: 'to' | 'from',
   peer: NodeId,
-  kind: LetterKind,
+  kind: TracedMessageKind,
   term: Term,
   detail: number,
 ];
 
-export type LetterKind =
+export type TracedMessageKind =
   | 'PreVote'
   | 'PreVoteReply'
   | 'RequestVote'
@@ -96,21 +112,23 @@ export type LetterKind =
   | 'TimeoutNow'
   | 'Heartbeat';
 
-/** Which keys a page looks at: those that begin so, and one of them with its versions. */
-export type Looking = { readonly prefix: string; readonly key: string | null };
+/** Selects the keys to display: all with a prefix, and optionally one key with its versions. */
+export type KeyQuery = { readonly prefix: string; readonly key: string | null };
 
-export type KeysSeen =
+export type KeyListing =
   | {
       readonly prefix: string;
       readonly keys: readonly (readonly [key: string, rev: number, value: string])[];
+      /** Whether more keys have the prefix than are listed. */
       readonly more: boolean;
-      readonly chosen: KeySeen | null;
-      /** Of that key, the oldest first, as far back as they are kept. */
-      readonly versions: readonly Version[];
+      /** The details of `KeyQuery.key`, or null if the query names no key. */
+      readonly chosen: KeyDetails | null;
+      /** The retained versions of the chosen key, oldest first. */
+      readonly versions: readonly KeyVersion[];
     }
   | { readonly problem: string };
 
-export type KeySeen =
+export type KeyDetails =
   | { readonly key: string; readonly found: false }
   | {
       readonly key: string;
@@ -121,17 +139,18 @@ export type KeySeen =
       readonly version: number;
     };
 
-export type Version = readonly [rev: number, value: string | null];
+/** One version of a key. `value` is null for a deletion. */
+export type KeyVersion = readonly [rev: number, value: string | null];
 
-export type Message =
-  | { readonly hello: Hello }
-  | { readonly node: NodeId; readonly report: Report }
-  | { readonly node: NodeId; readonly news: News };
+export type DashboardMessage =
+  | { readonly hello: DashboardHello }
+  | { readonly node: NodeId; readonly report: NodeReport }
+  | { readonly node: NodeId; readonly news: TimelineUpdate };
 
-export type Hello = {
+export type DashboardHello = {
   readonly node: NodeId;
   readonly cluster: string;
   readonly version: string;
-  /** False if it is shown no keys; and how to see them. */
+  /** Whether this viewer is allowed to see database keys. */
   readonly seesKeys: boolean;
 };

@@ -1,78 +1,99 @@
 import { becomeFollower } from './election.ts';
-import { followClock } from './log-clock.ts';
-import type { Draft, OnMessage } from './output.ts';
+import { trackLeaderClock } from './log-clock.ts';
+import type { MessageHandler, OutputBuilder } from './output.ts';
 import {
-  configurationsIn,
-  followConfigurations,
-  forgottenVersion,
+  checkVersionDowngrade,
+  extractConfigurations,
+  spliceConfigurations,
 } from './state/configurations.ts';
 import { leaderOf, type RaftState, restartElectionTimer } from './state/state.ts';
 import type { NodeId } from './types.ts';
 
 /**
- * A follower hears from its leader: attach the entries, or say where the logs part.
+ * Appends the leader's entries, or replies with a hint about where the two logs diverge (thesis
+ * §3.5). The reply is sent only after the entries are durable (thesis §3.8).
  *
- * The caller has settled the term, so `m.term` equals ours. Only what this very message verified
- * may be committed or acknowledged: our log may go on with entries that the leader never had.
- *
- * @see Raft thesis §3.5 (log matching), §3.8 (why the reply is sworn)
+ * `checkTerm` has already run, so `m.term` is the current term. The follower commits and
+ * acknowledges only up to the last entry of this message, because its log may continue with stale
+ * entries that the leader does not have.
  */
-export const onAppendEntries: OnMessage<'AppendEntries'> = (state, from, m, out) => {
-  if (!follow(state, from, out)) return;
+export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m, out) => {
+  if (!acceptLeader(state, from, out)) return;
   const { term } = state.hard;
-  const rejected = m.prev.index;
+  const prevIndex = m.prev.index;
 
-  // Whatever is committed here the leader holds as well. Of what the log has let go no more can be
-  // said, and to refuse it would send the leader back for ever.
-  if (rejected < state.log.base.index) {
-    out.say(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: state.commit });
+  // The message starts in the compacted part of the log, so `prev` cannot be checked, and a
+  // rejection would make the leader back up forever. Acknowledge the commit index instead: the
+  // leader is guaranteed to have every committed entry.
+  if (prevIndex < state.log.base.index) {
+    out.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: state.commit });
     return;
   }
   if (!state.log.has(m.prev)) {
     const hint = state.log.lastNotAfter(m.prev.index, m.prev.term);
-    out.say(from, { kind: 'AppendEntriesReply', term, result: 'conflict', rejected, hint });
+    out.send(from, {
+      kind: 'AppendEntriesReply',
+      term,
+      result: 'conflict',
+      rejected: prevIndex,
+      hint,
+    });
     return;
   }
-  const found = configurationsIn(m.entries);
-  if (typeof found === 'string') return out.alarm(`server ${from} sends what cannot be: ${found}`);
-  const forgotten = forgottenVersion(state, rejected, found);
-  if (forgotten !== null) return out.alarm(`server ${from} is not followed: ${forgotten}`);
-  const { epoch, last } = state.log;
+  const configurations = extractConfigurations(m.entries);
+  if (typeof configurations === 'string')
+    return out.reportProtocolError(`node ${from} sent an invalid entry: ${configurations}`);
+  const downgradeError = checkVersionDowngrade(state, prevIndex, configurations);
+  if (downgradeError !== null)
+    return out.reportProtocolError(`rejected entries from node ${from}: ${downgradeError}`);
+  const { epoch: previousEpoch, last: previousLast } = state.log;
   if (!state.log.splice(m.entries, state.commit)) {
-    out.alarm(`server ${from} would replace committed entries after index ${m.prev.index}`);
+    out.reportProtocolError(
+      `node ${from} tried to overwrite committed entries after index ${m.prev.index}`,
+    );
     return;
   }
-  const isReplaced = state.log.epoch !== epoch;
-  followConfigurations(state, found, isReplaced ? rejected + 1 : Number.POSITIVE_INFINITY);
+  const wasTruncated = state.log.epoch !== previousEpoch;
+  const overwrittenFrom = wasTruncated ? prevIndex + 1 : Number.POSITIVE_INFINITY;
+  spliceConfigurations(state, configurations, overwrittenFrom);
   const index = m.prev.index + m.entries.length;
-  followClock(state, m.entries, isReplaced ? m.entries.length : index - last.index);
+  const newEntryCount = wasTruncated ? m.entries.length : index - previousLast.index;
+  trackLeaderClock(state, m.entries, newEntryCount);
   state.commit = Math.max(state.commit, Math.min(m.commit, index));
-  out.say(from, { kind: 'AppendEntriesReply', term, result: 'matched', index });
+  out.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index });
 };
 
 /**
- * The beat of the leader. Its commit names an entry: by Log Matching, who holds that entry holds
- * everything before it as the leader does.
+ * Handles a heartbeat. The leader broadcasts the same heartbeat to all followers, so it identifies
+ * the committed entry by both index and term. By the Log Matching Property, a follower that has
+ * that entry also has the same entries before it and can commit them (thesis §3.5).
  */
-export const onHeartbeat: OnMessage<'Heartbeat'> = (state, from, m, out) => {
-  if (!follow(state, from, out)) return;
-  if (m.commit.index > state.heardCommit.index) state.heardCommit = m.commit;
+export const onHeartbeat: MessageHandler<'Heartbeat'> = (state, from, m, out) => {
+  if (!acceptLeader(state, from, out)) return;
+  if (m.commit.index > state.leaderCommit.index) state.leaderCommit = m.commit;
   if (state.log.has(m.commit)) state.commit = Math.max(state.commit, m.commit.index);
   const { term } = state.hard;
-  out.say(from, { kind: 'HeartbeatReply', term, round: m.round, last: state.log.last });
+  out.send(from, { kind: 'HeartbeatReply', term, round: m.round, last: state.log.last });
 };
 
-/** @returns false if `from` cannot be the leader of our term. */
-export function follow(state: RaftState, from: NodeId, out: Draft): boolean {
+/**
+ * Accepts `from` as the leader of the current term and restarts the election timer.
+ *
+ * @returns false if the term already has a different leader, which violates Election Safety.
+ */
+export function acceptLeader(state: RaftState, from: NodeId, out: OutputBuilder): boolean {
   const { role } = state;
   if (role.name === 'follower' && role.leader === from) {
-    role.heardAt = state.now;
+    role.lastContactAt = state.now;
     restartElectionTimer(state);
     return true;
   }
-  const other = leaderOf(state);
-  if (other !== null) {
-    out.alarm(`server ${from} claims to lead term ${state.hard.term}, which server ${other} leads`);
+  const currentLeader = leaderOf(state);
+  if (currentLeader !== null) {
+    out.reportProtocolError(
+      `node ${from} claims to be the leader of term ${state.hard.term}, ` +
+        `but node ${currentLeader} is the leader of that term`,
+    );
     return false;
   }
   becomeFollower(state, state.hard.term, from, out);

@@ -1,84 +1,115 @@
-import { noteBeat } from './leader-lease.ts';
+import { recordHeartbeatSent } from './leader-lease.ts';
 import type { Message } from './message.ts';
-import type { Draft } from './output.ts';
-import { heldBy } from './state/progress.ts';
-import { type Leader, type RaftState, shownUpTo } from './state/state.ts';
+import type { OutputBuilder } from './output.ts';
+import { trustedMatch } from './state/progress.ts';
+import { durableCommitIndex, type Leader, type RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
 
-/** A follower that missed so many beats gets them by mail: PUB may drop. */
-const MISSED_MAX = 3;
 /**
- * A new commit index is told after this part of an interval, unless entries leave that tell it as well: with
- * few entries they have this part of that time, so that a lone write is told at once.
+ * After this many unanswered heartbeats, a follower also gets them directly, because the PUB socket
+ * that broadcasts them may drop messages.
  */
-const TELL_COMMIT_PART = 5;
-/** More entries than this are load, and more will come. */
-const TOLD_AT_ONCE = 16;
-/** An answer that is due after so much of an interval comes in time. */
-const ANSWERED_WITHIN = 0.5;
+const MISSED_HEARTBEATS_MAX = 3;
+/**
+ * Sets how soon an early heartbeat announces a new commit index. The leader waits `heartbeatMs /
+ * COMMIT_NOTIFY_DIVISOR` after its last heartbeat and after its last AppendEntries, because the
+ * next AppendEntries may carry the index anyway. Under light load, the wait after an AppendEntries
+ * is divided by this value again, so that followers learn of an isolated write promptly.
+ */
+const COMMIT_NOTIFY_DIVISOR = 5;
+/**
+ * The load counts as light while at most this many committed entries are unannounced. Above that,
+ * another AppendEntries is likely to follow.
+ */
+const LIGHT_LOAD_ENTRIES_MAX = 16;
+/** The fraction of the heartbeat interval that is allowed for a reply to arrive. */
+const REPLY_TIME_FRACTION = 0.5;
 
 /**
- * Publishes one beat for all when its time has come: every interval, sooner to tell a new commit
- * index, at once for reads. Beats carry no entries and vouch for no disk, so they never wait.
+ * Broadcasts a heartbeat if one is due (thesis §3.4). Heartbeats carry no entries and do not depend
+ * on any write, so they never wait for the disk.
+ *
+ * Each heartbeat normally starts a new round. An idle leader with a fresh lease repeats the
+ * previous round instead, which followers do not need to answer.
  */
-export function beatIfDue(state: RaftState, leader: Leader, out: Draft): void {
+export function sendHeartbeatIfDue(state: RaftState, leader: Leader, out: OutputBuilder): void {
   const { now, settings } = state;
-  if (now < beatDueAt(state, leader)) return;
-  const isRepeated = isAtRest(state, leader) && isInTouch(state, leader);
+  if (now < heartbeatDueAt(state, leader)) return;
+  const isRepeated = isIdle(state, leader) && hasFreshLease(state, leader);
   if (!isRepeated) leader.round += 1;
-  leader.lastBeatAt = now;
-  leader.beatAt = now + settings.heartbeatMs;
-  const beat = beatOf(state, leader);
-  leader.told = beat.commit.index;
-  leader.reads.askAllAt = Number.POSITIVE_INFINITY;
-  // an answer to the first does not tell that anybody has heard the second
-  if (!isRepeated) noteBeat(state, leader);
-  out.beat = beat;
+  leader.lastHeartbeatAt = now;
+  leader.nextHeartbeatAt = now + settings.heartbeatMs;
+  const heartbeat = createHeartbeat(state, leader);
+  leader.announcedCommit = heartbeat.commit.index;
+  leader.reads.broadcastAt = Number.POSITIVE_INFINITY;
+  // A repeated round cannot extend the lease: a reply may be to the earlier heartbeat.
+  if (!isRepeated) recordHeartbeatSent(state, leader);
+  out.heartbeat = heartbeat;
   for (const [id, progress] of leader.progress) {
-    if (!isRepeated) progress.missed += 1;
-    if (progress.missed > MISSED_MAX) out.say(id, beat);
+    if (!isRepeated) progress.missedHeartbeats += 1;
+    if (progress.missedHeartbeats > MISSED_HEARTBEATS_MAX) out.send(id, heartbeat);
   }
 }
 
-/** The beat of the round that has begun. */
-export function beatOf(state: RaftState, { round }: Leader): Message<'Heartbeat'> {
+/** Creates the heartbeat message for the current round. */
+export function createHeartbeat(state: RaftState, { round }: Leader): Message<'Heartbeat'> {
   const { hard, log } = state;
-  const index = shownUpTo(state);
+  const index = durableCommitIndex(state);
   const commit = { index, term: log.termAt(index) ?? 0 };
   return { kind: 'Heartbeat', term: hard.term, commit, round };
 }
 
-/** True if there is nothing to tell and nothing to ask, and everybody has answered the last beat. */
-function isAtRest(state: RaftState, { told, reads, progress, round }: Leader): boolean {
-  if (shownUpTo(state) !== told || reads.attached !== null || state.transfer !== null) return false;
-  // whose word is in doubt is to answer every beat
+/**
+ * Returns true if the leader has no commit to announce, no read or transfer in progress, and every
+ * follower has the whole log and has replied to the latest round.
+ */
+function isIdle(state: RaftState, { announcedCommit, reads, progress, round }: Leader): boolean {
+  if (
+    durableCommitIndex(state) !== announcedCommit ||
+    reads.inflight !== null ||
+    state.transfer !== null
+  )
+    return false;
+  // A follower suspected of log regression has no trusted match, so it must answer every heartbeat.
   const last = state.log.last.index;
-  return [...progress.values()].every((one) => one.round === round && heldBy(one) === last);
+  return [...progress.values()].every(
+    (follower) => follower.round === round && trustedMatch(follower) === last,
+  );
 }
 
 /**
- * True if this beat may have the number of the one before it: it only says that the leader lives, and needs no
- * answer (urgency.ts). The answer to the next one comes before the lease ends.
+ * Returns true if the lease does not need renewing yet, because the reply to the next heartbeat
+ * will still arrive before it expires. The current heartbeat then only has to prevent elections
+ * (see `isRepeatedHeartbeat`).
  */
-function isInTouch({ now, settings }: RaftState, { contact }: Leader): boolean {
+function hasFreshLease({ now, settings }: RaftState, { lease }: Leader): boolean {
   const { heartbeatMs, leaseMs } = settings;
-  const soonMs = (1 + ANSWERED_WITHIN) * heartbeatMs;
-  return now - contact.at < Math.max(leaseMs - soonMs, soonMs);
+  const renewalMs = (1 + REPLY_TIME_FRACTION) * heartbeatMs;
+  return now - lease.confirmedAt < Math.max(leaseMs - renewalMs, renewalMs);
 }
 
-export function beatDueAt(state: RaftState, leader: Leader): Millis {
-  const { beatAt, lastBeatAt, reads, told } = leader;
-  const dueAt = reads.attached === null ? beatAt : Math.min(beatAt, reads.askAllAt);
-  const untold = shownUpTo(state) - told;
-  if (untold === 0) return dueAt;
-  const soon = state.settings.heartbeatMs / TELL_COMMIT_PART;
-  const pause = untold <= TOLD_AT_ONCE ? soon / TELL_COMMIT_PART : soon;
-  return Math.min(dueAt, Math.max(lastBeatAt + soon, lastSentAt(leader) + pause));
+/**
+ * Returns the time of the next heartbeat: the regular one, or an earlier one that confirms reads or
+ * announces a new commit index.
+ */
+export function heartbeatDueAt(state: RaftState, leader: Leader): Millis {
+  const { nextHeartbeatAt, lastHeartbeatAt, reads, announcedCommit } = leader;
+  const dueAt =
+    reads.inflight === null ? nextHeartbeatAt : Math.min(nextHeartbeatAt, reads.broadcastAt);
+  const unannouncedEntries = durableCommitIndex(state) - announcedCommit;
+  if (unannouncedEntries === 0) return dueAt;
+  const notifyMs = state.settings.heartbeatMs / COMMIT_NOTIFY_DIVISOR;
+  const waitAfterAppendMs =
+    unannouncedEntries <= LIGHT_LOAD_ENTRIES_MAX ? notifyMs / COMMIT_NOTIFY_DIVISOR : notifyMs;
+  return Math.min(
+    dueAt,
+    Math.max(lastHeartbeatAt + notifyMs, lastAppendSentAt(leader) + waitAfterAppendMs),
+  );
 }
 
-/** When entries were last sent to anybody. */
-function lastSentAt({ progress }: Leader): Millis {
-  let at = Number.NEGATIVE_INFINITY;
-  for (const { sentAt } of progress.values()) at = Math.max(at, sentAt);
-  return at;
+/** Returns the time at which the leader last sent an AppendEntries to any follower. */
+function lastAppendSentAt({ progress }: Leader): Millis {
+  let latest = Number.NEGATIVE_INFINITY;
+  for (const { sentAt } of progress.values()) latest = Math.max(latest, sentAt);
+  return latest;
 }

@@ -1,55 +1,71 @@
-import { reachedByQuorum } from './membership/quorum.ts';
+import { quorumValue } from './membership/quorum.ts';
 import type { Leader, RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
 
-/** Beats are noted at most so often in an interval: reads make many. */
-const NOTED_IN_INTERVAL = 2;
+/**
+ * The maximum number of send times recorded per heartbeat interval. Reads can start many more
+ * rounds than that.
+ */
+const SAMPLES_PER_INTERVAL = 2;
 
-/** The beat of `round` is published in this turn. */
-export function noteBeat(state: RaftState, { contact, round }: Leader): void {
+/**
+ * Records when the heartbeat of the current round was sent, so that replies can renew the lease.
+ */
+export function recordHeartbeatSent(state: RaftState, { lease, round }: Leader): void {
   const { heartbeatMs, electionMsMax } = state.settings;
-  const { beats } = contact;
-  const since = state.now - (beats.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY);
-  if (since < heartbeatMs / NOTED_IN_INTERVAL) return;
-  while (state.now - (beats[0]?.sentAt ?? state.now) > electionMsMax) beats.shift();
-  beats.push({ round, sentAt: state.now });
+  const { unconfirmed } = lease;
+  const elapsedMs = state.now - (unconfirmed.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY);
+  if (elapsedMs < heartbeatMs / SAMPLES_PER_INTERVAL) return;
+  while (state.now - (unconfirmed[0]?.sentAt ?? state.now) > electionMsMax) unconfirmed.shift();
+  unconfirmed.push({ round, sentAt: state.now });
 }
 
-/** Answers have come: perhaps those of a quorum. */
-export function noteContact(state: RaftState, leader: Leader): void {
-  const confirmed = confirmedRound(state, leader);
-  const { contact } = leader;
-  const { beats } = contact;
-  while ((beats[0]?.round ?? Number.POSITIVE_INFINITY) <= confirmed) {
-    contact.at = beats.shift()?.sentAt ?? contact.at;
+/**
+ * Moves the start of the lease to the send time of the newest recorded heartbeat that a quorum has
+ * acknowledged.
+ */
+export function renewLease(state: RaftState, leader: Leader): void {
+  const quorumRound = confirmedRound(state, leader);
+  const { lease } = leader;
+  const { unconfirmed } = lease;
+  while ((unconfirmed[0]?.round ?? Number.POSITIVE_INFINITY) <= quorumRound) {
+    lease.confirmedAt = unconfirmed.shift()?.sentAt ?? lease.confirmedAt;
   }
 }
 
-/** The newest beat that a quorum has answered; our own answer is that we published it. */
+/**
+ * Returns the newest heartbeat round that a quorum has acknowledged. The leader counts itself for
+ * every round that it has sent.
+ */
 export function confirmedRound(state: RaftState, leader: Leader): number {
-  return reachedByQuorum(state.configuration, (id) =>
+  return quorumValue(state.configuration, (id) =>
     id === state.id ? leader.round : (leader.progress.get(id)?.round ?? 0),
   );
 }
 
-/** Since when nobody has answered this leader: its last contact, or its election. */
-export function lastContactAt(state: RaftState, leader: Leader): Millis {
-  return Math.max(leader.contact.electedAt, contactAt(state, leader));
+/** Returns the time of the last contact with a quorum, or of the election if that is later. */
+export function lastQuorumContactAt(state: RaftState, leader: Leader): Millis {
+  return Math.max(leader.lease.electedAt, leaseStartAt(state, leader));
 }
 
-/** Now, for a leader that is a quorum by itself. */
-function contactAt(state: RaftState, { contact }: Leader): Millis {
-  return reachedByQuorum(state.configuration, (id) => (id === state.id ? state.now : contact.at));
+/** Returns the start of the lease. For a leader that is a quorum by itself, that is always now. */
+function leaseStartAt(state: RaftState, { lease }: Leader): Millis {
+  return quorumValue(state.configuration, (id) =>
+    id === state.id ? state.now : lease.confirmedAt,
+  );
 }
 
 /**
- * True if nobody else can lead yet: a quorum has followed this leader so recently that by their
- * clocks, too, they must be loyal to it (thesis §6.4.1). Voters are not loyal when the leader itself
- * asked somebody to stand for election, so from the first thought of it there is no lease, and once
- * TimeoutNow has left never again in the term: it may be under way still.
+ * Returns true if no other node can have become leader: a quorum acknowledged this leader so
+ * recently that, allowing for clock drift, those voters still reject other candidates (thesis
+ * §6.4.1).
+ *
+ * A leadership transfer bypasses that protection, so there is no lease while one is in progress.
+ * Once TimeoutNow has been sent, there is no lease for the rest of the term, because the message
+ * may still be in flight.
  */
 export function holdsLease(state: RaftState, leader: Leader): boolean {
   const { now, settings, transfer } = state;
-  if (transfer !== null || leader.hasNominated) return false;
-  return now < contactAt(state, leader) + settings.leaseMs;
+  if (transfer !== null || leader.sentTimeoutNow) return false;
+  return now < leaseStartAt(state, leader) + settings.leaseMs;
 }

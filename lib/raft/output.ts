@@ -1,206 +1,231 @@
 import type { Input } from './input.ts';
 import type { Entry } from './log/entry.ts';
 import type { Snapshot } from './log/snapshot.ts';
-import { type Envelope, type Message, SWORN } from './message.ts';
-import { showAgain } from './state/build-status.ts';
-import { leaderOf, type RaftState, shownUpTo } from './state/state.ts';
-import type { View } from './state/status.ts';
+import { type Envelope, type Message, REQUIRES_SYNC } from './message.ts';
+import { refreshStatus } from './state/build-status.ts';
+import { durableCommitIndex, leaderOf, type RaftState } from './state/state.ts';
+import type { RaftStatus } from './state/status.ts';
 import type { EntryId, HardState, Index, Millis, NodeId, Term } from './types.ts';
 
 /**
- * What one turn decides: the handlers add to it, and `settle` derives the rest from what they changed.
- * Every part is a closed value: whatever it needs from the state was copied when it was decided, so it
- * stays true however late it is carried out.
+ * Collects the output of one turn. Handlers add messages and results, and `build` derives the disk
+ * write and the entries to apply from the state changes.
+ *
+ * Apart from `state`, every field is self-contained, so it stays valid no matter how late the
+ * runtime acts on it.
  */
-export class Draft {
-  /** The live state, valid only until the next turn. Use `view` for a value that stays valid. */
+export class OutputBuilder {
+  /** The live state, valid only until the next turn. Use `status` for a value that stays valid. */
   readonly state: RaftState;
-  view: View;
-  /** Null when nothing that must survive a crash has changed. */
-  write: Write | null = null;
-  /** The beat to publish to everybody at once, if one is due. */
-  beat: Message<'Heartbeat'> | null = null;
-  /** Mail that may leave at once. */
-  readonly free: Envelope[] = [];
-  /** Mail that rests on `write`, and on every write before it. */
-  readonly sworn: Envelope[] = [];
-  /** Proposals that became entries in this turn: `tokens[i]` the entry `first + i` of `term`. */
-  readonly accepted: Accepted[] = [];
-  /** What this server did not take. But for `TransferUnknown` it had no effect and never will. */
-  readonly refused: Refused[] = [];
+  status: RaftStatus;
+  /** The data to persist, or null if no persistent state changed. */
+  write: LogWrite | null = null;
+  /** The heartbeat to broadcast to all followers, if one is due. */
+  heartbeat: Message<'Heartbeat'> | null = null;
+  /** Messages that can be sent immediately. */
+  readonly messages: Envelope[] = [];
+  /** Messages that must not be sent until `write` and all earlier writes are durable. */
+  readonly messagesAfterSync: Envelope[] = [];
+  /** Proposals appended in this turn. `requestIds[i]` became the entry at index `first + i`. */
+  readonly accepted: AcceptedProposals[] = [];
+  /** Rejected requests. They will never take effect, unless the reason is `TransferUnknown`. */
+  readonly rejected: RejectedRequests[] = [];
   /**
-   * Changes of who takes part that are complete: the configuration of the entry `index` is committed, and no
-   * joint one is left. Who was added as a voter is a learner by then, and votes once it has caught up.
+   * Completed membership changes: the configuration at `index` is committed and is not joint. A
+   * node that was added as a voter is still a learner at this point, and is promoted once it has
+   * caught up.
    */
-  readonly reconfigured: { readonly token: number; readonly index: Index }[] = [];
-  /** Transfers that are done: `leader` leads `term`. */
-  readonly transferred: (Answer & { readonly leader: NodeId; readonly term: Term })[] = [];
-  /** Reads that may be served as soon as `index` is applied. */
-  readonly readable: (Answer & { readonly index: Index })[] = [];
-  /** Entries that have become safe to apply, or null. */
-  release: Release | null = null;
-  /** Entries to read back from the log on disk; the answer is a `Loaded`. */
+  readonly reconfigured: { readonly requestId: number; readonly index: Index }[] = [];
+  /** Completed leadership transfers, with the new leader and its term. */
+  readonly transferred: (RequestIds & { readonly leader: NodeId; readonly term: Term })[] = [];
+  /** Reads that can be served once the state machine has applied `index`. */
+  readonly readable: (RequestIds & { readonly index: Index })[] = [];
+  /** Entries that have become ready to apply, or null if there are none. */
+  applyBatch: ApplyBatch | null = null;
+  /**
+   * Entries to read from disk for the follower `to`, starting at index `from`. The runtime responds
+   * with `EntriesLoaded`.
+   */
   readonly loads: { readonly to: NodeId; readonly from: Index; readonly bytesMax: number }[] = [];
-  /** What is to be done about snapshots on their way between servers, in order. */
-  readonly shipments: Shipment[] = [];
-  /** Entries up to this one may go from the disk: a snapshot stands for them. Or null. */
+  /** Snapshot transfer work for the runtime, in order. */
+  readonly snapshotActions: SnapshotAction[] = [];
+  /** The last entry that can be deleted from disk, if the log was compacted in this turn. */
   compact: EntryId | null = null;
-  /** What should never happen but did, from outside: for the operator. Nothing was changed by it. */
-  readonly alarms: string[] = [];
-  /** Followers that do not hold the entry at `owed`, which they had acknowledged: they must end. */
-  readonly forgetful: Forgetful[] = [];
-  /** What this server did by itself that an operator should know of. */
-  readonly notices: string[] = [];
-  /** When the next deadline falls. A turn at or after it will see to it. */
+  /** Protocol violations by peers, for the operator. The offending messages were not applied. */
+  readonly protocolErrors: string[] = [];
+  /** Followers that have lost entries they acknowledged. The runtime makes them exit. */
+  readonly logRegressions: LogRegression[] = [];
+  /** Conditions and automatic decisions that the operator should know about. */
+  readonly warnings: string[] = [];
+  /** The time of the next deadline. The runtime must run a turn then, even without other input. */
   wakeAt: Millis = 0;
-  readonly #before: HardState;
-  #installed: Snapshot | null = null;
+  readonly #previousHardState: HardState;
+  #installedSnapshot: Snapshot | null = null;
 
   constructor(state: RaftState) {
     this.state = state;
-    this.view = state.view;
-    this.#before = state.hard;
+    this.status = state.status;
+    this.#previousHardState = state.hard;
   }
 
-  say(to: NodeId, message: Message): void {
-    const mail = SWORN[message.kind] ? this.sworn : this.free;
-    mail.push({ from: this.state.id, to, message });
+  send(to: NodeId, message: Message): void {
+    const queue = REQUIRES_SYNC[message.kind] ? this.messagesAfterSync : this.messages;
+    queue.push({ from: this.state.id, to, message });
   }
 
-  refuse(tokens: readonly number[], reason: RefusalReason, why?: string): void {
-    if (tokens.length === 0) return;
+  reject(requestIds: readonly number[], reason: RaftRejectionReason, detail?: string): void {
+    if (requestIds.length === 0) return;
     const leader = leaderOf(this.state);
-    this.refused.push({ tokens, reason, leader, ...(why !== undefined && { why }) });
+    this.rejected.push({ requestIds, reason, leader, ...(detail !== undefined && { detail }) });
   }
 
-  alarm(sentence: string): void {
-    this.alarms.push(sentence);
+  reportProtocolError(message: string): void {
+    this.protocolErrors.push(message);
   }
 
-  /** The log and the state machine begin anew with `snapshot`. */
+  /** Records that `snapshot` replaces the log and the state machine. */
   install(snapshot: Snapshot): void {
-    this.#installed = snapshot;
+    this.#installedSnapshot = snapshot;
   }
 
-  settle(wakeAt: Millis): Outcome {
+  /** Completes the output at the end of the turn. */
+  build(wakeAt: Millis): Output {
     const { state } = this;
-    this.write = this.#write();
-    this.release = this.#release();
-    state.view = showAgain(state);
-    this.view = state.view;
+    this.write = this.#buildWrite();
+    this.applyBatch = this.#buildApplyBatch();
+    state.status = refreshStatus(state);
+    this.status = state.status;
     this.wakeAt = wakeAt;
     return this;
   }
 
-  /** Persistence is derived by comparison, so no handler can forget it. */
-  #write(): Write | null {
+  /** Derives the write from the state changes, so that no handler can forget to persist one. */
+  #buildWrite(): LogWrite | null {
     const { state } = this;
     const { hard, log } = state;
     const { last, epoch } = log;
-    const hasMoved = hard !== this.#before;
+    const hardStateChanged = hard !== this.#previousHardState;
     const entries = log.takeUnwritten();
-    const base = this.#installed && log.base;
-    if (!hasMoved && !base && entries.length === 0) return null;
-    state.unstoredSince ??= state.now;
-    const receipt = { kind: 'Stored', term: hard.term, last: last.index, epoch } as const;
-    const write = { hard: hasMoved ? hard : null, entries, receipt };
+    const base = this.#installedSnapshot && log.base;
+    if (!hardStateChanged && !base && entries.length === 0) return null;
+    state.unpersistedSince ??= state.now;
+    const onPersisted = { kind: 'LogPersisted', term: hard.term, last: last.index, epoch } as const;
+    const write = { hard: hardStateChanged ? hard : null, entries, onPersisted };
     return base ? { base, ...write } : write;
   }
 
-  #release(): Release | null {
+  #buildApplyBatch(): ApplyBatch | null {
     const { state } = this;
-    const upTo = shownUpTo(state);
-    if (upTo <= state.released) return null;
-    const install = this.#installed;
-    const entries = state.log.held(Math.max(state.released, install?.index ?? 0) + 1, upTo);
-    state.released = upTo;
-    state.log.settle(upTo, state.settings.windowBytesMax);
+    const upTo = durableCommitIndex(state);
+    if (upTo <= state.applyingIndex) return null;
+    const install = this.#installedSnapshot;
+    const entries = state.log.cached(Math.max(state.applyingIndex, install?.index ?? 0) + 1, upTo);
+    state.applyingIndex = upTo;
+    state.log.trimCache(upTo, state.settings.windowBytesMax);
     return { install, upTo, entries };
   }
 }
 
-/** What an input does to a server (step.ts). */
-export type OnInput<Kind extends Input['kind']> = (
+/** Handles one kind of input (see step.ts). */
+export type InputHandler<Kind extends Input['kind']> = (
   state: RaftState,
   input: Input<Kind>,
-  out: Draft,
+  out: OutputBuilder,
 ) => void;
 
-/** What a message means to who receives it, once its term is settled. */
-export type OnMessage<Kind extends Message['kind']> = (
+/** Handles one kind of message, after `checkTerm` has accepted it. */
+export type MessageHandler<Kind extends Message['kind']> = (
   state: RaftState,
   from: NodeId,
   m: Message<Kind>,
-  out: Draft,
+  out: OutputBuilder,
 ) => void;
 
-type Method = (...given: never) => unknown;
+type Method = (...args: never) => unknown;
 
-/** A draft that is settled: nothing changes any more. */
-export type Outcome = {
-  readonly [Part in keyof Draft as Draft[Part] extends Method
+/**
+ * The read-only result of one turn, comparable to `Ready` in etcd: what the runtime must persist,
+ * send, apply and report. See `OutputBuilder` for the fields.
+ */
+export type Output = {
+  readonly [Key in keyof OutputBuilder as OutputBuilder[Key] extends Method
     ? never
-    : Part]: Draft[Part] extends (infer One)[] ? readonly One[] : Draft[Part];
+    : Key]: OutputBuilder[Key] extends (infer Item)[] ? readonly Item[] : OutputBuilder[Key];
 };
 
 /**
- * Bytes the disk owes us. Entries replace whatever was stored at or past the first of them. With a
- * `base` the log begins anew after it, and what was stored before is gone: a durable snapshot
- * stands for it.
+ * Data that the runtime must persist. `entries` replace any stored entries at or after their first
+ * index. If `base` is set, a durable snapshot replaces the whole stored log, which then continues
+ * after `base`.
  */
-export type Write = {
+export type LogWrite = {
   readonly base?: EntryId;
+  /** The new term and vote, or null if neither has changed. */
   readonly hard: HardState | null;
   readonly entries: readonly Entry[];
-  /** The input to hand back once this is durable. Fixed now, because the state moves on. */
-  readonly receipt: Input<'Stored'>;
+  /**
+   * The input to submit once this write is durable. It is created together with the write, because
+   * the state will have changed by the time the write finishes.
+   */
+  readonly onPersisted: Input<'LogPersisted'>;
 };
 
-/** To those who asked, by the names that the shell gave them. */
-type Answer = { readonly tokens: readonly number[] };
+/** The requests that a result applies to, identified by the IDs that the runtime assigned. */
+type RequestIds = { readonly requestIds: readonly number[] };
 
-export type Accepted = Answer & { readonly first: Index; readonly term: Term };
+/** Proposals that were appended in `term`, at consecutive indexes starting at `first`. */
+export type AcceptedProposals = RequestIds & { readonly first: Index; readonly term: Term };
 
-export type Forgetful = { readonly id: NodeId; readonly owed: Index };
+/** A follower whose log no longer contains `ackedIndex`, which it had acknowledged. */
+export type LogRegression = { readonly id: NodeId; readonly ackedIndex: Index };
 
-export type Refused = Answer & {
-  readonly reason: RefusalReason;
+export type RejectedRequests = RequestIds & {
+  readonly reason: RaftRejectionReason;
+  /** The leader that this node knew when it rejected the requests, or null. */
   readonly leader: NodeId | null;
-  /** More about it, in a sentence for the operator. */
-  readonly why?: string;
+  /** A more specific explanation than the default message for `reason`. */
+  readonly detail?: string;
 };
 
-/** Why something is refused, and what there is to say of it unless `Refused.why` says more. */
-export const REFUSALS = {
-  NotLeader: 'this server does not lead',
-  Busy: 'the leader holds as many uncommitted bytes as it may',
-  Transferring: 'the leader is handing over its office: try again in a moment',
-  ConfigInProgress: 'another change of who takes part is under way',
-  BadChange: 'who takes part cannot be changed like this',
-  NotAMember: 'only another voter of the cluster can be made the leader',
+/** The reasons for rejecting a request, with the default message for each. */
+export const REJECTION_MESSAGES = {
+  NotLeader: 'this node is not the leader',
+  Busy: 'the leader has reached its limit of uncommitted bytes; retry with backoff',
+  Transferring: 'a leadership transfer is in progress; retry shortly',
+  ConfigInProgress: 'another membership change is in progress; retry when it completes',
+  BadChange: 'the membership change is invalid',
+  NotAMember: 'leadership can only be transferred to another voter',
   NotReady:
-    'the node that was to lead could not be reached, or brought up to date in time; nothing has changed',
-  TransferReplaced: 'another transfer took the place of this one',
+    'the transfer target was unreachable or did not catch up in time; the leader is unchanged',
+  TransferReplaced: 'the leadership transfer was replaced by a later one',
   TransferUnknown:
-    'the node that was to lead was told so, but has not been heard as leader; it may yet lead',
+    'the transfer target was asked to start an election but is not known to have won; ' +
+    'it may still become leader',
 } as const;
-export type RefusalReason = keyof typeof REFUSALS;
+export type RaftRejectionReason = keyof typeof REJECTION_MESSAGES;
 
 /**
- * Everything up to `upTo` is committed and stored here. If `install` is there, the state machine
- * becomes what that snapshot holds, whatever it was to apply before; the rest comes after it.
- * `entries` is the end of that range as far as memory still holds it; what comes before is to be
- * read from the log on disk.
+ * Entries that are ready to apply: everything up to `upTo` is committed and durable on this node.
+ *
+ * If `install` is set, the runtime first restores the state machine from that snapshot, skipping
+ * any earlier entries that it has not applied yet. `entries` is the cached suffix of the range; the
+ * runtime reads the rest from disk.
  */
-export type Release = {
+export type ApplyBatch = {
   readonly install: Snapshot | null;
   readonly upTo: Index;
   readonly entries: readonly Entry[];
 };
 
-/** About a snapshot on its way. The bytes are not the core's business, whose they are is. */
-export type Shipment =
-  /** Send it to a follower, in place of any other. `attempt` counts those since it last kept up. */
+/**
+ * A step in a snapshot transfer. The core chooses the sender and the receiver, and the runtime
+ * moves the bytes.
+ */
+export type SnapshotAction =
+  /**
+   * Send `snapshot` to a follower, replacing any transfer in progress. `attempt` counts the
+   * snapshots sent since the follower was last up to date.
+   */
   | {
       readonly kind: 'send';
       readonly to: NodeId;
@@ -208,9 +233,9 @@ export type Shipment =
       readonly snapshot: Snapshot;
       readonly attempt: number;
     }
-  /** A chunk from the leader that this server follows. */
+  /** Store a chunk from the current leader. */
   | { readonly kind: 'chunk'; readonly from: NodeId; readonly message: Message<'InstallSnapshot'> }
-  /** What a follower says of the snapshot that is sent to it. */
+  /** Handle a follower's reply to a chunk. */
   | {
       readonly kind: 'reply';
       readonly from: NodeId;

@@ -1,34 +1,52 @@
 import { assert } from '../util/assert.ts';
 import type { Entry } from './log/entry.ts';
-import type { Draft, OnInput } from './output.ts';
-import { hasRoom, noteLost, noteSent, type Progress, startSnapshot } from './state/progress.ts';
-import { type Leader, type RaftState, shownUpTo } from './state/state.ts';
+import type { InputHandler, OutputBuilder } from './output.ts';
+import {
+  canSend,
+  type Progress,
+  recordMessageLoss,
+  recordSent,
+  startSnapshot,
+} from './state/progress.ts';
+import { durableCommitIndex, type Leader, type RaftState } from './state/state.ts';
 import type { NodeId } from './types.ts';
 
 /**
- * Sends every follower what it lacks and has room for: one AppendEntries a turn with all the new
- * entries, several only when a backlog exceeds the size of a message.
+ * Sends each follower the entries it is missing, as far as flow control allows (thesis §3.5,
+ * §10.2.2). All new entries of a turn go in one AppendEntries unless they exceed the message size
+ * limit.
  */
-export function replicate(state: RaftState, leader: Leader, out: Draft): void {
+export function replicate(state: RaftState, leader: Leader, out: OutputBuilder): void {
   for (const [id, progress] of leader.progress) {
-    const isOvertaken = progress.mode === 'snapshot' && progress.pending < state.log.base.index;
-    if (isOvertaken) sendSnapshot(state, id, progress, out);
-    while (hasRoom(progress, state.settings) && sendNext(state, id, progress, out));
+    const isSnapshotStale =
+      progress.mode === 'snapshot' && progress.pendingSnapshot < state.log.base.index;
+    if (isSnapshotStale) sendSnapshot(state, id, progress, out);
+    while (canSend(progress, state.settings) && sendNext(state, id, progress, out));
   }
 }
 
-/** The log has let go of what this follower needs next: the newest snapshot stands for it. */
-function sendSnapshot(state: RaftState, to: NodeId, progress: Progress, out: Draft): void {
+/** Sends the newest snapshot to a follower whose next entry has been compacted (thesis §5.1). */
+function sendSnapshot(state: RaftState, to: NodeId, progress: Progress, out: OutputBuilder): void {
   const { snapshot, hard, now } = state;
-  assert(snapshot !== null, 'a log lets go only of what a snapshot stands for');
+  assert(snapshot !== null, 'a compacted log must have a snapshot');
   startSnapshot(progress, snapshot, now);
-  out.shipments.push({ kind: 'send', to, term: hard.term, snapshot, attempt: progress.attempts });
+  out.snapshotActions.push({
+    kind: 'send',
+    to,
+    term: hard.term,
+    snapshot,
+    attempt: progress.snapshotAttempts,
+  });
 }
 
-/** @returns false if there was nothing to send. */
-function sendNext(state: RaftState, to: NodeId, progress: Progress, out: Draft): boolean {
+/**
+ * Sends one AppendEntries, or requests the snapshot or disk read that the follower needs first.
+ *
+ * @returns true if an AppendEntries was attempted, so that another one may follow.
+ */
+function sendNext(state: RaftState, to: NodeId, progress: Progress, out: OutputBuilder): boolean {
   const { log, settings } = state;
-  // A probe asks where the logs part, even if there is nothing new to bring along.
+  // A probe is sent even without new entries, because it has to find where the logs diverge.
   if (progress.next > log.last.index && progress.mode === 'replicate') return false;
   if (progress.next < log.first) {
     sendSnapshot(state, to, progress, out);
@@ -40,45 +58,57 @@ function sendNext(state: RaftState, to: NodeId, progress: Progress, out: Draft):
     out.loads.push({ to, from: progress.next, bytesMax: settings.messageBytesMax });
     return false;
   }
-  sayAppendEntries(state, to, progress, entries, out);
+  sendAppendEntries(state, to, progress, entries, out);
   return true;
 }
 
 /**
- * Entries for a follower that is far behind came back from disk. Meanwhile it may have moved on, or the
- * log may have been replaced under another leader: then they are dropped, and asked for again.
+ * Sends entries that were read from disk for a lagging follower. During the read, the follower may
+ * have advanced, or another leader may have replaced the entries. In that case they are dropped,
+ * and `replicate` requests the right ones.
  */
-export const onLoaded: OnInput<'Loaded'> = (state, { to, entries }, out) => {
+export const onEntriesLoaded: InputHandler<'EntriesLoaded'> = (state, { to, entries }, out) => {
   const progress = state.role.name === 'leader' ? state.role.progress.get(to) : undefined;
   if (!progress) return;
   progress.loading = false;
-  const isWanted = entries[0]?.index === progress.next && hasRoom(progress, state.settings);
-  // the log may have let go of them in the meantime as well
-  const isOurs = entries.every((entry) => state.log.has(entry));
-  if (isWanted && isOurs) sayAppendEntries(state, to, progress, entries, out);
+  const canSendNow = entries[0]?.index === progress.next && canSend(progress, state.settings);
+  // The entries may also have been compacted during the read.
+  const isStillInLog = entries.every((entry) => state.log.has(entry));
+  if (canSendNow && isStillInLog) sendAppendEntries(state, to, progress, entries, out);
 };
 
 /**
- * Asks whether everything that was sent is on the follower's disk: a message without entries, after
- * all of them, is answered like any other.
+ * Sends an AppendEntries without entries. It carries the commit index, and the reply shows whether
+ * the follower has stored everything sent before it.
  */
-export function askAgain(state: RaftState, to: NodeId, progress: Progress, out: Draft): void {
-  sayAppendEntries(state, to, progress, [], out);
+export function sendEmptyAppend(
+  state: RaftState,
+  to: NodeId,
+  progress: Progress,
+  out: OutputBuilder,
+): void {
+  sendAppendEntries(state, to, progress, [], out);
 }
 
-function sayAppendEntries(
+function sendAppendEntries(
   state: RaftState,
   to: NodeId,
   progress: Progress,
   entries: readonly Entry[],
-  out: Draft,
+  out: OutputBuilder,
 ): void {
   const { log, hard, role } = state;
-  assert(role.name === 'leader', 'only a leader sends entries');
+  assert(role.name === 'leader', 'only a leader may send entries');
   const index = progress.next - 1;
   const term = log.termAt(index);
-  if (term === null) return noteLost(progress);
+  if (term === null) return recordMessageLoss(progress);
   const prev = { index, term };
-  noteSent(progress, entries, state.now, role.round);
-  out.say(to, { kind: 'AppendEntries', term: hard.term, prev, entries, commit: shownUpTo(state) });
+  recordSent(progress, entries, state.now, role.round);
+  out.send(to, {
+    kind: 'AppendEntries',
+    term: hard.term,
+    prev,
+    entries,
+    commit: durableCommitIndex(state),
+  });
 }

@@ -1,58 +1,73 @@
 import { becomeFollower, preCampaign } from './election.ts';
-import { beatDueAt } from './heartbeat.ts';
-import { lastContactAt, noteContact } from './leader-lease.ts';
-import type { Draft } from './output.ts';
+import { heartbeatDueAt } from './heartbeat.ts';
+import { lastQuorumContactAt, renewLease } from './leader-lease.ts';
+import type { OutputBuilder } from './output.ts';
 import { mayCampaign } from './state/configurations.ts';
-import { type Leader, mayLead, type RaftState, restartElectionTimer } from './state/state.ts';
+import { isElectable, type Leader, type RaftState, restartElectionTimer } from './state/state.ts';
 import type { Millis } from './types.ts';
 
-/** Looks at every deadline that does not depend on what a leader has to say. */
-export function mindDeadlines(state: RaftState, out: Draft): void {
+/**
+ * Handles expired timeouts: a leader steps down if it has lost its quorum or its disk has stalled,
+ * and any other node starts a pre-vote when its election timeout expires (thesis §3.4).
+ */
+export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
   const { role, now } = state;
   if (role.name === 'leader') {
-    noteContact(state, role);
-    if (now < resignationDueAt(state, role)) return;
+    renewLease(state, role);
+    if (now < stepDownDeadline(state, role)) return;
     return becomeFollower(state, state.hard.term, null, out);
   }
   if (now < state.electionDeadline) return;
-  const isAble = mayCampaign(state) && now < stallEndsAt(state);
-  if (isAble && mayLead(state, state.log.last)) return preCampaign(state, out);
-  // whoever does not stand has lost its leader all the same
+  const canCampaign = mayCampaign(state) && now < diskStallDeadline(state);
+  if (canCampaign && isElectable(state, state.log.last)) return preCampaign(state, out);
+  // This node cannot campaign, but it must still forget the leader that has gone silent.
   if (role.name === 'follower') becomeFollower(state, state.hard.term, null, out);
   restartElectionTimer(state);
-  if (isAble) tellIfStuck(state, out);
+  if (canCampaign) warnIfStuck(state, out);
 }
 
-/** Nobody leads for so many of the longest election timeouts: it does not come right by itself. */
-const STUCK_ELECTIONS = 10;
+/** After this many maximum election timeouts without a leader, the cluster needs an operator. */
+const STUCK_AFTER_TIMEOUTS = 10;
 
-/** This server lacks a committed entry, and those that hold it do not stand either. */
-function tellIfStuck({ role, now, settings, heardCommit, log }: RaftState, out: Draft): void {
+/**
+ * Warns if this node cannot campaign because it lacks a committed entry, and no node that has the
+ * entry has become leader for a long time.
+ */
+function warnIfStuck(
+  { role, now, settings, leaderCommit, log }: RaftState,
+  out: OutputBuilder,
+): void {
   if (role.name !== 'follower') return;
-  if (now - role.heardAt < STUCK_ELECTIONS * settings.electionMsMax) return;
-  out.notices.push(
-    `entry ${heardCommit.index} is committed, and this server does not stand for election because its log ends at ${log.last.index}: start the servers that hold it. If they are lost for good, and you accept to lose what they alone hold, restart this one`,
+  if (now - role.lastContactAt < STUCK_AFTER_TIMEOUTS * settings.electionMsMax) return;
+  out.warnings.push(
+    `cannot start an election: entry ${leaderCommit.index} is committed, but this node's log ` +
+      `ends at index ${log.last.index}. Start the nodes that have the entry. If they are ` +
+      'permanently lost and you accept losing the entries that only they had, restart this node',
   );
 }
 
-/** When the next turn must come even if nothing happens. */
+/** Returns the time at which the next turn must run, even if no input arrives. */
 export function nextDeadline(state: RaftState): Millis {
   const { role, transfer } = state;
-  const transferEndsAt = transfer?.until ?? Number.POSITIVE_INFINITY;
-  if (role.name !== 'leader') return Math.min(state.electionDeadline, transferEndsAt);
-  return Math.min(beatDueAt(state, role), resignationDueAt(state, role), transferEndsAt);
+  const transferDeadline = transfer?.deadline ?? Number.POSITIVE_INFINITY;
+  if (role.name !== 'leader') return Math.min(state.electionDeadline, transferDeadline);
+  return Math.min(heartbeatDueAt(state, role), stepDownDeadline(state, role), transferDeadline);
 }
 
 /**
- * A leader that a quorum has not answered for the longest election timeout stops leading
- * (check-quorum, thesis §6.2), and so does one whose disk has stalled: both could only keep others
- * waiting.
+ * Returns the time at which the leader must step down: when no quorum has replied for the maximum
+ * election timeout (check-quorum, thesis §6.2), or when its disk has stalled. In both cases it
+ * would only keep clients waiting.
  */
-function resignationDueAt(state: RaftState, leader: Leader): Millis {
-  return Math.min(lastContactAt(state, leader) + state.settings.electionMsMax, stallEndsAt(state));
+function stepDownDeadline(state: RaftState, leader: Leader): Millis {
+  return Math.min(
+    lastQuorumContactAt(state, leader) + state.settings.electionMsMax,
+    diskStallDeadline(state),
+  );
 }
 
-function stallEndsAt(state: RaftState): Millis {
-  if (state.unstoredSince === null) return Number.POSITIVE_INFINITY;
-  return state.unstoredSince + state.settings.diskStallMs;
+/** Returns the time at which the disk counts as stalled, or Infinity if no write is pending. */
+function diskStallDeadline(state: RaftState): Millis {
+  if (state.unpersistedSince === null) return Number.POSITIVE_INFINITY;
+  return state.unpersistedSince + state.settings.diskStallMs;
 }

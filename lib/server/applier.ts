@@ -1,27 +1,33 @@
 import { type Entry, recordBytes } from '../raft/log/entry.ts';
 import type { Snapshot } from '../raft/log/snapshot.ts';
-import type { View } from '../raft/state/status.ts';
+import type { RaftStatus } from '../raft/state/status.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied } from '../storage/state-machine.ts';
 import { assert } from '../util/assert.ts';
 import { countWithin } from '../util/count-within.ts';
-import type { ServiceWorld } from './context.ts';
-import type { Decided } from './output-summary.ts';
+import type { ServiceContext } from './context.ts';
+import type { OutputSummary } from './output-summary.ts';
 
 /**
- * Entries applied at a time: a few milliseconds, so that the loop stays responsive. What came together is answered
- * together, and asked and synced together the next time, so a smaller number would cut batches for good.
+ * The maximum number of entries in one batch. A full batch takes a few milliseconds, so the event
+ * loop stays responsive. A lower limit would reduce throughput: clients that get their replies
+ * together send their next requests together, so a batch that is split once stays split.
  */
 const BATCH_ENTRIES_MAX = 1024;
-/** Bytes in one: until it is over, all that it changes is in memory several times. */
+/**
+ * The maximum size of one batch. Applying a batch holds several copies of its changes in memory.
+ */
 const BATCH_BYTES_MAX = 1 << 20;
-/** Read back from disk at once when a node that has restarted catches up. */
+/** The size of one read from the log while a restarted node catches up. */
 const READ_BYTES = 1 << 20;
-/** Entries that wait in memory: a database may be slower than the log for as long as it likes. */
-const WAITING_BYTES_MAX = 16 << 20;
+/** The memory limit for queued entries, since the state machine may lag the log indefinitely. */
+const QUEUE_BYTES_MAX = 16 << 20;
 
-export type ApplyWorld = Pick<ServiceWorld, 'machine' | 'log' | 'clock' | 'counts'>;
-export type Install = (snapshot: Snapshot) => Promise<void>;
+export type ApplyContext = Pick<
+  ServiceContext,
+  'stateMachine' | 'log' | 'clock' | 'serviceMetrics'
+>;
+export type SnapshotInstaller = (snapshot: Snapshot) => Promise<void>;
 
 /** Receives the applier's results. An RxJS subscriber has this shape. */
 type ApplyListener = {
@@ -32,116 +38,130 @@ type ApplyListener = {
 };
 
 /**
- * A small batch is applied at once. A larger one goes on after the loop has made a trip, and what
- * memory no longer holds (after a restart, or far behind) is read back from the log first: committed
- * entries never change, so they may be read at any time.
+ * Applies committed entries to the state machine in bounded batches.
+ *
+ * The first batch is applied immediately, and each further batch in a later event loop iteration.
+ * Entries that are no longer in memory (after a restart, or when the state machine is far behind)
+ * are read from the log. Committed entries never change, so they can be read at any time.
  */
 export class Applier {
-  readonly #world: ApplyWorld;
-  readonly #out: ApplyListener;
-  readonly #install: Install | undefined;
-  readonly #waiting: Entry[][] = [];
-  #waitingBytes = 0;
-  #upTo: Index;
+  readonly #context: ApplyContext;
+  readonly #listener: ApplyListener;
+  readonly #installer: SnapshotInstaller | undefined;
+  readonly #queue: Entry[][] = [];
+  #queuedBytes = 0;
+  /** The index up to which entries are committed and must be applied. */
+  #targetIndex: Index;
   #isBusy = false;
-  /** The newest one that is not installed yet. */
-  #snapshot: Snapshot | null = null;
+  /** The newest snapshot that still has to be installed. */
+  #pendingSnapshot: Snapshot | null = null;
 
-  constructor(world: ApplyWorld, out: ApplyListener, install?: Install) {
-    this.#world = world;
-    this.#out = out;
-    this.#install = install;
-    this.#upTo = world.machine.applied;
+  constructor(context: ApplyContext, listener: ApplyListener, install?: SnapshotInstaller) {
+    this.#context = context;
+    this.#listener = listener;
+    this.#installer = install;
+    this.#targetIndex = context.stateMachine.applied;
   }
 
-  take({ release, view }: Decided): void {
-    if (!release) return;
-    if (release.install) {
-      this.#snapshot = release.install;
-      this.#waiting.length = 0;
-      this.#waitingBytes = 0;
+  onOutput({ applyBatch, status }: OutputSummary): void {
+    if (!applyBatch) return;
+    if (applyBatch.install) {
+      this.#pendingSnapshot = applyBatch.install;
+      this.#queue.length = 0;
+      this.#queuedBytes = 0;
     }
-    this.#upTo = release.upTo;
-    const bytes = recordBytes(release.entries);
-    if (bytes > 0 && this.#waitingBytes + bytes <= WAITING_BYTES_MAX) {
-      this.#waiting.push([...release.entries]);
-      this.#waitingBytes += bytes;
+    this.#targetIndex = applyBatch.upTo;
+    const bytes = recordBytes(applyBatch.entries);
+    if (bytes > 0 && this.#queuedBytes + bytes <= QUEUE_BYTES_MAX) {
+      this.#queue.push([...applyBatch.entries]);
+      this.#queuedBytes += bytes;
     }
-    if (!this.#isBusy) this.#begin(view);
+    if (!this.#isBusy) this.#start(status);
   }
 
-  /** An operator hands its errors down the stream, where they end the node. */
-  readonly fail = (reason: unknown): void => this.#out.error(reason);
+  /** Passes an error downstream, where it stops the node. */
+  readonly fail = (reason: unknown): void => this.#listener.error(reason);
 
-  /** The leader waits for what a follower writes, and nobody for what it applies: so that comes afterwards. */
-  #begin({ role }: View): void {
-    const { log, clock } = this.#world;
-    const writing = role === 'leader' ? null : log.underWay;
-    if (!writing) return this.#goOn();
+  /**
+   * Starts applying. A follower first lets its current log write finish, because the leader waits
+   * for that write but not for the follower's state machine.
+   */
+  #start({ role }: RaftStatus): void {
+    const { log, clock } = this.#context;
+    const pendingWrite = role === 'leader' ? null : log.pendingCommit;
+    if (!pendingWrite) return this.#advance();
     this.#isBusy = true;
-    // how it fails is told to who committed
-    const afterwards = (): void => clock.defer(this.#goOn);
-    writing.then(afterwards, afterwards);
+    // If the write fails, the persist stage reports the error.
+    const resume = (): void => clock.defer(this.#advance);
+    pendingWrite.then(resume, resume);
   }
 
-  readonly #goOn = (): void => {
-    // A node that has ended has closed its database.
-    if (this.#out.closed) return;
-    this.#isBusy = this.#snapshot !== null || this.#world.machine.applied < this.#upTo;
+  readonly #advance = (): void => {
+    // A stopped node has already closed its state machine.
+    if (this.#listener.closed) return;
+    this.#isBusy =
+      this.#pendingSnapshot !== null || this.#context.stateMachine.applied < this.#targetIndex;
     try {
-      if (this.#snapshot) this.#jump(this.#snapshot);
-      else if (this.#isBusy) this.#work();
+      if (this.#pendingSnapshot) this.#installSnapshot(this.#pendingSnapshot);
+      else if (this.#isBusy) this.#applyBatch();
     } catch (reason) {
       this.fail(reason);
     }
   };
 
-  #jump(target: Snapshot): void {
-    assert(this.#install !== undefined, 'whoever receives snapshots can install them');
-    const landed = (): void => {
-      if (this.#snapshot === target) this.#snapshot = null;
-      if (!this.#out.closed) this.#out.next([]);
-      this.#goOn();
+  #installSnapshot(target: Snapshot): void {
+    assert(
+      this.#installer !== undefined,
+      'a node that receives snapshots must have a snapshot installer',
+    );
+    const onInstalled = (): void => {
+      if (this.#pendingSnapshot === target) this.#pendingSnapshot = null;
+      if (!this.#listener.closed) this.#listener.next([]);
+      this.#advance();
     };
-    this.#install(target).then(landed).catch(this.fail);
+    this.#installer(target).then(onInstalled).catch(this.fail);
   }
 
-  /** Applies what makes one transaction. */
-  #work(): void {
-    const { machine, clock, counts } = this.#world;
-    const next = machine.applied + 1;
-    const [run] = this.#waiting;
-    const held = run?.[0]?.index ?? this.#upTo + 1;
-    if (!run || held > next) return this.#readBack(next, held);
+  /** Applies one batch of entries in a single transaction. */
+  #applyBatch(): void {
+    const { stateMachine, clock, serviceMetrics } = this.#context;
+    const nextIndex = stateMachine.applied + 1;
+    const [queued] = this.#queue;
+    const firstQueued = queued?.[0]?.index ?? this.#targetIndex + 1;
+    if (!queued || firstQueued > nextIndex) return this.#loadFromLog(nextIndex, firstQueued);
     const count = countWithin(
-      run.slice(0, BATCH_ENTRIES_MAX),
+      queued.slice(0, BATCH_ENTRIES_MAX),
       ({ bytes }) => bytes,
       BATCH_BYTES_MAX,
     );
-    const batch = run.splice(0, count);
-    if (run.length === 0) this.#waiting.shift();
-    this.#waitingBytes -= recordBytes(batch);
-    assert((batch[0] as Entry).index === next, 'entries are applied in order, each once');
-    const begunAt = clock.now();
-    const applied = machine.apply(batch);
-    counts?.applied(machine, clock.now() - begunAt);
-    this.#out.next(applied);
-    if (machine.applied < this.#upTo) clock.defer(this.#goOn);
+    const batch = queued.splice(0, count);
+    if (queued.length === 0) this.#queue.shift();
+    this.#queuedBytes -= recordBytes(batch);
+    assert(
+      (batch[0] as Entry).index === nextIndex,
+      'entries must be applied in order and exactly once',
+    );
+    const startedAt = clock.now();
+    const applied = stateMachine.apply(batch);
+    serviceMetrics?.recordApply(stateMachine, clock.now() - startedAt);
+    this.#listener.next(applied);
+    if (stateMachine.applied < this.#targetIndex) clock.defer(this.#advance);
     else this.#isBusy = false;
   }
 
-  /** Reads the entries from `next` on, as far as they lie before `held`, which is in memory. */
-  #readBack(next: Index, held: Index): void {
+  /** Loads entries from the log, starting at `nextIndex` and stopping before `firstQueued`. */
+  #loadFromLog(nextIndex: Index, firstQueued: Index): void {
     const resume = (entries: readonly Entry[]): void => {
-      const missing = entries.filter(({ index }) => index < held);
-      if (!this.#snapshot) {
-        this.#waiting.unshift(missing);
-        this.#waitingBytes += recordBytes(missing);
+      const missing = entries.filter(({ index }) => index < firstQueued);
+      if (!this.#pendingSnapshot) {
+        this.#queue.unshift(missing);
+        this.#queuedBytes += recordBytes(missing);
       }
-      this.#goOn();
+      this.#advance();
     };
-    // a snapshot takes the place of the log, and of what is being read from it
-    const giveUp = (reason: unknown): void => (this.#snapshot ? this.#goOn() : this.fail(reason));
-    this.#world.log.read(next, READ_BYTES).then(resume, giveUp).catch(this.fail);
+    // A pending snapshot replaces the log, so a failed read no longer matters.
+    const onReadError = (reason: unknown): void =>
+      this.#pendingSnapshot ? this.#advance() : this.fail(reason);
+    this.#context.log.read(nextIndex, READ_BYTES).then(resume, onReadError).catch(this.fail);
   }
 }

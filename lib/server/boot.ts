@@ -1,51 +1,51 @@
 import { randomInt } from 'node:crypto';
 import type { Config } from '../../config/schema.ts';
-import type { Identity } from '../protocol/peer/envelope.ts';
-import { configurationOf, type Snapshot } from '../raft/log/snapshot.ts';
-import { foundedBy } from '../raft/membership/quorum.ts';
-import type { Settings } from '../raft/settings.ts';
-import { begin } from '../raft/state/init.ts';
+import type { NodeIdentity } from '../protocol/peer/envelope.ts';
+import { type Snapshot, snapshotConfiguration } from '../raft/log/snapshot.ts';
+import { bootstrapConfiguration } from '../raft/membership/quorum.ts';
+import type { RaftSettings } from '../raft/settings.ts';
+import { createState } from '../raft/state/init.ts';
 import type { RaftState } from '../raft/state/state.ts';
 import type { Configuration, ConfigurationAt, Index, Member, NodeId } from '../raft/types.ts';
 import type { DataDirectory } from '../storage/data-dir/data-directory.ts';
 import { realDisk } from '../storage/fs/node-disk.ts';
-import type { Recovered } from '../storage/log-store.ts';
-import { type RecoveredServer, recoverServer } from '../storage/recover-node.ts';
-import type { Recoverable } from '../storage/state-machine.ts';
+import type { RecoveredLog } from '../storage/log-store.ts';
+import { type RecoveredNode, recoverNode } from '../storage/recover-node.ts';
+import type { RecoverableStateMachine } from '../storage/state-machine.ts';
 import type { Logger } from '../util/logger.ts';
 import { realClock } from './clock.ts';
-import type { LoopWorld } from './context.ts';
-import type { Keys } from './keyring-watcher.ts';
-import type { OpenMachine } from './open-state-machine.ts';
-import { memberIn } from './peers/join-options.ts';
-import { outgrownBefore } from './snapshots/retention.ts';
-import { SnapshotTraffic } from './snapshots/transfers.ts';
+import type { RaftContext } from './context.ts';
+import type { KeyringWatcher } from './keyring-watcher.ts';
+import type { OpenStateMachine } from './open-state-machine.ts';
+import { findMember } from './peers/join-options.ts';
+import { computeRetentionIndex } from './snapshots/retention.ts';
+import { SnapshotTransfers } from './snapshots/transfers.ts';
 
 /**
- * Newest entries that are in memory after a start: enough for peers that lack a little. Whoever lacks
- * more gets it from disk, and a node that starts does not read a whole window twice.
+ * The amount of the log tail that is loaded into memory at startup. It is enough for peers that are
+ * slightly behind; others are served from disk. Filling the whole entry cache would slow startup.
  */
 const TAIL_BYTES_MAX = 4 << 20;
 
 /** The inputs from which a node is assembled, in either runtime. */
-export type Ground = {
+export type NodeSetup = {
   readonly config: Config;
-  readonly identity: Identity;
+  readonly identity: NodeIdentity;
   readonly logger: Logger;
   readonly directory: DataDirectory;
-  /** A custom state machine, as a function or the module that exports it; null for the built-in one. */
-  readonly machine: OpenMachine | URL | null;
+  /** A custom state machine, as a function or a module URL, or null for the built-in database. */
+  readonly customStateMachine: OpenStateMachine | URL | null;
   /** Null if authentication is disabled. */
-  readonly keys: Keys | null;
+  readonly keyringWatcher: KeyringWatcher | null;
 };
 
-/** Brings together what lies in the directory; whatever had to be repaired is told. */
+/** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */
 export async function recoverFiles(
-  { config, directory: { walPath, snapshotsPath }, identity: owner, logger }: Ground,
-  openMachine: (logLast: Index) => Promise<Recoverable>,
-): Promise<RecoveredServer<Recoverable>> {
-  const files = { wal: realDisk(walPath), snapshots: realDisk(snapshotsPath), openMachine };
-  const recovered = await recoverServer(files, {
+  { config, directory: { walPath, snapshotsPath }, identity: owner, logger }: NodeSetup,
+  openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
+): Promise<RecoveredNode<RecoverableStateMachine>> {
+  const files = { wal: realDisk(walPath), snapshots: realDisk(snapshotsPath), openStateMachine };
+  const recovered = await recoverNode(files, {
     owner,
     segmentBytes: config.wal.segmentBytes,
     tailBytes: Math.min(config.raft.windowBytes, TAIL_BYTES_MAX),
@@ -55,77 +55,82 @@ export async function recoverFiles(
   return recovered;
 }
 
-/** Nothing if the state machine cannot be copied. */
-export function snapshotsOf(
+/** Returns the `snapshots` field of the context, or no field if snapshots are unsupported. */
+export function createSnapshotOptions(
   { snapshot }: Config,
-  { snapshots, machine }: RecoveredServer<Recoverable>,
-): Pick<LoopWorld, 'snapshots'> {
-  if (!machine.copy || !machine.install) return {};
-  return { snapshots: { ...snapshot, store: snapshots, traffic: new SnapshotTraffic() } };
+  { snapshots, stateMachine }: RecoveredNode<RecoverableStateMachine>,
+): Pick<RaftContext, 'snapshots'> {
+  if (!stateMachine.copy || !stateMachine.install) return {};
+  return { snapshots: { ...snapshot, store: snapshots, traffic: new SnapshotTransfers() } };
 }
 
-/** What the world brings to a start: another one for simulated nodes. */
-export function startOf(config: Config) {
+/** Returns the start options that come from the environment. The simulator supplies its own. */
+export function createStartOptions(config: Config) {
   return {
-    settings: settingsOf(config),
+    settings: createRaftSettings(config),
     keepBytes: config.snapshot.keepBytes,
     seed: randomInt(1, 2 ** 32),
     now: realClock.now(),
   };
 }
 
-type Start = Readonly<ReturnType<typeof startOf>> & {
+type StartOptions = Readonly<ReturnType<typeof createStartOptions>> & {
   readonly id: NodeId;
-  /** Of the cluster, as the directory has them. */
-  readonly founders: readonly Member[];
-  /** No server has run from the directory before. */
+  /** The cluster's initial members, as recorded in the data directory. */
+  readonly initialMembers: readonly Member[];
+  /** True if no node has run from this data directory before. */
   readonly isNew: boolean;
 };
 
-/** The state from which a node goes on. */
-export function bootState(
-  { id, founders, isNew, settings, keepBytes, seed, now }: Start,
-  { log, snapshot, machine: { applied } }: RecoveredServer<Recoverable>,
+/** Creates the Raft state from which a node resumes. */
+export function createInitialState(
+  { id, initialMembers, isNew, settings, keepBytes, seed, now }: StartOptions,
+  { log, snapshot, stateMachine: { applied } }: RecoveredNode<RecoverableStateMachine>,
 ): RaftState {
   const { hard, base, last, terms, tail, store } = log;
-  return begin({
+  return createState({
     id,
-    configurations: configurationsFrom(foundedBy(founders), snapshot, log),
-    hasTakenPart: memberIn(founders, id) !== null,
+    configurations: restoreConfigurations(bootstrapConfiguration(initialMembers), snapshot, log),
+    wasMember: findMember(initialMembers, id) !== null,
     settings,
     seed,
     hard,
     log: { base, last, terms, tail },
     snapshot,
-    outgrown: snapshot ? outgrownBefore(snapshot.index, store, keepBytes) : 0,
+    retentionIndex: snapshot ? computeRetentionIndex(snapshot.index, store, keepBytes) : 0,
     applied,
     now,
-    // it may have answered a beat before it had stored as much as the term of that
-    heardAt: isNew ? Number.NEGATIVE_INFINITY : now,
+    // A restarted node may have acknowledged a heartbeat without persisting its term, so it must
+    // assume that it has just heard from a leader.
+    lastContactAt: isNew ? Number.NEGATIVE_INFINITY : now,
   });
 }
 
 /**
- * A log that has let go of entries goes on from the configuration of its snapshot, unless it holds
- * that itself, between its base and the end of the snapshot. What was in force at the base is not
- * known then: the first one that it holds stands for it, and matters to nobody.
+ * Returns the configurations of a recovered log, starting with the one in effect at its base.
+ *
+ * A compacted log starts from its snapshot's configuration, unless the log itself holds a
+ * configuration entry between its base and the snapshot index. In that case the configuration at
+ * the base is unknown. Nothing depends on that configuration, so the first one in the log is used
+ * instead.
  */
-export function configurationsFrom(
-  founding: Configuration,
+export function restoreConfigurations(
+  initial: Configuration,
   snapshot: Snapshot | null,
-  { base, configurations }: Pick<Recovered, 'base' | 'configurations'>,
+  { base, configurations }: Pick<RecoveredLog, 'base' | 'configurations'>,
 ): readonly ConfigurationAt[] {
-  const [held] = configurations;
+  const [firstInLog] = configurations;
   if (base.index === 0 || !snapshot) {
-    return [{ index: base.index, configuration: founding }, ...configurations];
+    return [{ index: base.index, configuration: initial }, ...configurations];
   }
-  if (held && held.index <= snapshot.index)
-    return [{ ...held, index: base.index }, ...configurations];
-  const { index, configuration } = configurationOf(snapshot);
+  if (firstInLog && firstInLog.index <= snapshot.index) {
+    return [{ ...firstInLog, index: base.index }, ...configurations];
+  }
+  const { index, configuration } = snapshotConfiguration(snapshot);
   return [{ index: Math.min(index, base.index), configuration }, ...configurations];
 }
 
-function settingsOf({ raft, snapshot }: Config): Settings {
+function createRaftSettings({ raft, snapshot }: Config): RaftSettings {
   return {
     heartbeatMs: raft.heartbeat,
     electionMsMin: raft.election[0],
@@ -135,7 +140,7 @@ function settingsOf({ raft, snapshot }: Config): Settings {
     inflightMessagesMax: raft.inflightMessages,
     inflightBytesMax: raft.inflightBytes,
     messageBytesMax: raft.messageBytes,
-    // followers that keep up are never fed from the disk
+    // The cache holds at least one message, so up-to-date followers are never served from disk.
     windowBytesMax: Math.max(raft.windowBytes, raft.messageBytes),
     uncommittedBytesMax: raft.uncommittedBytes,
     keepEntries: snapshot.keepEntries,

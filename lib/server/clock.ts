@@ -1,9 +1,9 @@
 import type { Clock } from './context.ts';
 
-/** Its `then` costs a part of what `queueMicrotask` does. */
-const DONE = Promise.resolve();
+/** Calling `then` on a resolved promise is cheaper than `queueMicrotask`. */
+const RESOLVED = Promise.resolve();
 
-/** The clock and the event loop of this process. */
+/** The clock and event loop of this process. */
 export const realClock: Clock = {
   now: () => performance.now(),
   wall: () => Date.now(),
@@ -11,26 +11,32 @@ export const realClock: Clock = {
     setImmediate(task);
   },
   next: (task) => {
-    void DONE.then(task);
+    void RESOLVED.then(task);
   },
   after,
 };
 
-/** The longest that `setTimeout` can wait, without what is added below: beyond it, it would ring at once. */
-const LONGEST_MS = 2 ** 31 - 3;
+/**
+ * The longest delay for one `setTimeout`, minus the padding that `after` adds. Node.js fires a
+ * timer with a longer delay immediately.
+ */
+const MAX_TIMEOUT_MS = 2 ** 31 - 3;
 
 /**
- * Runs `task` once after `ms`, however long that is; the returned function calls it off. Never early, as `setTimeout`
- * is: that leaves out parts of a millisecond, and counts from the beginning of this trip round the loop. Whoever is
- * woken before his time has to sleep, and be woken, once more.
+ * Runs `task` once after `ms`, which may be arbitrarily long, and returns a function that cancels
+ * it.
+ *
+ * The delay is padded so that the task never runs early. `setTimeout` can fire early because it
+ * truncates fractions of a millisecond and counts from the start of the current event loop
+ * iteration, and a caller that wakes early has to sleep and wake again.
  */
 function after(ms: number, task: () => void): () => void {
   let timer: NodeJS.Timeout;
-  const wait = (left: number): void => {
+  const wait = (remainingMs: number): void => {
     timer =
-      left > LONGEST_MS
-        ? setTimeout(() => wait(left - LONGEST_MS), LONGEST_MS)
-        : setTimeout(task, Math.ceil(left) + 1);
+      remainingMs > MAX_TIMEOUT_MS
+        ? setTimeout(() => wait(remainingMs - MAX_TIMEOUT_MS), MAX_TIMEOUT_MS)
+        : setTimeout(task, Math.ceil(remainingMs) + 1);
   };
   wait(ms);
   return () => clearTimeout(timer);

@@ -1,19 +1,19 @@
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
-import type { View } from '../raft/state/status.ts';
+import type { RaftStatus } from '../raft/state/status.ts';
 import type { Millis, Term } from '../raft/types.ts';
 import type { LogTime } from '../storage/state-machine.ts';
-import type { ServiceWorld } from './context.ts';
+import type { ServiceContext } from './context.ts';
 import { Timer } from './timer.ts';
 
 /** A clock entry is due after this fraction of the time that remains until the next expiry. */
 const INTERVAL_FRACTION = 0.25;
-/** The bounds of that interval. An imminent expiry overrides the lower one. */
+/** The bounds of the interval between clock entries. An imminent expiry overrides the minimum. */
 const MIN_INTERVAL_MS = 1000;
 const MAX_INTERVAL_MS = 60_000;
 
 const NO_LOG_TIME: LogTime = { now: 0, entries: 0, next: null, isTimed: () => false };
 
-type ExpiryContext = Pick<ServiceWorld, 'clock' | 'machine'>;
+type ExpiryContext = Pick<ServiceContext, 'clock' | 'stateMachine'>;
 
 /**
  * Decides when the leader appends a clock entry, which advances log time and so expires TTLs.
@@ -27,17 +27,18 @@ export class ExpiryScheduler {
   readonly #timer: Timer;
   /** The term in which this node is the leader, or null. */
   #leaderTerm: Term | null = null;
-  /** The number of clock entries applied so far, and when the latest one was applied. */
-  #entryCount: number;
-  #advancedAt: Millis;
+  /** The number of clock entries applied so far. */
+  #clockEntryCount: number;
+  /** The time at which the latest clock entry was applied. */
+  #lastEntryAt: Millis;
   /** True from the request for a clock entry until one is applied. */
   #isRequested = false;
   #dueAt: Millis = Number.POSITIVE_INFINITY;
 
   constructor(context: ExpiryContext, requestClockEntry: () => void) {
     this.#context = context;
-    this.#entryCount = this.#logTime.entries;
-    this.#advancedAt = context.clock.now();
+    this.#clockEntryCount = this.#logTime.entries;
+    this.#lastEntryAt = context.clock.now();
     this.#timer = new Timer(context.clock, () => {
       this.#dueAt = Number.POSITIVE_INFINITY;
       this.#isRequested = true;
@@ -45,21 +46,22 @@ export class ExpiryScheduler {
     });
   }
 
-  onStatus({ role, term }: View): void {
+  onStatus({ role, term }: RaftStatus): void {
     const leaderTerm = role === 'leader' ? term : null;
     if (leaderTerm === this.#leaderTerm) return;
     this.#leaderTerm = leaderTerm;
-    // Only the core knows how much time has passed since the last clock entry, so ask immediately.
-    this.#advancedAt = Number.NEGATIVE_INFINITY;
+    // Only the core knows how much time has passed since the last clock entry, so a new leader
+    // requests one immediately.
+    this.#lastEntryAt = Number.NEGATIVE_INFINITY;
     this.#isRequested = false;
     this.#reschedule();
   }
 
   onApplied(): void {
     const { entries } = this.#logTime;
-    if (entries !== this.#entryCount) {
-      this.#entryCount = entries;
-      this.#advancedAt = this.#context.clock.now();
+    if (entries !== this.#clockEntryCount) {
+      this.#clockEntryCount = entries;
+      this.#lastEntryAt = this.#context.clock.now();
       this.#isRequested = false;
     }
     this.#reschedule();
@@ -71,14 +73,14 @@ export class ExpiryScheduler {
 
   /** Not cached, because restoring a snapshot replaces the object. */
   get #logTime(): LogTime {
-    return this.#context.machine.logTime ?? NO_LOG_TIME;
+    return this.#context.stateMachine.logTime ?? NO_LOG_TIME;
   }
 
   #reschedule(): void {
     const { next, now } = this.#logTime;
     const isNeeded = this.#leaderTerm !== null && next !== null && !this.#isRequested;
     const dueAt = isNeeded
-      ? this.#advancedAt + entryInterval(next - now)
+      ? this.#lastEntryAt + entryInterval(next - now)
       : Number.POSITIVE_INFINITY;
     if (dueAt === this.#dueAt) return;
     this.#dueAt = dueAt;
@@ -90,9 +92,9 @@ export class ExpiryScheduler {
 
 /** Returns the time from one clock entry to the next, given the time from it to the next expiry. */
 function entryInterval(untilExpiryMs: Millis): Millis {
-  // More has expired than a single entry could remove.
+  // The last clock entry could not remove everything that had expired.
   if (untilExpiryMs <= 0) return 0;
-  // Under load, a clock entry that accompanies a write usually arrives within one step.
+  // Wait at least `CLOCK_STEP_MS`: under load, a write usually brings a clock entry by then.
   if (untilExpiryMs <= MIN_INTERVAL_MS) return Math.max(untilExpiryMs, CLOCK_STEP_MS);
   return Math.min(Math.max(untilExpiryMs * INTERVAL_FRACTION, MIN_INTERVAL_MS), MAX_INTERVAL_MS);
 }

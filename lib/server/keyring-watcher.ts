@@ -1,57 +1,61 @@
 import type { Config } from '../../config/schema.ts';
-import { digestOf, type Keyring, keyWatcher, readKeyring } from '../auth/keyring.ts';
-import { AccessCounts } from '../transport/auth-metrics.ts';
-import type { AccessOptions } from '../transport/authenticator.ts';
-import type { Keyed } from '../transport/network.ts';
+import {
+  computeKeyringDigest,
+  createKeyringPoller,
+  type Keyring,
+  readKeyring,
+} from '../auth/keyring.ts';
+import { AuthMetrics } from '../transport/auth-metrics.ts';
+import type { AuthOptions } from '../transport/authenticator.ts';
+import type { KeyringTarget } from '../transport/network.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { LogFields, Logger } from '../util/logger.ts';
 
-/** How often the directory of keys is looked at, in ms. */
-const LOOK_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 
-/** The keys that a node runs with, as its directory has them from time to time. */
-export class Keys {
-  readonly access: AccessOptions;
-  readonly #look: ReturnType<typeof keyWatcher>;
+/** Holds the node's keyring, and reloads it when the key directory changes. */
+export class KeyringWatcher {
+  readonly access: AuthOptions;
+  readonly #readIfChanged: ReturnType<typeof createKeyringPoller>;
   readonly #logger: Logger;
-  /** As the directory had them last. */
+  /** The most recently loaded keyring. */
   keyring: Keyring;
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
   /**
-   * @returns null if the configuration names no keys.
-   * @throws {ConfigError} if they cannot be used.
+   * Loads the keyring. Returns null if the configuration does not enable authentication.
+   * @throws {ConfigError} if the keys are missing or invalid.
    */
-  static read({ access: { keys, plain } }: Config, logger: Logger): Keys | null {
-    return keys === '' ? null : new Keys(keys, plain, logger);
+  static read({ access: { keys, plain } }: Config, logger: Logger): KeyringWatcher | null {
+    return keys === '' ? null : new KeyringWatcher(keys, plain, logger);
   }
 
-  constructor(directory: string, plain: AccessOptions['plain'], logger: Logger) {
+  constructor(directory: string, plain: AuthOptions['plain'], logger: Logger) {
     this.#logger = logger;
     this.keyring = readKeyring(directory);
-    this.#look = keyWatcher(directory, this.keyring);
-    this.access = { keyring: this.keyring, plain, counts: new AccessCounts() };
-    this.access.counts.keys = digestOf(this.keyring);
+    this.#readIfChanged = createKeyringPoller(directory, this.keyring);
+    this.access = { keyring: this.keyring, plain, counts: new AuthMetrics() };
+    this.access.counts.keyringDigest = computeKeyringDigest(this.keyring);
     if (plain !== 'never') logger.warn('access.moving', { plain });
   }
 
-  /** Tells `network` of keys that come and go, until `close`. */
-  follow(network: Keyed): void {
-    const look = async (): Promise<void> => {
-      const found = await this.#look();
+  /** Polls the key directory and passes each new keyring to `network`, until `close` is called. */
+  watch(network: KeyringTarget): void {
+    const poll = async (): Promise<void> => {
+      const result = await this.#readIfChanged();
       if (this.#isClosed) return;
-      if (found instanceof ConfigError) {
-        this.#logger.error('access.fault', { problem: found.problems.join('; ') });
-      } else if (found !== null) {
-        this.#tell(found);
-        this.keyring = found;
-        network.setKeys(found);
-        this.access.counts.keys = digestOf(found);
+      if (result instanceof ConfigError) {
+        this.#logger.error('access.fault', { problem: result.problems.join('; ') });
+      } else if (result !== null) {
+        this.#logChanges(result);
+        this.keyring = result;
+        network.setKeyring(result);
+        this.access.counts.keyringDigest = computeKeyringDigest(result);
       }
-      this.follow(network);
+      this.watch(network);
     };
-    this.#timer = setTimeout(look, LOOK_MS).unref();
+    this.#timer = setTimeout(poll, POLL_INTERVAL_MS).unref();
   }
 
   close(): void {
@@ -59,26 +63,30 @@ export class Keys {
     clearTimeout(this.#timer);
   }
 
-  #tell(keyring: Keyring): void {
-    const [old, now] = [rolesIn(this.keyring), rolesIn(keyring)];
-    const added = [...now].filter(([who, role]) => old.get(who) !== role);
-    const removed = [...old.keys()].filter((who) => !now.has(who));
+  #logChanges(keyring: Keyring): void {
+    const [previous, current] = [listRoles(this.keyring), listRoles(keyring)];
+    const added = [...current].filter(([name, role]) => previous.get(name) !== role);
+    const removed = [...previous.keys()].filter((name) => !current.has(name));
     const fields: LogFields = {
-      ...(added.length > 0 && { added: added.map(([who, role]) => `${who} (${role})`) }),
+      ...(added.length > 0 && { added: added.map(([name, role]) => `${name} (${role})`) }),
       ...(removed.length > 0 && { removed }),
     };
     this.#logger.info('access.keys', fields);
     const { cluster } = this.access.keyring;
     if (cluster.publicKey === keyring.cluster.publicKey) return;
-    const isGone = !keyring.others.some(({ publicKey }) => publicKey === cluster.publicKey);
-    if (isGone) this.#logger.error('access.outdated');
+    const isOwnKeyRemoved = !keyring.rotationPairs.some(
+      ({ publicKey }) => publicKey === cluster.publicKey,
+    );
+    if (isOwnKeyRemoved) this.#logger.error('access.outdated');
     else this.#logger.warn('access.restart');
   }
 }
 
-/** What each client may, and how many keys the cluster has. */
-function rolesIn({ clients, cluster, others }: Keyring): ReadonlyMap<string, string> {
-  const named = [...clients.values()].map(({ name, role }) => [name, role] as const);
-  const own = [cluster, ...others].map(({ publicKey }) => [`node ${publicKey}`, 'node'] as const);
-  return new Map([...named, ...own]);
+/** Maps each client name and each cluster key to its role. */
+function listRoles({ clients, cluster, rotationPairs }: Keyring): ReadonlyMap<string, string> {
+  const clientRoles = [...clients.values()].map(({ name, role }) => [name, role] as const);
+  const nodeRoles = [cluster, ...rotationPairs].map(
+    ({ publicKey }) => [`node ${publicKey}`, 'node'] as const,
+  );
+  return new Map([...clientRoles, ...nodeRoles]);
 }

@@ -1,75 +1,84 @@
-import type { Outcome, Release } from '../raft/output.ts';
-import type { View } from '../raft/state/status.ts';
+import type { ApplyBatch, Output } from '../raft/output.ts';
+import type { RaftStatus } from '../raft/state/status.ts';
 
-/** What of an outcome concerns those who apply entries and serve clients. */
-export type Decided = Pick<
-  Outcome,
-  'view' | 'accepted' | 'refused' | 'reconfigured' | 'transferred' | 'readable' | 'release'
+/** The part of a turn's output that the client service needs. */
+export type OutputSummary = Pick<
+  Output,
+  'status' | 'accepted' | 'rejected' | 'reconfigured' | 'transferred' | 'readable' | 'applyBatch'
 >;
 
-export function decidedOf(outcome: Decided): Decided {
-  const { view, accepted, refused, reconfigured, transferred, readable, release } = outcome;
-  return { view, accepted, refused, reconfigured, transferred, readable, release };
+export function summarizeOutput(output: OutputSummary): OutputSummary {
+  const { status, accepted, rejected, reconfigured, transferred, readable, applyBatch } = output;
+  return { status, accepted, rejected, reconfigured, transferred, readable, applyBatch };
 }
 
 /**
- * Passes on the outcomes that say more than what to send and when to wake up. The others are turns in which a beat
- * was published or answered, twenty a second.
+ * Returns a stateful predicate that is false for idle outputs, which hold only messages to send and
+ * the next deadline. An idle node produces about twenty of these a second, for its heartbeats.
  */
-export function eventful(): (outcome: Outcome) => boolean {
-  let past: View | null = null;
-  return (outcome) => {
-    if (outcome.view !== past) {
-      past = outcome.view;
+export function createActivityFilter(): (output: Output) => boolean {
+  let previous: RaftStatus | null = null;
+  return (output) => {
+    if (output.status !== previous) {
+      previous = output.status;
       return true;
     }
-    return saysMore(outcome);
+    return hasActivity(output);
   };
 }
 
-/** By name, and not by a loop over all parts: it is asked in every turn. */
-function saysMore(outcome: Outcome): boolean {
-  const { accepted, refused, reconfigured, transferred, readable, release, compact } = outcome;
-  const { loads, shipments, alarms, forgetful, notices } = outcome;
+/** Checks each field by name instead of looping over them, because it runs in every turn. */
+function hasActivity(output: Output): boolean {
+  const { accepted, rejected, reconfigured, transferred, readable, applyBatch, compact } = output;
+  const { loads, snapshotActions, protocolErrors, logRegressions, warnings } = output;
   return (
-    release !== null ||
+    applyBatch !== null ||
     compact !== null ||
-    accepted.length + refused.length + reconfigured.length + transferred.length > 0 ||
-    readable.length + loads.length + shipments.length > 0 ||
-    alarms.length + forgetful.length + notices.length > 0
+    accepted.length + rejected.length + reconfigured.length + transferred.length > 0 ||
+    readable.length + loads.length + snapshotActions.length > 0 ||
+    protocolErrors.length + logRegressions.length + warnings.length > 0
   );
 }
 
-/** True if somebody may wait for it: not if entries were only appended, or the commit moved on. */
-export function isUrgent(decided: Decided, before: Decided | null): boolean {
-  const { view, refused, reconfigured, transferred, readable, release } = decided;
-  const told = refused.length + reconfigured.length + transferred.length + readable.length;
-  return before === null || !isSameLead(view, before.view) || release !== null || told > 0;
+/**
+ * Returns true if a client may be waiting for this output. No client waits for a turn that only
+ * appended entries or advanced the commit index.
+ */
+export function isUrgent(summary: OutputSummary, previous: OutputSummary | null): boolean {
+  const { status, rejected, reconfigured, transferred, readable, applyBatch } = summary;
+  const replyCount = rejected.length + reconfigured.length + transferred.length + readable.length;
+  return (
+    previous === null ||
+    !isSameLeadership(status, previous.status) ||
+    applyBatch !== null ||
+    replyCount > 0
+  );
 }
 
-function isSameLead(a: View, b: View): boolean {
+function isSameLeadership(a: RaftStatus, b: RaftStatus): boolean {
   return a.role === b.role && a.term === b.term && a.leader === b.leader;
 }
 
 /**
- * Two in one, for whoever is far behind: lists one after the other, of everything else the newer. The
- * entries are left to be read from the log. Null if a lead was won or lost between the two, which
- * nobody may miss.
+ * Merges two consecutive outputs for a consumer that has fallen behind. Lists are concatenated; for
+ * other fields the newer value wins. Entries are dropped, so the consumer must read them from the
+ * log. Returns null if the role, term or leader changed, because the consumer must see every such
+ * change.
  */
-export function mergeDecided(older: Decided, newer: Decided): Decided | null {
-  if (!isSameLead(older.view, newer.view)) return null;
-  const merged = Object.entries(newer).map(([name, part]) => {
-    const past = older[name as keyof Decided];
-    if (Array.isArray(part) && Array.isArray(past)) return [name, [...past, ...part]];
-    return [name, part ?? past];
+export function mergeSummaries(older: OutputSummary, newer: OutputSummary): OutputSummary | null {
+  if (!isSameLeadership(older.status, newer.status)) return null;
+  const merged = Object.entries(newer).map(([name, value]) => {
+    const previous = older[name as keyof OutputSummary];
+    if (Array.isArray(value) && Array.isArray(previous)) return [name, [...previous, ...value]];
+    return [name, value ?? previous];
   });
-  const { release, ...decided } = Object.fromEntries(merged) as Decided;
-  if (!release) return { ...decided, release };
-  const install = release.install ?? older.release?.install ?? null;
-  return { ...decided, release: { ...withoutEntries(release), install } };
+  const { applyBatch, ...summary } = Object.fromEntries(merged) as OutputSummary;
+  if (!applyBatch) return { ...summary, applyBatch };
+  const install = applyBatch.install ?? older.applyBatch?.install ?? null;
+  return { ...summary, applyBatch: { ...withoutEntries(applyBatch), install } };
 }
 
-/** The same to whoever reads the entries from the log. */
-export function withoutEntries(release: Release): Release {
-  return { ...release, entries: [] };
+/** Drops the entries of a batch, so that the consumer reads them from the log instead. */
+export function withoutEntries(batch: ApplyBatch): ApplyBatch {
+  return { ...batch, entries: [] };
 }

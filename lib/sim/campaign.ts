@@ -1,36 +1,62 @@
-import { FELT, type Felt } from './checkers/latency.ts';
-import { PLACE_NAMES, PLACES, type Place } from './coverage.ts';
-import { countsOf, FAULT_NAMES, FAULTS, type Fault } from './faults/kinds.ts';
-import { drawPlan, type PlanChanges } from './plan.ts';
-import { type Played, playPlan } from './run-seed.ts';
-import { cpuUsedMs, type Shrunk, shrink } from './shrink.ts';
-import type { Subject } from './system-under-test.ts';
+import { LATENCY_BOUNDS, type LatencyBound } from './checkers/latency-bounds.ts';
+import { COVERAGE_POINT_NAMES, COVERAGE_POINTS, type CoveragePoint } from './coverage.ts';
+import { createCounters, FAULT_NAMES, FAULTS, type Fault } from './faults/kinds.ts';
+import { generatePlan, type PlanChanges } from './plan.ts';
+import { type RunResult, runPlan } from './run-seed.ts';
+import { cpuUsedMs, type ShrinkResult, shrink } from './shrink.ts';
+import type { SystemUnderTest } from './system-under-test.ts';
 import { Violation } from './violation.ts';
 
-/** In how large a part of the runs each class of fault has to take effect, or nothing is proved by them. */
-const EFFECTIVE_PART = 0.05;
-/** With fewer runs than this it may be chance. */
-const EFFECTIVE_RUNS = 200;
-/** The same for what is rarer than faults: some of it comes once in many hundreds of runs. */
-const REACHED_RUNS = 5000;
-/** Processor time for making a failing run small. */
+/** The minimum fraction of runs in which each fault must take effect to count as tested. */
+const MIN_FAULT_RATE = 0.05;
+/** With fewer runs than this, a low fault rate may be coincidence. */
+const MIN_RUNS_FOR_FAULT_RATE = 200;
+/**
+ * With fewer runs than this, a missed coverage point may be coincidence, because some points occur
+ * once in hundreds of runs.
+ */
+const MIN_RUNS_FOR_COVERAGE = 5000;
+/** The CPU time budget for shrinking a failing run. */
 const SHRINK_SECONDS = 30;
 
 export type SimulateOptions = {
+  /** @default 1 */
   readonly firstSeed?: number;
+  /** The maximum number of consecutive seeds to run. */
   readonly seeds: number;
-  /** No run begins after so long; without end if left out. */
+  /**
+   * No new run starts after this many seconds.
+   * @default Infinity
+   */
   readonly seconds?: number;
-  /** Every seed is played twice: both runs must be the same. */
+  /**
+   * Runs each seed twice and fails if the two runs differ.
+   * @default false
+   */
   readonly twice?: boolean;
-  /** What is other than the seeds have it, for all runs. */
+  /** Overrides that are applied to the plan of every seed. */
   readonly changes?: PlanChanges;
 };
 
-/** The run that broke a rule, and the same made small. */
-export type Failed = { readonly whole: Played; readonly small: Shrunk };
+/** A failing run, as it was found and after shrinking. */
+export type SimulationFailure = {
+  readonly original: RunResult;
+  readonly shrunk: ShrinkResult;
+  /** @deprecated Use `original`. */
+  readonly whole: RunResult;
+  /** @deprecated Use `shrunk`. */
+  readonly small: ShrinkResult;
+};
 
-/** One seed after another, and what they came to in all. */
+/** The result of `simulate`. */
+export type SimulationResult = {
+  /** The first failing run, or null if all runs passed. */
+  readonly failed: SimulationFailure | null;
+  /** Statistics over all runs, such as the number of events, faults and leader changes. */
+  readonly summary: Readonly<Record<string, unknown>>;
+};
+
+/** Runs consecutive seeds and accumulates their statistics. */
 export class Campaign {
   readonly #startedMs = performance.now();
   readonly #startedCpuMs = cpuUsedMs();
@@ -44,48 +70,51 @@ export class Campaign {
     elections: 0,
     simulatedMs: 0,
   };
-  readonly faults = countsOf(FAULTS);
-  readonly #effective = countsOf(FAULTS);
-  readonly places = countsOf(PLACES);
-  /** Of what users feel, the largest part of its bound that any run needed. */
-  readonly #service = countsOf(FELT);
+  readonly faults = createCounters(FAULTS);
+  readonly #runsWithFault = createCounters(FAULTS);
+  readonly coverage = createCounters(COVERAGE_POINTS);
+  /** For each latency bound, the highest ratio of measured time to limit in any run. */
+  readonly #latencyRatios = createCounters(LATENCY_BOUNDS);
 
   /**
-   * Goes on until a run breaks a rule.
+   * Runs seeds until one fails or a limit is reached.
    *
-   * @param look is called after each run, and before one that failed is made small.
+   * @param onResult is called after each run, and before a failing run is shrunk.
    */
-  async play<A>(
-    subject: Subject<A>,
+  async run<A>(
+    system: SystemUnderTest<A>,
     { firstSeed = 1, seeds, seconds = Infinity, twice = false, changes = {} }: SimulateOptions,
-    look: (played: Played) => void = () => {},
-  ): Promise<Failed | null> {
+    onResult: (result: RunResult) => void = () => {},
+  ): Promise<SimulationFailure | null> {
     for (let seed = firstSeed; seed < firstSeed + seeds && this.seconds < seconds; seed += 1) {
-      const playWith = (changed: PlanChanges): Promise<Played> =>
-        playPlan(drawPlan(seed, changed), subject);
-      const played = await playWith(changes);
-      this.#add(played);
-      const isSame = !twice || played.violation || (await playWith(changes)).hash === played.hash;
-      const other = new Violation('determinism', `seed ${seed} does not play the same twice`);
-      const whole = isSame ? played : { ...played, violation: other };
-      look(whole);
-      if (!isSame) return { whole, small: { changes, played: whole, runs: 0 } };
-      if (!whole.violation) continue;
-      return { whole, small: await shrink(whole, changes, playWith, SHRINK_SECONDS) };
+      const runWith = (changed: PlanChanges): Promise<RunResult> =>
+        runPlan(generatePlan(seed, changed), system);
+      const result = await runWith(changes);
+      this.#add(result);
+      const isSame = !twice || result.violation || (await runWith(changes)).hash === result.hash;
+      const nondeterminism = new Violation(
+        'determinism',
+        `seed ${seed} produced two different runs`,
+      );
+      const original = isSame ? result : { ...result, violation: nondeterminism };
+      onResult(original);
+      if (!isSame) return createFailure(original, { changes, played: original, runs: 0 });
+      if (!original.violation) continue;
+      return createFailure(original, await shrink(original, changes, runWith, SHRINK_SECONDS));
     }
     return null;
   }
 
-  #add({ events, tally, operations, simulatedMs, faults, places, service }: Played): void {
+  #add({ events, tally, operations, simulatedMs, faults, coverage, service }: RunResult): void {
     addTo(this.total, { seeds: 1, events, operations, simulatedMs, ...tally });
     addTo(this.faults, faults);
-    addTo(this.places, places);
-    for (const name of FAULT_NAMES) if (faults[name] > 0) this.#effective[name] += 1;
-    for (const name of Object.keys(service) as Felt[])
-      this.#service[name] = Math.max(this.#service[name], service[name]);
+    addTo(this.coverage, coverage);
+    for (const name of FAULT_NAMES) if (faults[name] > 0) this.#runsWithFault[name] += 1;
+    for (const name of Object.keys(service) as LatencyBound[])
+      this.#latencyRatios[name] = Math.max(this.#latencyRatios[name], service[name]);
   }
 
-  /** Processor time of this process since the campaign began, in s. */
+  /** The CPU time that this process has used since the campaign started. */
   get cpuSeconds(): number {
     return (cpuUsedMs() - this.#startedCpuMs) / 1000;
   }
@@ -94,21 +123,21 @@ export class Campaign {
     return (performance.now() - this.#startedMs) / 1000;
   }
 
-  /** Classes of faults that hardly ever took effect, though there were enough runs for it. */
-  get idle(): readonly Fault[] {
-    if (this.total.seeds < EFFECTIVE_RUNS) return [];
-    return FAULT_NAMES.filter((name) => this.part(name) < EFFECTIVE_PART);
+  /** The faults that almost never took effect. Empty until there are enough runs to judge. */
+  get idleFaults(): readonly Fault[] {
+    if (this.total.seeds < MIN_RUNS_FOR_FAULT_RATE) return [];
+    return FAULT_NAMES.filter((name) => this.faultRate(name) < MIN_FAULT_RATE);
   }
 
-  /** What no run came to, though there were enough of them. */
-  get missed(): readonly Place[] {
-    if (this.total.seeds < REACHED_RUNS) return [];
-    return PLACE_NAMES.filter((name) => this.places[name] === 0);
+  /** The coverage points that no run reached. Empty until there are enough runs to judge. */
+  get missedCoverage(): readonly CoveragePoint[] {
+    if (this.total.seeds < MIN_RUNS_FOR_COVERAGE) return [];
+    return COVERAGE_POINT_NAMES.filter((name) => this.coverage[name] === 0);
   }
 
-  /** In how large a part of the runs a class of faults took effect. */
-  part(name: Fault): number {
-    return this.#effective[name] / Math.max(1, this.total.seeds);
+  /** Returns the fraction of runs in which a fault took effect. */
+  faultRate(name: Fault): number {
+    return this.#runsWithFault[name] / Math.max(1, this.total.seeds);
   }
 
   summary(): Record<string, unknown> {
@@ -120,29 +149,36 @@ export class Campaign {
     return {
       ...total,
       leader_changes: elections,
-      simulated_hours: rounded(hours),
-      seconds: rounded(seconds),
-      cpu_seconds: rounded(cpuSeconds),
-      seeds_per_s: rounded(seeds / seconds),
+      simulated_hours: roundToThousandths(hours),
+      seconds: roundToThousandths(seconds),
+      cpu_seconds: roundToThousandths(cpuSeconds),
+      seeds_per_s: roundToThousandths(seeds / seconds),
       per_cpu_minute: {
         seeds: perCpuMinute(seeds),
         events: perCpuMinute(events),
         leader_changes: perCpuMinute(elections),
-        simulated_hours: rounded((hours / cpuSeconds) * 60),
+        simulated_hours: roundToThousandths((hours / cpuSeconds) * 60),
       },
       faults: this.faults,
-      idle_faults: this.idle,
-      places: this.places,
-      missed_places: this.missed,
-      service: this.#service,
+      idle_faults: this.idleFaults,
+      places: this.coverage,
+      missed_places: this.missedCoverage,
+      service: this.#latencyRatios,
     };
   }
 }
 
-function addTo<Name extends string>(sums: Record<Name, number>, more: Record<Name, number>): void {
-  for (const name of Object.keys(more) as Name[]) sums[name] += more[name];
+function createFailure(original: RunResult, shrunk: ShrinkResult): SimulationFailure {
+  return { original, shrunk, whole: original, small: shrunk };
 }
 
-function rounded(value: number): number {
+function addTo<Name extends string>(
+  sums: Record<Name, number>,
+  increments: Record<Name, number>,
+): void {
+  for (const name of Object.keys(increments) as Name[]) sums[name] += increments[name];
+}
+
+function roundToThousandths(value: number): number {
   return Math.round(value * 1000) / 1000;
 }

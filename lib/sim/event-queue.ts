@@ -1,63 +1,65 @@
-type Item = { readonly at: number; readonly run: () => void };
+type ScheduledEvent = { readonly at: number; readonly run: () => void };
 
-/** Events between two trips of the real event loop: signals and output must get their turn. */
-const BREATH_EVENTS = 4096;
+/** Yield to the real event loop after this many events, so that signals and output are handled. */
+const EVENTS_PER_YIELD = 4096;
 
-/** What will happen when, in simulated ms; what falls on the same moment happens in order. */
-export class Agenda {
+/** The simulated clock and its scheduled events. Events with the same time run in FIFO order. */
+export class EventQueue {
   now = 0;
   events = 0;
-  #isCalledOff = false;
-  /** What is due last comes first, so that the next is taken from the end. */
-  readonly #items: Item[] = [];
+  #wasCancelled = false;
+  /** Sorted by descending time, so that the next event can be popped from the end. */
+  readonly #items: ScheduledEvent[] = [];
 
   after(ms: number, run: () => void): void {
     const at = this.now + Math.max(0, ms);
     let [low, high] = [0, this.#items.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#items[middle] as Item).at > at) low = middle + 1;
+      if ((this.#items[middle] as ScheduledEvent).at > at) low = middle + 1;
       else high = middle;
     }
     this.#items.splice(low, 0, { at, run });
   }
 
-  /** Said by what was due and has been called off meanwhile: it does nothing, and is no event. */
-  calledOff(): void {
-    this.#isCalledOff = true;
+  /** Called by an event that was cancelled and does nothing, so that it is not counted. */
+  markCancelled(): void {
+    this.#wasCancelled = true;
     this.events -= 1;
   }
 
   /**
-   * Lets things happen until `isOver`, which is asked after each, or until `end`. Each event is over,
-   * with all the promises that it settled and all that these settled, before the next one happens: as
-   * in a real process, where microtasks are done before the event loop moves on.
+   * Runs events until time `end`, or until `isDone` returns true after an event. As in a real
+   * process, all microtasks that an event causes finish before the next event runs.
    */
-  settle(end: number, isOver: () => boolean): Promise<void> {
+  runUntil(end: number, isDone: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
-      let breath = 0;
+      let count = 0;
       const next = (): void => {
         try {
           do {
-            if (!this.#step(end) || isOver()) return resolve();
-            // what did nothing has settled no promise either
-          } while (this.#isCalledOff);
+            if (!this.#step(end) || isDone()) return resolve();
+            // A cancelled event queues no microtasks, so there is nothing to wait for.
+          } while (this.#wasCancelled);
         } catch (reason) {
           return reject(reason);
         }
-        breath += 1;
-        void SETTLED.then(breath % BREATH_EVENTS === 0 ? breathe : drained);
+        count += 1;
+        void RESOLVED.then(count % EVENTS_PER_YIELD === 0 ? yieldToEventLoop : afterMicrotasks);
       };
-      // What is queued for the next tick runs once no microtask is left, however many there will be.
-      const drained = (): void => process.nextTick(next);
-      const breathe = (): void => {
+      // A `nextTick` callback that is queued from a microtask runs once the microtask queue is
+      // empty.
+      const afterMicrotasks = (): void => process.nextTick(next);
+      const yieldToEventLoop = (): void => {
         setImmediate(next);
       };
-      void SETTLED.then(drained);
+      void RESOLVED.then(afterMicrotasks);
     });
   }
 
-  /** @returns false, with the clock at `end`, if nothing happens until then. */
+  /**
+   * Runs the next event. If none is due by `end`, advances the clock to `end` and returns false.
+   */
   #step(end: number): boolean {
     const next = this.#items.at(-1);
     if (!next || next.at > end) {
@@ -67,11 +69,11 @@ export class Agenda {
     this.#items.pop();
     this.now = next.at;
     this.events += 1;
-    this.#isCalledOff = false;
+    this.#wasCancelled = false;
     next.run();
     return true;
   }
 }
 
-/** Its `then` queues a microtask for a part of what `queueMicrotask` costs. */
-const SETTLED = Promise.resolve();
+/** Calling `then` on this promise queues a microtask more cheaply than `queueMicrotask`. */
+const RESOLVED = Promise.resolve();

@@ -1,102 +1,121 @@
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
-import type { Settings } from '../raft/settings.ts';
+import type { RaftSettings } from '../raft/settings.ts';
 import type { NodeId } from '../raft/types.ts';
 import { FAULT_NAMES, type Fault } from './faults/kinds.ts';
-import { drawScript } from './faults/schedule.ts';
+import { generateSchedule } from './faults/schedule.ts';
 import { isSpare, SPARES } from './identity.ts';
-import { type Chance, chanceOf } from './prng.ts';
+import { derivePrng, type Prng } from './prng.ts';
 
 /**
- * What one seed plays: every seed draws its own size, speeds and troubles, and leaves some kinds of
- * trouble out, so that rare combinations come up. Times in simulated ms; `part` is a share of all
- * cases.
+ * The parameters of one run. Each seed generates its own cluster size, timings and faults, and
+ * disables some kinds of fault, so that rare combinations occur. Times are in simulated
+ * milliseconds. `threadedPart` and the values in `network.parts` are probabilities.
  */
-export type Plan = Readonly<ReturnType<typeof drawWhole>>;
-export type NetworkPlan = Readonly<ReturnType<typeof drawNetwork>>;
-export type ClientsPlan = Readonly<ReturnType<typeof drawClients>>;
+export type Plan = Readonly<ReturnType<typeof generateBasePlan>>;
+export type NetworkPlan = Readonly<ReturnType<typeof generateNetwork>>;
+export type ClientsPlan = Readonly<ReturnType<typeof generateClients>>;
 
-/** All else stays as the seed has it, so that a run from which things are left out resembles the whole one. */
+/**
+ * Overrides for a plan. All else stays as generated, so that a reduced run resembles the original.
+ */
 export type PlanChanges = {
+  /** The number of initial members. */
   readonly size?: number;
+  /** The kinds of fault to disable. */
   readonly without?: readonly Fault[];
-  /** Positions in the script to keep; all if left out. */
+  /** The indexes of the scheduled faults to keep. By default all are kept. */
   readonly keep?: readonly number[];
+  /** The duration of the fault phase. */
   readonly troubleMs?: number;
+  /** The number of client connections. */
   readonly connections?: number;
-  /** Pauses of clients are so many times as long. */
+  /**
+   * The factor by which client think time is multiplied.
+   * @default 1
+   */
   readonly calm?: number;
 };
 
-/** What may go wrong in the end, when all else is well, and in which part of the runs. */
-const ENDINGS: readonly Fault[] = ['twin', 'older', 'relic'];
-const ENDING_PART = 0.25;
+/** Faults that are injected at the end of a run, into a healthy cluster. */
+const FINAL_FAULTS: readonly Fault[] = ['twin', 'older', 'relic'];
+const FINAL_FAULT_PROBABILITY = 0.25;
 
-export function drawPlan(seed: number, changes: PlanChanges = {}): Plan {
-  const chance = chanceOf(seed, 'plan');
-  // swarm testing: each class is left out of a third of the runs, so that none hides behind another
-  const left = FAULT_NAMES.filter(() => chance.happens(0.35));
-  const without = [...left, ...(changes.without ?? [])];
-  return changed(drawWhole(seed, chance, left, changes), { ...changes, without });
+/** Generates the plan for a seed. The order of the random choices defines what each seed runs. */
+export function generatePlan(seed: number, changes: PlanChanges = {}): Plan {
+  const prng = derivePrng(seed, 'plan');
+  // Swarm testing: each fault is disabled in about a third of the runs, so that none masks another.
+  const disabled = FAULT_NAMES.filter(() => prng.happens(0.35));
+  const without = [...disabled, ...(changes.without ?? [])];
+  return applyPlanChanges(generateBasePlan(seed, prng, disabled, changes), { ...changes, without });
 }
 
-function drawWhole(seed: number, chance: Chance, without: readonly Fault[], changes: PlanChanges) {
-  const settings = drawSettings(chance);
+function generateBasePlan(
+  seed: number,
+  prng: Prng,
+  without: readonly Fault[],
+  changes: PlanChanges,
+) {
+  const settings = generateSettings(prng);
   const { electionMsMax } = settings;
-  const drawnSize = chance.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 5, 7]);
-  const size = changes.size ?? drawnSize;
-  const troubleMs = electionMsMax * chance.between(6, 25);
-  const count = Math.round((troubleMs / electionMsMax) * chance.pick([1, 3, 5]));
-  const script = { size, troubleMs, electionMsMax, actions: count, without };
-  const actions = drawScript(chanceOf(seed, 'script'), script);
+  const randomSize = prng.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 5, 7]);
+  const size = changes.size ?? randomSize;
+  const troubleMs = electionMsMax * prng.between(6, 25);
+  const count = Math.round((troubleMs / electionMsMax) * prng.pick([1, 3, 5]));
+  const scheduleOptions = { size, troubleMs, electionMsMax, actions: count, without };
+  const actions = generateSchedule(derivePrng(seed, 'script'), scheduleOptions);
   return {
     seed,
-    /** Servers that the cluster begins with. */
+    /** The number of initial members. */
     size,
-    /** Servers that are added to it. */
+    /** The nodes that are added during the run. */
     spares: SPARES.filter((id) => actions.some(({ whom }) => whom.id === id)),
     settings,
-    /** How long trouble lasts before a part is healed for good. */
+    /** The duration of the fault phase. */
     troubleMs: changes.troubleMs ?? troubleMs,
-    /** A trip round the event loop takes up to so long. */
-    loopMs: chance.pick([0.02, 0.2, 1]),
-    /** How many of the processes serve clients in a thread of their own. */
-    threadedPart: chance.pick([0, 0, 0.5, 1]),
-    network: drawNetwork(chance, electionMsMax),
-    disk: drawDisk(chance, electionMsMax),
-    snapshots: drawSnapshots(chance),
-    /** How far clocks run apart, each way. */
-    drift: chance.pick([0.001, 0.02, 0.1]),
-    clients: drawClients(chance, electionMsMax),
-    /** Servers whose program speaks the first version only, until the script brings a newer one. */
+    /** The maximum duration of one event loop iteration. */
+    loopMs: prng.pick([0.02, 0.2, 1]),
+    /** The probability that a process serves clients in a worker thread. */
+    threadedPart: prng.pick([0, 0, 0.5, 1]),
+    network: generateNetwork(prng, electionMsMax),
+    disk: generateDisk(prng, electionMsMax),
+    snapshots: generateSnapshots(prng),
+    /** The maximum relative clock drift, in either direction. */
+    drift: prng.pick([0.001, 0.02, 0.1]),
+    clients: generateClients(prng, electionMsMax),
+    /** The nodes that support only the oldest cluster version until they are upgraded. */
     old: actions.flatMap((action): readonly NodeId[] => {
       const isNewer = action.fault === 'upgrade' && action.version === NEWEST_VERSION;
       return isNewer && !isSpare(action.whom.id) ? [action.whom.id] : [];
     }),
-    endings: ENDINGS.filter(() => chance.happens(ENDING_PART)),
-    /** How many each server has had. */
+    /** The faults to inject into the healthy cluster at the end of the run. */
+    endings: FINAL_FAULTS.filter(() => prng.happens(FINAL_FAULT_PROBABILITY)),
+    /** The number of disks that each node had before this run. */
     disksBefore: 0,
     actions,
   };
 }
 
-/** A plan with some of it left out, or made smaller. */
-export function changed(
+/** Returns a copy of `plan` with faults removed or the workload reduced. */
+export function applyPlanChanges(
   plan: Plan,
   { without = [], keep, connections, calm = 1 }: PlanChanges,
 ): Plan {
   const { network, clients, actions } = plan;
   const { electionMsMin } = plan.settings;
   const has = (fault: Fault): boolean => !without.includes(fault);
-  const kept = (keep?.flatMap((place) => actions[place] ?? []) ?? actions).filter(({ fault }) =>
+  const kept = (keep?.flatMap((index) => actions[index] ?? []) ?? actions).filter(({ fault }) =>
     has(fault),
   );
   const drift = has('drift') ? plan.drift : 0;
   const parts = Object.fromEntries(
-    Object.entries(network.parts).map(([fault, part]) => [fault, has(fault as Fault) ? part : 0]),
+    Object.entries(network.parts).map(([fault, probability]) => [
+      fault,
+      has(fault as Fault) ? probability : 0,
+    ]),
   ) as NetworkPlan['parts'];
   return {
     ...plan,
-    // as long as the slowest clock and the fastest may trust each other
+    // The longest lease that is safe between the slowest and the fastest clock.
     settings: { ...plan.settings, leaseMs: (electionMsMin * (1 - drift)) / (1 + drift) },
     drift,
     network: { ...network, parts },
@@ -112,91 +131,99 @@ export function changed(
   };
 }
 
-function drawSettings(chance: Chance): Settings {
-  const heartbeatMs = chance.pick([10, 20, 50]);
-  const electionMsMin = heartbeatMs * chance.pick([4, 6]);
+function generateSettings(prng: Prng): RaftSettings {
+  const heartbeatMs = prng.pick([10, 20, 50]);
+  const electionMsMin = heartbeatMs * prng.pick([4, 6]);
   return {
     heartbeatMs,
     electionMsMin,
     electionMsMax: electionMsMin * 2,
     leaseMs: electionMsMin,
-    diskStallMs: electionMsMin * chance.pick([2, 5, 15]),
-    inflightMessagesMax: chance.pick([1, 2, 8, 64]),
-    inflightBytesMax: chance.pick([200, 2000, 1 << 20]),
-    messageBytesMax: chance.pick([100, 600, 1 << 16]),
-    windowBytesMax: chance.pick([0, 500, 4000, 1 << 20]),
-    uncommittedBytesMax: chance.pick([400, 4000, 1 << 20]),
-    keepEntries: chance.pick([0, 5, 50]),
+    diskStallMs: electionMsMin * prng.pick([2, 5, 15]),
+    inflightMessagesMax: prng.pick([1, 2, 8, 64]),
+    inflightBytesMax: prng.pick([200, 2000, 1 << 20]),
+    messageBytesMax: prng.pick([100, 600, 1 << 16]),
+    windowBytesMax: prng.pick([0, 500, 4000, 1 << 20]),
+    uncommittedBytesMax: prng.pick([400, 4000, 1 << 20]),
+    keepEntries: prng.pick([0, 5, 50]),
   };
 }
 
-function drawClients(chance: Chance, electionMsMax: number) {
+function generateClients(prng: Prng, electionMsMax: number) {
   return {
-    /** Connections, and logical clients on each: these ask together, in one message. */
-    connections: chance.whole(2, 4),
-    perConnection: chance.whole(1, 3),
-    keys: chance.pick([1, 3, 8]),
-    /** Mean pause between an answer and the next request. */
-    thinkMs: chance.pick([1, 5, 30]),
-    timeoutMs: chance.pick([electionMsMax / 2, electionMsMax * 3, electionMsMax * 10, 5000]),
-    paddingBytes: chance.pick([0, 40, 700]),
-    /** Requests that touch several keys. */
-    hasTransactions: chance.happens(0.5),
-    /** Clocks are within the bounds that leases rely on, so some reads do. */
+    /**
+     * The number of connections, and of clients on each. Clients on a connection batch their
+     * requests.
+     */
+    connections: prng.integer(2, 4),
+    perConnection: prng.integer(1, 3),
+    keys: prng.pick([1, 3, 8]),
+    /** The mean pause between a reply and the client's next request. */
+    thinkMs: prng.pick([1, 5, 30]),
+    timeoutMs: prng.pick([electionMsMax / 2, electionMsMax * 3, electionMsMax * 10, 5000]),
+    paddingBytes: prng.pick([0, 40, 700]),
+    /** Whether clients send requests that touch several keys. */
+    hasTransactions: prng.happens(0.5),
+    /**
+     * Whether clients use lease reads. Set only if clocks stay within the bounds that leases
+     * assume.
+     */
     hasLeaseReads: false,
-    pendingRequests: chance.pick([2, 8, 10_000]),
-    /** Writes stand in sessions, and are repeated while their outcome is unknown. */
-    hasSessions: chance.happens(0.5),
-    hasLeases: chance.happens(0.25),
-    ttlMs: Math.round(electionMsMax * chance.pick([0.5, 2, 20])),
-    /** Programs take turns by locks and elections. */
-    hasPrograms: chance.happens(0.3),
-    /** Somebody subscribes to everything that servers publish, and some keys are watched. */
-    isWatched: chance.happens(0.3),
+    /** The maximum number of client requests that a node keeps pending. */
+    pendingRequests: prng.pick([2, 8, 10_000]),
+    /** Whether writes use sessions, and are retried while their outcome is unknown. */
+    hasSessions: prng.happens(0.5),
+    hasLeases: prng.happens(0.25),
+    ttlMs: Math.round(electionMsMax * prng.pick([0.5, 2, 20])),
+    /** Whether clients contend for locks and elections. */
+    hasPrograms: prng.happens(0.3),
+    /** Whether nodes publish all events, and some keys are watched. */
+    isWatched: prng.happens(0.3),
   };
 }
 
-function drawNetwork(chance: Chance, electionMsMax: number) {
-  const part = (most: number): number => chance.between(0, most) * chance.pick([0.1, 1]);
+function generateNetwork(prng: Prng, electionMsMax: number) {
+  const probability = (max: number): number => prng.between(0, max) * prng.pick([0.1, 1]);
   return {
-    delayMs: chance.pick([0.5, 2, 8]),
-    lateMs: electionMsMax * chance.pick([1, 4]),
-    /** How often each comes over a piece of mail, or a beat. */
+    delayMs: prng.pick([0.5, 2, 8]),
+    lateMs: electionMsMax * prng.pick([1, 4]),
+    /** The probability of each fault for a single peer message or heartbeat. */
     parts: {
-      drop: part(0.2),
-      duplicate: part(0.3),
-      late: part(0.3),
-      beats: part(0.6),
-      /** One link never carries beats. */
-      deaf: Number(chance.happens(0.3)),
-      corrupt: part(0.3),
+      drop: probability(0.2),
+      duplicate: probability(0.3),
+      late: probability(0.3),
+      beats: probability(0.6),
+      /** 1 if one link drops all heartbeats. */
+      deaf: Number(prng.happens(0.3)),
+      corrupt: probability(0.3),
     },
-    messagesMax: chance.pick([20, 100, 1024]),
-    /** How long a peer that does not answer goes unnoticed; a process that ends is noticed at once. */
-    detectMs: electionMsMax * chance.pick([0.2, 2, 8]),
-    reconnectMs: chance.pick([1, 20]),
+    /** The maximum number of unread messages on a peer connection. */
+    messagesMax: prng.pick([20, 100, 1024]),
+    /** The time to detect an unresponsive peer. A process that exits is detected immediately. */
+    detectMs: electionMsMax * prng.pick([0.2, 2, 8]),
+    reconnectMs: prng.pick([1, 20]),
   };
 }
 
-function drawDisk(chance: Chance, electionMsMax: number) {
+function generateDisk(prng: Prng, electionMsMax: number) {
   return {
-    syncMs: chance.pick([0.3, 2, 8]),
-    /** A read that is late takes up to so long. */
+    syncMs: prng.pick([0.3, 2, 8]),
+    /** The maximum latency of a slow read. */
     lateReadMs: electionMsMax * 3,
-    /** Largest batch that may be synced in the thread of the loop, in bytes. */
-    inThreadBytes: chance.pick([0, 4096]),
-    segmentBytes: chance.pick([2048, 8192, 65_536]),
-    /** Quiet time before a mark. */
-    idleMs: chance.pick([5, 50]),
+    /** The size of the largest batch that may be synced on the main thread. */
+    inThreadBytes: prng.pick([0, 4096]),
+    segmentBytes: prng.pick([2048, 8192, 65_536]),
+    /** The idle time after which the log writes a marker to confirm its last batch. */
+    idleMs: prng.pick([5, 50]),
   };
 }
 
-/** When servers take snapshots, and in what parts they send them. */
-function drawSnapshots(chance: Chance) {
+/** Generates the snapshot thresholds, chunk size and log retention. */
+function generateSnapshots(prng: Prng) {
   return {
-    everyEntries: chance.pick([5, 20, 60, 200, Number.POSITIVE_INFINITY]),
-    everyBytes: chance.pick([2000, 20_000, Number.POSITIVE_INFINITY]),
-    chunkBytes: chance.pick([64, 500, 1 << 16]),
-    keepBytes: chance.pick([1000, 10_000, Number.POSITIVE_INFINITY]),
+    everyEntries: prng.pick([5, 20, 60, 200, Number.POSITIVE_INFINITY]),
+    everyBytes: prng.pick([2000, 20_000, Number.POSITIVE_INFINITY]),
+    chunkBytes: prng.pick([64, 500, 1 << 16]),
+    keepBytes: prng.pick([1000, 10_000, Number.POSITIVE_INFINITY]),
   };
 }

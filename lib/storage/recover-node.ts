@@ -1,107 +1,131 @@
 import type { Snapshot } from '../raft/log/snapshot.ts';
 import type { Index } from '../raft/types.ts';
-import { Closers } from '../util/cleanup-stack.ts';
+import { CleanupStack } from '../util/cleanup-stack.ts';
 import { StorageError } from '../util/errors.ts';
 import type { Disk } from './fs/disk.ts';
-import type { Recovered } from './log-store.ts';
-import type { HeldSnapshot } from './snapshot/content.ts';
+import type { RecoveredLog } from './log-store.ts';
+import type { SnapshotFile } from './snapshot/content.ts';
 import { type DiskSnapshots, openSnapshots } from './snapshot/store.ts';
-import type { Recoverable, StateMachine } from './state-machine.ts';
-import { type RecoverOptions, recover } from './wal/recover.ts';
+import type { RecoverableStateMachine, StateMachine } from './state-machine.ts';
+import { type RecoverOptions, recoverLog } from './wal/recover.ts';
 
-export type ServerFiles<Machine extends Recoverable> = {
+export type NodeFiles<Machine extends RecoverableStateMachine> = {
   readonly wal: Disk;
   readonly snapshots: Disk;
-  /** It has applied nothing if what lay there cannot be trusted. */
-  readonly openMachine: (logLast: Index) => Promise<Machine>;
+  /**
+   * Opens the state machine, given the log's last index. The state machine starts empty if its
+   * files cannot be trusted.
+   */
+  readonly openStateMachine: (logLast: Index) => Promise<Machine>;
 };
 
-export type RecoveredServer<Machine extends Recoverable = StateMachine> = {
-  readonly log: Recovered;
+export type RecoveredNode<Machine extends RecoverableStateMachine = StateMachine> = {
+  readonly log: RecoveredLog;
   readonly snapshots: DiskSnapshots;
   /**
-   * The newest one whose label can be read. It says which configuration the log starts from, and
-   * stands for what the log has let go, as long as the state machine is whole.
+   * The newest snapshot with readable metadata. It provides the configuration that the log starts
+   * from. Its content is not needed as long as the state machine is intact.
    */
   readonly snapshot: Snapshot | null;
-  readonly machine: Machine;
+  readonly stateMachine: Machine;
+  /** Messages that describe what recovery repaired or ignored. */
   readonly notes: readonly string[];
 };
 
 /**
- * Brings log, snapshots and state machine of a server together after a start:
+ * Reconciles a node's log, snapshots and state machine at startup:
  *
- * - The log goes on from a snapshot, or makes way for one that was received (`recover`).
- * - A state machine that has applied less than the newest snapshot gets that; if its content is
- *   damaged, the one before it; and if none is whole, none, provided that the log holds what comes
- *   next. What is left is applied from the log by the caller.
+ * - The log either continues from a snapshot or is replaced by a received one (`recoverLog`).
+ * - A state machine that is behind the newest snapshot is restored from it. If that snapshot is
+ *   corrupt, the previous one is used. If none is intact, the log must hold all missing entries.
  *
- * @throws {StorageError} CORRUPT if something is nowhere any more that had been applied, and all that
- *   `recover` throws. What was opened until then is closed.
+ * The caller then applies the rest of the log.
+ *
+ * @throws {StorageError} CORRUPT if compacted entries are in neither the state machine nor a
+ * snapshot, or any error from `recoverLog`. Everything opened so far is closed first.
  * @see docs/durability.md
  */
-export async function recoverServer<Machine extends Recoverable>(
-  files: ServerFiles<Machine>,
+export async function recoverNode<Machine extends RecoverableStateMachine>(
+  files: NodeFiles<Machine>,
   options: Omit<RecoverOptions, 'snapshots'>,
-): Promise<RecoveredServer<Machine>> {
+): Promise<RecoveredNode<Machine>> {
   const { snapshots, notes } = await openSnapshots(files.snapshots, options.owner.cluster);
-  const places = snapshots.held.map(({ place }) => place);
-  const log = await recover(files.wal, { ...options, snapshots: places });
-  const opened = new Closers();
-  opened.add(log.store);
+  const positions = snapshots.files.map(({ position }) => position);
+  const log = await recoverLog(files.wal, { ...options, snapshots: positions });
+  const cleanup = new CleanupStack();
+  cleanup.add(log.store);
   try {
-    const machine = opened.add(await files.openMachine(log.last.index));
-    snapshots.serve(machine);
-    const restored = await restore(log, snapshots, machine);
-    await snapshots.keepFrom(log.base.index);
+    const stateMachine = cleanup.add(await files.openStateMachine(log.last.index));
+    snapshots.attach(stateMachine);
+    const restoreNotes = await restoreStateMachine(log, snapshots, stateMachine);
+    await snapshots.setLogBase(log.base.index);
     const snapshot = snapshots.at(log.snapshot);
-    return { log, snapshots, snapshot, machine, notes: [...notes, ...log.notes, ...restored] };
-  } catch (reason) {
-    return await opened.closeAfter(reason);
+    return {
+      log,
+      snapshots,
+      snapshot,
+      stateMachine,
+      notes: [...notes, ...log.notes, ...restoreNotes],
+    };
+  } catch (error) {
+    return await cleanup.closeAndRethrow(error);
   }
 }
 
-async function restore(
-  { base }: Recovered,
+async function restoreStateMachine(
+  { base }: RecoveredLog,
   snapshots: DiskSnapshots,
-  machine: Recoverable,
+  stateMachine: RecoverableStateMachine,
 ): Promise<string[]> {
-  const { applied } = machine;
-  const { held } = snapshots;
-  const next = machine.install ? await newestWhole(held, Math.max(applied + 1, base.index)) : null;
-  const damaged = held.filter(({ isDamaged }) => isDamaged);
+  const { applied } = stateMachine;
+  const { files } = snapshots;
+  const intact = stateMachine.install
+    ? await findNewestIntact(files, Math.max(applied + 1, base.index))
+    : null;
+  const damaged = files.filter(({ isDamaged }) => isDamaged);
   const notes = damaged.map(({ path }) => `${path}: its content is damaged`);
-  if (next !== null) {
-    await snapshots.install(next.label.snapshot);
-    const { index } = next.place;
+  if (intact !== null) {
+    await snapshots.install(intact.metadata.snapshot);
+    const { index } = intact.position;
     return [
       ...notes,
-      `installed the snapshot of entry ${index}: the database had applied ${applied}`,
+      `restored the database from the snapshot at entry ${index}; it had applied up to entry ${applied}`,
     ];
   }
-  const fault = gapFault(applied, base.index, held[0]?.path ?? null);
-  if (fault !== null) throw fault;
+  const error = checkGap(applied, base.index, files[0]?.path ?? null);
+  if (error !== null) throw error;
   return notes;
 }
 
-/** The newest snapshot that is whole, of entry `from` or later. For one that is damaged an older one steps in. */
-export async function newestWhole(
-  held: readonly HeldSnapshot[],
+/** Returns the newest snapshot at index `from` or later whose content passes verification. */
+export async function findNewestIntact(
+  snapshots: readonly SnapshotFile[],
   from: Index,
-): Promise<HeldSnapshot | null> {
-  for (const one of held) {
-    if (one.place.index < from) return null;
-    if (await one.isWhole()) return one;
+): Promise<SnapshotFile | null> {
+  for (const snapshot of snapshots) {
+    if (snapshot.position.index < from) return null;
+    if (await snapshot.verify()) return snapshot;
   }
   return null;
 }
 
-/** Why a state machine that has applied so much does not go with a log that begins after `base`, or null. */
-export function gapFault(applied: Index, base: Index, newest: string | null): StorageError | null {
+/**
+ * Returns an error if entries are missing between the applied index and a log that starts after
+ * `base`. `newestPath` is the path of the newest snapshot, for the error message.
+ */
+export function checkGap(
+  applied: Index,
+  base: Index,
+  newestPath: string | null,
+): StorageError | null {
   if (applied >= base) return null;
-  const why = newest === null ? 'there is no snapshot' : `the snapshot ${newest} is damaged`;
+  const reason =
+    newestPath === null ? 'there is no snapshot' : `the snapshot ${newestPath} is damaged`;
   return new StorageError(
     'CORRUPT',
-    `the database has applied entry ${applied}, the log begins after entry ${base}, and ${why}: what lies between is nowhere on this disk. Nothing that was promised is lost in the cluster: retire this node and bring in a new one under another id, or put back a copy of the whole data directory`,
+    `cannot rebuild the database: it has applied entry ${applied}, the log starts after entry ` +
+      `${base}, and ${reason}. The entries in between are missing from this disk; other nodes are ` +
+      'not affected. Remove this node and add a new one with a different ID, or restore a copy of ' +
+      'the whole data directory',
   );
 }

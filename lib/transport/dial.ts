@@ -1,72 +1,74 @@
 import type { Dealer, Event, EventType, Subscriber } from 'zeromq';
-import type { Hosts } from '../util/hosts.ts';
-import { uninterrupted } from '../util/retry-eintr.ts';
-import { messages, type Source } from './receive.ts';
+import type { HostResolver } from '../util/hosts.ts';
+import { retryOnEintr } from '../util/retry-eintr.ts';
+import { type MessageSource, receiveMessages } from './receive.ts';
 
-/** How long a connection may take from TCP to the end of the handshake, in ms. */
-export const HANDSHAKE_MS = 3000;
+/** The time allowed from the TCP connection to the end of the ZMTP handshake. */
+export const HANDSHAKE_TIMEOUT_MS = 3000;
 
 /**
- * When to give up on a connection that has got so far and goes no further, in ms. ZeroMQ connects
- * again by itself after most failures, and says so at once. After some it never does: what answers
- * there does not speak ZMTP, or has the wrong kind of socket, or sent garbage later on. Whoever
- * that was may be gone tomorrow, so we dial again.
+ * By event type, how long Dial waits for the next socket event before it replaces the socket.
+ *
+ * After most failures ZeroMQ reconnects and reports that immediately. It never reconnects if the
+ * other side does not speak ZMTP, has the wrong socket type, or sends invalid data. A real node may
+ * take over that address later, so Dial keeps trying.
  */
-const PATIENCE_MS: Partial<Record<EventType, number>> = {
-  connect: HANDSHAKE_MS + 1000,
+const STALL_TIMEOUT_MS: Partial<Record<EventType, number>> = {
+  connect: HANDSHAKE_TIMEOUT_MS + 1000,
   disconnect: 1000,
 };
 
-/** When to try again if the process may open no more files, in ms. */
-const NO_FILES_MS = 100;
+/** The delay before retrying after a socket fails, for example for lack of file descriptors. */
+const REOPEN_DELAY_MS = 100;
 
-/** Why a handshake failed, as ZeroMQ has it: `status` is an answer of whoever listens. */
+/** A failed handshake as ZeroMQ reports it. `status` is the ZAP status from the listener. */
 export type HandshakeError = { readonly code?: string; readonly status?: number };
 
-/** The keys with which one endpoint is dialled. */
-export type Approach = {
-  /** They were taken. */
-  welcomed(): void;
-  /** They were not. @returns when to dial again, in ms, with the keys as they are then. */
-  failed(error: HandshakeError, tookMs: number): number | Promise<number>;
-  /** @returns true if they do not count any more, and others are to be used. */
-  review?(): boolean;
+/** Chooses the credentials with which one endpoint is dialed. */
+export type DialStrategy = {
+  /** Called after a successful handshake. */
+  onAccepted(): void;
+  /** Called after a failed handshake. Returns the delay in ms before the next attempt. */
+  onRejected(error: HandshakeError, elapsedMs: number): number | Promise<number>;
+  /** Replaces credentials that are no longer valid, and returns whether it did. */
+  refreshCredentials?(): boolean;
 };
 
 export type DialOptions<S> = {
   readonly endpoint: string;
-  readonly hosts: Hosts;
-  /** Null without keys. */
-  readonly approach: Approach | null;
-  /** A new socket with its options, not connected. */
-  readonly make: () => S;
-  /** The connection was made, or lost. */
-  readonly told: (up: boolean) => void;
-  /** Left out, nothing is received. */
-  readonly heard?: (frames: Buffer[]) => void;
-  /** Nobody was reached, or nobody let us in. It is tried again. */
-  readonly missed?: () => void;
-  /** Something went wrong that has no explanation: a bug. */
-  readonly failed: (reason: unknown) => void;
+  readonly hosts: HostResolver;
+  /** Null if authentication is disabled. */
+  readonly strategy: DialStrategy | null;
+  /** Creates a configured socket that is not yet connected. */
+  readonly createSocket: () => S;
+  /** Called when the connection goes up or down. */
+  readonly onStateChange: (up: boolean) => void;
+  /** If omitted, the socket is never read. */
+  readonly onMessage?: (frames: Buffer[]) => void;
+  /** Called when the endpoint is unreachable or rejects the handshake. Dial then retries. */
+  readonly onConnectFailure?: () => void;
+  /** Called for an unexpected error, which indicates a bug. */
+  readonly onError: (error: unknown) => void;
 };
 
 /**
- * One connection that is dialled for ever: a socket, and another where ZeroMQ would not get through. Never the same
- * one again: it could have two connections for a while, and messages would take turns between them.
+ * Maintains one outgoing connection until it is closed, and replaces the socket whenever ZeroMQ
+ * would not reconnect by itself. A socket is never connected twice, because it could briefly have
+ * two connections and would alternate messages between them.
  */
 export class Dial<S extends Dealer | Subscriber> {
-  /** True between a handshake and the loss of the connection. */
+  /** True from a successful handshake until the connection is lost. */
   up = false;
-  /** Null while there is none, as when open files are used up. */
+  /** Null while no socket is open, for example when file descriptors are exhausted. */
   socket: S | null = null;
-  /** In words, why none can be opened. */
-  trouble: string | null = null;
+  /** The reason why the last attempt to open a socket failed, or null. */
+  openError: string | null = null;
   readonly #options: DialOptions<S>;
-  /** Until ZeroMQ's own thread has let go of each socket. */
-  #ending: Promise<void> = Promise.resolve();
+  /** Resolves when ZeroMQ's I/O thread has released every socket opened so far. */
+  #released: Promise<void> = Promise.resolve();
   #timer: NodeJS.Timeout | undefined;
-  /** When the system had made the connection: the handshake comes after it. */
-  #reachedAtMs = 0;
+  /** The time of the TCP connection, which precedes the handshake. */
+  #connectedAtMs = 0;
   #isClosed = false;
 
   constructor(options: DialOptions<S>) {
@@ -74,128 +76,131 @@ export class Dial<S extends Dealer | Subscriber> {
     this.#open();
   }
 
-  /** Hangs up, which is told, and dials again with another socket. */
+  /** Disconnects, reports the connection as down, and dials again with a new socket. */
   redial(afterMs = 0): void {
     if (this.#isClosed) return;
-    this.#hangUp();
-    this.#tell(false);
+    this.#disconnect();
+    this.#setState(false);
     if (afterMs === 0) this.#open();
     else this.#timer = setTimeout(() => this.#open(), afterMs);
   }
 
-  /** Other keys may count: dials again if this connection was made with some that do not any more. */
-  review(): void {
-    if (this.#options.approach?.review?.()) this.redial();
+  /** Reconnects if the credentials of this connection are no longer valid. */
+  refreshCredentials(): void {
+    if (this.#options.strategy?.refreshCredentials?.()) this.redial();
   }
 
-  /** Resolves when ZeroMQ's own thread has let go of it: a thread that ends before aborts the process. */
+  /**
+   * Resolves when ZeroMQ has released the socket. A worker thread must await this before it exits,
+   * or the process aborts.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.up = false;
-    this.#hangUp();
-    await this.#ending;
+    this.#disconnect();
+    await this.#released;
   }
 
-  #hangUp(): void {
+  #disconnect(): void {
     clearTimeout(this.#timer);
     this.socket?.close();
     this.socket = null;
   }
 
   #open(): void {
-    const { endpoint, hosts, make, heard, failed } = this.#options;
+    const { endpoint, hosts, createSocket, onMessage, onError } = this.#options;
     let socket: S | null = null;
     try {
-      const made = make();
-      socket = made;
-      const events = uninterrupted(() => made.events);
-      this.#ending = Promise.all([
-        this.#ending,
-        this.#read<Event>(made, events, (event) => this.#onEvent(event)),
-        heard && this.#read<Buffer[]>(made, made, heard),
+      const created = createSocket();
+      socket = created;
+      const events = retryOnEintr(() => created.events);
+      this.#released = Promise.all([
+        this.#released,
+        this.#read<Event>(created, events, (event) => this.#onEvent(event)),
+        onMessage && this.#read<Buffer[]>(created, created, onMessage),
       ]).then(() => {});
-      hosts.connect(made, endpoint);
-      this.socket = made;
-      this.trouble = null;
-    } catch (reason) {
+      hosts.connect(created, endpoint);
+      this.socket = created;
+      this.openError = null;
+    } catch (error) {
       socket?.close();
-      const { code, message } = reason as NodeJS.ErrnoException;
-      this.trouble = `no socket could be opened: ${message}`;
-      // others may be closed soon
-      if (code !== 'EMFILE') failed(reason);
-      this.redial(NO_FILES_MS);
+      const { code, message } = error as NodeJS.ErrnoException;
+      this.openError = `cannot open a socket: ${message}`;
+      // EMFILE is not a bug, and other files may be closed soon.
+      if (code !== 'EMFILE') onError(error);
+      this.redial(REOPEN_DELAY_MS);
     }
   }
 
-  /** Ends when the socket is closed. */
-  async #read<T>(socket: S, source: Source<T>, take: (item: T) => void): Promise<void> {
-    const { failed } = this.#options;
+  /** Passes each item to `handle` until the socket is closed. */
+  async #read<T>(socket: S, source: MessageSource<T>, handle: (item: T) => void): Promise<void> {
+    const { onError } = this.#options;
     try {
-      for await (const item of messages(source, (one) => one)) {
+      for await (const item of receiveMessages(source, (message) => message)) {
         if (socket !== this.socket) continue;
         try {
-          take(item);
-        } catch (reason) {
-          failed(reason);
+          handle(item);
+        } catch (error) {
+          onError(error);
         }
       }
-    } catch (reason) {
-      failed(reason);
-      if (socket === this.socket) this.redial(NO_FILES_MS);
+    } catch (error) {
+      onError(error);
+      if (socket === this.socket) this.redial(REOPEN_DELAY_MS);
     }
   }
 
   #onEvent(event: Event): void {
     clearTimeout(this.#timer);
-    const patienceMs = PATIENCE_MS[event.type];
-    if (patienceMs) this.#timer = setTimeout(() => this.redial(), patienceMs);
+    const timeoutMs = STALL_TIMEOUT_MS[event.type];
+    if (timeoutMs) this.#timer = setTimeout(() => this.redial(), timeoutMs);
     switch (event.type) {
       case 'connect':
-        this.#reachedAtMs = performance.now();
+        this.#connectedAtMs = performance.now();
         break;
       case 'connect:retry':
-        this.#options.missed?.();
-        void this.#follow();
+        this.#options.onConnectFailure?.();
+        void this.#redialIfHostMoved();
         break;
       case 'handshake':
-        this.#options.approach?.welcomed();
-        this.#tell(true);
+        this.#options.strategy?.onAccepted();
+        this.#setState(true);
         break;
       case 'handshake:error:protocol':
       case 'handshake:error:auth':
       case 'handshake:error:other':
-        this.#learn(event.error).catch(this.#options.failed);
+        this.#onHandshakeError(event.error).catch(this.#options.onError);
         break;
       case 'disconnect':
-        this.#tell(false);
+        this.#setState(false);
         break;
       default:
     }
   }
 
-  #tell(up: boolean): void {
+  #setState(up: boolean): void {
     if (up === this.up) return;
     this.up = up;
-    this.#options.told(up);
+    this.#options.onStateChange(up);
   }
 
-  /** To where the host is now, if it came back elsewhere. */
-  async #follow(): Promise<void> {
+  /** Reconnects if the host name now resolves to a different address. */
+  async #redialIfHostMoved(): Promise<void> {
     const { socket } = this;
     const { hosts, endpoint } = this.#options;
     const hasMoved = socket !== null && (await hosts.hasMoved(socket, endpoint));
     if (hasMoved && socket === this.socket && !this.up) this.redial();
   }
 
-  /** What answers there does not take these keys, or none: maybe it takes others. */
-  async #learn(error: HandshakeError): Promise<void> {
-    const { approach, missed } = this.#options;
-    if (approach === null) return;
-    // ZeroMQ would go on by itself, and with the same keys
-    this.#hangUp();
-    const againMs = await approach.failed(error, performance.now() - this.#reachedAtMs);
+  /** Lets the strategy choose other credentials and a delay, and then dials again. */
+  async #onHandshakeError(error: HandshakeError): Promise<void> {
+    const { strategy, onConnectFailure } = this.#options;
+    if (strategy === null) return;
+    // Left alone, ZeroMQ would reconnect with the same credentials.
+    this.#disconnect();
+    const delayMs = await strategy.onRejected(error, performance.now() - this.#connectedAtMs);
     if (this.#isClosed) return;
-    if (this.socket === null) this.redial(againMs);
-    missed?.();
+    if (this.socket === null) this.redial(delayMs);
+    onConnectFailure?.();
   }
 }

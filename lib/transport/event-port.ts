@@ -1,84 +1,92 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Context, XPublisher } from 'zeromq';
-import type { Access } from './authenticator.ts';
+import type { Authenticator } from './authenticator.ts';
 import { ListenError, listenAt } from './listen.ts';
-import type { Addresses } from './network.ts';
-import { messages } from './receive.ts';
-import { EVENT_PORT } from './sockets.ts';
+import type { NodeEndpoints } from './network.ts';
+import { receiveMessages } from './receive.ts';
+import { EVENT_PORT_OPTIONS } from './sockets.ts';
 import { Subscriptions } from './subscriptions.ts';
 
-/** When to listen again where that was not possible, in ms. */
-const AGAIN_MS = 100;
+/** The delay between attempts to bind the port again. */
+const RETRY_MS = 100;
 
-/** Where events are published, for whoever has subscribed. */
+/** The XPUB socket on which a node publishes heartbeats and events. */
 export class EventPort {
   readonly #open: () => void;
-  readonly #failed: (reason: unknown) => void;
+  readonly #onError: (error: unknown) => void;
   #socket!: XPublisher;
-  #end!: () => Promise<void>;
-  /** What anybody wants to hear. */
+  #closeSocket!: () => Promise<void>;
   subscriptions!: Subscriptions;
   #isClosed = false;
-  #renewing = Promise.resolve();
+  #reopening = Promise.resolve();
 
   /**
-   * @param failed the socket cannot be read: a bug.
-   * @throws {TransportError} if it cannot be bound.
+   * @param onError called if reading the socket fails, which indicates a bug.
+   * @throws {TransportError} if the port cannot be bound.
    */
   constructor(
     context: Context,
-    self: Addresses,
-    failed: (reason: unknown) => void,
-    access: Access | null,
+    self: NodeEndpoints,
+    onError: (error: unknown) => void,
+    authenticator: Authenticator | null,
   ) {
-    this.#failed = failed;
+    this.#onError = onError;
     this.#open = () => {
-      const opened = listenAt(XPublisher, context, EVENT_PORT, self, 'events', access);
-      [this.#socket, this.#end] = opened;
+      const opened = listenAt(
+        XPublisher,
+        context,
+        EVENT_PORT_OPTIONS,
+        self,
+        'events',
+        authenticator,
+      );
+      [this.#socket, this.#closeSocket] = opened;
       this.subscriptions = new Subscriptions();
-      this.#read(this.#socket).catch(failed);
+      this.#read(this.#socket).catch(onError);
     };
     this.#open();
   }
 
   /**
-   * Ends the connections of all subscribers, which ZeroMQ cannot do for one of them. Whoever still may comes
-   * back at once, and catches up.
+   * Disconnects all subscribers by reopening the port, because ZeroMQ cannot disconnect a single
+   * one. Subscribers that are still authorized reconnect immediately and catch up.
    */
-  renew(): void {
-    this.#renewing = this.#renewing.then(() => this.#reopen()).catch(this.#failed);
+  disconnectAll(): void {
+    this.#reopening = this.#reopening.then(() => this.#reopen()).catch(this.#onError);
   }
 
   async #reopen(): Promise<void> {
     if (this.#isClosed) return;
     this.#socket.linger = 0;
-    for (await this.#end(); !this.#isClosed; await pause(AGAIN_MS)) {
+    for (await this.#closeSocket(); !this.#isClosed; await pause(RETRY_MS)) {
       try {
         return this.#open();
-      } catch (reason) {
-        // somebody else has the port, who may have been given it for a connection just now
-        if (!(reason instanceof ListenError)) throw reason;
+      } catch (error) {
+        // The kernel may have assigned the freed port to an outgoing connection, so retry.
+        if (!(error instanceof ListenError)) throw error;
       }
     }
   }
 
   publish(topic: string, body: Uint8Array): void {
     if (this.#socket.closed) return;
-    // an XPUB takes every message; it can only refuse while the process is ending
+    // An XPUB never rejects a message, so `send` can fail only while the process exits.
     this.#socket.send([topic, body]).catch(() => {});
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#end();
-    await this.#renewing;
+    await this.#closeSocket();
+    await this.#reopening;
   }
 
-  /** Subscriptions come as messages of one frame; others are of somebody who plays with an XSUB. */
+  /**
+   * Reads subscriptions, which have one frame. Other messages come from an XSUB and are ignored.
+   */
   async #read(socket: XPublisher): Promise<void> {
-    const told = messages(socket, ([message, ...more]) =>
-      message && more.length === 0 ? message : null,
+    const received = receiveMessages(socket, ([message, ...extraFrames]) =>
+      message && extraFrames.length === 0 ? message : null,
     );
-    for await (const message of told) this.subscriptions.take(message);
+    for await (const message of received) this.subscriptions.handleMessage(message);
   }
 }

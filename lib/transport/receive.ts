@@ -1,90 +1,95 @@
-/** A socket that receives, or an observer of one. */
-export type Source<M> = { readonly closed: boolean; receive(): Promise<M> };
+/** A socket that receives messages, or the observer of a socket's events. */
+export type MessageSource<M> = { readonly closed: boolean; receive(): Promise<M> };
 
 /**
- * The messages of `socket`, as `read` makes them; those it makes nothing of are left out. Ends when
- * the socket is closed, whatever ZeroMQ calls that: `for await` over the socket itself may throw then.
+ * Iterates over the messages of `socket`, converted by `read`, and skips those for which it returns
+ * null. The iteration ends without an error when the socket closes, whereas iterating over the
+ * socket itself may throw.
  *
- * Nothing is received before it is asked for: a consumer that does not ask makes ZeroMQ's queue
- * fill up to its high-water mark, and then TCP slow down whoever sends. For one consumer; a second
- * would be told EBUSY.
+ * Messages are received only on demand. If the consumer stalls, ZeroMQ's queue fills to its
+ * high-water mark and TCP slows the sender. Only one consumer is allowed; a second would get EBUSY.
  */
-export function messages<M, T>(
-  socket: Source<M>,
+export function receiveMessages<M, T>(
+  socket: MessageSource<M>,
   read: (message: M) => T | null,
 ): AsyncIterable<T> {
-  // one promise a message besides that of ZeroMQ: `async` would make three of it
+  // This creates one extra promise per message, where an async function would create three.
   const next = (): Promise<IteratorResult<T>> => {
     try {
-      return socket.receive().then(readNext, ended);
+      return socket.receive().then(readNext, onError);
     } catch (reason) {
-      return Promise.reject(reason).catch(ended);
+      return Promise.reject(reason).catch(onError);
     }
   };
   const readNext = (message: M): IteratorResult<T> | Promise<IteratorResult<T>> => {
     const value = read(message);
     return value === null ? next() : { done: false, value };
   };
-  const ended = (reason: unknown): IteratorResult<T> => {
-    if (socket.closed) return OVER;
+  const onError = (reason: unknown): IteratorResult<T> => {
+    if (socket.closed) return DONE;
     throw reason;
   };
   return { [Symbol.asyncIterator]: () => ({ next }) };
 }
 
-const OVER: IteratorReturnResult<undefined> = { done: true, value: undefined };
+const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined };
 
-/** ZeroMQ reads this much at a time from a connection; larger frames get memory of their own. */
-const BATCH_BYTES = 8192;
-/** The binding copies frames up to this size. Others between the two are views of a batch. */
+/** The size of ZeroMQ's receive buffer. A larger frame gets its own allocation. */
+const RECEIVE_BUFFER_BYTES = 8192;
+/**
+ * zeromq.js copies frames up to this size. Larger frames, up to RECEIVE_BUFFER_BYTES, are views of
+ * a shared receive buffer.
+ */
 const COPIED_BYTES_MAX = 128;
 
 /**
- * `frames`, fit to be kept: together they hold on to no more than a few times their size. A frame of
- * 200 bytes that came alone holds on to the whole batch it was received in: 5000 of them took 46 MB,
- * their copies 6. Frames that came in numbers fill the batches they share, and stay where they are.
+ * Returns frames that retain at most a few times their own size in memory. A small frame that
+ * arrived alone would retain its whole receive buffer, so it is copied. Frames that together fill
+ * at least half a buffer are returned without a copy.
  */
-export function fitToKeep(frames: Buffer[]): Buffer[] {
-  let shared = 0;
-  for (const { length } of frames) if (isShared(length)) shared += length;
-  if (shared === 0 || shared >= BATCH_BYTES / 2) return frames;
-  const memory = Buffer.allocUnsafeSlow(shared);
+export function detachFrames(frames: Buffer[]): Buffer[] {
+  let sharedBytes = 0;
+  for (const { length } of frames) if (isShared(length)) sharedBytes += length;
+  if (sharedBytes === 0 || sharedBytes >= RECEIVE_BUFFER_BYTES / 2) return frames;
+  const copy = Buffer.allocUnsafeSlow(sharedBytes);
   let at = 0;
   return frames.map((frame) => {
     if (!isShared(frame.length)) return frame;
-    memory.set(frame, at);
+    copy.set(frame, at);
     at += frame.length;
-    return memory.subarray(at - frame.length, at);
+    return copy.subarray(at - frame.length, at);
   });
 }
 
+/** Returns whether a frame of this length is a view of ZeroMQ's shared receive buffer. */
 function isShared(length: number): boolean {
-  return length > COPIED_BYTES_MAX && length <= BATCH_BYTES;
+  return length > COPIED_BYTES_MAX && length <= RECEIVE_BUFFER_BYTES;
 }
 
-/** Beats that wait to be read, of all peers together. */
-export const BEATS_WAITING_MAX = 64;
+/** The maximum number of unread heartbeats, from all peers together. */
+export const HEARTBEAT_QUEUE_MAX = 64;
 
-/** Values that were pushed, pulled by one consumer: whoever pushes never waits. */
-export class Pushed<T> implements AsyncIterable<T> {
-  readonly #max: number;
-  readonly #waiting: { readonly value: T; readonly pulled: () => void }[] = [];
+/** An async queue with one consumer, whose producer never waits. */
+export class AsyncQueue<T> implements AsyncIterable<T> {
+  readonly #capacity: number;
+  readonly #items: { readonly value: T; readonly onPulled: () => void }[] = [];
   #end: { readonly reason: unknown } | null = null;
-  #wake = NOTHING;
+  #wake = NOOP;
 
-  /** @param max the oldest are dropped beyond so many that wait. */
-  constructor(max = Number.POSITIVE_INFINITY) {
-    this.#max = max;
+  /** @param capacity the most items to hold. When the queue is full, the oldest item is dropped. */
+  constructor(capacity = Number.POSITIVE_INFINITY) {
+    this.#capacity = capacity;
   }
 
-  push(value: T, pulled = NOTHING): void {
+  /** @param onPulled called when the consumer takes the item, but not if the item is dropped. */
+  push(value: T, onPulled = NOOP): void {
     if (this.#end) return;
-    this.#waiting.push({ value, pulled });
-    if (this.#waiting.length > this.#max) this.#waiting.shift();
+    this.#items.push({ value, onPulled });
+    if (this.#items.length > this.#capacity) this.#items.shift();
     this.#wake();
   }
 
-  /** Ends the iteration once what waits is pulled; with `reason`, by throwing it. */
+  /** Ends the iteration after the queued items. If `reason` is given, the iterator throws it. */
   end(reason?: unknown): void {
     this.#end ??= { reason };
     this.#wake();
@@ -92,8 +97,8 @@ export class Pushed<T> implements AsyncIterable<T> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
     for (;;) {
-      for (let next = this.#waiting.shift(); next; next = this.#waiting.shift()) {
-        next.pulled();
+      for (let next = this.#items.shift(); next; next = this.#items.shift()) {
+        next.onPulled();
         yield next.value;
       }
       if (this.#end?.reason !== undefined) throw this.#end.reason;
@@ -105,4 +110,4 @@ export class Pushed<T> implements AsyncIterable<T> {
   }
 }
 
-const NOTHING = (): void => {};
+const NOOP = (): void => {};

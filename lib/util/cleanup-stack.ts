@@ -1,16 +1,19 @@
-/** What was opened, to be closed in the opposite order. */
-export class Closers {
-  readonly #closers: (() => Promise<void> | void)[] = [];
+/** Collects open resources and closes them in reverse order. */
+export class CleanupStack {
+  readonly #cleanups: (() => Promise<void> | void)[] = [];
 
-  add<T extends { close(): Promise<void> | void }>(opened: T): T {
-    this.#closers.push(() => opened.close());
-    return opened;
+  add<T extends { close(): Promise<void> | void }>(resource: T): T {
+    this.#cleanups.push(() => resource.close());
+    return resource;
   }
 
-  /** Closes everything, the last opened first. @throws what failed first, once all were closed. */
+  /**
+   * Closes all resources, newest first. If any fail, it closes the rest and then throws the first
+   * error.
+   */
   async close(): Promise<void> {
     const failures: unknown[] = [];
-    for (const close of this.#closers.splice(0).reverse()) {
+    for (const close of this.#cleanups.splice(0).reverse()) {
       try {
         await close();
       } catch (reason) {
@@ -20,8 +23,11 @@ export class Closers {
     if (failures.length > 0) throw failures[0];
   }
 
-  /** The same after a failure, which says more than what then cannot be closed. @throws `reason`. */
-  async closeAfter(reason: unknown): Promise<never> {
+  /**
+   * Closes all resources and throws `reason`. Errors from closing are ignored, so that the caller
+   * sees the original failure.
+   */
+  async closeAndRethrow(reason: unknown): Promise<never> {
     await this.close().catch(() => {});
     throw reason;
   }

@@ -1,39 +1,45 @@
 import { ConfigError } from './errors.ts';
 
-/** Says what is wrong with what somebody has written. */
-export function refuse(...problems: readonly string[]): never {
+/** Reports invalid user input, such as settings, options or arguments. */
+export function throwConfigError(...problems: readonly string[]): never {
   throw new ConfigError(problems);
 }
 
-export function refuseIf(problem: string | false | null): void {
-  if (problem) refuse(problem);
+export function throwConfigErrorIf(problem: string | false | null): void {
+  if (problem) throwConfigError(problem);
 }
 
-/** Says why nothing can be read at a path that somebody has named. */
-export function refuseUnreadable(path: string, reason: unknown): never {
+/** Throws a ConfigError that explains why a path given by the user cannot be read. */
+export function throwUnreadable(path: string, reason: unknown): never {
   const { code = '', message } = reason as NodeJS.ErrnoException;
-  return refuse(`${path} cannot be read: ${WHY_UNREADABLE[code] ?? message}`);
+  return throwConfigError(`cannot read ${path}: ${UNREADABLE_REASONS[code] ?? message}`);
 }
 
-const WHY_UNREADABLE: Readonly<Record<string, string>> = {
-  ENOENT: 'there is no such file or directory',
-  ENOTDIR: 'that is no directory; name one such as data/1',
+const UNREADABLE_REASONS: Readonly<Record<string, string>> = {
+  ENOENT: 'no such file or directory',
+  ENOTDIR: 'not a directory; specify a directory such as data/1',
   EISDIR: 'it is a directory',
-  EACCES: 'this user may not: run this as its owner, or give it to this one with chown',
+  EACCES: 'permission denied; run this command as the owner, or change the owner with chown',
 };
 
-/** Reads one part after the other, and refuses all that is wrong at once. */
-export function readAll<const Parts extends Readonly<Record<string, () => unknown>>>(parts: Parts) {
+/**
+ * Runs every parser and returns the results by name. It combines their errors into one ConfigError.
+ */
+export function parseAll<const Parsers extends Readonly<Record<string, () => unknown>>>(
+  parsers: Parsers,
+) {
   const problems: string[] = [];
-  const read = Object.entries(parts).map(([name, part]) => {
+  const results = Object.entries(parsers).map(([name, parse]) => {
     try {
-      return [name, part()];
+      return [name, parse()];
     } catch (reason) {
       if (!(reason instanceof ConfigError)) throw reason;
       problems.push(...reason.problems);
       return [name, undefined];
     }
   });
-  if (problems.length > 0) refuse(...problems);
-  return Object.fromEntries(read) as { readonly [Name in keyof Parts]: ReturnType<Parts[Name]> };
+  if (problems.length > 0) throwConfigError(...problems);
+  return Object.fromEntries(results) as {
+    readonly [Name in keyof Parsers]: ReturnType<Parsers[Name]>;
+  };
 }

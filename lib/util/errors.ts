@@ -1,10 +1,12 @@
-/** Each ends a stream or the process: a refusal of a request is a value. */
+// The errors in this file end a stream or the process. A rejected request is not one of them: it
+// is returned as a value.
 
+/** A bug in raftmq. */
 export class InvariantViolation extends Error {
   override readonly name = 'InvariantViolation';
 }
 
-/** The disk failed, or holds what this program must not guess about. The node stops. */
+/** The disk failed, or contains data that cannot be interpreted safely. The node stops. */
 export class StorageError extends Error {
   override readonly name = 'StorageError';
   readonly code: StorageCode;
@@ -19,13 +21,18 @@ export type StorageCode =
   | 'IO'
   | 'FULL'
   | 'LOCKED'
+  /** The data belongs to another node, cluster or program. */
   | 'FOREIGN'
+  /** The node was removed from the cluster. */
   | 'REMOVED'
-  /** Bytes that were acknowledged once cannot be read back as they were written. */
+  /** Acknowledged data cannot be read back as it was written. */
   | 'CORRUPT'
+  /** The data needs a newer version of raftmq. */
   | 'TOO_NEW';
 
-/** The configuration or the command line cannot be used. Holds every problem that was found. */
+/**
+ * The configuration or the command line is invalid. `problems` lists every error that was found.
+ */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
   readonly problems: readonly string[];
@@ -36,7 +43,7 @@ export class ConfigError extends Error {
   }
 }
 
-/** The cluster does not take this node for one of its own. Starting it again does not help. */
+/** The cluster rejects this node's identity. Restarting the node does not help. */
 export class IdentityError extends Error {
   override readonly name = 'IdentityError';
 }

@@ -1,99 +1,118 @@
 import { lookup } from 'node:dns/promises';
 import { setTimeout } from 'node:timers/promises';
 import { isAddress } from './endpoint.ts';
-import { uninterrupted } from './retry-eintr.ts';
+import { retryOnEintr } from './retry-eintr.ts';
 
-/** No name is looked up again sooner, in ms. */
-const AGAIN_MS = 1000;
+/** The minimum time between two lookups of the same name. */
+const LOOKUP_INTERVAL_MS = 1000;
 
-type Connecting = { readonly closed: boolean; connect(endpoint: string): void };
-/** The addresses that a name stands for, at least one. */
+type Connectable = { readonly closed: boolean; connect(endpoint: string): void };
+/** Resolves a host name to at least one address. */
 type Lookup = (name: string) => Promise<readonly string[]>;
 
 type Host = {
-  /** As known at last: the first one is dialled. */
+  /** The most recently resolved addresses. New sockets connect to the first. */
   addresses: readonly string[];
-  /** Where nobody could be reached since they were looked up. */
+  /** The address that has been unreachable since the last lookup, if any. */
   failed: string | null;
-  looking: Promise<void> | null;
-  readonly waiting: Map<Connecting, string>;
+  /** The lookup in progress, including the pause that follows it. */
+  lookup: Promise<void> | null;
+  /** The sockets that are waiting for a first address, with their endpoints. */
+  readonly waiting: Map<Connectable, string>;
 };
 
 /**
- * Connects sockets to hosts that have names. ZeroMQ would look these up in the thread that moves
- * all its messages: while a name server does not answer, no node would be heard.
+ * Resolves host names and connects sockets to the resulting addresses. ZeroMQ would resolve them on
+ * its I/O thread, where an unresponsive DNS server would block all traffic.
  */
-export class Hosts {
+export class HostResolver {
   readonly #hosts = new Map<string, Host>();
-  readonly #dialled = new WeakMap<Connecting, string>();
+  readonly #dialedAddresses = new WeakMap<Connectable, string>();
   readonly #lookup: Lookup;
-  readonly #againMs: number;
-  #free: number;
-  readonly #queue: (() => void)[] = [];
+  readonly #intervalMs: number;
+  #freeSlots: number;
+  readonly #slotWaiters: (() => void)[] = [];
 
-  /** @param atOnce how many names: each takes one of the four threads that also read and write files. */
-  constructor(atOnce: number, look: Lookup = addressesOf, againMs = AGAIN_MS) {
-    this.#free = atOnce;
-    this.#lookup = look;
-    this.#againMs = againMs;
+  /**
+   * @param concurrency the limit on parallel lookups. Each occupies one of the four libuv threads
+   * that also perform file I/O.
+   */
+  constructor(
+    concurrency: number,
+    resolve: Lookup = lookUpAddresses,
+    intervalMs = LOOKUP_INTERVAL_MS,
+  ) {
+    this.#freeSlots = concurrency;
+    this.#lookup = resolve;
+    this.#intervalMs = intervalMs;
   }
 
-  /** At once if an address is known, else as soon as there is one, for as long as `socket` is open. */
-  connect(socket: Connecting, endpoint: string): void {
-    const name = nameIn(endpoint);
+  /**
+   * Connects immediately if an address is known. Otherwise it retries the lookup until it succeeds
+   * or `socket` closes.
+   */
+  connect(socket: Connectable, endpoint: string): void {
+    const name = parseHostName(endpoint);
     if (name === null) {
-      uninterrupted(() => socket.connect(endpoint));
+      retryOnEintr(() => socket.connect(endpoint));
       return;
     }
-    const host = this.#hosts.get(name) ?? unknown();
+    const host = this.#hosts.get(name) ?? createHost();
     this.#hosts.set(name, host);
     const [address] = host.addresses;
     if (address === undefined) host.waiting.set(socket, endpoint);
     else this.#dial(socket, endpoint, address);
-    void this.#look(name, host);
+    void this.#refresh(name, host);
   }
 
-  /** Nobody was reached with `socket`: whether its host has another address, which is for a new socket. */
-  async hasMoved(socket: Connecting, endpoint: string): Promise<boolean> {
-    const name = nameIn(endpoint);
+  /**
+   * Reports that `socket` could not connect, and returns whether its host now has a different
+   * address. If so, the caller should create a new socket.
+   */
+  async hasMoved(socket: Connectable, endpoint: string): Promise<boolean> {
+    const name = parseHostName(endpoint);
     const host = name === null ? undefined : this.#hosts.get(name);
-    const dialled = this.#dialled.get(socket);
-    if (name === null || host === undefined || dialled === undefined) return false;
-    if (host.addresses[0] === dialled) {
-      host.failed = dialled;
-      await this.#look(name, host);
+    const dialed = this.#dialedAddresses.get(socket);
+    if (name === null || host === undefined || dialed === undefined) return false;
+    if (host.addresses[0] === dialed) {
+      host.failed = dialed;
+      await this.#refresh(name, host);
     }
-    return host.addresses[0] !== dialled;
+    return host.addresses[0] !== dialed;
   }
 
-  #dial(socket: Connecting, endpoint: string, address: string): void {
-    uninterrupted(() => socket.connect(endpoint.replace(HOST, `//${address}:`)));
-    this.#dialled.set(socket, address);
+  #dial(socket: Connectable, endpoint: string, address: string): void {
+    retryOnEintr(() => socket.connect(endpoint.replace(HOST_PATTERN, `//${address}:`)));
+    this.#dialedAddresses.set(socket, address);
   }
 
-  #look(name: string, host: Host): Promise<void> {
-    host.looking ??= this.#ask(name, host).finally(() => {
-      host.looking = null;
+  #refresh(name: string, host: Host): Promise<void> {
+    host.lookup ??= this.#resolve(name, host).finally(() => {
+      host.lookup = null;
     });
-    return host.looking;
+    return host.lookup;
   }
 
-  async #ask(name: string, host: Host): Promise<void> {
+  async #resolve(name: string, host: Host): Promise<void> {
     do {
-      await this.#turn();
+      await this.#acquireSlot();
       const found = await this.#lookup(name).catch(() => []);
-      this.#free++;
-      this.#queue.shift()?.();
-      if (found.length > 0) host.addresses = inOrder(found, host);
+      this.#freeSlots++;
+      this.#slotWaiters.shift()?.();
+      if (found.length > 0) host.addresses = rankAddresses(found, host);
       this.#dialWaiting(host);
-      await setTimeout(this.#againMs, undefined, { ref: false });
+      await setTimeout(this.#intervalMs, undefined, { ref: false });
     } while (host.waiting.size > 0);
   }
 
-  /** Resolves when a name may be looked up; those that take long line up again behind the others. */
-  async #turn(): Promise<void> {
-    while (this.#free === 0) await new Promise<void>((go) => this.#queue.push(go));
-    this.#free--;
+  /**
+   * Waits for a free lookup slot. A name that is retried queues again, so slow names cannot starve
+   * others.
+   */
+  async #acquireSlot(): Promise<void> {
+    while (this.#freeSlots === 0)
+      await new Promise<void>((resume) => this.#slotWaiters.push(resume));
+    this.#freeSlots--;
   }
 
   #dialWaiting(host: Host): void {
@@ -104,25 +123,28 @@ export class Hosts {
         if (!socket.closed && address !== undefined) this.#dial(socket, endpoint, address);
         host.waiting.delete(socket);
       } catch {
-        // this process may open no more files: once more after the next lookup
+        // The process is out of file descriptors. Retry after the next lookup.
       }
     }
   }
 }
 
-const HOST = /\/\/[^/]*:/;
+const HOST_PATTERN = /\/\/[^/]*:/;
 
-function nameIn(endpoint: string): string | null {
-  const host = HOST.exec(endpoint)?.[0].slice(2, -1) ?? '';
+function parseHostName(endpoint: string): string | null {
+  const host = HOST_PATTERN.exec(endpoint)?.[0].slice(2, -1) ?? '';
   return isAddress(host) ? null : host;
 }
 
-function unknown(): Host {
-  return { addresses: [], failed: null, looking: null, waiting: new Map() };
+function createHost(): Host {
+  return { addresses: [], failed: null, lookup: null, waiting: new Map() };
 }
 
-/** Servers give several addresses in any order: the one in use stays the first until it fails. */
-function inOrder(found: readonly string[], host: Host): readonly string[] {
+/**
+ * Keeps the current address first until it fails, because DNS servers return addresses in any
+ * order.
+ */
+function rankAddresses(found: readonly string[], host: Host): readonly string[] {
   const { failed, addresses } = host;
   host.failed = null;
   const rank = (address: string): number => {
@@ -132,8 +154,8 @@ function inOrder(found: readonly string[], host: Host): readonly string[] {
   return [...found].sort((a, b) => rank(a) - rank(b));
 }
 
-/** IPv4 only, as endpoints with names have always been. */
-async function addressesOf(name: string): Promise<readonly string[]> {
+/** Resolves to IPv4 only, as ZeroMQ does by default. */
+async function lookUpAddresses(name: string): Promise<readonly string[]> {
   const found = await lookup(name, { family: 4, all: true });
   return found.map(({ address }) => address);
 }

@@ -1,236 +1,251 @@
-import { nameOf, TYPOGRAPHIC_QUOTE } from './characters.ts';
+import { describeCharacter, TYPOGRAPHIC_QUOTE } from './characters.ts';
 import type { Undecodable } from './decode.ts';
 
 /** Matches any token except a string, which `stringEnd` scans. */
 const TOKEN =
-  /(?<mark>[{}[\],:])|(?<number>-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.+-]))|(?<word>(?:true|false|null)(?!\w))/y;
+  /(?<punctuation>[{}[\],:])|(?<number>-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.+-]))|(?<word>(?:true|false|null)(?!\w))/y;
 const ESCAPE = /\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y;
 
 /** The deepest nesting accepted. It keeps this parser, and code that walks its result, within the stack. */
 const DEPTH_MAX = 1000;
 
-type Token = Partial<Record<'mark' | 'text' | 'number' | 'word', string>>;
+type Token = Partial<Record<'punctuation' | 'text' | 'number' | 'word', string>>;
 
-const VALUE = 'a value';
-const VALUE_OR_END = 'a value or "]"';
-const NAME = 'a name in double quotes';
-const NAME_OR_END = 'a name in double quotes or "}"';
-const END = 'the end of the text';
+const EXPECT_VALUE = 'a value';
+const EXPECT_VALUE_OR_END = 'a value or "]"';
+const EXPECT_NAME = 'a double-quoted name';
+const EXPECT_NAME_OR_END = 'a double-quoted name or "}"';
+const EXPECT_END = 'the end of the text';
 
-/** What may be a number that JSON.parse rounds. */
+/** Matches text that may contain a number that JSON.parse would round. */
 const LONG_NUMBER = /\d{16}|\d[eE]/;
-/** The end of a name; inside of texts there may be more of them. */
+/**
+ * Matches the end of a field name. It can also match inside a string, which only forces the slow
+ * path.
+ */
 const NAME_ENDS = /"[ \t\r\n]*:/g;
 
 /**
- * Reads JSON as people write it. Integers that a float would round become BigInts, and a name that
- * is twice in one map is refused. A problem begins with its place: `line 2, column 7: found …`.
- * @param before characters that stand on its first line before it: columns count them.
+ * Parses JSON written by a user, with helpful errors. Integers that a float would round become
+ * BigInts, and duplicate field names are rejected. An error starts with its position, as in `line
+ * 2, column 7: found …`.
+ *
+ * @param columnOffset the number of characters that precede `text` on its first line.
  */
-export function readJson(text: string, before = 0): { readonly value: unknown } | Undecodable {
-  // as a rule JSON.parse loses nothing, and it is several times as fast
+export function readJson(
+  text: string,
+  columnOffset = 0,
+): { readonly value: unknown } | Undecodable {
+  // Fast path: JSON.parse is several times faster, and is exact without long numbers or duplicate
+  // names.
   if (!LONG_NUMBER.test(text)) {
     try {
       const value: unknown = JSON.parse(text);
-      if (countNames(value) === (text.match(NAME_ENDS)?.length ?? 0)) return { value };
+      if (countFields(value) === (text.match(NAME_ENDS)?.length ?? 0)) return { value };
     } catch {
-      // read again below, to find the place
+      // Parse it again below to locate the error.
     }
   }
   try {
-    return { value: new Reader(text, before).read() };
+    return { value: new Reader(text, columnOffset).read() };
   } catch (reason) {
-    if (!(reason instanceof Fault)) throw reason;
-    const { line, column } = placeIn(text, reason.at, before);
-    const place = text.includes('\n') ? `line ${line}, column ${column}` : `column ${column}`;
-    return { problem: `${place}: ${reason.message}` };
+    if (!(reason instanceof JsonSyntaxError)) throw reason;
+    const { line, column } = locate(text, reason.offset, columnOffset);
+    const location = text.includes('\n') ? `line ${line}, column ${column}` : `column ${column}`;
+    return { problem: `${location}: ${reason.message}` };
   }
 }
 
-class Fault extends Error {
-  readonly at: number;
+class JsonSyntaxError extends Error {
+  readonly offset: number;
 
-  constructor(at: number, problem: string) {
+  constructor(offset: number, problem: string) {
     super(problem);
-    this.at = at;
+    this.offset = offset;
   }
 }
 
-function placeIn(text: string, at: number, before: number) {
+function locate(text: string, at: number, columnOffset: number) {
   const lines = text.slice(0, at).split('\n');
   const column = (lines.at(-1) ?? '').length + 1;
-  return { line: lines.length, column: lines.length === 1 ? before + column : column };
+  return { line: lines.length, column: lines.length === 1 ? columnOffset + column : column };
 }
 
-/** Counts the names in all maps of a value. Returns NaN if the value is nested too deeply. */
-function countNames(value: unknown, depth = 1): number {
+/** Counts the fields of all objects in a value. Returns NaN if the value is nested too deeply. */
+function countFields(value: unknown, depth = 1): number {
   if (typeof value !== 'object' || value === null) return 0;
   if (depth > DEPTH_MAX) return Number.NaN;
   const parts = Object.values(value);
   let count = Array.isArray(value) ? 0 : parts.length;
-  for (const part of parts) count += countNames(part, depth + 1);
+  for (const part of parts) count += countFields(part, depth + 1);
   return count;
 }
 
 class Reader {
   readonly #text: string;
-  readonly #before: number;
-  /** Where the token begins that was taken last, and where it ends. */
+  readonly #columnOffset: number;
+  /** The start and end offsets of the current token. */
   #start = 0;
   #end = 0;
   #depth = 0;
 
-  constructor(text: string, before: number) {
+  constructor(text: string, columnOffset: number) {
     this.#text = text;
-    this.#before = before;
+    this.#columnOffset = columnOffset;
   }
 
   read(): unknown {
-    const value = this.#value(VALUE);
-    this.#skip();
-    return this.#start < this.#text.length ? this.#refuse(END) : value;
+    const value = this.#value(EXPECT_VALUE);
+    this.#skipWhitespace();
+    return this.#start < this.#text.length ? this.#fail(EXPECT_END) : value;
   }
 
-  #skip(): void {
+  #skipWhitespace(): void {
     SPACE.lastIndex = this.#end;
     SPACE.exec(this.#text);
     this.#start = SPACE.lastIndex;
   }
 
-  /** @param allowed what may come next, for a message. */
-  #next(allowed: string): Token {
-    this.#skip();
+  /** @param expected describes the valid tokens, for the error message. */
+  #next(expected: string): Token {
+    this.#skipWhitespace();
     if (this.#text[this.#start] === '"') {
       const end = stringEnd(this.#text, this.#start);
-      if (end instanceof Fault) throw end;
+      if (end instanceof JsonSyntaxError) throw end;
       this.#end = end;
       return { text: this.#text.slice(this.#start, end) };
     }
     TOKEN.lastIndex = this.#start;
     const token: Token | undefined = TOKEN.exec(this.#text)?.groups;
     this.#end = TOKEN.lastIndex;
-    return token ?? this.#refuse(allowed);
+    return token ?? this.#fail(expected);
   }
 
-  #refuse(allowed: string): never {
-    throw diagnose(this.#text, this.#start, allowed);
+  #fail(expected: string): never {
+    throw diagnose(this.#text, this.#start, expected);
   }
 
-  #value(allowed: string, { mark, text, number, word } = this.#next(allowed)): unknown {
-    if (mark === '[' || mark === '{') return this.#nested(mark);
-    if (mark !== undefined) return this.#refuse(allowed);
+  #value(expected: string, { punctuation, text, number, word } = this.#next(expected)): unknown {
+    if (punctuation === '[' || punctuation === '{') return this.#nested(punctuation);
+    if (punctuation !== undefined) return this.#fail(expected);
     if (number === undefined) return JSON.parse(text ?? word ?? 'null');
-    const value = exactly(number);
-    if (typeof value === 'string') throw new Fault(this.#start, value);
+    const value = parseNumber(number);
+    if (typeof value === 'string') throw new JsonSyntaxError(this.#start, value);
     return value;
   }
 
-  #nested(mark: '[' | '{'): unknown {
+  #nested(punctuation: '[' | '{'): unknown {
     if (this.#depth === DEPTH_MAX) {
-      throw new Fault(this.#start, `lists and maps are nested more than ${DEPTH_MAX} levels deep`);
+      throw new JsonSyntaxError(
+        this.#start,
+        `arrays and objects are nested more than ${DEPTH_MAX} levels deep`,
+      );
     }
     this.#depth += 1;
-    const value = mark === '[' ? this.#list() : this.#map();
+    const value = punctuation === '[' ? this.#array() : this.#object();
     this.#depth -= 1;
     return value;
   }
 
-  #list(): unknown[] {
+  #array(): unknown[] {
     const items: unknown[] = [];
-    let token = this.#next(VALUE_OR_END);
-    if (token.mark === ']') return items;
-    for (let allowed = VALUE_OR_END; ; allowed = VALUE) {
-      items.push(this.#value(allowed, token));
-      if (this.#isClosed(']')) return items;
-      token = this.#next(VALUE);
+    let token = this.#next(EXPECT_VALUE_OR_END);
+    if (token.punctuation === ']') return items;
+    for (let expected = EXPECT_VALUE_OR_END; ; expected = EXPECT_VALUE) {
+      items.push(this.#value(expected, token));
+      if (this.#readSeparator(']')) return items;
+      token = this.#next(EXPECT_VALUE);
     }
   }
 
-  #map(): Record<string, unknown> {
-    const members: Record<string, unknown> = {};
-    /** Where each name was found first. */
-    const places = new Map<string, number>();
-    let token = this.#next(NAME_OR_END);
-    if (token.mark === '}') return members;
-    for (let allowed = NAME_OR_END; ; allowed = NAME) {
-      const name = token.text === undefined ? this.#refuse(allowed) : JSON.parse(token.text);
-      const first = places.get(name);
-      if (first !== undefined) this.#refuseTwice(name, first);
-      places.set(name, this.#start);
-      if (this.#next('":"').mark !== ':') this.#refuse('":"');
-      const own = { writable: true, enumerable: true, configurable: true };
-      // assignment would take `__proto__` for the prototype
-      Object.defineProperty(members, name, { value: this.#value(VALUE), ...own });
-      if (this.#isClosed('}')) return members;
-      token = this.#next(NAME);
+  #object(): Record<string, unknown> {
+    const fields: Record<string, unknown> = {};
+    /** The offset of each field name, for reporting duplicates. */
+    const offsets = new Map<string, number>();
+    let token = this.#next(EXPECT_NAME_OR_END);
+    if (token.punctuation === '}') return fields;
+    for (let expected = EXPECT_NAME_OR_END; ; expected = EXPECT_NAME) {
+      const name = token.text === undefined ? this.#fail(expected) : JSON.parse(token.text);
+      const first = offsets.get(name);
+      if (first !== undefined) this.#failDuplicate(name, first);
+      offsets.set(name, this.#start);
+      if (this.#next('":"').punctuation !== ':') this.#fail('":"');
+      const attributes = { writable: true, enumerable: true, configurable: true };
+      // A plain assignment to `__proto__` would set the prototype.
+      Object.defineProperty(fields, name, { value: this.#value(EXPECT_VALUE), ...attributes });
+      if (this.#readSeparator('}')) return fields;
+      token = this.#next(EXPECT_NAME);
     }
   }
 
-  /** After a value in a list or a map: whether that was the last one. */
-  #isClosed(end: string): boolean {
-    const { mark } = this.#next(`"," or "${end}"`);
-    if (mark !== end && mark !== ',') this.#refuse(`"," or "${end}"`);
-    return mark === end;
+  /** Consumes the separator after a value, and returns whether it closed the array or object. */
+  #readSeparator(end: string): boolean {
+    const { punctuation } = this.#next(`"," or "${end}"`);
+    if (punctuation !== end && punctuation !== ',') this.#fail(`"," or "${end}"`);
+    return punctuation === end;
   }
 
-  #refuseTwice(name: string, first: number): never {
-    const [a, b] = [first, this.#start].map((at) => placeIn(this.#text, at, this.#before));
+  #failDuplicate(name: string, first: number): never {
+    const [a, b] = [first, this.#start].map((at) => locate(this.#text, at, this.#columnOffset));
     const where =
       a?.line === b?.line
         ? `columns ${a?.column} and ${b?.column}`
         : `lines ${a?.line} and ${b?.line}`;
-    const problem = `${JSON.stringify(name)} is there twice (${where}), and only one can count: make one of both`;
-    throw new Fault(this.#start, problem);
+    const problem = `duplicate field ${JSON.stringify(name)} (${where}); merge the two or remove one`;
+    throw new JsonSyntaxError(this.#start, problem);
   }
 }
 
 const SPACE = /[ \t\r\n]*/y;
 const [INT64_MIN, UINT64_MAX] = [-(2n ** 63n), 2n ** 64n - 1n];
 
-/** The number that is written there, or a sentence about why there is none. */
-function exactly(written: string): number | bigint | string {
-  const number = Number(written);
+/** Parses a number without rounding integers, or returns an error message. */
+function parseNumber(literal: string): number | bigint | string {
+  const number = Number(literal);
   if (Number.isSafeInteger(number)) return number;
-  if (!/^-?\d+$/.test(written)) {
+  if (!/^-?\d+$/.test(literal)) {
     if (Number.isFinite(number)) return number;
-    return `${written} is too large for a number: write it in double quotes`;
+    return `${literal} is too large for a number; quote it to use it as a string`;
   }
-  const integer = BigInt(written);
+  const integer = BigInt(literal);
   if (Number.isFinite(number) && BigInt(number) === integer) return number;
   if (integer >= INT64_MIN && integer <= UINT64_MAX) return integer;
-  return `${written} has more than 64 bits: write it in double quotes`;
+  return `${literal} does not fit in 64 bits; quote it to use it as a string`;
 }
 
-/** Why there is no token at `at`, or none that is allowed: as a rule, the habits of other notations. */
-function diagnose(text: string, at: number, allowed: string): Fault {
+/**
+ * Builds the error for an invalid or unexpected token, with a hint for syntax from other languages.
+ */
+function diagnose(text: string, at: number, expected: string): JsonSyntaxError {
   const rest = text.slice(at, at + 200);
   const [first = ''] = rest;
-  const wanted = `where ${allowed} is expected`;
-  const say = (found: string, remedy = ''): Fault =>
-    new Fault(at, `found ${found} ${wanted}${remedy && `: ${remedy}`}`);
+  const expectation = `where ${expected} is expected`;
+  const fail = (found: string, remedy = ''): JsonSyntaxError =>
+    new JsonSyntaxError(at, `found ${found} ${expectation}${remedy && `; ${remedy}`}`);
   const end = first === '"' ? stringEnd(text, at) : null;
-  if (end instanceof Fault) return end;
-  if (first === '') return say('the end of the text');
-  if (TYPOGRAPHIC_QUOTE.test(first)) return say(nameOf(first), 'write "');
-  if (first === "'") return say(first, 'JSON has double quotes only');
-  if (/^(?:\/[/*]|#)/.test(rest)) return say('a comment', 'JSON has none, leave it out');
-  if (rest.startsWith('```')) return say('```', 'leave out the fence around it');
-  if ('}]'.includes(first) && (allowed === NAME || allowed === VALUE)) {
+  if (end instanceof JsonSyntaxError) return end;
+  if (first === '') return fail('the end of the text');
+  if (TYPOGRAPHIC_QUOTE.test(first)) return fail(describeCharacter(first), 'use "');
+  if (first === "'") return fail(first, 'JSON requires double quotes');
+  if (/^(?:\/[/*]|#)/.test(rest)) return fail('a comment', 'JSON does not allow comments');
+  if (rest.startsWith('```')) return fail('```', 'remove the code fence');
+  if ('}]'.includes(first) && (expected === EXPECT_NAME || expected === EXPECT_VALUE)) {
     const isAfterComma = text.slice(0, at).trimEnd().endsWith(',');
-    return say(first, isAfterComma ? 'leave out the comma before it' : '');
+    return fail(first, isAfterComma ? 'remove the trailing comma' : '');
   }
-  if (first === ',' && allowed === END) return say(first, 'leave it out');
+  if (first === ',' && expected === EXPECT_END) return fail(first, 'remove it');
   const word = /^[\p{L}\p{N}_$.+-]{1,30}/u.exec(rest)?.[0];
   if (word === undefined) {
-    if (/[!-~]/.test(first)) return say(/^"[^"\n]{0,30}"?/.exec(rest)?.[0] ?? first);
-    return say(nameOf([...rest][0] ?? ''), 'leave it out');
+    if (/[!-~]/.test(first)) return fail(/^"[^"\n]{0,30}"?/.exec(rest)?.[0] ?? first);
+    return fail(describeCharacter([...rest][0] ?? ''), 'remove it');
   }
-  if (allowed === NAME || allowed === NAME_OR_END) return say(word, `write "${word}"`);
-  const meant = Object.hasOwn(WORDS, word) ? WORDS[word] : undefined;
-  return say(word, meant === undefined ? '' : `write ${meant}`);
+  if (expected === EXPECT_NAME || expected === EXPECT_NAME_OR_END)
+    return fail(word, `use "${word}"`);
+  const replacement = Object.hasOwn(FOREIGN_LITERALS, word) ? FOREIGN_LITERALS[word] : undefined;
+  return fail(word, replacement === undefined ? '' : `use ${replacement}`);
 }
 
-const WORDS: Readonly<Record<string, string>> = {
+const FOREIGN_LITERALS: Readonly<Record<string, string>> = {
   True: 'true',
   False: 'false',
   None: 'null',
@@ -242,7 +257,7 @@ const WORDS: Readonly<Record<string, string>> = {
  * Returns the offset after the string that begins at `start`, or the reason why the string is invalid.
  * A regular expression would overflow its backtracking stack on a string of several megabytes.
  */
-function stringEnd(text: string, start: number): number | Fault {
+function stringEnd(text: string, start: number): number | JsonSyntaxError {
   for (let at = start + 1; at < text.length; at++) {
     const char = text[at] ?? '';
     if (char === '"') return at + 1;
@@ -250,14 +265,20 @@ function stringEnd(text: string, start: number): number | Fault {
       ESCAPE.lastIndex = at;
       if (ESCAPE.test(text)) at++;
       else {
-        const problem = `the backslash before ${nameOf(text[at + 1] ?? '"')} means nothing in JSON: write \\\\, or / in a path`;
-        return new Fault(at, problem);
+        const problem = `invalid escape: backslash before ${describeCharacter(text[at + 1] ?? '"')}; use \\\\, or / in a path`;
+        return new JsonSyntaxError(at, problem);
       }
     } else if (char === '\n') break;
     else if (char < ' ') {
-      const spelled = JSON.stringify(char).slice(1, -1);
-      return new Fault(at, `found ${nameOf(char)} inside of quotes: write ${spelled}`);
+      const escaped = JSON.stringify(char).slice(1, -1);
+      return new JsonSyntaxError(
+        at,
+        `found ${describeCharacter(char)} inside a string; use ${escaped}`,
+      );
     }
   }
-  return new Fault(start, 'a double quote is not closed on its line');
+  return new JsonSyntaxError(
+    start,
+    'unterminated string: the closing double quote is missing on this line',
+  );
 }

@@ -1,4 +1,4 @@
-/** A generator whose whole state is one unsigned 32-bit number: xorshift (Marsaglia). */
+/** Advances Marsaglia's xorshift32 generator, whose entire state is one unsigned 32-bit integer. */
 export function nextRandom(state: number): number {
   let x = state === 0 ? 0x9e3779b9 : state;
   x ^= x << 13;
@@ -7,6 +7,7 @@ export function nextRandom(state: number): number {
   return x >>> 0;
 }
 
+/** Maps a generator state to a number in [0, 1). */
 export function fraction(state: number): number {
   return (Math.imul(state, 0x9e3779bb) >>> 0) / 0x1_0000_0000;
 }

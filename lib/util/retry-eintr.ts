@@ -1,8 +1,8 @@
 /**
- * What `call` gives, however often a signal interrupts it: calls of ZeroMQ that open, join or watch
- * a socket throw EINTR before they have done anything.
+ * Calls `call` again for as long as it throws EINTR. This is safe for the ZeroMQ calls that open,
+ * connect or monitor a socket, because they throw EINTR before they have any effect.
  */
-export function uninterrupted<T>(call: () => T): T {
+export function retryOnEintr<T>(call: () => T): T {
   for (;;) {
     try {
       return call();

@@ -1,13 +1,13 @@
-/** The name that was probably meant, with at most a third of its letters wrong, or null. */
+/** Returns the name closest to `word` if at most a third of its letters differ, or else null. */
 export function nearest(word: string, names: Iterable<string>): string | null {
   let best: string | null = null;
   let bestDistance = Number.POSITIVE_INFINITY;
   for (const name of names) {
-    const allowed = Math.max(1, Math.ceil(name.length / 3));
+    const maxDistance = Math.max(1, Math.ceil(name.length / 3));
     // A much longer word cannot match, and comparing it would take seconds if it is a pasted file.
-    if (word.length > name.length + allowed) continue;
+    if (word.length > name.length + maxDistance) continue;
     const distance = editDistance(word.toLowerCase(), name.toLowerCase());
-    if (distance < bestDistance && distance <= allowed) {
+    if (distance < bestDistance && distance <= maxDistance) {
       best = name;
       bestDistance = distance;
     }
@@ -15,32 +15,38 @@ export function nearest(word: string, names: Iterable<string>): string | null {
   return best;
 }
 
-/** What a message says of a word that is none of `names`: the one that was probably meant, or else what there is. */
+/**
+ * Returns a hint for an unknown word: the closest name, or else `fallback`, which by default lists
+ * the names.
+ */
 export function suggestion(
   word: string,
   names: readonly string[],
-  otherwise = `there are ${names.join(', ')}`,
+  fallback = `expected one of ${names.join(', ')}`,
 ): string {
-  const near = nearest(word, names);
-  return near === null ? otherwise : `did you mean ${near}?`;
+  const closest = nearest(word, names);
+  return closest === null ? fallback : `did you mean ${closest}?`;
 }
 
-/** Letters to insert, remove, change or swap with a neighbour to turn `a` into `b`. */
+/**
+ * Returns the number of insertions, deletions, substitutions and adjacent swaps that turn `a` into
+ * `b`.
+ */
 function editDistance(a: string, b: string): number {
-  let beforeLast: number[] = [];
-  let last = Array.from({ length: b.length + 1 }, (_, j) => j);
+  let twoRowsUp: number[] = [];
+  let previousRow = Array.from({ length: b.length + 1 }, (_, j) => j);
   for (let i = 1; i <= a.length; i++) {
     const row = [i];
     for (let j = 1; j <= b.length; j++) {
-      const change = at(last, j - 1) + (a[i - 1] === b[j - 1] ? 0 : 1);
+      const substitution = cell(previousRow, j - 1) + (a[i - 1] === b[j - 1] ? 0 : 1);
       const swapped = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1];
-      const swap = swapped ? at(beforeLast, j - 2) + 1 : change;
-      row.push(Math.min(at(row, j - 1) + 1, at(last, j) + 1, change, swap));
+      const swap = swapped ? cell(twoRowsUp, j - 2) + 1 : substitution;
+      row.push(Math.min(cell(row, j - 1) + 1, cell(previousRow, j) + 1, substitution, swap));
     }
-    beforeLast = last;
-    last = row;
+    twoRowsUp = previousRow;
+    previousRow = row;
   }
-  return at(last, b.length);
+  return cell(previousRow, b.length);
 }
 
-const at = (row: readonly number[], place: number): number => row[place] ?? 0;
+const cell = (row: readonly number[], index: number): number => row[index] ?? 0;

@@ -2,60 +2,64 @@ import { Observable, type OperatorFunction } from 'rxjs';
 import type { Input, Turn } from '../../lib/raft/input.ts';
 import type { Clock } from '../../lib/server/context.ts';
 
-/** While fewer inputs than this join the one that a turn is for, on average, there is no load. */
-const COMPANY_MAX = 0.5;
-/** Weight of the past in that average. */
+/**
+ * The node is under load if, on average, more than this many inputs arrive while a turn is already
+ * scheduled.
+ */
+const LOAD_THRESHOLD = 0.5;
+/** The number of turns in the moving average that is compared with `LOAD_THRESHOLD`. */
 const TURNS_AVERAGED = 16;
-/** What comes so soon after a turn may have come together with what that was for. */
-const COMPANY_MS = 0.05;
+/** An input that arrives this soon after a turn is probably part of a burst. */
+const BURST_GAP_MS = 0.05;
 
 /**
- * The node's mailbox: gathers the inputs of one trip round the event loop into a turn. While each
- * comes alone it has its turn at once: then somebody waits for just that.
+ * Groups inputs into turns. Under load, a turn holds all inputs of one event loop iteration. When
+ * inputs arrive one at a time, each gets its turn in a microtask, which minimizes latency.
  *
- * Because a turn is only ever handed over by the clock, an effect may feed an input back at any
- * moment, even from inside a turn, and it waits its turn like any other. RxJS alone would run it
- * depth first, so other subscribers would see the consequence before the cause.
+ * Turns are always emitted asynchronously, so a stage can feed an input back at any time, even
+ * during a turn. With synchronous delivery, RxJS would process that input depth first, and later
+ * subscribers would see the effect before its cause.
  *
- * @param inputsMax most inputs in one turn; the rest keep their place for the next.
- * @param isUrgent false for what may wait for an input that is.
+ * @param inputsMax the maximum number of inputs per turn. The rest stay queued, in order.
+ * @param isUrgent returns false for an input that can wait until another one starts a turn.
  */
-export function takeTurns(
+export function batchInputs(
   clock: Clock,
   inputsMax: number,
   isUrgent: (input: Input) => boolean = () => true,
 ): OperatorFunction<Input, Turn> {
   return (source) =>
     new Observable((subscriber) => {
-      let waiting: Input[] = [];
-      let isDue = false;
-      let joined = 0;
-      let company = 1;
-      let restsSince = Number.NEGATIVE_INFINITY;
+      let queue: Input[] = [];
+      let isScheduled = false;
+      let extraInputs = 0;
+      let averageExtraInputs = 1;
+      let idleSince = Number.NEGATIVE_INFINITY;
 
-      const setOut = (): void => {
-        isDue = true;
-        if (company > COMPANY_MAX || clock.now() - restsSince < COMPANY_MS) clock.defer(turn);
-        else clock.next(turn);
+      const scheduleTurn = (): void => {
+        isScheduled = true;
+        if (averageExtraInputs > LOAD_THRESHOLD || clock.now() - idleSince < BURST_GAP_MS)
+          clock.defer(emitTurn);
+        else clock.next(emitTurn);
       };
 
-      const turn = (): void => {
-        isDue = false;
-        company += (joined - company) / TURNS_AVERAGED;
-        joined = 0;
-        restsSince = Number.POSITIVE_INFINITY;
-        const inputs = waiting.length <= inputsMax ? waiting : waiting.slice(0, inputsMax);
-        waiting = waiting.length <= inputsMax ? [] : waiting.slice(inputsMax);
-        if (waiting.length > 0) setOut();
+      const emitTurn = (): void => {
+        isScheduled = false;
+        averageExtraInputs += (extraInputs - averageExtraInputs) / TURNS_AVERAGED;
+        extraInputs = 0;
+        idleSince = Number.POSITIVE_INFINITY;
+        const inputs = queue.length <= inputsMax ? queue : queue.slice(0, inputsMax);
+        queue = queue.length <= inputsMax ? [] : queue.slice(inputsMax);
+        if (queue.length > 0) scheduleTurn();
         subscriber.next({ now: clock.now(), inputs });
-        restsSince = clock.now();
+        idleSince = clock.now();
       };
 
       return source.subscribe({
         next: (input) => {
-          waiting.push(input);
-          if (isDue) joined += 1;
-          else if (isUrgent(input)) setOut();
+          queue.push(input);
+          if (isScheduled) extraInputs += 1;
+          else if (isUrgent(input)) scheduleTurn();
         },
         error: (reason: unknown) => subscriber.error(reason),
         complete: () => subscriber.complete(),

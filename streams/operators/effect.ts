@@ -8,28 +8,29 @@ import {
 } from 'rxjs';
 
 /**
- * Calls `act` with each value and emits nothing; use it where a pipeline ends. It is much cheaper
- * per value than `tap` followed by `ignoreElements`.
+ * Calls `action` with each value and emits nothing; use it where a pipeline ends. It is much
+ * cheaper per value than `tap` followed by `ignoreElements`.
  *
- * An error thrown by `act` fails the stream, which stops the node. In a plain subscriber, the error
- * would only be reported.
+ * An error thrown by `action` fails the stream, which stops the node. In a plain subscriber, the
+ * error would only be reported.
  */
-export function effect<T>(act: (value: T) => void): OperatorFunction<T, never> {
-  return (source) => new Observable((subscriber) => source.subscribe(new Effect(act, subscriber)));
+export function effect<T>(action: (value: T) => void): OperatorFunction<T, never> {
+  return (source) =>
+    new Observable((subscriber) => source.subscribe(new Effect(action, subscriber)));
 }
 
 /**
- * RxJS 7 uses an observer that is also a `Subscription` as it is. It wraps any other observer in
- * two more objects, which adds calls to every value.
+ * The observer behind `effect`. It extends `Subscription` because RxJS 7 wraps any other observer
+ * in two more objects, which adds calls to every value.
  */
 class Effect<T> extends Subscription implements Observer<T> {
-  readonly #act: (value: T) => void;
+  readonly #action: (value: T) => void;
   readonly #downstream: Subscriber<never>;
   #isStopped = false;
 
-  constructor(act: (value: T) => void, downstream: Subscriber<never>) {
+  constructor(action: (value: T) => void, downstream: Subscriber<never>) {
     super();
-    this.#act = act;
+    this.#action = action;
     this.#downstream = downstream;
     downstream.add(this);
   }
@@ -37,7 +38,7 @@ class Effect<T> extends Subscription implements Observer<T> {
   next(value: T): void {
     if (this.#isStopped || this.closed) return;
     try {
-      this.#act(value);
+      this.#action(value);
     } catch (reason) {
       this.error(reason);
     }
@@ -63,16 +64,16 @@ class Effect<T> extends Subscription implements Observer<T> {
 }
 
 /**
- * A station of the loop: a stream of what `begin` hands to `out`, as long as the effects go on that it returns. What
- * ends them ends the stream.
+ * Creates a pipeline stage. On subscription, `setUp` receives the subscriber to which the stage
+ * emits, and returns the stage's effects. The stage ends when those effects complete or fail.
  */
-export function station<T>(begin: (out: Subscriber<T>) => Observable<never>): Observable<T> {
-  return new Observable((out) => begin(out).subscribe(out));
+export function stage<T>(setUp: (out: Subscriber<T>) => Observable<never>): Observable<T> {
+  return new Observable((out) => setUp(out).subscribe(out));
 }
 
 /**
- * Completes when `other` completes. Unlike `takeUntil` it subscribes to its source first, so that
- * the order of effects in the source is kept.
+ * Completes when `other` completes. Unlike `takeUntil`, it subscribes to its source first, which
+ * preserves the order of the source's effects.
  */
 export function untilComplete<T>(other: Observable<unknown>): MonoTypeOperatorFunction<T> {
   return (source) =>

@@ -1,20 +1,20 @@
 import type { Turn } from '../../lib/raft/input.ts';
-import type { Outcome } from '../../lib/raft/output.ts';
+import type { Output } from '../../lib/raft/output.ts';
 import type { RaftState } from '../../lib/raft/state/state.ts';
 import type { TurnRecorder } from '../../lib/server/turn-recorder.ts';
 
-/** All that one turn hands to the next. */
-export type Fold = { readonly state: RaftState };
+/** The accumulator of `scan`: everything that one turn passes to the next. */
+export type FoldState = { readonly state: RaftState };
 
-/** `step` as a fold over turns, with what goes into it and what comes out of it written down. */
-export function recording(
-  step: (state: RaftState, turn: Turn) => Outcome,
+/** Adapts `step` to `scan`, and reports each turn and its output to the recorder, if any. */
+export function withRecorder(
+  step: (state: RaftState, turn: Turn) => Output,
   recorder: TurnRecorder | null | undefined,
-): (past: Fold, turn: Turn) => Outcome {
+): (previous: FoldState, turn: Turn) => Output {
   return ({ state }, turn) => {
     recorder?.before(state, turn);
-    const outcome = step(state, turn);
-    recorder?.after(outcome);
-    return outcome;
+    const output = step(state, turn);
+    recorder?.after(output);
+    return output;
   };
 }

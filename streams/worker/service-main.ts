@@ -1,86 +1,102 @@
-/** The program of the service thread: opens database and sockets, and serves until it is told to end. */
+/**
+ * The entry point of the service thread. It opens the state machine and the client sockets, and
+ * serves until the Raft thread closes it.
+ */
 import { randomInt } from 'node:crypto';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
-import { limitsOf } from '../../lib/server/limits.ts';
-import { ServiceCounts } from '../../lib/server/metrics/requests.ts';
-import { importMachine, openKeyValues } from '../../lib/server/open-state-machine.ts';
-import { END, type ServiceOrder, type Serving } from '../../lib/server/worker/messages.ts';
-import { AccessCounts } from '../../lib/transport/auth-metrics.ts';
-import type { ServiceSide } from '../../lib/transport/network.ts';
+import { computeLimits } from '../../lib/server/limits.ts';
+import { ServiceMetrics } from '../../lib/server/metrics/requests.ts';
+import { createDatabaseOpener, importStateMachine } from '../../lib/server/open-state-machine.ts';
+import {
+  EXIT_FLAG,
+  type ServeOptions,
+  type WorkerOptions,
+} from '../../lib/server/worker/messages.ts';
+import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
+import type { ServiceThreadNetwork } from '../../lib/transport/network.ts';
 import { openServiceNetwork } from '../../lib/transport/open-network.ts';
-import { Closers } from '../../lib/util/cleanup-stack.ts';
+import { CleanupStack } from '../../lib/util/cleanup-stack.ts';
 import { version } from '../../lib/util/version.ts';
 import { ServiceHost } from './service-host.ts';
 
 const port = parentPort as MessagePort;
-const order = workerData as ServiceOrder;
-const opened = new Closers();
-let network: ServiceSide | null = null;
-let isOver = false;
+const workerOptions = workerData as WorkerOptions;
+const cleanup = new CleanupStack();
+let network: ServiceThreadNetwork | null = null;
+let isClosing = false;
 
 const service = new ServiceHost(port, realClock, () => void close(), {
   open: async () => {
-    const { config, dbPath, logLast, machine } = order;
-    const openMachine = machine ? await importMachine(machine) : openKeyValues(config);
-    return service.opened(opened.add(await openMachine(dbPath, logLast, service.logger)));
+    const { config, dbPath, logLast, stateMachineUrl } = workerOptions;
+    const openStateMachine = stateMachineUrl
+      ? await importStateMachine(stateMachineUrl)
+      : createDatabaseOpener(config);
+    return service.attach(cleanup.add(await openStateMachine(dbPath, logLast, service.logger)));
   },
   serve,
   setPeers: (peers) => network?.setPeers(peers),
-  setKeys: (keyring) => network?.setKeys(keyring),
+  setKeyring: (keyring) => network?.setKeyring(keyring),
 });
-// our own bugs, and what RxJS reports a tick later
+// This catches bugs, including the unhandled errors that RxJS rethrows asynchronously.
 process.on('uncaughtException', (reason) => {
-  if (!isOver) service.fail(reason);
+  if (!isClosing) service.fail(reason);
 });
 
-async function serve(serving: Serving): Promise<void> {
-  const { config, identity } = order;
-  const { listens, page, access: shared } = serving;
-  const limits = limitsOf(config);
-  const self = { id: identity.node, ...listens };
-  const access = shared ? { ...shared, counts: new AccessCounts(shared.counts) } : undefined;
-  const counts = serving.counts ? new ServiceCounts(serving.counts) : undefined;
-  if (counts) opened.add({ close: counts.loops.service.watch() });
-  opened.add({ close: restIfProcessEnds });
-  network = opened.add(await openServiceNetwork({ self, limits, logger: service.logger, access }));
-  const near = {
+async function serve(options: ServeOptions): Promise<void> {
+  const { config, identity } = workerOptions;
+  const { endpoints, page, access: sharedAccess } = options;
+  const limits = computeLimits(config);
+  const self = { id: identity.node, ...endpoints };
+  const access = sharedAccess
+    ? { ...sharedAccess, counts: new AuthMetrics(sharedAccess.counts) }
+    : undefined;
+  const serviceMetrics = options.serviceMetrics
+    ? new ServiceMetrics(options.serviceMetrics)
+    : undefined;
+  if (serviceMetrics) cleanup.add({ close: serviceMetrics.loops.service.monitor() });
+  cleanup.add({ close: parkIfProcessIsExiting });
+  network = cleanup.add(await openServiceNetwork({ self, limits, logger: service.logger, access }));
+  const local = {
     clock: realClock,
     network,
     identity,
     limits,
-    counts,
-    accessCounts: access?.counts,
+    serviceMetrics,
+    accessMetrics: access?.counts,
     page,
     version: version(),
-    firstToken: randomInt(1, 2 ** 47),
+    firstInternalId: randomInt(1, 2 ** 47),
   };
-  // each thread counts from a beginning of its own
-  service.run(near, serving.startedAt - performance.timeOrigin);
+  // Convert the start time to this thread's time origin.
+  service.run(local, options.startedAt - performance.timeOrigin);
 }
 
 async function close(): Promise<void> {
-  // it may be asked for again while it is under way, and has not let go of all sockets yet
-  if (isOver) return;
-  isOver = true;
+  // A second call must not set `safeToTerminate` while the first is still closing sockets.
+  if (isClosing) return;
+  isClosing = true;
   try {
-    await opened.close();
+    await cleanup.close();
   } finally {
-    tellReady();
+    signalSafeToTerminate();
     port.close();
   }
 }
 
-/** Without sockets, and before the database is closed: in a process that ends nothing more is begun. */
-function restIfProcessEnds(): void {
-  const end = new Int32Array(order.end);
-  if (Atomics.load(end, END.now) === 0) return;
-  tellReady();
-  Atomics.wait(end, END.now, 1);
+/**
+ * Blocks the thread permanently if the process is exiting. It runs after the sockets are closed and
+ * before the database is, so that no LMDB call is in progress when the thread is terminated.
+ */
+function parkIfProcessIsExiting(): void {
+  const flags = new Int32Array(workerOptions.exitFlags);
+  if (Atomics.load(flags, EXIT_FLAG.processExiting) === 0) return;
+  signalSafeToTerminate();
+  Atomics.wait(flags, EXIT_FLAG.processExiting, 1);
 }
 
-function tellReady(): void {
-  const end = new Int32Array(order.end);
-  Atomics.store(end, END.ready, 1);
-  Atomics.notify(end, END.ready);
+function signalSafeToTerminate(): void {
+  const flags = new Int32Array(workerOptions.exitFlags);
+  Atomics.store(flags, EXIT_FLAG.safeToTerminate, 1);
+  Atomics.notify(flags, EXIT_FLAG.safeToTerminate);
 }

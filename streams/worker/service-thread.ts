@@ -1,40 +1,45 @@
 import { Worker } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
-import { END, type ServiceOrder } from '../../lib/server/worker/messages.ts';
-import { FAREWELL_MS } from '../../lib/transport/sockets.ts';
+import { EXIT_FLAG, type WorkerOptions } from '../../lib/server/worker/messages.ts';
+import { LINGER_MS } from '../../lib/transport/sockets.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import { ServiceProxy } from './service-proxy.ts';
 
-/** So long a process that ends waits for the thread to close its sockets: clients may be reading the last replies. */
-const LAST_MS = FAREWELL_MS + 500;
+/**
+ * An exiting process waits this long for the thread to close its sockets, since clients may still
+ * be reading their last replies.
+ */
+const EXIT_TIMEOUT_MS = LINGER_MS + 500;
 
-/** Starts the thread that serves clients and applies entries. Closing its state machine ends it. */
-export async function openServiceThread(order: Omit<ServiceOrder, 'end'>, logger: Logger) {
-  const end = new SharedArrayBuffer(8);
-  // compiled, it lies beside this file
-  const program = new URL('./service-main.js', import.meta.url).href;
-  // As a text, because a file is refused under --input-type. The flags of Node hold for all threads:
-  // those that are passed on by name are refused if they are of the process.
-  const worker = new Worker(`import(${JSON.stringify(program)})`, {
+/** Starts the service thread and opens its state machine. Closing the returned proxy ends it. */
+export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'>, logger: Logger) {
+  const exitFlags = new SharedArrayBuffer(8);
+  // The compiled entry point is next to this file.
+  const entryPoint = new URL('./service-main.js', import.meta.url).href;
+  // The worker evaluates a string because Node.js cannot start a worker from a file if the process
+  // has --input-type. Overriding
+  // `execArgv` to drop that flag does not work: a worker can inherit process-wide flags, but
+  // rejects them if they are passed explicitly.
+  const worker = new Worker(`import(${JSON.stringify(entryPoint)})`, {
     eval: true,
-    workerData: { ...order, end } satisfies ServiceOrder,
+    workerData: { ...options, exitFlags } satisfies WorkerOptions,
   });
-  const ended = new Promise<void>((resolve) => worker.on('exit', () => resolve()));
-  const service = new ServiceProxy(worker, realClock, logger, ended);
+  const exited = new Promise<void>((resolve) => worker.on('exit', () => resolve()));
+  const service = new ServiceProxy(worker, realClock, logger, exited);
   const onExit = (): void => {
-    const shared = new Int32Array(end);
-    Atomics.store(shared, END.now, 1);
+    const flags = new Int32Array(exitFlags);
+    Atomics.store(flags, EXIT_FLAG.processExiting, 1);
     void service.close();
-    Atomics.wait(shared, END.ready, 0, LAST_MS);
+    Atomics.wait(flags, EXIT_FLAG.safeToTerminate, 0, EXIT_TIMEOUT_MS);
   };
   process.on('exit', onExit);
   worker.on('error', (reason) => service.fail(reason));
   worker.on('exit', () => {
     process.off('exit', onExit);
-    service.fail(new Error('the thread that serves clients has ended'));
+    service.fail(new Error('the service thread has exited'));
   });
   try {
-    service.begin(await service.line.ask('open'));
+    service.onOpened(await service.channel.call('open'));
   } catch (reason) {
     await service.close();
     throw reason;

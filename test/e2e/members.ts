@@ -1,64 +1,72 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Client, type Members, RaftmqError } from '../../lib/client/client.ts';
-import { untilDone } from './cluster.ts';
+import { type Client, type MembersResult, RaftmqError } from '../../lib/client/client.ts';
+import { retryUntilDone } from './cluster.ts';
 
-/** Only a hang exceeds it. */
-const BOUND_MS = 40_000;
-const LOOK_EVERY_MS = 20;
+/** A timeout that only a hang exceeds. */
+const TIMEOUT_MS = 40_000;
+const POLL_INTERVAL_MS = 20;
 
 /**
- * Asks again and again until the answer is as it is to be; none counts as one that is not.
+ * Repeats a request until its reply satisfies `predicate`. Failed requests are retried.
  *
- * @param what completes the sentence "it never …".
+ * @param description Completes the error message "timed out waiting for …".
  */
 export async function until<T>(
-  what: string,
-  ask: () => Promise<T>,
-  isSo: (answer: T) => boolean,
+  description: string,
+  request: () => Promise<T>,
+  predicate: (reply: T) => boolean,
 ): Promise<T> {
-  const boundMs = performance.now() + BOUND_MS;
+  const deadlineMs = performance.now() + TIMEOUT_MS;
   for (;;) {
-    const answer = await orNull(ask());
-    if (answer !== null && isSo(answer)) return answer;
-    if (performance.now() > boundMs) throw new Error(`it never ${what}: ${JSON.stringify(answer)}`);
-    await pause(LOOK_EVERY_MS);
+    const reply = await orNull(request());
+    if (reply !== null && predicate(reply)) return reply;
+    if (performance.now() > deadlineMs)
+      throw new Error(`timed out waiting for ${description}; last reply: ${JSON.stringify(reply)}`);
+    await pause(POLL_INTERVAL_MS);
   }
 }
 
-/** Null in place of an error that a cluster answers with, or does not answer. */
-export async function orNull<T>(asked: Promise<T>): Promise<T | null> {
+/** Resolves to null instead of rejecting with a `RaftmqError`. */
+export async function orNull<T>(request: Promise<T>): Promise<T | null> {
   try {
-    return await asked;
+    return await request;
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     return null;
   }
 }
 
-function untilMembers(client: Client, what: string, isSo: (members: Members) => boolean) {
-  return until(what, () => client.members({ timeoutMs: 2000 }), isSo);
+function untilMembers(
+  client: Client,
+  description: string,
+  predicate: (members: MembersResult) => boolean,
+) {
+  return until(description, () => client.members({ timeoutMs: 2000 }), predicate);
 }
 
-/** Resolves once exactly these vote, nobody learns, and no change is under way. */
-export function untilVoters(client: Client, ids: readonly number[]): Promise<Members> {
+/**
+ * Waits until the committed configuration has exactly these voters and no learners, and is not
+ * joint.
+ */
+export function untilVoters(client: Client, ids: readonly number[]): Promise<MembersResult> {
   const wanted = [...ids].sort().join();
-  return untilMembers(client, `had the voters ${wanted}`, ({ members, joint, committed }) => {
+  return untilMembers(client, `voters ${wanted}`, ({ members, joint, committed }) => {
     const voters = members.filter(({ role }) => role === 'voter').map(({ id }) => id);
     const isSame = voters.sort().join() === wanted && voters.length === members.length;
     return isSame && !joint && committed;
   });
 }
 
-/** Resolves once the leader has written down which process the member is. */
+/** Waits until the leader has recorded the member's incarnation. */
 export async function untilPinned(client: Client, id: number): Promise<void> {
-  await untilMembers(client, `knew the process of node ${id}`, ({ members }) =>
+  await untilMembers(client, `the incarnation of node ${id}`, ({ members }) =>
     members.some((member) => member.id === id && member.incarnation !== null),
   );
 }
 
-/** Makes a change until it is made. Asking twice for the same members does no harm. */
+/** Retries a membership change until it succeeds. Membership changes are idempotent. */
 export async function untilChanged(change: () => Promise<unknown>): Promise<void> {
-  await untilDone(() =>
+  await retryUntilDone(() =>
     change().catch((reason) => {
       if (!(reason instanceof RaftmqError) || reason.code !== 'NOT_A_MEMBER') throw reason;
     }),

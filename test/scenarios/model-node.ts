@@ -1,191 +1,226 @@
-import { checkStep, factsOf } from '../../lib/diagnostics/invariants.ts';
+import { checkStep, summarizeState } from '../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../lib/raft/input.ts';
 import { isMember } from '../../lib/raft/membership/quorum.ts';
 import type { Envelope } from '../../lib/raft/message.ts';
-import type { Outcome, Release, Write } from '../../lib/raft/output.ts';
-import type { Settings } from '../../lib/raft/settings.ts';
-import { begin } from '../../lib/raft/state/init.ts';
+import type { ApplyBatch, LogWrite, Output } from '../../lib/raft/output.ts';
+import type { RaftSettings } from '../../lib/raft/settings.ts';
+import { createState } from '../../lib/raft/state/init.ts';
 import type { RaftState } from '../../lib/raft/state/state.ts';
-import type { View } from '../../lib/raft/state/status.ts';
+import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import { step } from '../../lib/raft/step.ts';
 import type { Configuration, Index, Millis, NodeId, Term } from '../../lib/raft/types.ts';
-import type { History } from '../../lib/sim/checkers/hashed-log.ts';
-import type { Oath, Oracle, Promised, Watched } from '../../lib/sim/checkers/safety.ts';
+import type { HashedLog } from '../../lib/sim/checkers/hashed-log.ts';
+import type {
+  DurableState,
+  ObservedNode,
+  Oracle,
+  OutgoingMessage,
+} from '../../lib/sim/checkers/safety.ts';
 import { assert } from '../../lib/util/assert.ts';
-import { configurationsOf, imageOf } from '../unit/raft/builders.ts';
+import { createLogState, findConfigurations } from '../unit/raft/builders.ts';
 
-export type Setup = {
+export type ModelNodeSetup = {
   readonly id: NodeId;
   readonly configuration: Configuration;
-  readonly settings: Settings;
-  readonly disk: Promised;
+  readonly settings: RaftSettings;
+  readonly disk: DurableState;
 };
 
-/** What is written to the disk together, and the mail that may leave then. */
-type Job = { readonly write: Write | null; readonly oaths: readonly Oath[] };
+/** A disk write and the messages that can be sent once it is durable. */
+type Job = { readonly write: LogWrite | null; readonly deferred: readonly OutgoingMessage[] };
 
-/** The core of one server with a disk and a client's desk, under the eyes of an oracle. */
-export class ModelServer implements Watched {
+/**
+ * The Raft core with a model of its runtime: a disk and pending client requests. An oracle checks
+ * every turn.
+ */
+export class ModelNode implements ObservedNode {
   readonly id: NodeId;
-  disk: Promised;
-  /** What its own clock shows. */
+  disk: DurableState;
+  /** The node's own clock. */
   now: Millis = 0;
   isUp = true;
-  readonly #setup: Setup;
+  readonly #setup: ModelNodeSetup;
   readonly #oracle: Oracle;
-  log: History;
+  log: HashedLog;
   state: RaftState;
-  /** When it has to have a turn, by its own clock. */
+  /** The node's next deadline, on its own clock. */
   wakeAt: Millis;
   applied: Index = 0;
-  /** What the disk has still to do, strictly in this order. */
+  /** The pending disk jobs, which complete strictly in order. */
   #jobs: Job[] = [];
-  /** Proposals that became entries, by index, until that index is applied. */
-  readonly #pending = new Map<Index, { readonly token: number; readonly term: Term }>();
-  /** Tokens that the core has been given and has not answered yet, with what a read must see. */
-  readonly #open = new Map<number, { readonly floor: Index }>();
-  /** Tokens whose commands have taken effect, as far as clients of this server were told. */
+  /** The accepted proposals that have not been applied yet, by log index. */
+  readonly #unappliedProposals = new Map<
+    Index,
+    { readonly requestId: number; readonly term: Term }
+  >();
+  /** The requests that have no result yet, each with the lowest index that a read may return. */
+  readonly #openRequests = new Map<number, { readonly minReadIndex: Index }>();
+  /** The IDs of the commands that this node has acknowledged to clients. */
   readonly done: number[] = [];
 
-  constructor(setup: Setup, oracle: Oracle) {
+  constructor(setup: ModelNodeSetup, oracle: Oracle) {
     this.id = setup.id;
     this.disk = setup.disk;
     this.log = setup.disk.log;
     this.#setup = setup;
     this.#oracle = oracle;
-    this.state = this.#begin();
+    this.state = this.#boot();
     this.wakeAt = this.state.electionDeadline;
   }
 
-  get view(): View {
-    return this.state.view;
+  get status(): RaftStatus {
+    return this.state.status;
   }
 
-  /** How much its disk has still to do. */
+  /** The number of pending disk jobs. */
   get jobs(): number {
     return this.#jobs.length;
   }
 
-  #begin(): RaftState {
+  #boot(): RaftState {
     const { id, settings, configuration } = this.#setup;
     const { hard, log } = this.disk;
     this.log = log.upTo(log.last);
     this.applied = 0;
-    this.#pending.clear();
-    this.#open.clear();
+    this.#unappliedProposals.clear();
+    this.#openRequests.clear();
     const { entries } = this.log;
-    return begin({
+    return createState({
       id,
-      configurations: [{ index: 0, configuration }, ...configurationsOf(entries)],
-      hasTakenPart: isMember(configuration, id),
+      configurations: [{ index: 0, configuration }, ...findConfigurations(entries)],
+      wasMember: isMember(configuration, id),
       settings,
       seed: id,
       hard,
-      log: imageOf(entries),
+      log: createLogState(entries),
       applied: 0,
       now: this.now,
     });
   }
 
-  /** One turn. Everything is carried out but the mail: `outcome.free` may go, oaths wait. */
-  take(turn: Turn): Outcome {
+  /**
+   * Runs one turn and handles its output. The caller sends `messages`; `messagesAfterSync` wait for
+   * `sync`.
+   */
+  runTurn(turn: Turn): Output {
     for (const input of turn.inputs) {
-      if (input.kind === 'TransferAsked' || input.kind === 'Reconfigured') this.#opens(input.token);
-      if (input.kind === 'Asked') for (const token of input.tokens) this.#opens(token);
-      if (input.kind === 'Proposed') for (const { token } of input.proposals) this.#opens(token);
+      if (input.kind === 'TransferRequested' || input.kind === 'ReconfigureRequested')
+        this.#openRequest(input.requestId);
+      if (input.kind === 'ReadIndexRequested')
+        for (const requestId of input.requestIds) this.#openRequest(requestId);
+      if (input.kind === 'Proposed')
+        for (const { requestId } of input.proposals) this.#openRequest(requestId);
     }
-    const before = factsOf(this.state);
-    const outcome = step(this.state, turn);
-    this.state = outcome.state;
-    this.wakeAt = outcome.wakeAt;
-    const { write, release, free, sworn } = outcome;
+    const before = summarizeState(this.state);
+    const output = step(this.state, turn);
+    this.state = output.state;
+    this.wakeAt = output.wakeAt;
+    const { write, applyBatch, messages, messagesAfterSync } = output;
     this.log.put(write?.entries ?? []);
-    checkStep(before, outcome);
-    this.#oracle.judge(this, before, outcome);
-    for (const envelope of free) this.#oracle.leaves(this, this.#swear(envelope));
-    const oaths = sworn.map((envelope) => this.#swear(envelope));
-    if (write || oaths.length > 0) this.#jobs.push({ write, oaths });
-    this.#answer(outcome);
-    if (release) this.#apply(release);
-    return outcome;
+    checkStep(before, output);
+    this.#oracle.checkTurn(this, before, output);
+    for (const envelope of messages) this.#oracle.checkSend(this, this.#withAckedHash(envelope));
+    const deferred = messagesAfterSync.map((envelope) => this.#withAckedHash(envelope));
+    if (write || deferred.length > 0) this.#jobs.push({ write, deferred });
+    this.#checkResults(output);
+    if (applyBatch) this.#apply(applyBatch);
+    return output;
   }
 
-  /** One sync covers the first `count` jobs. @returns news for the core, and mail that may leave. */
+  /**
+   * Completes the first `count` disk jobs. Returns their acknowledgements for the core and the
+   * messages that can now be sent.
+   */
   sync(count = this.jobs): {
-    readonly receipts: readonly Input<'Stored'>[];
-    readonly oaths: readonly Oath[];
+    readonly acks: readonly Input<'LogPersisted'>[];
+    readonly deferred: readonly OutgoingMessage[];
   } {
-    const done = this.#jobs.splice(0, count);
-    for (const { write } of done) this.#write(write);
-    const oaths = done.flatMap((job) => job.oaths);
-    for (const oath of oaths) this.#oracle.leaves(this, oath);
-    return { receipts: done.flatMap(({ write }) => (write ? [write.receipt] : [])), oaths };
+    const completedJobs = this.#jobs.splice(0, count);
+    for (const { write } of completedJobs) this.#write(write);
+    const deferred = completedJobs.flatMap((job) => job.deferred);
+    for (const outgoing of deferred) this.#oracle.checkSend(this, outgoing);
+    return {
+      acks: completedJobs.flatMap(({ write }) => (write ? [write.onPersisted] : [])),
+      deferred,
+    };
   }
 
-  #write(write: Write | null): void {
+  #write(write: LogWrite | null): void {
     if (write?.hard) this.disk = { ...this.disk, hard: write.hard };
     this.disk.log.put(write?.entries ?? []);
   }
 
-  /** Everything is lost but the first `survivors` jobs of its disk, which nobody ever hears of. */
-  crash(survivors: number): void {
-    for (const { write } of this.#jobs.splice(0).slice(0, survivors)) this.#write(write);
+  /**
+   * Crashes the node. The first `durableJobs` pending jobs reach the disk without being
+   * acknowledged.
+   */
+  crash(durableJobs: number): void {
+    for (const { write } of this.#jobs.splice(0).slice(0, durableJobs)) this.#write(write);
     this.isUp = false;
   }
 
   restart(): void {
     if (this.isUp) throw new Error(`n${this.id} is not down`);
     this.isUp = true;
-    this.state = this.#begin();
+    this.state = this.#boot();
     this.wakeAt = this.state.electionDeadline;
   }
 
-  /** An acknowledgement is of the log as it is now; one of a term that is over proves nothing. */
-  #swear(envelope: Envelope): Oath {
+  /**
+   * Attaches the hash of the acknowledged log prefix, so that the oracle can compare it with the
+   * disk when the message is sent. Acknowledgements from an earlier term get no hash.
+   */
+  #withAckedHash(envelope: Envelope): OutgoingMessage {
     const { message: m } = envelope;
     const isAcknowledgement = m.kind === 'AppendEntriesReply' && m.result === 'matched';
-    const isCurrent = m.term === this.view.term;
-    return { envelope, proof: isAcknowledgement && isCurrent ? this.log.hashAt(m.index) : null };
+    const isCurrent = m.term === this.status.term;
+    return {
+      envelope,
+      ackedHash: isAcknowledgement && isCurrent ? this.log.hashAt(m.index) : null,
+    };
   }
 
-  #answer({ accepted, refused, readable, reconfigured, transferred }: Outcome): void {
-    for (const { tokens, first, term } of accepted) {
-      tokens.forEach((token, i) => {
-        this.#closes(token);
-        this.#pending.set(first + i, { token, term });
+  #checkResults({ accepted, rejected, readable, reconfigured, transferred }: Output): void {
+    for (const { requestIds, first, term } of accepted) {
+      requestIds.forEach((requestId, i) => {
+        this.#closeRequest(requestId);
+        this.#unappliedProposals.set(first + i, { requestId, term });
       });
     }
-    for (const { tokens } of [...refused, ...transferred])
-      for (const one of tokens) this.#closes(one);
-    for (const { token } of reconfigured) this.#closes(token);
-    for (const { tokens, index } of readable) {
-      for (const token of tokens) {
-        const floor = this.#closes(token);
+    for (const { requestIds } of [...rejected, ...transferred])
+      for (const requestId of requestIds) this.#closeRequest(requestId);
+    for (const { requestId } of reconfigured) this.#closeRequest(requestId);
+    for (const { requestIds, index } of readable) {
+      for (const requestId of requestIds) {
+        const minReadIndex = this.#closeRequest(requestId);
         assert(
-          index >= floor,
-          `n${this.id} serves a read at ${index}; ${floor} was committed before`,
+          index >= minReadIndex,
+          `n${this.id} serves a read at index ${index}, but ${minReadIndex} was already committed`,
         );
       }
     }
   }
 
-  #opens(token: number): void {
-    this.#open.set(token, { floor: this.#oracle.committed });
+  #openRequest(requestId: number): void {
+    this.#openRequests.set(requestId, { minReadIndex: this.#oracle.committed });
   }
 
-  #closes(token: number): Index {
-    const opened = this.#open.get(token);
-    assert(opened !== undefined, `n${this.id} answers token ${token} twice, or unasked`);
-    this.#open.delete(token);
-    return opened.floor;
+  #closeRequest(requestId: number): Index {
+    const request = this.#openRequests.get(requestId);
+    assert(
+      request !== undefined,
+      `n${this.id} returned a duplicate or unexpected result for request ${requestId}`,
+    );
+    this.#openRequests.delete(requestId);
+    return request.minReadIndex;
   }
 
-  #apply({ upTo }: Release): void {
+  #apply({ upTo }: ApplyBatch): void {
     for (let index = this.applied + 1; index <= upTo; index += 1) {
-      this.#oracle.applies(this, index);
-      const pending = this.#pending.get(index);
-      this.#pending.delete(index);
-      if (pending?.term === this.log.termAt(index)) this.done.push(pending.token);
+      this.#oracle.checkApply(this, index);
+      const pending = this.#unappliedProposals.get(index);
+      this.#unappliedProposals.delete(index);
+      if (pending?.term === this.log.termAt(index)) this.done.push(pending.requestId);
     }
     this.applied = upTo;
   }

@@ -1,242 +1,256 @@
 import type { Input } from '../../lib/raft/input.ts';
-import type { Change } from '../../lib/raft/membership/change.ts';
+import type { MembershipChange } from '../../lib/raft/membership/change.ts';
 import { votersOnly } from '../../lib/raft/membership/quorum.ts';
 import type { Envelope } from '../../lib/raft/message.ts';
-import type { Settings } from '../../lib/raft/settings.ts';
+import type { RaftSettings } from '../../lib/raft/settings.ts';
 import type { NodeId } from '../../lib/raft/types.ts';
-import { History } from '../../lib/sim/checkers/hashed-log.ts';
+import { HashedLog } from '../../lib/sim/checkers/hashed-log.ts';
 import { Oracle } from '../../lib/sim/checkers/safety.ts';
 import { entries, SETTINGS } from '../unit/raft/builders.ts';
 import { add } from '../unit/raft/membership-fixture.ts';
 import { proposed } from '../unit/raft/test-node.ts';
-import { Actors, elect, run, settle } from './commands.ts';
-import { tellMail, tellServer } from './format.ts';
-import { ModelServer } from './model-node.ts';
+import { elect, run, ScenarioCluster, settle } from './commands.ts';
+import { formatEnvelope, formatNode } from './format.ts';
+import { ModelNode } from './model-node.ts';
 import {
-  type Command,
-  type Line,
-  type Link,
-  linkIn,
+  createFilter,
   linksBetween,
-  meantBy,
   parse,
-  serverIn,
-  tokensIn,
+  parseLink,
+  parseNodeId,
+  parseRequestIds,
+  type ScriptCommand,
+  type ScriptLine,
+  type ScriptLink,
 } from './script.ts';
 
 /**
- * Servers, their disks and the post between them, all waiting to be told what happens next. Nothing
- * happens that is not commanded: mail stays in the post until it is delivered, disks sync when told, and
- * the clock of each server stands still but for `wait` and `wake`. All invariants of servers and cluster
- * are checked in every turn.
+ * Runs scenario scripts, in the style of etcd's data-driven interaction tests. Nothing happens
+ * without a command: messages stay queued until they are delivered, disks sync only on request, and
+ * clocks do not advance. Every turn checks all node and cluster invariants.
  *
  *     cluster 3 n1=1,1,2 n1.term=3 n1.vote=n2 inflightMessagesMax=1
- *                            servers n1 to n3, with logs (as terms), terms, votes and settings
- *     cluster 3 spares=2     n4 and n5 are there as well, and do not take part
+ *                            create n1 to n3 with these logs (as terms), terms, votes and settings
+ *     cluster 3 spares=2     also create n4 and n5, which are not members
  *
- *     wake n1                the clock of n1 goes on to the deadline it waits for, and it has a turn
- *     propose n1 7 8..10     clients propose the commands 7 to 10 to n1
- *     read n1 9              a client asks n1 for the linearizable read 9
- *     transfer n1 n2 8       client 8 wants n1 to hand over to n2
+ *     timeout n1             advance the clock of n1 to its next deadline and run a turn
+ *     propose n1 7 8..10     propose commands with request IDs 7 to 10
+ *     read n1 9              request a linearizable read with request ID 9
+ *     transfer n1 n2 8       request a leadership transfer to n2 with request ID 8
  *     change n1 7 voter:n4 remove:n2
- *                            an operator asks n1 for this change of who takes part, as 7; also
- *                            learner:n4, promote:n4, demote:n2
- *     sync n1 [jobs]         the disk of n1 has done all its jobs, or so many
- *     crash n1 [jobs]        n1 ends, and what was not synced is lost, but for so many jobs
- *     restart n1             n1 begins with what its disk holds
+ *                            request a membership change with request ID 7; the other changes
+ *                            are learner:n4, promote:n4 and demote:n2
+ *     sync n1 [jobs]         complete all pending disk jobs, or this many
+ *     crash n1 [jobs]        crash n1, losing all pending disk jobs except this many
+ *     restart n1             restart n1 from its disk
  *
- *     deliver n1->n2 [Kind]  one turn of n2 with all such mail; `deliver n2`: from everybody
- *     repeat n1->n2 [Kind]   such mail is delivered, and will be once more
- *     drop n1->n2 [Kind]     such mail is lost; `drop n2`: from everybody
- *     lose n1                all mail to and from n1 is lost
- *     hold n1->n2 [Kind]     such mail is held up until `release`
- *     cut n1->n2 n3-n4 n5    what is sent from n1 to n2, between n3 and n4, or to and from n5 is lost
- *     heal [n1->n2 n3-n4]    until this; without links all are mended
+ *     deliver n1->n2 [Kind]  deliver the matching messages in one turn; `n2` matches any sender
+ *     repeat n1->n2 [Kind]   deliver the matching messages and keep a copy queued
+ *     drop n1->n2 [Kind]     drop the matching messages
+ *     dropAll n1             drop all queued messages to and from n1
+ *     hold n1->n2 [Kind]     hold the matching messages back until `release`
+ *     cut n1->n2 n3-n4 n5    cut one direction, both directions, or all links of a node
+ *     heal [n1->n2 n3-n4]    restore these links, or all links
  *
- *     wait 300 [n2 n3]       clocks go on by 300 ms, and nobody has a turn
- *     run 300 [n2 n3]        these live for 300 ms, as if mail and disks took no time; prints who leads
- *     elect n1 n2 n3         n1 times out and wins with the votes of n2 and n3 alone; its first
- *                            messages as a leader are in the post, its own entry is not stored yet
- *     settle [n1 n2]         mail among these is delivered and their disks sync until all is quiet
- *     exchange [n1 n2]       the same, but prints the mail and not how things stand afterwards
- *     show [n1 n2]           how things stand
+ *     wait 300 [n2 n3]       advance clocks by 300 ms without running turns
+ *     run 300 [n2 n3]        run for 300 ms with instant messages and disks; print leader changes
+ *     elect n1 n2 n3         elect n1 with the votes of n2 and n3; its first messages are queued,
+ *                            and its no-op entry is not durable yet
+ *     settle [n1 n2]         deliver messages and sync disks until idle, then print the nodes
+ *     exchange [n1 n2]       like `settle`, but print the messages instead
+ *     show [n1 n2]           print the nodes
  *
- * A line may have several commands, with a `;` between them. After `quietly` they print nothing.
+ * Separate commands on one line with `;`. A line that starts with `quietly` prints nothing.
  */
-export class Stage {
-  readonly actors = new Actors();
+export class ScenarioRunner {
+  readonly cluster = new ScenarioCluster();
   #oracle: Oracle | null = null;
 
-  /** Plays a script, and gives it back with what really happened after each `----`. */
-  tell(script: string): string {
-    const told = parse(script).map(({ written, lines }) => {
-      const happened = lines.flatMap((line) => this.#perform(line));
-      return [...written, ...(happened.length > 0 ? ['----', ...happened] : [])].join('\n');
+  /** Runs a script and returns it with the actual output of each block after a `----` line. */
+  transcribe(script: string): string {
+    const printed = parse(script).map(({ source, lines }) => {
+      const results = lines.flatMap((line) => this.#runLine(line));
+      return [...source, ...(results.length > 0 ? ['----', ...results] : [])].join('\n');
     });
-    return `${told.join('\n\n')}\n`;
+    return `${printed.join('\n\n')}\n`;
   }
 
-  /** Does all that a script says. */
-  play(script: string): void {
-    for (const { lines } of parse(script)) for (const line of lines) this.#perform(line);
+  /** Runs a script and discards its output. */
+  run(script: string): void {
+    for (const { lines } of parse(script)) for (const line of lines) this.#runLine(line);
   }
 
-  /** @throws {InvariantViolation} if one of these lacks anything that was ever committed. */
-  checkMemory(ids: readonly NodeId[]): void {
-    for (const id of ids) this.#oracle?.remembers(this.actors.server(id));
+  /** @throws {InvariantViolation} If one of these nodes lacks a committed entry. */
+  checkCommittedEntries(ids: readonly NodeId[]): void {
+    for (const id of ids) this.#oracle?.checkHasCommitted(this.cluster.node(id));
   }
 
-  /** Who leads, as far as it believes itself. */
+  /** The running nodes that consider themselves the leader. */
   get leaders(): readonly NodeId[] {
-    const { actors } = this;
-    const isLeader = (id: NodeId): boolean => actors.server(id).view.role === 'leader';
-    return actors.ids.filter((id) => actors.isUp(id) && isLeader(id));
+    const { cluster } = this;
+    const isLeader = (id: NodeId): boolean => cluster.node(id).status.role === 'leader';
+    return cluster.ids.filter((id) => cluster.isUp(id) && isLeader(id));
   }
 
-  #perform({ isQuiet, commands }: Line): readonly string[] {
-    const told = commands.flatMap((command) => {
-      const { news } = this.actors;
-      const past = news.length;
-      const does = DO[command.verb];
-      if (!does) throw new Error(`no such command: ${command.verb}`);
-      const shown = does(this, command);
-      return Array.isArray(shown) ? shown : news.slice(past);
+  #runLine({ isQuiet, commands }: ScriptLine): readonly string[] {
+    const printed = commands.flatMap((command) => {
+      const { events } = this.cluster;
+      const start = events.length;
+      const handler = COMMANDS[command.verb];
+      if (!handler) throw new Error(`unknown command: ${command.verb}`);
+      const output = handler(this, command);
+      return Array.isArray(output) ? output : events.slice(start);
     });
-    return isQuiet ? [] : told;
+    return isQuiet ? [] : printed;
   }
 
-  /** Sets up the servers. */
-  found(size: number, options: ReadonlyMap<string, string>): void {
+  /** Creates the nodes of the cluster. */
+  bootstrap(size: number, options: ReadonlyMap<string, string>): void {
     const voters = Array.from({ length: size }, (_, i) => i + 1);
     const spares = Number(options.get('spares') ?? 0);
     const configuration = votersOnly(voters);
-    const oracle = new Oracle(this.actors.all, new Set(), configuration);
+    const oracle = new Oracle(this.cluster.nodes, new Set(), configuration);
     this.#oracle = oracle;
-    const settings = { ...SETTINGS, ...settingsOf(options) };
+    const settings = { ...SETTINGS, ...parseSettings(options) };
     for (let id = 1; id <= size + spares; id += 1) {
       const log = entries(options.get(`n${id}`) ?? '');
       const term = Number(options.get(`n${id}.term`) ?? log.at(-1)?.term ?? 0);
       const vote = options.get(`n${id}.vote`);
-      const hard = { term, vote: vote ? serverIn(vote) : null };
-      const known = id <= size ? configuration : votersOnly([]);
-      const disk = { hard, log: new History(configuration, log) };
-      const setup = { id, configuration: known, settings, disk };
-      this.actors.all.set(id, new ModelServer(setup, oracle));
+      const hard = { term, vote: vote ? parseNodeId(vote) : null };
+      const nodeConfiguration = id <= size ? configuration : votersOnly([]);
+      const disk = { hard, log: new HashedLog(configuration, log) };
+      const setup = { id, configuration: nodeConfiguration, settings, disk };
+      this.cluster.nodes.set(id, new ModelNode(setup, oracle));
     }
   }
 
-  /** How the servers stand that are named, or all, and are up. */
-  show(words: readonly string[]): readonly string[] {
-    const { actors } = this;
-    const ids = this.all(words).filter((id) => actors.isUp(id));
+  /** Formats the state of the named nodes, or of all nodes, skipping those that are down. */
+  show(args: readonly string[]): readonly string[] {
+    const { cluster } = this;
+    const ids = this.parseNodes(args).filter((id) => cluster.isUp(id));
     return ids.map((id) => {
-      const { view, log } = actors.server(id);
-      return tellServer(view, (index) => log.termAt(index));
+      const { status, log } = cluster.node(id);
+      return formatNode(status, (index) => log.termAt(index));
     });
   }
 
-  /** The servers that are named; all if none is. */
-  all(words: readonly string[]): readonly NodeId[] {
-    return words.length > 0 ? words.map(serverIn) : this.actors.ids;
+  /** Parses node names. An empty list means all nodes. */
+  parseNodes(args: readonly string[]): readonly NodeId[] {
+    return args.length > 0 ? args.map(parseNodeId) : this.cluster.ids;
   }
 
-  /** `n1->n2` is one link, `n1-n2` are both between them, `n1` are all to and from it. */
-  links(words: readonly string[]): readonly Link[] {
-    return words.flatMap((word) => {
-      if (word.includes('->')) return [linkIn(word)];
-      const [one, other] = word.split('-').map(serverIn) as [NodeId, NodeId?];
-      const others = other === undefined ? this.actors.ids.filter((id) => id !== one) : [other];
-      return linksBetween(one, others);
+  /**
+   * Parses links: `n1->n2` is one direction, `n1-n2` is both, and `n1` is all links of that node.
+   */
+  links(args: readonly string[]): readonly ScriptLink[] {
+    return args.flatMap((arg) => {
+      if (arg.includes('->')) return [parseLink(arg)];
+      const [node, other] = arg.split('-').map(parseNodeId) as [NodeId, NodeId?];
+      const others = other === undefined ? this.cluster.ids.filter((id) => id !== node) : [other];
+      return linksBetween(node, others);
     });
   }
 
-  take(words: readonly string[]): readonly Envelope[] {
-    const taken = this.actors.post.take(meantBy(words));
-    if (taken.length === 0) throw new Error(`no mail ${words.join(' ')}`);
-    return taken;
+  /** Removes and returns the queued messages that match, and throws if there are none. */
+  take(args: readonly string[]): readonly Envelope[] {
+    const matching = this.cluster.queue.take(createFilter(args));
+    if (matching.length === 0) throw new Error(`no queued message matches ${args.join(' ')}`);
+    return matching;
   }
 
-  deliver([link = '']: readonly string[], mail: readonly Envelope[]): void {
-    this.actors.deliver(linkIn(link).to as NodeId, mail);
+  deliver([link = '']: readonly string[], envelopes: readonly Envelope[]): void {
+    this.cluster.deliver(parseLink(link).to as NodeId, envelopes);
   }
 
-  ask([server]: readonly string[], input: Input): void {
-    this.actors.turn(serverIn(server), [input]);
+  submit([node]: readonly string[], input: Input): void {
+    this.cluster.turn(parseNodeId(node), [input]);
   }
 }
 
-/** What a command does; it prints what it returns, or what is new with the servers. */
-type Do = (stage: Stage, command: Command) => unknown;
+/** Runs a command. If it returns lines, they are printed instead of the events that it caused. */
+type CommandHandler = (runner: ScenarioRunner, command: ScriptCommand) => unknown;
 
-const DO: Readonly<Record<string, Do>> = {
-  cluster: (stage, { words, options }) => stage.found(Number(words[0]), options),
+const COMMANDS: Readonly<Record<string, CommandHandler>> = {
+  cluster: (runner, { args, options }) => runner.bootstrap(Number(args[0]), options),
 
-  wake: ({ actors }, { words }) => actors.wake(serverIn(words[0])),
-  propose: (stage, { words }) => stage.ask(words, proposed(tokensIn(words.slice(1)))),
-  read: (stage, { words }) => stage.ask(words, { kind: 'Asked', tokens: tokensIn(words.slice(1)) }),
-  transfer: (stage, { words }) =>
-    stage.ask(words, { kind: 'TransferAsked', token: Number(words[2]), to: serverIn(words[1]) }),
-  change: (stage, { words }) => {
-    const changes = words.slice(2).map(changeIn);
-    stage.ask(words, { kind: 'Reconfigured', token: Number(words[1]), changes });
+  timeout: ({ cluster }, { args }) => cluster.timeout(parseNodeId(args[0])),
+  propose: (runner, { args }) => runner.submit(args, proposed(parseRequestIds(args.slice(1)))),
+  read: (runner, { args }) =>
+    runner.submit(args, { kind: 'ReadIndexRequested', requestIds: parseRequestIds(args.slice(1)) }),
+  transfer: (runner, { args }) =>
+    runner.submit(args, {
+      kind: 'TransferRequested',
+      requestId: Number(args[2]),
+      to: parseNodeId(args[1]),
+    }),
+  change: (runner, { args }) => {
+    const changes = args.slice(2).map(parseChange);
+    runner.submit(args, { kind: 'ReconfigureRequested', requestId: Number(args[1]), changes });
   },
-  sync: ({ actors }, { words: [id, jobs] }) => {
-    const past = actors.news.length;
-    const mail = actors.sync(serverIn(id), jobs === undefined ? undefined : Number(jobs));
-    return [...mail.map((one) => `  now leaves ${tellMail(one)}`), ...actors.news.slice(past)];
+  sync: ({ cluster }, { args: [id, jobs] }) => {
+    const start = cluster.events.length;
+    const envelopes = cluster.sync(parseNodeId(id), jobs === undefined ? undefined : Number(jobs));
+    return [
+      ...envelopes.map((envelope) => `  sends ${formatEnvelope(envelope)}`),
+      ...cluster.events.slice(start),
+    ];
   },
-  crash: ({ actors }, { words: [id, jobs = 0] }) => actors.server(serverIn(id)).crash(Number(jobs)),
-  restart: (stage, { words }) => {
-    stage.actors.all.get(serverIn(words[0]))?.restart();
-    return stage.show(words);
+  crash: ({ cluster }, { args: [id, jobs = 0] }) =>
+    cluster.node(parseNodeId(id)).crash(Number(jobs)),
+  restart: (runner, { args }) => {
+    runner.cluster.nodes.get(parseNodeId(args[0]))?.restart();
+    return runner.show(args);
   },
 
-  deliver: (stage, { words }) => stage.deliver(words, stage.take(words)),
-  repeat: (stage, { words }) => {
-    const mail = stage.take(words);
-    stage.actors.post.putBack(mail);
-    stage.deliver(words, mail);
+  deliver: (runner, { args }) => runner.deliver(args, runner.take(args)),
+  repeat: (runner, { args }) => {
+    const envelopes = runner.take(args);
+    runner.cluster.queue.requeue(envelopes);
+    runner.deliver(args, envelopes);
   },
-  drop: (stage, { words }) => void stage.take(words),
-  lose: ({ actors }, { words }) => {
-    const ids = words.map(serverIn);
-    actors.post.take(({ from, to }) => ids.includes(from) || ids.includes(to));
+  drop: (runner, { args }) => void runner.take(args),
+  dropAll: ({ cluster }, { args }) => {
+    const ids = args.map(parseNodeId);
+    cluster.queue.take(({ from, to }) => ids.includes(from) || ids.includes(to));
   },
-  hold: (stage, { words }) => stage.actors.post.hold(stage.take(words)),
-  release: ({ actors }) => actors.post.release(),
-  cut: (stage, { words }) => stage.actors.post.cut(stage.links(words)),
-  heal: (stage, { words }) => stage.actors.post.heal(stage.links(words)),
+  hold: (runner, { args }) => runner.cluster.queue.hold(runner.take(args)),
+  release: ({ cluster }) => cluster.queue.release(),
+  cut: (runner, { args }) => runner.cluster.queue.cut(runner.links(args)),
+  heal: (runner, { args }) => runner.cluster.queue.heal(runner.links(args)),
 
-  wait: (stage, { words: [ms, ...ids] }) => stage.actors.wait(Number(ms), stage.all(ids)),
-  run: (stage, { words: [ms, ...ids] }) => {
-    const { reigns } = stage.actors;
-    const past = reigns.length;
-    run(stage.actors, Number(ms), stage.all(ids));
-    return reigns.slice(past);
+  wait: (runner, { args: [ms, ...ids] }) => runner.cluster.wait(Number(ms), runner.parseNodes(ids)),
+  run: (runner, { args: [ms, ...ids] }) => {
+    const { leadershipChanges } = runner.cluster;
+    const start = leadershipChanges.length;
+    run(runner.cluster, Number(ms), runner.parseNodes(ids));
+    return leadershipChanges.slice(start);
   },
-  elect: (stage, { words }) => {
-    const [id, ...voters] = words.map(serverIn) as [NodeId, ...NodeId[]];
-    if (!elect(stage.actors, id, voters)) throw new Error(`n${id} was not elected`);
-    return stage.show(words.slice(0, 1));
+  elect: (runner, { args }) => {
+    const [id, ...voters] = args.map(parseNodeId) as [NodeId, ...NodeId[]];
+    if (!elect(runner.cluster, id, voters)) throw new Error(`n${id} was not elected`);
+    return runner.show(args.slice(0, 1));
   },
-  settle: (stage, { words }) => {
-    settle(stage.actors, stage.all(words));
-    return stage.show(words);
+  settle: (runner, { args }) => {
+    settle(runner.cluster, runner.parseNodes(args));
+    return runner.show(args);
   },
-  exchange: (stage, { words }) => settle(stage.actors, stage.all(words)),
-  show: (stage, { words }) => stage.show(words),
+  exchange: (runner, { args }) => settle(runner.cluster, runner.parseNodes(args)),
+  show: (runner, { args }) => runner.show(args),
 };
 
-function settingsOf(options: ReadonlyMap<string, string>): Partial<Settings> {
-  const named = [...options].filter(([name]) => !/^(n\d|spares$)/.test(name));
-  for (const [name] of named) if (!(name in SETTINGS)) throw new Error(`no such setting: ${name}`);
-  return Object.fromEntries(named.map(([name, value]) => [name, Number(value)]));
+function parseSettings(options: ReadonlyMap<string, string>): Partial<RaftSettings> {
+  const settings = [...options].filter(([name]) => !/^(n\d|spares$)/.test(name));
+  for (const [name] of settings)
+    if (!(name in SETTINGS)) throw new Error(`unknown setting: ${name}`);
+  return Object.fromEntries(settings.map(([name, value]) => [name, Number(value)]));
 }
 
-/** `voter:n4` and `learner:n4` add a server, `promote:n4`, `demote:n4` and `remove:n4` are as named. */
-function changeIn(word: string): Change {
-  const [kind, server] = word.split(':');
-  const id = serverIn(server);
+/**
+ * Parses a membership change: `voter:n4`, `learner:n4`, `promote:n4`, `demote:n4` or `remove:n4`.
+ */
+function parseChange(arg: string): MembershipChange {
+  const [kind, node] = arg.split(':');
+  const id = parseNodeId(node);
   switch (kind) {
     case 'voter':
     case 'learner':
@@ -246,6 +260,6 @@ function changeIn(word: string): Change {
     case 'remove':
       return { kind, id };
     default:
-      throw new Error(`no such change: ${word}`);
+      throw new Error(`unknown membership change: ${arg}`);
   }
 }

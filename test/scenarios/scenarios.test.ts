@@ -2,129 +2,144 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import type { NodeId } from '../../lib/raft/types.ts';
-import { Stage } from './runner.ts';
+import { ScenarioRunner } from './runner.ts';
 
-/** The scripts stand beside the source of this file; compiled, it lies under dist/. */
-const FOLDER = join(import.meta.dirname, '../../../test/scenarios');
-/** A story begins with the rules that it is about. */
-const TITLE = /^# ((?:[A-Z]\d\d ?)+: .*(?:\n# .*)*)/;
+/** The scripts are next to the source of this file, which runs from dist/. */
+const SCENARIO_DIRECTORY = join(import.meta.dirname, '../../../test/scenarios');
+/** Each scenario starts with a `# Scenario:` comment, which becomes the title of its test. */
+const TITLE = /^# Scenario: (.*(?:\n# .*)*)/;
 
-/** `ACCEPT=1` writes down what happened; the difference is what there is to review. */
-for (const name of readdirSync(FOLDER).filter((file) => file.endsWith('.txt'))) {
-  const path = join(FOLDER, name);
-  const stories = readFileSync(path, 'utf8').split(/\n(?=# (?:[A-Z]\d\d ?)+: )/);
-  const tell = (story: string): string => new Stage().tell(story);
-  if (process.env['ACCEPT']) writeFileSync(path, stories.map(tell).join('\n'));
-  for (const story of stories) {
-    const [, title = ''] = TITLE.exec(story) ?? [];
-    test(title.replaceAll('\n# ', ' '), (t) => t.is(tell(story), story));
+// Run with `ACCEPT=1` to rewrite the expected output, and then review the diff.
+for (const name of readdirSync(SCENARIO_DIRECTORY).filter((file) => file.endsWith('.txt'))) {
+  const path = join(SCENARIO_DIRECTORY, name);
+  const scenarios = readFileSync(path, 'utf8').split(/\n(?=# Scenario: )/);
+  const transcribe = (scenario: string): string => new ScenarioRunner().transcribe(scenario);
+  if (process.env['ACCEPT']) writeFileSync(path, scenarios.map(transcribe).join('\n'));
+  for (const scenario of scenarios) {
+    const [, title = ''] = TITLE.exec(scenario) ?? [];
+    test(title.replaceAll('\n# ', ' '), (t) => t.is(transcribe(scenario), scenario));
   }
 }
 
-/** A server crashes before a step of a story, when so many jobs of its disk are done. */
+/** A crash of node `id` before a step, in which `durableJobs` pending disk jobs reach the disk. */
 type Crash = {
   readonly id: NodeId;
   readonly step: number;
-  readonly survivors: number;
-  /** It comes back at once, in time for what goes on; or when the others have gone on without it. */
-  readonly isBackAtOnce: boolean;
+  readonly durableJobs: number;
+  /** Whether the node restarts immediately or only after the others have continued without it. */
+  readonly restartsImmediately: boolean;
 };
 
 /**
- * Plays `story` with one crash in it. A step is a turn, or a sync and the turn of its receipts; so a
- * crash comes between what a turn decides and what is done of it, before a sync, when some of what
- * waits for it is on disk and nobody has heard of it, and after what was sworn has left.
+ * Runs a scenario with one injected crash. A step is either a turn, or a sync together with the
+ * turn that handles its acknowledgements. A crash can therefore occur before a write, after a write
+ * that was never acknowledged, or after the dependent messages were sent.
  *
- * @returns how many steps there were, and how many jobs the disk had when the server crashed.
+ * @returns The number of steps, and the number of disk jobs that were pending at the crash.
  */
-function live(stage: Stage, story: string, crash: Crash): { steps: number; jobs: number } {
-  const { actors } = stage;
+function runWithCrash(
+  runner: ScenarioRunner,
+  scenario: string,
+  crash: Crash,
+): { steps: number; jobs: number } {
+  const { cluster } = runner;
   let steps = 0;
   let jobs = 0;
-  actors.beforeStep = () => {
+  cluster.beforeStep = () => {
     steps += 1;
     if (steps !== crash.step) return;
-    ({ jobs } = actors.server(crash.id));
-    actors.server(crash.id).crash(crash.survivors);
-    if (crash.isBackAtOnce) actors.all.get(crash.id)?.restart();
+    ({ jobs } = cluster.node(crash.id));
+    cluster.node(crash.id).crash(crash.durableJobs);
+    if (crash.restartsImmediately) cluster.nodes.get(crash.id)?.restart();
   };
-  for (const line of story.split('\n')) {
-    // nobody asks a server that is down
-    const asked = / n(\d)/.exec(line)?.[1];
-    if (asked === undefined || actors.isUp(Number(asked))) stage.play(line);
+  for (const line of scenario.split('\n')) {
+    // Skip commands for a node that is down.
+    const target = / n(\d)/.exec(line)?.[1];
+    if (target === undefined || cluster.isUp(Number(target))) runner.run(line);
   }
-  actors.beforeStep = () => {};
+  cluster.beforeStep = () => {};
   return { steps, jobs };
 }
 
 /**
- * The others go on, the server comes back, and clients write again: then there is one leader, all members
- * have its log, and all of that is committed.
+ * Checks that the cluster recovers. After the crashed node has restarted and a client has written
+ * again, there must be one leader, and all members must have applied its whole log.
  *
- * @param sizes how many members there may be.
- * @returns what is wrong, or null.
+ * @param memberCounts The acceptable numbers of members.
+ * @returns A description of the failure, or null.
  */
-function whatIsWrong(stage: Stage, id: NodeId, sizes: readonly number[]): string | null {
-  const { actors } = stage;
-  stage.play('run 1500');
-  if (!actors.isUp(id)) actors.all.get(id)?.restart();
-  stage.play('run 1500');
-  const [leader, ...others] = stage.leaders;
-  if (leader === undefined || others.length > 0) return `leaders: ${stage.leaders}`;
-  stage.play(`propose n${leader} 9\nrun 100`);
-  const { voters, learners } = actors.server(leader).view.configuration;
+function checkRecovery(
+  runner: ScenarioRunner,
+  id: NodeId,
+  memberCounts: readonly number[],
+): string | null {
+  const { cluster } = runner;
+  runner.run('run 1500');
+  if (!cluster.isUp(id)) cluster.nodes.get(id)?.restart();
+  runner.run('run 1500');
+  const [leader, ...others] = runner.leaders;
+  if (leader === undefined || others.length > 0) return `leaders: ${runner.leaders}`;
+  runner.run(`propose n${leader} 9\nrun 100`);
+  const { voters, learners } = cluster.node(leader).status.configuration;
   const ids = [...voters, ...learners];
-  if (!sizes.includes(ids.length)) return `members: ${ids}`;
-  stage.checkMemory(ids);
-  const servers = ids.map((one) => actors.server(one));
-  if (new Set(servers.map(({ log }) => log.hashAt(log.last))).size !== 1) return 'logs differ';
-  if (servers.some(({ log, applied }) => applied !== log.last)) return 'not all is committed';
-  const done = actors.ids.flatMap((one) => actors.server(one).done);
-  if (!done.includes(9)) return 'the last command has not taken effect';
-  return new Set(done).size === done.length ? null : `a command took effect twice: ${done}`;
+  if (!memberCounts.includes(ids.length)) return `members: ${ids}`;
+  runner.checkCommittedEntries(ids);
+  const nodes = ids.map((member) => cluster.node(member));
+  if (new Set(nodes.map(({ log }) => log.hashAt(log.last))).size !== 1) return 'logs differ';
+  if (nodes.some(({ log, applied }) => applied !== log.last)) return 'some entries are not applied';
+  const acknowledged = cluster.ids.flatMap((member) => cluster.node(member).done);
+  if (!acknowledged.includes(9)) return 'the last command has not taken effect';
+  return new Set(acknowledged).size === acknowledged.length
+    ? null
+    : `a command took effect twice: ${acknowledged}`;
 }
 
-/** An election, commands and a read, a few ms apart; n3 is the first whose timeout comes. */
-const LIFE = 'run 440\npropose n3 1\nrun 5\npropose n3 2 3\nread n3 4\nrun 60';
-/** Three voters, and five learners that have the log. */
-const LEARNED = `
+/** An election followed by commands and a read, a few milliseconds apart. n3 times out first. */
+const WORKLOAD = 'run 440\npropose n3 1\nrun 5\npropose n3 2 3\nread n3 4\nrun 60';
+/** Three voters and five learners that have caught up. */
+const WITH_LEARNERS = `
 cluster 3 spares=5
 elect n1 n2 n3
 settle
 change n1 1 learner:n4 learner:n5 learner:n6 learner:n7 learner:n8
 settle
 `;
-/** All voters are replaced in one step (thesis figure 4.8). */
-const REPLACED =
+/** Replaces all voters in one change (thesis figure 4.8). */
+const REPLACE_VOTERS =
   'change n1 7 promote:n4 promote:n5 promote:n6 promote:n7 promote:n8 remove:n1 remove:n2 remove:n3\nrun 300';
 
-for (const [rule, ids, before, story, sizes] of [
+for (const [title, ids, setup, scenario, memberCounts] of [
   [
-    'E32 P09: wherever a server crashes, nothing that was promised is forgotten, and all comes right',
+    'a cluster recovers without losing acknowledged data after a crash at any step',
     [1, 3],
     'cluster 3',
-    LIFE,
+    WORKLOAD,
     [3],
   ],
   [
-    'M23 M33: wherever a server crashes while all voters are replaced, neither half decides alone',
+    'a cluster stays consistent after a crash at any step of replacing all voters',
     [1, 2, 4],
-    LEARNED,
-    REPLACED,
+    WITH_LEARNERS,
+    REPLACE_VOTERS,
     [5, 8],
   ],
 ] as const) {
-  test(rule, (t) => {
+  test(title, (t) => {
     let crashes = 0;
     for (let step = 1, steps = 1; step <= Math.min(steps, 60); step += 1) {
       const id = ids[step % ids.length] as NodeId;
-      for (let survivors = 0, jobs = 0; survivors <= jobs; survivors += 1) {
-        const stage = new Stage();
-        stage.play(before);
-        const crash = { id, step, survivors, isBackAtOnce: (step + survivors) % 2 === 0 };
-        ({ steps, jobs } = live(stage, story, crash));
-        const wrong = whatIsWrong(stage, id, sizes);
-        if (wrong !== null) return t.fail(`${JSON.stringify(crash)}: ${wrong}`);
+      for (let durableJobs = 0, jobs = 0; durableJobs <= jobs; durableJobs += 1) {
+        const runner = new ScenarioRunner();
+        runner.run(setup);
+        const crash = {
+          id,
+          step,
+          durableJobs,
+          restartsImmediately: (step + durableJobs) % 2 === 0,
+        };
+        ({ steps, jobs } = runWithCrash(runner, scenario, crash));
+        const error = checkRecovery(runner, id, memberCounts);
+        if (error !== null) return t.fail(`${JSON.stringify(crash)}: ${error}`);
         crashes += 1;
       }
     }
@@ -132,23 +147,23 @@ for (const [rule, ids, before, story, sizes] of [
   });
 }
 
-test('R02 R10: an election, ten commands and a second of quiet take few messages', (t) => {
-  const stage = new Stage();
-  const { sent } = stage.actors.post;
-  /** How many messages, and entries in them, `script` takes. */
+test('an election, ten commands and an idle second stay within their message budgets', (t) => {
+  const runner = new ScenarioRunner();
+  const { sent } = runner.cluster.queue;
+  /** Runs `script` and counts the messages sent and the entries in them. */
   const cost = (script: string): { messages: number; entries: number } => {
-    const past = sent.length;
-    stage.play(script);
-    const mail = sent.slice(past).map(({ message }) => message);
-    const entries = mail.flatMap((m) => (m.kind === 'AppendEntries' ? m.entries : []));
-    return { messages: mail.length, entries: entries.length };
+    const start = sent.length;
+    runner.run(script);
+    const envelopes = sent.slice(start).map(({ message }) => message);
+    const entries = envelopes.flatMap((m) => (m.kind === 'AppendEntries' ? m.entries : []));
+    return { messages: envelopes.length, entries: entries.length };
   };
-  t.true(cost('cluster 3\nrun 480').messages <= 30, 'one asks, two answer, twice; then it beats');
-  stage.play('run 500');
+  t.true(cost('cluster 3\nrun 480').messages <= 30, 'a pre-vote, a vote and the first heartbeats');
+  runner.run('run 500');
   const commands = cost(Array.from({ length: 10 }, (_, i) => `propose n3 ${i + 1}`).join('\n'));
-  const rest = cost('settle');
-  t.is(commands.entries + rest.entries, 20, 'each command crosses each link once');
-  t.true(commands.messages + rest.messages <= 42);
-  stage.play('run 200');
-  t.true(cost('run 1000').messages <= 80, 'twenty beats for two followers, and their answers');
+  const settling = cost('settle');
+  t.is(commands.entries + settling.entries, 20, 'each command crosses each link once');
+  t.true(commands.messages + settling.messages <= 42);
+  runner.run('run 200');
+  t.true(cost('run 1000').messages <= 80, 'twenty heartbeats to two followers, and their replies');
 });

@@ -1,88 +1,94 @@
 import type { Envelope } from '../../lib/raft/message.ts';
 import type { NodeId } from '../../lib/raft/types.ts';
 
-/** A line of a script: commands, which may be told to print nothing. */
-export type Line = { readonly isQuiet: boolean; readonly commands: readonly Command[] };
+/** One line of a script. `isQuiet` suppresses its output. */
+export type ScriptLine = { readonly isQuiet: boolean; readonly commands: readonly ScriptCommand[] };
 
-export type Command = {
+export type ScriptCommand = {
   readonly verb: string;
-  readonly words: readonly string[];
-  /** What was given as `name=value`. */
+  readonly args: readonly string[];
+  /** The arguments of the form `name=value`. */
   readonly options: ReadonlyMap<string, string>;
 };
 
-/** Lines that are printed together, as they were written, or only comments. */
-export type Block = { readonly written: readonly string[]; readonly lines: readonly Line[] };
+/**
+ * Consecutive lines whose output is printed together. `source` is their original text, including
+ * comments.
+ */
+export type ScriptBlock = {
+  readonly source: readonly string[];
+  readonly lines: readonly ScriptLine[];
+};
 
-/** Reads a script; what earlier plays printed after `----` is skipped. */
-export function parse(script: string): readonly Block[] {
+/** Parses a script, skipping the expected output after each `----` line. */
+export function parse(script: string): readonly ScriptBlock[] {
   return script
     .trim()
     .split(/\n{2,}/)
     .map((block) => {
-      const all = block.split('\n');
-      const end = all.indexOf('----');
-      const written = end === -1 ? all : all.slice(0, end);
-      return { written, lines: written.filter((line) => !line.startsWith('#')).map(toLine) };
+      const blockLines = block.split('\n');
+      const separatorIndex = blockLines.indexOf('----');
+      const source = separatorIndex === -1 ? blockLines : blockLines.slice(0, separatorIndex);
+      return { source, lines: source.filter((line) => !line.startsWith('#')).map(toLine) };
     });
 }
 
-function toLine(text: string): Line {
+function toLine(text: string): ScriptLine {
   const isQuiet = text.startsWith('quietly ');
   const commands = (isQuiet ? text.slice('quietly '.length) : text).split(';').map((command) => {
     const [verb = '', ...rest] = command.split(/\s+/).filter(Boolean);
     const options = rest.filter((part) => part.includes('='));
     return {
       verb,
-      words: rest.filter((part) => !part.includes('=')),
+      args: rest.filter((part) => !part.includes('=')),
       options: new Map(options.map((part) => part.split('=', 2) as [string, string])),
     };
   });
   return { isQuiet, commands };
 }
 
-/** A direction between two servers; null stands for everybody. */
-export type Link = { readonly from: NodeId | null; readonly to: NodeId | null };
+/** One direction between two nodes. Null matches any node. */
+export type ScriptLink = { readonly from: NodeId | null; readonly to: NodeId | null };
 
-/** `n1->n2` is that link, `n2` all links to it. */
-export function linkIn(word: string): Link {
-  const [first, second] = word.split('->');
+/** Parses `n1->n2` as that link, and `n2` as all links to n2. */
+export function parseLink(arg: string): ScriptLink {
+  const [first, second] = arg.split('->');
   return second === undefined
-    ? { from: null, to: serverIn(first) }
-    : { from: serverIn(first), to: serverIn(second) };
+    ? { from: null, to: parseNodeId(first) }
+    : { from: parseNodeId(first), to: parseNodeId(second) };
 }
 
-/** `n3` is server 3. */
-export function serverIn(word = ''): NodeId {
-  const id = /^n(\d+)$/.exec(word)?.[1];
-  if (id === undefined) throw new Error(`not a server: '${word}'`);
+/** Parses a node name such as `n3`. */
+export function parseNodeId(arg = ''): NodeId {
+  const id = /^n(\d+)$/.exec(arg)?.[1];
+  if (id === undefined) throw new Error(`invalid node name '${arg}'`);
   return Number(id);
 }
 
-/** `7` is that token, `7..9` are 7, 8 and 9. */
-export function tokensIn(words: readonly string[]): readonly number[] {
-  return words.flatMap((word) => {
-    const [first = 0, last = first] = word.split('..').map(Number);
+/** Parses request IDs. `7..9` means 7, 8 and 9. */
+export function parseRequestIds(args: readonly string[]): readonly number[] {
+  return args.flatMap((arg) => {
+    const [first = 0, last = first] = arg.split('..').map(Number);
     return Array.from({ length: last - first + 1 }, (_, i) => first + i);
   });
 }
 
-/** Mail that a command means: `n1->n2` or `n2`, and perhaps a kind. */
-export function meantBy([word = '', kind]: readonly string[]): (envelope: Envelope) => boolean {
-  const link = linkIn(word);
+/** Creates a message filter from a link (`n1->n2` or `n2`) and an optional message kind. */
+export function createFilter([arg = '', kind]: readonly string[]): (envelope: Envelope) => boolean {
+  const link = parseLink(arg);
   return (envelope) =>
-    isOn(envelope, link) && (kind === undefined || envelope.message.kind === kind);
+    isOnLink(envelope, link) && (kind === undefined || envelope.message.kind === kind);
 }
 
-/** All links between `one` and each of `others`, in both directions. */
-export function linksBetween(one: NodeId, others: readonly NodeId[]): readonly Link[] {
+/** Returns the links between `node` and each of `others`, in both directions. */
+export function linksBetween(node: NodeId, others: readonly NodeId[]): readonly ScriptLink[] {
   return others.flatMap((other) => [
-    { from: one, to: other },
-    { from: other, to: one },
+    { from: node, to: other },
+    { from: other, to: node },
   ]);
 }
 
-/** True of mail over that link. */
-export function isOn(envelope: Envelope, { from, to }: Link): boolean {
+/** Returns true if a message travels over the link. */
+export function isOnLink(envelope: Envelope, { from, to }: ScriptLink): boolean {
   return (from === null || envelope.from === from) && (to === null || envelope.to === to);
 }

@@ -1,11 +1,11 @@
 import { votersOnly } from '../../lib/raft/membership/quorum.ts';
-import type { Outcome } from '../../lib/raft/output.ts';
-import type { Settings } from '../../lib/raft/settings.ts';
-import { begin } from '../../lib/raft/state/init.ts';
-import type { View } from '../../lib/raft/state/status.ts';
+import type { Output } from '../../lib/raft/output.ts';
+import type { RaftSettings } from '../../lib/raft/settings.ts';
+import { createState } from '../../lib/raft/state/init.ts';
+import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import { step } from '../../lib/raft/step.ts';
 
-const SETTINGS: Settings = {
+const SETTINGS: RaftSettings = {
   heartbeatMs: 50,
   electionMsMin: 300,
   electionMsMax: 600,
@@ -19,10 +19,10 @@ const SETTINGS: Settings = {
   keepEntries: 100,
 };
 
-/** What a turn of server 1 comes to in which nothing happened, but for its view. */
-export function quietOutcome(view: Partial<View> = {}): Outcome {
+/** Returns the output of a turn without inputs on node 1, with the given status fields. */
+export function idleOutput(status: Partial<RaftStatus> = {}): Output {
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
-  const boot = begin({ id: 1, configurations, settings: SETTINGS, seed: 7 });
-  const outcome = step(boot, { now: 0, inputs: [] });
-  return { ...outcome, view: { ...outcome.view, ...view } };
+  const state = createState({ id: 1, configurations, settings: SETTINGS, seed: 7 });
+  const output = step(state, { now: 0, inputs: [] });
+  return { ...output, status: { ...output.status, ...status } };
 }

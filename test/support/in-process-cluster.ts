@@ -1,14 +1,20 @@
 import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { type Client, type ClientOptions, connect } from '../../lib/client/client.ts';
-import { type Config, configured, type RunningNode, runNode, SILENT } from '../../streams/index.ts';
+import {
+  type Config,
+  createConfig,
+  type RunningNode,
+  runNode,
+  SILENT,
+} from '../../streams/index.ts';
 import { temporaryDirectory } from './temporary.ts';
 
-/** Several nodes share one thread here, on a machine that may be busy: no leader is to be lost over that. */
-const PATIENT = { 'raft.heartbeat': 100, 'raft.election': [1000, 2000] };
+/** Long timeouts prevent spurious elections, since the nodes share one thread on a busy host. */
+const SLOW_ELECTIONS = { 'raft.heartbeat': 100, 'raft.election': [1000, 2000] };
 const TIMEOUT_MS = 30_000;
 
-/** Nodes in this process, with sockets and disks as always. */
-export class RealNodes {
+/** A cluster whose nodes run in this process, with real sockets and files. */
+export class InProcessCluster {
   readonly config: Config;
   readonly #running = new Map<number, RunningNode>();
   readonly #clients: Client[] = [];
@@ -17,7 +23,7 @@ export class RealNodes {
     this.config = config;
   }
 
-  /** @param settings that this node has of its own. */
+  /** @param settings overrides for this node only. */
   async boot(id: number, settings: Partial<Config> = {}, logger = SILENT): Promise<void> {
     this.#running.set(id, await runNode({ ...this.config, ...settings }, id, logger));
   }
@@ -28,7 +34,7 @@ export class RealNodes {
     await node?.stop();
   }
 
-  /** A client of all nodes; closed with them. */
+  /** Returns a client of all nodes, which is closed with the cluster. */
   client(options: Partial<ClientOptions> = {}): Client {
     const endpoints = this.config.nodes.map(({ client }) => client);
     const client = connect({ endpoints, timeoutMs: TIMEOUT_MS, ...options });
@@ -42,23 +48,23 @@ export class RealNodes {
   }
 }
 
-/** @param historyRevs that each node keeps at least. */
-export async function realNodes(
-  t: { teardown(undo: () => unknown): void },
-  count: number,
+/** @param historyRevs the minimum number of revs that each node keeps in its change log. */
+export async function startInProcessCluster(
+  t: { teardown(cleanup: () => unknown): void },
+  nodeCount: number,
   historyRevs = 100_000,
-): Promise<RealNodes> {
-  const ports = await freePorts(count * 3);
-  const at = (place: number): string => `tcp://127.0.0.1:${ports[place]}`;
-  const nodes = Array.from({ length: count }, (_, i) => ({
+): Promise<InProcessCluster> {
+  const ports = await freePorts(nodeCount * 3);
+  const endpointAt = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
+  const nodes = Array.from({ length: nodeCount }, (_, i) => ({
     id: i + 1,
-    peer: at(3 * i),
-    client: at(3 * i + 1),
-    events: at(3 * i + 2),
+    peer: endpointAt(3 * i),
+    client: endpointAt(3 * i + 1),
+    events: endpointAt(3 * i + 2),
   }));
   const data = temporaryDirectory(t);
-  const cluster = new RealNodes(
-    configured({ ...PATIENT, data, nodes, 'db.historyRevs': historyRevs }),
+  const cluster = new InProcessCluster(
+    createConfig({ ...SLOW_ELECTIONS, data, nodes, 'db.historyRevs': historyRevs }),
   );
   t.teardown(() => cluster.close());
   await Promise.all(nodes.map(({ id }) => cluster.boot(id)));

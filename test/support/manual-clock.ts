@@ -1,25 +1,25 @@
 import type { Clock } from '../../lib/server/context.ts';
 
-/** A clock that moves when it is told to, and a loop that makes a trip when it is told to. */
+/** A clock and event loop that advance only when the test says so. */
 export type ManualClock = Clock & {
-  /** Moves time on and rings the timers that fall due, in order. */
+  /** Advances the time and fires the timers that are due, in order. */
   readonly advance: (ms: number) => void;
-  /** Makes one trip round the loop. @returns how many tasks ran. */
+  /** Runs one event loop iteration, and returns the number of tasks that ran. */
   readonly runDeferred: () => number;
-  /** How many timers have rung. */
-  readonly rung: () => number;
+  /** Returns the number of timers that have fired. */
+  readonly firedCount: () => number;
 };
 
-type Timer = { readonly at: number; readonly task: () => void };
+type Timer = { readonly dueAt: number; readonly task: () => void };
 
 export function manualClock(start = 0): ManualClock {
   let now = start;
   let deferred: (() => void)[] = [];
   const timers = new Set<Timer>();
-  let rung = 0;
+  let firedCount = 0;
 
-  const due = (): Timer | undefined =>
-    [...timers].filter(({ at }) => at <= now).sort((a, b) => a.at - b.at)[0];
+  const findDueTimer = (): Timer | undefined =>
+    [...timers].filter(({ dueAt }) => dueAt <= now).sort((a, b) => a.dueAt - b.dueAt)[0];
 
   return {
     now: () => now,
@@ -31,15 +31,15 @@ export function manualClock(start = 0): ManualClock {
       deferred.push(task);
     },
     after: (ms, task) => {
-      const timer = { at: now + ms, task };
+      const timer = { dueAt: now + ms, task };
       timers.add(timer);
       return () => timers.delete(timer);
     },
     advance: (ms) => {
       now += ms;
-      for (let timer = due(); timer; timer = due()) {
+      for (let timer = findDueTimer(); timer; timer = findDueTimer()) {
         timers.delete(timer);
-        rung += 1;
+        firedCount += 1;
         timer.task();
       }
     },
@@ -49,6 +49,6 @@ export function manualClock(start = 0): ManualClock {
       for (const task of tasks) task();
       return tasks.length;
     },
-    rung: () => rung,
+    firedCount: () => firedCount,
   };
 }

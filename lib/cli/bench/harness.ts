@@ -1,6 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { Closers } from '../../util/cleanup-stack.ts';
+import { CleanupStack } from '../../util/cleanup-stack.ts';
+import { plural } from '../../util/plural.ts';
 import { listenForStop } from '../processes.ts';
 import { type BenchCluster, RaftmqCluster, type RaftmqClusterOptions } from './cluster.ts';
 import { BenchError } from './errors.ts';
@@ -10,17 +11,22 @@ import type { BenchOptions } from './options.ts';
 import { runDriver } from './run-driver.ts';
 import { formatFailures } from './table.ts';
 import { createWorkDirectory, removeWorkDirectory } from './work-directory.ts';
-import type { Workload } from './workload.ts';
+import type { BenchWorkload } from './workload.ts';
 
 /** Overrides for the load. Omitted fields come from the benchmark's options. */
-export type LoadOverrides = Pick<DriverJob, 'library'> & { readonly workload?: Partial<Workload> };
+export type LoadOverrides = Pick<DriverJob, 'library'> & {
+  readonly workload?: Partial<BenchWorkload>;
+};
 
 export type LoadSpec = LoadOverrides & Pick<DriverJob, 'concurrency' | 'timing' | 'monitoredPids'>;
 
 /** A driver's report and the endpoint that received the load. */
 export type LoadResult = DriverReport & Pick<DriverJob, 'endpoint'>;
 
-type LoadedCluster = Pick<BenchCluster, 'leaderEndpoint' | 'crashed' | 'keyFile' | 'targetModule'>;
+type ClusterUnderLoad = Pick<
+  BenchCluster,
+  'leaderEndpoint' | 'crashed' | 'keyFile' | 'targetModule'
+>;
 
 const PRELOAD_CONCURRENCY = 500;
 
@@ -41,7 +47,7 @@ export class Harness {
   readonly directory: string;
   readonly options: BenchOptions;
   readonly #abort = new AbortController();
-  readonly #resources = new Closers();
+  readonly #resources = new CleanupStack();
 
   constructor(directory: string, options: BenchOptions) {
     this.directory = directory;
@@ -102,7 +108,7 @@ export class Harness {
    *
    * @throws {BenchError} if the driver fails or a node exits.
    */
-  async runLoad(cluster: LoadedCluster, spec: LoadSpec): Promise<LoadResult> {
+  async runLoad(cluster: ClusterUnderLoad, spec: LoadSpec): Promise<LoadResult> {
     const { op, keys, size, library } = this.options;
     const { keyFile, targetModule } = cluster;
     // Leadership may have changed since the previous load.
@@ -115,12 +121,12 @@ export class Harness {
   }
 
   /** Writes every key once, so that each get finds a value. */
-  async preload(cluster: LoadedCluster, overrides: LoadOverrides): Promise<void> {
+  async preload(cluster: ClusterUnderLoad, overrides: LoadOverrides): Promise<void> {
     const { keys = this.options.keys } = overrides.workload ?? {};
     const concurrency = Math.min(PRELOAD_CONCURRENCY, keys);
     const { stats } = await this.runLoad(cluster, { ...overrides, concurrency, timing: null });
     const failures = formatFailures(stats.failures);
-    if (failures !== '') throw new BenchError(`cannot preload ${keys} keys: ${failures}`);
+    if (failures !== '') throw new BenchError(`cannot preload ${plural(keys, 'key')}: ${failures}`);
   }
 
   async close(): Promise<void> {
@@ -148,7 +154,7 @@ export async function withHarness(
   const directory = createWorkDirectory(options.data);
   const harness = new Harness(directory, options);
   const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
-  const interrupted = signals.toStop.then((reason) => {
+  const interrupted = signals.stopRequested.then((reason) => {
     harness.warn(`\nstopping (${reason})`);
     return EXIT_INTERRUPTED;
   });
@@ -165,7 +171,7 @@ export async function withHarness(
     return 1;
   } finally {
     const closed = harness.close().finally(() => removeWorkDirectory(directory));
-    await Promise.race([closed, signals.toEnd]);
+    await Promise.race([closed, signals.exitForced]);
     signals.close();
   }
 }

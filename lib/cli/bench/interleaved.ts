@@ -1,3 +1,4 @@
+import { plural } from '../../util/plural.ts';
 import type { RaftmqCluster } from './cluster.ts';
 import { BenchError } from './errors.ts';
 import type { Harness } from './harness.ts';
@@ -9,7 +10,7 @@ import {
 } from './measure.ts';
 import { median, quartiles, round3 } from './stats.ts';
 import { createTable, formatFailures } from './table.ts';
-import type { Workload } from './workload.ts';
+import type { BenchWorkload } from './workload.ts';
 
 /** One of the two clusters in a comparison. */
 export type Side = {
@@ -36,7 +37,7 @@ const TABLE = createTable(
   'load_us',
 );
 
-/** One measurement of one side. */
+/** One measurement of one cluster. */
 type Sample = LevelResult & {
   readonly operations: number;
   readonly cpuMicros: Readonly<Record<'leader' | 'followers' | 'driver', number>>;
@@ -52,12 +53,12 @@ type Sample = LevelResult & {
 export async function compareInterleaved(
   harness: Harness,
   sides: readonly [Side, Side],
-  op: Workload['op'] = harness.options.op,
+  op: BenchWorkload['op'] = harness.options.op,
 ): Promise<void> {
   const { rounds, seconds, size, outstanding: levels } = harness.options;
   const [first, second] = [sides[0].name, sides[1].name];
   harness.printInfo(
-    `${op}: ${first} and ${second} interleaved, ${rounds} pairs, ${seconds} s per sample`,
+    `${op}: ${first} and ${second} interleaved, ${plural(rounds, 'pair')}, ${seconds} s per sample`,
   );
   // Overwriting a key and inserting one differ in cost, so comparing key counts needs a preload too.
   if (op !== 'put' || sides.some(({ keys }) => keys !== undefined)) {
@@ -103,7 +104,7 @@ export async function compareInterleaved(
 async function takeSample(
   harness: Harness,
   { name, cluster, library, keys = harness.options.keys }: Side,
-  op: Workload['op'],
+  op: BenchWorkload['op'],
   concurrency: number,
 ): Promise<Sample> {
   const measureMs = 1000 * harness.options.seconds;

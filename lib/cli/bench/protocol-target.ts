@@ -1,18 +1,18 @@
 import { Dealer } from 'zeromq';
-import { Access } from '../../client/auth.ts';
+import { ClientAuth } from '../../client/auth.ts';
 import { BATCH_MAX } from '../../client/connection.ts';
-import { packed } from '../../protocol/client/multi-request.ts';
+import { packFrames } from '../../protocol/client/multi-request.ts';
 import {
   decodeReplies,
+  type ErrorReply,
   encodeRequest,
-  type Refusal,
   type Reply,
 } from '../../protocol/client/request.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { BenchError } from './errors.ts';
 import type { BenchRequest, OnComplete, Target } from './target.ts';
-import { createValue, type Workload } from './workload.ts';
+import { type BenchWorkload, createValue } from './workload.ts';
 
 const CONNECT_TIMEOUT_MS = 5_000;
 
@@ -26,7 +26,7 @@ const CONNECT_TIMEOUT_MS = 5_000;
  */
 export async function openProtocolTarget(
   endpoint: string,
-  workload: Workload,
+  workload: BenchWorkload,
   onComplete: OnComplete,
 ): Promise<Target> {
   const socket = new Dealer();
@@ -36,7 +36,10 @@ export async function openProtocolTarget(
   socket.sendHighWaterMark = 0; // The closed loop already limits the requests in flight.
   socket.receiveHighWaterMark = 0;
   if (workload.keyFile)
-    Object.assign(socket, new Access({ file: workload.keyFile }).to(endpoint).credentials);
+    Object.assign(
+      socket,
+      new ClientAuth({ file: workload.keyFile }).strategyFor(endpoint).credentials,
+    );
   await connect(socket, endpoint);
   void receive(socket, onComplete);
   const value = new Raw(pack(createValue(workload)));
@@ -75,7 +78,7 @@ async function send(
     encodeRequest(id, op, op === 'put' ? { key, value } : { key }),
   );
   try {
-    await socket.send(packed(frames));
+    await socket.send(packFrames(frames));
   } catch {
     // The connection is down. ZeroMQ sends messages atomically, so none of the requests was sent.
     for (const { id } of requests) onComplete(id, 'NOT_CONNECTED');
@@ -92,7 +95,7 @@ async function receive(socket: Dealer, onComplete: OnComplete): Promise<void> {
 }
 
 /** Returns the error code of a reply, or null. Keys are preloaded, so a missing key is an error. */
-function errorCode(reply: Reply | Refusal): string | null {
+function errorCode(reply: Reply | ErrorReply): string | null {
   if (!reply.ok) return reply.code;
   return 'found' in reply && reply['found'] !== true ? 'NOT_FOUND' : null;
 }

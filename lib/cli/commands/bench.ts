@@ -1,6 +1,7 @@
 import { join } from 'node:path';
-import { makeClusterKeys } from '../../auth/edit-keys.ts';
-import type { Arguments } from '../arguments.ts';
+import { createClusterKeys } from '../../auth/edit-keys.ts';
+import { plural } from '../../util/plural.ts';
+import type { ParsedArgs } from '../arguments.ts';
 import { type Harness, withHarness } from '../bench/harness.ts';
 import { compareInterleaved, type Side } from '../bench/interleaved.ts';
 import { hasFailed, measureLevels } from '../bench/measure.ts';
@@ -13,7 +14,7 @@ import { type BenchOptions, parseBenchOptions, type Variant } from '../bench/opt
  * @returns the exit code, which is 1 if even one request failed.
  * @throws {ConfigError} if an option is invalid, or the data directory is not on a disk.
  */
-export function run(args: Arguments): Promise<number> {
+export function run(args: ParsedArgs): Promise<number> {
   return withHarness(parseBenchOptions(args), runBenchmark);
 }
 
@@ -36,7 +37,7 @@ async function startSide(harness: Harness, { name, runtime, keys, curve }: Varia
   if (runtime !== undefined) settings['runtime'] = runtime;
   if (curve) {
     const keyDirectory = join(harness.directory, 'keys');
-    makeClusterKeys(keyDirectory, 'cluster');
+    createClusterKeys(keyDirectory, 'cluster');
     settings['access.keys'] = keyDirectory;
   }
   const cluster = await harness.startCluster(name, { settings });
@@ -46,5 +47,5 @@ async function startSide(harness: Harness, { name, runtime, keys, curve }: Varia
 function formatTitle({ op, nodes, size, keys, seconds, comparison }: BenchOptions): string {
   const counts = comparison?.variants.map((variant) => variant.keys ?? keys) ?? [keys];
   const keyCounts = [...new Set(counts)].map((count) => count.toLocaleString('en')).join(' or ');
-  return `${op}: ${nodes} nodes and the load driver on this host, ${size}-byte values, ${keyCounts} keys, fsync on, ${seconds} s per concurrency level`;
+  return `${op}: ${plural(nodes, 'node')} and the load driver on this host, ${size}-byte values, ${keyCounts} ${keyCounts === '1' ? 'key' : 'keys'}, fsync on, ${seconds} s per concurrency level`;
 }

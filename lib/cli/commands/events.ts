@@ -1,35 +1,36 @@
-import { Access } from '../../client/auth.ts';
+import { ClientAuth } from '../../client/auth.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
-import type { Arguments } from '../arguments.ts';
-import { accessOf, endpointsOf } from '../connection-options.ts';
-import { hearEvents, News, showEvent } from '../events.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { EventDeduplicator, formatEvent, subscribeToEvents } from '../events.ts';
 import { paintFor, warn } from '../terminal.ts';
 
 /**
- * The SUB script: prints what the nodes of a cluster publish, one event a line, until Ctrl-C.
+ * `raftmq events`: prints the events that the nodes publish, one per line, until Ctrl-C.
  *
- *     npm run -s events                          who leads, who came and went, what was written
- *     npm run -s events -- --json                everything; so does '' as a topic
+ *     npm run -s events                          leader changes, membership and writes
+ *     npm run -s events -- --json                all events; so does the topic ''
  *     npm run -s events -- --json raft. peer.    roles, leaders, heartbeats and links, as JSON
- *     npm run -s events -- kv.orders/            changes of the keys that start with orders/
+ *     npm run -s events -- kv.orders/            changes to the keys that start with orders/
  *
- * Topics are prefixes. Complaints, and gaps where events were missed, go to standard error.
+ * Topics are prefixes. Errors and warnings about missed events go to standard error.
  */
-export async function run(given: Arguments): Promise<number> {
-  const { words: topics, options } = given;
-  const { keys = null, plain = false } = accessOf(given);
+export async function run(args: ParsedArgs): Promise<number> {
+  const { positionals: topics, options } = args;
+  const { keys = null, plain = false } = resolveCredentials(args);
   const isJson = options['json'] !== undefined;
   const paint = paintFor(process.stdout);
-  const news = topics.length === 0 && !isJson ? new News() : null;
-  if (news !== null && process.stderr.isTTY) warn(HINT);
-  const access = new Access({ file: keys, plain });
-  return await hearEvents(endpointsOf(given, 'events'), topics, access, (decoded) => {
-    if (news?.isNew(decoded) === false) return;
+  const deduplicator = topics.length === 0 && !isJson ? new EventDeduplicator() : null;
+  if (deduplicator !== null && process.stderr.isTTY) warn(HINT);
+  const access = new ClientAuth({ file: keys, plain });
+  return await subscribeToEvents(resolveEndpoints(args, 'events'), topics, access, (decoded) => {
+    if (deduplicator?.isNew(decoded) === false) return;
     const { topic, event } = decoded;
     process.stdout.write(
-      `${isJson ? toJson({ topic, ...event }) : showEvent(topic, event, paint)}\n`,
+      `${isJson ? toJson({ topic, ...event }) : formatEvent(topic, event, paint)}\n`,
     );
   });
 }
 
-const HINT = 'tells who leads, who comes and goes, what is written, as it happens; Ctrl-C ends';
+const HINT =
+  'Showing leader changes, membership changes and writes as they happen. Press Ctrl-C to stop.';

@@ -1,284 +1,321 @@
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { type Entry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
-import { readClock } from '../../raft/log-clock.ts';
-import { pathsIn } from '../../storage/data-dir/data-directory.ts';
-import type { ReplayedBatch, Scan } from '../../storage/wal/scan.ts';
+import { decodeClock } from '../../raft/log-clock.ts';
+import { nodePaths } from '../../storage/data-dir/data-directory.ts';
+import type { LogScan, ReplayedBatch } from '../../storage/wal/scan.ts';
 import { segmentId } from '../../storage/wal/segment.ts';
-import { entriesOf } from '../../storage/wal/segment-files.ts';
-import { membersIn } from '../../tools/doctor/check-snapshots.ts';
-import { keptOf, type ReadableLog, readLog } from '../../tools/doctor/read-log.ts';
+import { readEntries } from '../../storage/wal/segment-files.ts';
+import { describeMembership } from '../../tools/doctor/check-snapshots.ts';
+import { countLiveEntries, type ReadableLog, readLog } from '../../tools/doctor/read-log.ts';
 import { printable } from '../../util/characters.ts';
-import { readAll, refuse } from '../../util/config-errors.ts';
+import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { StorageError } from '../../util/errors.ts';
-import type { Arguments } from '../arguments.ts';
-import { shownKey } from '../format/reply.ts';
-import { namesAt, nodesAt, onlyOf } from '../node-paths.ts';
-import { LOG, valuesOf } from '../options.ts';
-import { Output, type Paint, paintFor, warn } from '../terminal.ts';
+import { plural } from '../../util/plural.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { formatKey } from '../format/reply.ts';
+import { listDirectory, resolveNodeDirectories, singlePositional } from '../node-paths.ts';
+import { LOG, parseOptionValues } from '../options.ts';
+import { BufferedOutput, type Paint, paintFor, warn } from '../terminal.ts';
 
-type Question = ReturnType<typeof readQuestion>;
+type LogOptions = ReturnType<typeof parseOptions>;
 
-/** @returns 1 if there is no log, or it cannot be read to its end; what comes before is printed. */
-export async function run(given: Arguments): Promise<number> {
-  const question = readQuestion(given);
-  let code = 0;
-  for (const path of question.paths) {
-    const problem = await print(path, question).catch((reason: unknown) => {
+/**
+ * `raftmq log`: prints a write-ahead log without modifying it.
+ *
+ * @returns 1 if a log is missing or damaged. Everything before the damage is still printed.
+ */
+export async function run(args: ParsedArgs): Promise<number> {
+  const options = parseOptions(args);
+  let exitCode = 0;
+  for (const path of options.paths) {
+    const problem = await printLog(path, options).catch((reason: unknown) => {
       if (reason instanceof StorageError) return reason.message;
       throw reason;
     });
     if (problem === null) continue;
     warn(`raftmq: ${problem}`);
-    code = 1;
+    exitCode = 1;
   }
-  return code;
+  return exitCode;
 }
 
-/** @returns why it cannot be read to its end, or null. */
-async function print(path: string, question: Question): Promise<string | null> {
-  const { json, lines } = question;
+/** Prints one log. Returns the reason why it could not be read to the end, or null. */
+async function printLog(path: string, options: LogOptions): Promise<string | null> {
+  const { json, listing } = options;
   const log = await readLog(path);
-  if (log === null) return `${path} holds no log`;
+  if (log === null) return `no log found in ${path}`;
   const { scan } = log;
-  const out = new Output();
+  const out = new BufferedOutput();
   try {
-    const told = tellSummary(path, log);
-    await out.line(json ? JSON.stringify(told) : showSummary(told, paintFor(process.stdout)));
-    let left = question.limit;
-    if (scan !== null && lines === 'batches') {
+    const summary = summarizeLog(path, log);
+    await out.line(
+      json ? JSON.stringify(summary) : formatSummary(summary, paintFor(process.stdout)),
+    );
+    let remaining = options.limit;
+    if (scan !== null && listing === 'batches') {
       await log.batches(async (batch) => {
-        const told = tellBatch(batch, keptOf(batch, scan));
-        await out.line(json ? JSON.stringify(told) : showBatch(told));
-        left -= 1;
-        return left > 0;
+        const summary = summarizeBatch(batch, countLiveEntries(batch, scan));
+        await out.line(json ? JSON.stringify(summary) : formatBatch(summary));
+        remaining -= 1;
+        return remaining > 0;
       });
     }
-    if (scan !== null && lines === 'entries') {
-      for await (const entries of entriesOf(scan, ...rangeOf(scan, question))) {
-        for (const entry of entries) await out.line(json ? tellEntry(entry) : showEntry(entry));
+    if (scan !== null && listing === 'entries') {
+      for await (const entries of readEntries(scan, ...selectRange(scan, options))) {
+        for (const entry of entries)
+          await out.line(json ? formatEntryJson(entry) : formatEntry(entry));
       }
     }
-    return log.fault?.message ?? null;
+    return log.error?.message ?? null;
   } finally {
     await out.flush();
     await log.close();
   }
 }
 
-/** Terms never fall, so the entries of one lie together. */
-function rangeOf({ positions }: Scan, { from, to, term, limit }: Question) {
-  const { base, last, terms } = positions;
-  const place = terms.findIndex((start) => term === 0 || start.term === term);
-  const start = terms[place];
+/**
+ * Returns the first and last index to print. Terms never decrease, so the entries of one term are
+ * contiguous.
+ */
+function selectRange({ entryIndex }: LogScan, { from, to, term, limit }: LogOptions) {
+  const { base, last, terms } = entryIndex;
+  const termIndex = terms.findIndex((start) => term === 0 || start.term === term);
+  const start = terms[termIndex];
   if (start === undefined) return [1, 0] as const;
-  const next = term === 0 ? undefined : terms[place + 1]?.first;
+  const nextTermFirstIndex = term === 0 ? undefined : terms[termIndex + 1]?.first;
   const first = Math.max(from, base.index + 1, start.first);
-  return [first, Math.min(to, (next ?? last.index + 1) - 1, first + limit - 1)] as const;
+  return [
+    first,
+    Math.min(to, (nextTermFirstIndex ?? last.index + 1) - 1, first + limit - 1),
+  ] as const;
 }
 
-function readQuestion({ words, options }: Arguments) {
-  const { given, ...asked } = readAll({
-    given: () => valuesOf(options, LOG),
-    paths: () => logsAt(onlyOf(words, 'which log? Name a directory such as data/1')),
-    lines: () => linesIn(options),
+function parseOptions({ positionals, options }: ParsedArgs) {
+  const { values, ...parsed } = parseAll({
+    values: () => parseOptionValues(options, LOG),
+    paths: () =>
+      findLogs(
+        singlePositional(
+          positionals,
+          "no log specified; pass a node's data directory, such as data/1",
+        ),
+      ),
+    listing: () => parseListingMode(options),
   });
-  // a term of 0 stands for all
-  const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = given;
-  return { ...asked, from, to, term, limit, json };
+  // Term 0 selects all terms.
+  const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = values;
+  return { ...parsed, from, to, term, limit, json };
 }
 
-/** A directory of a log, or those of the nodes. */
-function logsAt(path: string): readonly string[] {
-  const isLog = namesAt(path).some((name) => segmentId(name) !== null);
-  return isLog ? [path] : nodesAt(path).map((root) => pathsIn(root).walPath);
+/** Returns `path` if it is a log directory, or else the log directories of the nodes under it. */
+function findLogs(path: string): readonly string[] {
+  const isLog = listDirectory(path).some((name) => segmentId(name) !== null);
+  return isLog ? [path] : resolveNodeDirectories(path).map((root) => nodePaths(root).walPath);
 }
 
-function linesIn({ batches, entries, from, to, term, limit }: Readonly<Record<string, string>>) {
-  const isOfEntries = [entries, from, to, term].some((option) => option !== undefined);
-  if (batches !== undefined && isOfEntries) {
-    refuse('--batches, and --entries with --from, --to and --term: one at a time');
+function parseListingMode({
+  batches,
+  entries,
+  from,
+  to,
+  term,
+  limit,
+}: Readonly<Record<string, string>>) {
+  const wantsEntries = [entries, from, to, term].some((option) => option !== undefined);
+  if (batches !== undefined && wantsEntries) {
+    throwConfigError('--batches cannot be combined with --entries, --from, --to or --term');
   }
-  if (isOfEntries) return 'entries';
+  if (wantsEntries) return 'entries';
   if (batches !== undefined) return 'batches';
-  return limit === undefined ? 'none' : refuse('--limit: of what? Say --entries or --batches');
+  return limit === undefined ? 'none' : throwConfigError('--limit requires --entries or --batches');
 }
 
-function tellSummary(path: string, log: ReadableLog) {
-  const { scan, segments, owner, holder, torn, fault } = log;
-  const { base, last, terms } = scan?.positions ?? NOTHING;
+function summarizeLog(path: string, log: ReadableLog) {
+  const { scan, segments, owner, holder, torn, error: fault } = log;
+  const { base, last, terms } = scan?.entryIndex ?? EMPTY_LOG;
   return {
     kind: 'log',
     path,
     cluster: owner?.cluster ?? null,
     node: owner?.node ?? null,
     incarnation: owner?.incarnation ?? null,
-    /** Pid of the node that runs and writes to it, maybe empty; null if none does. */
+    /**
+     * The PID of the node that is writing to the log, '' if unknown, or null if it is not running.
+     */
     held_by: holder,
     segments: segments.length,
-    /** Of all segments, and how much of the last one is written. */
+    /** The total size of all segments. `end` is the write offset in the last segment. */
     bytes: segments.reduce((sum, { bytes }) => sum + bytes, 0),
     end: scan?.end ?? 0,
     batches: scan?.sequence ?? 0,
-    /** How many of them say nothing new: marks, the first one, and those that end a segment. */
-    empty: scan?.empty ?? 0,
+    /** The number of batches without new data: durability marks, the first batch and segment terminators. */
+    empty: scan?.emptyBatches ?? 0,
     first: base.index + 1,
     last: last.index,
-    /** Of the last entry: what decides which log is the newest. */
+    /** The term of the last entry, which determines which node's log is the most up to date. */
     last_term: last.term,
     terms: terms.length,
     term: scan?.hard.term ?? 0,
     vote: scan?.hard.vote ?? null,
-    /** The last batch is a mark: all before it is known to be durable. */
+    /** True if the last batch is a durability mark, which proves that all earlier batches were synced. */
     marked: scan?.hasMark ?? false,
-    snapshots: log.held.map(tellSnapshot),
+    snapshots: log.snapshotFiles.map(summarizeSnapshot),
     torn,
     fault: fault?.message ?? null,
   };
 }
 
-type LogSummary = ReturnType<typeof tellSummary>;
+type LogSummary = ReturnType<typeof summarizeLog>;
 
-function tellSnapshot({ label: { snapshot, isReceived } }: ReadableLog['held'][number]) {
+function summarizeSnapshot({
+  metadata: { snapshot, isReceived },
+}: ReadableLog['snapshotFiles'][number]) {
   const { index, term, rev, bytes } = snapshot;
-  return { index, term, rev, bytes, received: isReceived, members: membersIn(snapshot) };
+  return { index, term, rev, bytes, received: isReceived, members: describeMembership(snapshot) };
 }
 
-function showSnapshot(told: ReturnType<typeof tellSnapshot>): string {
-  const { index, term, rev, bytes, received, members } = told;
-  const from = received ? 'received' : 'taken here';
-  return `  snapshot  entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes, ${from}; ${members}`;
+function formatSnapshot(summary: ReturnType<typeof summarizeSnapshot>): string {
+  const { index, term, rev, bytes, received, members } = summary;
+  const origin = received ? 'received' : 'taken locally';
+  return `  snapshot  entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes, ${origin}; ${members}`;
 }
 
-const NOTHING = { base: { index: 0 }, last: { index: 0, term: 0 }, terms: [] };
+const EMPTY_LOG = { base: { index: 0 }, last: { index: 0, term: 0 }, terms: [] };
 
-function showSummary(told: LogSummary, paint: Paint): string {
-  const { node, cluster, incarnation, segments, bytes, batches, empty, first, last } = told;
+function formatSummary(summary: LogSummary, paint: Paint): string {
+  const { node, cluster, incarnation, segments, bytes, batches, empty, first, last } = summary;
   const owner =
     node === null
-      ? `${told.path}: whose log it is cannot be told, since no identity.json beside it can be read`
-      : `${told.path}: log of node ${node} of cluster ${JSON.stringify(cluster)}, incarnation ${incarnation}`;
-  const held = last < first ? 'none' : `${span(first, last)}, terms: ${told.terms}`;
-  const mark = told.marked ? 'the last batch is a mark' : 'the last batch is covered by no mark';
+      ? `${summary.path}: log of an unknown node (no readable identity.json next to it)`
+      : `${summary.path}: log of node ${node} of cluster ${JSON.stringify(cluster)}, incarnation ${incarnation}`;
+  const range = last < first ? 'none' : `${formatRange(first, last)}, terms: ${summary.terms}`;
+  const mark = summary.marked
+    ? 'the last batch is a mark'
+    : 'the last batch is not covered by a mark';
   return [
     paint('bold', owner),
-    ...(told.held_by === null
+    ...(summary.held_by === null
       ? []
       : [
-          `  running   held by pid ${told.held_by || 'unknown'}: it may write on, and its very end is not judged`,
+          `  running   locked by pid ${summary.held_by || 'unknown'}; the tail may still change and is not checked`,
         ]),
-    ...told.snapshots.map(showSnapshot),
-    `  segments  ${segments}, ${bytes} bytes in all; the last one is written up to offset ${told.end}`,
-    `  batches   ${batches}, of which ${empty} say nothing new; ${mark}`,
-    `  entries   ${held}`,
-    ...(last === 0 ? [] : [`  last      entry ${last} of term ${told.last_term}`]),
-    `  term      ${told.term}, ${told.vote === null ? 'no vote' : `vote for node ${told.vote}`}`,
-    `  end       ${endOf(told)}`,
+    ...summary.snapshots.map(formatSnapshot),
+    `  segments  ${segments}, ${bytes} bytes in total; the last segment is written up to offset ${summary.end}`,
+    `  batches   ${batches}, of which ${empty} ${empty === 1 ? 'is' : 'are'} empty; ${mark}`,
+    `  entries   ${range}`,
+    ...(last === 0 ? [] : [`  last      entry ${last} of term ${summary.last_term}`]),
+    `  term      ${summary.term}, ${summary.vote === null ? 'no vote' : `voted for node ${summary.vote}`}`,
+    `  end       ${describeEnd(summary)}`,
   ].join('\n');
 }
 
-function endOf({ torn, fault, held_by }: LogSummary): string {
-  if (fault !== null) return 'it cannot be read any further';
+function describeEnd({ torn, fault, held_by }: LogSummary): string {
+  if (fault !== null) return 'damaged: the rest of the log cannot be read';
   if (torn !== null) {
-    return `torn: ${torn.bytes} bytes of an unfinished batch (${torn.why}), which a start drops`;
+    return `torn: ${plural(torn.bytes, 'byte')} of an incomplete batch (${torn.why}), which the next start discards`;
   }
-  return held_by === null ? 'nothing follows' : 'in motion';
+  return held_by === null ? 'clean' : 'still being written';
 }
 
-function tellBatch({ header, isMark }: ReplayedBatch, kept: number) {
-  const { place, bytes, sequence, first, count, before, hard, mark, next } = header;
+function summarizeBatch({ header, isMark }: ReplayedBatch, kept: number) {
+  const { position, bytes, sequence, first, count, previous, hard, mark, nextSegment } = header;
   return {
     kind: 'batch',
-    ...place,
+    ...position,
     bytes,
     sequence,
     first,
     entries: count,
-    /** How many of them, from the first on, no later batch has replaced. */
+    /** The number of leading entries that no later batch has overwritten. */
     kept,
-    /** Last entry of those it replaces, which begin with its first; null if it replaces none. */
-    replaces: count > 0 && first <= before.index ? before.index : null,
+    /**
+     * The last index that this batch overwrites, starting at `first`, or null if it only appends.
+     */
+    replaces: count > 0 && first <= previous.index ? previous.index : null,
     ...hard,
-    /** Everything before this place was durable when it was written. */
+    /** The position up to which the log was durable when this batch was written. */
     durable: mark,
     mark: isMark,
-    /** The segment that the log goes on in after it, or null. */
-    next: next === 0 ? null : next,
+    /** The next segment if this batch is the last of its segment, or else null. */
+    next: nextSegment === 0 ? null : nextSegment,
   };
 }
 
-type BatchSummary = ReturnType<typeof tellBatch>;
+type BatchSummary = ReturnType<typeof summarizeBatch>;
 
-function showBatch(told: BatchSummary): string {
-  const { segment, offset, bytes, sequence, term, vote, durable } = told;
+function formatBatch(summary: BatchSummary): string {
+  const { segment, offset, bytes, sequence, term, vote, durable } = summary;
   return [
     `${segment}@${offset}`.padEnd(14),
     `batch ${sequence}`.padEnd(12),
     `${bytes} bytes`,
     `term ${term} vote ${vote ?? 'none'}`,
     `mark ${durable.segment}@${durable.offset}`,
-    contentOf(told),
+    describeContent(summary),
   ].join('  ');
 }
 
-function contentOf(told: BatchSummary): string {
-  const { sequence, first, entries, kept, replaces, mark, next } = told;
-  if (sequence === 1) return 'the log begins';
-  if (next !== null) return `goes on in segment ${next}`;
-  if (entries === 0) return mark ? 'a mark' : 'term and vote';
+function describeContent(summary: BatchSummary): string {
+  const { sequence, first, entries, kept, replaces, mark, next } = summary;
+  if (sequence === 1) return 'start of the log';
+  if (next !== null) return `continues in segment ${next}`;
+  if (entries === 0) return mark ? 'durability mark' : 'term and vote';
   const last = first + entries - 1;
   return [
-    `${last === first ? 'entry' : 'entries'} ${span(first, last)}`,
-    ...(replaces === null ? [] : [`replaces ${span(first, replaces)}`]),
-    ...(kept === entries ? [] : [`of which ${span(first + kept, last)} was replaced later`]),
+    `${last === first ? 'entry' : 'entries'} ${formatRange(first, last)}`,
+    ...(replaces === null ? [] : [`replaces ${formatRange(first, replaces)}`]),
+    ...(kept === entries ? [] : [`of which ${formatRange(first + kept, last)} was replaced later`]),
   ].join(', ');
 }
 
-function span(first: number, last: number): string {
+function formatRange(first: number, last: number): string {
   return first === last ? `${first}` : `${first} to ${last}`;
 }
 
-function tellEntry(entry: Entry): string {
+function formatEntryJson(entry: Entry): string {
   const { index, term, kind, record } = entry;
-  const asked = kind === 'command' ? unpackMap(payloadOf(entry)) : null;
+  const parsed = kind === 'command' ? unpackMap(payloadOf(entry)) : null;
   const bytes = record.length;
-  const told = { kind: 'entry', index, term, type: kind, bytes };
+  const summary = { kind: 'entry', index, term, type: kind, bytes };
   return toJson(
-    typeof asked === 'string' ? { ...told, fault: asked } : { ...told, request: asked },
+    typeof parsed === 'string' ? { ...summary, fault: parsed } : { ...summary, request: parsed },
   );
 }
 
-function showEntry(entry: Entry): string {
+function formatEntry(entry: Entry): string {
   const { index, term, kind, record } = entry;
   const bytes = record.length - RECORD_HEADER_BYTES;
-  return `${`${index}/${term}`.padEnd(12)}  ${kind.padEnd(7)}  ${`${bytes} bytes`.padStart(11)}  ${showCommand(entry)}`;
+  return `${`${index}/${term}`.padEnd(12)}  ${kind.padEnd(7)}  ${plural(bytes, 'byte').padStart(11)}  ${formatCommand(entry)}`;
 }
 
-/** More than this of one command is cut off. */
-const SHOWN_CHARACTERS_MAX = 100;
+/** Longer commands are truncated. */
+const COMMAND_LENGTH_MAX = 100;
 
-/** What an entry asks for, on one short line of printable characters: `put a 1`. */
-export function showCommand(entry: Entry): string {
-  if (entry.kind === 'noop') return 'opens its term';
+/** Formats an entry's command as one short line of printable characters, such as `put a 1`. */
+export function formatCommand(entry: Entry): string {
+  if (entry.kind === 'noop') return 'start of term';
   if (entry.kind === 'config') return printable(`configuration ${payloadOf(entry)}`);
-  if (entry.kind === 'clock') return `${readClock(payloadOf(entry))} ms have passed`;
+  if (entry.kind === 'clock') return `log time +${decodeClock(payloadOf(entry))} ms`;
   const request = unpackMap(payloadOf(entry));
-  if (typeof request === 'string') return `no request: ${request}`;
-  const shown = printable(inWords(request));
-  return shown.length > SHOWN_CHARACTERS_MAX ? `${shown.slice(0, SHOWN_CHARACTERS_MAX)}…` : shown;
+  if (typeof request === 'string') return `invalid request: ${request}`;
+  const text = printable(formatRequest(request));
+  return text.length > COMMAND_LENGTH_MAX ? `${text.slice(0, COMMAND_LENGTH_MAX)}…` : text;
 }
 
-/** Of its way through the cluster, not of what is asked. */
-const OF_DELIVERY: ReadonlySet<string> = new Set(['id', 'timeout', 'history', 'acked']);
+/**
+ * Request fields that control delivery. They are omitted because they are not part of the command.
+ */
+const DELIVERY_FIELDS: ReadonlySet<string> = new Set(['id', 'timeout', 'history', 'acked']);
 
-function inWords({ op, key, value, expect, session, seq, ...rest }: Record<string, unknown>) {
-  const others = Object.entries(rest).filter(([name]) => !OF_DELIVERY.has(name));
+function formatRequest({ op, key, value, expect, session, seq, ...rest }: Record<string, unknown>) {
+  const others = Object.entries(rest).filter(([name]) => !DELIVERY_FIELDS.has(name));
   const words = [typeof op === 'string' ? op : toText(op)];
-  if (key !== undefined) words.push(typeof key === 'string' ? shownKey(key) : toText(key));
+  if (key !== undefined) words.push(typeof key === 'string' ? formatKey(key) : toText(key));
   if (expect !== undefined) words.push(toText(expect));
   if (value !== undefined) words.push(toText(value));
   if (others.length > 0) words.push(toText(Object.fromEntries(others)));
-  const place = seq === undefined ? '' : `, seq ${toText(seq)}`;
-  if (session !== undefined) words.push(`(session ${toText(session)}${place})`);
+  const seqText = seq === undefined ? '' : `, seq ${toText(seq)}`;
+  if (session !== undefined) words.push(`(session ${toText(session)}${seqText})`);
   return words.join(' ');
 }

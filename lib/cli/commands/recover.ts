@@ -1,57 +1,72 @@
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { machineLimitsOf } from '../../server/limits.ts';
-import { foundersOf, refuseIfOutdated } from '../../storage/data-dir/identity.ts';
-import { refuseSameName, refuseUnlessEmpty } from '../../tools/backup/backup.ts';
+import { computeDatabaseLimits } from '../../server/limits.ts';
+import { checkVersionSupported, toInitialMembers } from '../../storage/data-dir/identity.ts';
+import { checkEmpty, checkNewClusterName } from '../../tools/backup/backup.ts';
 import {
-  examineSurvivor,
-  recoverAlone,
-  type Survivor,
+  forceNewCluster,
+  inspectRecoverySource,
+  type RecoverySource,
 } from '../../tools/backup/force-new-cluster.ts';
-import { refuse } from '../../util/config-errors.ts';
-import { type Arguments, configOf } from '../arguments.ts';
-import { nodeAt } from '../node-paths.ts';
-import { say } from '../terminal.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { type ParsedArgs, resolveConfig } from '../arguments.ts';
+import { findNodeDirectory } from '../node-paths.ts';
+import { printLine } from '../terminal.ts';
 
-/** Makes a new cluster of what one node still has. Without --yes it only says what it would do. */
-export async function run(given: Arguments): Promise<number> {
-  const config = configOf(given);
-  const whose = 'which node has survived? Name its directory, such as data/1';
-  const advice = 'name the one whose log is longest (raftmq log)';
-  const root = nodeAt(given.words, whose, advice);
+/**
+ * `raftmq recover`: creates a new single-node cluster from the data of a surviving node. Without
+ * `--yes` it only prints the plan.
+ */
+export async function run(args: ParsedArgs): Promise<number> {
+  const config = resolveConfig(args);
+  const missingMessage =
+    'no node specified; pass the data directory of a surviving node, such as data/1';
+  const advice = 'specify the node with the most up-to-date log (compare them with raftmq log)';
+  const root = findNodeDirectory(args.positionals, missingMessage, advice);
 
-  const survivor = await examineSurvivor(root);
-  const self = config.nodes.filter(({ id }) => id === survivor.node);
-  if (self.length === 0) {
-    refuse(`the configuration does not name node ${survivor.node}: it must say where that listens`);
+  const source = await inspectRecoverySource(root);
+  const survivorAddresses = config.nodes.filter(({ id }) => id === source.node);
+  if (survivorAddresses.length === 0) {
+    throwConfigError(
+      `node ${source.node} is not in the configuration; add it with the endpoints it should listen on`,
+    );
   }
-  const target = join(config.data, `${survivor.node}`);
-  refuseSameName(root, survivor, config.cluster);
-  refuseUnlessEmpty(target);
-  refuseIfOutdated(root, survivor.version, config.clusterVersion);
-  say(plan(survivor, config, target));
-  if (given.options['yes'] === undefined) {
-    say('Nothing was done. Say --yes to do it.');
+  const target = join(config.data, `${source.node}`);
+  checkNewClusterName(root, source, config.cluster);
+  checkEmpty(target);
+  checkVersionSupported(root, source.version, config.clusterVersion);
+  printLine(formatPlan(source, config, target));
+  if (args.options['yes'] === undefined) {
+    printLine('Nothing was changed. Run the command again with --yes to recover.');
     return 0;
   }
-  const { cluster, clusterVersion: speaks } = config;
-  const founded = { cluster, members: foundersOf(self), speaks };
-  const limits = machineLimitsOf(config);
-  const { snapshot } = await recoverAlone(survivor, config.data, founded, limits);
-  say(`Done: ${target} begins with entry ${snapshot.index}, rev ${snapshot.rev}.`);
+  const { cluster, clusterVersion: maxSupportedVersion } = config;
+  const newCluster = { cluster, members: toInitialMembers(survivorAddresses), maxSupportedVersion };
+  const limits = computeDatabaseLimits(config);
+  const { snapshot } = await forceNewCluster(source, config.data, newCluster, limits);
+  printLine(`Recovered: ${target} starts at entry ${snapshot.index}, rev ${snapshot.rev}.`);
   return 0;
 }
 
-function plan({ root, cluster, node, snapshot, last }: Survivor, config: Config, target: string) {
+function formatPlan(
+  { root, cluster, node, snapshot, last }: RecoverySource,
+  config: Config,
+  target: string,
+) {
   const from =
     snapshot === null
-      ? 'its whole log'
-      : `its snapshot of entry ${snapshot.place.index} and its log`;
+      ? 'the complete log'
+      : `the snapshot at entry ${snapshot.position.index} and the log`;
   return [
-    `Node ${node} of cluster ${JSON.stringify(cluster)} in ${root}: ${from}, up to entry ${last.index} of term ${last.term}.`,
-    `A new cluster ${JSON.stringify(config.cluster)} of node ${node} alone would begin with that, in ${target}; ${root} stays as it is.`,
-    'May be lost: whatever the old cluster acknowledged and this node never stored. Compare the nodes that are left with raftmq log, and recover the one with the highest last term, then the highest last entry.',
-    'May appear: entries at the end of its log that were never acknowledged to anyone.',
-    `Nodes of ${JSON.stringify(cluster)} are refused by the new cluster: retire all of them, and add new ones with --join.`,
+    `Source: node ${node} of cluster ${JSON.stringify(cluster)} in ${root}, ` +
+      `using ${from}, up to entry ${last.index} of term ${last.term}.`,
+    `Result: a new cluster ${JSON.stringify(config.cluster)} in ${target}, ` +
+      `with node ${node} as its only member. ${root} is not modified.`,
+    'May be lost: writes that the old cluster acknowledged but this node never stored. ' +
+      'Compare the surviving nodes with raftmq log, and recover the one with the highest ' +
+      'last term, then the highest last entry.',
+    'May appear: writes at the end of this log that were never acknowledged to a client.',
+    `The new cluster rejects the nodes of ${JSON.stringify(cluster)}. ` +
+      'Shut all of them down, and add new nodes with --join.',
   ].join('\n');
 }

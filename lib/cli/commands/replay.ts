@@ -1,109 +1,130 @@
 import { existsSync } from 'node:fs';
 import {
-  RecordingFault,
+  RecordingError,
+  type RecordingSegment,
   readRecording,
-  type Segment,
 } from '../../diagnostics/recorder/read-recording.ts';
-import { type Moment, replay } from '../../diagnostics/recorder/replay.ts';
-import { readAll, refuse } from '../../util/config-errors.ts';
-import type { Arguments } from '../arguments.ts';
+import { type ReplayedTurn, replay } from '../../diagnostics/recorder/replay.ts';
+import { parseAll, throwConfigError } from '../../util/config-errors.ts';
+import { plural } from '../../util/plural.ts';
+import type { ParsedArgs } from '../arguments.ts';
 import {
   elapsed,
-  Summary,
-  showMoment,
-  showRun,
-  storyOf,
-  tellMoment,
-  wallOf,
+  formatRun,
+  formatTurn,
+  formatTurnLines,
+  RecordingSummary,
+  summarizeTurn,
+  toWallTime,
 } from '../format/replay-summary.ts';
-import { onlyOf } from '../node-paths.ts';
-import { REPLAY, type Values, valuesOf } from '../options.ts';
-import { Output, paintFor, warn } from '../terminal.ts';
+import { singlePositional } from '../node-paths.ts';
+import { type OptionValues, parseOptionValues, REPLAY } from '../options.ts';
+import { BufferedOutput, paintFor, warn } from '../terminal.ts';
 
-/** What is asked of a recording. @returns the exit code. */
-type Question = (asked: Asked) => Promise<number>;
-/** Which recording it is, and where the answer goes. */
-type Asked = { readonly path: string; readonly json: boolean; readonly out: Output };
+/** Prints the requested part of a recording and returns the exit code. */
+type Query = (context: QueryContext) => Promise<number>;
+/** The recording to query, and how to print the result. */
+type QueryContext = { readonly path: string; readonly json: boolean; readonly out: BufferedOutput };
 
-/** @returns 1 if it cannot be replayed, differs from what was recorded, or has no such turn. */
-export async function run(given: Arguments): Promise<number> {
-  const { path, question, json } = readQuestion(given);
-  const out = new Output();
+/**
+ * `raftmq replay`: replays a flight recording and prints a summary or the selected turns.
+ *
+ * A turn is one step of the Raft core: a batch of inputs and the output that it produces.
+ *
+ * @returns 1 if the recording cannot be read, the replay diverges, or no turn matches.
+ */
+export async function run(args: ParsedArgs): Promise<number> {
+  const { path, query, json } = parseOptions(args);
+  const out = new BufferedOutput();
   try {
-    return await question({ path, json, out });
+    return await query({ path, json, out });
   } catch (reason) {
-    if (!(reason instanceof RecordingFault)) throw reason;
+    if (!(reason instanceof RecordingError)) throw reason;
     return fail(reason.message);
   } finally {
     await out.flush();
   }
 }
 
-async function summarise({ path, json, out }: Asked): Promise<number> {
+async function printSummary({ path, json, out }: QueryContext): Promise<number> {
   const paint = paintFor(process.stdout);
-  const summary = new Summary();
-  for (const moment of replay(shownTo(summary, readRecording(path)))) summary.add(moment);
+  const summary = new RecordingSummary();
+  for (const replayed of replay(addSegmentsTo(summary, readRecording(path))))
+    summary.addTurn(replayed);
   if (summary.runs.length === 0) return fail(`${path} is empty`);
-  for (const run of summary.runs) await out.line(json ? JSON.stringify(run) : showRun(run, paint));
+  for (const run of summary.runs)
+    await out.line(json ? JSON.stringify(run) : formatRun(run, paint));
   return 0;
 }
 
-function* shownTo(summary: Summary, segments: Iterable<Segment>): Generator<Segment> {
+function* addSegmentsTo(
+  summary: RecordingSummary,
+  segments: Iterable<RecordingSegment>,
+): Generator<RecordingSegment> {
   for (const segment of segments) {
-    summary.begin(segment);
+    summary.addSegment(segment);
     yield segment;
   }
 }
 
-async function showTurn({ path, json, out }: Asked, turn: number): Promise<number> {
-  let last = 0;
-  for (const { moment, since } of timed(path)) {
-    last = moment.number;
-    if (last !== turn) continue;
-    const told = tellMoment(moment, since);
-    await out.line(json ? JSON.stringify(told) : showMoment(told, paintFor(process.stdout)));
+async function printTurn({ path, json, out }: QueryContext, turn: number): Promise<number> {
+  let lastTurn = 0;
+  for (const { replayed, startTime } of replayWithStartTime(path)) {
+    lastTurn = replayed.number;
+    if (lastTurn !== turn) continue;
+    const summary = summarizeTurn(replayed, startTime);
+    await out.line(json ? JSON.stringify(summary) : formatTurn(summary, paintFor(process.stdout)));
     return 0;
   }
-  return fail(`${path} has ${last} turns, and no turn ${turn}`);
+  return fail(`turn ${turn} not found: ${path} has ${plural(lastTurn, 'turn')}`);
 }
 
-/** The last turn at or before a moment; the first if all are later. */
-function turnAt(path: string, ms: number, isTime: boolean): number {
-  let since: number | null = null;
+/** Returns the last turn at or before the given time, or the first turn if all are later. */
+function findTurnAt(path: string, ms: number, isWallTime: boolean): number {
+  let startTime: number | null = null;
   let turn = 0;
   for (const segment of readRecording(path)) {
     for (const { turn: recorded } of segment.turns) {
-      const at = wallOf(segment, recorded.now);
-      since ??= at;
-      if (turn > 0 && (isTime ? at : elapsed(at, since)) > ms) return turn;
+      const wallTime = toWallTime(segment, recorded.now);
+      startTime ??= wallTime;
+      if (turn > 0 && (isWallTime ? wallTime : elapsed(wallTime, startTime)) > ms) return turn;
       turn += 1;
     }
   }
   return turn;
 }
 
-async function tellAll({ path, json, out }: Asked, from: number, to: number, text: string) {
-  let shown = 0;
-  for (const { moment, since } of timed(path)) {
-    if (moment.number > to) break;
-    if (moment.number < from) continue;
-    const told = tellMoment(moment, since);
-    const lines = storyOf(told).filter((line) => line.includes(text));
+async function printTurns(
+  { path, json, out }: QueryContext,
+  from: number,
+  to: number,
+  text: string,
+) {
+  let printed = 0;
+  for (const { replayed, startTime } of replayWithStartTime(path)) {
+    if (replayed.number > to) break;
+    if (replayed.number < from) continue;
+    const summary = summarizeTurn(replayed, startTime);
+    const lines = formatTurnLines(summary).filter((line) => line.includes(text));
     if (lines.length === 0) continue;
-    shown += 1;
-    await out.line(json ? JSON.stringify(told) : lines.join('\n'));
+    printed += 1;
+    await out.line(json ? JSON.stringify(summary) : lines.join('\n'));
   }
-  if (shown > 0) return 0;
+  if (printed > 0) return 0;
   return fail(
-    text === '' ? `${path} has no such turns` : `nothing in ${path} says ${JSON.stringify(text)}`,
+    text === ''
+      ? `${path} has no turns in this range`
+      : `no turn in ${path} contains ${JSON.stringify(text)}`,
   );
 }
 
-function* timed(path: string): Generator<{ moment: Moment; since: number }> {
-  let since: number | null = null;
-  for (const moment of replay(readRecording(path))) {
-    since ??= wallOf(moment.segment, moment.turn.now);
-    yield { moment, since };
+function* replayWithStartTime(
+  path: string,
+): Generator<{ replayed: ReplayedTurn; startTime: number }> {
+  let startTime: number | null = null;
+  for (const replayed of replay(readRecording(path))) {
+    startTime ??= toWallTime(replayed.segment, replayed.turn.now);
+    yield { replayed, startTime };
   }
 }
 
@@ -112,29 +133,33 @@ function fail(problem: string): number {
   return 1;
 }
 
-function readQuestion({ words, options }: Arguments) {
-  const which = 'which recording? Name a file of it, or a directory such as data/1';
-  const question = readAll({
+function parseOptions({ positionals, options }: ParsedArgs) {
+  const missingMessage =
+    'no recording specified; pass a recording file, or a directory such as data/1';
+  const parsed = parseAll({
     path: () => {
-      const path = onlyOf(words, which, 'recording');
-      return existsSync(path) ? path : refuse(`${path}: there is no such file or directory`);
+      const path = singlePositional(positionals, missingMessage, 'recording');
+      return existsSync(path) ? path : throwConfigError(`${path}: no such file or directory`);
     },
-    question: () => questionIn(valuesOf(options, REPLAY)),
+    query: () => parseQuery(parseOptionValues(options, REPLAY)),
   });
-  return { ...question, json: options['json'] !== undefined };
+  return { ...parsed, json: options['json'] !== undefined };
 }
 
-function questionIn({ at, turn, from, to, find }: Values<typeof REPLAY>): Question {
-  const asked = [at, turn, from ?? to, find].filter((option) => option !== undefined);
-  if (asked.length > 1) refuse('--at, --turn, --from with --to, and --find: one at a time');
-  if (turn !== undefined) return (asked) => showTurn(asked, turn);
+function parseQuery({ at, turn, from, to, find }: OptionValues<typeof REPLAY>): Query {
+  const selectors = [at, turn, from ?? to, find].filter((option) => option !== undefined);
+  if (selectors.length > 1)
+    throwConfigError('only one of --at, --turn, --from/--to and --find can be used at a time');
+  if (turn !== undefined) return (context) => printTurn(context, turn);
   if ((from ?? to ?? find) !== undefined) {
-    return (asked) => tellAll(asked, from ?? 1, to ?? Infinity, find ?? '');
+    return (context) => printTurns(context, from ?? 1, to ?? Infinity, find ?? '');
   }
-  if (at === undefined) return summarise;
-  const isTime = !/^\d+(\.\d+)?$/.test(at);
-  const ms = isTime ? Date.parse(at) : Number(at);
-  if (!Number.isNaN(ms)) return (asked) => showTurn(asked, turnAt(asked.path, ms, isTime));
-  const allowed = 'ms since the recording began, or a time such as 2026-03-04T14:03:07.512Z';
-  return refuse(`--at ${at}: allowed are ${allowed}`);
+  if (at === undefined) return printSummary;
+  const isWallTime = !/^\d+(\.\d+)?$/.test(at);
+  const ms = isWallTime ? Date.parse(at) : Number(at);
+  if (!Number.isNaN(ms))
+    return (context) => printTurn(context, findTurnAt(context.path, ms, isWallTime));
+  const allowed =
+    'milliseconds since the start of the recording, or a time such as 2026-03-04T14:03:07.512Z';
+  return throwConfigError(`--at ${at}: expected ${allowed}`);
 }

@@ -1,102 +1,104 @@
 import { constants, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import { screened } from '../terminal.ts';
+import { sanitize } from '../terminal.ts';
 
-/** Lines that wait for room on a disk, or for their reader. */
-const WAITING_BYTES_MAX = 1 << 20;
-/** How long what waits lies before it is tried again. */
-const AGAIN_MS = 20;
-/** How long a process that ends waits for a reader that is slow. */
-const LAST_MS = 500;
+/** The limit on output that is queued for a full disk or a slow reader. */
+const QUEUED_BYTES_MAX = 1 << 20;
+const RETRY_MS = 20;
+/** How long an exiting process waits for a slow reader. */
+const EXIT_FLUSH_TIMEOUT_MS = 500;
 
-export type Lost = { readonly lines: number; readonly reason: string };
+export type DroppedLines = { readonly lines: number; readonly reason: string };
 
 /**
- * A line is written before `write` returns, so that none is lost however the process ends. Where a disk is
- * full or a reader slow, up to 1 MiB waits, and the rest is counted. Nothing here throws or makes anybody wait.
+ * Writes log lines without blocking or throwing. Writes are synchronous when possible, so that a
+ * crash loses no lines. If the disk is full or the reader is slow, up to 1 MiB is queued, and
+ * further lines are dropped and counted.
  */
 export class LineOutput {
   readonly #fd: number;
-  readonly #tell: (lost: Lost) => void;
-  readonly #waiting: Buffer[] = [];
-  #waitingBytes = 0;
-  #lost = 0;
-  #reason = '';
+  readonly #onDropped: (dropped: DroppedLines) => void;
+  readonly #queue: Buffer[] = [];
+  #queuedBytes = 0;
+  #droppedLines = 0;
+  #lastWriteError = '';
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param tell writes a line about those that are lost, once lines can be written again. */
-  constructor(tell: (lost: Lost) => void, fd = openStdout()) {
+  /** @param onDropped reports the dropped lines, once writing is possible again. */
+  constructor(onDropped: (dropped: DroppedLines) => void, fd = openStdout()) {
     this.#fd = fd;
-    this.#tell = tell;
-    process.on('exit', () => this.#flushLast());
+    this.#onDropped = onDropped;
+    process.on('exit', () => this.#flushOnExit());
   }
 
   write(text: string): void {
     this.#flush();
-    const bytes = Buffer.from(screened(text));
-    const isFull = this.#waitingBytes > 0 && this.#waitingBytes + bytes.length > WAITING_BYTES_MAX;
-    // none overtakes those before it, not even the line that tells of the lost
-    if (isFull || this.#lost > 0) {
-      this.#lost += 1;
+    const bytes = Buffer.from(sanitize(text));
+    const isFull = this.#queuedBytes > 0 && this.#queuedBytes + bytes.length > QUEUED_BYTES_MAX;
+    // After dropping a line, keep dropping lines until the loss is reported, so that the report
+    // marks the gap in the log.
+    if (isFull || this.#droppedLines > 0) {
+      this.#droppedLines += 1;
       return;
     }
-    this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
+    this.#queue.push(bytes);
+    this.#queuedBytes += bytes.length;
     this.#flush();
   }
 
   #flush(): void {
-    while (this.#waiting.length > 0) if (!this.#writeSome()) return this.#tryLater();
-    if (this.#lost === 0) return;
-    const lost = { lines: this.#lost, reason: this.#reason };
-    this.#lost = 0;
-    this.#tell(lost);
+    while (this.#queue.length > 0) if (!this.#writeSome()) return this.#scheduleRetry();
+    if (this.#droppedLines === 0) return;
+    const dropped = { lines: this.#droppedLines, reason: this.#lastWriteError };
+    this.#droppedLines = 0;
+    this.#onDropped(dropped);
   }
 
-  /** @returns false if nothing can be written now. */
+  /** Writes from the head of the queue. Returns false if nothing can be written right now. */
   #writeSome(): boolean {
-    const bytes = this.#waiting[0] as Buffer;
+    const bytes = this.#queue[0] as Buffer;
     try {
       const written = writeSync(this.#fd, bytes);
-      this.#waitingBytes -= written;
-      if (written === bytes.length) this.#waiting.shift();
-      else this.#waiting[0] = bytes.subarray(written);
+      this.#queuedBytes -= written;
+      if (written === bytes.length) this.#queue.shift();
+      else this.#queue[0] = bytes.subarray(written);
       return true;
-    } catch (fault) {
-      const { code = '', message } = fault as NodeJS.ErrnoException;
-      this.#reason = REASONS[code] ?? message;
+    } catch (error) {
+      const { code = '', message } = error as NodeJS.ErrnoException;
+      this.#lastWriteError = WRITE_ERROR_REASONS[code] ?? message;
       return false;
     }
   }
 
-  #tryLater(): void {
+  #scheduleRetry(): void {
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
       this.#flush();
-    }, AGAIN_MS).unref();
+    }, RETRY_MS).unref();
   }
 
-  #flushLast(): void {
-    const end = performance.now() + LAST_MS;
-    const clock = new Int32Array(new SharedArrayBuffer(4));
-    while (this.#waiting.length > 0) {
+  #flushOnExit(): void {
+    const deadline = performance.now() + EXIT_FLUSH_TIMEOUT_MS;
+    const sleepCell = new Int32Array(new SharedArrayBuffer(4));
+    while (this.#queue.length > 0) {
       if (this.#writeSome()) continue;
-      if (this.#reason !== REASONS['EAGAIN'] || performance.now() > end) return;
-      Atomics.wait(clock, 0, 0, 10);
+      if (this.#lastWriteError !== WRITE_ERROR_REASONS['EAGAIN'] || performance.now() > deadline)
+        return;
+      Atomics.wait(sleepCell, 0, 0, 10);
     }
   }
 }
 
-const REASONS: Readonly<Record<string, string>> = {
-  EAGAIN: 'whoever reads the log did not keep up',
-  EPIPE: 'whoever read the log was gone',
-  ENOSPC: 'the disk of the log was full',
-  EDQUOT: 'the disk quota of the log was used up',
+const WRITE_ERROR_REASONS: Readonly<Record<string, string>> = {
+  EAGAIN: 'the log reader did not keep up',
+  EPIPE: 'the log reader closed the pipe',
+  ENOSPC: 'the disk that holds the log was full',
+  EDQUOT: 'the disk quota for the log was exceeded',
 };
 
 /**
- * A descriptor that never makes a writer wait. Node sees to that for pipes and sockets; a terminal in which
- * somebody has pressed Ctrl-S would, so that is opened once more.
+ * Returns a non-blocking descriptor for standard output. Node.js already makes pipes and sockets
+ * non-blocking. A terminal blocks after Ctrl-S, so it is reopened with O_NONBLOCK.
  */
 function openStdout(): number {
   const { fd } = process.stdout;
@@ -105,6 +107,6 @@ function openStdout(): number {
   try {
     return openSync(terminal, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
-    return fd; // such as a terminal of another user
+    return fd; // For example, the terminal belongs to another user.
   }
 }

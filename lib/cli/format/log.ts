@@ -1,12 +1,16 @@
 import { type DestinationStream, pino } from 'pino';
 import type { Config } from '../../../config/schema.ts';
-import { sentence, show } from '../../util/log-messages.ts';
-import { type LogFields, type Logger, loggerOf, RESERVED_FIELDS } from '../../util/logger.ts';
+import { formatLogMessage, formatLogValue } from '../../util/log-messages.ts';
+import { createLogger, type LogFields, type Logger, RESERVED_FIELDS } from '../../util/logger.ts';
 import { type Paint, paintFor, plain, type Style, timeOfDay } from '../terminal.ts';
 import { LineOutput } from './line-output.ts';
 
-export function openLogger(config: Config['log'], node: number, given?: DestinationStream): Logger {
-  const output = given ?? new LineOutput((lost) => logger.error('log.lost', lost));
+export function openLogger(
+  config: Config['log'],
+  node: number,
+  destination?: DestinationStream,
+): Logger {
+  const output = destination ?? new LineOutput((dropped) => logger.error('log.lost', dropped));
   const paint = isPretty(config) ? paintFor(process.stdout) : null;
   const options = {
     level: config.level,
@@ -14,12 +18,13 @@ export function openLogger(config: Config['log'], node: number, given?: Destinat
     timestamp: pino.stdTimeFunctions.isoTime,
     formatters: { level: (level: string) => ({ level }) },
   };
-  const log = pino(options, output);
-  const logger = loggerOf((level, event, fields) => {
-    if (!log.isLevelEnabled(level)) return;
-    if (paint === null) return log[level]({ event, ...fields }, sentence(event, fields).text);
+  const pinoLogger = pino(options, output);
+  const logger = createLogger((level, event, fields) => {
+    if (!pinoLogger.isLevelEnabled(level)) return;
+    if (paint === null)
+      return pinoLogger[level]({ event, ...fields }, formatLogMessage(event, fields).text);
     const record = { level, time: new Date().toISOString(), node, event, fields };
-    output.write(`${prettyLine(record, paint, true)}\n`);
+    output.write(`${formatLogRecord(record, paint, true)}\n`);
   });
   return logger;
 }
@@ -36,14 +41,16 @@ export type LogRecord = {
   readonly fields: LogFields;
 };
 
-/** Reads a line of a JSON log; null if it is something else, such as a message of Node.js itself. */
-export function readRecord(line: string): LogRecord | null {
+/**
+ * Parses a line of a JSON log. Returns null for any other line, such as output from Node.js itself.
+ */
+export function parseLogRecord(line: string): LogRecord | null {
   if (!line.startsWith('{')) return null;
   let parsed: Record<string, unknown>;
   try {
     parsed = JSON.parse(line);
   } catch {
-    return null; // it only looked like one; whoever asked shows the line as it is
+    return null; // The caller prints such a line unchanged.
   }
   const { level, time, node, event } = parsed;
   if (typeof level !== 'string' || typeof time !== 'string') return null;
@@ -61,8 +68,8 @@ const LEVEL_STYLES: Readonly<Record<string, Style>> = {
   error: 'red',
 };
 
-/** Events that a reader looks for. */
-const HEADLINES: ReadonlySet<string> = new Set([
+/** Important events, which are printed in bold. */
+const HIGHLIGHTED_EVENTS: ReadonlySet<string> = new Set([
   'role',
   'leader',
   'leader.lost',
@@ -70,26 +77,33 @@ const HEADLINES: ReadonlySet<string> = new Set([
   'fatal',
 ]);
 
-/** `14:03:07.512 info  node 1  LEADER of term 3`, and a stack below it if there is one. */
-export function prettyLine(record: LogRecord, paint: Paint, withNode: boolean): string {
+/**
+ * Formats a record as `14:03:07.512 info  node 1  became leader of term 3`, followed by its stack
+ * trace if it has one.
+ */
+export function formatLogRecord(record: LogRecord, paint: Paint, withNode: boolean): string {
   const { level, event, node } = record;
   const { stack, ...fields } = record.fields;
-  const { text, rest } = sentence(event, fields);
+  const { text, rest } = formatLogMessage(event, fields);
   const style = LEVEL_STYLES[level] ?? 'dim';
   const parts = [
     paint('dim', timeOfDay(record.time)),
     paint(style, level.padEnd(5)),
     ...(withNode ? [`node ${node} `] : []),
-    HEADLINES.has(event) ? paint('bold', text) : level === 'info' ? text : paint(style, text),
-    ...rest.map(([name, value]) => paint('dim', `${name}=${show(value)}`)),
+    HIGHLIGHTED_EVENTS.has(event)
+      ? paint('bold', text)
+      : level === 'info'
+        ? text
+        : paint(style, text),
+    ...rest.map(([name, value]) => paint('dim', `${name}=${formatLogValue(value)}`)),
   ];
   return parts.join(' ') + (typeof stack === 'string' ? `\n${stack}` : '');
 }
 
-export function stamped(said: LogRecord | string): string {
-  const isRecord = typeof said !== 'string';
-  const time = isRecord ? said.time : new Date().toISOString();
-  // Swedes write 2026-03-04
+export function formatWithDate(line: LogRecord | string): string {
+  const isRecord = typeof line !== 'string';
+  const time = isRecord ? line.time : new Date().toISOString();
+  // The Swedish locale formats the local date as 2026-03-04.
   const date = new Date(time).toLocaleDateString('sv');
-  return `${date} ${isRecord ? prettyLine(said, plain, true) : `${timeOfDay(time)} ${said}`}`;
+  return `${date} ${isRecord ? formatLogRecord(line, plain, true) : `${timeOfDay(time)} ${line}`}`;
 }

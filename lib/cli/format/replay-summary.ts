@@ -1,43 +1,44 @@
-import { tellWhy } from '../../diagnostics/explain.ts';
-import { tellInput, tellOutcome, tellState } from '../../diagnostics/format.ts';
-import type { Segment, SegmentEnd } from '../../diagnostics/recorder/read-recording.ts';
-import type { Moment } from '../../diagnostics/recorder/replay.ts';
+import { explainTurn } from '../../diagnostics/explain.ts';
+import { formatInput, formatOutput, formatState } from '../../diagnostics/format.ts';
+import type { RecordingSegment, SegmentEnd } from '../../diagnostics/recorder/read-recording.ts';
+import type { ReplayedTurn } from '../../diagnostics/recorder/replay.ts';
 import type { Input } from '../../raft/input.ts';
+import { plural } from '../../util/plural.ts';
 import type { Paint } from '../terminal.ts';
 
-/** More changes of role, or alarms, than this are counted only. */
-const SHOWN_MAX = 100;
+/** The maximum number of role changes or alarms to list. The rest are only counted. */
+const LISTED_MAX = 100;
 
 /** The keys of `inputs` in the output of `replay --json`. Scripts parse them, so keep the values when renaming a kind. */
 const INPUT_LABELS: Readonly<Record<Exclude<Input['kind'], 'Received'>, string>> = {
   Tick: 'Tick',
   Proposed: 'Proposed',
-  Asked: 'Asked',
-  Stored: 'Stored',
-  Loaded: 'Loaded',
+  ReadIndexRequested: 'Asked',
+  LogPersisted: 'Stored',
+  EntriesLoaded: 'Loaded',
   Unreachable: 'Unreachable',
-  TransferAsked: 'TransferAsked',
-  Reconfigured: 'Reconfigured',
-  Snapshotted: 'Snapshotted',
-  Fetched: 'Fetched',
-  Delivered: 'Delivered',
-  Elapsed: 'Elapsed',
+  TransferRequested: 'TransferAsked',
+  ReconfigureRequested: 'Reconfigured',
+  SnapshotCreated: 'Snapshotted',
+  SnapshotReceived: 'Fetched',
+  SnapshotSendFinished: 'Delivered',
+  ExpiryDue: 'Elapsed',
 };
 
-/** Something that a reader looks for, and the turn to look at. */
-type Event = { readonly turn: number; readonly ms: number; readonly what: string };
+/** A role change or an alarm (a protocol error or a crash), and the turn in which it occurred. */
+type TurnEvent = { readonly turn: number; readonly ms: number; readonly what: string };
 
-type RunSummary = ReturnType<typeof runOf>;
+type RunSummary = ReturnType<typeof createRunSummary>;
 
-/** One run of a node, from its start or the oldest segment that is left to its end. */
-function runOf({ start, turns, isOlder }: Segment, firstTurn: number) {
+/** Creates the summary of one process lifetime, beginning with its oldest retained segment. */
+function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn: number) {
   const { node, cluster, version, now } = start;
-  const from = timeOf(wallOf({ start }, turns[0]?.turn.now ?? now));
+  const from = formatTime(toWallTime({ start }, turns[0]?.turn.now ?? now));
   return {
     node,
     cluster,
     version,
-    /** An older program recorded it: steps are shown, not proven. */
+    /** True if an older raftmq version made the recording, so its turns cannot be verified. */
     older: isOlder,
     from,
     to: from,
@@ -45,83 +46,88 @@ function runOf({ start, turns, isOlder }: Segment, firstTurn: number) {
     bytes: 0,
     first_turn: firstTurn,
     turns: 0,
-    /** Turns between the first and the last that are in no file. */
+    /** The number of turns between this run's segments that were not recorded. */
     missing: 0,
     inputs: {} as Record<string, number>,
-    roles: [] as Event[],
-    alarms: [] as Event[],
+    roles: [] as TurnEvent[],
+    alarms: [] as TurnEvent[],
     end: '',
   };
 }
 
-/** What a whole recording is about. Told of each segment, and then of its turns. */
-export class Summary {
+/**
+ * Summarizes a recording. Call `addSegment` for each segment, and then `addTurn` for each of its
+ * turns.
+ */
+export class RecordingSummary {
   readonly runs: RunSummary[] = [];
-  #since: number | null = null;
-  #segment: Segment | null = null;
-  #turns = 0;
-  #role = '';
+  #startTime: number | null = null;
+  #lastSegment: RecordingSegment | null = null;
+  #lastTurnNumber = 0;
+  #lastRole = '';
 
-  begin(segment: Segment): void {
+  addSegment(segment: RecordingSegment): void {
     const { start, turns, bytes, end } = segment;
-    const before = this.#segment?.start.began === start.began ? this.#segment : null;
-    this.#segment = segment;
-    if (!before) {
-      this.runs.push(runOf(segment, this.#turns + 1));
-      this.#role = '';
+    const previous =
+      this.#lastSegment?.start.startedAt === start.startedAt ? this.#lastSegment : null;
+    this.#lastSegment = segment;
+    if (!previous) {
+      this.runs.push(createRunSummary(segment, this.#lastTurnNumber + 1));
+      this.#lastRole = '';
     }
-    const run = this.#run;
+    const run = this.#currentRun;
     run.segments += 1;
     run.bytes += bytes;
-    run.end = endOf(end);
-    run.to = timeOf(wallOf(segment, turns.at(-1)?.turn.now ?? start.now));
-    if (before) {
-      run.missing += start.turnsBefore - before.start.turnsBefore - before.turns.length;
+    run.end = describeEnd(end);
+    run.to = formatTime(toWallTime(segment, turns.at(-1)?.turn.now ?? start.now));
+    if (previous) {
+      run.missing += start.turnsBefore - previous.start.turnsBefore - previous.turns.length;
     }
   }
 
-  get #run(): RunSummary {
+  get #currentRun(): RunSummary {
     return this.runs.at(-1) as RunSummary;
   }
 
-  add({ segment, turn, number, state, result, hasDigest }: Moment): void {
-    const at = wallOf(segment, turn.now);
-    this.#since ??= at;
-    const ms = Math.round(at - this.#since);
-    const run = this.#run;
+  addTurn({ segment, turn, number, state, result, hasDigest }: ReplayedTurn): void {
+    const at = toWallTime(segment, turn.now);
+    this.#startTime ??= at;
+    const ms = Math.round(at - this.#startTime);
+    const run = this.#currentRun;
     run.turns += 1;
-    this.#turns = number;
+    this.#lastTurnNumber = number;
     for (const input of turn.inputs) {
       const kind = input.kind === 'Received' ? input.message.kind : INPUT_LABELS[input.kind];
       run.inputs[kind] = (run.inputs[kind] ?? 0) + 1;
     }
     const role = `${state.role.name} in term ${state.hard.term}`;
-    if (role !== this.#role) run.roles.push({ turn: number, ms, what: role });
-    this.#role = role;
-    const alarms = 'outcome' in result ? result.outcome.alarms : [String(result.thrown)];
+    if (role !== this.#lastRole) run.roles.push({ turn: number, ms, what: role });
+    this.#lastRole = role;
+    const alarms = 'outcome' in result ? result.outcome.protocolErrors : [String(result.thrown)];
     for (const what of alarms) run.alarms.push({ turn: number, ms, what });
     if ('thrown' in result) {
-      const who = segment.isOlder ? 'this program cannot go on' : 'the node ended';
-      run.end = `${who} in turn ${number}: ${result.thrown.name}`;
+      const subject = segment.isOlder ? 'the replay failed' : 'the node crashed';
+      run.end = `${subject} in turn ${number}: ${result.thrown.name}`;
     } else if (!hasDigest && !segment.isOlder)
-      run.end = `the node ended in turn ${number}, which does not end it here`;
+      run.end = `the node exited in turn ${number}, but the replay of that turn succeeds`;
   }
 }
 
-function endOf(end: SegmentEnd): string {
+function describeEnd(end: SegmentEnd): string {
   switch (end.kind) {
     case 'closed':
+      // Scripts compare this value in `replay --json`, and match the prefixes `torn:` and `no end:`.
       return 'the node closed it in order';
     case 'torn':
-      return `torn: the last ${end.bytes} bytes are no whole block, as after a power cut`;
+      return `torn: the last ${end.bytes === 1 ? 'byte is' : `${end.bytes} bytes are`} an incomplete block, as after a power failure`;
     case 'full':
-      return 'it goes on in a file that is not here';
+      return 'the recording continues in a file that is missing';
     case 'open':
-      return 'no end: the process was ended at once (such as by kill -9), or still records';
+      return 'no end: the process was killed (for example by kill -9) or is still recording';
   }
 }
 
-export function showRun(run: RunSummary, paint: Paint): string {
+export function formatRun(run: RunSummary, paint: Paint): string {
   const last = run.first_turn + run.turns - 1;
   const seconds = ((Date.parse(run.to) - Date.parse(run.from)) / 1000).toFixed(1);
   const inputs = Object.entries(run.inputs)
@@ -132,92 +138,102 @@ export function showRun(run: RunSummary, paint: Paint): string {
       'bold',
       `node ${run.node} of cluster ${JSON.stringify(run.cluster)}, raftmq ${run.version}`,
     ),
-    `  ${run.from} to ${run.to} (${seconds} s), ${run.segments} files, ${run.bytes} bytes`,
-    `  turns ${run.first_turn} to ${last}, ${run.older ? OLDER : 'every one as recorded'}${run.missing > 0 ? `; ${run.missing} are missing between them` : ''}`,
+    `  ${run.from} to ${run.to} (${seconds} s), ${plural(run.segments, 'file')}, ${plural(run.bytes, 'byte')}`,
+    `  turns ${run.first_turn} to ${last}, ${run.older ? OLDER_VERSION_NOTE : 'all match the recording'}${run.missing > 0 ? `; ${plural(run.missing, 'turn')} in between ${run.missing === 1 ? 'was' : 'were'} not recorded` : ''}`,
     `  end: ${run.end}`,
     paint('bold', 'inputs'),
     ...inputs,
     paint('bold', 'roles'),
-    ...shown(run.roles),
+    ...formatEvents(run.roles),
     paint('bold', 'alarms'),
-    ...(run.alarms.length === 0 ? ['  none'] : shown(run.alarms)),
+    ...(run.alarms.length === 0 ? ['  none'] : formatEvents(run.alarms)),
   ].join('\n');
 }
 
-function shown(events: readonly Event[]): readonly string[] {
+function formatEvents(events: readonly TurnEvent[]): readonly string[] {
   const lines = events
-    .slice(0, SHOWN_MAX)
+    .slice(0, LISTED_MAX)
     .map(({ turn, ms, what }) => `  turn ${String(turn).padEnd(8)} +${ms} ms  ${what}`);
   const more = events.length - lines.length;
   return more > 0 ? [...lines, `  and ${more} more`] : lines;
 }
 
-/** A turn in words, true after the replay has gone on. `since` is when the recording began. */
-export function tellMoment(moment: Moment, since: number) {
-  const { number, segment, turn, before, state, result, isProven } = moment;
-  const at = wallOf(segment, turn.now);
-  const ended = 'thrown' in result ? `the node ended in this turn: ${result.thrown}` : null;
+/**
+ * Describes a turn as text, which stays valid after the replay advances and mutates the state.
+ *
+ * @param startTime the wall-clock time at which the recording started.
+ */
+export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
+  const { number, segment, turn, before, state, result, isVerified } = replayed;
+  const at = toWallTime(segment, turn.now);
+  const crash = 'thrown' in result ? `the node crashed in this turn: ${result.thrown}` : null;
   return {
     turn: number,
-    ms: elapsed(at, since),
-    time: timeOf(at),
-    in: turn.inputs.map(tellInput),
-    out: 'outcome' in result ? tellOutcome(result.outcome) : [],
-    state: tellState(state),
-    why: 'outcome' in result ? tellWhy(before, turn, result.outcome) : [ended ?? ''],
-    /** False if the node ended before it could say what came of the turn, or ran an older program. */
-    proven: isProven,
+    ms: elapsed(at, startTime),
+    time: formatTime(at),
+    in: turn.inputs.map(formatInput),
+    out: 'outcome' in result ? formatOutput(result.outcome) : [],
+    state: formatState(state),
+    why: 'outcome' in result ? explainTurn(before, turn, result.outcome) : [crash ?? ''],
+    /** False if the node exited before it recorded the turn's digest, or ran an older version. */
+    proven: isVerified,
     older: segment.isOlder,
   };
 }
 
-type TurnSummary = ReturnType<typeof tellMoment>;
+type TurnSummary = ReturnType<typeof summarizeTurn>;
 
-export function elapsed(at: number, since: number): number {
-  return Math.round((at - since) * 1000) / 1000;
+/** Returns the milliseconds from `startTime` to `at`, rounded to microseconds. */
+export function elapsed(at: number, startTime: number): number {
+  return Math.round((at - startTime) * 1000) / 1000;
 }
 
-/** When it was, in ms since the epoch, at `now` of the node's own clock. */
-export function wallOf({ start }: Pick<Segment, 'start'>, now: number): number {
+/** Converts a reading of the node's monotonic clock to milliseconds since the epoch. */
+export function toWallTime({ start }: Pick<RecordingSegment, 'start'>, now: number): number {
   return start.wall + (now - start.now);
 }
 
-/** `2026-03-04T14:03:07.512Z`, as in a JSON log; what cannot be a time is shown as it is. */
-function timeOf(wall: number): string {
+/**
+ * Formats a time as in the JSON log, `2026-03-04T14:03:07.512Z`. An out-of-range time is printed as
+ * a number.
+ */
+function formatTime(wall: number): string {
   const time = new Date(wall);
   return Number.isNaN(time.getTime()) ? `${wall} ms` : time.toISOString();
 }
 
-export function showMoment(told: TurnSummary, paint: Paint): string {
+export function formatTurn(summary: TurnSummary, paint: Paint): string {
   const rows: readonly (readonly [string, readonly string[]])[] = [
-    ['in', told.in],
-    ['out', told.out.length === 0 ? ['nothing'] : told.out],
-    ['state', [told.state]],
-    ['why', told.why.length === 0 ? ['nothing changed'] : told.why],
-    ['proof', [proofOf(told)]],
+    ['in', summary.in],
+    ['out', summary.out.length === 0 ? ['nothing'] : summary.out],
+    ['state', [summary.state]],
+    ['why', summary.why.length === 0 ? ['nothing changed'] : summary.why],
+    ['check', [describeVerification(summary)]],
   ];
-  const head = paint('bold', `turn ${told.turn}`);
+  const head = paint('bold', `turn ${summary.turn}`);
   const lines = rows.flatMap(([name, sentences]) =>
-    sentences.map((one, i) => `  ${paint('dim', (i === 0 ? name : '').padEnd(5))}  ${one}`),
+    sentences.map(
+      (sentence, i) => `  ${paint('dim', (i === 0 ? name : '').padEnd(5))}  ${sentence}`,
+    ),
   );
-  return [`${head}  ${told.time}  +${told.ms} ms`, ...lines].join('\n');
+  return [`${head}  ${summary.time}  +${summary.ms} ms`, ...lines].join('\n');
 }
 
-function proofOf({ proven, older }: TurnSummary): string {
-  if (older) return OLDER;
+function describeVerification({ proven, older }: TurnSummary): string {
+  if (older) return OLDER_VERSION_NOTE;
   return proven
-    ? 'as recorded'
+    ? 'matches the recording'
     : 'not verified: the turn has no digest, or several of its messages were reworded';
 }
 
-const OLDER = 'recorded by an older program: steps are shown, not proven';
+const OLDER_VERSION_NOTE = 'recorded by an older version, so turns are shown but not verified';
 
-export function storyOf(told: TurnSummary): readonly string[] {
-  const head = `${told.turn} +${told.ms} ms`;
+export function formatTurnLines(summary: TurnSummary): readonly string[] {
+  const head = `${summary.turn} +${summary.ms} ms`;
   return [
-    ...told.in.map((line) => `${head} < ${line}`),
-    ...told.out.map((line) => `${head} > ${line}`),
-    `${head} = ${told.state}`,
-    ...told.why.map((line) => `${head} ? ${line}`),
+    ...summary.in.map((line) => `${head} < ${line}`),
+    ...summary.out.map((line) => `${head} > ${line}`),
+    `${head} = ${summary.state}`,
+    ...summary.why.map((line) => `${head} ? ${line}`),
   ];
 }

@@ -1,33 +1,39 @@
 import { on, once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type Arguments,
   type Client,
   connect,
-  type Members,
+  type MembersResult,
   RaftmqError,
   type WatchOptions,
 } from '../../client/client.ts';
 import { ConfigError } from '../../util/errors.ts';
-import type { Arguments as Given } from '../arguments.ts';
-import { accessOf, endpointsOf, timeoutOf } from '../connection-options.ts';
-import { showFailure, showItem } from '../format/reply.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { formatFailure, formatWatchItem } from '../format/reply.ts';
 import { findCommand, LINE_COMMANDS, parseLine, usage, WATCH } from '../request-parser.ts';
-import { type Asked, answerTo, showAnswer } from '../request-runner.ts';
-import { type Paint, paintFor, say, table, warn } from '../terminal.ts';
-import { complete, HISTORY_MAX, type Lines, openHistory, pipedLines } from './lines.ts';
+import { type CliRequest, formatResult, sendRequest } from '../request-runner.ts';
+import { formatTable, type Paint, paintFor, printLine, warn } from '../terminal.ts';
+import { complete, HISTORY_MAX, type LineReader, openHistory, pipedLines } from './lines.ts';
 
-export async function run(given: Given): Promise<number> {
-  const endpoints = endpointsOf(given, 'client');
+/** `raftmq shell`: an interactive prompt for requests, with completion and history. */
+export async function run(args: ParsedArgs): Promise<number> {
+  const endpoints = resolveEndpoints(args, 'client');
   const isTerminal = process.stdin.isTTY === true;
-  const isTyped = given.options['typed'] !== undefined;
-  const reach = { ...accessOf(given), ...timeoutOf(given) };
-  // a script may be quicker than the cluster that it has started
-  const client = connect({ endpoints, ...reach, awaitStart: !isTerminal, rawValues: isTyped });
-  const history = openHistory(isTerminal ? given.options['history'] : 'none');
-  let typed: readonly string[] = history.lines;
-  const typing = (): Lines =>
+  const hasTypedValues = args.options['typed'] !== undefined;
+  const connection = { ...resolveCredentials(args), ...parseTimeout(args) };
+  // A script may run before the cluster that it started is ready, so wait unless a user is typing.
+  const client = connect({
+    endpoints,
+    ...connection,
+    awaitStart: !isTerminal,
+    rawValues: hasTypedValues,
+  });
+  const history = openHistory(isTerminal ? args.options['history'] : 'none');
+  let historyLines: readonly string[] = history.lines;
+  const openTerminal = (): LineReader =>
     createInterface({
       input: process.stdin,
       output: process.stdout,
@@ -39,154 +45,171 @@ export async function run(given: Given): Promise<number> {
       completer: (line: string, done: (error: null, completed: [string[], string]) => void) => {
         void complete(line, client).then((completed) => done(null, completed));
       },
-    }).on('history', (all: string[]) => {
-      typed = all;
+    }).on('history', (lines: string[]) => {
+      historyLines = lines;
     });
-  if (isTerminal) say(`${endpoints.join(', ')}\nhelp lists the commands; Ctrl-D leaves`);
-  await converse(isTerminal ? typing() : pipedLines(process.stdin), client, isTerminal, isTyped);
-  if (isTerminal) say('');
+  if (isTerminal)
+    printLine(`${endpoints.join(', ')}\nType help to list the commands. Press Ctrl-D to exit.`);
+  await runRepl(
+    isTerminal ? openTerminal() : pipedLines(process.stdin),
+    client,
+    isTerminal,
+    hasTypedValues,
+  );
+  if (isTerminal) printLine('');
   await client.close();
-  const problem = history.save(typed);
+  const problem = history.save(historyLines);
   if (problem !== null) warn(problem);
   return 0;
 }
 
-/** One line after another: they may come faster than answers, from a pipe or the clipboard. */
-async function converse(
-  lines: Lines,
+/**
+ * Runs the lines one at a time. Piped or pasted lines can arrive faster than replies, so they are
+ * queued.
+ */
+async function runRepl(
+  lines: LineReader,
   client: Client,
   isTerminal: boolean,
-  isTyped: boolean,
+  hasTypedValues: boolean,
 ): Promise<void> {
   const paint = paintFor(process.stdout);
-  let running: { readonly over: AbortController; readonly isWatch: boolean } | null = null;
-  let isEnded = false;
-  let [came, taken, dropped] = [0, 0, 0];
+  let running: { readonly abort: AbortController; readonly isWatch: boolean } | null = null;
+  let isClosed = false;
+  // Line counters. Lines up to `discardUpTo` were queued when the user pressed Ctrl-C.
+  let [received, handled, discardUpTo] = [0, 0, 0];
   lines.on('line', () => {
-    came += 1;
+    received += 1;
   });
   lines.on('close', () => {
-    isEnded = true;
-    if (running?.isWatch) running.over.abort();
+    isClosed = true;
+    if (running?.isWatch) running.abort.abort();
   });
-  // Ctrl-C: away with what is typed, or with the waiting, but not with the shell
+  // Ctrl-C discards queued lines and cancels the current wait or input, but does not exit the
+  // shell.
   lines.on('SIGINT', () => {
-    say('^C');
-    dropped = came;
-    if (running) return running.over.abort();
-    // the same as deleting what is left and right of the cursor by hand
+    printLine('^C');
+    discardUpTo = received;
+    if (running) return running.abort.abort();
+    // Clear the input by sending Ctrl-E (end of line) and Ctrl-U (delete to the start).
     lines.write(null, { ctrl: true, name: 'e' });
     lines.write(null, { ctrl: true, name: 'u' });
     lines.prompt();
   });
   lines.prompt();
   for await (const [line] of on(lines, 'line', { close: ['close'] })) {
-    taken += 1;
-    if (taken <= dropped) continue;
-    const [first = '', topic] = typeof line === 'string' ? line.trim().split(/\s+/) : [];
-    if (first === 'exit' || first === 'quit') return lines.close();
-    const command = parseLine(line, isTyped);
-    if (first === 'help' || first === '?') say(help(topic));
-    else if (command.kind === 'Problem') say(paint('red', command.message));
+    handled += 1;
+    if (handled <= discardUpTo) continue;
+    const [firstWord = '', topic] = typeof line === 'string' ? line.trim().split(/\s+/) : [];
+    if (firstWord === 'exit' || firstWord === 'quit') return lines.close();
+    const command = parseLine(line, hasTypedValues);
+    if (firstWord === 'help' || firstWord === '?') printLine(formatHelp(topic));
+    else if (command.kind === 'Invalid') printLine(paint('red', command.message));
     else if (command.kind === 'Request') {
-      running = { over: new AbortController(), isWatch: command.op === WATCH };
-      const talk = { client, paint, isTerminal, over: running.over.signal };
-      if (!running.isWatch) await carryOut(command, talk);
-      else if (!isEnded) await showChanges(command.args, talk);
+      running = { abort: new AbortController(), isWatch: command.op === WATCH };
+      const context = { client, paint, isTerminal, abort: running.abort.signal };
+      if (!running.isWatch) await runRequest(command, context);
+      else if (!isClosed) await printChanges(command.args, context);
       running = null;
     }
-    if (!isEnded && taken === came) lines.prompt();
+    if (!isClosed && handled === received) lines.prompt();
   }
 }
 
-type Talk = {
+type ShellContext = {
   readonly client: Client;
   readonly paint: Paint;
   readonly isTerminal: boolean;
-  /** Nobody wants to wait any longer. */
-  readonly over: AbortSignal;
+  /** Aborts when the user stops waiting for the command. */
+  readonly abort: AbortSignal;
 };
 
-async function carryOut(asked: Asked, { client, paint, isTerminal, over }: Talk): Promise<void> {
-  const gaveUp = once(over, 'abort').then(() => null);
-  const answer = await Promise.race([answerTo(asked, client), gaveUp]);
-  if (answer === null) return say('not waiting any longer; it may still be carried out');
-  const { head, items } = showAnswer(answer, paint);
-  for (const text of [head, ...items.map((item) => `  ${item}`)]) say(text);
-  if (answer.reply['ok'] !== true || !isTerminal || asked.op !== 'member.add') return;
-  await Promise.race([followMember(client, asked.args, over), gaveUp]);
+async function runRequest(
+  request: CliRequest,
+  { client, paint, isTerminal, abort }: ShellContext,
+): Promise<void> {
+  const aborted = once(abort, 'abort').then(() => null);
+  const result = await Promise.race([sendRequest(request, client), aborted]);
+  if (result === null) return printLine('stopped waiting; the request may still take effect');
+  const { head, items } = formatResult(result, paint);
+  for (const text of [head, ...items.map((item) => `  ${item}`)]) printLine(text);
+  if (result.reply['ok'] !== true || !isTerminal || request.op !== 'member.add') return;
+  await Promise.race([printJoinProgress(client, request.args, abort), aborted]);
 }
 
-/** Until it is over, or what it cannot go on without is gone. */
-async function showChanges(options: WatchOptions, { client, paint, over }: Talk): Promise<void> {
+/** Prints changes until the watch is canceled or fails, for example because of compaction. */
+async function printChanges(
+  options: WatchOptions,
+  { client, paint, abort }: ShellContext,
+): Promise<void> {
   try {
-    const watch = client.watch({ ...options, signal: over });
-    for await (const change of watch) say(showItem(change, paint));
+    const watch = client.watch({ ...options, signal: abort });
+    for await (const change of watch) printLine(formatWatchItem(change, paint));
   } catch (error) {
-    if (error instanceof ConfigError) say(paint('red', error.message));
-    else if (error instanceof RaftmqError) say(showFailure(error.reply, paint).head);
+    if (error instanceof ConfigError) printLine(paint('red', error.message));
+    else if (error instanceof RaftmqError) printLine(formatFailure(error.reply, paint).head);
     else throw error;
   }
 }
 
-function help(topic: string | undefined): string {
+function formatHelp(topic: string | undefined): string {
   const command = topic === undefined ? null : findCommand(topic.toLowerCase());
   if (command !== null) return `${usage(command)}: ${command.help}`;
   const rows = [
     ...LINE_COMMANDS.map((known) => [usage(known), known.help]),
-    ['{"op": …}', 'any request as JSON, as it would be on the wire'],
-    ['help [COMMAND]', 'this list, or what one command does'],
-    ['exit', 'leave, as Ctrl-D does'],
+    ['{"op": …}', 'send any protocol request as JSON'],
+    ['help [COMMAND]', 'list the commands, or describe one'],
+    ['exit', 'exit the shell (or press Ctrl-D)'],
   ];
-  return table(rows).join('\n');
+  return formatTable(rows).join('\n');
 }
 
-const LOOK_EVERY_MS = 300;
-const LOOK_MS = 2000;
+const POLL_INTERVAL_MS = 300;
+const POLL_TIMEOUT_MS = 2000;
 
 /**
- * How a node gets on that was added, a line each time that there is something new to say. One that stays a learner has
- * nowhere to get to.
+ * Prints the progress of a newly added node until it becomes a voter. It does nothing for a node
+ * that was added as a permanent learner.
  */
-async function followMember(
+async function printJoinProgress(
   client: Pick<Client, 'members'>,
   { node, learner }: Arguments,
-  over: AbortSignal,
+  abort: AbortSignal,
 ): Promise<void> {
   const id = (node as { readonly id?: unknown } | undefined)?.id;
   if (learner === true || typeof id !== 'number') return;
-  for (let said = ''; ; ) {
-    const [line, isEnd = false] = await stateOf(client, id);
-    if (over.aborted) return;
-    if (line !== said) say(line);
-    if (isEnd) return;
-    said = line;
-    await pause(LOOK_EVERY_MS);
+  for (let previous = ''; ; ) {
+    const [line, isFinal = false] = await fetchJoinState(client, id);
+    if (abort.aborted) return;
+    if (line !== previous) printLine(line);
+    if (isFinal) return;
+    previous = line;
+    await sleep(POLL_INTERVAL_MS);
   }
 }
 
-/** How a node gets on, and whether there is more to come. */
-type State = readonly [line: string, isEnd?: true];
+/** A progress message, and whether it is the last one. */
+type JoinState = readonly [line: string, isFinal?: true];
 
-async function stateOf(client: Pick<Client, 'members'>, id: number): Promise<State> {
+async function fetchJoinState(client: Pick<Client, 'members'>, id: number): Promise<JoinState> {
   try {
-    return tell(await client.members({ timeoutMs: LOOK_MS }), id);
+    return describeJoinState(await client.members({ timeoutMs: POLL_TIMEOUT_MS }), id);
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
-    return [`nobody says how node ${id} gets on: ${reason.reply.message}`];
+    return [`cannot get the progress of node ${id}: ${reason.reply.message}`];
   }
 }
 
-function tell({ members, catchingUp, joint }: Members, id: number): State {
-  const member = members.find((one) => one.id === id);
-  if (!member) return [`node ${id} is no member any more`, true];
+function describeJoinState({ members, catchingUp, joint }: MembersResult, id: number): JoinState {
+  const member = members.find((entry) => entry.id === id);
+  if (!member) return [`node ${id} is no longer a member`, true];
   if (member.role === 'voter') {
-    return joint ? [`node ${id} is about to vote`] : [`node ${id} votes`, true];
+    return joint ? [`node ${id} is being promoted to voter`] : [`node ${id} is a voter`, true];
   }
-  const behind = catchingUp.find((one) => one.id === id);
-  if (!behind) return [`node ${id} is a learner`];
-  const { match, target, round } = behind;
+  const progress = catchingUp.find((entry) => entry.id === id);
+  if (!progress) return [`node ${id} is a learner`];
+  const { match, target, round } = progress;
   return match === 0
-    ? [`node ${id} is a learner, and was not heard yet (Ctrl-C does not wait for it)`]
-    : [`node ${id} catches up: holds ${match} of ${target} entries (round ${round})`];
+    ? [`node ${id} is a learner and has not replied yet (press Ctrl-C to stop waiting)`]
+    : [`node ${id} is catching up: ${match} of ${target} entries (round ${round})`];
 }

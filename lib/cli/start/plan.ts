@@ -2,68 +2,81 @@ import { once } from 'node:events';
 import { accessSync, constants, existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { NodeAddress } from '../../../config/values.ts';
-import { identityIn } from '../../storage/data-dir/data-directory.ts';
+import { readIdentity } from '../../storage/data-dir/data-directory.ts';
 import type { Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { makeDirectory, storageError } from '../../storage/fs/node-disk.ts';
-import { namesIn } from '../../tools/doctor/layout.ts';
-import { isOnlyConnected } from '../../transport/bind-retry.ts';
+import { listNames } from '../../tools/doctor/layout.ts';
+import { isUsedByConnectionsOnly } from '../../transport/bind-retry.ts';
 import { ListenError } from '../../transport/listen.ts';
 import { StorageError } from '../../util/errors.ts';
 
-export type Lineup = {
-  /** To be started: nodes of the configuration, and those that joined their cluster later. */
+export type StartPlan = {
+  /** The nodes to start: configured nodes, and nodes that joined the cluster later. */
   readonly starting: readonly number[];
-  /** Those of them that the cluster knows nothing of yet: they have to be added. */
+  /** The starting nodes that are not members yet and must join. */
   readonly joining: readonly number[];
-  /** Started by somebody else, and still there; with their processes. */
+  /** The nodes that are already running in other processes, with their PIDs. */
   readonly running: ReadonlyMap<number, string>;
-  /** The cluster has removed them: they would end at once. */
+  /** The nodes that were removed from the cluster, and would exit immediately if started. */
   readonly removed: readonly number[];
 };
 
-/** Nodes whose parent was killed need a moment to notice and to stop. */
-const STOPPING_MS = 1000;
-const LOOK_MS = 100;
+/**
+ * How long to wait for running nodes to exit. Nodes whose parent was killed need a moment to stop.
+ */
+const SHUTDOWN_WAIT_MS = 1000;
+const POLL_INTERVAL_MS = 100;
 
-/** @param isWhole false if only some nodes are wanted: then no other is started either. */
-export async function lineUp(config: Config, isWhole: boolean): Promise<Lineup> {
+/**
+ * Decides which nodes `raftmq start` runs.
+ *
+ * @param includeJoined whether to also start members that have data here but are not configured.
+ */
+export async function planStart(config: Config, includeJoined: boolean): Promise<StartPlan> {
   const data = resolve(config.data);
-  const named = config.nodes.map(({ id }) => id);
-  const kept = await identitiesIn(data, config.cluster);
-  const isPresent = (id: number): boolean => kept.get(id)?.removed === null;
-  const others = [...kept.keys()].filter((id) => !named.includes(id) && isPresent(id));
-  const wanted = isWhole ? [...named, ...others] : named;
+  const configured = config.nodes.map(({ id }) => id);
+  const identities = await readIdentities(data, config.cluster);
+  const isMember = (id: number): boolean => identities.get(id)?.removed === null;
+  const joinedLater = [...identities.keys()].filter(
+    (id) => !configured.includes(id) && isMember(id),
+  );
+  const candidates = includeJoined ? [...configured, ...joinedLater] : configured;
 
-  const removed = wanted.filter((id) => kept.has(id) && !isPresent(id));
-  const running = await runningIn(data, wanted);
-  const starting = wanted.filter((id) => !running.has(id) && !removed.includes(id));
-  return { starting, joining: strangers(data, starting, kept), running, removed };
+  const removed = candidates.filter((id) => identities.has(id) && !isMember(id));
+  const running = await findRunningNodes(data, candidates);
+  const starting = candidates.filter((id) => !running.has(id) && !removed.includes(id));
+  return { starting, joining: findJoiningNodes(data, starting, identities), running, removed };
 }
 
-/** Those with whom the cluster did not begin, and that have never been in it. */
-function strangers(data: string, ids: readonly number[], kept: ReadonlyMap<number, Identity>) {
-  // a cluster has its history soon after its first leader; what was begun without one counts for less
-  const all = [...kept.values()];
-  const settled = all.filter(({ history }) => history !== null);
-  const known = settled.length > 0 ? settled : all;
-  const founders = new Set(known.flatMap(({ members }) => members.map(({ id }) => id)));
+/** Returns the nodes that are not initial members of the cluster and have never joined it. */
+function findJoiningNodes(
+  data: string,
+  ids: readonly number[],
+  identities: ReadonlyMap<number, Identity>,
+) {
+  // A cluster gets its ID (`history`) soon after the first election. Prefer the identities that have one,
+  // because the others may never have been part of a working cluster.
+  const stored = [...identities.values()];
+  const bootstrapped = stored.filter(({ history }) => history !== null);
+  const known = bootstrapped.length > 0 ? bootstrapped : stored;
+  const initialMembers = new Set(known.flatMap(({ members }) => members.map(({ id }) => id)));
   const isNew = (id: number): boolean => {
-    const identity = kept.get(id);
-    if (identity === undefined) return namesIn(join(data, `${id}`)).length === 0;
+    const identity = identities.get(id);
+    if (identity === undefined) return listNames(join(data, `${id}`)).length === 0;
     return identity.history === null && identity.members.length > 0;
   };
-  return ids.filter((id) => founders.size > 0 && !founders.has(id) && isNew(id));
+  return ids.filter((id) => initialMembers.size > 0 && !initialMembers.has(id) && isNew(id));
 }
 
-async function identitiesIn(data: string, cluster: string): Promise<Map<number, Identity>> {
+async function readIdentities(data: string, cluster: string): Promise<Map<number, Identity>> {
   const found = new Map<number, Identity>();
-  for (const name of namesIn(data).filter((one) => /^[1-9]\d*$/.test(one))) {
-    const identity = await identityIn(join(data, name)).catch((reason: unknown) => {
-      if (reason instanceof StorageError) return null; // the node says what is wrong when it starts
+  for (const name of listNames(data).filter((entry) => /^[1-9]\d*$/.test(entry))) {
+    const identity = await readIdentity(join(data, name)).catch((reason: unknown) => {
+      if (reason instanceof StorageError) return null; // The node reports the error when it starts.
       throw reason;
     });
     if (identity?.cluster === cluster && `${identity.node}` === name) {
@@ -73,40 +86,50 @@ async function identitiesIn(data: string, cluster: string): Promise<Map<number, 
   return new Map([...found].sort(([a], [b]) => a - b));
 }
 
-async function runningIn(data: string, ids: readonly number[]): Promise<Map<number, string>> {
-  for (const end = performance.now() + STOPPING_MS; ; await pause(LOOK_MS)) {
+async function findRunningNodes(
+  data: string,
+  ids: readonly number[],
+): Promise<Map<number, string>> {
+  for (const deadline = performance.now() + SHUTDOWN_WAIT_MS; ; await sleep(POLL_INTERVAL_MS)) {
     const holders = ids.map((id) => [id, lockHolder(join(data, `${id}`))] as const);
     const running = new Map(holders.flatMap(([id, pid]) => (pid === null ? [] : [[id, pid]])));
-    if (running.size === 0 || performance.now() >= end) return running;
+    if (running.size === 0 || performance.now() >= deadline) return running;
   }
 }
 
-/** Looked at before there is any node: each would end as soon as it starts, and say the same. */
-export async function checkRights({ data, nodes }: Config): Promise<void> {
-  const top = resolve(data);
-  const kept = nodes.map(({ id }) => join(top, `${id}`)).filter((path) => existsSync(path));
-  let path = top;
+/**
+ * Checks that the data directories are writable. Doing this first gives one error instead of one
+ * per node.
+ */
+export async function checkPermissions({ data, nodes }: Config): Promise<void> {
+  const root = resolve(data);
+  const existing = nodes.map(({ id }) => join(root, `${id}`)).filter((path) => existsSync(path));
+  let path = root;
   try {
-    await makeDirectory(top);
-    for (path of [top, ...kept]) {
+    await makeDirectory(root);
+    for (path of [root, ...existing]) {
       accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
     }
   } catch (reason) {
     const { code, message } = storageError('write to', path, reason);
-    throw new StorageError(code, `${message}; or keep the data elsewhere: --data DIR`);
+    throw new StorageError(code, `${message}; or choose another directory with --data DIR`);
   }
 }
 
 const PORTS = ['peer', 'client', 'events', 'http'] as const;
 
-/** The same of ports. @throws {ListenError} for what does not pass by itself: nodes wait for the rest. */
+/**
+ * Checks that the nodes' ports are available.
+ *
+ * @throws {ListenError} for permanent errors only, because the nodes retry transient ones.
+ */
 export async function checkPorts(nodes: readonly NodeAddress[]): Promise<void> {
-  const places = nodes.flatMap((node) =>
+  const listeners = nodes.flatMap((node) =>
     PORTS.map((port) => ({ endpoint: node[port] ?? '', setting: `${port} of node ${node.id}` })),
   );
-  for (const place of places.filter(({ endpoint }) => endpoint !== '')) {
-    const { protocol, hostname, port: given } = new URL(place.endpoint);
-    const port = Number(given || (protocol === 'http:' ? 80 : 0));
+  for (const listener of listeners.filter(({ endpoint }) => endpoint !== '')) {
+    const { protocol, hostname, port: portText } = new URL(listener.endpoint);
+    const port = Number(portText || (protocol === 'http:' ? 80 : 0));
     const host = hostname.replace(/^\[(.*)\]$/, '$1');
     const server = createServer().listen({ port, host, exclusive: true });
     try {
@@ -114,8 +137,8 @@ export async function checkPorts(nodes: readonly NodeAddress[]): Promise<void> {
       await once(server.close(), 'close');
     } catch (reason) {
       const { code } = reason as NodeJS.ErrnoException;
-      const isTaken = code === 'EADDRINUSE' && !(await isOnlyConnected(port));
-      if (isTaken || code === 'EACCES') throw new ListenError(place, reason);
+      const isInUse = code === 'EADDRINUSE' && !(await isUsedByConnectionsOnly(port));
+      if (isInUse || code === 'EACCES') throw new ListenError(listener, reason);
     }
   }
 }

@@ -1,56 +1,60 @@
 import { majority } from '../../util/majority.ts';
+import { plural } from '../../util/plural.ts';
 import type { LogRecord } from '../format/log.ts';
 
 /**
- * Tells how the cluster gets on, from what its nodes log.
- * @param present nodes that are there: started here, or running already.
+ * Reports leader changes, joins and missing members, based on the log records of the nodes.
+ *
+ * @param present the nodes that were started here or were already running.
  */
-export function progressOf(
+export function trackProgress(
   present: readonly number[],
-  say: (text: string) => void,
+  print: (text: string) => void,
   onReady: (leader: number) => void,
 ) {
-  /** As the cluster has said; those that are there until then. */
+  /**
+   * The voters according to the cluster. Until it reports them, assume that the present nodes vote.
+   */
   let voters = present;
-  let newest = -1;
-  let missing = '';
+  let newestTerm = -1;
+  let lastReportedAbsent = '';
   return {
-    hear({ event, fields, node }: LogRecord): void {
+    onRecord({ event, fields, node }: LogRecord): void {
       const { role, leader = node, term, members } = fields;
       if (event === 'members') voters = fields['voters'] as readonly number[];
-      if (event === 'join.promoted') say(`node ${node} has joined the cluster, and votes`);
-      // the leader need not be one of those that are heard here
-      const isNews = event === 'leader' || (event === 'role' && role === 'leader');
-      if (isNews && Number(term) > newest) {
-        if (newest < 0) onReady(Number(leader));
-        else say(`node ${leader} leads now`);
-        newest = Number(term);
+      if (event === 'join.promoted') print(`node ${node} has joined the cluster as a voter`);
+      // The leader may not be a child of this process, so use the reports of followers too.
+      const namesLeader = event === 'leader' || (event === 'role' && role === 'leader');
+      if (namesLeader && Number(term) > newestTerm) {
+        if (newestTerm < 0) onReady(Number(leader));
+        else print(`node ${leader} is the new leader`);
+        newestTerm = Number(term);
       }
-      // each node says so, where that is not what the configuration says
+      // Every node logs this event if the membership differs from the configuration.
       if (event !== 'members.differ' || !Array.isArray(members)) return;
       voters = members;
       const absent = voters.filter((id) => !present.includes(id));
-      if (absent.length === 0 || missing === `${absent}`) return;
-      missing = `${absent}`;
-      say(tellMissing(voters.length, absent));
+      if (absent.length === 0 || lastReportedAbsent === `${absent}`) return;
+      lastReportedAbsent = `${absent}`;
+      print(describeMissing(voters.length, absent));
     },
-    /** What is possible with those that are left. */
-    outlook(left: ReadonlySet<number>): string {
-      const there = voters.filter((id) => left.has(id)).length;
+    /** Describes whether the remaining nodes still form a quorum. */
+    describeQuorum(remaining: ReadonlySet<number>): string {
+      const alive = voters.filter((id) => remaining.has(id)).length;
       const needed = majority(voters.length);
-      if (there >= needed) return 'the others go on';
-      return `${there} of ${voters.length} are left, and nothing can be written until ${needed} run`;
+      if (alive >= needed) return 'the cluster still has a quorum';
+      return `only ${alive} of ${plural(voters.length, 'voter')} ${alive === 1 ? 'is' : 'are'} running, and writes require ${needed}`;
     },
   };
 }
 
-function tellMissing(members: number, absent: readonly number[]): string {
-  const spare = members - absent.length - majority(members);
-  const who = absent.length === 1 ? `node ${absent[0]} is` : `nodes ${absent.join(', ')} are`;
-  const most = spare === 0 ? 'None' : `No more than ${spare}`;
+function describeMissing(members: number, absent: readonly number[]): string {
+  const failuresTolerated = members - absent.length - majority(members);
+  const subject = absent.length === 1 ? `node ${absent[0]} is` : `nodes ${absent.join(', ')} are`;
+  const toleratedText = failuresTolerated === 0 ? 'None' : `At most ${failuresTolerated}`;
   const effect =
-    spare < 0
-      ? `Nothing can be written until ${-spare} more ${spare === -1 ? 'is' : 'are'} there`
-      : `${most} of the others may fail`;
-  return `the cluster has ${members} members, and ${who} not started here. ${effect}`;
+    failuresTolerated < 0
+      ? `Writes will fail until ${-failuresTolerated} more ${failuresTolerated === -1 ? 'is' : 'are'} running`
+      : `${toleratedText} of the others can fail without losing the quorum`;
+  return `the cluster has ${plural(members, 'member')}, but ${subject} not running here. ${effect}`;
 }

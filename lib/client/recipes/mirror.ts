@@ -1,43 +1,43 @@
 import type { RaftmqError } from '../error.ts';
-import { refuseOthers } from '../options.ts';
-import { refused } from '../request.ts';
+import { checkOptionNames } from '../options.ts';
+import { clientError } from '../request.ts';
 import type { AnyItem } from '../watch/items.ts';
 import type { Watch } from '../watch/watch.ts';
 import type { RecipeClient } from './recipe-client.ts';
 
 /**
- * The keys with a prefix as a Map that stays as the cluster has them: reading it asks nobody. What
- * one `txn` has written may be seen in parts for a moment.
+ * A local `Map` of the keys under a prefix, kept up to date by a watch. Reading it sends no
+ * requests. The writes of one `txn` may become visible one at a time.
  */
 export type Mirror<Value = unknown> = ReadonlyMap<string, Value> &
-  Omit<KeptMap<Value>, keyof Map<string, Value>>;
+  Omit<MirrorMap<Value>, keyof Map<string, Value>>;
 
-export class KeptMap<Value> extends Map<string, Value> {
+export class MirrorMap<Value> extends Map<string, Value> {
   readonly #watch: Watch<AnyItem<Value>>;
-  readonly #ended = new AbortController();
-  /** Keys that are read anew, because changes were missed. */
-  #anew: Map<string, Value> | null = null;
+  readonly #closed = new AbortController();
+  /** Collects the keys during a reread. They replace the contents once the reread is complete. */
+  #rereadKeys: Map<string, Value> | null = null;
   #rev = 0;
-  #waiting: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
 
-  /** Resolves when all keys are there. */
+  /** Opens a mirror and resolves once all current keys are loaded. */
   static async open<Value>(
     client: RecipeClient,
     prefix: string,
     options: { readonly signal?: AbortSignal | undefined },
   ): Promise<Mirror<Value>> {
-    refuseOthers('mirror', options, ['signal']);
+    checkOptionNames('mirror', options, ['signal']);
     const { signal } = options;
     signal?.throwIfAborted();
     const watch = client.watch<Value>({ prefix, initial: true, onCompacted: 'reread', signal });
-    const map = new KeptMap<Value>(watch);
+    const map = new MirrorMap<Value>(watch);
     for (let isReady = false; !isReady; ) {
       const { done, value } = await watch.next();
-      if (done) throw signal?.reason ?? closed();
-      map.#take(value);
+      if (done) throw signal?.reason ?? closedError();
+      map.#apply(value);
       isReady = 'ready' in value;
     }
-    void map.#follow();
+    void map.#applyChanges();
     return map;
   }
 
@@ -46,19 +46,19 @@ export class KeptMap<Value> extends Map<string, Value> {
     this.#watch = watch;
   }
 
-  /** Aborts once the keys are no longer kept as they are; its reason says why. */
+  /** Aborts when the mirror stops updating. The signal's `reason` gives the cause. */
   get signal(): AbortSignal {
-    return this.#ended.signal;
+    return this.#closed.signal;
   }
 
-  /** Of the newest change that is in it. */
+  /** The revision that the mirror reflects. */
   get rev(): number {
     return this.#rev;
   }
 
   /**
-   * Its rev each time that something has changed, until it is closed. Several changes may come as one, so that
-   * nothing piles up where the reader is slow.
+   * Yields the mirror's current revision, and again after each update, until it is closed. Updates
+   * are coalesced, so nothing accumulates for a slow consumer.
    * @example
    * const settings = await client.mirror('settings/');
    * for await (const rev of settings.updates()) {
@@ -66,70 +66,70 @@ export class KeptMap<Value> extends Map<string, Value> {
    *   break;
    * }
    * await settings.close();
-   * @throws {RaftmqError} what has ended it.
+   * @throws {RaftmqError} If the mirror stopped because of an error.
    */
   async *updates(): AsyncGenerator<number, void, undefined> {
-    let told = -1;
+    let lastYieldedRev = -1;
     for (;;) {
-      if (this.#rev !== told) {
-        told = this.#rev;
-        yield told;
-      } else if (!this.signal.aborted) await new Promise<void>((done) => this.#waiting.push(done));
+      if (this.#rev !== lastYieldedRev) {
+        lastYieldedRev = this.#rev;
+        yield lastYieldedRev;
+      } else if (!this.signal.aborted) await new Promise<void>((done) => this.#waiters.push(done));
       else if ((this.signal.reason as RaftmqError).code === 'CLOSED') return;
       else throw this.signal.reason;
     }
   }
 
-  /** Ends it. More than once is fine. */
+  /** Stops updating the mirror. It is safe to call more than once. */
   close(): void {
     this.#watch.close();
-    this.#end(closed());
+    this.#abort(closedError());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.close();
   }
 
-  async #follow(): Promise<void> {
+  async #applyChanges(): Promise<void> {
     try {
       for await (const item of this.#watch) {
-        this.#take(item);
-        if (this.#anew === null) this.#wake();
+        this.#apply(item);
+        if (this.#rereadKeys === null) this.#wake();
       }
-      this.#end(closed());
+      this.#abort(closedError());
     } catch (reason) {
-      this.#end(reason);
+      this.#abort(reason);
     }
   }
 
-  #take(item: AnyItem<Value>): void {
-    const keys = this.#anew ?? this;
+  #apply(item: AnyItem<Value>): void {
+    const keys = this.#rereadKeys ?? this;
     if ('reread' in item) {
       if (item.reread === 'begin') {
-        this.#anew = new Map();
+        this.#rereadKeys = new Map();
         return;
       }
       this.clear();
       for (const [key, value] of keys) this.set(key, value);
-      this.#anew = null;
+      this.#rereadKeys = null;
     } else if (!('ready' in item)) {
       if (item.deleted) keys.delete(item.key);
       else keys.set(item.key, item.value);
-      if (this.#anew !== null) return;
+      if (this.#rereadKeys !== null) return;
     }
     this.#rev = item.rev;
   }
 
-  #end(reason: unknown): void {
-    this.#ended.abort(reason);
+  #abort(reason: unknown): void {
+    this.#closed.abort(reason);
     this.#wake();
   }
 
   #wake(): void {
-    for (const done of this.#waiting.splice(0)) done();
+    for (const done of this.#waiters.splice(0)) done();
   }
 }
 
-function closed(): RaftmqError {
-  return refused('mirror', 'CLOSED', 'it was closed');
+function closedError(): RaftmqError {
+  return clientError('mirror', 'CLOSED', 'the mirror was closed');
 }

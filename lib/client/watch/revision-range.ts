@@ -1,37 +1,46 @@
 import { isUint } from '../../protocol/codec.ts';
-import { BATCH, batchPrefix, CHANGE, type DecodedEvent, MARK } from '../../protocol/events.ts';
+import {
+  BATCH_TOPIC_PREFIX,
+  type DecodedEvent,
+  KEY_TOPIC_PREFIX,
+  PROGRESS_TOPIC_PREFIX,
+  parseBatchTopic,
+} from '../../protocol/events.ts';
 import type { Change } from '../operations.ts';
 
 /**
- * `changes` are all there are of the keys under a prefix, above the rev `after` and up to `upTo`.
- * What is committed never changes, so that is true for ever, on whichever node and however late it
- * is heard.
+ * The complete list of changes under a prefix for the revisions in (`after`, `upTo`]. Committed
+ * changes are immutable, so a range stays valid no matter which node sent it or how late it
+ * arrives.
  */
-export type Claim = {
+export type RevisionRange = {
   readonly after: number;
   readonly upTo: number;
   readonly changes: readonly Change[];
+  /** The size of the event that carried the range. */
   readonly bytes: number;
 };
 
-export type PrefixClaim = { readonly prefix: string; readonly claim: Claim };
+export type PrefixRange = { readonly prefix: string; readonly range: RevisionRange };
 
-/** What an event says to those who watch, for each prefix that it speaks of. */
-export function prefixClaims(
+/** Returns the revision range that an event establishes for each prefix it covers. */
+export function extractPrefixRanges(
   { topic, event }: DecodedEvent,
   bytes: number,
-): readonly PrefixClaim[] {
+): readonly PrefixRange[] {
   const { after, rev, last, key, value, deleted, changes } = event;
-  if (topic.startsWith(MARK)) return claimOf(topic.slice(MARK.length), last, rev, [], bytes);
-  if (topic.startsWith(BATCH)) {
-    const isSound = Array.isArray(changes) && changes.every(isChange);
-    return isSound ? claimOf(batchPrefix(topic), after, rev, changes, bytes) : [];
+  if (topic.startsWith(PROGRESS_TOPIC_PREFIX))
+    return createPrefixRange(topic.slice(PROGRESS_TOPIC_PREFIX.length), last, rev, [], bytes);
+  if (topic.startsWith(BATCH_TOPIC_PREFIX)) {
+    const isValid = Array.isArray(changes) && changes.every(isChange);
+    return isValid ? createPrefixRange(parseBatchTopic(topic), after, rev, changes, bytes) : [];
   }
-  if (!topic.startsWith(CHANGE) || !Array.isArray(after) || typeof key !== 'string') return [];
+  if (!topic.startsWith(KEY_TOPIC_PREFIX) || !Array.isArray(after) || typeof key !== 'string')
+    return [];
   const change = (deleted === true ? { rev, key, deleted } : { rev, key, value }) as Change;
   return after.flatMap((pair: unknown) => {
-    const [prefixBytes, before] = Array.isArray(pair) ? pair : [];
-    return claimOf(startOf(key, prefixBytes), before, rev, [change], bytes);
+    const [prefixBytes, afterRev] = Array.isArray(pair) ? pair : [];
+    return createPrefixRange(bytePrefix(key, prefixBytes), afterRev, rev, [change], bytes);
   });
 }
 
@@ -39,22 +48,22 @@ function isChange(change: Partial<Change> | null): boolean {
   return typeof change?.key === 'string' && isUint(change.rev);
 }
 
-function claimOf(
+function createPrefixRange(
   prefix: string | null,
   after: unknown,
   upTo: unknown,
   changes: readonly Change[],
   bytes: number,
-): readonly PrefixClaim[] {
+): readonly PrefixRange[] {
   if (prefix === null || !isUint(after) || !isUint(upTo) || after > upTo) return [];
-  return [{ prefix, claim: { after, upTo, changes, bytes } }];
+  return [{ prefix, range: { after, upTo, changes, bytes } }];
 }
 
-/** The first `bytes` of a key, or null if that is no number of bytes. */
-function startOf(key: string, bytes: unknown): string | null {
+/** Returns the first `bytes` bytes of a key, or null if `bytes` is not a valid length. */
+function bytePrefix(key: string, bytes: unknown): string | null {
   if (!isUint(bytes)) return null;
   const start = key.slice(0, bytes);
-  // as many characters as bytes: ASCII
+  // Fast path for ASCII, where each character is one byte.
   return Buffer.byteLength(start) === bytes
     ? start
     : Buffer.from(key).subarray(0, bytes).toString('utf8');

@@ -1,121 +1,130 @@
 import { restoreValues } from '../../protocol/client/stored-value.ts';
-import { batchTopic, decodeEvent, keyTopic, MARK, markTopic } from '../../protocol/events.ts';
-import { endpointProblem } from '../../util/endpoint.ts';
-import type { Access } from '../auth.ts';
+import {
+  batchTopic,
+  decodeEvent,
+  keyTopic,
+  PROGRESS_TOPIC_PREFIX,
+  progressTopic,
+} from '../../protocol/events.ts';
+import { validateEndpoint } from '../../util/endpoint.ts';
+import type { ClientAuth } from '../auth.ts';
 import { EventSource } from '../event-source.ts';
 import { warn } from '../warning.ts';
-import { type PrefixClaim, prefixClaims } from './revision-range.ts';
+import { extractPrefixRanges, type PrefixRange } from './revision-range.ts';
 
-export type Publisher = { readonly id: number; readonly events: string };
+export type PublisherAddress = { readonly id: number; readonly events: string };
 
-export type FeedOptions = {
-  readonly access: Access;
+export type EventSubscriberOptions = {
+  readonly auth: ClientAuth;
   /** Whether changes carry their values undecoded. */
   readonly rawValues?: boolean;
-  /** Who publishes in the cluster, as far as is known; resolves to nobody if nobody can be asked. */
-  readonly publishers: () => Promise<readonly Publisher[]>;
-  readonly heard: (claimed: PrefixClaim) => void;
-  /** Of the cluster whose keys are watched; null if it has none, and then any is taken for it. */
-  readonly history: () => number | null;
+  /** Resolves to the nodes' event endpoints, or to an empty list if the cluster is unreachable. */
+  readonly publishers: () => Promise<readonly PublisherAddress[]>;
+  readonly onRange: (prefixRange: PrefixRange) => void;
+  /** Returns the ID of the watched cluster. If it is null, events from any cluster are accepted. */
+  readonly clusterId: () => number | null;
 };
 
-/** A node that publishes marks, and whose marks are so late, is left for another one. */
-const PATIENCE_MS = 700;
-/** A node gets so long to connect and to send its first mark. */
-const CONNECT_MS = 2000;
-/** A node that has not got so far as others were, so long ago, is left for another one. */
-const BEHIND_MS = 1000;
-/** After a node was left the next one is tried, but not in a frenzy. */
+/** The subscriber switches nodes when progress notifications are overdue by this long. */
+const PROGRESS_TIMEOUT_MS = 700;
+/** The time allowed for connecting and receiving the first progress notification. */
+const CONNECT_TIMEOUT_MS = 2000;
+/**
+ * The subscriber switches nodes when its node has not reached a known revision within this time.
+ */
+const LAG_TIMEOUT_MS = 1000;
+/** The minimum interval between connection attempts. */
 const REDIAL_MS = 250;
-/** Most messages that wait to be read. What a node drops is asked for. */
-const WAITING_MAX = 1000;
+/** The maximum number of unread messages. Watches fetch any changes that the node drops. */
+const RECEIVE_QUEUE_MAX = 1000;
 
 /**
- * The events of one node, whichever is well, for all watches of a client. What is lost while it
- * changes from one to another is asked for. Chance spreads the watchers over the nodes.
+ * Receives events from one healthy node for all watches of a client. The first node is chosen at
+ * random to spread the load. Watches fetch any changes that are lost during a switch of nodes.
  */
-export class Feed {
-  readonly #options: FeedOptions;
+export class EventSubscriber {
+  readonly #options: EventSubscriberOptions;
   readonly #prefixes = new Set<string>();
   #source: EventSource | null = null;
-  publisher: Publisher | null = null;
-  /** It has said that it is of our cluster: until then, what it publishes may be about other keys. */
-  #isOurs = false;
-  /** It is of an older version, and publishes every change by itself. */
-  #isPlain = false;
-  #ending: Promise<void> = Promise.resolve();
+  publisher: PublisherAddress | null = null;
+  /** Whether the node has confirmed the cluster ID. Until it has, its events are ignored. */
+  #isSameCluster = false;
+  /** Whether the node runs an older version that publishes each change as a separate event. */
+  #isUnbatched = false;
+  #closing: Promise<void> = Promise.resolve();
   #isDialling = false;
   #dialledAtMs = Number.NEGATIVE_INFINITY;
-  /** When the node is given up unless it is heard until then. */
+  /** The time by which the next progress notification must arrive. */
   #deadlineMs = Number.POSITIVE_INFINITY;
-  #rev = 0;
-  /** The cluster had this rev then, and the node had not. */
+  /** The highest revision in the node's progress notifications. */
+  #publisherRev = 0;
+  /** A revision that the cluster had reached at `atMs` but this node had not. */
   #behind: { readonly rev: number; readonly atMs: number } | null = null;
 
-  constructor(options: FeedOptions) {
+  constructor(options: EventSubscriberOptions) {
     this.#options = options;
   }
 
-  want(prefix: string): void {
+  subscribe(prefix: string): void {
     if (this.#prefixes.has(prefix)) return;
     this.#prefixes.add(prefix);
-    this.#source?.subscribe(this.#topicsOf(prefix));
+    this.#source?.subscribe(this.#topicsFor(prefix));
   }
 
-  unwant(prefix: string): void {
+  unsubscribe(prefix: string): void {
     if (!this.#prefixes.delete(prefix)) return;
-    this.#source?.unsubscribe(this.#topicsOf(prefix));
-    if (this.#prefixes.size === 0) this.#hangUp();
+    this.#source?.unsubscribe(this.#topicsFor(prefix));
+    if (this.#prefixes.size === 0) this.#disconnect();
   }
 
-  /** The cluster has this rev, as some node said in passing. */
-  told(rev: number, nowMs: number): void {
-    if (rev > this.#rev) this.#behind ??= { rev, atMs: nowMs };
+  /** Records a revision that some node reported in its status. */
+  observeClusterRev(rev: number, nowMs: number): void {
+    if (rev > this.#publisherRev) this.#behind ??= { rev, atMs: nowMs };
   }
 
-  /** To be called now and then: notices that the node is silent or left behind. */
-  look(nowMs: number): void {
+  /** Switches to another node if this one is unresponsive or lagging. Call it periodically. */
+  checkPublisher(nowMs: number): void {
     if (this.#prefixes.size === 0 || this.#isDialling) return;
-    if (this.#behind && this.#behind.rev <= this.#rev) this.#behind = null;
-    const isBehind = this.#behind !== null && nowMs - this.#behind.atMs >= BEHIND_MS;
-    const isLost = this.#source === null || nowMs >= this.#deadlineMs || isBehind;
-    if (isLost && nowMs - this.#dialledAtMs >= REDIAL_MS) this.#dial(nowMs).catch(warn);
+    if (this.#behind && this.#behind.rev <= this.#publisherRev) this.#behind = null;
+    const isBehind = this.#behind !== null && nowMs - this.#behind.atMs >= LAG_TIMEOUT_MS;
+    const shouldSwitch = this.#source === null || nowMs >= this.#deadlineMs || isBehind;
+    if (shouldSwitch && nowMs - this.#dialledAtMs >= REDIAL_MS) this.#dial(nowMs).catch(warn);
   }
 
   async close(): Promise<void> {
     this.#prefixes.clear();
-    this.#hangUp();
-    await this.#ending;
+    this.#disconnect();
+    await this.#closing;
   }
 
-  #hangUp(): void {
-    this.#ending = Promise.all([this.#ending, this.#source?.close()]).then(() => {});
+  #disconnect(): void {
+    this.#closing = Promise.all([this.#closing, this.#source?.close()]).then(() => {});
     this.#source = null;
     this.publisher = null;
-    this.#isOurs = false;
-    this.#isPlain = false;
+    this.#isSameCluster = false;
+    this.#isUnbatched = false;
   }
 
   async #dial(nowMs: number): Promise<void> {
     this.#isDialling = true;
     this.#dialledAtMs = nowMs;
-    const before = this.publisher;
-    this.#hangUp();
-    const next = nextOf(await this.#options.publishers(), before);
+    const previous = this.publisher;
+    this.#disconnect();
+    const next = pickNextPublisher(await this.#options.publishers(), previous);
     this.#isDialling = false;
     if (next === null || this.#prefixes.size === 0) return;
     this.publisher = next;
     this.#behind = null;
-    this.#rev = 0;
-    this.#deadlineMs = performance.now() + CONNECT_MS;
+    this.#publisherRev = 0;
+    this.#deadlineMs = performance.now() + CONNECT_TIMEOUT_MS;
     this.#source = new EventSource({
       endpoint: next.events,
-      topics: [...this.#prefixes].flatMap((prefix) => this.#topicsOf(prefix)),
-      access: this.#options.access,
-      waitingMax: WAITING_MAX,
-      heard: ([topic, body]) => topic && body && this.#onEvent(topic, body),
-      // who answers there the next time may be another one
-      missed: () => {
+      topics: [...this.#prefixes].flatMap((prefix) => this.#topicsFor(prefix)),
+      auth: this.#options.auth,
+      receiveQueueMax: RECEIVE_QUEUE_MAX,
+      onMessage: ([topic, body]) => topic && body && this.#onEvent(topic, body),
+      // Do not rely on a reconnect, because another cluster may be listening there by then.
+      onDisconnected: () => {
         this.#deadlineMs = 0;
       },
     });
@@ -123,42 +132,49 @@ export class Feed {
 
   #onEvent(topic: Buffer, body: Buffer): void {
     const decoded = decodeEvent(topic, body);
-    if (typeof decoded === 'string') return; // it is no event of ours
-    if (decoded.topic.startsWith(MARK)) this.#onMark(decoded.event);
-    if (!this.#isOurs) return;
+    if (typeof decoded === 'string') return; // Ignore malformed events.
+    if (decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) this.#onProgress(decoded.event);
+    if (!this.#isSameCluster) return;
     if (this.#options.rawValues) restoreValues(decoded.event, body);
-    for (const claimed of prefixClaims(decoded, body.length)) {
-      if (this.#prefixes.has(claimed.prefix)) this.#options.heard(claimed);
+    for (const prefixRange of extractPrefixRanges(decoded, body.length)) {
+      if (this.#prefixes.has(prefixRange.prefix)) this.#options.onRange(prefixRange);
     }
   }
 
-  /** The marks of longer prefixes come along with those of `prefix`. */
-  #topicsOf(prefix: string): readonly string[] {
-    const topics = [markTopic(prefix), batchTopic(prefix)];
-    return this.#isPlain ? [...topics, keyTopic(prefix)] : topics;
+  /**
+   * Returns the topics for a prefix. They also match progress notifications for longer prefixes.
+   */
+  #topicsFor(prefix: string): readonly string[] {
+    const topics = [progressTopic(prefix), batchTopic(prefix)];
+    return this.#isUnbatched ? [...topics, keyTopic(prefix)] : topics;
   }
 
-  #onMark({ rev, every, history, batches }: { readonly [member: string]: unknown }): void {
-    const ours = this.#options.history();
-    this.#isOurs = ours === null || history === ours;
-    if (!this.#isOurs) {
+  #onProgress({ rev, every, history, batches }: { readonly [field: string]: unknown }): void {
+    const clusterId = this.#options.clusterId();
+    this.#isSameCluster = clusterId === null || history === clusterId;
+    if (!this.#isSameCluster) {
       this.#deadlineMs = 0;
       return;
     }
-    if (typeof rev === 'number') this.#rev = Math.max(this.#rev, rev);
-    if (batches !== true && !this.#isPlain) {
-      this.#isPlain = true;
+    if (typeof rev === 'number') this.#publisherRev = Math.max(this.#publisherRev, rev);
+    if (batches !== true && !this.#isUnbatched) {
+      this.#isUnbatched = true;
       this.#source?.subscribe([...this.#prefixes].map(keyTopic));
     }
     const everyMs = typeof every === 'number' && every >= 0 ? every : 0;
-    this.#deadlineMs = performance.now() + 3 * everyMs + PATIENCE_MS;
+    this.#deadlineMs = performance.now() + 3 * everyMs + PROGRESS_TIMEOUT_MS;
   }
 }
 
-/** The one after `before`, by id, of those that can be reached; any one if there was none. */
-function nextOf(known: readonly Publisher[], before: Publisher | null): Publisher | null {
-  const usable = known.filter(({ events }) => endpointProblem(events) === null);
-  const inOrder = usable.sort((a, b) => a.id - b.id);
-  if (before === null) return inOrder[Math.floor(Math.random() * inOrder.length)] ?? null;
-  return inOrder.find(({ id }) => id > before.id) ?? inOrder[0] ?? null;
+/**
+ * Returns the next node by ID that has a valid endpoint, or a random one for the first connection.
+ */
+function pickNextPublisher(
+  known: readonly PublisherAddress[],
+  previous: PublisherAddress | null,
+): PublisherAddress | null {
+  const usable = known.filter(({ events }) => validateEndpoint(events) === null);
+  const sortedById = usable.sort((a, b) => a.id - b.id);
+  if (previous === null) return sortedById[Math.floor(Math.random() * sortedById.length)] ?? null;
+  return sortedById.find(({ id }) => id > previous.id) ?? sortedById[0] ?? null;
 }

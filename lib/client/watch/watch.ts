@@ -1,7 +1,7 @@
 import { RaftmqError } from '../error.ts';
 import type { Change } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
-import { refused } from '../request.ts';
+import { clientError } from '../request.ts';
 import type { AnyItem } from './items.ts';
 import { WatchState } from './watch-state.ts';
 
@@ -12,27 +12,32 @@ export type WatchObserver<T> = {
 };
 
 /**
- * Changes as they happen: every one once, in the order of their revs and none left out, whatever becomes of nodes and
- * connections. For one reader, who uses either of
+ * A stream of changes in revision order, without gaps or duplicates, even across node and
+ * connection failures. It supports a single consumer, in one of these forms:
  *
- *     for await (const { rev, key, value } of watch) { … }      // leaving the loop ends it
+ *     for await (const { rev, key, value } of watch) { … }      // leaving the loop closes it
  *     watch.subscribe({ next: ({ rev, key, value }) => { … } })
  *     from(watch)                                                // RxJS
  *
- * It waits for a reader that is slow, and for a majority of nodes.
+ * The watch pauses while the consumer is slow or the cluster has no quorum.
  */
 export interface Watch<T extends AnyItem = Change> {
-  /** Resolves with the rev after which the watch begins: all that is written from then on will be handed over. */
+  /**
+   * Resolves with the revision after which the watch starts. Every later write will be delivered.
+   */
   readonly ready: Promise<number>;
-  /** Where to go on later (`since`): everything up to here was taken. Null until the watch is ready. */
+  /**
+   * The revision up to which all changes have been consumed. Pass it as `since` to resume. It is
+   * null until the starting revision is known.
+   */
   readonly rev: number | null;
-  /** True while nothing waits to be taken: all that has happened so far was handed over. */
+  /** True while no items are buffered. */
   readonly isIdle: boolean;
   next(): Promise<IteratorResult<T, undefined>>;
-  /** Ends the watch; what was not taken is dropped. More than once is fine. */
+  /** Closes the watch and discards buffered items. It is safe to call more than once. */
   close(): void;
   return(): Promise<IteratorResult<T, undefined>>;
-  /** Hands every item to `next` as it comes. Unsubscribing ends the watch. */
+  /** Passes each item to the observer. Unsubscribing closes the watch. */
   subscribe(observer: WatchObserver<T> | ((item: T) => void)): { unsubscribe(): void };
   [Symbol.asyncIterator](): this;
   [Symbol.asyncDispose](): Promise<void>;
@@ -40,50 +45,53 @@ export interface Watch<T extends AnyItem = Change> {
 
 const DONE = { done: true, value: undefined } as const;
 
-/** A watch with what its client has to know: what waits to be taken, and where it would have to go on later. */
-export class OpenWatch implements Watch<AnyItem> {
+/** Implements `Watch`. It buffers items for the consumer and tracks the revision to resume from. */
+export class ActiveWatch implements Watch<AnyItem> {
   readonly prefix: string;
   readonly state: WatchState;
   readonly ready: Promise<number>;
   readonly #since: number | null;
-  readonly #taken: () => void;
-  #begun: (rev: number) => void = () => {};
-  #neverBegun: (reason: RaftmqError) => void = () => {};
-  #items: [AnyItem, number][] = [];
-  /** How many of them were taken. */
-  #takenCount = 0;
-  #waiting: (() => void)[] = [];
+  readonly #onConsumed: () => void;
+  #resolveReady: (rev: number) => void = () => {};
+  #rejectReady: (reason: RaftmqError) => void = () => {};
+  #items: [item: AnyItem, bytes: number][] = [];
+  /** The number of items at the start of `#items` that have been consumed. */
+  #consumedCount = 0;
+  #waiters: (() => void)[] = [];
+  /** How the watch ended: with an error or normally. Null while it is open. */
   #end: { readonly reason: unknown } | 'done' | null = null;
-  /** Up to here all was taken, while the keys are not being read. */
+  /** The last consumed revision. It does not advance during a key scan. */
   #rev: number | null;
-  #isReading: boolean;
+  #isScanning: boolean;
   #isClosed = false;
-  /** Called once it has ended. */
-  ended = (): void => {};
+  onEnded = (): void => {};
 
-  /** @param taken called when something was: there may be room for more. */
-  constructor(settings: WatchSettings, taken: () => void) {
+  /**
+   * @param onConsumed Called after an item is consumed, because the buffer may have capacity again.
+   */
+  constructor(settings: WatchSettings, onConsumed: () => void) {
     this.prefix = settings.key ?? settings.prefix ?? '';
     this.#since = settings.since;
-    this.#taken = taken;
+    this.#onConsumed = onConsumed;
     this.#rev = settings.since;
-    this.#isReading = settings.initial;
+    this.#isScanning = settings.initial;
     this.state = new WatchState({
       ...settings,
       prefix: this.prefix,
-      hand: (item, bytes) => {
+      deliver: (item, bytes) => {
         if (this.hasEnded) return;
         this.#items.push([item, bytes]);
         this.#wake();
       },
-      failed: (failure) => this.fail(new RaftmqError('watch', failure)),
+      onFailure: (errorReply) => this.fail(new RaftmqError('watch', errorReply)),
     });
     this.ready = new Promise((resolve, reject) => {
-      this.#begun = resolve;
-      this.#neverBegun = reject;
+      this.#resolveReady = resolve;
+      this.#rejectReady = reject;
     });
-    this.ready.catch(() => {}); // whoever reads the watch is told as well
-    // for RxJS: before it tries an async iterator, which cannot be unsubscribed from while it waits
+    this.ready.catch(() => {}); // The consumer also receives the error.
+    // RxJS prefers the Observable protocol to an async iterator, which cannot be unsubscribed from
+    // while it waits.
     for (const name of observableNames()) Object.defineProperty(this, name, { value: () => this });
   }
 
@@ -96,18 +104,18 @@ export class OpenWatch implements Watch<AnyItem> {
   }
 
   get rev(): number | null {
-    const isUpToDate = this.isIdle && !this.#isReading && !this.#isClosed;
-    return isUpToDate ? (this.state.known ?? this.#rev) : this.#rev;
+    const isUpToDate = this.isIdle && !this.#isScanning && !this.#isClosed;
+    return isUpToDate ? (this.state.deliveredRev ?? this.#rev) : this.#rev;
   }
 
-  /** It is known now where it begins, if that was not known before. */
-  begin(): void {
-    if (this.state.known !== null) this.#begun(this.#since ?? this.state.known);
+  resolveReadyIfKnown(): void {
+    if (this.state.deliveredRev !== null)
+      this.#resolveReady(this.#since ?? this.state.deliveredRev);
   }
 
   async next(): Promise<IteratorResult<AnyItem, undefined>> {
-    while (this.isIdle && !this.hasEnded) await this.#more();
-    return this.#take();
+    while (this.isIdle && !this.hasEnded) await this.#waitForItem();
+    return this.#dequeue();
   }
 
   close(): void {
@@ -115,11 +123,14 @@ export class OpenWatch implements Watch<AnyItem> {
     this.#isClosed = true;
     const end = this.isIdle ? this.#end : null;
     this.#items = [];
-    this.#takenCount = 0;
-    this.#finish(end ?? 'done', refused('watch', 'CLOSED', 'the watch was closed before it began'));
+    this.#consumedCount = 0;
+    this.#finish(
+      end ?? 'done',
+      clientError('watch', 'CLOSED', 'the watch was closed before it was ready'),
+    );
   }
 
-  /** Ends with an error, once all that waits was taken. */
+  /** Ends the watch with an error, which the consumer receives after the buffered items. */
   fail(reason: RaftmqError): void {
     if (!this.hasEnded) this.#finish({ reason }, reason);
   }
@@ -138,27 +149,28 @@ export class OpenWatch implements Watch<AnyItem> {
   }
 
   subscribe(observer: WatchObserver<AnyItem> | ((item: AnyItem) => void)) {
-    const told = typeof observer === 'function' ? { next: observer } : observer;
+    const target = typeof observer === 'function' ? { next: observer } : observer;
     let isOpen = true;
-    const pass = async (): Promise<void> => {
+    const forward = async (): Promise<void> => {
       try {
         for (;;) {
-          while (this.isIdle && !this.hasEnded) await this.#more();
-          // at once: what comes when nobody listens any more is not taken, and `rev` stays before it
-          const { done, value } = this.#take();
+          while (this.isIdle && !this.hasEnded) await this.#waitForItem();
+          // Dequeue and deliver synchronously, so that `rev` never passes an item that an
+          // unsubscribed observer missed.
+          const { done, value } = this.#dequeue();
           if (done) return;
-          told.next?.(value);
+          target.next?.(value);
         }
       } finally {
         this.close();
       }
     };
-    pass().then(
-      () => isOpen && told.complete?.(),
+    forward().then(
+      () => isOpen && target.complete?.(),
       (reason: unknown) => {
         if (!isOpen) return;
-        if (!told.error) throw reason; // nobody else would ever hear of it
-        told.error(reason);
+        if (!target.error) throw reason; // Otherwise the error would be lost.
+        target.error(reason);
       },
     );
     return {
@@ -171,45 +183,48 @@ export class OpenWatch implements Watch<AnyItem> {
 
   #finish(end: 'done' | { readonly reason: unknown }, reason: RaftmqError): void {
     this.#end = end;
-    this.#neverBegun(reason);
+    this.#rejectReady(reason);
     this.#wake();
-    this.ended();
+    this.onEnded();
   }
 
-  #more(): Promise<void> {
-    return new Promise((wake) => this.#waiting.push(wake));
+  #waitForItem(): Promise<void> {
+    return new Promise((wake) => this.#waiters.push(wake));
   }
 
   #wake(): void {
-    for (const wake of this.#waiting.splice(0)) wake();
+    for (const wake of this.#waiters.splice(0)) wake();
   }
 
-  /** What is next, or the end, whose reason is told once. */
-  #take(): IteratorResult<AnyItem, undefined> {
-    const next = this.#items[this.#takenCount];
+  /** Returns the next item or the end of the watch. An error is thrown only once. */
+  #dequeue(): IteratorResult<AnyItem, undefined> {
+    const next = this.#items[this.#consumedCount];
     if (next === undefined) {
       const end = this.#end;
       this.#end = 'done';
       if (end === null || end === 'done') return DONE;
       throw end.reason;
     }
-    this.#takenCount += 1;
-    if (this.#takenCount * 2 >= this.#items.length) {
-      this.#items.splice(0, this.#takenCount);
-      this.#takenCount = 0;
+    this.#consumedCount += 1;
+    if (this.#consumedCount * 2 >= this.#items.length) {
+      this.#items.splice(0, this.#consumedCount);
+      this.#consumedCount = 0;
     }
     const [value, bytes] = next;
-    if ('reread' in value) this.#isReading = value.reread === 'begin';
-    if ('ready' in value) this.#isReading = false;
-    // half of what there was is nothing to go on from
-    if (!this.#isReading) this.#rev = value.rev;
-    this.state.taken(bytes);
-    this.#taken();
+    if ('reread' in value) this.#isScanning = value.reread === 'begin';
+    if ('ready' in value) this.#isScanning = false;
+    // A partial key scan is not a valid point to resume from.
+    if (!this.#isScanning) this.#rev = value.rev;
+    this.state.onConsumed(bytes);
+    this.#onConsumed();
     return { done: false, value };
   }
 }
 
-/** A library knows observables by a symbol, which has to be made by someone, or by a name. */
+/**
+ * Returns the property keys that identify an Observable. `Symbol.observable` exists only with a
+ * polyfill.
+ */
 function observableNames(): readonly (string | symbol)[] {
   const { observable } = Symbol as { readonly observable?: symbol };
   return observable === undefined ? ['@@observable'] : ['@@observable', observable];

@@ -2,83 +2,86 @@ import * as is from '../../protocol/codec.ts';
 import { OPCODES } from '../../protocol/peer/envelope.ts';
 import {
   CONFIGURATION,
-  shapesOfMessages,
-  SNAPSHOT as UNNAMED,
+  createRaftMessageCodecs,
+  SNAPSHOT as WIRE_SNAPSHOT,
   withConfigurationIndex,
 } from '../../protocol/peer/raft-messages.ts';
 import type { Input, Proposal, Turn } from '../../raft/input.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
-import { proposedTokens } from '../../raft/proposals.ts';
-import type { StateImage } from '../../raft/state/init.ts';
-import type { Leader, Role } from '../../raft/state/state.ts';
+import { proposedRequestIds } from '../../raft/proposals.ts';
+import type { SavedState } from '../../raft/state/init.ts';
+import type { Leader, RaftRole } from '../../raft/state/state.ts';
 import { type NodeId, ORIGIN } from '../../raft/types.ts';
-import { blank, ENTRIES, ENTRIES_MAX } from './entry-runs.ts';
+import { ENTRIES, ENTRIES_MAX, zeroFilled } from './entry-runs.ts';
 import { CHANGES } from './membership-changes.ts';
 
 /*
- * These codecs store fields and tags by position, not by name. Renaming an entry is safe; reordering or removing
- * one changes the format.
+ * Codecs for the states and turns in a flight recording. They store fields and tags by position,
+ * not by name. Renaming a field or a tag is safe; reordering or removing one changes the format.
  */
 
-/** A snapshot that is there; one on its way has the fields of the wire. */
-const SNAPSHOT: is.Shape<Snapshot> = {
-  put(fields, snapshot) {
-    UNNAMED.put(fields, snapshot);
+/**
+ * Codec for snapshot metadata: the wire fields, followed by the optional configuration index. A
+ * snapshot inside a peer message has only the wire fields.
+ */
+const SNAPSHOT: is.Codec<Snapshot> = {
+  encode(fields, snapshot) {
+    WIRE_SNAPSHOT.encode(fields, snapshot);
     const { configurationIndex } = snapshot;
     fields.push(configurationIndex !== undefined);
     if (configurationIndex !== undefined) fields.push(configurationIndex);
   },
-  take(fields) {
-    const snapshot = UNNAMED.take(fields);
-    return is.flag.take(fields) ? withConfigurationIndex(snapshot, fields) : snapshot;
+  decode(fields) {
+    const snapshot = WIRE_SNAPSHOT.decode(fields);
+    return is.boolean.decode(fields) ? withConfigurationIndex(snapshot, fields) : snapshot;
   },
 };
 
 const LEADER = is.record<Omit<Leader, 'name'>>({
   round: is.number,
-  beatAt: is.number,
-  lastBeatAt: is.since(6, is.number, Number.NEGATIVE_INFINITY),
-  told: is.number,
+  nextHeartbeatAt: is.number,
+  lastHeartbeatAt: is.since(6, is.number, Number.NEGATIVE_INFINITY),
+  announcedCommit: is.number,
   uncommittedBytes: is.number,
   reads: is.record({
-    // before format 4 a leader had a clock of its own, which stood here
-    waiting: is.after(4, is.number, is.list(is.number)),
-    attached: is.orNull(
-      is.record({ round: is.number, index: is.number, tokens: is.list(is.number) }),
+    // Before format 4, the leader's own clock was stored here.
+    waiting: is.afterRemovedField(4, is.number, is.list(is.number)),
+    inflight: is.orNull(
+      is.record({ round: is.number, index: is.number, requestIds: is.list(is.number) }),
     ),
-    askAllAt: is.since(6, is.number, Number.POSITIVE_INFINITY),
-    quick: is.since<readonly NodeId[]>(6, is.list(is.number), []),
+    broadcastAt: is.since(6, is.number, Number.POSITIVE_INFINITY),
+    fastQuorum: is.since<readonly NodeId[]>(6, is.list(is.number), []),
   }),
-  hasNominated: is.flag,
-  contact: is.record({
+  sentTimeoutNow: is.boolean,
+  lease: is.record({
     electedAt: is.number,
-    at: is.number,
-    beats: is.list(is.record({ round: is.number, sentAt: is.number })),
+    confirmedAt: is.number,
+    unconfirmed: is.list(is.record({ round: is.number, sentAt: is.number })),
   }),
   progress: is.map(
     is.number,
     is.record({
-      mode: is.word('probe', 'replicate', 'snapshot'),
+      mode: is.oneOf('probe', 'replicate', 'snapshot'),
       match: is.number,
       next: is.number,
-      waiting: is.flag,
-      loading: is.flag,
-      pending: is.number,
-      attempts: is.number,
+      probeSent: is.boolean,
+      loading: is.boolean,
+      pendingSnapshot: is.number,
+      snapshotAttempts: is.number,
       inflightBytes: is.number,
       sentAt: is.number,
-      sentAfter: is.number,
-      heardAt: is.number,
+      sentAtRound: is.number,
+      lastContactAt: is.number,
       round: is.number,
-      missed: is.since(6, is.number, 0),
-      owed: is.since(4, is.number, 0),
-      owedAfter: is.since(4, is.number, 0),
-      lacksSince: is.since(4, is.number, Number.POSITIVE_INFINITY),
+      missedHeartbeats: is.since(6, is.number, 0),
+      ackedIndex: is.since(4, is.number, 0),
+      ackedAtRound: is.since(4, is.number, 0),
+      regressedSince: is.since(4, is.number, Number.POSITIVE_INFINITY),
       inflight: is.list(is.record({ last: is.number, bytes: is.number })),
     }),
   ),
-  change: is.orNull(is.record({ token: is.number, index: is.number })),
+  change: is.orNull(is.record({ requestId: is.number, index: is.number })),
   catchUps: is.list(
     is.record({
       id: is.number,
@@ -88,13 +91,16 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
       startedAt: is.number,
     }),
   ),
-  departing: is.map(is.number, is.millisOrNever),
+  departing: is.map(is.number, is.millisOrNull),
 });
 
-const CANDIDATE = is.record({ votes: is.map(is.number, is.flag) });
+const CANDIDATE = is.record({ votes: is.map(is.number, is.boolean) });
 
-/** A new member of the state is added behind the others of its type, `since` the format that has it (segment.ts). */
-export const STATE = is.record<StateImage>({
+/**
+ * Codec for the Raft state. Add a new field at the end of its record, wrapped in `is.since` with
+ * the number of the recording format that introduces the field (see segment.ts).
+ */
+export const STATE = is.record<SavedState>({
   id: is.number,
   settings: is.record({
     heartbeatMs: is.number,
@@ -110,64 +116,65 @@ export const STATE = is.record<StateImage>({
     keepEntries: is.number,
   }),
   configurations: is.list(is.record({ index: is.number, configuration: CONFIGURATION })),
-  hasTakenPart: is.flag,
+  wasMember: is.boolean,
   now: is.number,
   random: is.number,
-  hard: is.record({ term: is.number, vote: is.nodeOrNobody }),
+  hard: is.record({ term: is.number, vote: is.nodeOrNull }),
   commit: is.number,
-  released: is.number,
+  applyingIndex: is.number,
   electionDeadline: is.number,
-  unstoredSince: is.millisOrNever,
+  unpersistedSince: is.millisOrNull,
   clockAt: is.since(4, is.number, 0),
-  heardCommit: is.since(4, is.entryId, ORIGIN),
+  leaderCommit: is.since(4, is.entryId, ORIGIN),
   snapshot: is.orNull(SNAPSHOT),
   transfer: is.orNull(
     is.record({
-      to: is.nodeOrNobody,
+      to: is.nodeOrNull,
       term: is.number,
-      until: is.number,
+      deadline: is.number,
       round: is.number,
-      isSent: is.flag,
-      tokens: is.list(is.number),
+      sentTimeoutNow: is.boolean,
+      requestIds: is.list(is.number),
     }),
   ),
   log: is.record({
     base: is.entryId,
     last: is.entryId,
-    stored: is.number,
+    persisted: is.number,
     epoch: is.number,
     terms: is.list(is.record({ term: is.number, first: is.number })),
     tail: ENTRIES,
   }),
-  role: is.variant<Role, 'name'>('name', {
-    follower: is.record({ leader: is.nodeOrNobody, heardAt: is.number }),
+  role: is.variant<RaftRole, 'name'>('name', {
+    follower: is.record({ leader: is.nodeOrNull, lastContactAt: is.number }),
     precandidate: CANDIDATE,
     candidate: CANDIDATE,
     leader: LEADER,
   }),
-  outgrown: is.last(is.number, 0),
+  retentionIndex: is.trailing(is.number, 0),
 });
 
 /**
- * A turn in a recording: its moment, then each input as a list of fields. Of commands only the length is
- * kept: a recording shows what a node decided, not what its clients stored.
+ * Encodes a turn as its time followed by one list of fields per input. Only the length of each
+ * command is kept, so a recording shows what a node decided but not what clients stored.
  */
-export function itemsOfTurn({ now, inputs }: Turn): readonly unknown[] {
+export function encodeTurn({ now, inputs }: Turn): readonly unknown[] {
   const items: unknown[] = [now];
-  for (const input of inputs) items.push(is.fieldsIn(INPUT, input));
+  for (const input of inputs) items.push(is.encodeFields(INPUT, input));
   return items;
 }
 
 /** @throws {TypeError} if `value` is not a valid turn. */
-export function takeTurn(value: unknown, format: number): Turn {
+export function decodeTurn(value: unknown, format: number): Turn {
   const [now, ...items] = Array.isArray(value) ? value : [];
   if (!Number.isFinite(now)) throw new TypeError('a turn does not begin with its time');
-  let entries = 0;
+  let entryCount = 0;
   const inputs = items.map((item) => {
     if (!Array.isArray(item)) throw new TypeError('an input of a turn is not a list');
-    const input = is.valueIn(INPUT, new is.Fields(item, format));
-    entries += countEntries(input);
-    if (entries > ENTRIES_MAX) throw new TypeError(`a turn has more than ${ENTRIES_MAX} entries`);
+    const input = is.decodeFields(INPUT, new is.FieldReader(item, format));
+    entryCount += countEntries(input);
+    if (entryCount > ENTRIES_MAX)
+      throw new TypeError(`a turn has more than ${ENTRIES_MAX} entries`);
     return input;
   });
   return { now, inputs };
@@ -179,32 +186,37 @@ export function countEntries(input: Input): number {
   return 'entries' in carrier ? carrier.entries.length : 0;
 }
 
-/** Tokens count up, mostly by one: each is written as what it is more than the one before. */
-const TOKENS: is.Shape<number[]> = {
-  put(fields, tokens) {
-    fields.push(tokens.length);
-    let before = 0;
-    for (const token of tokens) {
-      fields.push(token - before);
-      before = token;
+/**
+ * Request IDs usually increase by one, so each is stored as the difference from the previous ID.
+ */
+const REQUEST_IDS: is.Codec<number[]> = {
+  encode(fields, requestIds) {
+    fields.push(requestIds.length);
+    let previousId = 0;
+    for (const requestId of requestIds) {
+      fields.push(requestId - previousId);
+      previousId = requestId;
     }
   },
-  take(fields) {
-    let token = 0;
-    return NUMBERS.take(fields).map((more) => {
-      token += more;
-      return token;
+  decode(fields) {
+    let requestId = 0;
+    return NUMBERS.decode(fields).map((delta) => {
+      requestId += delta;
+      return requestId;
     });
   },
 };
 
 const NUMBERS = is.list(is.number);
-const PAYLOAD = is.whole(0, 1 << 28);
+const PAYLOAD_BYTES = is.integer(0, 1 << 28);
 
-/** The tokens of all commands, and then of each the bytes of its payload, doubled, and one more if it is timed. */
-const PROPOSALS: is.Shape<Proposal[]> = {
-  put(fields, proposals) {
-    TOKENS.put(fields, proposedTokens(proposals));
+/**
+ * Stores the request IDs of all commands, then one number per command: twice its payload size, plus
+ * one if the command starts or renews a TTL (`timed`).
+ */
+const PROPOSALS: is.Codec<Proposal[]> = {
+  encode(fields, proposals) {
+    REQUEST_IDS.encode(fields, proposedRequestIds(proposals));
     for (const { payload, ends = [payload.length], timed } of proposals) {
       let start = 0;
       for (const end of ends) {
@@ -213,51 +225,59 @@ const PROPOSALS: is.Shape<Proposal[]> = {
       }
     }
   },
-  take(fields) {
-    return TOKENS.take(fields).map((token) => {
-      const length = PAYLOAD.take(fields);
-      const payload = blank(length >>> 1);
-      return length % 2 === 0 ? { token, payload } : { token, payload, timed: true };
+  decode(fields) {
+    return REQUEST_IDS.decode(fields).map((requestId) => {
+      const sizeAndFlag = PAYLOAD_BYTES.decode(fields);
+      const payload = zeroFilled(sizeAndFlag >>> 1);
+      return sizeAndFlag % 2 === 0 ? { requestId, payload } : { requestId, payload, timed: true };
     });
   },
 };
 
-/** The fields that it has on the wire. Of a part of a snapshot the length is kept, of entries what the core reads. */
+/**
+ * Stores a message with its wire fields, except that a snapshot chunk is reduced to its length and
+ * entries to the parts that the core reads.
+ */
 const MESSAGE = is.variant<Message, 'kind'>(
   'kind',
-  shapesOfMessages(
-    // before format 5 their number stood in front
-    is.after(5, is.number, ENTRIES),
+  createRaftMessageCodecs(
+    // Before format 5, the number of entries came first.
+    is.afterRemovedField(5, is.number, ENTRIES),
     {
-      put: (fields, chunk) => void fields.push(chunk.length),
-      take: (fields) => blank(PAYLOAD.take(fields)),
+      encode: (fields, chunk) => void fields.push(chunk.length),
+      decode: (fields) => zeroFilled(PAYLOAD_BYTES.decode(fields)),
     },
   ),
   OPCODES,
 );
 
-/** Most inputs are messages: they are written without a look at the table. */
-const RECEIVED: is.Shape<Omit<Input<'Received'>, 'kind'>> = {
+/** Most inputs are messages, so their encoder is written by hand to skip the generic field loop. */
+const RECEIVED: is.Codec<Omit<Input<'Received'>, 'kind'>> = {
   ...is.record({ from: is.number, message: MESSAGE }),
-  put(fields, { from, message }) {
+  encode(fields, { from, message }) {
     fields.push(from);
-    MESSAGE.put(fields, message);
+    MESSAGE.encode(fields, message);
   },
 };
 
-/** In the order of their numbers: a new kind comes last. */
+/** The position of each kind is its stored tag. Add new kinds at the end. */
 const INPUT = is.variant<Input, 'kind'>('kind', {
   Tick: is.record({}),
   Received: RECEIVED,
   Proposed: is.record({ proposals: PROPOSALS }),
-  Asked: is.record({ byLease: is.ifTrue, tokens: TOKENS }),
-  Stored: is.record({ term: is.number, last: is.number, epoch: is.number }),
-  Loaded: is.record({ to: is.number, entries: ENTRIES }),
+  ReadIndexRequested: is.record({ byLease: is.ifTrue, requestIds: REQUEST_IDS }),
+  LogPersisted: is.record({ term: is.number, last: is.number, epoch: is.number }),
+  EntriesLoaded: is.record({ to: is.number, entries: ENTRIES }),
   Unreachable: is.record({ peer: is.number }),
-  TransferAsked: is.record({ token: is.number, to: is.nodeOrNobody }),
-  Reconfigured: is.record({ token: is.number, changes: CHANGES }),
-  Snapshotted: is.record({ snapshot: SNAPSHOT, outgrown: is.last(is.number) }),
-  Fetched: is.record({ snapshot: SNAPSHOT }),
-  Delivered: is.record({ to: is.number, term: is.number, index: is.number, ok: is.flag }),
-  Elapsed: is.record({}),
+  TransferRequested: is.record({ requestId: is.number, to: is.nodeOrNull }),
+  ReconfigureRequested: is.record({ requestId: is.number, changes: CHANGES }),
+  SnapshotCreated: is.record({ snapshot: SNAPSHOT, retentionIndex: is.trailing(is.number) }),
+  SnapshotReceived: is.record({ snapshot: SNAPSHOT }),
+  SnapshotSendFinished: is.record({
+    to: is.number,
+    term: is.number,
+    index: is.number,
+    ok: is.boolean,
+  }),
+  ExpiryDue: is.record({}),
 });

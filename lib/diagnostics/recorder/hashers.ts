@@ -1,32 +1,39 @@
 /**
- * Building blocks of the turn digest (digest.ts). A function that takes a `weight` returns one field's term in
- * the sum that hashes an object. The arithmetic is part of recording format 7 and must not change.
+ * Building blocks of the turn digest (digest.ts). An object's hash is a sum, and each function that
+ * takes a `weight` returns one field's contribution to it. The arithmetic is part of recording
+ * format 7 and must not change.
  */
 
 type Hasher<T> = (value: T) => number;
 type Scalar = number | boolean | null | undefined;
 
 const FACTOR = 0x9e3779b1;
-const TRUE = 0x5bd1e995;
-const NULL = -1;
+const TRUE_HASH = 0x5bd1e995;
+const NULL_HASH = -1;
 const float = new Float64Array(1);
 const halves = new Int32Array(float.buffer);
 
-/** Mixes all 64 bits of `value` into a 32-bit hash. With a weight as `hash`, this is the term of a numeric field. */
+/**
+ * Mixes all 64 bits of `value` into a 32-bit hash. To hash a numeric field, pass its weight as
+ * `hash`.
+ */
 export function mix(hash: number, value: number): number {
   float[0] = value;
   const half = Math.imul(hash ^ (halves[0] as number), FACTOR);
-  const whole = Math.imul(half ^ (half >>> 15) ^ (halves[1] as number), FACTOR);
-  return whole ^ (whole >>> 13);
+  const full = Math.imul(half ^ (half >>> 15) ^ (halves[1] as number), FACTOR);
+  return full ^ (full >>> 13);
 }
 
 export function hashScalar(value: Scalar): number {
   if (typeof value === 'number') return value;
-  if (value === null) return NULL;
-  return value === true ? TRUE : 0;
+  if (value === null) return NULL_HASH;
+  return value === true ? TRUE_HASH : 0;
 }
 
-/** Hashes a string by a number that stands for it: the length of a text, or the weight of a tag. */
+/**
+ * Hashes a string, given a number that stands for it: the length of a human-readable text, or the
+ * weight of a tag such as a message kind.
+ */
 export function hashString(code: number): number {
   return Math.imul(code, FACTOR);
 }
@@ -41,7 +48,7 @@ export function tag(weight: number, tagWeight: number): number {
 
 export function object<T>(weight: number, value: T | null | undefined, hasher: Hasher<T>): number {
   if (value === undefined) return 0;
-  return Math.imul(weight, value === null ? NULL : hasher(value));
+  return Math.imul(weight, value === null ? NULL_HASH : hasher(value));
 }
 
 export function list<T>(weight: number, values: readonly T[], hasher: Hasher<T>): number {
@@ -56,7 +63,7 @@ export function map<T>(weight: number, values: ReadonlyMap<number, T>, hasher: H
   return Math.imul(weight, hash);
 }
 
-/** A list of numbers can be long, so only its length and its last item count. */
+/** Hashes only the length and the last item of a list of numbers, because the list can be long. */
 export function numbers(weight: number, values: readonly number[]): number {
   const { length } = values;
   return length === 0 ? 0 : Math.imul(weight, mix(length, values[length - 1] as number));

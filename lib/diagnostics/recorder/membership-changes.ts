@@ -1,36 +1,39 @@
 import * as is from '../../protocol/codec.ts';
-import type { Change } from '../../raft/membership/change.ts';
+import type { MembershipChange } from '../../raft/membership/change.ts';
 import {
   fromStoredMember,
-  isMember,
+  isStoredMember,
   type StoredMember,
   toStoredMember,
 } from '../../raft/membership/codec.ts';
 
-/** A membership change as JSON. Recordings store these names, so they must not be renamed with those of `Change`. */
+/**
+ * A membership change as JSON. Recordings store these field names, so keep them even if those of
+ * `MembershipChange` are renamed.
+ */
 type StoredChange =
   | { readonly kind: 'add'; readonly member: StoredMember; readonly as: 'voter' | 'learner' }
   | { readonly kind: 'update'; readonly member: StoredMember }
   | { readonly kind: 'promote' | 'demote' | 'remove'; readonly id: number };
 
 /** Codec for the membership changes of one input. Changes are rare, so the list is stored as JSON. */
-export const CHANGES: is.Shape<readonly Change[]> = {
-  put: (fields, changes) => void fields.push(Buffer.from(JSON.stringify(changes.map(toStored)))),
-  take(fields) {
-    const changes: unknown = JSON.parse(Buffer.from(is.bytes.take(fields)).toString());
+export const CHANGES: is.Codec<readonly MembershipChange[]> = {
+  encode: (fields, changes) => void fields.push(Buffer.from(JSON.stringify(changes.map(toStored)))),
+  decode(fields) {
+    const changes: unknown = JSON.parse(Buffer.from(is.bytes.decode(fields)).toString());
     if (Array.isArray(changes) && changes.every(isStoredChange)) return changes.map(fromStored);
-    throw new is.FieldFault('a membership change is malformed');
+    throw new is.FieldError('a membership change is malformed');
   },
 };
 
-function toStored(change: Change): StoredChange {
+function toStored(change: MembershipChange): StoredChange {
   if (change.kind === 'add')
     return { kind: 'add', member: toStoredMember(change.member), as: change.as };
   if (change.kind === 'update') return { kind: 'update', member: toStoredMember(change.member) };
   return { kind: change.kind, id: change.id };
 }
 
-function fromStored(stored: StoredChange): Change {
+function fromStored(stored: StoredChange): MembershipChange {
   if (stored.kind === 'add')
     return { kind: 'add', member: fromStoredMember(stored.member), as: stored.as };
   if (stored.kind === 'update') return { kind: 'update', member: fromStoredMember(stored.member) };
@@ -39,7 +42,7 @@ function fromStored(stored: StoredChange): Change {
 
 function isStoredChange(value: unknown): value is StoredChange {
   const { kind, id, member, as } = Object(value) as Record<string, unknown>;
-  if (kind === 'add') return isMember(member) && (as === 'voter' || as === 'learner');
-  if (kind === 'update') return isMember(member);
+  if (kind === 'add') return isStoredMember(member) && (as === 'voter' || as === 'learner');
+  if (kind === 'update') return isStoredMember(member);
   return (kind === 'promote' || kind === 'demote' || kind === 'remove') && is.isUint(id);
 }

@@ -3,126 +3,141 @@ import { join } from 'node:path';
 import { unpackAt } from '../../protocol/msgpack/decode.ts';
 import type { Turn } from '../../raft/input.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
-import { countEntries, takeTurn } from './codecs.ts';
+import { countEntries, decodeTurn } from './codecs.ts';
 import {
-  type Block,
+  decodeStart,
   FORMAT,
-  formatOf,
   MAGIC_BYTES,
+  type RecordingBlock,
   readBlock,
+  readFormat,
   segmentId,
-  unpackStart,
 } from './segment.ts';
 
-export class RecordingFault extends Error {
+export class RecordingError extends Error {
   override readonly name = 'RecordingFault';
 }
 
-export type Segment = ReturnType<typeof readSegment>;
+export type RecordingSegment = ReturnType<typeof readSegment>;
 
-/** `digest` is null of a turn that did not come to its end. */
+/** A turn and its digest. `digest` is null if the turn did not finish. */
 export type RecordedTurn = { readonly turn: Turn; readonly digest: number | null };
 
 /**
- * `full`: goes on in the next file. `closed`: the node closed its recording. `open`: the process
- * that wrote it ended at once, or still writes. `torn`: bytes that are no whole block are at the end.
+ * How a segment ends:
+ * - `full`: the recording continues in the next file.
+ * - `closed`: the node closed the recording.
+ * - `open`: the process was killed, or is still writing.
+ * - `torn`: the file ends with an incomplete block.
  */
 export type SegmentEnd =
   | { readonly kind: 'full' | 'closed' | 'open' }
   | { readonly kind: 'torn'; readonly bytes: number };
 
-/** @param path a file of a recording, a directory of them, or the directory of a node's data. */
-export function* readRecording(path: string): Generator<Segment> {
-  for (const file of filesOf(path)) {
-    const bytes = readIfThere(file);
-    // made ahead, and not used yet
+/**
+ * Reads the segments of a recording, oldest first.
+ *
+ * @param path a segment file, a directory of segment files, or a node's data directory.
+ */
+export function* readRecording(path: string): Generator<RecordingSegment> {
+  for (const file of listSegmentFiles(path)) {
+    const bytes = readIfExists(file);
+    // An empty file was created in advance and has not been used yet.
     if (bytes.length > 0) yield readSegment(bytes, file);
   }
 }
 
-/** Nothing if the node, which still records, has removed the file meanwhile. */
-function readIfThere(file: string): Buffer {
+/** Returns an empty buffer if a running node has removed the file in the meantime. */
+function readIfExists(file: string): Buffer {
   try {
     return readFileSync(file);
-  } catch (reason) {
-    const { code, message } = reason as NodeJS.ErrnoException;
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT') return Buffer.alloc(0);
-    throw new RecordingFault(`${file} cannot be read: ${message}`);
+    throw new RecordingError(`cannot read ${file}: ${message}`);
   }
 }
 
-function filesOf(path: string): readonly string[] {
+function listSegmentFiles(path: string): readonly string[] {
   if (!isDirectory(path)) return [path];
   for (const directory of [path, join(path, 'flight')]) {
     if (!isDirectory(directory)) continue;
     const names = readdirSync(directory).filter((name) => segmentId(name) !== null);
     if (names.length > 0) return names.sort().map((name) => join(directory, name));
   }
-  throw new RecordingFault(`${path} holds no flight recording`);
+  throw new RecordingError(
+    `${path} contains no flight recording; start the node with --record to create one`,
+  );
 }
 
-/** What a crash leaves at the end is no fault. */
+/**
+ * Decodes one segment file. A torn block at the end is not an error, because a crash can leave one.
+ */
 export function readSegment(bytes: Buffer, name: string) {
   try {
-    const format = formatOf(bytes);
+    const format = readFormat(bytes);
     const first = readBlock(bytes, MAGIC_BYTES);
-    if (first?.kind !== 'S') throw new TypeError('its first state is not whole');
-    const begun = unpackStart(first.body, format);
-    const { turns, end } = turnsIn(bytes, first, format);
-    // an older program may have decided otherwise than this one
+    if (first?.kind !== 'S') throw new TypeError('its start block is incomplete or corrupt');
+    const decoded = decodeStart(first.body, format);
+    const { turns, end } = readTurns(bytes, first, format);
+    // An older version may have made different decisions than this one.
     const isOlder = format < FORMAT;
-    return { name, bytes: bytes.length, format, isOlder, ...begun, turns, end };
-  } catch (reason) {
-    const { message } = reason as Error;
-    throw new RecordingFault(`${name} cannot be replayed: ${message}`, { cause: reason });
+    return { name, bytes: bytes.length, format, isOlder, ...decoded, turns, end };
+  } catch (error) {
+    const { message } = error as Error;
+    throw new RecordingError(`cannot replay ${name}: ${message}`, { cause: error });
   }
 }
 
-function turnsIn(bytes: Buffer, start: Block, format: number) {
+function readTurns(bytes: Buffer, start: RecordingBlock, format: number) {
   const turns: RecordedTurn[] = [];
   let end: SegmentEnd = { kind: 'open' };
-  let at = start.end;
-  for (let block = readBlock(bytes, at); block; block = readBlock(bytes, at)) {
-    if (block.kind === 'E') end = { kind: block.body[0] === FULL ? 'full' : 'closed' };
-    else if (block.kind === 'T') takeTurns(block.body, format, turns);
-    else throw new TypeError(`the block at offset ${at} has an unexpected kind`);
-    at = block.end;
+  let offset = start.end;
+  for (let block = readBlock(bytes, offset); block; block = readBlock(bytes, offset)) {
+    if (block.kind === 'E') end = { kind: block.body[0] === END_REASON_FULL ? 'full' : 'closed' };
+    else if (block.kind === 'T') decodeTurns(block.body, format, turns);
+    else throw new TypeError(`the block at offset ${offset} has an unexpected kind`);
+    offset = block.end;
   }
-  if (at < bytes.length) end = { kind: 'torn', bytes: bytes.length - at };
+  if (offset < bytes.length) end = { kind: 'torn', bytes: bytes.length - offset };
   return { turns, end };
 }
 
-const FULL = 'f'.charCodeAt(0);
+const END_REASON_FULL = 'f'.charCodeAt(0);
 
-/** Adds the turns of a block to `into`. A digest belongs to the turn before it. */
-function takeTurns(body: Buffer, format: number, into: OpenTurn[]): void {
-  for (let at = 0; at < body.length; ) {
-    const unpacked = unpackAt(body, at);
+/**
+ * Appends the turns of a block to `turns`. A number in the block is the digest of the preceding
+ * turn.
+ */
+function decodeTurns(body: Buffer, format: number, turns: PendingTurn[]): void {
+  for (let offset = 0; offset < body.length; ) {
+    const unpacked = unpackAt(body, offset);
     if (typeof unpacked === 'string')
-      throw new TypeError(`turn ${into.length + 1} in it: ${unpacked}`);
+      throw new TypeError(`turn ${turns.length + 1} is malformed: ${unpacked}`);
     const { value, end } = unpacked;
-    const last = into.at(-1);
-    if (typeof value !== 'number') into.push(recordedTurn(value, format, end - at));
+    const last = turns.at(-1);
+    if (typeof value !== 'number') turns.push(toRecordedTurn(value, format, end - offset));
     else if (last?.digest === null) last.digest = value;
-    else throw new TypeError(`the digest after turn ${into.length} belongs to no turn`);
-    at = end;
+    else throw new TypeError(`the digest after turn ${turns.length} belongs to no turn`);
+    offset = end;
   }
 }
 
 /** A turn whose digest may still follow. */
-type OpenTurn = { readonly turn: Turn; digest: number | null };
+type PendingTurn = { readonly turn: Turn; digest: number | null };
 
 /**
- * Validates a turn that takes `bytes` in the file. A few bytes can stand for millions of entries, so
- * such a turn is decoded again on each use. That keeps the memory of a segment proportional to its size.
+ * Decodes and validates a turn that occupies `bytes` in the file. A few bytes can stand for
+ * millions of entries, so a turn with more entries than bytes is not cached, but decoded again on
+ * each use. That keeps a segment's memory use proportional to its file size.
  */
-function recordedTurn(value: unknown, format: number, bytes: number): OpenTurn {
-  const turn = takeTurn(value, format);
-  const entries = turn.inputs.reduce((sum, input) => sum + countEntries(input), 0);
-  if (entries <= bytes) return { turn, digest: null };
+function toRecordedTurn(value: unknown, format: number, bytes: number): PendingTurn {
+  const turn = decodeTurn(value, format);
+  const entryCount = turn.inputs.reduce((sum, input) => sum + countEntries(input), 0);
+  if (entryCount <= bytes) return { turn, digest: null };
   return {
     get turn(): Turn {
-      return takeTurn(value, format);
+      return decodeTurn(value, format);
     },
     digest: null,
   };

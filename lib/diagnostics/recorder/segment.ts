@@ -1,31 +1,32 @@
 import * as is from '../../protocol/codec.ts';
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
-import type { Identity } from '../../protocol/peer/envelope.ts';
-import type { StateImage } from '../../raft/state/init.ts';
+import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
+import type { SavedState } from '../../raft/state/init.ts';
 import type { Millis } from '../../raft/types.ts';
 import { checksum } from '../../util/checksum.ts';
 import { STATE } from './codecs.ts';
 
 /**
- * The file format of a flight recording, outer part: one segment is one file, and can be replayed
- * without any other.
+ * The file format of a flight recording. Each segment is one file and can be replayed on its own.
  *
- *     16 bytes     "raftmq flight 1\n": the number is that of the format
- *     blocks       each: u32 length of its body, u32 CRC-32 of kind and body, u8 kind, body
+ *     16 bytes     "raftmq flight 7\n", where the number is the format
+ *     blocks       each: u32 body length, u32 CRC-32 of kind and body, u8 kind, body
  *
- *     'S'  start   one msgpack map: whose recording this is, and the state before its first turn
- *     'T'  turns   for each turn a msgpack list (shapes.ts) and the digest of what came of it; a
- *                  last turn without one did not come to its end
- *     'E'  end     one byte: 'f' the segment is full, 'c' the node has closed its recording
+ *     'S'  start   one msgpack map: the node's identity, and the state before the first turn
+ *     'T'  turns   per turn, a msgpack list (codecs.ts) and the digest of its output; a last
+ *                  turn without a digest did not finish
+ *     'E'  end     one byte: 'f' if the segment is full, 'c' if the node closed the recording
  *
- * All numbers outside msgpack are little-endian. Blocks are appended and never synced. A process
- * that is killed leaves whole blocks and no end; a power cut may leave a part of one.
+ * Numbers outside msgpack are little-endian. Blocks are appended and never synced. A killed process
+ * leaves complete blocks and no end block. A power failure may leave a partial block.
  */
 export const FORMAT = 7;
 /**
- * The oldest that is still read. Before 7 a leader asked all nodes sooner for a read, before 5 digests were made of
- * other things, before 4 a state knew less.
+ * The oldest readable format. The later formats differ as follows:
+ * - Format 4 added fields to the state.
+ * - Format 5 changed the fields that a digest covers.
+ * - In format 7, a leader waits longer before it sends the heartbeat of a read round to all nodes.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';
@@ -33,63 +34,72 @@ export const MAGIC_BYTES = 16;
 const BLOCK_HEADER_BYTES = 9;
 
 export type BlockKind = 'S' | 'T' | 'E';
-export type End = 'f' | 'c';
+/** Why a segment ended: 'f' if it is full, 'c' if the node closed the recording. */
+export type EndReason = 'f' | 'c';
 
-export type Start = Pick<Identity, 'cluster' | 'node' | 'incarnation'> & {
-  /** Of the program: only the same one surely decides the same. */
+export type SegmentStart = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'> & {
+  /** The raftmq version. Only the same version is certain to make the same decisions. */
   readonly version: string;
-  /** When this run of the node began, in ms since the epoch: tells its runs apart. */
-  readonly began: number;
-  /** One moment by two clocks: ms since the epoch, and the clock of the turns. */
+  /** When the node started, in milliseconds since the epoch. It identifies the process. */
+  readonly startedAt: number;
+  /**
+   * When the segment was started, on two clocks: `wall` is milliseconds since the epoch, and `now`
+   * is the monotonic clock that turns use.
+   */
   readonly wall: number;
   readonly now: Millis;
+  /** The number of turns that the process ran before this segment. */
   readonly turnsBefore: number;
-  /** How many right before it were not recorded, because the disk could not keep up. */
-  readonly lost: number;
+  /**
+   * The number of turns just before this segment that were skipped because the disk was too slow.
+   */
+  readonly skippedTurns: number;
 };
 
-const NAME = /^(\d{10})\.flight$/;
+const FILE_NAME_PATTERN = /^(\d{10})\.flight$/;
 
 export function segmentName(id: number): string {
   return `${String(id).padStart(10, '0')}.flight`;
 }
 
 export function segmentId(name: string): number | null {
-  const digits = NAME.exec(name)?.[1];
+  const digits = FILE_NAME_PATTERN.exec(name)?.[1];
   return digits === undefined ? null : Number(digits);
 }
 
-export function magic(): Buffer {
+export function encodeMagic(): Buffer {
   return Buffer.from(`${MAGIC}${FORMAT}\n`.padEnd(MAGIC_BYTES), 'latin1');
 }
 
-/** @throws {TypeError} if that is no recording that can be read. */
-export function formatOf(bytes: Buffer): number {
+/** @throws {TypeError} if `bytes` is not a recording, or its format is not supported. */
+export function readFormat(bytes: Buffer): number {
   const head = bytes.toString('latin1', 0, MAGIC_BYTES);
   const format = Number(new RegExp(`^${MAGIC}(\\d+)\\s*\n?$`).exec(head)?.[1]);
   if (Number.isNaN(format)) throw new TypeError('it is not a flight recording');
   if (format >= FORMAT_MIN && format <= FORMAT) return format;
-  const known = `this version reads ${FORMAT_MIN} to ${FORMAT}`;
-  throw new TypeError(`it is a recording of format ${format}, where ${known}`);
+  const supported = `this version supports formats ${FORMAT_MIN} to ${FORMAT}`;
+  throw new TypeError(`it has recording format ${format}, but ${supported}`);
 }
 
-export function makeBlock(kind: BlockKind, body: Uint8Array): Buffer {
+export function encodeBlock(kind: BlockKind, body: Uint8Array): Buffer {
   const block = Buffer.allocUnsafe(BLOCK_HEADER_BYTES + body.length);
   block.set(body, BLOCK_HEADER_BYTES);
-  sealBlock(block, kind);
+  writeBlockHeader(block, kind);
   return block;
 }
 
-function sealBlock(block: Buffer, kind: BlockKind): void {
+function writeBlockHeader(block: Buffer, kind: BlockKind): void {
   block.writeUInt32LE(block.length - BLOCK_HEADER_BYTES, 0);
   block[8] = kind.charCodeAt(0);
   block.writeUInt32LE(checksum(block.subarray(8)), 4);
 }
 
-export type Block = { readonly kind: string; readonly body: Buffer; readonly end: number };
+export type RecordingBlock = { readonly kind: string; readonly body: Buffer; readonly end: number };
 
-/** Null if there is none that is whole. The body is a view. */
-export function readBlock(bytes: Buffer, offset: number): Block | null {
+/**
+ * Returns the block at `offset`, or null if it is incomplete or corrupt. The body is not copied.
+ */
+export function readBlock(bytes: Buffer, offset: number): RecordingBlock | null {
   if (offset + BLOCK_HEADER_BYTES > bytes.length) return null;
   const end = offset + BLOCK_HEADER_BYTES + bytes.readUInt32LE(offset);
   if (end > bytes.length) return null;
@@ -98,41 +108,44 @@ export function readBlock(bytes: Buffer, offset: number): Block | null {
   return { kind, body: bytes.subarray(offset + BLOCK_HEADER_BYTES, end), end };
 }
 
-export function packStart(start: Start, image: StateImage): Buffer {
-  const values = is.fieldsIn(START, start);
+export function encodeStart(start: SegmentStart, startState: SavedState): Buffer {
+  const values = is.encodeFields(START, start);
   const stored = Object.fromEntries(START_KEYS.map((key, i) => [key, values[i]]));
-  return pack({ ...stored, state: is.fieldsIn(STATE, image) });
+  return pack({ ...stored, state: is.encodeFields(STATE, startState) });
 }
 
-/** @throws {TypeError} if that is no start. */
-export function unpackStart(
+/** @throws {TypeError} if `body` is not a valid start block. */
+export function decodeStart(
   body: Buffer,
   format: number,
-): { readonly start: Start; readonly image: StateImage } {
+): { readonly start: SegmentStart; readonly startState: SavedState } {
   const map = unpackMap(body);
   if (typeof map === 'string') throw new TypeError(map);
   const { state } = map;
   if (!Array.isArray(state)) throw new TypeError('its start block has no state');
   const fields = START_KEYS.map((key) => map[key]);
   return {
-    start: is.valueIn(START, new is.Fields(fields)),
-    image: is.valueIn(STATE, new is.Fields(state, format)),
+    start: is.decodeFields(START, new is.FieldReader(fields)),
+    startState: is.decodeFields(STATE, new is.FieldReader(state, format)),
   };
 }
 
-const TEXT = is.text(1 << 16);
-const START = is.record<Start>({
+const TEXT = is.string(1 << 16);
+const START = is.record<SegmentStart>({
   cluster: TEXT,
   node: is.number,
   incarnation: is.number,
   version: TEXT,
-  began: is.number,
+  startedAt: is.number,
   wall: is.number,
   now: is.number,
   turnsBefore: is.number,
-  lost: is.number,
+  skippedTurns: is.number,
 });
-/** The keys under which the start block stores the fields of `START`, in the same order. Never rename them. */
+/**
+ * The keys under which the start block stores the fields of `START`, in the same order. They are
+ * part of the file format, so do not rename them.
+ */
 const START_KEYS = [
   'cluster',
   'node',
@@ -145,13 +158,16 @@ const START_KEYS = [
   'lost',
 ];
 
-/** Turns are written when there are so many bytes of them, and usually before. */
+/**
+ * Buffered turns are written once they reach this size, although the flush timer usually fires
+ * first.
+ */
 export const BLOCK_BYTES = 1 << 16;
 
 /**
- * A block of turns in the making. Its memory is used again for every block, and bytes are copied
- * into it at once: whatever waited for the disk instead would outlive the collections of young
- * garbage, together with the chunk of memory that it is a view of, and cost more than to write it.
+ * A buffer that collects turns into a block. Bytes are copied in immediately, and the memory is
+ * reused for every block. Holding on to the encoded turns instead would keep their pooled buffers
+ * alive past young-generation garbage collections, which costs more than the copy.
  */
 export class TurnsBlock {
   #bytes = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES);
@@ -171,17 +187,17 @@ export class TurnsBlock {
     this.#size += bytes.length;
   }
 
-  /** The whole block, which is then empty again. True until something is added. */
-  take(): Buffer {
+  /** Returns the finished block and empties the buffer. The block is valid until the next `add`. */
+  drain(): Buffer {
     const block = this.#bytes.subarray(0, this.#size);
-    sealBlock(block, 'T');
+    writeBlockHeader(block, 'T');
     this.clear();
     return block;
   }
 
   clear(): void {
     this.#size = BLOCK_HEADER_BYTES;
-    // one large turn must not keep its memory
+    // Free the memory that an unusually large turn needed.
     if (this.#bytes.length > 4 * BLOCK_BYTES) this.#bytes = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES);
   }
 }

@@ -1,183 +1,199 @@
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation } from '../../util/errors.ts';
-import { SpreadTable } from './journaled-table.ts';
-import { Blocks, Rows } from './memtable.ts';
-import { type Done, LayeredTable, type Stage } from './overlay-table.ts';
-import type { Drafts, Table, Tables } from './store.ts';
+import { JournaledTable } from './journaled-table.ts';
+import { Arena, Memtable } from './memtable.ts';
+import { type OnCommit, OverlayTable, type WriteBackState } from './overlay-table.ts';
+import type { DraftMerger, Table, Tables } from './store.ts';
 
-export type StageLimits = {
-  /** How much is kept back at most: about so many rows, and about so many bytes. */
+export type WriteBackLimits = {
+  /** Buffered writes are written back when they reach this many rows, or `bytes` bytes. */
   readonly rows: number;
   readonly bytes: number;
-  /** Of rows of a table that is spread, until they are folded into it; little more than that is in memory. */
+  /** The memtable size of a journaled table. The table uses little more memory than this. */
   readonly generationBytes: number;
 };
 
 /**
- * The larger a generation is, the more of its rows share a page of the table. All that is written between two snapshots
- * of a large database fits into this, so that it is folded once, for the next of them.
+ * A generation is one memtable of a journaled table. The larger it is, the more of its rows share a
+ * page when they are flushed. This size
+ * holds all writes between two snapshots of a large database, so they are flushed only once, for
+ * the next snapshot.
  */
-const LIMITS: StageLimits = { rows: 1024, bytes: 1 << 20, generationBytes: 64 << 20 };
+const DEFAULT_LIMITS: WriteBackLimits = { rows: 1024, bytes: 1 << 20, generationBytes: 64 << 20 };
 
 /**
- * For each row that is written so many are folded: then a generation leaves memory long before the next is full, and
- * that can be as large as two that take turns.
+ * The number of rows flushed per row written. At this rate a generation is released long before the
+ * next one is full, so one generation can use nearly the whole memory budget.
  */
-const FOLD_PACE = 8;
+const FLUSH_RATIO = 8;
 
 /**
- * Tables that take writes in memory, and hand many transactions on as one: what is written again and again
- * costs the store below one write, and so does a page that many rows share. The store is then behind what is
- * read here, but always whole; what it lacks when the process dies is still in the log.
+ * A write-back cache that combines many transactions into one transaction of the backing store. A
+ * row that is written repeatedly costs one write, and so does a page that many rows share. The
+ * backing store lags behind, but is always consistent. After a crash, the missing writes are
+ * replayed from the Raft log.
  *
- * A transaction that throws is not undone: from then on nothing is handed on, nor written.
+ * A transaction that throws is not rolled back. Instead, the store rejects all further writes and
+ * writes nothing back.
  */
-export class StagedTables implements Tables {
-  readonly #below: Tables;
-  readonly #limits: StageLimits;
-  readonly #tables: StagedTable[] = [];
-  readonly #spread: SpreadTable[] = [];
-  readonly #stage: Stage = { isOpen: false, rows: 0, bytes: 0, memory: new Blocks() };
-  /** Rows that are to be folded for those written since some were. */
-  #due = 0;
-  #settle: (() => undefined) | null = null;
-  #isBroken = false;
-  /** What is written stays here for now. */
-  #isHeld = false;
+export class WriteBackStore implements Tables {
+  readonly #backing: Tables;
+  readonly #limits: WriteBackLimits;
+  readonly #bufferedTables: BufferedTable[] = [];
+  readonly #journaledTables: JournaledTable[] = [];
+  readonly #shared: WriteBackState = {
+    inTransaction: false,
+    rows: 0,
+    bytes: 0,
+    arena: new Arena(),
+  };
+  /** The number of rows to flush, accumulated since the last flush step. */
+  #rowsDue = 0;
+  /** The latest `flush` callback passed to `transaction`. It runs before the next write-back. */
+  #beforeWriteBack: (() => undefined) | null = null;
+  #hasFailed = false;
+  /** True during a checkpoint, when new writes must stay in memory. */
+  #isWriteBackPaused = false;
   #isClosed = false;
 
-  constructor(below: Tables, limits = LIMITS) {
-    this.#below = below;
+  constructor(backing: Tables, limits = DEFAULT_LIMITS) {
+    this.#backing = backing;
     this.#limits = limits;
   }
 
-  open(name: string, drafts?: Drafts): Table {
-    const below = this.#below.open(name);
+  open(name: string, drafts?: DraftMerger): Table {
+    const backing = this.#backing.open(name);
     if (!drafts) {
-      const table = new StagedTable(below, this.#stage);
-      this.#tables.push(table);
+      const table = new BufferedTable(backing, this.#shared);
+      this.#bufferedTables.push(table);
       return table;
     }
-    const journal = this.#below.open(`${name} journal`);
+    const journal = this.#backing.open(`${name} journal`);
     const { generationBytes } = this.#limits;
-    const table = new SpreadTable(below, journal, this.#stage, drafts, generationBytes);
-    this.#spread.push(table);
+    const table = new JournaledTable(backing, journal, this.#shared, drafts, generationBytes);
+    this.#journaledTables.push(table);
     return table;
   }
 
-  transaction(work: () => undefined, settle?: () => undefined): void {
-    const before = this.#stage.rows;
+  transaction(work: () => undefined, flush?: () => undefined): void {
+    const before = this.#shared.rows;
     this.#write(work);
-    this.#settle = settle ?? this.#settle;
-    if (this.#isHeld) return;
-    const { rows, bytes } = this.#stage;
-    this.#foldSome((rows - before) * FOLD_PACE);
-    if (rows >= this.#limits.rows || bytes >= this.#limits.bytes) this.#handOn();
+    this.#beforeWriteBack = flush ?? this.#beforeWriteBack;
+    if (this.#isWriteBackPaused) return;
+    const { rows, bytes } = this.#shared;
+    this.#flushSome((rows - before) * FLUSH_RATIO);
+    if (rows >= this.#limits.rows || bytes >= this.#limits.bytes) this.#writeBack();
   }
 
   /**
-   * Brings the store below to where these tables are now, some at a time, and calls `look` when it is exactly
-   * there. What is written meanwhile stays in memory until then.
+   * Flushes the current state to the backing store in small steps, and calls `onReady` when the
+   * backing store holds exactly that state. Later writes stay in memory until then.
    *
-   * @param pause waited for between two parts.
+   * @param pause Awaited between steps.
    */
-  async whole<T>(look: () => T, pause: () => Promise<void>): Promise<T> {
-    this.#handOn();
-    this.#isHeld = true;
+  async checkpoint<T>(onReady: () => T, pause: () => Promise<void>): Promise<T> {
+    this.#writeBack();
+    this.#isWriteBackPaused = true;
     try {
-      for (const table of this.#spread) {
-        table.begin();
-        while (table.isFolding) {
-          this.#fold(table, this.#partRows);
+      for (const table of this.#journaledTables) {
+        table.startFlush();
+        while (table.isFlushing) {
+          this.#flush(table, this.#flushBatchRows);
           await pause();
-          if (this.#isClosed) throw new InvariantViolation('the database was closed meanwhile');
+          if (this.#isClosed)
+            throw new InvariantViolation('the database was closed during a checkpoint');
         }
       }
-      return look();
+      return onReady();
     } finally {
-      this.#isHeld = false;
+      this.#isWriteBackPaused = false;
     }
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     try {
-      if (!this.#isBroken) this.#handOn();
+      if (!this.#hasFailed) this.#writeBack();
     } finally {
-      await this.#below.close();
+      await this.#backing.close();
     }
   }
 
-  #handOn(): void {
-    if (this.#settle) this.#write(this.#settle);
-    this.#settle = null;
-    if (this.#stage.rows === 0) return;
-    this.#change([...this.#tables, ...this.#spread].map((table) => () => table.write()));
-    this.#stage.rows = 0;
-    this.#stage.bytes = 0;
+  #writeBack(): void {
+    if (this.#beforeWriteBack) this.#write(this.#beforeWriteBack);
+    this.#beforeWriteBack = null;
+    if (this.#shared.rows === 0) return;
+    this.#commit(
+      [...this.#bufferedTables, ...this.#journaledTables].map((table) => () => table.write()),
+    );
+    this.#shared.rows = 0;
+    this.#shared.bytes = 0;
   }
 
-  /** A millisecond of LMDB where a database is large, so that the loop stays responsive. */
-  get #partRows(): number {
+  /**
+   * The number of rows per flush step. A step is about a millisecond of LMDB work on a large
+   * database, which keeps the event loop responsive.
+   */
+  get #flushBatchRows(): number {
     return this.#limits.rows / 2;
   }
 
-  #foldSome(rows: number): void {
-    const table = this.#spread.find(({ isFolding }) => isFolding);
-    this.#due = table ? this.#due + rows : 0;
-    if (!table || this.#due < this.#partRows) return;
-    this.#fold(table, Math.min(this.#due, this.#limits.rows));
-    this.#due = 0;
+  #flushSome(rows: number): void {
+    const table = this.#journaledTables.find(({ isFlushing }) => isFlushing);
+    this.#rowsDue = table ? this.#rowsDue + rows : 0;
+    if (!table || this.#rowsDue < this.#flushBatchRows) return;
+    this.#flush(table, Math.min(this.#rowsDue, this.#limits.rows));
+    this.#rowsDue = 0;
   }
 
-  #fold(table: SpreadTable, rows: number): void {
-    this.#change([() => table.fold(rows)]);
+  #flush(table: JournaledTable, rows: number): void {
+    this.#commit([() => table.flush(rows)]);
   }
 
-  /** A transaction below; when one has failed, what is here goes there no more. */
-  #change(works: readonly (() => Done)[]): void {
-    let done: readonly Done[] = [];
-    this.#isBroken = true;
-    this.#below.transaction(() => {
-      done = works.map((work) => work());
+  /** Runs one transaction of the backing store. After a failure, nothing more is written back. */
+  #commit(writes: readonly (() => OnCommit)[]): void {
+    let callbacks: readonly OnCommit[] = [];
+    this.#hasFailed = true;
+    this.#backing.transaction(() => {
+      callbacks = writes.map((work) => work());
     });
-    this.#isBroken = false;
-    for (const note of done) note();
+    this.#hasFailed = false;
+    for (const onCommit of callbacks) onCommit();
   }
 
   #write(work: () => undefined): void {
-    assert(!this.#stage.isOpen, 'transactions do not nest');
-    assert(!this.#isBroken, 'nothing is written after a transaction that failed');
-    this.#isBroken = true;
-    this.#stage.isOpen = true;
+    assert(!this.#shared.inTransaction, 'transactions cannot be nested');
+    assert(!this.#hasFailed, 'cannot write after a failed transaction');
+    this.#hasFailed = true;
+    this.#shared.inTransaction = true;
     try {
       work();
-      this.#isBroken = false;
+      this.#hasFailed = false;
     } finally {
-      this.#stage.isOpen = false;
+      this.#shared.inTransaction = false;
     }
   }
 }
 
-/** A table whose rows are in memory until the next transaction below. */
-class StagedTable extends LayeredTable {
-  protected readonly layers: readonly [Rows];
+/** A table that buffers its writes in memory until the next write-back. */
+class BufferedTable extends OverlayTable {
+  protected readonly layers: readonly [Memtable];
 
-  constructor(below: Table, stage: Stage) {
-    super(below, stage);
-    this.layers = [new Rows(stage.memory)];
+  constructor(backing: Table, shared: WriteBackState) {
+    super(backing, shared);
+    this.layers = [new Memtable(shared.arena)];
   }
 
-  /** Within a transaction below. */
-  write(): Done {
-    const [rows] = this.layers;
-    for (const row of rows.inOrder) {
-      const value = rows.valueOf(row);
-      if (value) this.below.put(rows.keyOf(row), value);
-      else this.below.remove(rows.keyOf(row));
+  /** Writes the buffered rows. Must be called inside a transaction of the backing store. */
+  write(): OnCommit {
+    const [memtable] = this.layers;
+    for (const row of memtable.sortedRows) {
+      const value = memtable.valueOf(row);
+      if (value) this.backing.put(memtable.keyOf(row), value);
+      else this.backing.remove(memtable.keyOf(row));
     }
     return () => {
-      if (rows.size > 0) rows.clear();
+      if (memtable.size > 0) memtable.clear();
     };
   }
 }

@@ -1,80 +1,86 @@
 import type { Disk } from '../../storage/fs/disk.ts';
 import { readFile, replaceFile } from '../../storage/fs/files.ts';
 
-/** What is known about an image of the database without opening it. */
-export type ImageStamp = {
-  /** Layout of the tables. */
+/** Records the format of the database file and how it was last closed. Stored in `stamp.json`. */
+export type ShutdownMarker = {
+  /** The version of the table layout. */
   readonly format: number;
-  /** The boot in which it was written last; null if boots have no names here. */
+  /** The ID of the boot that last wrote the file, or null if the system has no boot IDs. */
   readonly boot: string | null;
-  /** The mount of the volume that it was written to last; null if an earlier version wrote it. */
+  /** The ID of the mount on which the file was last written, or null if it was not recorded. */
   readonly mount: string | null;
   /**
-   * `closed`: stopped cleanly and synced, so it holds across boots. `open`: in use, or its process
-   * was killed. `opening`: its process died while it opened the file, which may be why.
+   * - `closed`: the file was closed cleanly and synced, so it is valid after a reboot.
+   * - `open`: the file is in use, or its process was killed.
+   * - `opening`: a process died while opening the file, possibly because the file is corrupt.
    */
   readonly state: (typeof STATES)[number];
 };
 
 const STATES = ['opening', 'open', 'closed'] as const;
 
-export const STAMP_NAME = 'stamp.json';
-export const TEMPORARY_NAME = `${STAMP_NAME}.new`;
+export const MARKER_NAME = 'stamp.json';
+export const TEMPORARY_NAME = `${MARKER_NAME}.new`;
 
 /**
- * @returns null if there is none, and a sentence if it is damaged.
+ * @returns null if there is no marker, and an error message if it is corrupt.
  * @throws {StorageError} IO.
  */
-export async function readStamp(disk: Disk): Promise<ImageStamp | string | null> {
-  const bytes = await readFile(disk, STAMP_NAME);
-  return bytes && (parseStamp(String(bytes)) ?? `${STAMP_NAME} is damaged`);
+export async function readMarker(disk: Disk): Promise<ShutdownMarker | string | null> {
+  const bytes = await readFile(disk, MARKER_NAME);
+  return bytes && (parseMarker(String(bytes)) ?? `${MARKER_NAME} is corrupt`);
 }
 
 /**
- * Layouts of the tables that this program reads. Format 3 has a journal beside the keys (`SpreadTable`), format 4
- * drafts in it (`Drafts`); a database without them is the same in all. Older ones are not converted: the image is
- * rebuilt from the log.
+ * The older table layouts that this version reads. Format 3 adds the journal of the keys table
+ * (`JournaledTable`), and format 4 adds drafts (`DraftMerger`). A database that uses neither is the
+ * same in all three. Formats before 2 are not converted; the database is rebuilt from the log.
  */
 const OLDER_FORMATS: readonly unknown[] = [2, 3];
 export const FORMAT = 4;
 
-function parseStamp(text: string): ImageStamp | null {
-  let stamp: unknown;
+function parseMarker(text: string): ShutdownMarker | null {
+  let marker: unknown;
   try {
-    stamp = JSON.parse(text);
+    marker = JSON.parse(text);
   } catch {
-    // Not JSON is as good as JSON that is no stamp.
+    // Invalid JSON is treated like any other invalid marker.
     return null;
   }
-  if (typeof stamp !== 'object' || stamp === null) return null;
-  const { boot, mount } = stamp as Record<string, unknown>;
-  let told = stamp as Record<string, unknown>;
-  while (isOlder(told['format']) && typeof told['now'] === 'object' && told['now']) {
-    told = told['now'] as Record<string, unknown>;
+  if (typeof marker !== 'object' || marker === null) return null;
+  const { boot, mount } = marker as Record<string, unknown>;
+  let current = marker as Record<string, unknown>;
+  while (isOlderFormat(current['format']) && typeof current['now'] === 'object' && current['now']) {
+    current = current['now'] as Record<string, unknown>;
   }
-  const { format } = told;
-  const state = STATES.find((known) => known === told['state']);
+  const { format } = current;
+  const state = STATES.find((known) => known === current['state']);
   if (!Number.isSafeInteger(format) || !state) return null;
-  return { format: format as number, boot: textOrNull(boot), mount: textOrNull(mount), state };
+  return { format: format as number, boot: stringOrNull(boot), mount: stringOrNull(mount), state };
 }
 
-/** Whether a database of that format is read as well. */
-export function isOlder(format: unknown): boolean {
+/** Whether `format` is an older format that this version can read. */
+export function isOlderFormat(format: unknown): boolean {
   return OLDER_FORMATS.includes(format);
 }
 
-function textOrNull(value: unknown): string | null {
+function stringOrNull(value: unknown): string | null {
   return typeof value === 'string' ? value : null;
 }
 
 /**
- * Replaces the stamp; durable when it resolves. A program that knows only an older format is told that its database may
- * have been the death of a process: so it makes another from the log, and a node can go back to that program. What
- * counts for later ones stands under `now`.
+ * Replaces the marker durably.
+ *
+ * To keep rollback possible, the real marker is nested under `now`, inside one marker per older
+ * format. An older release sees its own format in the state `opening`, so it discards the database
+ * and rebuilds it from the log.
  */
-export async function writeStamp(disk: Disk, { boot, mount, ...stamp }: ImageStamp): Promise<void> {
-  const told = OLDER_FORMATS.reduceRight<object>((now, format) => {
+export async function writeMarker(
+  disk: Disk,
+  { boot, mount, ...marker }: ShutdownMarker,
+): Promise<void> {
+  const nested = OLDER_FORMATS.reduceRight<object>((now, format) => {
     return { format, state: 'opening', now };
-  }, stamp);
-  await replaceFile(disk, STAMP_NAME, TEMPORARY_NAME, JSON.stringify({ boot, mount, ...told }));
+  }, marker);
+  await replaceFile(disk, MARKER_NAME, TEMPORARY_NAME, JSON.stringify({ boot, mount, ...nested }));
 }

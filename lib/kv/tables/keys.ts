@@ -1,40 +1,43 @@
-import type { Found } from '../../protocol/client/fast-reply.ts';
+import type { FastGetResult } from '../../protocol/client/fast-reply.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
-import { Span } from '../engine/byte-slice.ts';
-import type { Drafts, Revision, Row, Table } from '../engine/store.ts';
+import { ByteSlice } from '../engine/byte-slice.ts';
+import type { DraftMerger, Row, RowUpdate, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 
-/** A key as it is now. */
-export type KeyValue = {
+/** The current value and metadata of a key. */
+export type StoredKeyValue = {
   readonly value: Raw;
-  /** The rev that wrote it last, and the one that made it. */
+  /** The revision of the last write. */
   readonly rev: number;
+  /** The revision at which the key was created. */
   readonly created: number;
-  /** How often it was written since it was made; 1 when new. */
+  /** The number of writes since the key was created, starting at 1. */
   readonly version: number;
 };
 
 /**
- * What the keys hold, one row each. A key is a row's key in UTF-8; its value is
+ * The table of current keys. The row key is the client's key in UTF-8, and the row value is
  *
  *     offset  0  u48 rev    6  u48 created    12  u48 version    18  u48 lease, or 0
- *            24  the client's value, raw
+ *            24  the client's value, as raw MessagePack
  */
-export class KeyValues {
+export class KeyTable {
   readonly #table: Table;
-  readonly #next = new NextRow();
+  readonly #update = new KeyRowUpdate();
 
   constructor(table: Table) {
     this.#table = table;
   }
 
-  get(key: Uint8Array): KeyValue | null {
+  get(key: Uint8Array): StoredKeyValue | null {
     const row = this.#table.get(key);
     return row && readRow(Buffer.from(row));
   }
 
-  /** The same without a copy: see `Keys`. */
-  find(key: Uint8Array, found: Found): boolean {
+  /**
+   * Like `get`, but fills `found` without copying the row. Returns false if the key does not exist.
+   */
+  find(key: Uint8Array, found: FastGetResult): boolean {
     const row = this.#table.get(key);
     if (row === null) return false;
     found.bytes = row;
@@ -45,30 +48,36 @@ export class KeyValues {
     return true;
   }
 
-  /** The lease that a key has, 0 for none; null if there is no such key. */
+  /** Returns the lease ID of a key, 0 if it has no lease, or null if the key does not exist. */
   leaseOf(key: Uint8Array): number | null {
     const row = this.#table.get(key);
     return row && readU48(row, LEASE_AT);
   }
 
   /**
-   * Writes `value` as the write number `rev` of the store.
+   * Writes `value` at revision `rev`.
    *
-   * @param lease 0 for none, `keep` for the one that the key has.
-   * @param mayDraft no key has a lease, and this one gets none.
-   * @returns the lease that the key had before, or 0.
+   * @param lease A lease ID, 0 for no lease, or `keep` for the key's current lease.
+   * @param mayDraft Allows a blind write. No key may have a lease, including this one.
+   * @returns The key's previous lease ID, or 0.
    */
-  put(key: Span, value: Span, rev: number, lease: number | 'keep', mayDraft = false): number {
-    this.#next.mayDraft = mayDraft;
-    this.#next.value = value;
-    this.#next.rev = rev;
-    this.#next.lease = lease;
-    this.#table.revise(key, VALUE_AT + value.length, this.#next);
-    return this.#next.past;
+  put(
+    key: ByteSlice,
+    value: ByteSlice,
+    rev: number,
+    lease: number | 'keep',
+    mayDraft = false,
+  ): number {
+    this.#update.mayDraft = mayDraft;
+    this.#update.value = value;
+    this.#update.rev = rev;
+    this.#update.lease = lease;
+    this.#table.revise(key, VALUE_AT + value.length, this.#update);
+    return this.#update.previousLease;
   }
 
-  /** See `Table`. */
-  expect(hashes: Int32Array): void {
+  /** See `Table.expect`. */
+  prefetch(hashes: Int32Array): void {
     this.#table.expect?.(hashes);
   }
 
@@ -76,74 +85,85 @@ export class KeyValues {
     this.#table.remove(key);
   }
 
-  /** The keys from `from` to before `to` in the order of their bytes; null is no bound. */
+  /**
+   * Yields the keys from `from` (inclusive) to `to` (exclusive) in byte order. Null means
+   * unbounded.
+   */
   *between(
     from: Uint8Array | null,
     to: Uint8Array | null,
-  ): Iterable<KeyValue & { readonly key: Buffer }> {
+  ): Iterable<StoredKeyValue & { readonly key: Buffer }> {
     for (const { key, value } of this.#table.rows(from, to)) yield { key, ...readRow(value) };
   }
 
-  /** All rows as they are kept. */
+  /** Returns all rows in their stored form. */
   rows(): Iterable<Row> {
     return this.#table.rows(null, null);
   }
 
-  /** Those behind `key`, which need not be there any more; without bytes it is before them all. */
+  /** Returns the rows after `key`, which need not exist. An empty key returns all rows. */
   after(key: Buffer): Iterable<Row> {
-    return this.#table.rows(key.length === 0 ? null : Buffer.concat([key, NEXT]), null);
+    return this.#table.rows(key.length === 0 ? null : Buffer.concat([key, ZERO_BYTE]), null);
   }
 }
 
-/** Behind a key it makes the first place after that. */
-const NEXT = Buffer.alloc(1);
+/** Appending this to a key gives the smallest greater key. */
+const ZERO_BYTE = Buffer.alloc(1);
 
 const CREATED_AT = U48_BYTES;
 const VERSION_AT = 2 * U48_BYTES;
 const LEASE_AT = 3 * U48_BYTES;
 const VALUE_AT = 4 * U48_BYTES;
 
-/** Stands where a draft would name the lease, which it does not have. Its version and what made it count from it on. */
+/**
+ * Marks a draft in the lease field, which drafts do not use. In a draft, `created` and `version`
+ * cover only the writes since the draft was started.
+ */
 const DRAFT = 2 ** 48 - 1;
 
-export const DRAFTS: Drafts = {
+export const KEY_DRAFT_MERGER: DraftMerger = {
   isDraft: (row, at) => row[at + LEASE_AT] === 0xff && readU48(row, at + LEASE_AT) === DRAFT,
 
-  finish(draft, before) {
+  finish(draft, previous) {
     writeU48(draft, 0, LEASE_AT);
-    if (!before) return;
-    const isSame = readU48(before, 0) === readU48(draft, 0);
-    const more = isSame ? 0 : readU48(draft, VERSION_AT);
-    writeU48(draft, readU48(before, CREATED_AT), CREATED_AT);
-    writeU48(draft, readU48(before, VERSION_AT) + more, VERSION_AT);
+    if (!previous) return;
+    const isAlreadyFlushed = readU48(previous, 0) === readU48(draft, 0);
+    const draftWrites = isAlreadyFlushed ? 0 : readU48(draft, VERSION_AT);
+    writeU48(draft, readU48(previous, CREATED_AT), CREATED_AT);
+    writeU48(draft, readU48(previous, VERSION_AT) + draftWrites, VERSION_AT);
   },
 };
 
-/** A row as it is written, out of the one before. */
-class NextRow implements Revision {
-  value = new Span();
+/** Builds a key's new row from its previous row. One instance is reused for all writes. */
+class KeyRowUpdate implements RowUpdate {
+  value = new ByteSlice();
   rev = 0;
   lease: number | 'keep' = 0;
   mayDraft = false;
-  /** The lease that there was. */
-  past = 0;
+  /** Set by `revise`. */
+  previousLease = 0;
 
-  revise(before: Buffer | null | undefined, beforeAt: number, into: Buffer, at: number): void {
-    const created = before ? readU48(before, beforeAt + CREATED_AT) : this.rev;
-    const version = before ? readU48(before, beforeAt + VERSION_AT) + 1 : 1;
-    const past = before ? readU48(before, beforeAt + LEASE_AT) : 0;
-    const isDraft = before === undefined || past === DRAFT;
-    const lease = this.lease === 'keep' ? past : this.lease;
-    this.past = isDraft ? 0 : past;
-    writeU48(into, this.rev, at);
-    writeU48(into, created, at + CREATED_AT);
-    writeU48(into, version, at + VERSION_AT);
-    writeU48(into, isDraft ? DRAFT : lease, at + LEASE_AT);
-    this.value.copy(into, at + VALUE_AT);
+  revise(
+    previous: Buffer | null | undefined,
+    previousAt: number,
+    target: Buffer,
+    at: number,
+  ): void {
+    const created = previous ? readU48(previous, previousAt + CREATED_AT) : this.rev;
+    const version = previous ? readU48(previous, previousAt + VERSION_AT) + 1 : 1;
+    const previousLease = previous ? readU48(previous, previousAt + LEASE_AT) : 0;
+    const isDraft = previous === undefined || previousLease === DRAFT;
+    const lease = this.lease === 'keep' ? previousLease : this.lease;
+    this.previousLease = isDraft ? 0 : previousLease;
+    writeU48(target, this.rev, at);
+    writeU48(target, created, at + CREATED_AT);
+    writeU48(target, version, at + VERSION_AT);
+    writeU48(target, isDraft ? DRAFT : lease, at + LEASE_AT);
+    this.value.copy(target, at + VALUE_AT);
   }
 }
 
-function readRow(row: Buffer): KeyValue {
+function readRow(row: Buffer): StoredKeyValue {
   return {
     value: new Raw(row.subarray(VALUE_AT)),
     rev: readU48(row, 0),

@@ -1,37 +1,37 @@
 import type { Row, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
-import type { Deadlines } from './expiry-index.ts';
+import type { ExpiryIndex } from './expiry-index.ts';
 
-/** Most keys of one lease: all of them go in one entry of the log. */
+/** The maximum number of keys per lease. It is limited because one log entry deletes them all. */
 export const LEASE_KEYS_MAX = 1024;
 
 export type Lease = {
   readonly id: number;
   readonly ttlMs: number;
-  /** When it ends, in ms of log time. */
-  readonly endsAt: number;
-  /** Where its row in `Deadlines` is: at the end it had when it was looked at last. */
-  readonly lookAt: number;
-  /** How many keys it holds. */
+  /** The expiry time, in ms of log time. */
+  readonly expiresAt: number;
+  /** The time of its row in `ExpiryIndex`, which is its expiry time as of the last check. */
+  readonly checkAt: number;
+  /** The number of attached keys. */
   readonly keys: number;
 };
 
 /**
- * Leases: keys that go together when nobody keeps them. A lease is a row of the table `leases`, whose
- * key is its id (`numberAt`).
+ * Stores leases. A lease that is not renewed expires, and its keys are deleted with it. Each lease
+ * is a row in the table `leases`, keyed by its ID (`idForEntry`):
  *
- *     offset  0  u48 ttl    6  u48 ends at    12  u48 looked at at    18  u48 keys
+ *     offset  0  u48 ttl    6  u48 expiresAt    12  u48 checkAt    18  u48 key count
  *
- * Its keys are rows without content in the table `leased`: u48 lease, then the key. Which lease a
- * key has stands in the row of the key (see `KeyValues`).
+ * The table `leased` indexes the attached keys by the u48 lease ID followed by the key. The row of
+ * each key also holds its lease ID (see `KeyTable`).
  */
-export class Leases {
+export class LeaseTable {
   readonly #table: Table;
   readonly #leased: Table;
-  readonly #deadlines: Deadlines;
+  readonly #deadlines: ExpiryIndex;
   #count = 0;
 
-  constructor(table: Table, leased: Table, deadlines: Deadlines) {
+  constructor(table: Table, leased: Table, deadlines: ExpiryIndex) {
     this.#table = table;
     this.#leased = leased;
     this.#deadlines = deadlines;
@@ -45,31 +45,31 @@ export class Leases {
   find(id: number): Lease | null {
     const row = this.#table.get(u48(id));
     if (row === null) return null;
-    const at = (place: number): number => readU48(row, place * U48_BYTES);
-    return { id, ttlMs: at(0), endsAt: at(1), lookAt: at(2), keys: at(3) };
+    const at = (i: number): number => readU48(row, i * U48_BYTES);
+    return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), keys: at(3) };
   }
 
-  grant(id: number, ttlMs: number, endsAt: number): void {
-    this.#write({ id, ttlMs, endsAt, lookAt: endsAt, keys: 0 });
-    this.#deadlines.add({ kind: 'lease', id, at: endsAt });
+  grant(id: number, ttlMs: number, expiresAt: number): void {
+    this.#write({ id, ttlMs, expiresAt, checkAt: expiresAt, keys: 0 });
+    this.#deadlines.add({ kind: 'lease', id, at: expiresAt });
     this.#count += 1;
   }
 
-  prolong(lease: Lease, endsAt: number): void {
-    this.#write({ ...lease, endsAt });
+  renew(lease: Lease, expiresAt: number): void {
+    this.#write({ ...lease, expiresAt });
   }
 
-  /** Puts off looking at it until the end that it has by now. */
-  putOff(lease: Lease): void {
-    const { id, lookAt, endsAt } = lease;
-    this.#deadlines.remove({ kind: 'lease', id, at: lookAt });
-    this.#deadlines.add({ kind: 'lease', id, at: endsAt });
-    this.#write({ ...lease, lookAt: endsAt });
+  /** Moves the expiry check to the lease's current expiry time. */
+  reschedule(lease: Lease): void {
+    const { id, checkAt, expiresAt } = lease;
+    this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
+    this.#deadlines.add({ kind: 'lease', id, at: expiresAt });
+    this.#write({ ...lease, checkAt: expiresAt });
   }
 
-  /** Forgets the lease and which keys it held. @returns these keys, in byte order. */
-  remove({ id, lookAt }: Lease): readonly Buffer[] {
-    this.#deadlines.remove({ kind: 'lease', id, at: lookAt });
+  /** Removes a lease and returns its keys in byte order. The caller must delete those keys. */
+  remove({ id, checkAt }: Lease): readonly Buffer[] {
+    this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
     this.#table.remove(u48(id));
     this.#count -= 1;
     const rows = [...this.#leased.keys(u48(id), u48(id + 1))];
@@ -77,7 +77,7 @@ export class Leases {
     return rows.map((row) => row.subarray(U48_BYTES));
   }
 
-  /** The lease `id`, which is there, holds `key` from now on. */
+  /** Attaches a key to the lease `id`, which must exist. */
   attach(id: number, key: Uint8Array): void {
     this.#leased.put(leasedKey(id, key), PRESENT);
     this.#addKeys(id, 1);
@@ -88,22 +88,23 @@ export class Leases {
     this.#addKeys(id, -1);
   }
 
-  #addKeys(id: number, more: number): void {
+  #addKeys(id: number, delta: number): void {
     const lease = this.find(id);
-    if (lease) this.#write({ ...lease, keys: lease.keys + more });
+    if (lease) this.#write({ ...lease, keys: lease.keys + delta });
   }
 
-  /** All that is known of leases, as it is kept. */
+  /** Yields the rows of both tables in their stored form. */
   *rows(): Iterable<Row> {
     yield* this.#table.rows(null, null);
     yield* this.#leased.rows(null, null);
   }
 
-  #write({ id, ttlMs, endsAt, lookAt, keys }: Lease): void {
-    this.#table.put(u48(id), u48s([ttlMs, endsAt, lookAt, keys]));
+  #write({ id, ttlMs, expiresAt, checkAt, keys }: Lease): void {
+    this.#table.put(u48(id), u48s([ttlMs, expiresAt, checkAt, keys]));
   }
 }
 
+/** A placeholder row value for the table `leased`. Only the row key carries information. */
 const PRESENT = Buffer.from([1]);
 
 function leasedKey(id: number, key: Uint8Array): Buffer {

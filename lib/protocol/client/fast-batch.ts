@@ -1,45 +1,49 @@
 import type { Payloads } from '../../raft/log/entry.ts';
-import { DEPTH_MAX_AROUND, valueEnd } from '../msgpack/walk.ts';
-import { PlainRequest, readPlain } from './fast-request.ts';
-import { isMap, PACKED_BYTES_MAX } from './multi-request.ts';
+import { MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
+import { FastRequest, readFastRequest } from './fast-request.ts';
+import { isMap, MULTI_FRAME_BYTES_MAX } from './multi-request.ts';
 import { TIMEOUT_MS_DEFAULT } from './request.ts';
 
-/** Plain puts, or gets, that came together and are alike. They stay together up to the reply. */
-export class PlainRun {
+/**
+ * Consecutive fast-path requests (see `FastRequest`) from one frame that share their operation,
+ * timeout, cluster ID and use of a session. The node handles them as one unit until it replies.
+ */
+export class FastPathBatch {
   readonly op: 'put' | 'get';
   readonly timeoutMs: number;
-  readonly history: number | null;
+  readonly clusterId: number | null;
   readonly isInSession: boolean;
   readonly ids: number[] = [];
   readonly #frame: Buffer;
-  /** Where the first begins; and how many bytes behind that each one ends. */
+  /** The offset of the first request in the frame. `#ends` is relative to it. */
   readonly #start: number;
   readonly #ends: number[] = [];
-  /** Where the key of each get begins and ends. */
-  readonly #keys: number[];
+  /** The start and end offset of each get's key. */
+  readonly #keyOffsets: number[];
 
-  constructor(frame: Buffer, start: number, first: PlainRequest) {
+  constructor(frame: Buffer, start: number, first: FastRequest) {
     this.op = first.isGet ? 'get' : 'put';
     this.timeoutMs = first.timeoutMs || TIMEOUT_MS_DEFAULT;
-    this.history = first.history || null;
+    this.clusterId = first.clusterId || null;
     this.isInSession = first.session !== 0;
     this.#frame = frame;
     this.#start = start;
-    this.#keys = first.isGet ? [] : NO_KEYS;
+    this.#keyOffsets = first.isGet ? [] : NO_KEY_OFFSETS;
   }
 
+  /** The total size of the requests. */
   get bytes(): number {
     return this.#ends.at(-1) ?? 0;
   }
 
-  /** The request at `place`, as the client sent it: a view. */
-  request(place: number): Buffer {
-    const start = this.#start + (place === 0 ? 0 : (this.#ends[place - 1] as number));
-    return this.#frame.subarray(start, this.#start + (this.#ends[place] as number));
+  /** Returns a view of the request at `index`, as the client sent it. */
+  request(index: number): Buffer {
+    const start = this.#start + (index === 0 ? 0 : (this.#ends[index - 1] as number));
+    return this.#frame.subarray(start, this.#start + (this.#ends[index] as number));
   }
 
   get requests(): readonly Uint8Array[] {
-    return this.ids.map((_, place) => this.request(place));
+    return this.ids.map((_, index) => this.request(index));
   }
 
   /** The end of each request, in bytes from the start of the first. */
@@ -47,74 +51,87 @@ export class PlainRun {
     return this.#ends;
   }
 
-  /** All of them, as the log takes them. */
+  /** All requests as log entry payloads. */
   get payloads(): Payloads {
     const payload = this.#frame.subarray(this.#start, this.#start + this.bytes);
     return { payload, ends: this.#ends };
   }
 
-  /** The key that the get at `place` asks for: a view. */
-  key(place: number): Buffer {
-    return this.#frame.subarray(this.#keys[2 * place], this.#keys[2 * place + 1]);
+  /** Returns a view of the key of the get at `index`. */
+  key(index: number): Buffer {
+    return this.#frame.subarray(this.#keyOffsets[2 * index], this.#keyOffsets[2 * index + 1]);
   }
 
-  /** Whether `one` is like those that are here. */
-  isLike({ isGet, timeoutMs, history, session }: PlainRequest): boolean {
+  /** Returns whether a request can join this batch. */
+  isCompatible({ isGet, timeoutMs, clusterId, session }: FastRequest): boolean {
     return (
       isGet === (this.op === 'get') &&
       (timeoutMs || TIMEOUT_MS_DEFAULT) === this.timeoutMs &&
-      (history || null) === this.history &&
+      (clusterId || null) === this.clusterId &&
       (session !== 0) === this.isInSession
     );
   }
 
-  /** Takes the one that begins where the last one ends. `offset`: how far the places in it are from ours. */
-  add({ isGet, id, keyStart, keyEnd }: PlainRequest, end: number, offset = 0): void {
+  /**
+   * Appends the request that directly follows the last one.
+   * @param offset is subtracted from the request's offsets to make them relative to this batch's
+   * frame.
+   */
+  add({ isGet, id, keyStart, keyEnd }: FastRequest, end: number, offset = 0): void {
     this.ids.push(id);
     this.#ends.push(end - offset - this.#start);
-    if (isGet) this.#keys.push(keyStart - offset, keyEnd - offset);
+    if (isGet) this.#keyOffsets.push(keyStart - offset, keyEnd - offset);
   }
 }
 
-const NO_KEYS: number[] = [];
-const ONE = new PlainRequest();
+const NO_KEY_OFFSETS: number[] = [];
+const SCRATCH_REQUEST = new FastRequest();
 
-function isLarge({ isGet, valueStart, valueEnd: end }: PlainRequest, valueBytes: number): boolean {
+function isValueTooLarge(
+  { isGet, valueStart, valueEnd: end }: FastRequest,
+  valueBytes: number,
+): boolean {
   return !isGet && end - valueStart > valueBytes;
 }
 
 /**
- * The requests of a frame in their order, plain ones in runs; the frame itself if it is anything
- * but maps. They are views of a frame of ours, and copies of a larger one.
+ * Splits a frame into its requests, in order, and groups fast-path requests into batches. Returns
+ * the frame itself if it is not a sequence of maps.
+ *
+ * The results are views of the frame if it has at most MULTI_FRAME_BYTES_MAX bytes. A larger frame
+ * is copied in parts, so that one pending request does not retain all of it.
  */
-export function requestsIn(frame: Buffer, valueBytes: number): readonly (PlainRun | Uint8Array)[] {
-  const parts: (PlainRun | Uint8Array)[] = [];
-  const isOurs = frame.length <= PACKED_BYTES_MAX;
-  let memory = isOurs ? frame : frame.subarray(0, 0);
+export function splitRequests(
+  frame: Buffer,
+  valueBytes: number,
+): readonly (FastPathBatch | Uint8Array)[] {
+  const parts: (FastPathBatch | Uint8Array)[] = [];
+  const isSmallFrame = frame.length <= MULTI_FRAME_BYTES_MAX;
+  let buffer = isSmallFrame ? frame : frame.subarray(0, 0);
   let offset = 0;
-  let run: PlainRun | null = null;
+  let batch: FastPathBatch | null = null;
   for (let at = 0, end = 0; at < frame.length; at = end) {
-    end = readPlain(frame, at, frame.length, ONE);
-    const isPlain = end > 0 && !isLarge(ONE, valueBytes);
-    if (!isPlain) end = isMap(frame[at]) ? valueEnd(frame, at, DEPTH_MAX_AROUND) : -1;
+    end = readFastRequest(frame, at, frame.length, SCRATCH_REQUEST);
+    const isFastPath = end > 0 && !isValueTooLarge(SCRATCH_REQUEST, valueBytes);
+    if (!isFastPath) end = isMap(frame[at]) ? valueEnd(frame, at, MESSAGE_DEPTH_MAX) : -1;
     if (end < 0) return [frame];
-    if (end - offset > memory.length) {
-      const isAlone = at === 0 && end === frame.length;
-      const part = frame.subarray(at, Math.max(end, at + PACKED_BYTES_MAX));
-      memory = isAlone ? frame : Buffer.from(part);
+    if (end - offset > buffer.length) {
+      const isOnlyRequest = at === 0 && end === frame.length;
+      const part = frame.subarray(at, Math.max(end, at + MULTI_FRAME_BYTES_MAX));
+      buffer = isOnlyRequest ? frame : Buffer.from(part);
       offset = at;
-      run = null;
+      batch = null;
     }
-    if (!isPlain) {
-      parts.push(memory.subarray(at - offset, end - offset));
-      run = null;
+    if (!isFastPath) {
+      parts.push(buffer.subarray(at - offset, end - offset));
+      batch = null;
       continue;
     }
-    if (run === null || !run.isLike(ONE)) {
-      run = new PlainRun(memory, at - offset, ONE);
-      parts.push(run);
+    if (batch === null || !batch.isCompatible(SCRATCH_REQUEST)) {
+      batch = new FastPathBatch(buffer, at - offset, SCRATCH_REQUEST);
+      parts.push(batch);
     }
-    run.add(ONE, end, offset);
+    batch.add(SCRATCH_REQUEST, end, offset);
   }
   return parts.length === 0 ? [frame] : parts;
 }

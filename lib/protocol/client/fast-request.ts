@@ -1,16 +1,19 @@
-import { pack, packBehind } from '../msgpack/encode.ts';
+import { pack, packAfter } from '../msgpack/encode.ts';
 import { DEPTH_MAX, numberAt, u16, valueEnd } from '../msgpack/walk.ts';
 import { KEY_BYTES_MAX } from './arguments.ts';
-import { NOWHERE, type Place, STORED_NUMBER_MAX, TIMEOUT_MS_MAX } from './request.ts';
+import { NO_ROUTING, type RequestRouting, STORED_NUMBER_MAX, TIMEOUT_MS_MAX } from './request.ts';
 
-/** A put or a get with nothing unusual about it, as numbers. Filled again for each. */
-export class PlainRequest {
-  /** It has no value then. */
+/**
+ * A put or get that qualifies for the fast path: it has an ASCII key and only the fields in
+ * FIELD_NAMES. It is parsed into numbers and offsets without allocating. Instances are reused.
+ */
+export class FastRequest {
+  /** A get has no value, so `valueStart` and `valueEnd` do not apply to it. */
   isGet = false;
   id = 0;
-  /** 0 if it is left out, like those below. */
+  /** `timeoutMs`, `clusterId`, `session`, `seq` and `acked` are 0 if the request omits them. */
   timeoutMs = 0;
-  history = 0;
+  clusterId = 0;
   session = 0;
   seq = 0;
   acked = 0;
@@ -20,42 +23,42 @@ export class PlainRequest {
   valueEnd = 0;
 }
 
-/** Members of such a request, and the bit by which `seen` knows each. */
+/** One bit for each field, in the order of FIELD_NAMES. The cluster ID is named `history` on the wire. */
 const ID = 1;
 const TIMEOUT = 2;
-const HISTORY = 4;
+const CLUSTER_ID = 4;
 const SESSION = 8;
 const SEQ = 16;
 const ACKED = 32;
 const OP = 64;
 const KEY = 128;
 const VALUE = 256;
-const NEEDED = ID | OP | KEY;
-const IN_SESSION = SESSION | SEQ | ACKED;
+const REQUIRED_FIELDS = ID | OP | KEY;
+const SESSION_FIELDS = SESSION | SEQ | ACKED;
 
-const NAMES = ['id', 'timeout', 'history', 'session', 'seq', 'acked', 'op', 'key', 'value'];
+const FIELD_NAMES = ['id', 'timeout', 'history', 'session', 'seq', 'acked', 'op', 'key', 'value'];
 const NAME_LENGTH_MAX = 7;
-/** Each in eight bytes, the rest of them zeros. */
-const CODES = Buffer.from(NAMES.map((name) => name.padEnd(8, '\0')).join(''));
-/** By `slotOf`, the place in `NAMES` and one. */
-const PLACES = new Uint8Array(256);
-for (const [place, { length }] of NAMES.entries()) {
-  PLACES[slotOf(CODES, 8 * place, length)] = place + 1;
+/** The field names, each padded with zeros to eight bytes. */
+const PADDED_NAMES = Buffer.from(FIELD_NAMES.map((name) => name.padEnd(8, '\0')).join(''));
+/** Maps the result of `hashName` to the index in FIELD_NAMES plus one. 0 means an unknown name. */
+const NAME_INDEXES = new Uint8Array(256);
+for (const [index, { length }] of FIELD_NAMES.entries()) {
+  NAME_INDEXES[hashName(PADDED_NAMES, 8 * index, length)] = index + 1;
 }
 
-/** No two of the names have the same length and the same first letter. */
-function slotOf(bytes: Buffer, at: number, length: number): number {
+/** A perfect hash for FIELD_NAMES: no two of them share both their length and their first letter. */
+function hashName(bytes: Buffer, at: number, length: number): number {
   return ((length & 7) << 5) | ((bytes[at] as number) & 31);
 }
 
-/** Whether `bytes` are a plain put. If not, the readers of all requests say what it is. */
-export function readPlainPut(
+/** Returns whether the bytes are exactly one fast-path put. If not, use the general parser. */
+export function readFastPut(
   bytes: Buffer,
   start: number,
   end: number,
-  put: PlainRequest,
+  request: FastRequest,
 ): boolean {
-  return readPlain(bytes, start, end, put) === end && !put.isGet;
+  return readFastRequest(bytes, start, end, request) === end && !request.isGet;
 }
 
 /**
@@ -66,101 +69,111 @@ export function readPlainPut(
  *
  * @returns the end of the request, or -1 to leave it to the general parser.
  */
-export function readPlain(bytes: Buffer, start: number, limit: number, put: PlainRequest): number {
+export function readFastRequest(
+  bytes: Buffer,
+  start: number,
+  limit: number,
+  request: FastRequest,
+): number {
   const tag = bytes[start] as number;
   if (limit > bytes.length || limit - start < 2 || (tag & 0xf0) !== 0x80) return -1;
-  put.timeoutMs = put.history = put.session = put.seq = put.acked = 0;
-  let seen = 0;
+  request.timeoutMs = request.clusterId = request.session = request.seq = request.acked = 0;
+  let seenFields = 0;
   let at = start + 1;
-  for (let left = tag & 0x0f; left > 0; left -= 1) {
+  for (let remainingFields = tag & 0x0f; remainingFields > 0; remainingFields -= 1) {
     if (at >= limit) return -1;
     const length = (bytes[at] as number) - 0xa0;
     // The name must be a short string, and at least one byte of the value must follow it.
     if (length < 1 || length > NAME_LENGTH_MAX || at + 1 + length >= limit) return -1;
-    const bit = memberAt(bytes, at + 1, length);
-    if (bit === 0 || (seen & bit) !== 0) return -1;
-    seen |= bit;
-    at = readMember(bytes, at + 1 + length, limit, bit, put);
+    const fieldBit = matchField(bytes, at + 1, length);
+    if (fieldBit === 0 || (seenFields & fieldBit) !== 0) return -1;
+    seenFields |= fieldBit;
+    at = readField(bytes, at + 1 + length, limit, fieldBit, request);
     if (at < 0) return -1;
   }
-  if ((seen & NEEDED) !== NEEDED || put.isGet === ((seen & VALUE) !== 0)) return -1;
-  if (put.timeoutMs > TIMEOUT_MS_MAX) return -1;
-  const isPlaced = (seen & IN_SESSION) === 0 || (put.session > 0 && put.seq > put.acked);
-  return isPlaced ? at : -1;
+  if (
+    (seenFields & REQUIRED_FIELDS) !== REQUIRED_FIELDS ||
+    request.isGet === ((seenFields & VALUE) !== 0)
+  )
+    return -1;
+  if (request.timeoutMs > TIMEOUT_MS_MAX) return -1;
+  const isSessionValid =
+    (seenFields & SESSION_FIELDS) === 0 || (request.session > 0 && request.seq > request.acked);
+  return isSessionValid ? at : -1;
 }
 
-/** The bit of the member whose name of `length` bytes is at `at`, or 0. */
-function memberAt(bytes: Buffer, at: number, length: number): number {
-  const place = (PLACES[slotOf(bytes, at, length)] as number) - 1;
-  if (place < 0) return 0;
-  const code = 8 * place;
-  for (let i = 0; i < length; i += 1) if (CODES[code + i] !== bytes[at + i]) return 0;
-  return 1 << place;
+/** Returns the bit of the field whose name is at `at`, or 0 if the name is unknown. */
+function matchField(bytes: Buffer, at: number, length: number): number {
+  const index = (NAME_INDEXES[hashName(bytes, at, length)] as number) - 1;
+  if (index < 0) return 0;
+  const offset = 8 * index;
+  for (let i = 0; i < length; i += 1) if (PADDED_NAMES[offset + i] !== bytes[at + i]) return 0;
+  return 1 << index;
 }
 
-function isNameAt(name: Buffer, bytes: Buffer, at: number): boolean {
+function matchesAt(name: Buffer, bytes: Buffer, at: number): boolean {
   for (let i = 0; i < name.length; i += 1) if (name[i] !== bytes[at + i]) return false;
   return true;
 }
 
-/** @returns where the member ends, or -1 if it is not plain. */
-function readMember(
+/** Parses a field's value. Returns its end offset, or -1 if the fast path cannot handle it. */
+function readField(
   bytes: Buffer,
   at: number,
   limit: number,
-  bit: number,
-  put: PlainRequest,
+  fieldBit: number,
+  request: FastRequest,
 ): number {
-  if (bit === VALUE) {
-    put.valueStart = at;
-    put.valueEnd = valueEnd(bytes, at, DEPTH_MAX, limit);
-    return put.valueEnd;
+  if (fieldBit === VALUE) {
+    request.valueStart = at;
+    request.valueEnd = valueEnd(bytes, at, DEPTH_MAX, limit);
+    return request.valueEnd;
   }
-  if (bit === KEY) return readKey(bytes, at, limit, put);
-  if (bit === OP) return readOp(bytes, at, limit, put);
+  if (fieldBit === KEY) return readKey(bytes, at, limit, request);
+  if (fieldBit === OP) return readOp(bytes, at, limit, request);
   const tag = bytes[at] as number;
-  const isSmall = tag < 0x80;
-  if (!isSmall && (tag < 0xcb || tag > 0xcf)) return -1;
-  const next = isSmall ? at + 1 : at + 1 + (tag === 0xcb ? 8 : 1 << (tag - 0xcc));
+  const isFixint = tag < 0x80;
+  if (!isFixint && (tag < 0xcb || tag > 0xcf)) return -1;
+  const next = isFixint ? at + 1 : at + 1 + (tag === 0xcb ? 8 : 1 << (tag - 0xcc));
   if (next > limit) return -1;
-  const value = isSmall ? tag : numberAt(bytes, at);
+  const value = isFixint ? tag : numberAt(bytes, at);
   if (!Number.isSafeInteger(value)) return -1;
   // Adding 0 turns the float -0 into 0, as the general parser does.
-  return setNumber(put, bit, (value as number) + 0) ? next : -1;
+  return setNumber(request, fieldBit, (value as number) + 0) ? next : -1;
 }
 
-function setNumber(put: PlainRequest, bit: number, value: number): boolean {
-  if (bit === ID) {
-    put.id = value;
+function setNumber(request: FastRequest, fieldBit: number, value: number): boolean {
+  if (fieldBit === ID) {
+    request.id = value;
     return value >= 0 && value <= 0xffff_ffff;
   }
-  if (bit === ACKED) {
-    put.acked = value;
+  if (fieldBit === ACKED) {
+    request.acked = value;
     return value >= 0;
   }
-  if (bit === TIMEOUT) put.timeoutMs = value;
-  else if (bit === HISTORY) put.history = value;
-  else if (bit === SESSION) put.session = value;
-  else put.seq = value;
-  return value > 0 && (bit === HISTORY || value <= STORED_NUMBER_MAX);
+  if (fieldBit === TIMEOUT) request.timeoutMs = value;
+  else if (fieldBit === CLUSTER_ID) request.clusterId = value;
+  else if (fieldBit === SESSION) request.session = value;
+  else request.seq = value;
+  return value > 0 && (fieldBit === CLUSTER_ID || value <= STORED_NUMBER_MAX);
 }
 
-function readOp(bytes: Buffer, at: number, limit: number, put: PlainRequest): number {
+function readOp(bytes: Buffer, at: number, limit: number, request: FastRequest): number {
   if (at + GET.length > limit) return -1;
-  put.isGet = isNameAt(GET, bytes, at);
-  return put.isGet || isNameAt(PUT, bytes, at) ? at + GET.length : -1;
+  request.isGet = matchesAt(GET, bytes, at);
+  return request.isGet || matchesAt(PUT, bytes, at) ? at + GET.length : -1;
 }
 
 const GET = Buffer.from('\xa3get', 'latin1');
 const PUT = Buffer.from('\xa3put', 'latin1');
 
-function readKey(bytes: Buffer, at: number, limit: number, put: PlainRequest): number {
+function readKey(bytes: Buffer, at: number, limit: number, request: FastRequest): number {
   const tag = bytes[at] as number;
-  const isShort = tag >= 0xa0 && tag < 0xc0;
-  if (!isShort && tag !== 0xd9 && tag !== 0xda) return -1;
-  const start = isShort ? at + 1 : tag === 0xd9 ? at + 2 : at + 3;
+  const isFixstr = tag >= 0xa0 && tag < 0xc0;
+  if (!isFixstr && tag !== 0xd9 && tag !== 0xda) return -1;
+  const start = isFixstr ? at + 1 : tag === 0xd9 ? at + 2 : at + 3;
   if (start > limit) return -1;
-  const length = isShort
+  const length = isFixstr
     ? tag & 0x1f
     : tag === 0xd9
       ? (bytes[at + 1] as number)
@@ -168,59 +181,61 @@ function readKey(bytes: Buffer, at: number, limit: number, put: PlainRequest): n
   const end = start + length;
   if (end > limit || length === 0 || length > KEY_BYTES_MAX) return -1;
   for (let i = start; i < end; i += 1) if ((bytes[i] as number) > 0x7f) return -1;
-  put.keyStart = start;
-  put.keyEnd = end;
+  request.keyStart = start;
+  request.keyEnd = end;
   return end;
 }
 
 const U32_MAX = 0xffff_ffff;
-/** Where the id is in a request that begins with it. */
-const ID_AT = 5;
-/** From the seq of a request to where its key begins. */
-const SEQ_TO_KEY = 8;
+/** The offset of the ID's four bytes in a template. */
+const ID_OFFSET = 5;
+/** The offset of the four bytes of `seq`, counted backward from the end of a template. */
+const SEQ_OFFSET_FROM_END = 8;
 
 /**
- * Writes plain requests in half the time of `encodeRequest`: what those of one client have in common is packed once,
- * and the numbers in it are written over.
+ * Encodes simple puts and gets in half the time of `encodeRequest`. It encodes the fields that a
+ * client's requests share once, as a template, and overwrites `id` and `seq` for each request.
  */
-export class PlainRequests {
-  readonly #get = upToKey('get', {});
-  #put = upToKey('put', {});
-  /** That of the last put. */
-  #place: Place = {};
+export class FastRequestEncoder {
+  readonly #getTemplate = createTemplate('get', {});
+  #putTemplate = createTemplate('put', {});
+  /** The routing fields in the current put template. */
+  #routing: RequestRouting = {};
 
-  /** @returns null if it is any other request, or cannot be written. */
+  /** Returns null if the request does not qualify for the fast path or cannot be encoded. */
   encode(
     id: number,
     op: string,
     args: Readonly<Record<string, unknown>>,
-    place: Place,
+    routing: RequestRouting,
   ): Buffer | null {
     const { key, value } = args;
-    const { session, seq, acked, history } = place;
-    const members = Object.keys(args).length;
-    const isGet = op === 'get' && members === 1 && place === NOWHERE;
-    const isPut = op === 'put' && members === 2 && value !== undefined && acked === undefined;
+    const { session, seq, acked, history } = routing;
+    const argumentCount = Object.keys(args).length;
+    const isGet = op === 'get' && argumentCount === 1 && routing === NO_ROUTING;
+    const isPut = op === 'put' && argumentCount === 2 && value !== undefined && acked === undefined;
     if (typeof key !== 'string' || !(isGet || isPut) || (seq ?? 0) > U32_MAX) return null;
-    if (isPut && (session !== this.#place.session || history !== this.#place.history)) {
-      this.#put = upToKey(op, place);
-      this.#place = place;
+    if (isPut && (session !== this.#routing.session || history !== this.#routing.history)) {
+      this.#putTemplate = createTemplate(op, routing);
+      this.#routing = routing;
     }
-    const start = isGet ? this.#get : this.#put;
-    start.writeUInt32BE(id, ID_AT);
-    if (seq !== undefined) start.writeUInt32BE(seq, start.length - SEQ_TO_KEY);
+    const template = isGet ? this.#getTemplate : this.#putTemplate;
+    template.writeUInt32BE(id, ID_OFFSET);
+    if (seq !== undefined) template.writeUInt32BE(seq, template.length - SEQ_OFFSET_FROM_END);
     try {
-      return packBehind(start, isGet ? [key] : [key, 'value', value]);
+      return packAfter(template, isGet ? [key] : [key, 'value', value]);
     } catch {
-      return null; // whoever packs all of it says what is wrong, and where
+      // The caller falls back to `encodeRequest`, which reports the error with its path.
+      return null;
     }
   }
 }
 
-/** A request up to the name of its key, with the largest numbers. */
-function upToKey(op: 'put' | 'get', place: Place): Buffer {
-  const numbers = place.seq === undefined ? place : { ...place, seq: U32_MAX };
-  const start = pack({ id: U32_MAX, op, ...numbers, key: '' }).subarray(0, -1);
-  if (op === 'put') (start[0] as number) += 1; // the value is its last member
-  return start;
+/** Encodes a request up to the field name `key`, with 32-bit placeholders for `id` and `seq`. */
+function createTemplate(op: 'put' | 'get', routing: RequestRouting): Buffer {
+  const routingFields = routing.seq === undefined ? routing : { ...routing, seq: U32_MAX };
+  const template = pack({ id: U32_MAX, op, ...routingFields, key: '' }).subarray(0, -1);
+  // Add one to the field count in the map header, for the `value` field that `encode` appends.
+  if (op === 'put') (template[0] as number) += 1;
+  return template;
 }

@@ -5,126 +5,146 @@ import type { Raw } from '../msgpack/raw.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
 
 /**
- * What a client can ask of a node (docs/protocol.md). All that goes by the operation reads this
- * table; only what it does is written elsewhere, as a function under its name:
- * lib/kv/writes.ts and answer-read.ts.
+ * Describes one client operation (docs/protocol.md). Parsing, routing, authorization, retries and
+ * the CLI are all driven by the OPERATIONS table. Database operations are implemented in
+ * lib/kv/writes.ts and lib/kv/reads.ts.
  */
-export type Operation = {
+export type OperationSpec = {
   /**
-   * Who carries it out: every node as an entry of the log (`write`), one from its database
-   * (`read`), the leader (`change`, `transfer`), or the node that is asked (`about`, `snapshot`).
+   * Determines where the operation runs:
+   *
+   * - `write`: on every node, as a log entry;
+   * - `read`: on one node, against its database;
+   * - `change` and `transfer`: on the leader;
+   * - `local` and `snapshot`: on the node that receives the request.
    */
-  readonly kind: 'write' | 'read' | 'change' | 'transfer' | 'snapshot' | 'about';
-  /** What it works on: the one key that it names, any keys, or something else. */
+  readonly kind: 'write' | 'read' | 'change' | 'transfer' | 'snapshot' | 'local';
+  /**
+   * The state that the operation accesses. `key` means the single key in its arguments, and `keys`
+   * means any number of keys.
+   */
   readonly touches: 'key' | 'keys' | 'leases' | 'sessions' | 'members' | 'node';
-  /** Whether asking twice does no more than asking once, also where nobody knows what came of the first. */
-  readonly repeats: boolean;
-  /** It begins or prolongs the life of something that ends by log time. */
-  readonly prolongs?: true;
-  /** What the key of a client must allow, where clients have keys. */
+  /** Whether a client may safely retry the operation when its outcome is unknown. */
+  readonly isIdempotent: boolean;
+  /** Set if the operation starts or renews a TTL, which is measured in log time. */
+  readonly renewsTtl?: true;
+  /** The minimum role that a client needs when authentication is enabled. */
   readonly role: Role;
-  /** The version of the cluster that it came with (lib/raft/membership/cluster-version.ts). */
+  /** The cluster version that introduced the operation (lib/raft/membership/cluster-version.ts). */
   readonly since: number;
+  /** Set if the operation may be a step of a `txn`. */
   readonly isStep?: true;
   readonly args: ArgumentTable;
-  /** What it does, in a line. Without it people cannot type the operation, but write JSON. */
+  /** One line of CLI help. An operation without it can only be sent from the CLI as JSON. */
   readonly help?: string;
 };
 
-/** Who may ask, each of them more than the one before. The key of a client says which it is. */
+/** Client roles, from least to most privileged. Each client key is assigned one. */
 export const ROLES = ['read', 'write', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** The arguments of something by name, in the order in which they are read and typed. */
+/** Arguments by name, in the order in which they are parsed and given on the command line. */
 export type ArgumentTable = { readonly [name: string]: Argument };
 
 export type Argument = {
-  /** What it must be: see arguments.ts. */
+  /** Selects the parser in arguments.ts. */
   readonly type: keyof ArgumentValues;
   readonly optional?: true;
-  /** What it is if it is left out; else null. */
-  readonly otherwise?: number | string | false;
-  /** If it is left out, it is what the request has under this name. */
-  readonly instead?: 'id' | 'session';
-  /** The version of the cluster that it came with, if that was later than its operation. */
+  /** The value of an omitted argument. Without a default, an omitted argument is null. */
+  readonly defaultValue?: number | string | false;
+  /** The request field that supplies the value of an omitted argument. */
+  readonly defaultFrom?: 'id' | 'session';
+  /** The cluster version that introduced the argument, if it is newer than the operation. */
   readonly since?: number;
   readonly min?: number;
   readonly max?: number;
-  /** What it is in a step of a `txn`, if that differs. */
+  /** Replaces this definition inside a `txn` step. */
   readonly inStep?: Argument;
-  readonly members?: ArgumentTable;
+  /** The nested arguments of an argument of type `node`. */
+  readonly fields?: ArgumentTable;
 };
 
 const TTL_MS_MAX = 31_536_000_000;
 const KEY = { type: 'key' } as const;
 const VALUE = { type: 'value' } as const;
 const EXPECT = { type: 'expect' } as const;
-const HOLDER = { type: 'holder', optional: true } as const;
+const LEASE_OPTION = { type: 'leaseOption', optional: true } as const;
 const BOUND = { type: 'bound', optional: true } as const;
-const COUNT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
-const NUMBER = { ...COUNT, min: 1 } as const;
+const UINT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
+const POSITIVE_UINT = { ...UINT, min: 1 } as const;
 const TTL = { type: 'uint', min: 1, max: TTL_MS_MAX } as const;
 export const MEMBER = { type: 'member', min: 1, max: NODE_MAX } as const;
-const ADDRESS = { type: 'endpoint' } as const;
-/** Entries or changes in one reply; fewer within a `txn`, which every node has to carry out. */
-const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, otherwise: 100 } as const;
-const LIMIT = { ...STEP_LIMIT, max: 10_000, otherwise: 1_000, inStep: STEP_LIMIT } as const;
+const ENDPOINT = { type: 'endpoint' } as const;
+/**
+ * The `limit` argument, which caps the entries or changes in a reply. Its maximum is lower in a
+ * `txn` step, because every node executes the step.
+ */
+const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, defaultValue: 100 } as const;
+const LIMIT = { ...STEP_LIMIT, max: 10_000, defaultValue: 1_000, inStep: STEP_LIMIT } as const;
 
 /**
- * What every read may say besides: how fresh it must be, the rev that the node must have, and which nodes the client
- * asks itself whether another one was elected.
+ * The options of every read: the consistency level, the minimum revision, and, for a quorum read,
+ * the nodes that the client asks to confirm the leader's term.
  */
 export const READ_OPTIONS = {
-  read: { type: 'mode', optional: true, otherwise: 'linearizable' },
-  atLeast: { ...COUNT, optional: true, otherwise: 0 },
+  read: { type: 'mode', optional: true, defaultValue: 'linearizable' },
+  atLeast: { ...UINT, optional: true, defaultValue: 0 },
   quorum: { type: 'quorum', optional: true },
 } as const satisfies ArgumentTable;
 
 export const CONDITION = { key: KEY, expect: EXPECT } as const;
 
-/** A node, and where others reach it. That of a configuration has `http` as well, which concerns nobody but itself. */
-const PLACE = {
+/**
+ * A node and its endpoints. `http` is accepted and ignored, so that a node's entry in a
+ * configuration file can be passed unchanged.
+ */
+const NODE_FIELDS = {
   id: MEMBER,
-  peer: ADDRESS,
-  client: ADDRESS,
-  events: ADDRESS,
+  peer: ENDPOINT,
+  client: ENDPOINT,
+  events: ENDPOINT,
   http: { type: 'value', optional: true },
-  incarnation: { ...COUNT, optional: true },
+  incarnation: { ...UINT, optional: true },
 } as const;
-const SPEAKS = { type: 'uint', optional: true, min: OLDEST_VERSION, max: VERSION_MAX } as const;
-const NEW_NODE = { type: 'node', members: { ...PLACE, version: SPEAKS } } as const;
-/** What its program speaks a member tells by itself. */
-const KNOWN_NODE = { type: 'node', members: PLACE } as const;
-/** A map has one `id`, which names the request: so a member is named by `node`. */
-const WHICH = { node: { ...MEMBER, optional: true, instead: 'id' } } as const;
+const SUPPORTED_VERSION = {
+  type: 'uint',
+  optional: true,
+  min: OLDEST_VERSION,
+  max: VERSION_MAX,
+} as const;
+const NEW_NODE = { type: 'node', fields: { ...NODE_FIELDS, version: SUPPORTED_VERSION } } as const;
+/** An existing member has no `version` argument, because it reports its own version. */
+const EXISTING_NODE = { type: 'node', fields: NODE_FIELDS } as const;
+/** The member is named by `node`, because `id` is already the request ID. */
+const MEMBER_ARGS = { node: { ...MEMBER, optional: true, defaultFrom: 'id' } } as const;
 
-/** What cannot be taken back, and happens once more if it is asked once more. */
-const WRITE = { kind: 'write', role: 'write', repeats: false, since: 1 } as const;
+/** A write is not idempotent by default: sending it twice applies it twice. */
+const WRITE = { kind: 'write', role: 'write', isIdempotent: false, since: 1 } as const;
 const WRITE_KEY = { ...WRITE, touches: 'key', isStep: true } as const;
-const READ = { kind: 'read', role: 'read', repeats: true, since: 1 } as const;
+const READ = { kind: 'read', role: 'read', isIdempotent: true, since: 1 } as const;
 const LEASE = { ...WRITE, touches: 'leases' } as const;
 const SESSION = { ...WRITE, touches: 'sessions' } as const;
 const CHANGE = { ...WRITE, kind: 'change', role: 'admin', touches: 'members' } as const;
-const ABOUT = { ...READ, kind: 'about', touches: 'node', args: {} } as const;
+const LOCAL_QUERY = { ...READ, kind: 'local', touches: 'node', args: {} } as const;
 
 export const OPERATIONS = {
   put: {
     ...WRITE_KEY,
-    args: { key: KEY, value: VALUE, lease: HOLDER },
-    help: 'write VALUE, which is JSON or else plain text, under KEY',
+    args: { key: KEY, value: VALUE, lease: LEASE_OPTION },
+    help: 'set KEY to VALUE, which is parsed as JSON or else stored as a string',
   },
   get: {
     ...READ,
     touches: 'key',
     isStep: true,
     args: { key: KEY, ...READ_OPTIONS },
-    help: 'read KEY',
+    help: 'read the value of KEY',
   },
-  delete: { ...WRITE_KEY, args: { key: KEY }, help: 'remove KEY' },
+  delete: { ...WRITE_KEY, args: { key: KEY }, help: 'delete KEY' },
   cas: {
     ...WRITE_KEY,
-    args: { key: KEY, expect: EXPECT, value: VALUE, lease: { ...HOLDER, since: 3 } },
-    help: 'write VALUE under KEY if it is as expected: absent, rev:N, or the value it must have',
+    args: { key: KEY, expect: EXPECT, value: VALUE, lease: { ...LEASE_OPTION, since: 3 } },
+    help: 'set KEY to VALUE if KEY matches the expectation: absent, rev:N, or a value',
   },
   range: {
     ...READ,
@@ -137,7 +157,7 @@ export const OPERATIONS = {
     touches: 'keys',
     args: {
       if: { type: 'conditions', optional: true },
-      // biome-ignore lint/suspicious/noThenProperty: the protocol calls it so
+      // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
       then: { type: 'steps', optional: true },
       else: { type: 'steps', optional: true },
     },
@@ -145,127 +165,138 @@ export const OPERATIONS = {
   changes: {
     ...READ,
     touches: 'keys',
-    args: { since: COUNT, prefix: BOUND, limit: LIMIT, ...READ_OPTIONS },
-    help: 'list what was written after the rev SINCE',
+    args: { since: UINT, prefix: BOUND, limit: LIMIT, ...READ_OPTIONS },
+    help: 'list the changes after revision SINCE',
   },
   'lease.grant': {
     ...LEASE,
-    prolongs: true,
+    renewsTtl: true,
     args: { ttl: TTL },
-    help: 'grant a lease that lives for TTL ms unless it is kept',
+    help: 'grant a lease that expires after TTL ms unless it is renewed',
   },
   'lease.keep': {
     ...LEASE,
-    prolongs: true,
-    repeats: true,
-    args: { lease: NUMBER },
-    help: 'let a lease live for its ttl again',
+    renewsTtl: true,
+    isIdempotent: true,
+    args: { lease: POSITIVE_UINT },
+    help: 'renew a lease for its full TTL',
   },
   'lease.revoke': {
     ...LEASE,
-    args: { lease: NUMBER },
-    help: 'end a lease now, and delete its keys',
+    args: { lease: POSITIVE_UINT },
+    help: 'revoke a lease and delete its keys',
   },
   'session.open': {
     ...SESSION,
-    prolongs: true,
-    args: { ttl: { ...TTL, optional: true, otherwise: 60_000 } },
+    renewsTtl: true,
+    args: { ttl: { ...TTL, optional: true, defaultValue: 60_000 } },
   },
   'session.keep': {
     ...SESSION,
-    prolongs: true,
-    repeats: true,
-    args: { session: { ...NUMBER, instead: 'session' } },
+    renewsTtl: true,
+    isIdempotent: true,
+    args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } },
   },
-  'session.close': { ...SESSION, args: { session: { ...NUMBER, instead: 'session' } } },
-  status: { ...ABOUT, help: 'what one node says of itself' },
-  members: { ...ABOUT, help: 'the nodes of the cluster' },
-  digest: { ...ABOUT, since: 3 },
-  page: { ...ABOUT, since: 3, help: 'a link to the live page of a node, good for a minute' },
+  'session.close': { ...SESSION, args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } } },
+  status: { ...LOCAL_QUERY, help: 'show the status of one node' },
+  members: { ...LOCAL_QUERY, help: 'list the members of the cluster' },
+  digest: { ...LOCAL_QUERY, since: 3 },
+  page: {
+    ...LOCAL_QUERY,
+    since: 3,
+    help: "get a link to a node's dashboard, valid for one minute",
+  },
   'member.add': {
     ...CHANGE,
-    args: { node: NEW_NODE, learner: { type: 'boolean', optional: true, otherwise: false } },
+    args: { node: NEW_NODE, learner: { type: 'boolean', optional: true, defaultValue: false } },
   },
-  'member.promote': { ...CHANGE, args: WHICH, help: 'let the learner ID vote' },
-  'member.demote': { ...CHANGE, args: WHICH, help: 'make a learner of the voter ID' },
-  'member.remove': { ...CHANGE, args: WHICH, help: 'remove the node ID, which stops' },
-  'member.update': { ...CHANGE, args: { node: KNOWN_NODE } },
+  'member.promote': { ...CHANGE, args: MEMBER_ARGS, help: 'promote learner ID to a voter' },
+  'member.demote': { ...CHANGE, args: MEMBER_ARGS, help: 'demote voter ID to a learner' },
+  'member.remove': {
+    ...CHANGE,
+    args: MEMBER_ARGS,
+    help: 'remove node ID from the cluster; the node then exits',
+  },
+  'member.update': { ...CHANGE, args: { node: EXISTING_NODE } },
   'member.change': { ...CHANGE, args: { changes: { type: 'changes' } } },
   transfer: {
     ...CHANGE,
     kind: 'transfer',
     args: { to: { ...MEMBER, optional: true } },
-    help: 'let another node lead: ID, or the first that is ready',
+    help: 'transfer leadership to node ID, or to the first voter that is ready',
   },
   snapshot: {
-    ...ABOUT,
+    ...LOCAL_QUERY,
     kind: 'snapshot',
     role: 'admin',
-    help: 'make a node take a snapshot of its database now',
+    help: "take a snapshot of one node's database now",
   },
-} as const satisfies Record<string, Operation>;
+} as const satisfies Record<string, OperationSpec>;
 
-type Table = typeof OPERATIONS;
-export type OperationName = keyof Table;
-/** The names of those operations that are as `What` says: `OperationsThat<{ kind: 'read' }>`. */
-export type OperationsThat<What extends Partial<Operation>> = {
-  [Name in OperationName]: Table[Name] extends What ? Name : never;
+type OperationTable = typeof OPERATIONS;
+export type OperationName = keyof OperationTable;
+/** The names of the operations that match a filter, such as `OperationsWith<{ kind: 'read' }>`. */
+export type OperationsWith<Filter extends Partial<OperationSpec>> = {
+  [Name in OperationName]: OperationTable[Name] extends Filter ? Name : never;
 }[OperationName];
 
-export type Taken<Args extends ArgumentTable> = {
-  readonly [Name in keyof Args]: ArgumentValues[Args[Name]['type']] | LeftOut<Args[Name]>;
+export type ParsedArguments<Args extends ArgumentTable> = {
+  readonly [Name in keyof Args]: ArgumentValues[Args[Name]['type']] | NullIfOmitted<Args[Name]>;
 };
-type LeftOut<One extends Argument> = One extends { optional: true }
-  ? One extends { otherwise: unknown } | { instead: string }
+type NullIfOmitted<Arg extends Argument> = Arg extends { optional: true }
+  ? Arg extends { defaultValue: unknown } | { defaultFrom: string }
     ? never
     : null
   : never;
 
-/** An operation that is asked for, with its arguments: `Asked<'get'>`. */
-export type Asked<Name extends OperationName> = {
-  [One in Name]: { readonly op: One } & Taken<Table[One]['args']>;
+/** An operation with its parsed arguments, such as `ParsedOperation<'get'>`. */
+export type ParsedOperation<Name extends OperationName> = {
+  [Op in Name]: { readonly op: Op } & ParsedArguments<OperationTable[Op]['args']>;
 }[Name];
 
-const BY_NAME: ReadonlyMap<string, Operation> = new Map(Object.entries(OPERATIONS));
+const OPERATIONS_BY_NAME: ReadonlyMap<string, OperationSpec> = new Map(Object.entries(OPERATIONS));
 
-/** What is said of what came with a later version than the cluster has switched on. */
-export function notSwitchedOn(what: string, since: number, version: number): string {
-  return `${what} needs version ${since} of the cluster, which has ${version}: it is switched on once every node runs a program that speaks it`;
+/** Formats the error for a feature that needs a higher cluster version than is enabled. */
+export function formatVersionError(feature: string, since: number, version: number): string {
+  return (
+    `${feature} requires cluster version ${since}, but the cluster is at version ${version}; ` +
+    'it is enabled once every node runs a release that supports it'
+  );
 }
 
-/** The operation that a request names, or undefined: a state machine of a user has others. */
-export function operationOf(op: string): Operation | undefined {
-  return BY_NAME.get(op);
+/** Returns undefined for an unknown operation, which a custom state machine may still support. */
+export function findOperation(op: string): OperationSpec | undefined {
+  return OPERATIONS_BY_NAME.get(op);
 }
 
-/** Whether a request may have a place in a session: a write that is not about sessions themselves. */
-export function isNumbered(op: string): boolean {
-  const operation = BY_NAME.get(op);
+/** Returns whether `op` takes a `seq` in a session. All writes do, except `session.*`. */
+export function takesSessionSeq(op: string): boolean {
+  const operation = OPERATIONS_BY_NAME.get(op);
   return operation?.kind === 'write' && operation.touches !== 'sessions';
 }
 
-/** Whether `op` may be asked again although nobody knows what came of the first time. */
-export function repeats(op: string): boolean {
-  return BY_NAME.get(op)?.repeats ?? false;
+/** Returns whether `op` may be retried when the outcome of an earlier attempt is unknown. */
+export function isIdempotentOperation(op: string): boolean {
+  return OPERATIONS_BY_NAME.get(op)?.isIdempotent ?? false;
 }
 
-/** Whether `op` leaves everything as it is. One that is not known is taken for a write. */
-export function isWithoutEffect(op: string): boolean {
-  const kind = BY_NAME.get(op)?.kind;
-  return kind === 'read' || kind === 'about' || kind === 'snapshot';
+/** Returns whether `op` changes no replicated state. An unknown operation counts as a write. */
+export function isReadOnly(op: string): boolean {
+  const kind = OPERATIONS_BY_NAME.get(op)?.kind;
+  return kind === 'read' || kind === 'local' || kind === 'snapshot';
 }
 
-/** Whether `op` is a change of one member that takes no more than which: its `node` may be left out. */
-export function isByMember(op: string): boolean {
-  return BY_NAME.get(op)?.args['node']?.instead === 'id';
+/** Returns whether `op` is a membership change whose only argument is an optional member ID. */
+export function takesMemberIdOnly(op: string): boolean {
+  return OPERATIONS_BY_NAME.get(op)?.args['node']?.defaultFrom === 'id';
 }
 
 export type ArgumentValues = {
   readonly key: Key;
   readonly value: Raw;
   readonly expect: Expectation;
-  readonly holder: NonNullable<LeaseOption>;
-  /** A place between keys, or a prefix of them: may be empty. */
+  readonly leaseOption: NonNullable<LeaseOption>;
+  /** A range bound or a key prefix. Unlike a key, it may be empty. */
   readonly bound: string;
   readonly uint: number;
   readonly boolean: boolean;
@@ -274,26 +305,31 @@ export type ArgumentValues = {
   readonly member: number;
   readonly endpoint: string;
   readonly node: Member;
-  readonly conditions: readonly Taken<typeof CONDITION>[];
-  readonly steps: readonly Step[];
+  readonly conditions: readonly ParsedArguments<typeof CONDITION>[];
+  readonly steps: readonly TxnStep[];
   readonly changes: readonly MemberChange[];
 };
 
-/** A key as text, and as the UTF-8 bytes that order it (a view of the request's frame). */
+/** A key as a string, and as the UTF-8 bytes that determine its order (a view of the frame). */
 export type Key = { readonly text: string; readonly bytes: Uint8Array };
 
-/** Which lease holds a key from now on: that one, the one that holds it already, or none (null). */
+/** The lease to attach to a key: a lease ID, `keep` for its current lease, or null for none. */
 export type LeaseOption = number | 'keep' | null;
 
-/** What a key must be: hold this value (see `sameValue`), have this rev, or not be there. */
+/** A condition on a key: it has this value (see `sameValue`), has this revision, or is absent. */
 export type Expectation =
   | { readonly kind: 'value'; readonly value: Raw }
   | { readonly kind: 'rev'; readonly rev: number }
   | { readonly kind: 'absent' };
 
-/** Steps are done in order, each seeing those before it. */
-export type Step = {
-  [Name in OperationsThat<{ isStep: true }>]: Omit<Asked<Name>, keyof typeof READ_OPTIONS>;
-}[OperationsThat<{ isStep: true }>];
+/** One step of a `txn`. Steps run in order, and each sees the effects of the earlier ones. */
+export type TxnStep = {
+  [Name in OperationsWith<{ isStep: true }>]: Omit<
+    ParsedOperation<Name>,
+    keyof typeof READ_OPTIONS
+  >;
+}[OperationsWith<{ isStep: true }>];
 
-export type MemberChange = Asked<Exclude<OperationsThat<{ kind: 'change' }>, 'member.change'>>;
+export type MemberChange = ParsedOperation<
+  Exclude<OperationsWith<{ kind: 'change' }>, 'member.change'>
+>;

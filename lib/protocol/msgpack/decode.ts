@@ -4,46 +4,56 @@ import { Raw } from './raw.ts';
 import { decodeTimestamp } from './timestamp.ts';
 import {
   asBuffer,
-  DEPTH_MAX_AROUND,
-  nameAt,
+  decodeName,
+  decodeUtf8,
+  describeScanError,
+  MESSAGE_DEPTH_MAX,
   numberAt,
-  textOf,
   u16,
   u32,
   valueEnd,
-  why,
 } from './walk.ts';
 
-/** @returns the value in a box, or a sentence saying why `bytes` are not exactly one value. */
-export function unpack(bytes: Uint8Array, dates = true): { readonly value: unknown } | string {
-  const unpacked = unpackAt(bytes, 0, dates);
+/**
+ * Decodes exactly one msgpack value. Returns `{ value }`, or an error message for invalid input.
+ */
+export function unpack(
+  bytes: Uint8Array,
+  decodeDates = true,
+): { readonly value: unknown } | string {
+  const unpacked = unpackAt(bytes, 0, decodeDates);
   if (typeof unpacked === 'string') return unpacked;
   const { value, end } = unpacked;
-  return end === bytes.length ? { value } : 'bytes follow the end of the value';
+  return end === bytes.length ? { value } : 'unexpected bytes after the end of the value';
 }
 
 /**
- * Decodes the msgpack value that begins at `start`. No bytes run code, touch a prototype, or take more than
- * time and memory in proportion to their length. Integers beyond 2^53 become bigints, bin a copy as Buffer,
- * maps with other keys than str a Map, timestamps a Date if `dates` are wanted, and other extensions, or str
- * that is not UTF-8, Raw.
+ * Decodes the msgpack value at `start`, or returns an error message. It is safe for untrusted
+ * input: it runs no code, never modifies a prototype, and uses time and memory proportional to the
+ * input.
+ *
+ * - Integers beyond 2^53 become bigints.
+ * - A bin is copied into a Buffer.
+ * - A map with a key that is not a string becomes a Map.
+ * - A timestamp becomes a Date if `decodeDates` is true.
+ * - Other extensions, and strings that are not UTF-8, become Raw.
  */
 export function unpackAt(
   bytes: Uint8Array,
   start: number,
-  dates = true,
+  decodeDates = true,
 ): { readonly value: unknown; readonly end: number } | string {
-  const end = valueEnd(bytes, start, DEPTH_MAX_AROUND);
-  if (end < 0) return why(end);
+  const end = valueEnd(bytes, start, MESSAGE_DEPTH_MAX);
+  if (end < 0) return describeScanError(end);
   const buffer = asBuffer(bytes);
   if (end - start >= MSGPACKR_BYTES_MIN && isDecodableByMsgpackr(buffer, start)) {
     // msgpackr adds a property to its input, so it gets a view of its own.
     return { value: unpackr.unpack(buffer.subarray(start, end)), end };
   }
-  return { value: decodeWithoutMsgpackr(buffer, start, dates), end };
+  return { value: decodeWithoutMsgpackr(buffer, start, decodeDates), end };
 }
 
-/** Below this size, which covers typical put and get replies, msgpackr is measurably slower. */
+/** Below this size, which covers typical put and get replies, `decodeWithoutMsgpackr` is faster. */
 const MSGPACKR_BYTES_MIN = 4096;
 
 /** `int64AsType` is exact here, because values with unsafe integers are not given to msgpackr. */
@@ -55,117 +65,129 @@ const unpackr = new msgpackr.Unpackr({
 });
 
 /** Decodes any value that `valueEnd` has accepted, including those that msgpackr would alter. */
-export function decodeWithoutMsgpackr(bytes: Buffer, start: number, dates: boolean): unknown {
+export function decodeWithoutMsgpackr(bytes: Buffer, start: number, decodeDates: boolean): unknown {
   source = bytes;
   at = start;
-  reviveDates = dates;
-  const value = take();
-  source = NOTHING;
+  reviveDates = decodeDates;
+  const value = decodeNext();
+  source = EMPTY;
   return value;
 }
 
-/** The same for a map whose keys are all str, as every message of ours is. */
+/**
+ * Decodes a map with string keys, such as a request, reply or event, or returns an error message.
+ */
 export function unpackMap(bytes: Uint8Array): Record<string, unknown> | string {
   const unpacked = unpack(bytes);
   if (typeof unpacked === 'string') return unpacked;
-  return isObject(unpacked.value) ? unpacked.value : 'not a map of names';
+  return isObject(unpacked.value) ? unpacked.value : 'not a map with string keys';
 }
 
-/** Whether an unpacked value was a map whose keys are all str. */
+/** Returns whether a decoded value was a map whose keys are all strings. */
 export function isObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
   return Object.getPrototypeOf(value) === Object.prototype;
 }
 
-const NOTHING = Buffer.alloc(0);
-// what is being decoded; well-formed, and not nested too deep for recursion
-let source: Buffer = NOTHING;
+const EMPTY = Buffer.alloc(0);
+// The decoder's state. The input has been validated, so its depth is safe for recursion.
+let source: Buffer = EMPTY;
 let at = 0;
 let reviveDates = true;
 
-function take(): unknown {
+function decodeNext(): unknown {
   const tag = source[at] as number;
-  if (tag < 0x80 || tag >= 0xe0) return takeNumber(1);
-  if (tag < 0x90) return takeMap(tag & 0x0f, 1);
-  if (tag < 0xa0) return takeArray(tag & 0x0f, 1);
-  if (tag < 0xc0) return takeShort(tag & 0x1f);
+  if (tag < 0x80 || tag >= 0xe0) return decodeNumber(1);
+  if (tag < 0x90) return decodeMap(tag & 0x0f, 1);
+  if (tag < 0xa0) return decodeArray(tag & 0x0f, 1);
+  if (tag < 0xc0) return decodeShortString(tag & 0x1f);
   if (tag >= 0xdc) {
-    const [count, header] = (tag & 1) === 0 ? [u16(source, at + 1), 3] : [u32(source, at + 1), 5];
-    return tag < 0xde ? takeArray(count, header) : takeMap(count, header);
+    const [count, headerBytes] =
+      (tag & 1) === 0 ? [u16(source, at + 1), 3] : [u32(source, at + 1), 5];
+    return tag < 0xde ? decodeArray(count, headerBytes) : decodeMap(count, headerBytes);
   }
-  if (tag >= 0xd9) return takeText(lengthAt(at + 1, tag - 0xd9), 1 + (1 << (tag - 0xd9)));
-  if (tag >= 0xd4 || (tag >= 0xc7 && tag <= 0xc9)) return takeExtension();
-  if (tag >= 0xca) return takeNumber(tag < 0xcc ? (tag === 0xca ? 5 : 9) : 1 + (1 << (tag & 3)));
-  if (tag >= 0xc4) return takeText(lengthAt(at + 1, tag - 0xc4), 1 + (1 << (tag - 0xc4)), true);
+  if (tag >= 0xd9)
+    return decodeStringOrBinary(lengthAt(at + 1, tag - 0xd9), 1 + (1 << (tag - 0xd9)));
+  if (tag >= 0xd4 || (tag >= 0xc7 && tag <= 0xc9)) return decodeExtension();
+  if (tag >= 0xca) return decodeNumber(tag < 0xcc ? (tag === 0xca ? 5 : 9) : 1 + (1 << (tag & 3)));
+  if (tag >= 0xc4)
+    return decodeStringOrBinary(lengthAt(at + 1, tag - 0xc4), 1 + (1 << (tag - 0xc4)), true);
   at++;
   return tag === 0xc0 ? null : tag === 0xc3;
 }
 
-/** A length of 8, 16 or 32 bits. */
-function lengthAt(place: number, width: number): number {
-  if (width === 0) return source[place] as number;
-  return width === 1 ? u16(source, place) : u32(source, place);
+/** Reads a length of 8, 16 or 32 bits, for a `log2Bytes` of 0, 1 or 2. */
+function lengthAt(offset: number, log2Bytes: number): number {
+  if (log2Bytes === 0) return source[offset] as number;
+  return log2Bytes === 1 ? u16(source, offset) : u32(source, offset);
 }
 
-function takeNumber(bytes: number): number | bigint {
+function decodeNumber(byteCount: number): number | bigint {
   const value = numberAt(source, at);
-  at += bytes;
+  at += byteCount;
   return value;
 }
 
-function takeText(bytes: number, header: number, isBin = false): unknown {
-  const begin = at;
-  at += header + bytes;
-  if (isBin) return Buffer.from(source.subarray(begin + header, at));
-  return textOf(source, begin + header, at) ?? rawFrom(begin);
+function decodeStringOrBinary(length: number, headerBytes: number, isBin = false): unknown {
+  const start = at;
+  at += headerBytes + length;
+  if (isBin) return Buffer.from(source.subarray(start + headerBytes, at));
+  return decodeUtf8(source, start + headerBytes, at) ?? copyRaw(start);
 }
 
-/** Names and short texts, many of which come again and again. */
-function takeShort(bytes: number): unknown {
-  const begin = at;
-  at += 1 + bytes;
-  return nameAt(source, begin + 1, at) ?? rawFrom(begin);
+/** Decodes a short string through the name cache, because field names repeat constantly. */
+function decodeShortString(length: number): unknown {
+  const start = at;
+  at += 1 + length;
+  return decodeName(source, start + 1, at) ?? copyRaw(start);
 }
 
-/** A copy, so that what a user keeps does not keep the frame it came in. */
-function rawFrom(begin: number): Raw {
-  return new Raw(Buffer.from(source.subarray(begin, at)));
+/** Copies the bytes, so that a value kept by the application does not retain its whole frame. */
+function copyRaw(start: number): Raw {
+  return new Raw(Buffer.from(source.subarray(start, at)));
 }
 
-function takeArray(count: number, header: number): unknown[] {
-  at += header;
+function decodeArray(count: number, headerBytes: number): unknown[] {
+  at += headerBytes;
   const items: unknown[] = [];
-  for (let i = 0; i < count; i++) items.push(take());
+  for (let i = 0; i < count; i++) items.push(decodeNext());
   return items;
 }
 
-/** An object as long as keys are names; the first other key makes it a Map. */
-function takeMap(count: number, header: number): unknown {
-  at += header;
+/**
+ * Decodes to an object while the keys are strings, and switches to a Map at the first other key.
+ */
+function decodeMap(count: number, headerBytes: number): unknown {
+  at += headerBytes;
   const object: Record<string, unknown> = {};
   for (let i = 0; i < count; i++) {
-    const key = take();
-    if (typeof key !== 'string') return takeRest(new Map(Object.entries(object)), key, count - i);
-    if (key === '__proto__') define(object, key, take());
-    else object[key] = take();
+    const key = decodeNext();
+    if (typeof key !== 'string')
+      return decodeRemainingEntries(new Map(Object.entries(object)), key, count - i);
+    if (key === '__proto__') defineField(object, key, decodeNext());
+    else object[key] = decodeNext();
   }
   return object;
 }
 
-function takeRest(map: Map<unknown, unknown>, first: unknown, count: number): unknown {
-  map.set(first, take());
-  for (let i = 1; i < count; i++) map.set(take(), take());
+function decodeRemainingEntries(
+  map: Map<unknown, unknown>,
+  firstKey: unknown,
+  count: number,
+): unknown {
+  map.set(firstKey, decodeNext());
+  for (let i = 1; i < count; i++) map.set(decodeNext(), decodeNext());
   return map;
 }
 
-/** A member of any name, even one that assignment would take for the prototype. */
-function define(object: object, name: string, value: unknown): void {
+/** Defines an own property. Assigning to `__proto__` would change the prototype instead. */
+function defineField(object: object, name: string, value: unknown): void {
   const options = { configurable: true, enumerable: true, writable: true };
   Object.defineProperty(object, name, { value, ...options });
 }
 
-function takeExtension(): unknown {
-  const begin = at;
+function decodeExtension(): unknown {
+  const start = at;
   at = valueEnd(source, at);
-  return (reviveDates ? decodeTimestamp(source.subarray(begin, at)) : null) ?? rawFrom(begin);
+  return (reviveDates ? decodeTimestamp(source.subarray(start, at)) : null) ?? copyRaw(start);
 }

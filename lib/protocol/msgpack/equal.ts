@@ -3,19 +3,19 @@ import { Raw } from './raw.ts';
 import { ValueInterner } from './value-interner.ts';
 import { asBuffer, u32 } from './walk.ts';
 
-/** Values longer than this are the same only if they are so byte by byte: decoding takes time. */
+/** Larger values are compared byte by byte, because decoding them would take too long. */
 export const COMPARED_BYTES_MAX = 64 * 1024;
 
 /**
- * The comparison rules. Each set adds to the one before it:
+ * The sets of comparison rules. Each set extends the previous one:
  *
- * - `basic`: numbers compare by value, and maps whose keys are all strings in any order.
+ * - `basic`: numbers compare by value. Entry order is ignored in maps whose keys are all strings.
  * - `timestamps` (cluster version 3): timestamps compare by instant, in their three standard formats.
- * - `canonical` (cluster version 4): all maps compare in any order. The header width of a timestamp,
- *   or of a string that is not UTF-8, does not matter.
+ * - `canonical` (cluster version 4): entry order is ignored in all maps. The header width of a
+ *   timestamp, or of a string that is not UTF-8, does not matter.
  *
- * `cas` and `txn` use these when they are applied, so a set must never change: a node that replays
- * an old entry has to reach the result that the entry had originally.
+ * `cas` and `txn` use these rules when they are applied, so a set must never change: a node that
+ * replays an old entry has to reach the result that the entry had originally.
  */
 export type Equality = 'basic' | 'timestamps' | 'canonical';
 
@@ -35,11 +35,11 @@ export function sameValue(a: Raw, b: Raw, equality: Equality = 'basic'): boolean
   const left = unpack(a.bytes, false);
   const right = unpack(b.bytes, false);
   if (typeof left === 'string' || typeof right === 'string') return false;
-  isTimeRead = equality === 'timestamps';
+  comparesTimestamps = equality === 'timestamps';
   return isSame(left.value, right.value);
 }
 
-let isTimeRead = false;
+let comparesTimestamps = false;
 
 function isSame(a: unknown, b: unknown): boolean {
   if (a === b) return true;
@@ -54,29 +54,29 @@ function isSame(a: unknown, b: unknown): boolean {
 
 function isSameRaw(a: Raw, b: Raw): boolean {
   if (Buffer.compare(a.bytes, b.bytes) === 0) return true;
-  const time = isTimeRead ? timeOf(a) : null;
-  return time !== null && time === timeOf(b);
+  const time = comparesTimestamps ? readNanoseconds(a) : null;
+  return time !== null && time === readNanoseconds(b);
 }
 
-/** Nanoseconds since 1970, or null for what is no timestamp. */
-function timeOf({ bytes }: Raw): bigint | null {
+/** Returns the nanoseconds since 1970, or null if the value is not a timestamp. */
+function readNanoseconds({ bytes }: Raw): bigint | null {
   const source = asBuffer(bytes);
-  const shape = source.toString('hex', 0, 3);
-  if (shape.startsWith('d6ff')) return BigInt(u32(source, 2)) * SECOND;
-  if (shape.startsWith('d7ff')) {
-    const both = source.readBigUInt64BE(2);
-    return (both & 0x3_ffff_ffffn) * SECOND + (both >> 34n);
+  const prefix = source.toString('hex', 0, 3);
+  if (prefix.startsWith('d6ff')) return BigInt(u32(source, 2)) * NANOSECONDS_PER_SECOND;
+  if (prefix.startsWith('d7ff')) {
+    const bits = source.readBigUInt64BE(2);
+    return (bits & 0x3_ffff_ffffn) * NANOSECONDS_PER_SECOND + (bits >> 34n);
   }
-  if (shape !== 'c70cff') return null;
-  return source.readBigInt64BE(7) * SECOND + BigInt(u32(source, 3));
+  if (prefix !== 'c70cff') return null;
+  return source.readBigInt64BE(7) * NANOSECONDS_PER_SECOND + BigInt(u32(source, 3));
 }
 
-const SECOND = 1_000_000_000n;
+const NANOSECONDS_PER_SECOND = 1_000_000_000n;
 
-/** A bigint is an integer that a number cannot hold, but a float may still be equal to it. */
+/** Compares numbers by value. A bigint may equal a float that is outside the safe integer range. */
 function isSameNumber(a: number | bigint, b: unknown): boolean {
   if (typeof b !== 'number' && typeof b !== 'bigint') return false;
-  // biome-ignore lint/suspicious/noDoubleEquals: between a bigint and a number it is exact
+  // biome-ignore lint/suspicious/noDoubleEquals: `==` compares a bigint and a number exactly
   return a == b || (Number.isNaN(a) && Number.isNaN(b));
 }
 

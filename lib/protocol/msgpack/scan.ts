@@ -2,79 +2,81 @@ import { Raw } from './raw.ts';
 import {
   asBuffer,
   DEPTH_MAX,
-  NOT_TEXT,
-  nameAt,
+  decodeName,
+  decodeUtf8,
+  describeScanError,
+  NOT_A_STRING,
   numberAt,
-  SHORT,
-  textOf,
-  textStart,
+  stringStart,
+  TRUNCATED,
   u16,
   u32,
   valueEnd,
-  why,
 } from './walk.ts';
 
 /**
- * A reader of msgpack for bytes from strangers: it finds where values begin and end, allocates
- * nothing by what a length claims, does not recurse, and never throws. What users nest in their
- * values is not looked at.
+ * A msgpack scanner for untrusted input. It finds the boundaries of values without decoding nested
+ * ones. It never throws, never recurses, and never allocates according to a declared length.
  */
 
-/** Most members of a map read by `scanMap`; no request has half as many. */
-const MEMBERS_MAX = 64;
+/** The most fields that `scanMap` accepts. No valid request has even half as many. */
+const FIELDS_MAX = 64;
 export const NAME_BYTES_MAX = 64;
 
-/** Reads a map whose keys are names, or says why `bytes` are none. The values are views. */
+/** Splits a map with string keys into views of its values, or returns an error message. */
 export function scanMap(bytes: Uint8Array, depthMax = DEPTH_MAX): Map<string, Raw> | string {
   const source = asBuffer(bytes);
-  const count = itemCount(source, 0x80);
+  const count = readItemCount(source, 0x80);
   if (typeof count === 'string') return count;
-  if (count > MEMBERS_MAX) return `a map with more than ${MEMBERS_MAX} members`;
-  const members = new Map<string, Raw>();
+  if (count > FIELDS_MAX) return `the map has more than ${FIELDS_MAX} fields`;
+  const fields = new Map<string, Raw>();
   let at = headerBytes(source);
   for (let i = 0; i < count; i++) {
-    const start = textStart(source, at);
+    const start = stringStart(source, at);
     const end = start < 0 ? start : valueEnd(source, at);
-    if (end < 0) return start === NOT_TEXT ? `the name of member ${i} is not a string` : why(end);
+    if (end < 0)
+      return start === NOT_A_STRING
+        ? `the name of field ${i} is not a string`
+        : describeScanError(end);
     if (end - start > NAME_BYTES_MAX) {
-      return `the name of member ${i} is longer than ${NAME_BYTES_MAX} bytes`;
+      return `the name of field ${i} is longer than ${NAME_BYTES_MAX} bytes`;
     }
-    const name = nameAt(source, start, end);
-    if (name === null) return `the name of member ${i} is not UTF-8`;
+    const name = decodeName(source, start, end);
+    if (name === null) return `the name of field ${i} is not UTF-8`;
     at = valueEnd(source, end, depthMax);
-    if (at < 0) return why(at);
-    members.set(name, new Raw(source.subarray(end, at)));
-    if (members.size !== i + 1) return `two members have the same name as member ${i}`;
+    if (at < 0) return describeScanError(at);
+    fields.set(name, new Raw(source.subarray(end, at)));
+    if (fields.size !== i + 1) return `field ${i} has the same name as an earlier field`;
   }
-  return at === source.length ? members : 'bytes follow the end of the map';
+  return at === source.length ? fields : 'unexpected bytes after the end of the map';
 }
 
-/** The items of an array of at most `itemsMax`, as views, or why there is none. */
+/** Splits an array of at most `itemsMax` items into views, or returns an error message. */
 export function scanArray(raw: Raw, itemsMax: number): readonly Raw[] | string {
   const source = asBuffer(raw.bytes);
-  const count = itemCount(source, 0x90);
+  const count = readItemCount(source, 0x90);
   if (typeof count === 'string') return count;
-  if (count > itemsMax) return `an array with more than ${itemsMax} items`;
+  if (count > itemsMax) return `the array has more than ${itemsMax} items`;
   const items: Raw[] = [];
   let at = headerBytes(source);
   for (let i = 0; i < count; i++) {
     const end = valueEnd(source, at);
-    if (end < 0) return why(end);
+    if (end < 0) return describeScanError(end);
     items.push(new Raw(source.subarray(at, end)));
     at = end;
   }
-  return at === source.length ? items : 'bytes follow the end of the array';
+  return at === source.length ? items : 'unexpected bytes after the end of the array';
 }
 
-/** The text of a msgpack str that is valid UTF-8, else null. */
+/** Decodes a msgpack string. Returns null for another type or for invalid UTF-8. */
 export function readString(raw: Raw): string | null {
   const source = asBuffer(raw.bytes);
-  const start = textStart(source, 0);
+  const start = stringStart(source, 0);
   if (start < 0 || valueEnd(source, 0) !== source.length) return null;
-  return textOf(source, start, source.length);
+  return decodeUtf8(source, start, source.length);
 }
 
-/** The content of a msgpack bin, as a view; else null. */
+/** Returns a view of the content of a msgpack bin, or null for another type. */
 export function readBytes(raw: Raw): Uint8Array | null {
   const { bytes } = raw;
   const tag = bytes[0] ?? 0;
@@ -82,7 +84,7 @@ export function readBytes(raw: Raw): Uint8Array | null {
   return bytes.subarray(1 + (1 << (tag - 0xc4)));
 }
 
-/** A safe integer of 0 or more, from any msgpack integer or float that holds one; else null. */
+/** Decodes a non-negative safe integer from any msgpack integer or float, or returns null. */
 export function readUint(raw: Raw): number | null {
   const { bytes } = raw;
   const tag = bytes[0] ?? 0xc1;
@@ -92,7 +94,7 @@ export function readUint(raw: Raw): number | null {
   return Number.isSafeInteger(value) && (value as number) >= 0 ? (value as number) + 0 : null;
 }
 
-/** True for a msgpack integer of 2^53 or more, which no number holds. */
+/** Returns whether the value is an integer of 2^53 or more, which a number cannot hold exactly. */
 export function isWideUint({ bytes }: Raw): boolean {
   const tag = bytes[0];
   if ((tag !== 0xcf && tag !== 0xd3) || bytes.length !== 9) return false;
@@ -106,24 +108,32 @@ export function readBoolean(raw: Raw): boolean | null {
   return tag === 0xc3 ? true : tag === 0xc2 ? false : null;
 }
 
-/** What programs write for what they leave out: nil, or the `undefined` of msgpackr. */
-export function isNothing({ bytes }: Raw): boolean {
+/**
+ * Returns whether the value is nil or msgpackr's `undefined`. Encoders write both for omitted
+ * fields.
+ */
+export function isNil({ bytes }: Raw): boolean {
   if (bytes[0] !== 0xd4) return bytes.length === 1 && bytes[0] === 0xc0;
   return bytes.length === 3 && bytes[1] === 0 && bytes[2] === 0;
 }
 
-/** Items of the array (`fix` is 0x90), or members of the map (0x80), that all of `source` should be. */
-function itemCount(source: Buffer, fix: number): number | string {
+/**
+ * Returns the item count of the array or map in `source`, or an error message. `fixTag` selects the
+ * expected type: 0x90 (fixarray) or 0x80 (fixmap).
+ */
+function readItemCount(source: Buffer, fixTag: number): number | string {
   const tag = source[0];
-  if (tag === undefined) return 'no bytes';
-  if (tag >> 4 === fix >> 4) return tag & 0x0f;
-  const isWanted = tag >> 1 === (fix === 0x80 ? 0xde : 0xdc) >> 1;
-  if (isWanted && source.length < headerBytes(source)) return why(SHORT);
-  if (isWanted) return tag & 1 ? u32(source, 1) : u16(source, 1);
-  if (fix === 0x90) return 'not an array';
-  // the encoders of msgpackr write objects as records of its own unless told otherwise
+  if (tag === undefined) return 'the input is empty';
+  if (tag >> 4 === fixTag >> 4) return tag & 0x0f;
+  const isExpectedType = tag >> 1 === (fixTag === 0x80 ? 0xde : 0xdc) >> 1;
+  if (isExpectedType && source.length < headerBytes(source)) return describeScanError(TRUNCATED);
+  if (isExpectedType) return tag & 1 ? u32(source, 1) : u16(source, 1);
+  if (fixTag === 0x90) return 'not an array';
+  // By default, msgpackr's Packr encodes objects in its own record format.
   const isRecord = tag === 0xd4 && source[1] === 0x72;
-  return isRecord ? 'a record of msgpackr (useRecords: false makes it a map)' : 'not a map';
+  return isRecord
+    ? 'found a msgpackr record instead of a map (set useRecords: false)'
+    : 'not a map';
 }
 
 function headerBytes(source: Buffer): number {

@@ -6,25 +6,28 @@ import { DEPTH_MAX, valueEnd } from './walk.ts';
 
 type Fields = Record<string, unknown>;
 
-/** The most that a value takes besides its content: a 96-bit timestamp. */
-const VALUE_BYTES_MAX = 15;
+/**
+ * The most bytes that a value needs besides its variable-length content. The worst case is a 96-bit
+ * timestamp.
+ */
+const VALUE_OVERHEAD_BYTES = 15;
 /** msgpackr would write -0 as the integer 0. */
 const NEGATIVE_ZERO = new Raw(Buffer.from('cb8000000000000000', 'hex'));
 
 /**
- * The pass in front of msgpackr. It rejects what cannot be stored and copies the rest into plain
+ * Prepares a value for msgpackr. It rejects what cannot be stored and copies the rest into plain
  * data, so getters and `toJSON` run once and msgpackr runs no application code.
  *
  * The resulting bytes must never change: replicas store encoded replies and compare their digests.
  */
-export class Validator {
+export class ValueValidator {
   /** An upper bound of the encoded size of everything validated so far. */
   bytesMax = 0;
-  readonly #isReply: boolean;
+  readonly #isPortable: boolean;
 
-  /** @param isReply applies the rules of `packForAll`. */
-  constructor(isReply: boolean) {
-    this.#isReply = isReply;
+  /** @param isPortable whether to apply the rules of `packPortable` instead of those of `pack`. */
+  constructor(isPortable: boolean) {
+    this.#isPortable = isPortable;
   }
 
   /** Returns the copy to encode, or throws a RangeError with the path of an unsupported value. */
@@ -37,38 +40,40 @@ export class Validator {
   }
 
   #value(value: unknown, depth: number): unknown {
-    this.bytesMax += VALUE_BYTES_MAX;
+    this.bytesMax += VALUE_OVERHEAD_BYTES;
     if (typeof value === 'string') return this.#string(value);
     if (typeof value === 'number') return this.#number(value);
     if (typeof value === 'boolean') return value;
     if (value === null || value === undefined) return null;
     if (typeof value === 'object') return this.#object(value, depth);
-    return typeof value === 'bigint' ? this.#bigint(value) : this.#reject(`a ${typeof value}`);
+    return typeof value === 'bigint'
+      ? this.#bigint(value)
+      : this.#rejectOrNull(`a ${typeof value}`);
   }
 
-  #reject(description: string): null {
-    if (this.#isReply) return null;
+  #rejectOrNull(description: string): null {
+    if (this.#isPortable) return null;
     throw new UnsupportedValue(description);
   }
 
   #string(text: string): string {
     this.bytesMax += 3 * text.length;
-    // In a reply, msgpackr writes U+FFFD for a lone surrogate.
-    if (this.#isReply || text.isWellFormed()) return text;
-    throw new UnsupportedValue('text with half a character (a lone surrogate)');
+    // `packPortable` must not throw, so it lets msgpackr write U+FFFD for a lone surrogate.
+    if (this.#isPortable || text.isWellFormed()) return text;
+    throw new UnsupportedValue('a string with a lone surrogate, which UTF-8 cannot encode');
   }
 
   #number(value: number): unknown {
     if (value === 0) return Object.is(value, -0) ? NEGATIVE_ZERO : 0;
     const isWide = value > 0xffff_ffff || value < -0x8000_0000;
-    if (!isWide || this.#isReply || !Number.isSafeInteger(value)) return value;
+    if (!isWide || this.#isPortable || !Number.isSafeInteger(value)) return value;
     return value < 0 ? BigInt(value) : new Uint64(value);
   }
 
   #bigint(value: bigint): unknown {
     if (Number.isSafeInteger(Number(value))) return this.#number(Number(value));
     if (value < -(2n ** 63n) || value >= 2n ** 64n) {
-      return this.#reject('an integer of more than 64 bits');
+      return this.#rejectOrNull('an integer of more than 64 bits');
     }
     if (value < 0n) return value;
     const bytes = Buffer.alloc(9, 0xcf);
@@ -111,21 +116,22 @@ export class Validator {
       return this.#array([value.name, value.message, value.cause], depth);
     }
     if (types.isRegExp(value)) return this.#array([value.source, value.flags], depth);
-    if (typeof value['then'] === 'function') return this.#reject('a promise: is an await missing?');
+    if (typeof value['then'] === 'function')
+      return this.#rejectOrNull('a promise: is an await missing?');
     if (types.isBoxedPrimitive(value)) {
-      return this.#reject(`an object around a ${typeof value.valueOf()}`);
+      return this.#rejectOrNull(`a boxed ${typeof value.valueOf()}`);
     }
     const kind = Object.prototype.toString.call(value).slice(8, -1);
     if (kind !== 'Object' && Object.keys(value).length === 0) {
-      return this.#reject(`an object of the kind ${kind}, which shows nothing of what it holds`);
+      return this.#rejectOrNull(`an object of type ${kind}, which has no enumerable properties`);
     }
     return this.#record(value, depth);
   }
 
   #raw(bytes: Uint8Array): unknown {
     // Anything but exactly one value would corrupt the message around it.
-    if (!this.#isReply && valueEnd(bytes, 0) !== bytes.length) {
-      return this.#reject('a Raw of no msgpack value');
+    if (!this.#isPortable && valueEnd(bytes, 0) !== bytes.length) {
+      return this.#rejectOrNull('a Raw that does not contain exactly one msgpack value');
     }
     this.bytesMax += bytes.length;
     return new Raw(bytes);
@@ -140,7 +146,7 @@ export class Validator {
 
   #date(date: Date): unknown {
     const millis = date.getTime();
-    if (Number.isNaN(millis)) return this.#reject('an invalid date');
+    if (Number.isNaN(millis)) return this.#rejectOrNull('an invalid date');
     const override = timestampOverride(date);
     return override === null ? new Date(millis) : this.#raw(override);
   }
@@ -163,11 +169,13 @@ export class Validator {
     const copy = new Map<unknown, unknown>();
     for (const [key, value] of [...map]) {
       try {
-        const before = this.bytesMax;
-        const valid = this.#value(key, depth + 1);
+        const bytesMaxBefore = this.bytesMax;
+        const validated = this.#value(key, depth + 1);
         // Distinct keys such as 1 and 1n can become equal here, and neither entry may be dropped.
-        const unique = copy.has(valid) ? new Raw(encode(valid, this.bytesMax - before)) : valid;
-        copy.set(unique, this.#value(value, depth + 1));
+        const uniqueKey = copy.has(validated)
+          ? new Raw(encode(validated, this.bytesMax - bytesMaxBefore))
+          : validated;
+        copy.set(uniqueKey, this.#value(value, depth + 1));
       } catch (error) {
         throw addToPath(key, error);
       }
@@ -177,7 +185,7 @@ export class Validator {
 
   #record(record: Fields, depth: number): unknown {
     checkDepth(depth);
-    const before = this.bytesMax;
+    const bytesMaxBefore = this.bytesMax;
     const names = Object.keys(record);
     const copy: Fields = {};
     let count = 0;
@@ -186,18 +194,18 @@ export class Validator {
       for (name of names) {
         const value = record[name];
         if (value === undefined || (name === 'toJSON' && typeof value === 'function')) continue;
-        this.bytesMax += VALUE_BYTES_MAX;
+        this.bytesMax += VALUE_OVERHEAD_BYTES;
         this.#string(name);
-        const valid = this.#value(value, depth + 1);
-        if (name !== '__proto__') copy[name] = valid;
-        else Object.defineProperty(copy, name, { value: valid, enumerable: true });
+        const validated = this.#value(value, depth + 1);
+        if (name !== '__proto__') copy[name] = validated;
+        else Object.defineProperty(copy, name, { value: validated, enumerable: true });
         count++;
       }
     } catch (error) {
       throw addToPath(name, error);
     }
     if (mapHeaderBytes(count) === mapHeaderBytes(names.length)) return copy;
-    return withWideHeader(encode(copy, this.bytesMax - before), count, names.length);
+    return withWideHeader(encode(copy, this.bytesMax - bytesMaxBefore), count, names.length);
   }
 }
 
@@ -205,7 +213,10 @@ function mapHeaderBytes(count: number): number {
   return count < 16 ? 1 : count < 0x1_0000 ? 3 : 5;
 }
 
-/** Omitted fields count toward the width of a map header, as they do on nodes of every version. */
+/**
+ * Rewrites the header of `map` with the width that it would need if no field had been omitted.
+ * Nodes of every version encode maps this way, and their bytes must match.
+ */
 function withWideHeader(map: Buffer, count: number, countWithOmitted: number): Raw {
   const width = mapHeaderBytes(countWithOmitted);
   const header = Buffer.alloc(width, width === 3 ? 0xde : 0xdf);
@@ -215,10 +226,12 @@ function withWideHeader(map: Buffer, count: number, countWithOmitted: number): R
 
 function checkDepth(depth: number): void {
   if (depth < DEPTH_MAX) return;
-  throw new UnsupportedValue(`a value nested deeper than ${DEPTH_MAX} levels, or holding itself`);
+  throw new UnsupportedValue(`circular or nested deeper than ${DEPTH_MAX} levels`);
 }
 
-/** Collects the path of the value while the stack unwinds, so valid values pay nothing for it. */
+/**
+ * Collects the path of the value while the stack unwinds, so valid input has no path-tracking cost.
+ */
 class UnsupportedValue extends Error {
   readonly reversedPath: unknown[] = [];
 

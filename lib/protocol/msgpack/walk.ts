@@ -1,23 +1,23 @@
 import { isUtf8 } from 'node:buffer';
 
 /**
- * Where values of msgpack end, and what numbers and texts say.
+ * Low-level msgpack readers: value boundaries, numbers and strings.
  * @see https://github.com/msgpack/msgpack/blob/master/spec.md
  */
 
-/** Deepest nesting of arrays and maps in a member of a request: Python's msgpack writes 511 levels. */
+/** The maximum nesting depth of a request argument. Python's msgpack writes up to 511 levels. */
 export const DEPTH_MAX = 512;
-/** The same for what holds values of clients: replies put up to five levels around one. */
-export const DEPTH_MAX_AROUND = DEPTH_MAX + 8;
-/** What `valueEnd` returns instead of an offset. */
-export const SHORT = -1;
+/** The maximum depth of a whole message. A reply wraps a user value in up to five more levels. */
+export const MESSAGE_DEPTH_MAX = DEPTH_MAX + 8;
+/** Error codes that the functions below return instead of an offset. */
+export const TRUNCATED = -1;
 export const TOO_DEEP = -2;
 export const RESERVED = -3;
-export const NOT_TEXT = -4;
+export const NOT_A_STRING = -4;
 
 /**
- * Returns the end of the value that starts at `start`, or SHORT, TOO_DEEP or RESERVED. It uses constant
- * memory and reads only the first `size` bytes.
+ * Returns the end of the value that starts at `start`, or TRUNCATED, TOO_DEEP or RESERVED. It uses
+ * constant memory and reads only the first `size` bytes.
  */
 export function valueEnd(
   bytes: Uint8Array,
@@ -27,51 +27,51 @@ export function valueEnd(
 ): number {
   let at = start;
   let depth = 0;
-  let left = 1;
+  let remaining = 1;
   for (;;) {
-    if (at >= size) return SHORT;
+    if (at >= size) return TRUNCATED;
     const tag = bytes[at++] as number;
-    left--;
-    let items = 0;
+    remaining--;
+    let itemCount = 0;
     if (tag < 0x80 || tag >= 0xe0) {
-      // a small integer is its own tag
-    } else if (tag < 0x90) items = (tag & 0x0f) * 2;
-    else if (tag < 0xa0) items = tag & 0x0f;
+      // A fixint has no bytes after its tag.
+    } else if (tag < 0x90) itemCount = (tag & 0x0f) * 2;
+    else if (tag < 0xa0) itemCount = tag & 0x0f;
     else if (tag < 0xc0) at += tag & 0x1f;
     else if (tag >= 0xdc) {
-      const wide = tag & 1;
-      if (at + (wide ? 4 : 2) > size) return SHORT;
-      items = (wide ? u32(bytes, at) : u16(bytes, at)) * (tag >= 0xde ? 2 : 1);
-      at += wide ? 4 : 2;
+      const has32BitCount = tag & 1;
+      if (at + (has32BitCount ? 4 : 2) > size) return TRUNCATED;
+      itemCount = (has32BitCount ? u32(bytes, at) : u16(bytes, at)) * (tag >= 0xde ? 2 : 1);
+      at += has32BitCount ? 4 : 2;
     } else {
       const lengthBytes = LENGTH_BYTES[tag - 0xc0] as number;
-      const fixed = FIXED_BYTES[tag - 0xc0] as number;
-      if (fixed < 0) return RESERVED;
-      if (at + lengthBytes > size) return SHORT;
+      const fixedBytes = FIXED_BYTES[tag - 0xc0] as number;
+      if (fixedBytes < 0) return RESERVED;
+      if (at + lengthBytes > size) return TRUNCATED;
       if (lengthBytes === 1) at += bytes[at] as number;
       else if (lengthBytes === 2) at += u16(bytes, at);
       else if (lengthBytes === 4) at += u32(bytes, at);
-      at += lengthBytes + fixed;
+      at += lengthBytes + fixedBytes;
     }
-    if (items > 0) {
-      // every item takes a byte at least, so a claim of more than is left is false
-      if (items > size - at) return SHORT;
+    if (itemCount > 0) {
+      // Every item takes at least one byte, so a larger count cannot be satisfied.
+      if (itemCount > size - at) return TRUNCATED;
       if (depth === depthMax) return TOO_DEEP;
-      OPEN[depth++] = left;
-      left = items;
+      REMAINING_BY_DEPTH[depth++] = remaining;
+      remaining = itemCount;
     }
-    while (left === 0) {
-      if (depth === 0) return at > size ? SHORT : at;
-      left = OPEN[--depth] as number;
+    while (remaining === 0) {
+      if (depth === 0) return at > size ? TRUNCATED : at;
+      remaining = REMAINING_BY_DEPTH[--depth] as number;
     }
   }
 }
 
-/** Values still to come at each level that `valueEnd` is inside of. */
-const OPEN = new Float64Array(DEPTH_MAX_AROUND);
+/** The number of values left in each container that `valueEnd` has entered. */
+const REMAINING_BY_DEPTH = new Float64Array(MESSAGE_DEPTH_MAX);
 
-// By tag from 0xc0 to 0xdb: width of the length field, and bytes besides it (-1: not msgpack).
-//                    nil  -  f  t |bin      |ext      |f32 f64|uint        |int
+// For each tag from 0xc0 to 0xdb: the width of its length field, and the number of additional fixed
+// bytes (-1 for the reserved tag).
 const LENGTH_BYTES = [
   0, 0, 0, 0, 1, 2, 4, 1, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 4,
 ];
@@ -79,45 +79,45 @@ const FIXED_BYTES = [
   0, -1, 0, 0, 0, 0, 0, 1, 1, 1, 4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17, 0, 0, 0,
 ];
 
-export function why(fault: number): string {
-  if (fault === TOO_DEEP) return 'nested too deep';
-  if (fault === RESERVED) return 'the byte 0xc1, which msgpack does not use';
-  return 'bytes end before the value does';
+export function describeScanError(code: number): string {
+  if (code === TOO_DEEP) return 'the value is nested too deeply';
+  if (code === RESERVED) return 'found the byte 0xc1, which msgpack never uses';
+  return 'the value is truncated';
 }
 
-/** Where the text of the str at `at` starts, or NOT_TEXT, or SHORT. */
-export function textStart(source: Buffer, at: number): number {
+/** Returns the offset of the content of the string at `at`, or NOT_A_STRING or TRUNCATED. */
+export function stringStart(source: Buffer, at: number): number {
   const tag = source[at];
-  if (tag === undefined) return SHORT;
+  if (tag === undefined) return TRUNCATED;
   if (tag >= 0xa0 && tag < 0xc0) return at + 1;
-  return tag >= 0xd9 && tag <= 0xdb ? at + 1 + (1 << (tag - 0xd9)) : NOT_TEXT;
+  return tag >= 0xd9 && tag <= 0xdb ? at + 1 + (1 << (tag - 0xd9)) : NOT_A_STRING;
 }
 
-/** The text between two offsets, or null if it is not UTF-8. */
-export function textOf(source: Buffer, start: number, end: number): string | null {
+/** Decodes the bytes between two offsets, or returns null if they are not valid UTF-8. */
+export function decodeUtf8(source: Buffer, start: number, end: number): string | null {
   if (isAscii(source, start, end)) return source.toString('latin1', start, end);
   return isUtf8(source.subarray(start, end)) ? source.toString('utf8', start, end) : null;
 }
 
 function isAscii(source: Buffer, start: number, end: number): boolean {
-  if (end - start > 256) return false; // the native check of UTF-8 is faster by then
+  if (end - start > 256) return false; // At this length, the native UTF-8 check is faster.
   for (let at = start; at < end; at++) if ((source[at] as number) > 0x7f) return false;
   return true;
 }
 
-/** The same few names come with every message, so their strings are made once. */
-const NAMES: (string | undefined)[] = new Array(256).fill(undefined);
+/** Caches short ASCII strings by hash, because the same field names occur in every message. */
+const NAME_CACHE: (string | undefined)[] = new Array(256).fill(undefined);
 
-/** The same for a short text that is likely to come again, as names of members are. */
-export function nameAt(source: Buffer, start: number, end: number): string | null {
+/** Like `decodeUtf8`, but caches the result. Use it for short strings that repeat. */
+export function decodeName(source: Buffer, start: number, end: number): string | null {
   let slot = end - start;
   for (let at = start; at < end; at++) slot = (slot * 31 + (source[at] as number)) & 0xff;
-  const known = NAMES[slot];
-  if (known !== undefined && known.length === end - start && isNameAt(known, source, start)) {
-    return known;
+  const cached = NAME_CACHE[slot];
+  if (cached !== undefined && cached.length === end - start && isNameAt(cached, source, start)) {
+    return cached;
   }
-  const name = textOf(source, start, end);
-  if (name !== null && name.length === end - start) NAMES[slot] = name;
+  const name = decodeUtf8(source, start, end);
+  if (name !== null && name.length === end - start) NAME_CACHE[slot] = name;
   return name;
 }
 
@@ -128,7 +128,7 @@ function isNameAt(name: string, source: Buffer, start: number): boolean {
   return true;
 }
 
-/** The number whose tag is at `at`; a bigint if it is an integer that a number cannot hold. */
+/** Decodes the number whose tag is at `at`. An integer outside the safe range becomes a bigint. */
 export function numberAt(source: Buffer, at: number): number | bigint {
   const tag = source[at] as number;
   switch (tag) {
@@ -144,7 +144,7 @@ export function numberAt(source: Buffer, at: number): number | bigint {
       return u32(source, at + 1);
     case 0xcf:
     case 0xd3:
-      return wideAt(source, at + 1, tag === 0xd3);
+      return int64At(source, at + 1, tag === 0xd3);
     case 0xd0:
       return source.readInt8(at + 1);
     case 0xd1:
@@ -156,7 +156,7 @@ export function numberAt(source: Buffer, at: number): number | bigint {
   }
 }
 
-function wideAt(source: Buffer, at: number, signed: boolean): number | bigint {
+function int64At(source: Buffer, at: number, signed: boolean): number | bigint {
   const high = signed ? source.readInt32BE(at) : u32(source, at);
   const value = high * 0x1_0000_0000 + u32(source, at + 4);
   if (Number.isSafeInteger(value)) return value;

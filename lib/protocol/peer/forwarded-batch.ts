@@ -1,54 +1,60 @@
-import { partsOf } from '../client/multi-request.ts';
+import { partitionBySize } from '../client/multi-request.ts';
 
 /**
- * Many frames in one: what a follower forwards to the leader, and the leader's answers. One run of
- * bytes costs a fifth of as many ZeroMQ frames (measured: 25 against 145 µs for 64 frames of 150
- * bytes, both sides). Each item is
+ * A request that a follower forwards to the leader, or the reply to one. Items are concatenated
+ * into one frame, which costs much less than a ZeroMQ frame for each. An item has this layout:
  *
- *     offset 0  u48  token     6  u32  length of the frame     10  the frame
+ *     offset 0  u48  internal ID     6  u32  frame length     10  frame
  *
- * with little-endian numbers.
+ * The integers are little-endian.
  */
-export type Item = { readonly token: number; readonly frame: Uint8Array };
-export type ReceivedItem = { readonly token: number; readonly frame: Buffer };
+export type ForwardedItem = { readonly internalId: number; readonly frame: Uint8Array };
+export type ReceivedForwardedItem = { readonly internalId: number; readonly frame: Buffer };
 
-/** Most items in one run: more are refused, since small ones take far more memory once read. */
-export const ITEMS_IN_RUN_MAX = 65_536;
-/** A run ends once it is so long; one item always fits. Sockets refuse messages beyond a limit. */
-export const RUN_BYTES_MAX = 1024 * 1024;
+/** The most items that a batch may have. Small items take far more memory once they are decoded. */
+export const BATCH_ITEMS_MAX = 65_536;
+/** Batches are split at this size to stay below the socket's limit. A larger item is sent alone. */
+export const BATCH_BYTES_MAX = 1024 * 1024;
 const HEADER_BYTES = 10;
 
-export function runsOf(items: readonly Item[]): readonly (readonly Item[])[] {
-  const bytesOf = ({ frame }: Item): number => HEADER_BYTES + frame.length;
-  return partsOf(items, RUN_BYTES_MAX, bytesOf, ITEMS_IN_RUN_MAX);
+export function splitIntoBatches(
+  items: readonly ForwardedItem[],
+): readonly (readonly ForwardedItem[])[] {
+  const sizeOf = ({ frame }: ForwardedItem): number => HEADER_BYTES + frame.length;
+  return partitionBySize(items, BATCH_BYTES_MAX, sizeOf, BATCH_ITEMS_MAX);
 }
 
-export function encodeItems(items: readonly Item[]): Buffer {
+export function encodeItems(items: readonly ForwardedItem[]): Buffer {
   let bytes = 0;
   for (const { frame } of items) bytes += HEADER_BYTES + frame.length;
-  const run = Buffer.allocUnsafeSlow(bytes);
+  const batch = Buffer.allocUnsafeSlow(bytes);
   let at = 0;
-  for (const { token, frame } of items) {
-    run.writeUIntLE(token, at, 6);
-    run.writeUInt32LE(frame.length, at + 6);
-    run.set(frame, at + HEADER_BYTES);
+  for (const { internalId, frame } of items) {
+    batch.writeUIntLE(internalId, at, 6);
+    batch.writeUInt32LE(frame.length, at + 6);
+    batch.set(frame, at + HEADER_BYTES);
     at += HEADER_BYTES + frame.length;
   }
-  return run;
+  return batch;
 }
 
-/** Reads a run of exactly `count` items, as views, or says what is wrong. */
-export function decodeItems(run: Buffer, count: number): readonly ReceivedItem[] | string {
-  const items: ReceivedItem[] = [];
+/** Decodes a batch of exactly `count` items as views, or returns an error message. */
+export function decodeItems(
+  batch: Buffer,
+  count: number,
+): readonly ReceivedForwardedItem[] | string {
+  const items: ReceivedForwardedItem[] = [];
   let at = 0;
-  while (at < run.length) {
-    if (run.length - at < HEADER_BYTES) return `item ${items.length} of the run is cut short`;
-    const token = run.readUIntLE(at, 6);
-    const end = at + HEADER_BYTES + run.readUInt32LE(at + 6);
-    if (end > run.length) return `item ${items.length} of the run is cut short`;
-    if (items.length === count) return `more than ${count} items in the run`;
-    items.push({ token, frame: run.subarray(at + HEADER_BYTES, end) });
+  while (at < batch.length) {
+    if (batch.length - at < HEADER_BYTES) return `item ${items.length} of the batch is truncated`;
+    const internalId = batch.readUIntLE(at, 6);
+    const end = at + HEADER_BYTES + batch.readUInt32LE(at + 6);
+    if (end > batch.length) return `item ${items.length} of the batch is truncated`;
+    if (items.length === count) return `too many items in the batch: expected ${count}`;
+    items.push({ internalId, frame: batch.subarray(at + HEADER_BYTES, end) });
     at = end;
   }
-  return items.length === count ? items : `${items.length} items in a run of ${count}`;
+  return items.length === count
+    ? items
+    : `wrong number of items in the batch: expected ${count}, found ${items.length}`;
 }

@@ -1,7 +1,7 @@
-import { refuse } from '../../util/config-errors.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
 import { readHeader } from '../msgpack/header.ts';
-import { DEPTH_MAX, TOO_DEEP, valueEnd, why } from '../msgpack/walk.ts';
+import { DEPTH_MAX, describeScanError, TOO_DEEP, valueEnd } from '../msgpack/walk.ts';
 import {
   FORMATS,
   type Format,
@@ -27,10 +27,14 @@ export function fromTypedJson(json: unknown, path = 'value'): Buffer {
   return valueEnd(bytes, 0) === TOO_DEEP ? throwTooDeep(path) : bytes;
 }
 
-/** Where a part of the JSON is. `depth` counts the arrays, maps and tags around it. */
+/**
+ * The position of a value in the JSON input. `depth` counts the arrays, maps and tags around it.
+ */
 type Location = { readonly path: string; readonly depth: number };
 
-/** One level of msgpack takes up to three here: a format tag, `$map` and the entry. */
+/**
+ * One msgpack level takes up to three `Location` levels: a format tag, `$map` and the map entry.
+ */
 const JSON_DEPTH_MAX = 3 * (DEPTH_MAX + 1);
 
 function enter({ path, depth }: Location, step: string): Location {
@@ -39,7 +43,7 @@ function enter({ path, depth }: Location, step: string): Location {
 }
 
 function throwTooDeep(path: string): never {
-  return refuse(`${path} is nested deeper than ${DEPTH_MAX} levels`);
+  return throwConfigError(`${path} is nested deeper than ${DEPTH_MAX} levels`);
 }
 
 function encode(json: unknown, location: Location): Buffer {
@@ -53,14 +57,16 @@ function encode(json: unknown, location: Location): Buffer {
     return Buffer.concat([writeHeader('array', items.length), ...items]);
   }
   const entries = Object.entries(json as object);
-  const tagged = entries.find(([name]) => name.startsWith('$'));
-  if (tagged === undefined) return encodeMap(entries, location, (i) => `.${entries[i]?.[0]}`);
-  if (entries.length === 1) return encodeTag(...tagged, location);
-  const tag = JSON.stringify(tagged[0]);
-  return refuse(`${location.path}: the tag ${tag} must be the only key of its object. ${ESCAPE}`);
+  const taggedEntry = entries.find(([name]) => name.startsWith('$'));
+  if (taggedEntry === undefined) return encodeMap(entries, location, (i) => `.${entries[i]?.[0]}`);
+  if (entries.length === 1) return encodeTag(...taggedEntry, location);
+  const tag = JSON.stringify(taggedEntry[0]);
+  return throwConfigError(
+    `${location.path}: the tag ${tag} must be the only key of its object. ${ESCAPE_HINT}`,
+  );
 }
 
-const ESCAPE = 'Write a map with a key that starts with $ as {"$map": [[KEY, VALUE], …]}';
+const ESCAPE_HINT = 'Write a map with a key that starts with $ as {"$map": [[KEY, VALUE], …]}';
 
 function encodeNumber(number: number): Buffer {
   const fits = Number.isInteger(number) && number >= -(2 ** 63) && number < 2 ** 64;
@@ -69,7 +75,9 @@ function encodeNumber(number: number): Buffer {
 
 function encodeString(text: string, { path }: Location): Buffer {
   if (text.isWellFormed()) return withHeader('str', Buffer.from(text));
-  return refuse(`${path}: UTF-8 cannot encode an unpaired surrogate; use {"$str": BASE64}`);
+  return throwConfigError(
+    `${path}: UTF-8 cannot encode an unpaired surrogate; use {"$str": BASE64}`,
+  );
 }
 
 function withHeader(type: 'str' | 'bin', payload: Buffer): Buffer {
@@ -78,8 +86,14 @@ function withHeader(type: 'str' | 'bin', payload: Buffer): Buffer {
 
 type Pair = readonly [unknown, unknown];
 
-function encodeMap(pairs: readonly Pair[], at: Location, stepTo: (i: number) => string): Buffer {
-  const items = pairs.flatMap((pair, i) => pair.map((part) => encode(part, enter(at, stepTo(i)))));
+function encodeMap(
+  pairs: readonly Pair[],
+  location: Location,
+  pathSegment: (i: number) => string,
+): Buffer {
+  const items = pairs.flatMap((pair, i) =>
+    pair.map((part) => encode(part, enter(location, pathSegment(i)))),
+  );
   return Buffer.concat([writeHeader('map', pairs.length), ...items]);
 }
 
@@ -94,11 +108,15 @@ function encodeTag(name: string, content: unknown, location: Location): Buffer {
   const tag = TAGS.get(name);
   if (tag === undefined) {
     const hint = suggestion(name, [...TAGS.keys()], 'docs/commands.md lists the tags.');
-    return refuse(`${location.path}: unknown tag ${JSON.stringify(name)}; ${hint} ${ESCAPE}`);
+    return throwConfigError(
+      `${location.path}: unknown tag ${JSON.stringify(name)}; ${hint} ${ESCAPE_HINT}`,
+    );
   }
   const bytes = tag.encode(content, enter(location, `.${name}`));
   if (bytes !== null) return bytes;
-  return refuse(`${location.path}: ${name} must be ${tag.expected}, found ${describe(content)}`);
+  return throwConfigError(
+    `${location.path}: ${name} must be ${tag.expected}, found ${describe(content)}`,
+  );
 }
 
 function describe(content: unknown): string {
@@ -131,11 +149,11 @@ function base64Tag(convert: (bytes: Buffer, location: Location) => Buffer): Tag 
 function validateMsgpack(bytes: Buffer, { path }: Location): Buffer {
   const end = valueEnd(bytes, 0);
   if (end === bytes.length) return bytes;
-  const reason = end < 0 ? why(end) : 'bytes follow the end of the value';
-  return refuse(`${path} must hold exactly one msgpack value: ${reason}`);
+  const reason = end < 0 ? describeScanError(end) : 'unexpected bytes after the end of the value';
+  return throwConfigError(`${path} must hold exactly one msgpack value: ${reason}`);
 }
 
-const MAP: Tag = {
+const MAP_TAG: Tag = {
   expected: 'an array of [KEY, VALUE] pairs',
   encode(content, location) {
     const isValid = Array.isArray(content) && content.every(isPair);
@@ -143,13 +161,13 @@ const MAP: Tag = {
   },
 };
 
-const EXTENSION: Tag = {
+const EXTENSION_TAG: Tag = {
   expected: '[TYPE, BASE64] with a type from -128 to 127',
   encode(content) {
     const [type, base64] = isPair(content) ? content : [];
     const payload = decodeBase64(base64);
-    const isType = typeof type === 'number' && (type << 24) >> 24 === type;
-    return isType && payload ? writeExtension(type, payload) : null;
+    const isValidType = typeof type === 'number' && (type << 24) >> 24 === type;
+    return isValidType && payload ? writeExtension(type, payload) : null;
   },
 };
 
@@ -214,8 +232,8 @@ function formatTag(format: Format): Tag {
 const TAGS: ReadonlyMap<string, Tag> = new Map([
   ['$bytes', base64Tag((bytes) => withHeader('bin', bytes))],
   ['$str', base64Tag((bytes) => withHeader('str', bytes))],
-  ['$map', MAP],
-  ['$ext', EXTENSION],
+  ['$map', MAP_TAG],
+  ['$ext', EXTENSION_TAG],
   ['$timestamp', timestampTag([32, 64, 96])],
   ['$timestamp64', timestampTag([64], ' from 1970 to 2514')],
   ['$timestamp96', timestampTag([96])],

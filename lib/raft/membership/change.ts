@@ -1,179 +1,227 @@
 import type { Configuration, Member, NodeId } from '../types.ts';
-import { NEWEST_VERSION, OLDEST_VERSION, spokenByAll, versionOf } from './cluster-version.ts';
+import {
+  enabledVersion,
+  maxCommonVersion,
+  NEWEST_VERSION,
+  OLDEST_VERSION,
+} from './cluster-version.ts';
 import { isMember } from './quorum.ts';
 
 /**
- * What may be changed about who takes part. An address or the incarnation of a member is changed by
- * `update`; its id never.
+ * A change to the cluster membership. `update` changes a member's addresses, version or
+ * incarnation, but never its ID.
  */
-export type Change =
+export type MembershipChange =
   | { readonly kind: 'add'; readonly member: Member; readonly as: 'voter' | 'learner' }
   | { readonly kind: 'promote'; readonly id: NodeId }
   | { readonly kind: 'demote'; readonly id: NodeId }
   | { readonly kind: 'remove'; readonly id: NodeId }
   | { readonly kind: 'update'; readonly member: Member };
 
-/** Why a change cannot be made to the configuration as it is. */
-export type ChangeFault = {
+/** The reason a change cannot be applied to the current configuration. */
+export type ChangeError = {
   readonly reason: 'NotAMember' | 'BadChange';
-  /** A sentence for the operator. */
-  readonly why: string;
+  /** An explanation for the operator. */
+  readonly detail: string;
 };
 
-/** Whom a change is about. */
-export function subjectOf(change: Change): NodeId {
+/** Returns the ID of the node that a change affects. */
+export function changedNodeId(change: MembershipChange): NodeId {
   return change.kind === 'add' || change.kind === 'update' ? change.member.id : change.id;
 }
 
 /**
- * The configuration that results from all `changes` as one step: a joint one if other servers vote
- * afterwards (thesis §4.3). A new voter begins as a learner that is to be promoted.
+ * Returns the configuration that results from applying all `changes` atomically. If the set of
+ * voters changes, the result is a joint configuration (thesis §4.3). A new voter is added as a
+ * learner and marked for promotion (thesis §4.2.1).
  *
- * @param now not joint.
- * @returns `now` itself if it is so already.
+ * @param current The current configuration, which must not be joint.
+ * @returns `current` itself if the changes have no effect, or an error if they are invalid.
  */
 export function applyChanges(
-  now: Configuration,
-  changes: readonly Change[],
-): Configuration | ChangeFault {
-  const ids = changes.map(subjectOf);
-  const twice = ids.find((id, i) => ids.indexOf(id) !== i);
-  if (twice !== undefined) return bad(`server ${twice} is named twice in one change`);
-  let next = now;
+  current: Configuration,
+  changes: readonly MembershipChange[],
+): Configuration | ChangeError {
+  const ids = changes.map(changedNodeId);
+  const duplicate = ids.find((id, i) => ids.indexOf(id) !== i);
+  if (duplicate !== undefined)
+    return invalidChange(`node ${duplicate} appears more than once in the change`);
+  let next = current;
   for (const change of changes) {
-    const known = now.members.find(({ id }) => id === subjectOf(change));
-    const fault = faultOf(now, change, known);
-    if (fault !== null) return fault;
-    next = apply(next, change, known);
+    const existing = current.members.find(({ id }) => id === changedNodeId(change));
+    const error = validateChange(current, change, existing);
+    if (error !== null) return error;
+    next = applyChange(next, change, existing);
   }
-  if (next === now) return now;
-  if (next.voters.length === 0) return bad('no voter would be left');
-  // of all changes together: two members may have changed places
-  const stays = next.members.filter(({ id }) => isMember(next, id));
-  for (const member of stays) {
-    const other = now.members.includes(member) ? undefined : stays.find(sharesWith(member));
-    if (other) return bad(`server ${other.id} is reached at an address of server ${member.id}`);
+  if (next === current) return current;
+  if (next.voters.length === 0)
+    return invalidChange('the change would leave the cluster without voters');
+  // Check addresses only after applying all changes, so that two members can swap theirs.
+  const remaining = next.members.filter(({ id }) => isMember(next, id));
+  for (const member of remaining) {
+    const conflicting = current.members.includes(member)
+      ? undefined
+      : remaining.find(sharesEndpointWith(member));
+    if (conflicting)
+      return invalidChange(`node ${conflicting.id} already uses an address of node ${member.id}`);
   }
-  return withMembers({ ...next, outgoing: next.voters === now.voters ? [] : now.voters });
+  return pruneMembers({ ...next, outgoing: next.voters === current.voters ? [] : current.voters });
 }
 
-/** Why one change cannot be made, or null. @param known the member as it is. */
-function faultOf(now: Configuration, change: Change, known?: Member): ChangeFault | null {
-  const id = subjectOf(change);
-  const isNew = !isMember(now, id);
+/**
+ * Returns the reason `change` is invalid, or null if it is valid.
+ *
+ * @param existing The affected node's current member record, if it has one.
+ */
+function validateChange(
+  current: Configuration,
+  change: MembershipChange,
+  existing?: Member,
+): ChangeError | null {
+  const id = changedNodeId(change);
+  const isNew = !isMember(current, id);
   if (change.kind !== 'add') {
-    if (isNew) return { reason: 'NotAMember', why: `server ${id} is not a member` };
+    if (isNew) return { reason: 'NotAMember', detail: `node ${id} is not a member` };
     if (change.kind !== 'update') return null;
     const { incarnation } = change.member;
-    if (known?.incarnation && incarnation !== null && known.incarnation !== incarnation) {
-      return bad(
-        `server ${id} has another incarnation: it has lost what it promised; remove it, and add it anew`,
+    if (existing?.incarnation && incarnation !== null && existing.incarnation !== incarnation) {
+      return invalidChange(
+        `node ${id} has a different incarnation, so it has lost its votes and acknowledged ` +
+          'entries; remove it and add it again',
       );
     }
-    return whyOutdated(now, change.member);
+    return validateVersion(current, change.member);
   }
   const { member } = change;
   if (isNew) {
-    // who names its data could have named its version: only a program of the first one does not
-    const isSilent = member.version === undefined && member.incarnation !== null;
-    return whyOutdated(now, isSilent ? { ...member, version: OLDEST_VERSION } : member);
+    // A node that reports its incarnation also reports its version, unless it runs a version 1
+    // release.
+    const isUnversioned = member.version === undefined && member.incarnation !== null;
+    return validateVersion(
+      current,
+      isUnversioned ? { ...member, version: OLDEST_VERSION } : member,
+    );
   }
-  if (known && !isThere(known, member)) {
-    return bad(`server ${id} is a member already, with other data: update it, or remove it first`);
+  if (existing && !matchesMember(existing, member)) {
+    return invalidChange(
+      `node ${id} is already a member with a different address or incarnation; ` +
+        'update it, or remove it first',
+    );
   }
-  const isVoting = change.as === 'learner' && now.voters.includes(id);
-  return isVoting ? bad(`server ${id} is a voter already: demote it to make it a learner`) : null;
+  const addsVoterAsLearner = change.as === 'learner' && current.voters.includes(id);
+  return addsVoterAsLearner
+    ? invalidChange(`node ${id} is already a voter; demote it to make it a learner`)
+    : null;
 }
 
-/** What is switched on must be read by every member; whoever has told no version may yet do so. */
-function whyOutdated(now: Configuration, { id, version: spoken }: Member): ChangeFault | null {
-  const version = versionOf(now);
-  if (spoken === undefined || spoken >= version) return null;
-  return bad(
-    `the program of server ${id} speaks version ${spoken}, and the cluster has switched to version ${version}: start it with a program that speaks that (and without clusterVersion, if that holds it back)`,
+/**
+ * Rejects a member that does not support the enabled cluster version. A member whose version is not
+ * known yet is accepted, because it can report the version later.
+ */
+function validateVersion(
+  current: Configuration,
+  { id, version: supported }: Member,
+): ChangeError | null {
+  const version = enabledVersion(current);
+  if (supported === undefined || supported >= version) return null;
+  return invalidChange(
+    `node ${id} supports cluster version ${supported} at most, but the cluster has enabled ` +
+      `version ${version}; upgrade the node, or raise or remove its clusterVersion setting`,
   );
 }
 
-/** A null incarnation says nothing, so it contradicts nothing. */
-function isThere(known: Member, wanted: Member): boolean {
+/**
+ * Returns true if both records have the same addresses and incarnation. A null incarnation in
+ * `wanted` matches any.
+ */
+function matchesMember(existing: Member, wanted: Member): boolean {
   return (
-    known.peer === wanted.peer &&
-    known.client === wanted.client &&
-    known.events === wanted.events &&
-    (wanted.incarnation === null || known.incarnation === wanted.incarnation)
+    existing.peer === wanted.peer &&
+    existing.client === wanted.client &&
+    existing.events === wanted.events &&
+    (wanted.incarnation === null || existing.incarnation === wanted.incarnation)
   );
 }
 
-function sharesWith({ id, peer, client, events }: Member) {
-  const places = [peer, client, events];
-  return (one: Member): boolean =>
-    one.id !== id && [one.peer, one.client, one.events].some((place) => places.includes(place));
+function sharesEndpointWith({ id, peer, client, events }: Member) {
+  const endpoints = [peer, client, events];
+  return (other: Member): boolean =>
+    other.id !== id &&
+    [other.peer, other.client, other.events].some((endpoint) => endpoints.includes(endpoint));
 }
 
-/** A change that can be made. The same configuration if it is so already. */
-function apply(now: Configuration, change: Change, known?: Member): Configuration {
-  const id = subjectOf(change);
-  const { voters, learners, promoting, members } = now;
-  const others = { learners: without(learners, id), promoting: without(promoting, id) };
+/** Applies one validated change. Returns the same object if the change has no effect. */
+function applyChange(
+  current: Configuration,
+  change: MembershipChange,
+  existing?: Member,
+): Configuration {
+  const id = changedNodeId(change);
+  const { voters, learners, promoting, members } = current;
+  const withoutNode = { learners: without(learners, id), promoting: without(promoting, id) };
   const isLearner = learners.includes(id);
   const isVoter = voters.includes(id);
   switch (change.kind) {
     case 'add': {
-      const isToVote = change.as === 'voter' && !promoting.includes(id);
-      if (isVoter || (isLearner && !isToVote)) return now;
-      const all = isLearner
-        ? now
+      const shouldPromote = change.as === 'voter' && !promoting.includes(id);
+      if (isVoter || (isLearner && !shouldPromote)) return current;
+      const added = isLearner
+        ? current
         : { learners: [...learners, id], members: [...members, change.member] };
-      return { ...now, ...all, promoting: isToVote ? [...promoting, id] : promoting };
+      return { ...current, ...added, promoting: shouldPromote ? [...promoting, id] : promoting };
     }
     case 'promote':
-      return isVoter ? now : { ...now, ...others, voters: [...voters, id] };
+      return isVoter ? current : { ...current, ...withoutNode, voters: [...voters, id] };
     case 'demote':
-      if (isLearner) return promoting.includes(id) ? { ...now, promoting: others.promoting } : now;
-      return { ...now, voters: without(voters, id), learners: [...learners, id] };
+      if (isLearner)
+        return promoting.includes(id) ? { ...current, promoting: withoutNode.promoting } : current;
+      return { ...current, voters: without(voters, id), learners: [...learners, id] };
     case 'remove':
-      return { ...now, ...others, voters: isVoter ? without(voters, id) : voters };
+      return { ...current, ...withoutNode, voters: isVoter ? without(voters, id) : voters };
     case 'update': {
       const { member } = change;
-      const next = {
-        ...known,
+      const updatedMember = {
+        ...existing,
         ...member,
-        incarnation: member.incarnation ?? known?.incarnation ?? null,
+        incarnation: member.incarnation ?? existing?.incarnation ?? null,
       };
-      if (known && isThere(known, member) && known.version === next.version) return now;
-      const rest = members.map((one) => (one === known ? next : one));
-      return { ...now, members: known ? rest : [...members, next] };
+      if (existing && matchesMember(existing, member) && existing.version === updatedMember.version)
+        return current;
+      const updatedMembers = members.map((other) => (other === existing ? updatedMember : other));
+      return { ...current, members: existing ? updatedMembers : [...members, updatedMember] };
     }
   }
 }
 
 function without(ids: readonly NodeId[], id: NodeId): readonly NodeId[] {
-  return ids.filter((one) => one !== id);
+  return ids.filter((other) => other !== id);
 }
 
 /**
- * What a configuration may switch on: the version that all its members speak, if that is more than it
- * has. Never less: what was switched on has been used.
+ * Returns the configuration with its cluster version raised to the highest one that all members
+ * support. The version is never lowered, because its features may already have been used.
  *
- * @returns null if there is nothing to switch on.
+ * @returns null if the version cannot be raised.
  */
-export function withMore(now: Configuration): Configuration | null {
-  // asked every turn: mostly there is nothing more that this program could switch on
-  if (now.outgoing.length > 0 || versionOf(now) >= NEWEST_VERSION) return null;
-  const version = spokenByAll(now);
-  return version > versionOf(now) ? { ...now, version } : null;
+export function raiseClusterVersion(current: Configuration): Configuration | null {
+  // This runs on every turn, so return early in the common case that the newest version is enabled.
+  if (current.outgoing.length > 0 || enabledVersion(current) >= NEWEST_VERSION) return null;
+  const version = maxCommonVersion(current);
+  return version > enabledVersion(current) ? { ...current, version } : null;
 }
 
-function bad(why: string): ChangeFault {
-  return { reason: 'BadChange', why };
+function invalidChange(detail: string): ChangeError {
+  return { reason: 'BadChange', detail };
 }
 
-/** What follows a joint configuration: the outgoing voters have no more to say (thesis §4.3). */
-export function withoutOutgoing(joint: Configuration): Configuration {
-  return withMembers({ ...joint, outgoing: [] });
+/**
+ * Returns the final configuration that follows a joint one: C_new after C_old,new (thesis §4.3).
+ */
+export function leaveJoint(joint: Configuration): Configuration {
+  return pruneMembers({ ...joint, outgoing: [] });
 }
 
-function withMembers(configuration: Configuration): Configuration {
+function pruneMembers(configuration: Configuration): Configuration {
   const members = configuration.members.filter(({ id }) => isMember(configuration, id));
   return { ...configuration, members };
 }

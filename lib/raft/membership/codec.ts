@@ -1,9 +1,10 @@
 import type { Configuration, Member, NodeId } from '../types.ts';
-import { isHistory } from './cluster-id.ts';
+import { isClusterId } from './cluster-id.ts';
 
 /**
- * A member as JSON. The field names here and in `StoredConfiguration` are stored in logs, snapshots and recordings
- * and are sent to peers, so they must not be renamed together with those of `Member` and `Configuration`.
+ * A member as JSON. The field names here and in `StoredConfiguration` are stored in logs,
+ * snapshots and recordings and are sent to peers, so they must not be renamed together with those
+ * of `Member` and `Configuration`.
  */
 export type StoredMember = {
   readonly id: number;
@@ -22,8 +23,8 @@ type StoredConfiguration = Readonly<
 >;
 
 /**
- * A configuration as the payload of an entry, and in a snapshot: the JSON of its value. There are
- * few of them, and whoever looks into a log can read them.
+ * Encodes a configuration for a log entry or a snapshot. Configurations are rare, so they use JSON,
+ * which is easy to read when inspecting a log.
  */
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   const { voters, outgoing, learners, promoting, members, version, history } = configuration;
@@ -39,9 +40,9 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return Buffer.from(JSON.stringify(value));
 }
 
-/** Total: any bytes are a configuration, or a sentence saying what is wrong with them. */
-export function readConfiguration(payload: Uint8Array): Configuration | string {
-  return toConfiguration(parse(payload));
+/** Decodes a configuration, or returns a description of what is wrong with it. It never throws. */
+export function decodeConfiguration(payload: Uint8Array): Configuration | string {
+  return toConfiguration(parseJson(payload));
 }
 
 /** Validates parsed JSON. Returns the configuration, or a description of what is wrong with it. */
@@ -50,21 +51,31 @@ export function toConfiguration(value: unknown): Configuration | string {
     return 'a configuration that is not a JSON object';
   const { voters, outgoing, learners, promoting, members, version, history } =
     value as StoredConfiguration;
-  if (!isIds(voters) || !isIds(outgoing) || !isIds(learners) || !isIds(promoting)) {
-    return 'a configuration whose voters, outgoing, learners or promoting are not lists of distinct ids';
+  if (
+    !isNodeIdList(voters) ||
+    !isNodeIdList(outgoing) ||
+    !isNodeIdList(learners) ||
+    !isNodeIdList(promoting)
+  ) {
+    return (
+      'a configuration whose voters, outgoing, learners or promoting field is not ' +
+      'a list of distinct node IDs'
+    );
   }
-  if (!Array.isArray(members) || !members.every(isMember)) {
-    return 'a configuration with a member that is none';
+  if (!Array.isArray(members) || !members.every(isStoredMember)) {
+    return 'a configuration with an invalid member';
   }
-  if (!isIds(members.map(({ id }) => id))) return 'a configuration that names a member twice';
-  const learning = new Set(learners);
-  if (voters.some((id) => learning.has(id))) return 'a configuration with a voter that learns';
-  if (!promoting.every((id) => learning.has(id))) {
-    return 'a configuration that promotes who is no learner';
+  if (!isNodeIdList(members.map(({ id }) => id)))
+    return 'a configuration that lists a member twice';
+  const learnerIds = new Set(learners);
+  if (voters.some((id) => learnerIds.has(id)))
+    return 'a configuration with a node that is both a voter and a learner';
+  if (!promoting.every((id) => learnerIds.has(id))) {
+    return 'a configuration that promotes a node that is not a learner';
   }
-  if (!isVersion(version)) return 'a configuration whose version is none';
-  if (!(history === undefined || isHistory(history)))
-    return 'a configuration whose history is none';
+  if (!isVersion(version)) return 'a configuration with an invalid cluster version';
+  if (!(history === undefined || isClusterId(history)))
+    return 'a configuration with an invalid cluster ID';
   return {
     voters,
     outgoing,
@@ -76,7 +87,7 @@ export function toConfiguration(value: unknown): Configuration | string {
   };
 }
 
-function parse(payload: Uint8Array): unknown {
+function parseJson(payload: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(payload).toString());
   } catch {
@@ -84,7 +95,7 @@ function parse(payload: Uint8Array): unknown {
   }
 }
 
-function isIds(value: unknown): value is readonly NodeId[] {
+function isNodeIdList(value: unknown): value is readonly NodeId[] {
   return (
     Array.isArray(value) &&
     value.every((id) => Number.isSafeInteger(id) && id >= 1) &&
@@ -92,19 +103,19 @@ function isIds(value: unknown): value is readonly NodeId[] {
   );
 }
 
-/** True for what has all that a member has. */
-export function isMember(value: unknown): value is StoredMember {
+/** Returns true if `value` has all the fields of a member, with valid types. */
+export function isStoredMember(value: unknown): value is StoredMember {
   if (typeof value !== 'object' || value === null) return false;
   const { id, peer, client, events, incarnation, version } = value as Record<string, unknown>;
   return (
-    isIds([id]) &&
+    isNodeIdList([id]) &&
     [peer, client, events].every((endpoint) => typeof endpoint === 'string') &&
     (incarnation === null || Number.isSafeInteger(incarnation)) &&
     isVersion(version)
   );
 }
 
-/** Nobody has told one, or it is a number from 1 on. */
+/** Returns true if `value` is a valid optional version: undefined or a positive integer. */
 function isVersion(value: unknown): value is number | undefined {
   return value === undefined || (Number.isSafeInteger(value) && (value as number) >= 1);
 }

@@ -7,7 +7,7 @@ export type RoleName = 'follower' | 'precandidate' | 'candidate' | 'leader';
  * The externally visible status of a node. A turn that changes nothing returns the same object, so
  * consumers can compare by identity.
  */
-export type View = {
+export type RaftStatus = {
   readonly id: NodeId;
   readonly role: RoleName;
   readonly term: Term;
@@ -15,7 +15,9 @@ export type View = {
   readonly commit: Index;
   /** True on a leader that has committed an entry of its term, so `commit` covers earlier terms. */
   readonly hasCommitted: boolean;
+  /** The first log index that has not been compacted. */
   readonly first: Index;
+  /** The index of the last log entry. */
   readonly last: Index;
   /** The last index of the newest durable snapshot, or 0 if there is none. */
   readonly snapshot: Index;

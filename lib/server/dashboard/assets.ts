@@ -1,83 +1,100 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { type Answer, type Routes, sendJson } from '../http/server.ts';
-import type { LivePage } from './server.ts';
+import { type HttpHandler, type Routes, sendJson } from '../http/server.ts';
+import type { DashboardServer } from './server.ts';
 
 /** The folder of the dashboard's sources, relative to the package root. */
 const SOURCE_FOLDER = 'lib/dashboard/';
-/** The URL prefix of the files in `SOURCE_FOLDER`. It is public, so it does not change with that folder. */
+/**
+ * The URL prefix of the files in `SOURCE_FOLDER`. It is public, so it does not change with that
+ * folder.
+ */
 const DASHBOARD_URL = '/lib/page/';
-/** The URL prefix of lit-html. Browsers cannot resolve package names, so imports are rewritten to it. */
+/**
+ * The URL prefix of lit-html. Browsers cannot resolve package names, so imports are rewritten to
+ * it.
+ */
 const LIT_URL = '/lib/lit-html/';
 /** Matches a static import or re-export of a path. */
-const IMPORT = /\b(?:from|import)\s*['"]([./][^'"]+\.js)['"]/g;
+const IMPORT_PATTERN = /\b(?:from|import)\s*['"]([./][^'"]+\.js)['"]/g;
 
-const TYPES: Readonly<Record<string, string>> = {
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
   css: 'text/css; charset=utf-8',
   js: 'text/javascript; charset=utf-8',
   svg: 'image/svg+xml',
 };
 
-/** Nothing comes from elsewhere, nothing goes there, and no text that somebody wrote is ever run. */
-const HEADERS = {
+/**
+ * Security headers. The dashboard may contact only its own origin, and never executes user data.
+ */
+const SECURITY_HEADERS = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
   'x-content-type-options': 'nosniff',
   'referrer-policy': 'no-referrer',
   'cross-origin-opener-policy': 'same-origin',
   'cross-origin-resource-policy': 'same-origin',
-  // asked for each time, and sent again only if there is another one
+  // Browsers revalidate each file with its ETag.
   'cache-control': 'no-cache',
 };
 
-type Asset = { readonly type: string; readonly tag: string; readonly body: Buffer };
+type Asset = { readonly type: string; readonly etag: string; readonly body: Buffer };
 
 /** The assets by URL path, loaded on the first request. */
 let assets: ReadonlyMap<string, Asset> | null = null;
 
-const answer: Answer = (request, response) => {
+const serveAsset: HttpHandler = (request, response) => {
   try {
     assets ??= loadAssets();
   } catch (error) {
-    // An incomplete installation must not stop the node. The reply omits paths because it is public.
+    // An incomplete installation must not stop the node. The reply omits paths because it is
+    // public.
     const { code = 'unknown error' } = error as NodeJS.ErrnoException;
     const message = `The dashboard files cannot be loaded (${code}). Reinstall raftmq.\n`;
-    return void response.writeHead(500, HEADERS).end(message);
+    return void response.writeHead(500, SECURITY_HEADERS).end(message);
   }
   const file = assets.get((request.url ?? '').split('?')[0] as string);
-  if (!file) return void response.writeHead(404, HEADERS).end('There is no such file.\n');
-  const headers = { ...HEADERS, 'content-type': file.type, etag: file.tag };
-  if (request.headers['if-none-match'] === file.tag) {
+  if (!file) return void response.writeHead(404, SECURITY_HEADERS).end('File not found.\n');
+  const headers = { ...SECURITY_HEADERS, 'content-type': file.type, etag: file.etag };
+  if (request.headers['if-none-match'] === file.etag) {
     return void response.writeHead(304, headers).end();
   }
   response.writeHead(200, { ...headers, 'content-length': file.body.length }).end(file.body);
 };
 
-/** The page as it is before the node has begun its loop: there is nothing to see yet. */
-export const PAGE_FILES: Routes = {
-  '/': answer,
-  '/lib/': answer,
+/** The routes that are available while the node is starting, before it has live data. */
+export const DASHBOARD_ROUTES: Routes = {
+  '/': serveAsset,
+  '/lib/': serveAsset,
   '/live': (_, response) => sendJson(response, 503, { error: 'this node is starting' }),
 };
 
-/** The live part of the page. It is loaded with the first browser that asks for it: most nodes are never looked at. */
-export function livePage(...given: ConstructorParameters<typeof LivePage>) {
-  let page: Promise<LivePage> | null = null;
-  const answer: Answer = (request, response) => {
-    page ??= import('./server.ts').then(({ LivePage }) => new LivePage(...given));
-    page
-      .then((opened) => opened.answer(request, response))
-      // such as a package that was replaced while the node runs
-      .catch((reason: unknown) => sendJson(response, 503, { error: `no page: ${reason}` }));
+/**
+ * Creates the routes for live data. The dashboard server is imported on the first request, because
+ * most nodes never serve a dashboard.
+ */
+export function createLazyDashboard(...args: ConstructorParameters<typeof DashboardServer>) {
+  let server: Promise<DashboardServer> | null = null;
+  const handler: HttpHandler = (request, response) => {
+    server ??= import('./server.ts').then(({ DashboardServer }) => new DashboardServer(...args));
+    server
+      .then((loaded) => loaded.handle(request, response))
+      // The import can fail if, for example, the package was replaced while the node is running.
+      .catch((reason: unknown) =>
+        sendJson(response, 503, { error: `cannot load the dashboard: ${reason}` }),
+      );
   };
   return {
-    routes: { '/live': answer, 'POST /session': answer, 'POST /look': answer } satisfies Routes,
-    close: async () => (await page?.catch(() => null))?.close(),
+    routes: { '/live': handler, 'POST /session': handler, 'POST /look': handler } satisfies Routes,
+    close: async () => (await server?.catch(() => null))?.close(),
   };
 }
 
-/** Loads the static files and every module that the entry point imports. No other file is ever served. */
+/**
+ * Loads the static files and every module that the entry point imports. No other file is ever
+ * served.
+ */
 function loadAssets(): ReadonlyMap<string, Asset> {
   const root = new URL('./', import.meta.resolve('raftmq/package.json'));
   // tsc does not copy static files, so they are read from the source folder.
@@ -92,7 +109,7 @@ function loadAssets(): ReadonlyMap<string, Asset> {
     if (loaded.has(path)) continue;
     const asset = loadAsset(locateModule(path, root));
     loaded.set(path, asset);
-    for (const [, specifier = ''] of asset.body.toString().matchAll(IMPORT)) {
+    for (const [, specifier = ''] of asset.body.toString().matchAll(IMPORT_PATTERN)) {
       queue.push(new URL(specifier, `http://node${path}`).pathname);
     }
   }
@@ -116,6 +133,6 @@ function loadAsset(url: URL): Asset {
       return `'${LIT_URL}${slash ? '' : 'lit-html.js'}`;
     }),
   );
-  const type = TYPES[url.pathname.split('.').at(-1) ?? ''] ?? 'application/octet-stream';
-  return { type, tag: `"${createHash('sha256').update(body).digest('base64url')}"`, body };
+  const type = CONTENT_TYPES[url.pathname.split('.').at(-1) ?? ''] ?? 'application/octet-stream';
+  return { type, etag: `"${createHash('sha256').update(body).digest('base64url')}"`, body };
 }

@@ -1,30 +1,33 @@
 import { randomBytes } from 'node:crypto';
-import type { Access } from '../../client/auth.ts';
+import type { ClientAuth } from '../../client/auth.ts';
 import { EventSource } from '../../client/event-source.ts';
-import { PAST } from '../../protocol/dashboard-events.ts';
+import { BACKLOG_TOPIC_PREFIX } from '../../protocol/dashboard-events.ts';
 import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 
-/** Where a node publishes, and the topic on which it tells us its past. */
-type Source = { readonly endpoint: string; readonly events: EventSource; past: string };
+/** A subscription to one node, with the private topic on which that node sends its backlog. */
+type Source = { readonly endpoint: string; readonly events: EventSource; backlogTopic: string };
 
-/** PUB drops, and connections break: so often all that has happened is asked for again, in ms. */
-const AGAIN_MS = 60_000;
+/**
+ * Backlogs are requested again at this interval, because PUB sockets drop messages and connections
+ * break.
+ */
+const RESYNC_INTERVAL_MS = 60_000;
 
-/** Listens to what all members tell pages. */
-export class Gathering {
-  readonly #access: Access;
-  readonly #hear: (event: DecodedEvent) => void;
+/** Subscribes to the dashboard reports and events of all members. */
+export class ReportCollector {
+  readonly #auth: ClientAuth;
+  readonly #onEvent: (event: DecodedEvent) => void;
   readonly #sources = new Map<NodeId, Source>();
-  #askedAt = performance.now();
+  #backlogsRequestedAt = performance.now();
 
-  constructor(access: Access, hear: (event: DecodedEvent) => void) {
-    this.#access = access;
-    this.#hear = hear;
+  constructor(access: ClientAuth, onEvent: (event: DecodedEvent) => void) {
+    this.#auth = access;
+    this.#onEvent = onEvent;
   }
 
-  /** To be called now and then. */
-  follow(members: readonly Pick<Member, 'id' | 'events'>[]): void {
+  /** Updates the subscriptions to match `members`. The caller must call this periodically. */
+  setMembers(members: readonly Pick<Member, 'id' | 'events'>[]): void {
     const wanted = new Map(members.map(({ id, events }) => [id, events]));
     for (const [id, { endpoint, events }] of this.#sources) {
       if (wanted.get(id) === endpoint) continue;
@@ -34,39 +37,42 @@ export class Gathering {
     for (const [id, endpoint] of wanted) {
       if (this.#sources.has(id)) continue;
       try {
-        this.#listen(id, endpoint);
+        this.#subscribe(id, endpoint);
       } catch {
-        // there is no socket left for it: it is tried again with the next look
+        // No socket is available. The next call tries again.
       }
     }
-    if (performance.now() - this.#askedAt > AGAIN_MS) this.askForPast();
+    if (performance.now() - this.#backlogsRequestedAt > RESYNC_INTERVAL_MS) this.requestBacklogs();
   }
 
-  /** Who is subscribed to with a topic of our own tells its past on it: that needs no request. */
-  askForPast(): void {
-    this.#askedAt = performance.now();
+  /**
+   * Requests each node's backlog. A node sends it on any newly subscribed backlog topic, so no
+   * request message is needed.
+   */
+  requestBacklogs(): void {
+    this.#backlogsRequestedAt = performance.now();
     for (const source of this.#sources.values()) {
-      source.events.unsubscribe([source.past]);
-      source.past = newTopic();
-      source.events.subscribe([source.past]);
+      source.events.unsubscribe([source.backlogTopic]);
+      source.backlogTopic = newTopic();
+      source.events.subscribe([source.backlogTopic]);
     }
   }
 
-  #listen(id: NodeId, endpoint: string): void {
-    const past = newTopic();
+  #subscribe(id: NodeId, endpoint: string): void {
+    const backlogTopic = newTopic();
     const events = new EventSource({
       endpoint,
-      topics: ['page.report', 'page.news', past],
-      access: this.#access,
-      heard: ([topic, body]) => {
+      topics: ['page.report', 'page.news', backlogTopic],
+      auth: this.#auth,
+      onMessage: ([topic, body]) => {
         const decoded = topic && body ? decodeEvent(topic, body) : 'nothing';
-        if (typeof decoded !== 'string' && decoded.event.node === id) this.#hear(decoded);
+        if (typeof decoded !== 'string' && decoded.event.node === id) this.#onEvent(decoded);
       },
     });
-    this.#sources.set(id, { endpoint, events, past });
+    this.#sources.set(id, { endpoint, events, backlogTopic });
   }
 }
 
 function newTopic(): string {
-  return `${PAST}${randomBytes(6).toString('hex')}`;
+  return `${BACKLOG_TOPIC_PREFIX}${randomBytes(6).toString('hex')}`;
 }

@@ -1,114 +1,153 @@
-import type { Happening, Letter, LetterKind, News } from '../../protocol/dashboard-events.ts';
+import type {
+  LogEvent,
+  TimelineUpdate,
+  TracedMessage,
+  TracedMessageKind,
+} from '../../protocol/dashboard-events.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import { type LogFields, type Logger, type LogLevel, loggerOf } from '../../util/logger.ts';
+import { createLogger, type LogFields, type Logger, type LogLevel } from '../../util/logger.ts';
 
-const HAPPENINGS_MAX = 500;
-/** Fields that are of use on the machine of the node only, and nobody else's business. */
-const OF_THE_MACHINE: ReadonlySet<string> = new Set(['data', 'path']);
+const MAX_LOG_EVENTS = 500;
+/** Log fields that contain local file paths, which are not published. */
+const PRIVATE_FIELDS: ReadonlySet<string> = new Set(['data', 'path']);
 
-const LETTERS_MAX = 600;
-/** Beats that are kept before an election, and after it. */
-const BEATS_NEAR = 6;
-
-/** Mail by which leaders come and go. The rest is too much to keep, and tells nothing of that. */
-const OF_ELECTIONS = /^(?:PreVote|RequestVote|TimeoutNow)/;
+const MAX_MESSAGES = 600;
+/** The number of heartbeats retained before an election, and again after it. */
+const HEARTBEATS_AROUND_ELECTION = 6;
 
 /**
- * What a node remembers for pages that nobody has opened yet: the lines of its log, and the messages of elections. It
- * sees all mail, and does little with most.
+ * Matches the message kinds of elections and leadership transfers. Other messages are too frequent
+ * to retain.
  */
-export class Chronicle {
-  readonly linesByLevel = { warn: 0, error: 0 };
-  readonly #happenings: Happening[] = [];
-  readonly #letters: Letter[] = [];
-  /** What came since somebody took it. */
-  #news: { happenings: Happening[]; letters: Letter[] } = { happenings: [], letters: [] };
-  /** No number comes twice, be the node started again. */
-  #count = Date.now();
-  readonly #beats: Letter[] = [];
-  #beatsToKeep = 0;
-  #beat: { readonly round: number; readonly at: Millis } | null = null;
-  /** How long each follower took to answer the newest beat, in ms. */
+const ELECTION_MESSAGE = /^(?:PreVote|RequestVote|TimeoutNow)/;
+
+/**
+ * Retains a node's recent log events and election messages, so that a dashboard opened later can
+ * show them. It sees every peer message, so it must do very little for most of them.
+ */
+export class RecentEvents {
+  readonly logCountsByLevel = { warn: 0, error: 0 };
+  readonly #logEvents: LogEvent[] = [];
+  readonly #messages: TracedMessage[] = [];
+  /** The events since the last `drainUnpublished`. */
+  #unpublished: { happenings: LogEvent[]; letters: TracedMessage[] } = {
+    happenings: [],
+    letters: [],
+  };
+  /** Starts at the current time, so that IDs stay unique across restarts. */
+  #lastEventId = Date.now();
+  /** The latest heartbeats, which are retained only if an election message follows. */
+  readonly #recentHeartbeats: TracedMessage[] = [];
+  /** How many more heartbeats to retain after the last election message. */
+  #heartbeatsToKeep = 0;
+  #lastHeartbeat: { readonly round: number; readonly at: Millis } | null = null;
+  /** The latest heartbeat round-trip time of each follower, in ms. */
   readonly delays = new Map<NodeId, Millis>();
 
-  get past(): News {
-    return { happenings: this.#happenings, letters: this.#letters };
+  /** All retained events. The field names are part of the wire format. */
+  get backlog(): TimelineUpdate {
+    return { happenings: this.#logEvents, letters: this.#messages };
   }
 
-  takeNews(): News {
-    const news = this.#news;
-    this.#news = { happenings: [], letters: [] };
-    return news;
+  drainUnpublished(): TimelineUpdate {
+    const events = this.#unpublished;
+    this.#unpublished = { happenings: [], letters: [] };
+    return events;
   }
 
-  /** The same logger, with a memory. */
-  listenTo(logger: Logger): Logger {
-    return loggerOf((level, event, fields) => {
-      if (level !== 'debug') this.#noteLine(level, event, fields);
+  /** Returns a logger that records events here and passes them on to `logger`. */
+  wrapLogger(logger: Logger): Logger {
+    return createLogger((level, event, fields) => {
+      if (level !== 'debug') this.#recordLogEvent(level, event, fields);
       logger[level](event, fields);
     });
   }
 
-  #noteLine(level: LogLevel, event: string, fields: LogFields): void {
-    const told = Object.entries(fields).filter(([name]) => !OF_THE_MACHINE.has(name));
-    if (level === 'warn' || level === 'error') this.linesByLevel[level] += 1;
-    this.#count += 1;
-    const happening = [this.#count, Date.now(), level, event, Object.fromEntries(told)] as const;
-    this.#news.happenings.push(happening);
-    this.#happenings.push(happening);
-    if (this.#happenings.length > HAPPENINGS_MAX) this.#forget();
+  #recordLogEvent(level: LogLevel, event: string, fields: LogFields): void {
+    const publicFields = Object.entries(fields).filter(([name]) => !PRIVATE_FIELDS.has(name));
+    if (level === 'warn' || level === 'error') this.logCountsByLevel[level] += 1;
+    this.#lastEventId += 1;
+    const logEvent = [
+      this.#lastEventId,
+      Date.now(),
+      level,
+      event,
+      Object.fromEntries(publicFields),
+    ] as const;
+    this.#unpublished.happenings.push(logEvent);
+    this.#logEvents.push(logEvent);
+    if (this.#logEvents.length > MAX_LOG_EVENTS) this.#evictLogEvent();
   }
 
-  /** The oldest of what there is most of: what repeats for days must not drive out who led. */
-  #forget(): void {
+  /**
+   * Evicts the oldest event of the most frequent kind, so that a warning that repeats for days
+   * cannot push out the leadership events.
+   */
+  #evictLogEvent(): void {
     const counts = new Map<string, number>();
-    for (const [, , , event] of this.#happenings) counts.set(event, (counts.get(event) ?? 0) + 1);
-    const [[most]] = [...counts].sort(([, a], [, b]) => b - a) as [[string, number]];
-    this.#happenings.splice(
-      this.#happenings.findIndex(([, , , event]) => event === most),
+    for (const [, , , event] of this.#logEvents) counts.set(event, (counts.get(event) ?? 0) + 1);
+    const [[mostFrequent]] = [...counts].sort(([, a], [, b]) => b - a) as [[string, number]];
+    this.#logEvents.splice(
+      this.#logEvents.findIndex(([, , , event]) => event === mostFrequent),
       1,
     );
   }
 
-  /** At once: answers that decide nothing wait for the next turn, and that would count as their delay. */
+  /**
+   * Must be called as soon as a message arrives. Heartbeat replies may wait for the next turn, and
+   * that wait must not count as round-trip time.
+   */
   onMessage(from: NodeId, message: Message, now: Millis): void {
-    if (message.kind === 'Heartbeat') this.#noteBeat('from', from, message);
-    else if (message.kind !== 'HeartbeatReply') this.#noteMessage('from', from, message);
-    else if (this.#beat?.round === message.round) this.delays.set(from, now - this.#beat.at);
+    if (message.kind === 'Heartbeat') this.#recordHeartbeat('from', from, message);
+    else if (message.kind !== 'HeartbeatReply') this.#recordMessage('from', from, message);
+    else if (this.#lastHeartbeat?.round === message.round)
+      this.delays.set(from, now - this.#lastHeartbeat.at);
   }
 
-  onDecided({ free, sworn, beat, state }: Outcome): void {
-    const tell = ({ to, message }: Envelope): void => this.#noteMessage('to', to, message);
-    free.forEach(tell);
-    sworn.forEach(tell);
-    if (beat === null) return;
-    this.#beat = { round: beat.round, at: state.now };
-    this.#noteBeat('to', 0, beat);
+  onDecided({ messages, messagesAfterSync, heartbeat, state }: Output): void {
+    const record = ({ to, message }: Envelope): void => this.#recordMessage('to', to, message);
+    messages.forEach(record);
+    messagesAfterSync.forEach(record);
+    if (heartbeat === null) return;
+    this.#lastHeartbeat = { round: heartbeat.round, at: state.now };
+    // Peer 0 marks a broadcast.
+    this.#recordHeartbeat('to', 0, heartbeat);
   }
 
-  #noteBeat(way: Letter[1], peer: NodeId, { term, round }: Message<'Heartbeat'>): void {
-    const letter: Letter = [Date.now(), way, peer, 'Heartbeat', term, round];
-    if (this.#beatsToKeep > 0) {
-      this.#beatsToKeep -= 1;
-      return this.#keep(letter);
+  #recordHeartbeat(
+    direction: TracedMessage[1],
+    peer: NodeId,
+    { term, round }: Message<'Heartbeat'>,
+  ): void {
+    const record: TracedMessage = [Date.now(), direction, peer, 'Heartbeat', term, round];
+    if (this.#heartbeatsToKeep > 0) {
+      this.#heartbeatsToKeep -= 1;
+      return this.#retain(record);
     }
-    this.#beats.push(letter);
-    if (this.#beats.length > BEATS_NEAR) this.#beats.shift();
+    this.#recentHeartbeats.push(record);
+    if (this.#recentHeartbeats.length > HEARTBEATS_AROUND_ELECTION) this.#recentHeartbeats.shift();
   }
 
-  #noteMessage(way: Letter[1], peer: NodeId, message: Message): void {
-    if (!OF_ELECTIONS.test(message.kind)) return;
-    for (const beat of this.#beats.splice(0)) this.#keep(beat);
-    this.#beatsToKeep = BEATS_NEAR;
+  #recordMessage(direction: TracedMessage[1], peer: NodeId, message: Message): void {
+    if (!ELECTION_MESSAGE.test(message.kind)) return;
+    for (const heartbeat of this.#recentHeartbeats.splice(0)) this.#retain(heartbeat);
+    this.#heartbeatsToKeep = HEARTBEATS_AROUND_ELECTION;
     const detail = 'granted' in message && message.granted ? 1 : 0;
-    this.#keep([Date.now(), way, peer, message.kind as LetterKind, message.term, detail]);
+    this.#retain([
+      Date.now(),
+      direction,
+      peer,
+      message.kind as TracedMessageKind,
+      message.term,
+      detail,
+    ]);
   }
 
-  #keep(letter: Letter): void {
-    this.#news.letters.push(letter);
-    this.#letters.push(letter);
-    if (this.#letters.length > LETTERS_MAX) this.#letters.shift();
+  #retain(record: TracedMessage): void {
+    this.#unpublished.letters.push(record);
+    this.#messages.push(record);
+    if (this.#messages.length > MAX_MESSAGES) this.#messages.shift();
   }
 }

@@ -1,117 +1,125 @@
 import {
-  PAGE,
-  PAST,
-  type PastTopic,
-  type Report,
-  type ReportedFollower,
-  type Work,
+  BACKLOG_TOPIC_PREFIX,
+  type BacklogTopic,
+  DASHBOARD_TOPIC_PREFIX,
+  type FollowerReport,
+  type LatencyHistograms,
+  type NodeReport,
 } from '../../protocol/dashboard-events.ts';
 import type { EventFields, Topic } from '../../protocol/events.ts';
-import type { Outcome } from '../../raft/output.ts';
-import { heldBy } from '../../raft/state/progress.ts';
+import type { Output } from '../../raft/output.ts';
+import { trustedMatch } from '../../raft/state/progress.ts';
 import type { RaftState } from '../../raft/state/state.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, Millis, NodeId } from '../../raft/types.ts';
 import type { LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import type { Link, LoopNetwork } from '../../transport/network.ts';
-import { Durations } from '../../util/metrics.ts';
-import type { RaftCounts } from '../metrics/raft.ts';
-import type { ServiceCounts } from '../metrics/requests.ts';
-import type { PageDoor } from './auth.ts';
-import type { Chronicle } from './recent-events.ts';
+import type { LinkEvent, RaftNetwork } from '../../transport/network.ts';
+import { Histogram } from '../../util/metrics.ts';
+import type { RaftMetrics } from '../metrics/raft.ts';
+import type { ServiceMetrics } from '../metrics/requests.ts';
+import type { DashboardAuth } from './auth.ts';
+import type { RecentEvents } from './recent-events.ts';
 
-/** How often a node reports while something changes, and while nothing does. */
-const REPORT_MS = 250;
-const CALM_MS = 1000;
+/** The time between reports while the node's state is changing. */
+const REPORT_INTERVAL_MS = 250;
+/** The time between reports while the node is idle. */
+const IDLE_REPORT_INTERVAL_MS = 1000;
 
 /** The part of the node context that reports are built from. */
 type ReporterContext = {
   readonly clock: { readonly now: () => Millis };
-  readonly network: Pick<LoopNetwork, 'subscribed'>;
+  readonly network: Pick<RaftNetwork, 'listSubscriptions'>;
   readonly log: Pick<LogStore, 'bytesAfter'>;
-  readonly machine: Pick<StateMachine, 'applied'>;
+  readonly stateMachine: Pick<StateMachine, 'applied'>;
   readonly version: string;
-  readonly page?: PageDoor | undefined;
-  readonly counts?: ServiceCounts | undefined;
-  readonly raftCounts?: RaftCounts | undefined;
+  readonly page?: DashboardAuth | undefined;
+  readonly serviceMetrics?: ServiceMetrics | undefined;
+  readonly raftMetrics?: RaftMetrics | undefined;
 };
 
 type Publisher = { publish<T extends Topic>(topic: T, fields: EventFields[T]): void };
 
-/** While no page is open anywhere it does nothing but remember. */
+/**
+ * Publishes the node's status and recent events for dashboards. While no dashboard is subscribed,
+ * it only records events.
+ */
 export class Reporter {
-  readonly chronicle: Chronicle;
-  readonly #run = Date.now();
-  readonly #links = new Set<NodeId>();
+  readonly recentEvents: RecentEvents;
+  readonly #startedAt = Date.now();
+  readonly #connectedPeers = new Set<NodeId>();
   #topics: readonly string[] = [];
-  #lookedAt: Millis = Number.NEGATIVE_INFINITY;
-  #toldAt: Millis = Number.NEGATIVE_INFINITY;
-  #view: View | null = null;
-  #reported: View | null = null;
-  #applied = 0;
+  #checkedAt: Millis = Number.NEGATIVE_INFINITY;
+  #reportedAt: Millis = Number.NEGATIVE_INFINITY;
+  #status: RaftStatus | null = null;
+  #reportedStatus: RaftStatus | null = null;
+  #reportedApplied = 0;
 
-  constructor(chronicle: Chronicle) {
-    this.chronicle = chronicle;
+  constructor(recentEvents: RecentEvents) {
+    this.recentEvents = recentEvents;
   }
 
   get members(): readonly Member[] {
-    return this.#view?.configuration.members ?? [];
+    return this.#status?.configuration.members ?? [];
   }
 
-  onLink({ peer, up }: Link): void {
-    if (up) this.#links.add(peer);
-    else this.#links.delete(peer);
-    this.#toldAt = Number.NEGATIVE_INFINITY;
-    this.#lookedAt = Number.NEGATIVE_INFINITY;
+  onLink({ peer, up }: LinkEvent): void {
+    if (up) this.#connectedPeers.add(peer);
+    else this.#connectedPeers.delete(peer);
+    this.#reportedAt = Number.NEGATIVE_INFINITY;
+    this.#checkedAt = Number.NEGATIVE_INFINITY;
   }
 
-  /** A node takes a turn at every heartbeat at least, so that reports need no timer of their own. */
-  onDecided(outcome: Outcome, world: ReporterContext, feed: Publisher): void {
-    const { view, state } = outcome;
-    this.chronicle.onDecided(outcome);
-    const now = world.clock.now();
-    const past = this.#view;
-    this.#view = view;
-    const isNews = view.role !== past?.role || view.leader !== past.leader;
-    if (!isNews && now - this.#lookedAt < REPORT_MS) return;
-    this.#lookedAt = now;
-    const topics = world.network.subscribed(PAGE);
-    this.#greet(topics, feed);
-    const news = this.chronicle.takeNews();
+  /**
+   * Called after every turn. A node takes a turn at least once per heartbeat, so reports need no
+   * timer.
+   */
+  onDecided(output: Output, context: ReporterContext, publisher: Publisher): void {
+    const { status, state } = output;
+    this.recentEvents.onDecided(output);
+    const now = context.clock.now();
+    const previous = this.#status;
+    this.#status = status;
+    const leadershipChanged = status.role !== previous?.role || status.leader !== previous.leader;
+    if (!leadershipChanged && now - this.#checkedAt < REPORT_INTERVAL_MS) return;
+    this.#checkedAt = now;
+    const topics = context.network.listSubscriptions(DASHBOARD_TOPIC_PREFIX);
+    this.#publishBacklogs(topics, publisher);
+    const events = this.recentEvents.drainUnpublished();
     if (topics.length === 0) return;
-    if (news.happenings.length + news.letters.length > 0) feed.publish('page.news', news);
-    const { applied } = world.machine;
-    const isCalm = view === this.#reported && applied === this.#applied;
-    if (isCalm && now - this.#toldAt < CALM_MS) return;
-    this.#reported = view;
-    this.#applied = applied;
-    this.#toldAt = now;
-    feed.publish('page.report', this.#report(view, state, world));
+    if (events.happenings.length + events.letters.length > 0)
+      publisher.publish('page.news', events);
+    const { applied } = context.stateMachine;
+    const isUnchanged = status === this.#reportedStatus && applied === this.#reportedApplied;
+    if (isUnchanged && now - this.#reportedAt < IDLE_REPORT_INTERVAL_MS) return;
+    this.#reportedStatus = status;
+    this.#reportedApplied = applied;
+    this.#reportedAt = now;
+    publisher.publish('page.report', this.#buildReport(status, state, context));
   }
 
-  /** Whoever has come with a topic of its own gets to know what it has missed. */
-  #greet(topics: readonly string[], feed: Publisher): void {
-    const before = this.#topics;
-    if (topics === before) return;
+  /** Sends the retained events on each newly subscribed backlog topic. */
+  #publishBacklogs(topics: readonly string[], publisher: Publisher): void {
+    const previous = this.#topics;
+    if (topics === previous) return;
     this.#topics = topics;
     for (const topic of topics) {
-      if (!topic.startsWith(PAST) || before.includes(topic)) continue;
-      feed.publish(topic as PastTopic, this.chronicle.past);
-      this.#toldAt = Number.NEGATIVE_INFINITY;
+      if (!topic.startsWith(BACKLOG_TOPIC_PREFIX) || previous.includes(topic)) continue;
+      publisher.publish(topic as BacklogTopic, this.recentEvents.backlog);
+      this.#reportedAt = Number.NEGATIVE_INFINITY;
     }
   }
 
-  #report(view: View, state: RaftState, world: ReporterContext): Report {
-    const { machine, log, version } = world;
-    const { role, term, leader, first, commit, last, configuration } = view;
+  #buildReport(status: RaftStatus, state: RaftState, context: ReporterContext): NodeReport {
+    const { stateMachine, log, version } = context;
+    const { role, term, leader, first, commit, last, configuration } = status;
     const { voters, outgoing, learners } = configuration;
-    const members = { index: view.configurationIndex, voters, outgoing, learners };
-    const { applied } = machine;
+    const members = { index: status.configurationIndex, voters, outgoing, learners };
+    const { applied } = stateMachine;
     return {
-      run: this.#run,
+      run: this.#startedAt,
       version,
-      http: world.page?.http ?? null,
+      http: context.page?.http ?? null,
       role,
       term,
       leader,
@@ -120,26 +128,32 @@ export class Reporter {
       applied,
       last,
       members,
-      links: [...this.#links],
-      others: this.#others(state),
+      links: [...this.#connectedPeers],
+      others: this.#followers(state),
       logBytes: log.bytesAfter(first - 1),
-      work: workOf(world),
+      work: readHistograms(context),
     };
   }
 
-  #others({ role, log }: RaftState): readonly ReportedFollower[] {
+  #followers({ role, log }: RaftState): readonly FollowerReport[] {
     if (role.name !== 'leader') return [];
     return [...role.progress].map(([id, progress]) => {
-      const held = heldBy(progress);
-      const lacks = held === 0 ? null : log.last.index - held;
-      return [id, lacks, this.chronicle.delays.get(id) ?? null];
+      const matchIndex = trustedMatch(progress);
+      const lag = matchIndex === 0 ? null : log.last.index - matchIndex;
+      return [id, lag, this.recentEvents.delays.get(id) ?? null];
     });
   }
 }
 
-function workOf({ counts, raftCounts }: ReporterContext): Work | null {
-  if (!counts || !raftCounts) return null;
-  const { bounds, counts: syncs } = Durations.read([raftCounts.syncs]);
-  const [writes, reads] = [counts.requests.read('write'), counts.requests.read('read')];
+function readHistograms({
+  serviceMetrics,
+  raftMetrics,
+}: ReporterContext): LatencyHistograms | null {
+  if (!serviceMetrics || !raftMetrics) return null;
+  const { bounds, counts: syncs } = Histogram.read([raftMetrics.syncs]);
+  const [writes, reads] = [
+    serviceMetrics.requests.read('write'),
+    serviceMetrics.requests.read('read'),
+  ];
   return { bounds, syncs, writes: writes.counts, reads: reads.counts };
 }

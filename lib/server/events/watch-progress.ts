@@ -1,115 +1,144 @@
-import { type After, batchPrefix, MARK, type MarkFields } from '../../protocol/events.ts';
+import {
+  PROGRESS_TOPIC_PREFIX,
+  type PreviousRevs,
+  type ProgressFields,
+  parseBatchTopic,
+} from '../../protocol/events.ts';
 
-/** How often a node tells of a prefix that is watched, in ms. */
-export const MARK_INTERVAL_MS = 100;
-/** Marks at a time. With more prefixes than that each has its turn, less often. */
-const MARKS_MAX = 100;
+/** The interval between progress notifications for a watched prefix. */
+export const PROGRESS_INTERVAL_MS = 100;
+/**
+ * The maximum number of notifications per interval. With more prefixes, they are sent in rotation.
+ */
+const NOTIFICATIONS_MAX = 100;
 
-type Noted = { readonly rev: number; readonly key: string };
+type KeyRevision = { readonly rev: number; readonly key: string };
 
-/** Changes of keys with a prefix: all since `after`. */
+/** All changes to keys with `prefix` that follow the rev `after`. */
 type Batch<C> = { readonly prefix: string; readonly after: number; readonly changes: C[] };
 
-type Watched<C> = {
+type WatchedPrefix<C> = {
   readonly prefix: string;
-  readonly bytes: number;
-  /** Above it, and up to the rev of the marks, no change is of a key with this prefix. */
-  last: number;
-  /** Whether somebody wants its changes in batches. */
+  /** The length of the prefix in UTF-8 bytes. */
+  readonly prefixBytes: number;
+  /** The rev of the last change to a key with this prefix, or a later rev if that is unknown. */
+  lastRev: number;
+  /** True if a subscriber wants the changes in batches. */
   isBatched: boolean;
-  /** Of what was noted since batches were taken last. */
+  /** The changes recorded since the last call to `drainBatches`. */
   batch: Batch<C> | null;
 };
 
 /**
- * What makes the event feed complete for those who watch a part of the keys: they see some revs
- * only, so a rev that is missing does not show. For each prefix that is watched this keeps the rev
- * of its last change. Every change tells what came before it, and every mark what came last: both
- * are statements about the history, true on all nodes, by whichever they are made.
+ * Lets a client that watches a prefix detect missed events.
+ *
+ * Such a client sees only some revs, so a gap does not imply a lost event. This class therefore
+ * tracks the rev of the last change to each watched prefix. Each change event names the preceding
+ * change, and each progress notification (topic `mark.PREFIX`) names the latest one. Both are facts
+ * about the replicated change log, so they hold whichever node publishes them.
  */
-export class Marks<C extends Noted> {
+export class WatchProgress<C extends KeyRevision> {
   #rev: number;
-  /** What `watch` was told. */
-  #marked: readonly string[] = [];
-  #batched: readonly string[] = [];
-  /** By prefix, and how long these are as strings. */
-  #watched = new Map<string, Watched<C>>();
-  #lengths = new Set<number>();
-  #inTurn: Watched<C>[] = [];
+  /** The arguments of the last call to `setSubscriptions`. */
+  #progressTopics: readonly string[] = [];
+  #batchTopics: readonly string[] = [];
+  /** The watched prefixes, and the set of their string lengths. */
+  #watched = new Map<string, WatchedPrefix<C>>();
+  #prefixLengths = new Set<number>();
+  /** The watched prefixes, in the order in which their next notifications are due. */
+  #rotation: WatchedPrefix<C>[] = [];
   #batches: Batch<C>[] = [];
 
-  /** @param rev of the state that the node begins with. */
+  /** @param rev the rev of the state machine at startup. */
   constructor(rev: number) {
     this.#rev = rev;
   }
 
-  /** Which topics of marks and of batches somebody subscribes to, now. */
-  watch(marked: readonly string[], batched: readonly string[]): void {
-    if (marked === this.#marked && batched === this.#batched) return;
-    this.#marked = marked;
-    this.#batched = batched;
-    const inBatches = new Set(batched.map(batchPrefix).filter((prefix) => prefix !== null));
-    // two of the same prefix would be one that is kept and one that is not
-    const prefixes = new Set([...marked.map((topic) => topic.slice(MARK.length)), ...inBatches]);
-    this.#inTurn = [...prefixes].map((prefix) => {
-      const isBatched = inBatches.has(prefix);
+  /** Updates the watched prefixes from the currently subscribed progress and batch topics. */
+  setSubscriptions(progressTopics: readonly string[], batchTopics: readonly string[]): void {
+    if (progressTopics === this.#progressTopics && batchTopics === this.#batchTopics) return;
+    this.#progressTopics = progressTopics;
+    this.#batchTopics = batchTopics;
+    const batchedPrefixes = new Set(
+      batchTopics.map(parseBatchTopic).filter((prefix) => prefix !== null),
+    );
+    // Deduplicate, because only one of two records for the same prefix would be kept up to date.
+    const prefixes = new Set([
+      ...progressTopics.map((topic) => topic.slice(PROGRESS_TOPIC_PREFIX.length)),
+      ...batchedPrefixes,
+    ]);
+    this.#rotation = [...prefixes].map((prefix) => {
+      const isBatched = batchedPrefixes.has(prefix);
       const known = this.#watched.get(prefix);
       if (known) return Object.assign(known, { isBatched });
-      // of what came before it was watched nothing is known
-      return { prefix, bytes: Buffer.byteLength(prefix), last: this.#rev, isBatched, batch: null };
+      // Nothing is known about the changes made before the prefix was watched.
+      return {
+        prefix,
+        prefixBytes: Buffer.byteLength(prefix),
+        lastRev: this.#rev,
+        isBatched,
+        batch: null,
+      };
     });
-    this.#watched = new Map(this.#inTurn.map((watched) => [watched.prefix, watched]));
-    this.#lengths = new Set([...prefixes].map(({ length }) => length));
+    this.#watched = new Map(this.#rotation.map((watched) => [watched.prefix, watched]));
+    this.#prefixLengths = new Set([...prefixes].map(({ length }) => length));
   }
 
-  /** The state was replaced by one at `rev`, and nobody saw the changes between. */
+  /** Advances to `rev` without having seen the changes in between, as after a snapshot install. */
   skipTo(rev: number): void {
     if (rev === this.#rev) return;
     this.#rev = rev;
-    for (const watched of this.#inTurn) {
-      watched.last = rev;
-      watched.batch = null; // it cannot speak of what nobody saw
+    for (const watched of this.#rotation) {
+      watched.lastRev = rev;
+      watched.batch = null; // A batch must not span changes that were not seen.
     }
   }
 
-  /** The next change. @returns what came before it, for each watched prefix of its key. */
-  note(change: C): After {
+  /** Records the next change. Returns the preceding rev for each watched prefix of its key. */
+  record(change: C): PreviousRevs {
     const { rev, key } = change;
     this.skipTo(rev - 1);
     this.#rev = rev;
     const after: (readonly [number, number])[] = [];
-    for (const length of this.#lengths) {
+    for (const length of this.#prefixLengths) {
       const watched = length <= key.length && this.#watched.get(key.slice(0, length));
       if (!watched) continue;
-      after.push([watched.bytes, watched.last]);
-      if (watched.isBatched) this.#gather(watched, change);
-      watched.last = rev;
+      after.push([watched.prefixBytes, watched.lastRev]);
+      if (watched.isBatched) this.#addToBatch(watched, change);
+      watched.lastRev = rev;
     }
     return after;
   }
 
-  #gather(watched: Watched<C>, change: C): void {
+  #addToBatch(watched: WatchedPrefix<C>, change: C): void {
     if (watched.batch === null) {
-      watched.batch = { prefix: watched.prefix, after: watched.last, changes: [] };
+      watched.batch = { prefix: watched.prefix, after: watched.lastRev, changes: [] };
       this.#batches.push(watched.batch);
     }
     watched.batch.changes.push(change);
   }
 
-  /** What was noted since the last time, for those who want it in batches. */
-  takeBatches(): readonly Batch<C>[] {
+  /** Returns and clears the batches collected since the last call. */
+  drainBatches(): readonly Batch<C>[] {
     const batches = this.#batches;
     if (batches.length === 0) return batches;
     this.#batches = [];
-    for (const watched of this.#inTurn) watched.batch = null;
+    for (const watched of this.#rotation) watched.batch = null;
     return batches;
   }
 
-  due(): readonly ({ readonly prefix: string } & MarkFields)[] {
-    const turns = Math.max(1, Math.ceil(this.#inTurn.length / MARKS_MAX));
-    const now = this.#inTurn.splice(0, MARKS_MAX);
-    this.#inTurn.push(...now);
-    const every = turns * MARK_INTERVAL_MS;
-    return now.map(({ prefix, last }) => ({ prefix, rev: this.#rev, last, every, batches: true }));
+  /** Returns the notifications due now. `every` is the time in ms until a prefix is due again. */
+  nextNotifications(): readonly ({ readonly prefix: string } & ProgressFields)[] {
+    const intervals = Math.max(1, Math.ceil(this.#rotation.length / NOTIFICATIONS_MAX));
+    const due = this.#rotation.splice(0, NOTIFICATIONS_MAX);
+    this.#rotation.push(...due);
+    const every = intervals * PROGRESS_INTERVAL_MS;
+    return due.map(({ prefix, lastRev: last }) => ({
+      prefix,
+      rev: this.#rev,
+      last,
+      every,
+      batches: true,
+    }));
   }
 }

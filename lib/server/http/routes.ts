@@ -1,36 +1,40 @@
 import type { ServerResponse } from 'node:http';
 import { createRequire } from 'node:module';
 import type { Registry as PrometheusRegistry } from 'prom-client';
-import { Durations, type Labelled, METRICS, type Numbers } from '../../util/metrics.ts';
+import { Histogram, type LabeledValue, METRICS, type MetricValues } from '../../util/metrics.ts';
 import { type Routes, send, sendJson } from './server.ts';
 
-/** One thing that has to be well. */
-export type Check = {
-  /** A word. */
+/** The result of one liveness or readiness check. */
+export type HealthCheck = {
+  /** A single word, as used in `?exclude=NAME`. */
   readonly name: string;
-  /** Why it is not, in a sentence without its full stop; null if it is. */
-  readonly problem: string | null;
-};
-
-/** What tools are shown. Asked anew for every request, so it must cost little. */
-export type ToolSources = {
-  /** The members of the `status` reply. */
-  status(): Record<string, unknown>;
-  /** True while the node knows a leader and takes requests. */
-  healthy(): boolean;
-  metrics(): Promise<Numbers>;
-  /** Whether the process does its work at all: nobody asks this of one that does not answer. */
-  live(): readonly Check[];
-  /** Whether requests can be served now. */
-  ready(): readonly Check[];
+  /** Why the check failed, without a final period, or null if it passed. */
+  readonly failure: string | null;
 };
 
 /**
- * For tools, open to whoever reaches the port, and without secrets. `/livez` and `/readyz` are as Kubernetes has them
- * and load balancers take them: 200 or 503, and in words why not. `?verbose` lists what is well, too; `?exclude=NAME`
- * leaves a check out.
+ * The data behind the admin routes. The methods are called for every request, so they must be
+ * cheap.
  */
-export function toolRoutes(sources: ToolSources): Routes {
+export type AdminSources = {
+  /** Returns the fields of the `status` reply. */
+  status(): Record<string, unknown>;
+  /** Returns true while the node knows a leader and accepts requests. */
+  healthy(): boolean;
+  metrics(): Promise<MetricValues>;
+  /** Runs the liveness checks, which show whether the process is working at all. */
+  live(): readonly HealthCheck[];
+  /** Runs the readiness checks, which show whether the node can serve requests. */
+  ready(): readonly HealthCheck[];
+};
+
+/**
+ * Creates the health, status and metrics routes. They are unauthenticated and expose no secrets.
+ *
+ * `/livez` and `/readyz` follow the Kubernetes convention: they return 200, or 503 with the
+ * reasons. `?verbose` also lists the checks on success, and `?exclude=NAME` skips a check.
+ */
+export function adminRoutes(sources: AdminSources): Routes {
   return {
     '/health': (_, response) => {
       const { node, role, term, leader } = sources.status();
@@ -41,52 +45,54 @@ export function toolRoutes(sources: ToolSources): Routes {
     '/metrics': (_, response) => {
       sources
         .metrics()
-        .then(exposition)
+        .then(formatMetrics)
         .then(
           (text) => send(response, 200, METRICS_TYPE, text),
-          (reason: unknown) => sendJson(response, 500, { error: String(reason) }),
+          (error: unknown) => sendJson(response, 500, { error: String(error) }),
         );
     },
-    '/livez': ({ url }, response) => tell(response, 'livez', url, sources.live()),
-    '/readyz': ({ url }, response) => tell(response, 'readyz', url, sources.ready()),
+    '/livez': ({ url }, response) => sendChecks(response, 'livez', url, sources.live()),
+    '/readyz': ({ url }, response) => sendChecks(response, 'readyz', url, sources.ready()),
   };
 }
 
-function tell(
+function sendChecks(
   response: ServerResponse,
   name: string,
   url: string | undefined,
-  all: readonly Check[],
+  allChecks: readonly HealthCheck[],
 ): void {
-  const asked = new URLSearchParams(url?.split('?')[1]);
-  const checks = all.filter((check) => !asked.getAll('exclude').includes(check.name));
-  const isWell = checks.every(({ problem }) => problem === null);
+  const params = new URLSearchParams(url?.split('?')[1]);
+  const checks = allChecks.filter((check) => !params.getAll('exclude').includes(check.name));
+  const passed = checks.every(({ failure }) => failure === null);
   const lines = checks.map((check) =>
-    check.problem === null ? `[+]${check.name} ok` : `[-]${check.name} failed: ${check.problem}`,
+    check.failure === null ? `[+]${check.name} ok` : `[-]${check.name} failed: ${check.failure}`,
   );
-  lines.push(`${name} check ${isWell ? 'passed' : 'failed'}`, '');
-  const text = isWell && !asked.has('verbose') ? 'ok' : lines.join('\n');
-  send(response, isWell ? 200 : 503, 'text/plain; charset=utf-8', text);
+  lines.push(`${name} check ${passed ? 'passed' : 'failed'}`, '');
+  const text = passed && !params.has('verbose') ? 'ok' : lines.join('\n');
+  send(response, passed ? 200 : 503, 'text/plain; charset=utf-8', text);
 }
 
-/** This part of the package alone: as a whole it holds up every start for a tenth of a second. */
+/**
+ * Only the registry is loaded, because importing all of prom-client adds about 100 ms to startup.
+ */
 const Registry: typeof PrometheusRegistry = createRequire(import.meta.url)(
   'prom-client/lib/registry.js',
 );
 
 const METRICS_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
 
-/** In the text format of Prometheus. */
-export function exposition(numbers: Numbers): Promise<string> {
+/** Formats metrics in the Prometheus text format. */
+export function formatMetrics(metrics: MetricValues): Promise<string> {
   const registry = new Registry();
-  for (const [name, told] of Object.entries(numbers)) {
-    const all: readonly Labelled[] = Array.isArray(told) ? told : [[{}, told]];
-    const values = all.flatMap(([labels, value]) =>
-      value instanceof Durations ? value.samples(name, labels) : [{ labels, value }],
+  for (const [name, samples] of Object.entries(metrics)) {
+    const series: readonly LabeledValue[] = Array.isArray(samples) ? samples : [[{}, samples]];
+    const values = series.flatMap(([labels, value]) =>
+      value instanceof Histogram ? value.samples(name, labels) : [{ labels, value }],
     );
-    const steps = /_(?:duration|delay)_seconds$/.test(name) ? 'histogram' : 'gauge';
-    const type = name.endsWith('_total') ? 'counter' : steps;
-    const metric = { name, type, help: METRICS[name as keyof Numbers], values };
+    const otherType = /_(?:duration|delay)_seconds$/.test(name) ? 'histogram' : 'gauge';
+    const type = name.endsWith('_total') ? 'counter' : otherType;
+    const metric = { name, type, help: METRICS[name as keyof MetricValues], values };
     const collected = { ...metric, get: async () => metric };
     registry.registerMetric(collected as unknown as Parameters<typeof registry.registerMetric>[0]);
   }

@@ -1,49 +1,51 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { openPatiently } from '../../transport/bind-retry.ts';
+import { bindWithRetry } from '../../transport/bind-retry.ts';
 import { ListenError } from '../../transport/listen.ts';
 import type { Logger } from '../../util/logger.ts';
 
-/** Answers one request, at once or later. */
-export type Answer = (request: IncomingMessage, response: ServerResponse) => void;
+/** Handles one request. It may respond asynchronously. */
+export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /**
- * What is answered where: by path for `GET` and `HEAD`, and after the method for others (`POST /session`). A path
- * that ends in `/` stands for all below it, but the root for itself alone.
- * Parts of a node that have something to show give tables of their own.
+ * Handlers by route. A route is a path for `GET` and `HEAD`, or a method and a path for other
+ * methods (`POST /session`). A path that ends in `/` matches everything below it, except that `/`
+ * matches only itself.
  */
-export type Routes = Readonly<Record<string, Answer>>;
+export type Routes = Readonly<Record<string, HttpHandler>>;
 
-/** A scraper and a load balancer need a handful; more are turned away by closing them. */
-const CONNECTIONS_MAX = 64;
-/** A client that has not sent its request by then is closed, and so is one that does not read the answer. */
-const REQUEST_MS_MAX = 5_000;
+/** Scrapers and load balancers need only a few connections. Those beyond this limit are closed. */
+const MAX_CONNECTIONS = 64;
+/**
+ * A client is disconnected if it takes longer than this to send its request or read the response.
+ */
+const REQUEST_TIMEOUT_MS = 5_000;
 
 /**
- * Opens the HTTP endpoint of a node. What is in the way and may pass is waited for (own-ports.ts).
+ * Starts an HTTP server, and retries if binding fails for a transient reason.
  *
  * @param address `http://HOST:PORT`
- * @returns also the address it listens on: of interest if port 0 was asked for.
- * @throws {TransportError} if it cannot be bound.
+ * @returns A `close` function and the bound address, which differs from `address` for port 0.
+ * @throws {TransportError} if the address cannot be bound.
  */
 export function openHttp(
   address: string,
   routes: Routes,
   logger: Logger,
-  requestMs = REQUEST_MS_MAX,
+  timeoutMs = REQUEST_TIMEOUT_MS,
 ) {
-  return openPatiently(() => listen(address, routes, requestMs), logger);
+  return bindWithRetry(() => listen(address, routes, timeoutMs), logger);
 }
 
-async function listen(address: string, routes: Routes, requestMs: number) {
-  // how long a request takes is only looked at now and then, every 30 s unless that is said
-  const times = { requestTimeout: requestMs, connectionsCheckingInterval: requestMs / 5 };
-  const server = createServer(times, (request, response) => {
-    answer(request, response, routes);
+async function listen(address: string, routes: Routes, timeoutMs: number) {
+  // Node.js checks request timeouts only periodically, by default every 30 s.
+  const timeouts = { requestTimeout: timeoutMs, connectionsCheckingInterval: timeoutMs / 5 };
+  const server = createServer(timeouts, (request, response) => {
+    dispatch(request, response, routes);
   });
-  server.timeout = requestMs;
-  server.maxConnections = CONNECTIONS_MAX;
+  server.timeout = timeoutMs;
+  server.maxConnections = MAX_CONNECTIONS;
   const { hostname, port } = new URL(address);
   server.listen(Number(port || 80), hostname.replace(/^\[(.*)\]$/, '$1'));
   try {
@@ -55,27 +57,27 @@ async function listen(address: string, routes: Routes, requestMs: number) {
   return { address: `http://${hostname}:${bound.port}`, close: () => close(server) };
 }
 
-function answer(request: IncomingMessage, response: ServerResponse, routes: Routes): void {
+function dispatch(request: IncomingMessage, response: ServerResponse, routes: Routes): void {
   const { method = '', url = '' } = request;
   const path = url.split('?')[0] as string;
-  const shows = method === 'GET' || method === 'HEAD';
-  const wanted = shows ? path : `${method} ${path}`;
+  const isGet = method === 'GET' || method === 'HEAD';
+  const routeKey = isGet ? path : `${method} ${path}`;
   const paths = Object.keys(routes).filter((route) => route.startsWith('/'));
-  const folder = paths.find((route) => /^.+\/$/.test(route) && wanted.startsWith(route));
-  const route = Object.hasOwn(routes, wanted) ? wanted : folder;
+  const prefixRoute = paths.find((route) => /^.+\/$/.test(route) && routeKey.startsWith(route));
+  const route = Object.hasOwn(routes, routeKey) ? routeKey : prefixRoute;
   if (route !== undefined) return routes[route]?.(request, response);
-  if (shows || !paths.includes(path)) {
-    return sendJson(response, 404, { error: `there are ${paths.join(', ')}` });
+  if (isGet || !paths.includes(path)) {
+    return sendJson(response, 404, { error: `not found; available paths: ${paths.join(', ')}` });
   }
   response.setHeader('allow', 'GET, HEAD');
-  sendJson(response, 405, { error: 'this only shows: use GET' });
+  sendJson(response, 405, { error: 'method not allowed; use GET or HEAD' });
 }
 
 export function sendJson(response: ServerResponse, code: number, body: object): void {
   send(response, code, 'application/json', `${JSON.stringify(body)}\n`);
 }
 
-/** Sends what is true now, and may be another thing when it is asked for again. */
+/** Sends a response that must not be cached. */
 export function send(response: ServerResponse, code: number, type: string, body: string): void {
   response.writeHead(code, { 'content-type': type, 'cache-control': 'no-store' });
   response.end(body);

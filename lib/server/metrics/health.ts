@@ -1,111 +1,120 @@
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis } from '../../raft/types.ts';
-import { by, type Numbers } from '../../util/metrics.ts';
-import type { Clock, LoopWorld } from '../context.ts';
-import type { Check } from '../http/routes.ts';
+import { labelBy, type MetricValues } from '../../util/metrics.ts';
+import type { Clock, RaftContext } from '../context.ts';
+import type { HealthCheck } from '../http/routes.ts';
 
-/** So old may the state of the database be, in ms: it is always a little behind while entries come. */
-const BEHIND_MS_MAX = 3000;
+/** How far the database may lag behind the commit index. Under load it always lags a little. */
+const MAX_STALENESS_MS = 3000;
 
-/** With a thread of its own for clients: for how long that may be busy with one thing, in seconds. */
-const STILL_S_MAX = 3;
+/** How long the client service thread, if there is one, may be blocked. */
+const MAX_STALL_SECONDS = 3;
 
-type Patient = Pick<
-  LoopWorld,
-  'clock' | 'identity' | 'machine' | 'raftCounts' | 'counts' | 'shutdown'
+type HealthContext = Pick<
+  RaftContext,
+  'clock' | 'identity' | 'stateMachine' | 'raftMetrics' | 'serviceMetrics' | 'shutdown'
 >;
 
-/** Whether a node can serve requests now, and why not: from its start to its end. */
+/**
+ * Runs the readiness checks, which explain why a node cannot serve requests, from startup to
+ * shutdown.
+ */
 export class NodeHealth {
   readonly #clock: Clock;
-  readonly #beganAt: Millis;
-  #node: Patient | null = null;
-  #isLeaving = false;
+  readonly #startedAt: Millis;
+  #node: HealthContext | null = null;
+  #isShuttingDown = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#beganAt = clock.now();
+    this.#startedAt = clock.now();
   }
 
-  /** It has all that it had before, and begins its loop. */
-  begin(node: Patient): void {
+  /** Connects the checks to the node once recovery is complete. */
+  attach(node: HealthContext): void {
     this.#node = node;
     node.shutdown.subscribe(() => {
-      this.#isLeaving = true;
+      this.#isShuttingDown = true;
     });
   }
 
-  get isLeaving(): boolean {
-    return this.#isLeaving;
+  get isShuttingDown(): boolean {
+    return this.#isShuttingDown;
   }
 
-  ready(): readonly Check[] {
-    const state = this.#node?.raftCounts?.state ?? null;
-    const start = { name: 'start', problem: state ? null : this.#whyNotStarted() };
+  ready(): readonly HealthCheck[] {
+    const state = this.#node?.raftMetrics?.state ?? null;
+    const start = { name: 'start', failure: state ? null : this.#describeStartup() };
     if (!this.#node || !state) return [start];
-    const stop = { name: 'stop', problem: this.#isLeaving ? 'this node is stopping' : null };
+    const stop = {
+      name: 'stop',
+      failure: this.#isShuttingDown ? 'this node is shutting down' : null,
+    };
     const now = this.#clock.now();
-    const checks = Object.entries(CHECKS).map(([name, check]) => {
-      return { name, problem: check(state, this.#node as Patient, now) };
+    const checks = Object.entries(READINESS_CHECKS).map(([name, check]) => {
+      return { name, failure: check(state, this.#node as HealthContext, now) };
     });
     return [start, stop, ...checks];
   }
 
-  get numbers(): Numbers {
-    const checks = this.ready().map(({ name, problem }) => [name, problem ? 0 : 1] as const);
+  get metrics(): MetricValues {
+    const checks = this.ready().map(({ name, failure }) => [name, failure ? 0 : 1] as const);
     return {
-      raftmq_ready: checks.every(([, isWell]) => isWell) ? 1 : 0,
-      raftmq_ready_check: by('check', checks),
+      raftmq_ready: checks.every(([, passed]) => passed) ? 1 : 0,
+      raftmq_ready_check: labelBy('check', checks),
     };
   }
 
-  #whyNotStarted(): string {
-    const since = secondsOf(this.#clock.now() - this.#beganAt);
-    return `it has been reading back its log and its database for ${since}`;
+  #describeStartup(): string {
+    const elapsed = formatSeconds(this.#clock.now() - this.#startedAt);
+    return `still loading the log and the database after ${elapsed}`;
   }
 }
 
-type Finding = (state: RaftState, node: Patient, now: Millis) => string | null;
+type ReadinessCheck = (state: RaftState, node: HealthContext, now: Millis) => string | null;
 
-const CHECKS: Readonly<Record<string, Finding>> = {
+const READINESS_CHECKS: Readonly<Record<string, ReadinessCheck>> = {
   member: ({ configuration }, { identity }) =>
     configuration.members.some(({ id }) => id === identity.node)
       ? null
-      : 'it is no member of the cluster, and waits to be added',
+      : 'this node is not a cluster member and is waiting to be added',
 
-  leader: ({ view: { leader } }, { identity, raftCounts }, now) => {
+  leader: ({ status: { leader } }, { identity, raftMetrics }, now) => {
     if (leader === null) {
-      const since = secondsOf(now - (raftCounts?.leaderlessSince ?? now));
-      return `it has known of no leader for ${since}: fewer than a majority of the voters reach each other, or they are electing`;
+      const elapsed = formatSeconds(now - (raftMetrics?.leaderlessSince ?? now));
+      return (
+        `no leader for ${elapsed}: an election is in progress, or a majority of the voters ` +
+        'cannot reach each other'
+      );
     }
-    if (leader === identity.node || raftCounts?.links.get(leader)?.up !== false) return null;
-    return `server ${leader} leads, and there is no connection to it`;
+    if (leader === identity.node || raftMetrics?.links.get(leader)?.up !== false) return null;
+    return `not connected to the leader (node ${leader})`;
   },
 
-  database: ({ commit, heardCommit, log }, { machine, raftCounts }, now) => {
-    const behind = now - (raftCounts?.freshAt ?? now);
-    if (behind <= BEHIND_MS_MAX) return null;
-    const { applied } = machine;
-    if (behind === Number.POSITIVE_INFINITY) {
-      return `it is being rebuilt: entry ${applied} of ${log.last.index} is applied`;
+  database: ({ commit, leaderCommit, log }, { stateMachine, raftMetrics }, now) => {
+    const stalenessMs = now - (raftMetrics?.freshAt ?? now);
+    if (stalenessMs <= MAX_STALENESS_MS) return null;
+    const { applied } = stateMachine;
+    if (stalenessMs === Number.POSITIVE_INFINITY) {
+      return `replaying the log: applied ${applied} of ${log.last.index} entries`;
     }
-    const known = Math.max(commit, heardCommit.index);
-    return `its state is that of ${secondsOf(behind)} ago: entry ${applied} of ${known} is applied`;
+    const knownCommit = Math.max(commit, leaderCommit.index);
+    return `${formatSeconds(stalenessMs)} behind: applied ${applied} of ${knownCommit} committed entries`;
   },
 
-  thread: (_, { counts }) => {
-    const seconds = counts?.loops.service.stillSeconds ?? 0;
-    if (seconds < STILL_S_MAX) return null;
-    return `the thread that serves clients has stood still for ${secondsOf(seconds * 1000)}`;
+  thread: (_, { serviceMetrics }) => {
+    const seconds = serviceMetrics?.loops.service.stalledSeconds ?? 0;
+    if (seconds < MAX_STALL_SECONDS) return null;
+    return `the client service thread has been blocked for ${formatSeconds(seconds * 1000)}`;
   },
 
-  disk: ({ unstoredSince, settings }, _, now) => {
-    const waits = now - (unstoredSince ?? now);
-    if (waits < settings.diskStallMs) return null;
-    return `its disk has not stored what it was given ${secondsOf(waits)} ago`;
+  disk: ({ unpersistedSince, settings }, _, now) => {
+    const waitedMs = now - (unpersistedSince ?? now);
+    if (waitedMs < settings.diskStallMs) return null;
+    return `a log write has been waiting for the disk for ${formatSeconds(waitedMs)}`;
   },
 };
 
-function secondsOf(ms: Millis): string {
+function formatSeconds(ms: Millis): string {
   return `${(ms / 1000).toFixed(1)} s`;
 }

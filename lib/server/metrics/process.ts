@@ -2,22 +2,22 @@ import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
-import { connectionsTo } from '../../transport/bind-retry.ts';
-import { countFiles, filesAllowed } from '../../transport/connection-gate.ts';
+import { countConnections } from '../../transport/bind-retry.ts';
+import { countFiles, readFileLimit } from '../../transport/connection-gate.ts';
 import { parseEndpoint } from '../../util/endpoint.ts';
-import { by, type Numbers } from '../../util/metrics.ts';
-import type { Places } from '../context.ts';
+import { labelBy, type MetricValues } from '../../util/metrics.ts';
+import type { Endpoints } from '../context.ts';
 
 /**
- * What the process uses, under the names that every client of Prometheus gives to it. Those that
- * prom-client collects by itself take a timer that rings a hundred times a second, and two observers
- * for each node that cannot be ended.
+ * Collects process metrics under their standard Prometheus names. The default collectors of
+ * prom-client are not used, because they need a 100 Hz timer and two observers per node that cannot
+ * be stopped.
  */
-export function processNumbers(): Numbers {
+export function collectProcessMetrics(): MetricValues {
   const { user, system } = process.cpuUsage();
   const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
   const open = countFiles();
-  const max = filesAllowed();
+  const max = readFileLimit();
   return {
     process_resident_memory_bytes: rss,
     process_cpu_seconds_total: (user + system) / 1e6,
@@ -25,57 +25,62 @@ export function processNumbers(): Numbers {
     nodejs_heap_size_total_bytes: heapTotal,
     nodejs_heap_size_used_bytes: heapUsed,
     nodejs_external_memory_bytes: external,
-    // nothing where the system has no /proc
+    // File descriptor counts are unavailable on systems without /proc.
     ...(max !== null && open < Infinity && { process_open_fds: open, process_max_fds: max }),
   };
 }
 
-export async function connectionNumbers(listens: Places): Promise<Numbers> {
+export async function collectConnectionMetrics(endpoints: Endpoints): Promise<MetricValues> {
   const names = ['client', 'events', 'peer'] as const;
   const ports = names.map((name) => {
-    const parsed = parseEndpoint(listens[name]);
+    const parsed = parseEndpoint(endpoints[name]);
     return typeof parsed === 'string' ? 0 : parsed.port;
   });
-  const counts = await connectionsTo(ports);
+  const counts = await countConnections(ports);
   if (counts.length === 0) return {};
-  const counted = names.map((name, i) => [name, counts[i] ?? 0] as const);
-  return { raftmq_connections: by('port', counted) };
+  const byPort = names.map((name, i) => [name, counts[i] ?? 0] as const);
+  return { raftmq_connections: labelBy('port', byPort) };
 }
 
-/** How long whoever asks waits for a disk that may have stalled; then what was seen last is shown. */
-const WAIT_MS = 200;
+/**
+ * How long a scrape waits for a disk that may have stalled. After that, it gets the previous
+ * values.
+ */
+const DISK_TIMEOUT_MS = 200;
 
-/** @returns what looks at the disk of a node each time that it is called. */
-export function diskUse(directory: DataDirectory): () => Promise<Numbers> {
+/** Returns a function that measures the node's disk usage each time it is called. */
+export function createDiskMetricsReader(directory: DataDirectory): () => Promise<MetricValues> {
   const { path, walPath: log, dbPath: database, snapshotsPath: snapshots } = directory;
   const parts = Object.entries({ log, database, snapshots, recordings: directory.flightPath });
-  let seen: Numbers = {};
-  let looking: Promise<void> | null = null;
-  const look = async (): Promise<void> => {
-    const sizes = parts.map(async ([part, place]) => [part, await bytesIn(place)] as const);
+  let latest: MetricValues = {};
+  let pending: Promise<void> | null = null;
+  const measure = async (): Promise<void> => {
+    const sizes = parts.map(
+      async ([part, partPath]) => [part, await directoryBytes(partPath)] as const,
+    );
     const { bavail, blocks, bsize } = await statfs(path);
-    seen = {
-      raftmq_disk_used_bytes: by('part', await Promise.all(sizes)),
+    latest = {
+      raftmq_disk_used_bytes: labelBy('part', await Promise.all(sizes)),
       raftmq_disk_free_bytes: bavail * bsize,
       raftmq_disk_size_bytes: blocks * bsize,
     };
   };
   return async () => {
-    looking ??= look()
-      // a directory that cannot be read is no reason to show no numbers at all
+    pending ??= measure()
+      // An unreadable directory must not fail the whole scrape.
       .catch(() => {})
       .finally(() => {
-        looking = null;
+        pending = null;
       });
-    await Promise.race([looking, setTimeout(WAIT_MS, null, { ref: false })]);
-    return seen;
+    await Promise.race([pending, setTimeout(DISK_TIMEOUT_MS, null, { ref: false })]);
+    return latest;
   };
 }
 
-/** What the files of a directory take on the disk; one that is not there takes nothing. */
-async function bytesIn(path: string): Promise<number> {
+/** Returns the disk space allocated to the files in a directory, or 0 if it does not exist. */
+async function directoryBytes(path: string): Promise<number> {
   const names = await readdir(path).catch(() => []);
-  // files come and go while this looks
+  // A file may be deleted between the listing and the stat.
   const files = await Promise.all(names.map((name) => stat(join(path, name)).catch(() => null)));
   return files.reduce((sum, file) => sum + (file?.isFile() ? file.blocks * 512 : 0), 0);
 }

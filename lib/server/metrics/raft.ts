@@ -1,27 +1,27 @@
-import { versionOf } from '../../raft/membership/cluster-version.ts';
+import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { peersOf } from '../../raft/membership/quorum.ts';
-import type { Outcome } from '../../raft/output.ts';
-import { heldBy } from '../../raft/state/progress.ts';
+import type { Output } from '../../raft/output.ts';
+import { trustedMatch } from '../../raft/state/progress.ts';
 import type { RaftState } from '../../raft/state/state.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import type { Link } from '../../transport/network.ts';
+import type { LinkEvent } from '../../transport/network.ts';
 import { majority } from '../../util/majority.ts';
-import { by, Durations, type Numbers } from '../../util/metrics.ts';
-import type { SnapshotNews } from '../snapshots/events.ts';
+import { Histogram, labelBy, type MetricValues } from '../../util/metrics.ts';
+import type { SnapshotEvent } from '../snapshots/events.ts';
 
-type Event = SnapshotNews['kind'];
+type SnapshotEventKind = SnapshotEvent['kind'];
 
-/** What the loop of a node has done since it started, counted once a turn or less. */
-export class RaftCounts {
-  /** Leaders that this node has learned of, itself too. */
+/** Raft metrics since the node started. They are updated at most once per turn. */
+export class RaftMetrics {
+  /** The number of times that this node has seen a different leader, including itself. */
   leaderChanges = 0;
   elections = 0;
-  /** Syncs of the log, each of all that waited for the one before. */
-  readonly syncs = new Durations();
-  /** Of a leader: how long it took from an entry in its log to one that is committed. */
-  readonly commits = new Durations();
-  readonly snapshots: Record<Event, number> = {
+  /** The duration of each log sync. One sync covers a whole group commit. */
+  readonly syncs = new Histogram();
+  /** On the leader, the time from appending an entry to committing it. */
+  readonly commits = new Histogram();
+  readonly snapshots: Record<SnapshotEventKind, number> = {
     taken: 0,
     failed: 0,
     received: 0,
@@ -29,107 +29,117 @@ export class RaftCounts {
     sent: 0,
     lost: 0,
   };
-  /** Whether there is a link to each of the other nodes, and how often it went down. */
+  /** For each peer, whether it is connected and how often the connection has broken. */
   readonly links = new Map<NodeId, { up: boolean; breaks: number }>();
-  /** As the last turn left it. For a look between two turns: the next one changes it. */
+  /** The state after the last turn. The next turn mutates it, so read it only between turns. */
   state: RaftState | null = null;
-  /** Since when it has known of no leader; null while it does. */
+  /** When the node lost its leader, or null while it has one. */
   leaderlessSince: Millis | null = null;
-  /** All that was known to be committed then is in the database; -Infinity before it has what the log held at the start. */
+  /**
+   * The database has applied everything that was known to be committed at this time. It is
+   * -Infinity until the entries that were in the log at startup have been applied.
+   */
   freshAt: Millis = Number.NEGATIVE_INFINITY;
-  /** What the database is to have next to be called fresh, and as of when. */
-  #goal: Index | null = null;
-  #goalAt: Millis = Number.NEGATIVE_INFINITY;
-  #view: View | null = null;
-  #leader: NodeId | null = null;
-  /** Ends of runs that are not committed yet, oldest first. */
-  readonly #runs: { readonly last: Index; readonly at: Millis }[] = [];
+  /** When this index has been applied, `freshAt` advances to `#targetSetAt`. */
+  #targetIndex: Index | null = null;
+  #targetSetAt: Millis = Number.NEGATIVE_INFINITY;
+  #status: RaftStatus | null = null;
+  #lastKnownLeader: NodeId | null = null;
+  /** The last index and the append time of each uncommitted batch, oldest first. */
+  readonly #uncommitted: { readonly last: Index; readonly at: Millis }[] = [];
 
-  turned({ state, view }: Pick<Outcome, 'state' | 'view'>): void {
+  onTurn({ state, status }: Pick<Output, 'state' | 'status'>): void {
     this.state = state;
-    const past = this.#view;
-    if (view === past) return;
-    this.#view = view;
-    if (view.leader !== null) this.leaderlessSince = null;
+    const previous = this.#status;
+    if (status === previous) return;
+    this.#status = status;
+    if (status.leader !== null) this.leaderlessSince = null;
     else this.leaderlessSince ??= state.now;
-    if (view.leader !== null && view.leader !== this.#leader) {
+    if (status.leader !== null && status.leader !== this.#lastKnownLeader) {
       this.leaderChanges += 1;
-      this.#leader = view.leader;
+      this.#lastKnownLeader = status.leader;
     }
-    if (view.role === 'candidate' && view.term !== past?.term) this.elections += 1;
-    if (view.role === 'leader') this.#timeCommits(view, past, state.now);
-    else this.#runs.length = 0;
+    if (status.role === 'candidate' && status.term !== previous?.term) this.elections += 1;
+    if (status.role === 'leader') this.#timeCommits(status, previous, state.now);
+    else this.#uncommitted.length = 0;
   }
 
-  link({ peer, up }: Link): void {
+  onLink({ peer, up }: LinkEvent): void {
     const breaks = this.links.get(peer)?.breaks ?? 0;
     this.links.set(peer, { up, breaks: up ? breaks : breaks + 1 });
   }
 
-  /** To be called now and then. @param applied the last entry that is in the database. */
-  look(now: Millis, applied: Index): void {
+  /** Advances `freshAt`. The caller must call this periodically with the applied index. */
+  updateFreshness(now: Millis, applied: Index): void {
     if (this.state === null) return;
-    const { log, commit, heardCommit } = this.state;
-    this.#goal ??= log.last.index;
-    // what the log held at the start may have been replaced by less
-    const isFirst = this.freshAt === Number.NEGATIVE_INFINITY;
-    if (applied < (isFirst ? Math.min(this.#goal, log.last.index) : this.#goal)) return;
-    this.freshAt = isFirst ? now : this.#goalAt;
-    this.#goal = Math.max(commit, heardCommit.index);
-    this.#goalAt = now;
+    const { log, commit, leaderCommit } = this.state;
+    this.#targetIndex ??= log.last.index;
+    // The log may have been truncated since startup.
+    const isStartingUp = this.freshAt === Number.NEGATIVE_INFINITY;
+    if (applied < (isStartingUp ? Math.min(this.#targetIndex, log.last.index) : this.#targetIndex))
+      return;
+    this.freshAt = isStartingUp ? now : this.#targetSetAt;
+    this.#targetIndex = Math.max(commit, leaderCommit.index);
+    this.#targetSetAt = now;
   }
 
-  #timeCommits({ last, commit }: View, past: View | null, now: Millis): void {
-    let from = past?.commit ?? commit;
-    if (last > (past?.last ?? last)) this.#runs.push({ last, at: now });
-    for (let run = this.#runs[0]; run && run.last <= commit; run = this.#runs[0]) {
-      this.commits.add(now - run.at, Math.max(0, run.last - from));
-      from = run.last;
-      this.#runs.shift();
+  #timeCommits({ last, commit }: RaftStatus, previous: RaftStatus | null, now: Millis): void {
+    let from = previous?.commit ?? commit;
+    if (last > (previous?.last ?? last)) this.#uncommitted.push({ last, at: now });
+    for (
+      let batch = this.#uncommitted[0];
+      batch && batch.last <= commit;
+      batch = this.#uncommitted[0]
+    ) {
+      this.commits.add(now - batch.at, Math.max(0, batch.last - from));
+      from = batch.last;
+      this.#uncommitted.shift();
     }
   }
 }
 
-export function raftNumbers(counts: RaftCounts, now: Millis): Numbers {
-  const { links, state } = counts;
-  // a node that was removed is none that anybody misses
+export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): MetricValues {
+  const { links, state } = metrics;
+  // Report only current members, so that a removed node does not trigger alerts.
   const peers = state ? peersOf(state.configuration, state.id) : [];
   return {
-    raftmq_leader_changes_total: counts.leaderChanges,
-    raftmq_elections_total: counts.elections,
-    raftmq_log_sync_duration_seconds: counts.syncs,
-    raftmq_commit_duration_seconds: counts.commits,
-    raftmq_snapshots_total: by('event', Object.entries(counts.snapshots)),
+    raftmq_leader_changes_total: metrics.leaderChanges,
+    raftmq_elections_total: metrics.elections,
+    raftmq_log_sync_duration_seconds: metrics.syncs,
+    raftmq_commit_duration_seconds: metrics.commits,
+    raftmq_snapshots_total: labelBy('event', Object.entries(metrics.snapshots)),
     raftmq_link_up: peers.map((peer) => [{ peer }, links.get(peer)?.up ? 1 : 0]),
     raftmq_link_breaks_total: peers.map((peer) => [{ peer }, links.get(peer)?.breaks ?? 0]),
-    ...(state && stateNumbers(state, now)),
+    ...(state && stateMetrics(state, now)),
   };
 }
 
-function stateNumbers(state: RaftState, now: Millis): Numbers {
+function stateMetrics(state: RaftState, now: Millis): MetricValues {
   const { configuration, role, log, settings } = state;
   const followers = role.name === 'leader' ? [...role.progress] : [];
-  const silences = new Map(followers.map(([id, { heardAt }]) => [id, (now - heardAt) / 1000]));
-  const isReached = (id: NodeId): boolean =>
-    (silences.get(id) ?? 0) * 1000 < settings.electionMsMax;
+  const sinceContact = new Map(
+    followers.map(([id, { lastContactAt }]) => [id, (now - lastContactAt) / 1000]),
+  );
+  const isReachable = (id: NodeId): boolean =>
+    (sinceContact.get(id) ?? 0) * 1000 < settings.electionMsMax;
   return {
-    raftmq_cluster_version: versionOf(configuration),
+    raftmq_cluster_version: enabledVersion(configuration),
     raftmq_voters: configuration.voters.length,
     raftmq_follower_lag_entries: followers.map(([follower, progress]) => {
-      return [{ follower }, log.last.index - heldBy(progress)];
+      return [{ follower }, log.last.index - trustedMatch(progress)];
     }),
-    raftmq_follower_silence_seconds: by('follower', silences),
-    raftmq_failures_tolerated: role.name === 'leader' ? spareVoters(state, isReached) : [],
+    raftmq_follower_silence_seconds: labelBy('follower', sinceContact),
+    raftmq_failures_tolerated: role.name === 'leader' ? failuresTolerated(state, isReachable) : [],
   };
 }
 
-/** Voters beyond a majority, among those that are reached. */
-function spareVoters(
+/** Returns the number of reachable voters beyond a majority. */
+function failuresTolerated(
   { configuration: { voters, outgoing } }: RaftState,
-  isReached: (id: NodeId) => boolean,
+  isReachable: (id: NodeId) => boolean,
 ): number {
   const spare = [voters, outgoing]
-    .filter((all) => all.length > 0)
-    .map((all) => all.filter(isReached).length - majority(all.length));
+    .filter((ids) => ids.length > 0)
+    .map((ids) => ids.filter(isReachable).length - majority(ids.length));
   return Math.max(0, Math.min(...spare));
 }

@@ -1,31 +1,34 @@
-import type { Belongs } from '../../protocol/peer/handshake.ts';
-import { committedHistory } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { ClusterInfo } from '../../protocol/peer/handshake.ts';
+import { committedClusterId } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { LoopWorld } from '../context.ts';
-import type { Peers } from './address-book.ts';
+import type { RaftContext } from '../context.ts';
+import type { AddressBook } from './address-book.ts';
 
 /** The sender of a message: a node ID and the incarnation of its data directory. */
-type Sender = Pick<Belongs, 'from' | 'incarnation'>;
+type Sender = Pick<ClusterInfo, 'from' | 'incarnation'>;
 
 /**
  * Detects peers that belong to a different cluster with the same name. Node IDs and addresses
  * cannot show this, because a re-created, restored or recovered cluster reuses them. Nodes
- * therefore exchange cluster ID reports (`Belongs`, in which the ID is the field `history`).
+ * therefore exchange cluster ID reports (`ClusterInfo` messages).
  */
 export class ClusterIdCheck {
-  readonly #context: Pick<LoopWorld, 'identity' | 'note'>;
-  readonly #peers: Peers;
+  readonly #context: Pick<RaftContext, 'identity' | 'persistIdentity'>;
+  readonly #addressBook: AddressBook;
   /** The latest report received under each node ID. */
-  readonly #reports = new Map<NodeId, Belongs>();
+  readonly #reports = new Map<NodeId, ClusterInfo>();
   /** For each node ID, the incarnation that rejected this node for a cluster ID mismatch. */
   readonly #rejectedBy = new Map<NodeId, number>();
   #clusterId: number | null;
 
-  constructor(context: Pick<LoopWorld, 'identity' | 'note'>, peers: Peers) {
+  constructor(
+    context: Pick<RaftContext, 'identity' | 'persistIdentity'>,
+    addressBook: AddressBook,
+  ) {
     this.#context = context;
-    this.#peers = peers;
-    this.#clusterId = context.identity.history ?? null;
+    this.#addressBook = addressBook;
+    this.#clusterId = context.identity.clusterId ?? null;
   }
 
   /** The committed cluster ID, or null if the cluster has none or this node has not seen it yet. */
@@ -34,33 +37,35 @@ export class ClusterIdCheck {
   }
 
   /** Adopts and persists a newly committed cluster ID. */
-  onConfigurationChanged(status: View): void {
-    const clusterId = committedHistory(status);
+  onConfigurationChanged(status: RaftStatus): void {
+    const clusterId = committedClusterId(status);
     if (clusterId === null || clusterId === this.#clusterId) return;
     this.#clusterId = clusterId;
-    this.#peers.nameHistory();
-    this.#context.note({ history: clusterId });
+    this.#addressBook.onClusterIdCommitted();
+    this.#context.persistIdentity({ history: clusterId });
   }
 
   /** Creates this node's report for a peer. */
-  createReport(to: NodeId): Omit<Belongs, 'kind' | keyof Sender> {
+  createReport(to: NodeId): Omit<ClusterInfo, 'kind' | keyof Sender> {
     return {
-      history: this.#clusterId,
+      clusterId: this.#clusterId,
       origin: this.#context.identity.origin ?? null,
-      knows: this.#peers.member(to)?.incarnation ?? null,
-      isLed: this.#peers.view.leader !== null,
+      receiverIncarnation: this.#addressBook.member(to)?.incarnation ?? null,
+      hasLeader: this.#addressBook.status.leader !== null,
     };
   }
 
-  onReport(report: Belongs): void {
+  onReport(report: ClusterInfo): void {
     this.#reports.set(report.from, report);
     this.checkMismatch(report);
   }
 
-  /** Trusts a peer that found a mismatch: a leader can detect one before this node can. */
+  /**
+   * Records a mismatch that a peer reported, since a leader can detect one before this node can.
+   */
   onRejectedBy({ from, incarnation }: Sender): void {
     this.#rejectedBy.set(from, incarnation);
-    this.#peers.estrange(from, incarnation, true);
+    this.#addressBook.recordClusterCheck(from, incarnation, true);
   }
 
   hasReported(sender: Sender): boolean {
@@ -75,13 +80,13 @@ export class ClusterIdCheck {
     const report = this.#findReport(sender);
     if (report === null) return false;
     const isMismatch = this.#isMismatch(report);
-    this.#peers.estrange(sender.from, sender.incarnation, isMismatch);
+    this.#addressBook.recordClusterCheck(sender.from, sender.incarnation, isMismatch);
     return isMismatch;
   }
 
   /** True if the sender has a different incarnation on record for this node's ID. */
   expectsOtherIncarnation(sender: Sender): boolean {
-    const expected = this.#findReport(sender)?.knows ?? null;
+    const expected = this.#findReport(sender)?.receiverIncarnation ?? null;
     return expected !== null && expected !== this.#context.identity.incarnation;
   }
 
@@ -91,19 +96,24 @@ export class ClusterIdCheck {
    */
   isReplaced(id: NodeId): boolean {
     const report = this.#reports.get(id);
-    const recorded = this.#peers.member(id)?.incarnation ?? null;
-    if (!report?.isLed || recorded === null || report.incarnation === recorded) return false;
-    return this.#clusterId === null || report.history !== this.#clusterId;
+    const recorded = this.#addressBook.member(id)?.incarnation ?? null;
+    if (!report?.hasLeader || recorded === null || report.incarnation === recorded) return false;
+    return this.#clusterId === null || report.clusterId !== this.#clusterId;
   }
 
-  #findReport({ from, incarnation }: Sender): Belongs | null {
+  #findReport({ from, incarnation }: Sender): ClusterInfo | null {
     const report = this.#reports.get(from);
     return report?.incarnation === incarnation ? report : null;
   }
 
-  #isMismatch({ from, incarnation, history: peerClusterId, origin: peerOrigin }: Belongs): boolean {
+  #isMismatch({
+    from,
+    incarnation,
+    clusterId: peerClusterId,
+    origin: peerOrigin,
+  }: ClusterInfo): boolean {
     if (this.#rejectedBy.get(from) === incarnation) return true;
-    const { role, configuration } = this.#peers.view;
+    const { role, configuration } = this.#addressBook.status;
     const isLeader = role === 'leader';
     // A leader's log holds every committed entry, even before the leader knows its commit index.
     const clusterId = this.#clusterId ?? (isLeader ? configuration.history : null) ?? null;

@@ -1,56 +1,71 @@
-import type { Speaks } from '../../protocol/peer/handshake.ts';
+import type { VersionInfo } from '../../protocol/peer/handshake.ts';
 import type { Millis } from '../../raft/types.ts';
 
-/** A run that is heard again so soon after the other may have been on its way when it ended. */
-const APART_MS = 500;
-/** So often one is heard again, after the other, before both are held to be there. */
-const RETURNS = 3;
-/** A twin that has been silent for so long has ended. */
-const SILENT_MS = 10_000;
+/**
+ * A switch is a message from a different process than the previous message. A switch sooner than
+ * this after the last one does not count, because its sender may have exited since sending it.
+ */
+const MIN_SWITCH_INTERVAL_MS = 500;
+/** After this many switches, both processes are considered to be running. */
+const MIN_SWITCHES = 3;
+/** A duplicate process that has been silent for this long is assumed to have exited. */
+const DUPLICATE_TIMEOUT_MS = 10_000;
 
-type Runs = {
+type ProcessHistory = {
   readonly incarnation: number;
-  /** The one that was started last, and when it spoke last: a run begins with the moment of its start. */
-  readonly newest: number;
-  heardAt: Millis;
-  /** Whether that was heard last, or an older one; since when; and how often they took turns. */
+  /** The ID of the most recently started process. Process IDs increase with the start time. */
+  readonly newestId: number;
+  /** The time of the last message from the newest process. */
+  lastContactAt: Millis;
+  /** True if the last message came from the newest process, false if it came from an older one. */
   isNewest: boolean;
-  since: Millis;
-  returns: number;
+  switchedAt: Millis;
+  switchCount: number;
 };
 
 /**
- * Finds two processes of one id that run at the same time from copies of one data directory. They have one id
- * and one incarnation, and both keep the promises of one node, each without knowing of the other's.
+ * Detects two processes that run at the same time from copies of one data directory. They share a
+ * node ID and an incarnation, and each votes and acknowledges entries without knowing of the other.
  *
- *     A B A ··· A B A B ─► both are there: the one that was started later is refused
+ *     A B A ··· A B A B ─► both are running: reject the one that started later
  *
- * A node that was restarted is never heard again as it was before. What was still on its way when it
- * ended comes in one go, so it takes several returns, some time apart, to prove anything.
+ * After a normal restart, the old process sends nothing more, and the messages it had in flight
+ * arrive together. Proof of a duplicate therefore requires several switches, spaced apart in time.
  */
-export class Duplicates {
-  #runs: Runs | null = null;
+export class DuplicateDetector {
+  #processes: ProcessHistory | null = null;
 
-  onSpeaks({ incarnation, run }: Speaks, now: Millis): void {
-    if (run === 0) return;
-    const runs = this.#runs;
-    if (runs?.incarnation !== incarnation || run > runs.newest) {
-      const first = { incarnation, newest: run, heardAt: now, isNewest: true, since: now };
-      this.#runs = { ...first, returns: 0 };
+  onVersionInfo({ incarnation, processId }: VersionInfo, now: Millis): void {
+    if (processId === 0) return;
+    const processes = this.#processes;
+    if (processes?.incarnation !== incarnation || processId > processes.newestId) {
+      const initial = {
+        incarnation,
+        newestId: processId,
+        lastContactAt: now,
+        isNewest: true,
+        switchedAt: now,
+      };
+      this.#processes = { ...initial, switchCount: 0 };
       return;
     }
-    const isNewest = run === runs.newest;
-    if (isNewest) runs.heardAt = now;
-    if (isNewest === runs.isNewest) return;
-    if (now - runs.since >= APART_MS) runs.returns += 1;
-    runs.isNewest = isNewest;
-    runs.since = now;
+    const isNewest = processId === processes.newestId;
+    if (isNewest) processes.lastContactAt = now;
+    if (isNewest === processes.isNewest) return;
+    if (now - processes.switchedAt >= MIN_SWITCH_INTERVAL_MS) processes.switchCount += 1;
+    processes.isNewest = isNewest;
+    processes.switchedAt = now;
   }
 
-  /** @returns the run that is not taken, if that was heard last. */
-  refusedAt(now: Millis): number | null {
-    const runs = this.#runs;
-    if (!runs?.isNewest || runs.returns < RETURNS || now - runs.heardAt >= SILENT_MS) return null;
-    return runs.newest;
+  /** Returns the ID of the process to reject, if there are two and the newer one sent last. */
+  findDuplicate(now: Millis): number | null {
+    const processes = this.#processes;
+    if (
+      !processes?.isNewest ||
+      processes.switchCount < MIN_SWITCHES ||
+      now - processes.lastContactAt >= DUPLICATE_TIMEOUT_MS
+    )
+      return null;
+    return processes.newestId;
   }
 }

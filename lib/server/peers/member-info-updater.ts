@@ -1,90 +1,105 @@
-import type { Introduction } from '../../protocol/peer/handshake.ts';
+import type { Hello } from '../../protocol/peer/handshake.ts';
 import type { Input } from '../../raft/input.ts';
-import { NEWEST_VERSION, spokenBy, versionOf } from '../../raft/membership/cluster-version.ts';
-import type { Outcome } from '../../raft/output.ts';
-import type { View } from '../../raft/state/status.ts';
+import {
+  enabledVersion,
+  maxSupportedVersion,
+  NEWEST_VERSION,
+} from '../../raft/membership/cluster-version.ts';
+import type { Output } from '../../raft/output.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
-import type { LoopWorld } from '../context.ts';
-import { isSame, isThere } from './address-book.ts';
+import type { RaftContext } from '../context.ts';
+import { isSameEndpoints, matchesIncarnation } from './address-book.ts';
 
-/** The name of the registrar's own changes: no request of a client has so large a one. */
-export const REGISTRAR = 2 ** 52;
+/** The request ID of the updater's own changes. It is above the ID of any client request. */
+export const MEMBER_UPDATE_ID = 2 ** 52;
 
 /**
- * The leader's clerk: keeps the entries of the members true. The first process that is heard under
- * the name of a member is that member from then on (its incarnation is pinned), a member that has
- * moved is written down where it is, and one whose program is another with what that speaks.
+ * Keeps the member records in the Raft configuration up to date while this node is the leader. It
+ * pins the incarnation of the first process that sends a hello under a member's ID, and it records
+ * changes of address and of supported version.
  *
- * What members say is remembered wherever they say it, so that a new leader need not wait; a change
- * is asked for only if there is something to change.
+ * Followers also remember each member's hello, so that a new leader does not have to wait for the
+ * next one. A change is proposed only if a record differs.
  */
-export class Registrar {
+export class MemberInfoUpdater {
   readonly #submit: (input: Input) => void;
   readonly #logger: Logger;
-  readonly #heard = new Map<NodeId, Member>();
-  /** What was looked at last, and needs no change. */
-  #settled: View['configuration'] | null = null;
-  #view: View | null = null;
+  /** The member record that each node reported in its latest hello. */
+  readonly #reported = new Map<NodeId, Member>();
+  /** The last configuration that was checked, which needs no further check. */
+  #checkedConfiguration: RaftStatus['configuration'] | null = null;
+  #status: RaftStatus | null = null;
 
-  constructor(world: LoopWorld, submit: (input: Input) => void) {
+  constructor(context: RaftContext, submit: (input: Input) => void) {
     this.#submit = submit;
-    const { identity, listens, clock, logger } = world;
+    const { identity, endpoints, clock, logger } = context;
     this.#logger = rateLimited(logger, { by: ['reason'], now: clock.now });
-    this.#heard.set(identity.node, {
+    this.#reported.set(identity.node, {
       id: identity.node,
-      ...listens,
+      ...endpoints,
       incarnation: identity.incarnation,
       version: identity.version ?? NEWEST_VERSION,
     });
   }
 
-  /** @param version that its program speaks. */
-  onIntroduction(introduction: Introduction, version: number): void {
-    const { from: id, incarnation, peer, client, events } = introduction;
-    this.#heard.set(id, { id, peer, client, events, incarnation, version });
-    this.#settled = null;
-    this.#look();
+  /** @param version the highest cluster version that the sender supports. */
+  onHello(hello: Hello, version: number): void {
+    const { from: id, incarnation, peer, client, events } = hello;
+    this.#reported.set(id, { id, peer, client, events, incarnation, version });
+    this.#checkedConfiguration = null;
+    this.#updateIfNeeded();
   }
 
-  onDecided({ view, refused }: Outcome): void {
-    const { configuration, configurationIndex } = view;
-    const own = refused.find(({ tokens }) => tokens.includes(REGISTRAR));
-    const isHeldUp = own?.reason === 'ConfigInProgress';
-    if (own?.reason === 'BadChange') this.#logger.warn('members.wrong', { reason: own.why });
-    if (isHeldUp) this.#settled = null;
-    else if (view === this.#view) return;
-    const hasMoved = view.commit > (this.#view?.commit ?? -1);
-    // Only once it is committed: until then another change would be refused.
-    const isNews = configuration !== this.#settled && view.commit >= configurationIndex;
-    this.#view = view;
-    // What was held up would be so again, unless this turn has committed something.
-    if (isNews && (hasMoved || !isHeldUp)) this.#look();
+  onOutput({ status, rejected }: Output): void {
+    const { configuration, configurationIndex } = status;
+    const rejection = rejected.find(({ requestIds }) => requestIds.includes(MEMBER_UPDATE_ID));
+    const isBlocked = rejection?.reason === 'ConfigInProgress';
+    if (rejection?.reason === 'BadChange') {
+      this.#logger.warn('members.wrong', { reason: rejection.detail });
+    }
+    if (isBlocked) this.#checkedConfiguration = null;
+    else if (status === this.#status) return;
+    const hasCommitAdvanced = status.commit > (this.#status?.commit ?? -1);
+    // The core rejects a change until the previous one is committed.
+    const needsCheck =
+      configuration !== this.#checkedConfiguration && status.commit >= configurationIndex;
+    this.#status = status;
+    // A blocked change would be blocked again, unless this turn advanced the commit index.
+    if (needsCheck && (hasCommitAdvanced || !isBlocked)) this.#updateIfNeeded();
   }
 
-  #look(): void {
-    const view = this.#view;
-    if (view?.role !== 'leader' || view.commit < view.configurationIndex) return;
-    const { configuration } = view;
+  #updateIfNeeded(): void {
+    const status = this.#status;
+    if (status?.role !== 'leader' || status.commit < status.configurationIndex) return;
+    const { configuration } = status;
     if (configuration.outgoing.length > 0) return;
-    this.#settled = configuration;
+    this.#checkedConfiguration = configuration;
     const members = configuration.members.flatMap((member) => {
-      const heard = this.#heard.get(member.id);
-      return heard && isOther(member, heard, versionOf(configuration)) ? [heard] : [];
+      const reported = this.#reported.get(member.id);
+      return reported && needsUpdate(member, reported, enabledVersion(configuration))
+        ? [reported]
+        : [];
     });
     if (members.length === 0) return;
     const changes = members.map((member) => ({ kind: 'update', member }) as const);
-    this.#submit({ kind: 'Reconfigured', token: REGISTRAR, changes });
+    this.#submit({ kind: 'ReconfigureRequested', requestId: MEMBER_UPDATE_ID, changes });
   }
 }
 
 /**
- * True if the process that was heard is the member, and the member's entry does not say all of it.
+ * Returns true if the hello came from this member and differs from the member's record.
  *
- * @param version that is switched on: what does not speak it is refused, and no news.
+ * @param version the enabled cluster version. A node that does not support it is rejected, so its
+ * hello is not recorded.
  */
-function isOther(member: Member, heard: Member, version: number): boolean {
-  if (!isSame(member, heard.incarnation ?? 0) || spokenBy(heard) < version) return false;
-  const isTold = spokenBy(member) === spokenBy(heard);
-  return member.incarnation === null || !isThere(member, heard) || !isTold;
+function needsUpdate(member: Member, reported: Member, version: number): boolean {
+  if (
+    !matchesIncarnation(member, reported.incarnation ?? 0) ||
+    maxSupportedVersion(reported) < version
+  )
+    return false;
+  const isVersionRecorded = maxSupportedVersion(member) === maxSupportedVersion(reported);
+  return member.incarnation === null || !isSameEndpoints(member, reported) || !isVersionRecorded;
 }

@@ -1,7 +1,7 @@
-import type { Mail } from '../../protocol/peer/envelope.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { PeerMessage } from '../../protocol/peer/envelope.ts';
+import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { LoopWorld } from '../context.ts';
+import type { RaftContext } from '../context.ts';
 
 /** The send times of this many heartbeat rounds are kept, which covers at least a second. */
 const TRACKED_ROUNDS = 256;
@@ -14,10 +14,11 @@ const SAMPLE_COUNT = 50;
 const MIN_ROUND_TRIPS = 6;
 /** The recommended election timeout range, in round trips (docs/deployment.md, "Slow links"). */
 const RECOMMENDED_ROUND_TRIPS = [10, 20] as const;
+/** Recommended settings are rounded to a multiple of this. */
 const ROUNDING_MS = 10;
 
-export type HeartbeatOutput = Pick<Outcome, 'beat' | 'view' | 'state'>;
-type DetectorContext = Pick<LoopWorld, 'logger' | 'clock'>;
+export type HeartbeatOutput = Pick<Output, 'heartbeat' | 'status' | 'state'>;
+type DetectorContext = Pick<RaftContext, 'logger' | 'clock'>;
 
 /**
  * Measures round-trip times from the leader's heartbeats and their replies. Warns once, with
@@ -27,7 +28,7 @@ export class SlowLinkDetector {
   readonly #context: DetectorContext;
   readonly #heartbeats = new Map<number, { readonly round: number; readonly sentAt: Millis }>();
   readonly #samples = new Map<NodeId, { readonly minMs: Millis; readonly count: number }>();
-  #latest: HeartbeatOutput | null = null;
+  #latestOutput: HeartbeatOutput | null = null;
   #hasWarned = false;
 
   constructor(context: DetectorContext) {
@@ -35,21 +36,22 @@ export class SlowLinkDetector {
   }
 
   onOutput(output: HeartbeatOutput): void {
-    if (output.view.term !== this.#latest?.view.term) this.#samples.clear();
-    this.#latest = output;
-    if (!output.beat) return;
-    const { round } = output.beat;
+    if (output.status.term !== this.#latestOutput?.status.term) this.#samples.clear();
+    this.#latestOutput = output;
+    if (!output.heartbeat) return;
+    const { round } = output.heartbeat;
     this.#heartbeats.set(round % TRACKED_ROUNDS, { round, sentAt: this.#context.clock.now() });
   }
 
-  onMessage(received: Mail): void {
+  onMessage(received: PeerMessage): void {
     if (this.#hasWarned || received.kind !== 'Received') return;
     const { from, message } = received;
-    const latest = this.#latest;
-    if (message.kind !== 'HeartbeatReply' || latest?.view.role !== 'leader') return;
-    if (message.term !== latest.view.term) return;
+    const latest = this.#latestOutput;
+    if (message.kind !== 'HeartbeatReply' || latest?.status.role !== 'leader') return;
+    if (message.term !== latest.status.term) return;
     const heartbeat = this.#heartbeats.get(message.round % TRACKED_ROUNDS);
-    // Rounds that confirm reads may be sent directly instead of being published, and are not timed.
+    // Heartbeat rounds that confirm reads may be sent directly instead of being published. Those
+    // rounds are not timed.
     if (heartbeat?.round !== message.round) return;
     const previous = this.#samples.get(from);
     const roundTripMs = this.#context.clock.now() - heartbeat.sentAt;
@@ -59,9 +61,9 @@ export class SlowLinkDetector {
     if (count === SAMPLE_COUNT) this.#warnIfSlow(from, minMs, latest);
   }
 
-  #warnIfSlow(peer: NodeId, roundTripMs: Millis, { state, view }: HeartbeatOutput): void {
+  #warnIfSlow(peer: NodeId, roundTripMs: Millis, { state, status }: HeartbeatOutput): void {
     const { heartbeatMs, electionMsMin, electionMsMax } = state.settings;
-    const isVoter = view.configuration.voters.includes(peer);
+    const isVoter = status.configuration.voters.includes(peer);
     if (!isVoter || roundTripMs * MIN_ROUND_TRIPS <= electionMsMin) return;
     this.#hasWarned = true;
     const roundedMs = Math.round(roundTripMs / ROUNDING_MS) * ROUNDING_MS;

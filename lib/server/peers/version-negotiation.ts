@@ -1,13 +1,13 @@
-import type { Introduction, Speaks } from '../../protocol/peer/handshake.ts';
+import type { Hello, VersionInfo } from '../../protocol/peer/handshake.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { LoopWorld } from '../context.ts';
+import type { RaftContext } from '../context.ts';
 
 /** The first cluster version whose nodes send and understand cluster ID reports. */
 const CLUSTER_ID_VERSION = 3;
-/** An advertised version covers this many hellos, because the next advertisement may be lost. */
+/** A `VersionInfo` stays valid for this many hellos, because the next one may be lost. */
 const HELLOS_PER_ADVERTISEMENT = 3;
 
 type Advertisement = {
@@ -20,12 +20,12 @@ type Advertisement = {
 export class VersionNegotiation {
   /** The highest cluster version that this node supports. */
   readonly maxSupported: number;
-  readonly #context: Pick<LoopWorld, 'note'>;
+  readonly #context: Pick<RaftContext, 'persistIdentity'>;
   readonly #advertisements = new Map<NodeId, Advertisement>();
   readonly #peersWithClusterId = new Set<NodeId>();
   #clusterVersion = OLDEST_VERSION;
 
-  constructor(context: Pick<LoopWorld, 'identity' | 'note'>) {
+  constructor(context: Pick<RaftContext, 'identity' | 'persistIdentity'>) {
     this.#context = context;
     this.maxSupported = context.identity.version ?? NEWEST_VERSION;
   }
@@ -36,11 +36,11 @@ export class VersionNegotiation {
   }
 
   /** Persists a newly committed version, so that an older binary cannot open this node's data. */
-  onConfigurationChanged(status: View): void {
+  onConfigurationChanged(status: RaftStatus): void {
     const version = committedVersion(status);
     if (version === this.#clusterVersion) return;
     this.#clusterVersion = version;
-    this.#context.note({ version });
+    this.#context.persistIdentity({ version });
   }
 
   /** True if this node sends and understands cluster ID reports. */
@@ -53,21 +53,21 @@ export class VersionNegotiation {
   }
 
   /** Records which handshake messages the process behind a node ID understands. */
-  recordCapabilities({ from, version }: Speaks): void {
+  recordCapabilities({ from, version }: VersionInfo): void {
     if (version >= CLUSTER_ID_VERSION) this.#peersWithClusterId.add(from);
     else this.#peersWithClusterId.delete(from);
   }
 
   /** Records the version to assume for the sender's next hellos. */
-  recordAdvertisement({ from, incarnation, version }: Speaks): void {
+  recordAdvertisement({ from, incarnation, version }: VersionInfo): void {
     this.#advertisements.set(from, { incarnation, version, hellosLeft: HELLOS_PER_ADVERTISEMENT });
   }
 
   /**
    * Returns the highest version that the sender of a hello supports. Call it once per hello. A
-   * sender without a recent advertisement runs the oldest version, which does not send any.
+   * sender without a recent `VersionInfo` is assumed to run version 1, which never sends one.
    */
-  consumeAdvertisement({ from, incarnation }: Introduction): number {
+  consumeAdvertisement({ from, incarnation }: Hello): number {
     const advertisement = this.#advertisements.get(from);
     if (advertisement?.incarnation !== incarnation || advertisement.hellosLeft === 0) {
       return OLDEST_VERSION;

@@ -1,114 +1,132 @@
-import { changesIn } from '../../protocol/client/command.ts';
-import { type Refusal, type Reply, type Request, refuse } from '../../protocol/client/request.ts';
+import { parseMembershipChanges } from '../../protocol/client/command.ts';
+import {
+  type ErrorReply,
+  errorReply,
+  type Reply,
+  type Request,
+} from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
-import type { Refused } from '../../raft/output.ts';
+import type { RejectedRequests } from '../../raft/output.ts';
 import type { Millis } from '../../raft/types.ts';
-import type { Decided } from '../output-summary.ts';
-import { membersOf } from './local-queries.ts';
-import type { Pending } from './pending.ts';
-import type { DeskWorld } from './responder.ts';
+import type { OutputSummary } from '../output-summary.ts';
+import { buildMembersReply } from './local-queries.ts';
+import type { PendingRequest } from './pending.ts';
+import type { RequestContext } from './responder.ts';
 
-/** The token of a transfer that nobody waits for, because the node itself wants it: it leaves. */
-const OWN_TOKEN = 0;
+/** The request ID of the leadership transfer that a node starts itself when it shuts down. */
+const SHUTDOWN_TRANSFER_ID = 0;
 
 /**
- * What operators ask for: another leader, other members, a snapshot. Members are changed one change at a time: a
- * second one that a client asks for meanwhile is refused. What the cluster changes by itself (it promotes who has
- * caught up, writes down who has moved, opens a term) takes a moment, and is waited for.
+ * Handles administrative requests: leadership transfers, membership changes and snapshots.
+ *
+ * Only one membership change runs at a time, and a second one from a client is rejected. A request
+ * that is blocked only by the cluster's own brief work (promoting a learner, updating an address,
+ * or committing the first entry of a term) is deferred and retried.
  */
-export class Administration {
-  readonly #world: DeskWorld;
-  /** Changes of members that the core has. */
-  readonly #asked = new Set<number>();
-  /** Those that it was too early for. */
-  readonly #held: Pending[] = [];
-  /** Whether the office is being handed over because this node leaves. */
-  isHandingOver = false;
+export class AdminRequests {
+  readonly #context: RequestContext;
+  /** The IDs of the membership changes that have been submitted to the core. */
+  readonly #submittedChanges = new Set<number>();
+  /** Membership changes that are waiting for a change that the leader started itself. */
+  readonly #deferredChanges: PendingRequest[] = [];
+  /** True while this node is transferring leadership in order to shut down. */
+  isTransferring = false;
 
-  constructor(world: DeskWorld) {
-    this.#world = world;
+  constructor(context: RequestContext) {
+    this.#context = context;
   }
 
-  /** Has the core do it: this node leads. */
-  ask({ token, asked, kind }: Pending): void {
+  /** Submits a transfer or a membership change to the core. This node must be the leader. */
+  submit({ internalId: requestId, request, kind }: PendingRequest): void {
     if (kind === 'transfer') {
-      const to = (asked as Request).args.get('to');
-      this.#world.submit({ kind: 'TransferAsked', token, to: (to && readUint(to)) ?? null });
+      const to = (request as Request).args.get('to');
+      this.#context.submit({
+        kind: 'TransferRequested',
+        requestId,
+        to: (to && readUint(to)) ?? null,
+      });
       return;
     }
-    const changes = changesIn(asked as Request);
+    const changes = parseMembershipChanges(request as Request);
     if (changes === null || 'ok' in changes) return;
-    this.#asked.add(token);
-    this.#world.submit({ kind: 'Reconfigured', token, changes });
+    this.#submittedChanges.add(requestId);
+    this.#context.submit({ kind: 'ReconfigureRequested', requestId, changes });
   }
 
-  /** A client wants a snapshot of this very node, whether it leads or not. */
-  takeSnapshot(pending: Pending): void {
-    const { answers, replies, snapshotter } = this.#world;
-    const done = (taken: Snapshot | null): void => {
-      const reply = taken && { ok: true as const, index: taken.index, bytes: taken.bytes };
-      answers.give(pending, reply ?? NOTHING_TAKEN);
+  /** Takes a snapshot of this node, whether or not it is the leader. */
+  takeSnapshot(pending: PendingRequest): void {
+    const { responder, replies, snapshotter } = this.#context;
+    const onTaken = (snapshot: Snapshot | null): void => {
+      const reply = snapshot && { ok: true as const, index: snapshot.index, bytes: snapshot.bytes };
+      responder.reply(pending, reply ?? NO_SNAPSHOT);
       replies.flush();
     };
-    // an error ends the node, and is told by that
-    if (snapshotter) snapshotter.take().then(done, () => undefined);
-    else answers.give(pending, NEVER_TAKEN);
+    // The snapshotter reports errors itself, and they stop the node.
+    if (snapshotter) snapshotter.take().then(onTaken, () => undefined);
+    else responder.reply(pending, SNAPSHOTS_UNSUPPORTED);
   }
 
-  handOver(): void {
-    this.isHandingOver = true;
-    this.#world.submit({ kind: 'TransferAsked', token: OWN_TOKEN, to: null });
+  transferForShutdown(): void {
+    this.isTransferring = true;
+    this.#context.submit({ kind: 'TransferRequested', requestId: SHUTDOWN_TRANSFER_ID, to: null });
   }
 
-  onDecided({ reconfigured, transferred, view }: Decided): void {
-    for (const { token } of reconfigured) {
-      if (this.#asked.delete(token)) this.#settle(token, { ok: true, ...membersOf(view) });
+  onOutput({ reconfigured, transferred, status }: OutputSummary): void {
+    for (const { requestId } of reconfigured) {
+      if (this.#submittedChanges.delete(requestId)) {
+        this.#settle(requestId, { ok: true, ...buildMembersReply(status) });
+      }
     }
-    for (const { tokens, leader, term } of transferred) {
-      for (const token of tokens) {
-        if (token === OWN_TOKEN) this.isHandingOver = false;
-        else this.#settle(token, { ok: true, leader, term });
+    for (const { requestIds, leader, term } of transferred) {
+      for (const requestId of requestIds) {
+        if (requestId === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
+        else this.#settle(requestId, { ok: true, leader, term });
       }
     }
   }
 
-  /** The core has refused what goes by `token`. @returns true if it is asked once more before that is told. */
-  holds(token: number, { reason }: Refused): boolean {
-    if (token === OWN_TOKEN) this.isHandingOver = false;
-    const isTooEarly = this.#asked.delete(token) && reason === 'ConfigInProgress';
-    const pending = this.#world.pending.find(token);
-    if (!isTooEarly || !pending || this.#asked.size > 0) return false;
-    this.#held.push(pending);
+  /** Handles a rejection from the core. Returns true if the request will be retried instead. */
+  deferIfBlocked(requestId: number, { reason }: RejectedRequests): boolean {
+    if (requestId === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
+    const isBlocked = this.#submittedChanges.delete(requestId) && reason === 'ConfigInProgress';
+    const pending = this.#context.pending.find(requestId);
+    if (!isBlocked || !pending || this.#submittedChanges.size > 0) return false;
+    this.#deferredChanges.push(pending);
     return true;
   }
 
-  /** Asks once more for what was held up; refuses those whose time is up. */
-  onTime(now: Millis): void {
-    for (const pending of this.#held.splice(0)) {
-      if (pending.left > 0 && pending.deadline > now) this.ask(pending);
-      else this.#world.answers.give(pending, TOO_LONG);
+  /** Resubmits deferred changes, and rejects those whose deadline has passed. */
+  onTick(now: Millis): void {
+    for (const pending of this.#deferredChanges.splice(0)) {
+      if (pending.remaining > 0 && pending.deadline > now) this.submit(pending);
+      else this.#context.responder.reply(pending, CHANGE_TIMED_OUT);
     }
   }
 
-  /** This node leads no more: whoever does may go on with a change that was under way. */
-  lose(lost: Refusal): void {
-    for (const token of this.#asked) this.#settle(token, lost);
-    this.#asked.clear();
+  /**
+   * Fails the submitted changes after leadership is lost. The next leader may still finish them.
+   */
+  failSubmitted(error: ErrorReply): void {
+    for (const requestId of this.#submittedChanges) this.#settle(requestId, error);
+    this.#submittedChanges.clear();
   }
 
-  #settle(token: number, reply: Reply | Refusal): void {
-    const pending = this.#world.pending.find(token);
-    if (pending) this.#world.answers.give(pending, reply);
+  #settle(requestId: number, reply: Reply | ErrorReply): void {
+    const pending = this.#context.pending.find(requestId);
+    if (pending) this.#context.responder.reply(pending, reply);
   }
 }
 
-const TOO_LONG = refuse('CONFIG_IN_PROGRESS', 'other changes took all the time');
-const NEVER_TAKEN = refuse(
-  'BAD_REQUEST',
-  'the state machine of this node cannot be copied, so there are no snapshots of it',
+const CHANGE_TIMED_OUT = errorReply(
+  'CONFIG_IN_PROGRESS',
+  'the membership change timed out waiting for other changes to finish; retry it',
 );
-const NOTHING_TAKEN = refuse(
+const SNAPSHOTS_UNSUPPORTED = errorReply(
+  'BAD_REQUEST',
+  "cannot take a snapshot: this node's state machine does not support snapshots",
+);
+const NO_SNAPSHOT = errorReply(
   'NOT_READY',
-  'no snapshot was taken: nothing is applied yet, or the disk is full (the log of the node says so)',
+  'cannot take a snapshot: no entry has been applied yet, or the disk is full; check the node log',
 );

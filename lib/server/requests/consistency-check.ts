@@ -1,83 +1,84 @@
 import { decodeReply, encodeRequest } from '../../protocol/client/request.ts';
 import { isUint } from '../../protocol/codec.ts';
 import { isObject } from '../../protocol/msgpack/decode.ts';
-import { type Answer, encodeForward } from '../../protocol/peer/envelope.ts';
-import { committedHistory } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import { encodeForward, type ForwardReply } from '../../protocol/peer/envelope.ts';
+import { committedClusterId } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import type { Digest } from '../../storage/state-machine.ts';
-import type { DeskWorld } from './responder.ts';
+import type { StateDigest } from '../../storage/state-machine.ts';
+import type { RequestContext } from './responder.ts';
 
-/** Nodes ask each other at most this often, in ms. */
-const INTERVAL_MS = 10_000;
+/** The minimum interval between two checks. */
+const CHECK_INTERVAL_MS = 10_000;
 
 /**
- * Finds out whether the databases of two nodes have come to differ, which nothing else would show. After
- * a new digest of its own a node asks others for theirs, as a client would: a follower the leader, the
- * leader all others. So both sides of a difference notice it. Where nothing is written there is nothing
- * to compare, and nothing is sent.
+ * Detects databases that have diverged, which would otherwise go unnoticed.
+ *
+ * After computing a new digest, a node requests other nodes' digests with the `digest` operation. A
+ * follower asks the leader and the leader asks all followers, so both sides notice a mismatch. An
+ * idle cluster computes no new digests, so it sends nothing.
  */
-export class DatabaseComparison {
-  readonly #world: DeskWorld;
-  #askedAt: Millis = Number.NEGATIVE_INFINITY;
-  /** Of our digests, the newest one when we asked last. */
-  #newest: Index = 0;
-  /** Whom we asked then, by token. */
-  readonly #asked = new Map<number, NodeId>();
+export class ConsistencyCheck {
+  readonly #context: RequestContext;
+  #requestedAt: Millis = Number.NEGATIVE_INFINITY;
+  /** The index of this node's newest digest at the time of the last check. */
+  #checkedIndex: Index = 0;
+  /** The nodes that have not yet replied to the last check, by internal request ID. */
+  readonly #outstanding = new Map<number, NodeId>();
 
-  constructor(world: DeskWorld) {
-    this.#world = world;
+  constructor(context: RequestContext) {
+    this.#context = context;
   }
 
-  /** Asks the others if it is time to. */
+  /** Starts a check if there is a new digest and the interval has passed. */
   onApplied(): void {
-    const view = this.#world.getStatus();
-    const newest = this.#world.machine.digests?.recent.at(-1)?.index ?? 0;
-    if (newest === this.#newest || !view?.leader) return;
-    const now = this.#world.clock.now();
-    const history = committedHistory(view);
-    if (now - this.#askedAt < INTERVAL_MS || history === null) return;
-    this.#newest = newest;
-    this.#askedAt = now;
-    this.#asked.clear();
-    const { network, identity } = this.#world;
-    const frame = encodeRequest(1, 'digest', { history });
-    for (const node of othersOf(view, identity.node)) {
-      const token = this.#world.pending.takeTokens();
-      this.#asked.set(token, node);
-      // who cannot be reached now is asked another time
-      for (const frames of encodeForward([{ token, frame }], node, identity)) {
+    const status = this.#context.getStatus();
+    const newestIndex = this.#context.stateMachine.digests?.recent.at(-1)?.index ?? 0;
+    if (newestIndex === this.#checkedIndex || !status?.leader) return;
+    const now = this.#context.clock.now();
+    const clusterId = committedClusterId(status);
+    if (now - this.#requestedAt < CHECK_INTERVAL_MS || clusterId === null) return;
+    this.#checkedIndex = newestIndex;
+    this.#requestedAt = now;
+    this.#outstanding.clear();
+    const { network, identity } = this.#context;
+    const frame = encodeRequest(1, 'digest', { history: clusterId });
+    for (const node of selectPeers(status, identity.node)) {
+      const internalId = this.#context.pending.allocateIds();
+      this.#outstanding.set(internalId, node);
+      // An unreachable node is covered by a later check.
+      for (const frames of encodeForward([{ internalId, frame }], node, identity)) {
         network.toPeer(node, frames);
       }
     }
   }
 
-  onAnswer(from: NodeId, { items: answers }: Answer): void {
-    if (this.#asked.size === 0) return;
-    for (const { token, frame } of answers) {
-      if (this.#asked.get(token) !== from) continue;
-      this.#asked.delete(token);
+  onReply(from: NodeId, { items: replies }: ForwardReply): void {
+    if (this.#outstanding.size === 0) return;
+    for (const { internalId, frame } of replies) {
+      if (this.#outstanding.get(internalId) !== from) continue;
+      this.#outstanding.delete(internalId);
       const decoded = decodeReply(frame);
-      const told = typeof decoded === 'object' && decoded.reply.ok && decoded.reply['digests'];
-      if (Array.isArray(told)) this.#compare(from, told.filter(isDigest));
+      const digests = typeof decoded === 'object' && decoded.reply.ok && decoded.reply['digests'];
+      if (Array.isArray(digests)) this.#compare(from, digests.filter(isDigest));
     }
   }
 
-  #compare(node: NodeId, theirs: readonly Digest[]): void {
-    const { logger, machine } = this.#world;
-    const isKnown = machine.digests?.differing.includes(node);
-    const compared = machine.digests?.compare(node, theirs);
-    if (compared?.isSame === false && !isKnown) {
-      logger.error('database.differs', { node, index: compared.index });
+  #compare(node: NodeId, digests: readonly StateDigest[]): void {
+    const { logger, stateMachine } = this.#context;
+    const wasAlreadyDiffering = stateMachine.digests?.differing.includes(node);
+    const comparison = stateMachine.digests?.compare(node, digests);
+    if (comparison?.isSame === false && !wasAlreadyDiffering) {
+      logger.error('database.differs', { node, index: comparison.index });
     }
   }
 }
 
-function othersOf({ leader, configuration }: View, own: NodeId): readonly NodeId[] {
-  if (leader !== null && leader !== own) return [leader];
-  return configuration.members.map(({ id }) => id).filter((id) => id !== own);
+function selectPeers({ leader, configuration }: RaftStatus, self: NodeId): readonly NodeId[] {
+  if (leader !== null && leader !== self) return [leader];
+  return configuration.members.map(({ id }) => id).filter((id) => id !== self);
 }
 
-function isDigest(one: unknown): one is Digest {
-  return isObject(one) && isUint(one['index']) && isUint(one['sum']);
+function isDigest(value: unknown): value is StateDigest {
+  return isObject(value) && isUint(value['index']) && isUint(value['sum']);
 }

@@ -1,14 +1,21 @@
-import { type Code, type Refusal, refuse } from '../../protocol/client/request.ts';
-import { REFUSALS, type RefusalReason, type Refused } from '../../raft/output.ts';
-import type { View } from '../../raft/state/status.ts';
+import { type ErrorCode, type ErrorReply, errorReply } from '../../protocol/client/request.ts';
+import {
+  type RaftRejectionReason,
+  REJECTION_MESSAGES,
+  type RejectedRequests,
+} from '../../raft/output.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 
-export function refusalOf({ reason, leader, why }: Refused, view: View | null): Refusal {
-  if (reason === 'NotLeader') return notLeader(view, leader);
-  return refuse(CODES[reason], why ?? REFUSALS[reason]);
+export function toErrorReply(
+  { reason, leader, detail }: RejectedRequests,
+  status: RaftStatus | null,
+): ErrorReply {
+  if (reason === 'NotLeader') return notLeader(status, leader);
+  return errorReply(ERROR_CODES[reason], detail ?? REJECTION_MESSAGES[reason]);
 }
 
-const CODES: Readonly<Record<Exclude<RefusalReason, 'NotLeader'>, Code>> = {
+const ERROR_CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, ErrorCode>> = {
   Busy: 'BUSY',
   Transferring: 'TRANSFERRING',
   ConfigInProgress: 'CONFIG_IN_PROGRESS',
@@ -19,10 +26,13 @@ const CODES: Readonly<Record<Exclude<RefusalReason, 'NotLeader'>, Code>> = {
   TransferUnknown: 'TIMEOUT',
 };
 
-/** Sends a client to whoever leads; `view` says where that is. */
-export function notLeader(view: View | null, leader: NodeId | null): Refusal {
-  const member = view?.configuration.members.find(({ id }) => id === leader);
-  if (!member) return refuse('NO_LEADER', 'no leader is known at the moment: try again');
+/** Returns a `NOT_LEADER` error with the leader's address, or `NO_LEADER` if that is unknown. */
+export function notLeader(status: RaftStatus | null, leader: NodeId | null): ErrorReply {
+  const member = status?.configuration.members.find(({ id }) => id === leader);
+  if (!member) return errorReply('NO_LEADER', 'no leader is currently known; retry shortly');
   const { id, client } = member;
-  return refuse('NOT_LEADER', `server ${id} leads: ask it`, { id, client });
+  return errorReply('NOT_LEADER', `this node is not the leader; send the request to node ${id}`, {
+    id,
+    client,
+  });
 }

@@ -1,76 +1,90 @@
-import { type Refusal, refuse } from '../../protocol/client/request.ts';
+import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
 import { encodeForward } from '../../protocol/peer/envelope.ts';
-import type { Item } from '../../protocol/peer/forwarded-batch.ts';
+import type { ForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { notLeader } from './errors.ts';
-import type { Pending } from './pending.ts';
-import type { DeskWorld } from './responder.ts';
+import type { PendingRequest } from './pending.ts';
+import type { RequestContext } from './responder.ts';
 
-/** How long what was forwarded to a leader that leads no more waits for its word, in ms. */
-const GRACE_MS = 150;
+/** After a leader change, forwarded requests wait this long for the old leader's reply. */
+const OLD_LEADER_GRACE_MS = 150;
 
 /**
- * What only the leader may do goes on to it. `Answers` hands over what it says to that. What was forwarded to us
- * already is not forwarded again: whoever sent it hears who leads.
+ * Forwards requests to the leader; the `Responder` relays its replies. A request is forwarded at
+ * most once, so one that came from another node gets `NOT_LEADER` instead.
  */
-export function forward(world: DeskWorld, all: readonly Pending[]): void {
-  const { answers, identity, network } = world;
-  const view = world.getStatus();
-  const leader = view?.leader ?? null;
-  const sent: Pending[] = [];
-  const requests: Item[] = [];
-  for (const pending of all) {
-    if (leader === null || pending.asker.kind === 'node') {
-      answers.give(pending, notLeader(view, leader));
+export function forward(context: RequestContext, pendingRequests: readonly PendingRequest[]): void {
+  const { responder, identity, network } = context;
+  const status = context.getStatus();
+  const leader = status?.leader ?? null;
+  const sent: PendingRequest[] = [];
+  const items: ForwardedItem[] = [];
+  for (const pending of pendingRequests) {
+    if (leader === null || pending.requester.kind === 'node') {
+      responder.reply(pending, notLeader(status, leader));
       continue;
     }
     pending.forwardedTo = leader;
     sent.push(pending);
-    for (let place = 0; place < pending.count; place += 1) {
-      if (pending.idAt(place) === null) continue;
-      requests.push({ token: pending.token + place, frame: pending.frame(place) });
+    for (let position = 0; position < pending.count; position += 1) {
+      if (pending.idAt(position) === null) continue;
+      items.push({ internalId: pending.internalId + position, frame: pending.frame(position) });
     }
   }
   if (leader === null || sent.length === 0) return;
-  const messages = encodeForward(requests, leader, identity);
-  const refused = messages.findIndex((frames) => !network.toPeer(leader, frames));
-  if (refused === -1) return;
-  // of several messages some may have left this node
-  const refusal = refused === 0 ? notTaken(world, leader) : contactLost(leader);
-  for (const pending of sent) answers.give(pending, refusal);
+  const messages = encodeForward(items, leader, identity);
+  const firstFailed = messages.findIndex((frames) => !network.toPeer(leader, frames));
+  if (firstFailed === -1) return;
+  // If an earlier message was sent, some requests may reach the leader, so the outcome is unknown.
+  const error = firstFailed === 0 ? sendFailed(context, leader) : connectionLost(leader);
+  for (const pending of sent) responder.reply(pending, error);
 }
 
-/** What is for the leader has not left this node. */
-export function notTaken({ linked }: DeskWorld, leader: NodeId): Refusal {
-  return linked.has(leader)
-    ? refuse('BUSY', `more is on its way to server ${leader}, which leads, than may be`)
-    : refuse('NO_LEADER', `server ${leader}, which leads, cannot be reached`);
+/** Returns the error for a request that could not be sent to the leader, and so had no effect. */
+export function sendFailed({ connectedPeers }: RequestContext, leader: NodeId): ErrorReply {
+  return connectedPeers.has(leader)
+    ? errorReply(
+        'BUSY',
+        `cannot forward the request to the leader (node ${leader}): the send queue is full; ` +
+          'retry with backoff',
+      )
+    : errorReply('NO_LEADER', `cannot reach the leader (node ${leader}); retry shortly`);
 }
 
 /**
- * The leader that these were forwarded to leads no more. If it lives it knows what became of them,
- * and says so at once; of a transfer only when it has heard the next leader.
+ * Shortens the deadlines of requests that were forwarded to a node that is no longer the leader. If
+ * that node is alive, it reports their outcomes promptly. Transfers keep their deadline, because
+ * the old leader replies only after it has heard from the new one.
  */
-export function doubtLeader({ clock, pending }: DeskWorld, node: NodeId): void {
-  const until = clock.now() + GRACE_MS;
-  for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
-    if (one.kind !== 'transfer') one.deadline = Math.min(one.deadline, until);
+export function shortenForwardDeadlines({ clock, pending }: RequestContext, node: NodeId): void {
+  const deadline = clock.now() + OLD_LEADER_GRACE_MS;
+  for (const forwarded of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
+    if (forwarded.kind !== 'transfer') forwarded.deadline = Math.min(forwarded.deadline, deadline);
   }
 }
 
-/** Mail to or from `node` may be lost. */
-export function loseContact({ answers, pending }: DeskWorld, node: NodeId): void {
-  for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
-    answers.give(one, contactLost(node));
+/** Fails the requests that were forwarded to `node`, because messages to or from it may be lost. */
+export function failForwardedTo({ responder, pending }: RequestContext, node: NodeId): void {
+  for (const forwarded of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
+    responder.reply(forwarded, connectionLost(node));
   }
 }
 
-/** What is known of a request whose time is up. */
-export function overdue({ forwardedTo, asked }: Pending, leader: NodeId | null): Refusal {
-  if (forwardedTo !== null && forwardedTo !== leader) return contactLost(forwardedTo);
-  return refuse('TIMEOUT', `not done within ${asked.timeoutMs} ms; it may yet be`);
+/** Returns the error for a request whose deadline has passed. */
+export function deadlineExceeded(
+  { forwardedTo, request }: PendingRequest,
+  leader: NodeId | null,
+): ErrorReply {
+  if (forwardedTo !== null && forwardedTo !== leader) return connectionLost(forwardedTo);
+  return errorReply(
+    'TIMEOUT',
+    `request timed out after ${request.timeoutMs} ms; it may still take effect`,
+  );
 }
 
-function contactLost(node: NodeId): Refusal {
-  return refuse('LEADERSHIP_LOST', `contact with server ${node} was lost: it may be done`);
+function connectionLost(node: NodeId): ErrorReply {
+  return errorReply(
+    'LEADERSHIP_LOST',
+    `lost contact with the leader (node ${node}); the request may still take effect`,
+  );
 }

@@ -1,92 +1,102 @@
-import { newTicket, TICKET_MS } from '../../auth/dashboard-token.ts';
+import { createTicket, TICKET_TTL_MS } from '../../auth/dashboard-token.ts';
 import {
-  notSwitchedOn,
+  findOperation,
+  formatVersionError,
   OPERATIONS,
-  type OperationsThat,
-  operationOf,
+  type OperationsWith,
 } from '../../protocol/client/operations.ts';
-import { type Refusal, type Reply, refuse } from '../../protocol/client/request.ts';
+import { type ErrorReply, errorReply, type Reply } from '../../protocol/client/request.ts';
 import type { EventFields } from '../../protocol/events.ts';
-import { spokenBy } from '../../raft/membership/cluster-version.ts';
+import { maxSupportedVersion } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import {
+  committedClusterId,
   committedConfiguration,
-  committedHistory,
   committedVersion,
-  isSameCommitted,
+  hasSameCommittedConfiguration,
 } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index } from '../../raft/types.ts';
-import type { Visitor } from '../../transport/authenticator.ts';
-import type { LoopWorld, ServiceWorld } from '../context.ts';
-import { SnapshotTraffic } from '../snapshots/transfers.ts';
-import { objectionIn } from './validate.ts';
+import type { Principal } from '../../transport/authenticator.ts';
+import type { RaftContext, ServiceContext } from '../context.ts';
+import { SnapshotTransfers } from '../snapshots/transfers.ts';
+import { checkVersion } from './validate.ts';
 
-/** Answers what any node knows about itself, or null if `op` is not such a question. */
-export function answerAbout(
+/**
+ * Replies to a query that any node can serve from its own state. Returns null for other operations.
+ */
+export function handleLocalQuery(
   op: string,
-  world: ServiceWorld,
-  view: View | null,
-  asker: Visitor | null,
-): Reply | Refusal | null {
-  const { machine } = world;
-  // a machine of a user may have an operation of that name
-  const isTheirs = op === 'digest' ? !machine.digests : op === 'page' && machine.route(op) !== null;
-  if (!isAbout(op) || isTheirs) return null;
-  if (!view) return refuse('NOT_READY', 'this node is still starting: try again');
+  context: ServiceContext,
+  status: RaftStatus | null,
+  principal: Principal | null,
+): Reply | ErrorReply | null {
+  const { stateMachine } = context;
+  // A custom state machine may define its own operation with one of these names.
+  const isCustomOperation =
+    op === 'digest' ? !stateMachine.digests : op === 'page' && stateMachine.route(op) !== null;
+  if (!isLocalQuery(op) || isCustomOperation) return null;
+  if (!status) return errorReply('NOT_READY', 'this node is still starting; retry shortly');
   const { since } = OPERATIONS[op];
-  const objection = objectionIn(view, (version) => {
+  const error = checkVersion(status, (version) => {
     if (since <= version) return null;
-    return refuse('UNKNOWN_OP', notSwitchedOn(`the operation ${op}`, since, version));
+    return errorReply('UNKNOWN_OP', formatVersionError(`the operation ${op}`, since, version));
   });
-  return objection ?? ANSWERS[op](world, view, asker);
+  return error ?? HANDLERS[op](context, status, principal);
 }
 
-type About = OperationsThat<{ kind: 'about' }>;
+type LocalQuery = OperationsWith<{ kind: 'local' }>;
 
-function isAbout(op: string): op is About {
-  return operationOf(op)?.kind === 'about';
+function isLocalQuery(op: string): op is LocalQuery {
+  return findOperation(op)?.kind === 'local';
 }
 
-const ANSWERS: {
-  readonly [Name in About]: (
-    world: ServiceWorld,
-    view: View,
-    asker: Visitor | null,
-  ) => Reply | Refusal;
+const HANDLERS: {
+  readonly [Name in LocalQuery]: (
+    context: ServiceContext,
+    status: RaftStatus,
+    principal: Principal | null,
+  ) => Reply | ErrorReply;
 } = {
-  status: (world, view) => {
-    const { quorumId } = world;
-    return { ok: true, ...statusOf(world, view), ...(quorumId !== undefined && { quorumId }) };
+  status: (context, status) => {
+    const { quorumId } = context;
+    return {
+      ok: true,
+      ...buildStatusReply(context, status),
+      ...(quorumId !== undefined && { quorumId }),
+    };
   },
-  members: (_, view) => ({ ok: true, ...membersOf(view) }),
-  digest: ({ machine }) => ({ ok: true, digests: machine.digests?.recent ?? [] }),
-  // whoever may read may see it
-  page: ({ page, identity: { node } }, _, asker) => {
+  members: (_, status) => ({ ok: true, ...buildMembersReply(status) }),
+  digest: ({ stateMachine }) => ({ ok: true, digests: stateMachine.digests?.recent ?? [] }),
+  // Any client with the read role may open the dashboard.
+  page: ({ page, identity: { node } }, _, principal) => {
     if (!page)
-      return refuse('BAD_REQUEST', `node ${node} has no page: give it an address, \`http\``);
-    const ticket = newTicket(page.secret, node, asker?.name ?? null);
-    return { ok: true, link: `${page.http}/#${ticket}`, ttl: TICKET_MS };
+      return errorReply(
+        'BAD_REQUEST',
+        `node ${node} has no dashboard; set an "http" address for it in the configuration`,
+      );
+    const ticket = createTicket(page.secret, node, principal?.name ?? null);
+    return { ok: true, link: `${page.http}/#${ticket}`, ttl: TICKET_TTL_MS };
   },
 };
 
-/** The members of the `status` reply (docs/protocol.md); also what the HTTP endpoint shows. */
-export function statusOf(world: LoopWorld | ServiceWorld, view: View) {
-  const { identity, machine, clock, version, accessCounts } = world;
-  const { role, term, leader, commit, last, first, snapshot } = view;
-  const { configuration, configurationIndex } = view;
-  const { outgoing, incoming } = world.snapshots?.traffic ?? new SnapshotTraffic();
-  const history = committedHistory(view) ?? identity.history ?? null;
+/** Builds the fields of the `status` reply (see docs/protocol.md), which HTTP also serves. */
+export function buildStatusReply(context: RaftContext | ServiceContext, status: RaftStatus) {
+  const { identity, stateMachine, clock, version, accessMetrics } = context;
+  const { role, term, leader, commit, last, first, snapshot } = status;
+  const { configuration, configurationIndex } = status;
+  const { outgoing, incoming } = context.snapshots?.traffic ?? new SnapshotTransfers();
+  const clusterId = committedClusterId(status) ?? identity.clusterId ?? null;
   return {
     node: identity.node,
     cluster: identity.cluster,
-    ...(history !== null && { history }),
+    ...(clusterId !== null && { history: clusterId }),
     role,
     term,
     leader,
     commit,
-    applied: machine.applied,
-    rev: machine.rev,
+    applied: stateMachine.applied,
+    rev: stateMachine.rev,
     last,
     first,
     snapshot,
@@ -94,45 +104,50 @@ export function statusOf(world: LoopWorld | ServiceWorld, view: View) {
     members: configuration.members.map(({ id }) => id),
     membersIndex: configurationIndex,
     voter: isVoter(configuration, identity.node),
-    clusterVersion: committedVersion(view),
-    differing: machine.digests?.differing ?? [],
-    uptime: Math.round(clock.now() - world.startedAt),
+    clusterVersion: committedVersion(status),
+    differing: stateMachine.digests?.differing ?? [],
+    uptime: Math.round(clock.now() - context.startedAt),
     version,
     packed: true,
-    ...(accessCounts && { keys: accessCounts.keys }),
+    ...(accessMetrics && { keys: accessMetrics.keyringDigest }),
   };
 }
 
-/** Who takes part, as this node sees it: what `members` replies, and `raft.members` tells. */
-export function membersOf(view: View) {
-  const { configuration, configurationIndex, catchingUp, commit } = view;
+/** Builds this node's view of the membership, for the `members` reply and `raft.members` event. */
+export function buildMembersReply(status: RaftStatus) {
+  const { configuration, configurationIndex, catchingUp, commit } = status;
   const members = configuration.members.map((member) => {
     const role = isVoter(configuration, member.id) ? 'voter' : 'learner';
-    return { role, ...member, version: spokenBy(member) } as const;
+    return { role, ...member, version: maxSupportedVersion(member) } as const;
   });
   return {
     members,
-    // a change of voters is under way: both the old and the new ones decide
+    // During a change of voters, decisions need a majority of both the old and the new voters.
     joint: configuration.outgoing.length > 0,
     index: configurationIndex,
     committed: commit >= configurationIndex,
-    // what the leader knows of learners that do not hold the log yet
+    // The leader's record of the learners that are still catching up.
     catchingUp: catchingUp.map(({ id, match, target, round }) => ({ id, match, target, round })),
   };
 }
 
 /**
- * Tells of each view whether the cluster has switched on another version. A node that starts hears anew what was
- * committed before: what its log had then is no news.
+ * Returns a stateful function that detects a change of the committed cluster version. A restarted
+ * node commits old entries again, so changes that were already in its log at startup are ignored.
  */
-export function versionNews(): (past: View | null, view: View) => VersionNews | null {
-  let known: Index | null = null;
-  return (past, view) => {
-    known ??= view.last;
-    if (past === null || isSameCommitted(past, view)) return null;
-    const [from, to] = [committedVersion(past), committedVersion(view)];
-    return from === to || committedConfiguration(view).index <= known ? null : { from, to };
+export function createVersionChangeDetector(): (
+  previous: RaftStatus | null,
+  status: RaftStatus,
+) => VersionChange | null {
+  let lastIndexAtStart: Index | null = null;
+  return (previous, status) => {
+    lastIndexAtStart ??= status.last;
+    if (previous === null || hasSameCommittedConfiguration(previous, status)) return null;
+    const [from, to] = [committedVersion(previous), committedVersion(status)];
+    return from === to || committedConfiguration(status).index <= lastIndexAtStart
+      ? null
+      : { from, to };
   };
 }
 
-type VersionNews = EventFields['cluster.version'];
+type VersionChange = EventFields['cluster.version'];

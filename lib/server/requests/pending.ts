@@ -1,166 +1,189 @@
-import { PlainRun } from '../../protocol/client/fast-batch.ts';
+import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import type { Request, RequestId } from '../../protocol/client/request.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
-import type { Limits } from '../context.ts';
-import type { Asker } from './reply-buffer.ts';
-
-/** Reads have no effect; what the others may do is unknown once contact is lost. */
-export type Kind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot';
-
-/** In the place of the id of a request that has its answer. */
-const ANSWERED = -1;
+import type { NodeLimits } from '../context.ts';
+import type { Requester } from './reply-buffer.ts';
 
 /**
- * What waits for an answer as one: a run of plain requests, or a single request of any kind. The first goes by `token`,
- * and those behind it by the numbers that follow; in the log they lie side by side as well.
+ * The kind of a pending request; `change` is a membership change. Reads have no effect. For every
+ * other kind, the outcome is unknown if contact with the leader is lost.
  */
-export class Pending {
-  readonly token: number;
-  readonly asker: Asker;
-  readonly asked: Request | PlainRun;
-  readonly kind: Kind;
-  /** When it arrived at this node. */
-  readonly since: Millis;
-  /** Brought forward once whoever it was forwarded to leads no more. */
+export type RequestKind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot';
+
+/** Replaces the ID of a request once it has been replied to. */
+const REPLIED = -1;
+
+/**
+ * A single request or a fast-path batch that is waiting for its replies. The requests of a batch
+ * have consecutive internal IDs, starting at `internalId`, and become consecutive log entries.
+ */
+export class PendingRequest {
+  readonly internalId: number;
+  readonly requester: Requester;
+  readonly request: Request | FastPathBatch;
+  readonly kind: RequestKind;
+  readonly receivedAt: Millis;
+  /** Shortened if the node to which the request was forwarded loses leadership. */
   deadline: Millis;
-  /** The node it was forwarded to, or null while it is ours to answer. */
+  /** The node to which the request was forwarded, or null if this node handles it. */
   forwardedTo: NodeId | null = null;
-  /** Of a read whose client asks a quorum itself: the term in which this node leads, which the reply has to name. */
+  /** For a client-confirmed quorum read, the leader's term, which the reply must include. */
   term: Term | null = null;
-  /** The log index that the first became, or 0; and the one behind the last of them that may still be ours. */
+  /** The log index of the first request, or 0 if the requests are not in the log. */
   index: Index = 0;
+  /** The exclusive end of the log entries that may still belong to these requests. */
   end: Index = 0;
+  /** The number of requests: 1, or the size of the fast-path batch. */
   readonly count: number;
   readonly bytes: number;
-  /** How many have no answer yet. */
-  left: number;
+  /** The number of requests that have no reply yet. */
+  remaining: number;
   readonly #ids: RequestId[];
 
-  constructor(token: number, asker: Asker, asked: Request | PlainRun, kind: Kind, since: Millis) {
-    this.token = token;
-    this.asker = asker;
-    this.asked = asked;
+  constructor(
+    internalId: number,
+    requester: Requester,
+    request: Request | FastPathBatch,
+    kind: RequestKind,
+    receivedAt: Millis,
+  ) {
+    this.internalId = internalId;
+    this.requester = requester;
+    this.request = request;
     this.kind = kind;
-    this.since = since;
-    this.deadline = since + asked.timeoutMs;
-    this.#ids = asked instanceof PlainRun ? asked.ids : [asked.id];
+    this.receivedAt = receivedAt;
+    this.deadline = receivedAt + request.timeoutMs;
+    this.#ids = request instanceof FastPathBatch ? request.ids : [request.id];
     this.count = this.#ids.length;
-    this.bytes = asked instanceof PlainRun ? asked.bytes : asked.frame.length;
-    this.left = this.count;
+    this.bytes = request instanceof FastPathBatch ? request.bytes : request.frame.length;
+    this.remaining = this.count;
   }
 
-  frame(place: number): Uint8Array {
-    return this.asked instanceof PlainRun ? this.asked.request(place) : this.asked.frame;
+  frame(position: number): Uint8Array {
+    return this.request instanceof FastPathBatch
+      ? this.request.request(position)
+      : this.request.frame;
   }
 
-  /** What the client calls the request at `place`; null if that has its answer. */
-  idAt(place: number): RequestId | null {
-    const id = this.#ids[place] as RequestId;
-    return id === ANSWERED ? null : id;
+  /** Returns the client's ID for the request at `position`, or null if it has been replied to. */
+  idAt(position: number): RequestId | null {
+    const id = this.#ids[position] as RequestId;
+    return id === REPLIED ? null : id;
   }
 
-  /** Notes that the request at `place` has its answer. */
-  close(place: number): void {
-    this.#ids[place] = ANSWERED;
-    this.left -= 1;
+  markReplied(position: number): void {
+    this.#ids[position] = REPLIED;
+    this.remaining -= 1;
   }
 }
 
 /**
- * Every unanswered request of a node, by token and by log index. Bounded: `hasRoom` says whether more may be taken.
+ * All of a node's pending requests, indexed by internal ID and by log index. Callers keep the table
+ * bounded by checking `hasCapacity` before `add`.
  */
 export class PendingTable {
-  readonly #limits: Limits;
-  /** By token, rising. Those that are closed go once they are half of them. */
-  #all: Pending[] = [];
-  #closed = 0;
-  /** Those that are in the log, by index, rising. */
-  readonly #placed: Pending[] = [];
-  /** Requests without an answer, and the bytes of their frames. */
+  readonly #limits: NodeLimits;
+  /** Sorted by internal ID. Finished requests are removed once they make up half of the array. */
+  #byId: PendingRequest[] = [];
+  #finishedCount = 0;
+  /** The requests that are in the log, sorted by log index. */
+  readonly #byIndex: PendingRequest[] = [];
+  /** The number of requests without a reply. */
   size = 0;
+  /** The total size of the frames of unfinished requests. */
   bytes = 0;
-  #nextToken: number;
+  #nextId: number;
 
   /**
-   * @param firstToken tokens count up from here. They must not repeat those of an earlier run of
-   *   this node: a late answer of the leader to one of these would be taken for another's.
+   * @param firstInternalId the first ID to allocate. IDs must not repeat those of this node's
+   * previous process, or a late reply from the leader could be matched to the wrong request.
    */
-  constructor(firstToken: number, limits: Limits) {
-    this.#nextToken = firstToken;
+  constructor(firstInternalId: number, limits: NodeLimits) {
+    this.#nextId = firstInternalId;
     this.#limits = limits;
   }
 
-  /** Whether `count` requests may be taken that have so many bytes together. One alone may be of any size. */
-  hasRoom(count: number, bytes: number): boolean {
+  /**
+   * Returns true if `count` requests totaling `bytes` fit. A single request of any size fits
+   * until the byte limit is reached.
+   */
+  hasCapacity(count: number, bytes: number): boolean {
     const { pendingRequests, pendingBytes } = this.#limits;
-    const needed = count === 1 ? 1 : bytes;
-    return this.size + count <= pendingRequests && this.bytes + needed <= pendingBytes;
+    const neededBytes = count === 1 ? 1 : bytes;
+    return this.size + count <= pendingRequests && this.bytes + neededBytes <= pendingBytes;
   }
 
-  /** Names that this run of the node has not used before. @returns the first. */
-  takeTokens(count = 1): number {
-    const token = this.#nextToken;
-    this.#nextToken += count;
-    return token;
+  /** Reserves `count` consecutive internal IDs and returns the first. */
+  allocateIds(count = 1): number {
+    const internalId = this.#nextId;
+    this.#nextId += count;
+    return internalId;
   }
 
-  add(asker: Asker, asked: Request | PlainRun, kind: Kind, now: Millis): Pending {
-    const count = asked instanceof PlainRun ? asked.ids.length : 1;
-    const pending = new Pending(this.takeTokens(count), asker, asked, kind, now);
-    this.#all.push(pending);
+  add(
+    requester: Requester,
+    request: Request | FastPathBatch,
+    kind: RequestKind,
+    now: Millis,
+  ): PendingRequest {
+    const count = request instanceof FastPathBatch ? request.ids.length : 1;
+    const pending = new PendingRequest(this.allocateIds(count), requester, request, kind, now);
+    this.#byId.push(pending);
     this.size += count;
     this.bytes += pending.bytes;
     return pending;
   }
 
-  /** Whose `token` is, unless all of it is answered. */
-  find(token: number): Pending | null {
-    let [low, high] = [0, this.#all.length];
+  /** Returns the request or batch that owns an internal ID, or null if it is finished. */
+  find(internalId: number): PendingRequest | null {
+    let [low, high] = [0, this.#byId.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#all[middle] as Pending).token > token) high = middle;
+      if ((this.#byId[middle] as PendingRequest).internalId > internalId) high = middle;
       else low = middle + 1;
     }
-    const found = this.#all[low - 1];
-    return found && found.left > 0 && token < found.token + found.count ? found : null;
+    const found = this.#byId[low - 1];
+    return found && found.remaining > 0 && internalId < found.internalId + found.count
+      ? found
+      : null;
   }
 
-  /** The requests became the log entries from `index` on. */
-  place(pending: Pending, index: Index): void {
-    // what was there before is another's now, and has been answered
-    while ((this.#placed.at(-1)?.index ?? 0) >= index) this.#placed.pop();
+  /** Records that the requests became the log entries starting at `index`. */
+  assignIndex(pending: PendingRequest, index: Index): void {
+    // Requests at these indexes were overwritten in the log, and have already been failed.
+    while ((this.#byIndex.at(-1)?.index ?? 0) >= index) this.#byIndex.pop();
     pending.index = index;
     pending.end = index + pending.count;
-    this.#placed.push(pending);
+    this.#byIndex.push(pending);
   }
 
   /**
-   * Who waits for the entry at `index`, or else for the next one after it. Forgets those before it: indexes are asked
-   * for as they are applied.
+   * Returns the first request whose entries are at or after `index`. Earlier requests are dropped
+   * from the index, so callers must look up indexes in ascending order.
    */
-  from(index: Index): Pending | null {
-    const placed = this.#placed;
-    let [first] = placed;
+  findFromIndex(index: Index): PendingRequest | null {
+    const byIndex = this.#byIndex;
+    let [first] = byIndex;
     while (first && first.end <= index) {
-      placed.shift();
-      [first] = placed;
+      byIndex.shift();
+      [first] = byIndex;
     }
     return first ?? null;
   }
 
-  close(pending: Pending, place: number): void {
-    pending.close(place);
+  markReplied(pending: PendingRequest, position: number): void {
+    pending.markReplied(position);
     this.size -= 1;
-    if (pending.left > 0) return;
+    if (pending.remaining > 0) return;
     this.bytes -= pending.bytes;
-    while (this.#placed[0]?.left === 0) this.#placed.shift();
-    this.#closed += 1;
-    if (this.#closed * 2 < this.#all.length) return;
-    this.#all = this.#all.filter(({ left }) => left > 0);
-    this.#closed = 0;
+    while (this.#byIndex[0]?.remaining === 0) this.#byIndex.shift();
+    this.#finishedCount += 1;
+    if (this.#finishedCount * 2 < this.#byId.length) return;
+    this.#byId = this.#byId.filter(({ remaining }) => remaining > 0);
+    this.#finishedCount = 0;
   }
 
-  filter(test: (pending: Pending) => boolean): readonly Pending[] {
-    return this.#all.filter((pending) => pending.left > 0 && test(pending));
+  filter(predicate: (pending: PendingRequest) => boolean): readonly PendingRequest[] {
+    return this.#byId.filter((pending) => pending.remaining > 0 && predicate(pending));
   }
 }

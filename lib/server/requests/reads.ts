@@ -1,170 +1,201 @@
 import { readQuorum } from '../../protocol/client/arguments.ts';
-import { PlainRun } from '../../protocol/client/fast-batch.ts';
+import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import { readString } from '../../protocol/msgpack/scan.ts';
-import { type AskIndex, mailOf, type NamedIndex } from '../../protocol/peer/envelope.ts';
+import {
+  encodePeerMessage,
+  type ReadIndex,
+  type ReadIndexReply,
+} from '../../protocol/peer/envelope.ts';
 import { isQuorum } from '../../raft/membership/quorum.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
 import { notLeader } from './errors.ts';
-import { notTaken } from './forward.ts';
-import type { Pending } from './pending.ts';
+import { sendFailed } from './forward.ts';
+import type { PendingRequest } from './pending.ts';
 import type { ReadQueue } from './read-queue.ts';
-import type { DeskWorld } from './responder.ts';
+import type { RequestContext } from './responder.ts';
 
-type Asked = { readonly leader: NodeId; readonly reads: readonly Pending[] };
+type OutgoingRequest = { readonly leader: NodeId; readonly reads: readonly PendingRequest[] };
 
-/** Another node that takes us for the leader, and what it calls its question. */
-type Asking = { readonly node: NodeId; readonly token: number };
+/** A `ReadIndex` request from another node, with the ID that the reply must carry. */
+type IncomingRequest = { readonly node: NodeId; readonly internalId: number };
 
 /**
- * Finds out how far the database must be before a read is served, at any node (thesis §6.4). The queue waits for
- * that, and answers: what is read travels once.
+ * Determines the log index that must be applied before a read is served (ReadIndex, thesis §6.4).
+ * The `ReadQueue` then waits for that index and serves the read locally, so values never travel
+ * between nodes.
  *
- *     stale, or its client asks a quorum ─────────────────────────────────► queue
- *     else, at the leader ──► Asked ──► (core: a round, or its lease) ──► index ──► queue
- *     else ──► gathered ──► AskIndex ──► (leader: the same) ──► Index ────────────► queue
+ *     stale read, or quorum confirmed by the client ─────────────────────────────► queue
+ *     on the leader ──► core (heartbeat round or leader lease) ──► index ────────► queue
+ *     on a follower ──► batch ──► ReadIndex ──► leader ──► ReadIndexReply ───────► queue
  *
- * One question is for all reads of a trip round the loop, whoever is asked. Its token is the asker's, counts up in
- * each run of a node, and is never used twice, so no late answer is taken for another's.
+ * One request for an index covers a whole batch of reads. Its ID is never reused, so a late reply
+ * cannot be matched to a later batch.
  */
-export class Reads {
-  readonly #world: DeskWorld;
+export class ReadCoordinator {
+  readonly #context: RequestContext;
   readonly #queue: ReadQueue;
-  /** What leaves together at the end of this trip of the loop, to whoever leads by then. */
-  #gathered: Pending[] = [];
-  /** By the token of the question. */
-  readonly #asked = new Map<number, Asked>();
-  /** By the token that our core has for theirs. */
-  readonly #asking = new Map<number, Asking>();
+  /** The reads to be sent to the leader at the end of this event loop iteration. */
+  #readsToSend: PendingRequest[] = [];
+  /** This node's outstanding requests for an index, by internal ID. */
+  readonly #outgoing = new Map<number, OutgoingRequest>();
+  /** Other nodes' requests, by the internal ID under which they were submitted to the core. */
+  readonly #incoming = new Map<number, IncomingRequest>();
 
-  constructor(world: DeskWorld, queue: ReadQueue) {
-    this.#world = world;
+  constructor(context: RequestContext, queue: ReadQueue) {
+    this.#context = context;
     this.#queue = queue;
   }
 
-  /** Reads of clients that have been checked. */
-  take(all: readonly Pending[]): void {
-    const { clock, identity, replies } = this.#world;
-    const view = this.#world.getStatus();
-    const fresh: Pending[] = [];
-    for (const pending of all) {
-      if (modeOf(pending) === 'stale' || this.#isAskedAround(pending)) this.#queue.add(pending, 0);
-      else fresh.push(pending);
+  /** Adds validated reads. */
+  add(batch: readonly PendingRequest[]): void {
+    const { clock, identity, replies } = this.#context;
+    const status = this.#context.getStatus();
+    const readsNeedingIndex: PendingRequest[] = [];
+    for (const pending of batch) {
+      if (parseReadMode(pending) === 'stale' || this.#acceptQuorumRead(pending))
+        this.#queue.add(pending, 0);
+      else readsNeedingIndex.push(pending);
     }
-    if (fresh.length === 0) return;
-    if (!view?.leader || view.leader === identity.node) return this.#ask(fresh);
-    if (this.#gathered.length === 0) {
+    if (readsNeedingIndex.length === 0) return;
+    if (!status?.leader || status.leader === identity.node)
+      return this.#requestIndex(readsNeedingIndex);
+    if (this.#readsToSend.length === 0) {
       clock.defer(() => {
-        this.#ask(this.#gathered.splice(0));
+        this.#requestIndex(this.#readsToSend.splice(0));
         replies.flush();
       });
     }
-    this.#gathered.push(...fresh);
+    this.#readsToSend.push(...readsNeedingIndex);
   }
 
   /**
-   * Whether this node may answer at once, as whoever leads in the term that the reply names, because the client finds
-   * out itself whether that is still so: it asks the others of which term they know, after it has begun to read. If a
-   * quorum knows of no other, nobody else was elected before, for that takes one of them (thesis §6.4).
+   * Returns true if this leader can serve a read without confirming its leadership, because the
+   * client confirms it instead.
+   *
+   * The reply names the leader's term. After starting the read, the client asks the nodes in the
+   * read's `quorum` argument for their terms. If a quorum knows no later term, no other leader was
+   * elected before the read, since an election needs a vote from a node in that quorum (thesis
+   * §6.4).
    */
-  #isAskedAround(pending: Pending): boolean {
-    const { identity, machine, quorumId } = this.#world;
-    const view = this.#world.getStatus();
-    const others = othersOf(pending);
-    if (others.length === 0 || quorumId === undefined || !view) return false;
-    if (!view.hasCommitted || machine.applied < view.commit) return false;
-    const { configuration, term } = view;
-    const asked = configuration.members.filter(
-      ({ incarnation }) => incarnation !== null && others.includes(incarnation),
+  #acceptQuorumRead(pending: PendingRequest): boolean {
+    const { identity, stateMachine, quorumId } = this.#context;
+    const status = this.#context.getStatus();
+    const quorumIds = parseQuorum(pending);
+    if (quorumIds.length === 0 || quorumId === undefined || !status) return false;
+    if (!status.hasCommitted || stateMachine.applied < status.commit) return false;
+    const { configuration, term } = status;
+    const contacted = configuration.members.filter(
+      ({ incarnation }) => incarnation !== null && quorumIds.includes(incarnation),
     );
-    const isAsked = (id: NodeId): boolean =>
-      id === identity.node || asked.some((one) => one.id === id);
-    if (!isQuorum(configuration, isAsked)) return false;
+    const isContacted = (id: NodeId): boolean =>
+      id === identity.node || contacted.some((member) => member.id === id);
+    if (!isQuorum(configuration, isContacted)) return false;
     pending.term = term;
     return true;
   }
 
-  /** Asks whoever leads, be it this node. */
-  #ask(all: readonly Pending[]): void {
-    const { answers, identity, network, pending } = this.#world;
-    const view = this.#world.getStatus();
-    const leader = view?.leader;
-    if (!leader) return this.#refuse(all, null);
+  /** Requests a read index from the leader, which may be this node. */
+  #requestIndex(batch: readonly PendingRequest[]): void {
+    const { responder, identity, network, pending } = this.#context;
+    const status = this.#context.getStatus();
+    const leader = status?.leader;
+    if (!leader) return this.#reject(batch, null);
     for (const byLease of [false, true]) {
-      const reads = all.filter((read) => isOpen(read) && (modeOf(read) === 'lease') === byLease);
+      const reads = batch.filter(
+        (read) => isUnanswered(read) && (parseReadMode(read) === 'lease') === byLease,
+      );
       if (reads.length === 0) continue;
-      const token = pending.takeTokens();
-      this.#asked.set(token, { leader, reads });
-      if (leader === identity.node) this.#askCore(token, byLease);
-      else if (!network.toPeer(leader, mailOf('AskIndex', { token, byLease }, leader, identity))) {
-        this.#asked.delete(token);
-        const refusal = notTaken(this.#world, leader);
-        for (const read of reads) answers.give(read, refusal);
+      const internalId = pending.allocateIds();
+      this.#outgoing.set(internalId, { leader, reads });
+      if (leader === identity.node) {
+        this.#submitToCore(internalId, byLease);
+        continue;
+      }
+      const frames = encodePeerMessage('AskIndex', { internalId, byLease }, leader, identity);
+      if (!network.toPeer(leader, frames)) {
+        this.#outgoing.delete(internalId);
+        const error = sendFailed(this.#context, leader);
+        for (const read of reads) responder.reply(read, error);
       }
     }
   }
 
-  #askCore(token: number, byLease: boolean): void {
-    this.#world.submit({ kind: 'Asked', tokens: [token], ...(byLease && { byLease }) });
+  #submitToCore(internalId: number, byLease: boolean): void {
+    this.#context.submit({
+      kind: 'ReadIndexRequested',
+      requestIds: [internalId],
+      ...(byLease && { byLease }),
+    });
   }
 
-  /** Another node has reads, and takes us for the leader: our core knows whether we are. */
-  onAsk(node: NodeId, { token, byLease }: AskIndex): void {
-    const own = this.#world.pending.takeTokens();
-    this.#asking.set(own, { node, token });
-    this.#askCore(own, byLease);
+  /** Handles another node's `ReadIndex`. The core decides whether this node is still the leader. */
+  onReadIndex(node: NodeId, { internalId, byLease }: ReadIndex): void {
+    const localId = this.#context.pending.allocateIds();
+    this.#incoming.set(localId, { node, internalId });
+    this.#submitToCore(localId, byLease);
   }
 
-  /** Our core has answered questions, of ours or of other nodes. @param index null if this node does not lead. */
-  onAnswered(tokens: readonly number[], index: Index | null): void {
-    const { identity, replies } = this.#world;
-    for (const own of tokens) {
-      const asking = this.#asking.get(own);
-      if (!asking) this.onIndex(identity.node, { token: own, index });
+  /**
+   * Handles the core's result for local and remote requests.
+   * @param index the read index, or null if this node is not the leader.
+   */
+  onCoreResult(requestIds: readonly number[], index: Index | null): void {
+    const { identity, replies } = this.#context;
+    for (const localId of requestIds) {
+      const incoming = this.#incoming.get(localId);
+      if (!incoming) this.onReadIndexReply(identity.node, { internalId: localId, index });
       else {
-        const { node, token } = asking;
-        this.#asking.delete(own);
-        replies.send(node, mailOf('Index', { token, index }, node, identity));
+        const { node, internalId } = incoming;
+        this.#incoming.delete(localId);
+        replies.send(node, encodePeerMessage('Index', { internalId, index }, node, identity));
       }
     }
   }
 
-  /** Whom we asked names an index, or does not lead. */
-  onIndex(from: NodeId, { token, index }: Pick<NamedIndex, 'token' | 'index'>): void {
-    const asked = this.#asked.get(token);
-    if (asked?.leader !== from) return;
-    this.#asked.delete(token);
-    if (index === null) this.#refuse(asked.reads, from);
-    else for (const read of asked.reads.filter(isOpen)) this.#queue.add(read, index);
+  /** Queues the reads of a request, or rejects them if `index` is null (not the leader). */
+  onReadIndexReply(
+    from: NodeId,
+    { internalId, index }: Pick<ReadIndexReply, 'internalId' | 'index'>,
+  ): void {
+    const outgoing = this.#outgoing.get(internalId);
+    if (outgoing?.leader !== from) return;
+    this.#outgoing.delete(internalId);
+    if (index === null) this.#reject(outgoing.reads, from);
+    else for (const read of outgoing.reads.filter(isUnanswered)) this.#queue.add(read, index);
   }
 
-  /** Whoever was asked and `isLost` will not answer, or says what is no longer so. */
-  giveUp(isLost: (leader: NodeId) => boolean): void {
-    for (const [token, { leader, reads }] of this.#asked) {
-      // nor is an answer needed that nobody waits for any more
-      if (isLost(leader) || !reads.some(isOpen)) this.onIndex(leader, { token, index: null });
+  /** Fails the read index requests sent to leaders for which `isLost` returns true. */
+  failRequests(isLost: (leader: NodeId) => boolean): void {
+    for (const [internalId, { leader, reads }] of this.#outgoing) {
+      // Also drop requests whose reads have all timed out.
+      if (isLost(leader) || !reads.some(isUnanswered)) {
+        this.onReadIndexReply(leader, { internalId, index: null });
+      }
     }
   }
 
-  /** Whom they asked does not lead: who else does is told, if anybody. They had no effect and may be asked again. */
-  #refuse(reads: readonly Pending[], asked: NodeId | null): void {
-    const { answers } = this.#world;
-    const view = this.#world.getStatus();
-    const leader = view?.leader === asked ? null : (view?.leader ?? null);
-    for (const read of reads) answers.give(read, notLeader(view, leader));
+  /** Rejects reads, naming the current leader if one is known. The reads are safe to retry. */
+  #reject(reads: readonly PendingRequest[], queriedNode: NodeId | null): void {
+    const { responder } = this.#context;
+    const status = this.#context.getStatus();
+    const leader = status?.leader === queriedNode ? null : (status?.leader ?? null);
+    for (const read of reads) responder.reply(read, notLeader(status, leader));
   }
 }
 
-function isOpen({ left }: Pending): boolean {
-  return left > 0;
+function isUnanswered({ remaining }: PendingRequest): boolean {
+  return remaining > 0;
 }
 
-function othersOf(pending: Pending): readonly number[] {
-  if (pending.asked instanceof PlainRun || modeOf(pending) !== 'linearizable') return [];
-  const quorum = pending.asked.args.get('quorum');
+function parseQuorum(pending: PendingRequest): readonly number[] {
+  if (pending.request instanceof FastPathBatch || parseReadMode(pending) !== 'linearizable') {
+    return [];
+  }
+  const quorum = pending.request.args.get('quorum');
   return (quorum && readQuorum(quorum)) ?? [];
 }
 
-function modeOf({ asked }: Pending): string {
-  const read = asked instanceof PlainRun ? undefined : asked.args.get('read');
+function parseReadMode({ request }: PendingRequest): string {
+  const read = request instanceof FastPathBatch ? undefined : request.args.get('read');
   return (read && readString(read)) ?? 'linearizable';
 }

@@ -1,125 +1,151 @@
-import { packed } from '../../protocol/client/multi-request.ts';
+import { packFrames } from '../../protocol/client/multi-request.ts';
 import {
+  type ErrorReply,
   encodeReply,
-  type Refusal,
   type Reply,
   type RequestId,
 } from '../../protocol/client/request.ts';
-import { encodeAnswer } from '../../protocol/peer/envelope.ts';
-import type { Item } from '../../protocol/peer/forwarded-batch.ts';
+import { encodeForwardReply } from '../../protocol/peer/envelope.ts';
+import type { ForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Client } from '../../transport/network.ts';
-import type { ServiceWorld } from '../context.ts';
+import type { ClientRoute } from '../../transport/network.ts';
+import type { ServiceContext } from '../context.ts';
 
-/** Who asked: a client of this node, or a node that forwarded a client's request to us. */
-export type Asker = AskingClient | AskingNode;
+/** The source of a request: a client of this node, or a node that forwarded it. */
+export type Requester = ClientRequester | NodeRequester;
 
-export type AskingClient = {
+export type ClientRequester = {
   readonly kind: 'client';
-  readonly client: Client;
-  /** Replies to one client travel together, those that are packed by themselves. */
+  readonly client: ClientRoute;
+  /** Replies with the same key share a message. Multi-request frames have a separate key. */
   readonly key: string;
-  /** A REQ socket takes one message for each it sent: replies wait until all of them are there. */
-  readonly together: { awaited: number; readonly frames: Uint8Array[] } | null;
-  /** It sent several requests in a frame, and gets its replies so. */
-  readonly isPacking: boolean;
+  /**
+   * The replies held for a REQ socket, which expects exactly one reply message per request message.
+   * Null for other socket types.
+   */
+  readonly reqSocketReplies: { remaining: number; readonly frames: Uint8Array[] } | null;
+  /** True if the client sent a multi-request frame, and so gets multi-reply frames. */
+  readonly isMultiRequest: boolean;
 };
 
-/** `token` is what it calls the first of its requests that wait together; the next numbers are those behind it. */
-export type AskingNode = { readonly kind: 'node'; readonly node: NodeId; readonly token: number };
+/** A forwarding node, with its internal ID for the first request of a consecutive batch. */
+export type NodeRequester = {
+  readonly kind: 'node';
+  readonly node: NodeId;
+  readonly internalId: number;
+};
 
-type RepliesWorld = Pick<ServiceWorld, 'network' | 'identity'> & {
-  readonly linked: ReadonlySet<NodeId>;
+type ReplyBufferContext = Pick<ServiceContext, 'network' | 'identity'> & {
+  readonly connectedPeers: ReadonlySet<NodeId>;
 };
 
 /**
- * Messages kept for a node while there is no link to it, or no room in that. Of what is beyond, those who wait at that node
- * hear that the outcome is unknown, when their time is up.
+ * The maximum number of messages kept for a node whose link is down or full. Further replies are
+ * dropped, and their requests time out on that node with the outcome `unknown`.
  */
-const KEPT_MAX = 256;
+const RETRY_QUEUE_MAX = 256;
 
-type Sent = Pick<AskingClient, 'client' | 'isPacking'> & { readonly frames: Uint8Array[] };
+type ClientReplies = Pick<ClientRequester, 'client' | 'isMultiRequest'> & {
+  readonly frames: Uint8Array[];
+};
 
 /**
- * Replies on their way out, gathered while one event of the loop is worked on, so that one message
- * carries all that a client or a node gets from it: a message costs far more than a frame.
+ * Buffers the replies produced while one event is handled, so that each client or node gets them in
+ * one message. A message costs far more than an additional frame.
  */
-export class Replies {
-  readonly #world: RepliesWorld;
-  readonly #toClients = new Map<string, Sent>();
-  readonly #toNodes = new Map<NodeId, Item[]>();
-  readonly #kept = new Map<NodeId, (readonly Uint8Array[])[]>();
+export class ReplyBuffer {
+  readonly #context: ReplyBufferContext;
+  readonly #toClients = new Map<string, ClientReplies>();
+  readonly #toNodes = new Map<NodeId, ForwardedItem[]>();
+  readonly #retryQueues = new Map<NodeId, (readonly Uint8Array[])[]>();
 
-  constructor(world: RepliesWorld) {
-    this.#world = world;
+  constructor(context: ReplyBufferContext) {
+    this.#context = context;
   }
 
-  /** @returns the bytes of the reply. */
-  reply(asker: Asker, id: RequestId | null, reply: Reply | Refusal, place = 0): number {
+  /** Encodes and buffers a reply, and returns its size in bytes. */
+  reply(
+    requester: Requester,
+    id: RequestId | null,
+    reply: Reply | ErrorReply,
+    position = 0,
+  ): number {
     const frame = encodeReply(id, reply);
-    this.pass(asker, frame, 1, place);
+    this.addEncoded(requester, frame, 1, position);
     return frame.length;
   }
 
-  /** Hands over the reply to the request at `place` as it is, or `count` of them to a client that packs. */
-  pass(asker: Asker, frame: Uint8Array, count = 1, place = 0): void {
-    if (asker.kind === 'node') {
-      const answers = this.#toNodes.get(asker.node);
-      const answer = { token: asker.token + place, frame };
-      if (answers) answers.push(answer);
-      else this.#toNodes.set(asker.node, [answer]);
+  /**
+   * Buffers an encoded reply to the request at `position`. For a multi-request client, `frame` may
+   * hold `count` replies.
+   */
+  addEncoded(requester: Requester, frame: Uint8Array, count = 1, position = 0): void {
+    if (requester.kind === 'node') {
+      const items = this.#toNodes.get(requester.node);
+      const item = { internalId: requester.internalId + position, frame };
+      if (items) items.push(item);
+      else this.#toNodes.set(requester.node, [item]);
       return;
     }
-    const { client, isPacking, key, together } = asker;
-    if (together) {
-      together.frames.push(frame);
-      together.awaited -= count;
-      if (together.awaited === 0) this.#toClient({ client, isPacking, frames: together.frames });
+    const { client, isMultiRequest, key, reqSocketReplies } = requester;
+    if (reqSocketReplies) {
+      reqSocketReplies.frames.push(frame);
+      reqSocketReplies.remaining -= count;
+      if (reqSocketReplies.remaining === 0) {
+        this.#sendToClient({ client, isMultiRequest, frames: reqSocketReplies.frames });
+      }
       return;
     }
-    const gathered = this.#toClients.get(key);
-    if (gathered) gathered.frames.push(frame);
-    else this.#toClients.set(key, { client, isPacking, frames: [frame] });
+    const buffered = this.#toClients.get(key);
+    if (buffered) buffered.frames.push(frame);
+    else this.#toClients.set(key, { client, isMultiRequest, frames: [frame] });
   }
 
-  #toClient({ client, isPacking, frames }: Sent): void {
-    this.#world.network.toClient(client, isPacking ? packed(frames) : frames);
+  #sendToClient({ client, isMultiRequest, frames }: ClientReplies): void {
+    this.#context.network.toClient(client, isMultiRequest ? packFrames(frames) : frames);
   }
 
-  /** True while something waits for room in a link: try again soon. */
-  get isHeld(): boolean {
+  /** True while replies are waiting for space on a connected link, so `flush` should be retried. */
+  get hasBacklog(): boolean {
     return (
-      this.#kept.size > 0 && [...this.#kept.keys()].some((node) => this.#world.linked.has(node))
+      this.#retryQueues.size > 0 &&
+      [...this.#retryQueues.keys()].some((node) => this.#context.connectedPeers.has(node))
     );
   }
 
-  /** Sends all that was gathered, and what found no room before. */
+  /** Retries the messages that could not be sent earlier, and sends all buffered replies. */
   flush(): void {
-    if (this.#kept.size > 0) for (const node of this.#world.linked) this.#resend(node);
-    // mostly there is nothing: this is called after every event
+    if (this.#retryQueues.size > 0) {
+      for (const node of this.#context.connectedPeers) this.#resend(node);
+    }
+    // This runs after every event, and usually there is nothing to send.
     if (this.#toClients.size === 0 && this.#toNodes.size === 0) return;
-    for (const gathered of this.#toClients.values()) this.#toClient(gathered);
+    for (const buffered of this.#toClients.values()) this.#sendToClient(buffered);
     this.#toClients.clear();
-    for (const [node, answers] of this.#toNodes) {
-      for (const frames of encodeAnswer(answers, node, this.#world.identity))
+    for (const [node, items] of this.#toNodes) {
+      for (const frames of encodeForwardReply(items, node, this.#context.identity)) {
         this.send(node, frames);
+      }
     }
     this.#toNodes.clear();
   }
 
   #resend(node: NodeId): void {
-    const kept = this.#kept.get(node);
-    if (!kept) return;
-    const first = kept.findIndex((frames) => !this.#world.network.toPeer(node, frames));
-    if (first === -1) this.#kept.delete(node);
-    else kept.splice(0, first);
+    const queue = this.#retryQueues.get(node);
+    if (!queue) return;
+    const firstFailed = queue.findIndex((frames) => !this.#context.network.toPeer(node, frames));
+    if (firstFailed === -1) this.#retryQueues.delete(node);
+    else queue.splice(0, firstFailed);
   }
 
-  /** Mail may arrive over one link before the link back is up, so an answer may have to wait. */
+  /**
+   * Sends a message to a node, or queues it for a retry. A node's request can arrive before this
+   * node's link to it is up.
+   */
   send(node: NodeId, frames: readonly Uint8Array[]): void {
-    if (this.#world.network.toPeer(node, frames)) return;
-    const kept = this.#kept.get(node) ?? [];
-    if (kept.length < KEPT_MAX) kept.push(frames);
-    this.#kept.set(node, kept);
+    if (this.#context.network.toPeer(node, frames)) return;
+    const queue = this.#retryQueues.get(node) ?? [];
+    if (queue.length < RETRY_QUEUE_MAX) queue.push(frames);
+    this.#retryQueues.set(node, queue);
   }
 }

@@ -1,198 +1,235 @@
-import { refuse } from '../../protocol/client/request.ts';
-import type { Mail } from '../../protocol/peer/envelope.ts';
-import type { Refused } from '../../raft/output.ts';
-import type { View } from '../../raft/state/status.ts';
+import { errorReply } from '../../protocol/client/request.ts';
+import type { PeerMessage } from '../../protocol/peer/envelope.ts';
+import type { RejectedRequests } from '../../raft/output.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Applied } from '../../storage/state-machine.ts';
-import type { ClientMessage, Link } from '../../transport/network.ts';
-import type { ServiceWorld } from '../context.ts';
-import type { Decided } from '../output-summary.ts';
-import { Administration } from './admin.ts';
+import type { ClientMessage, LinkEvent } from '../../transport/network.ts';
+import type { ServiceContext } from '../context.ts';
+import type { OutputSummary } from '../output-summary.ts';
+import { AdminRequests } from './admin.ts';
 import { Admission } from './admission.ts';
-import { DatabaseComparison } from './consistency-check.ts';
-import { refusalOf } from './errors.ts';
-import { doubtLeader, forward, loseContact, overdue } from './forward.ts';
-import { type Pending, PendingTable } from './pending.ts';
+import { ConsistencyCheck } from './consistency-check.ts';
+import { toErrorReply } from './errors.ts';
+import { deadlineExceeded, failForwardedTo, forward, shortenForwardDeadlines } from './forward.ts';
+import { type PendingRequest, PendingTable } from './pending.ts';
 import { ReadQueue } from './read-queue.ts';
-import { Reads } from './reads.ts';
-import { Replies } from './reply-buffer.ts';
+import { ReadCoordinator } from './reads.ts';
+import { ReplyBuffer } from './reply-buffer.ts';
 import { RequestExceptions } from './request-exceptions.ts';
-import { Answers, type DeskWorld } from './responder.ts';
-import { answerWrites, loseWrites, placeWrites, propose, skipWrites } from './writes.ts';
+import { type RequestContext, Responder } from './responder.ts';
+import {
+  assignLogIndexes,
+  failUncommittedWrites,
+  failWritesInSnapshot,
+  propose,
+  replyToWrites,
+} from './writes.ts';
 
-/** A read that has waited so long until its index is applied here goes on to the leader. */
-const LATE_READ_MS = 250;
+/** A read that has waited this long for its index to be applied is forwarded to the leader. */
+const DELAYED_READ_MS = 250;
 
 /**
- * Where clients are served: every request that reaches this node gets exactly one answer from here,
- * be it a result, a refusal (it had no effect and never will) or `unknown`.
+ * Handles client requests. Every request gets exactly one reply: a result, an error with the
+ * outcome `rejected` (it had no effect and never will), or an error with the outcome `unknown`.
  *
- *     message ─► Admission ─► pending ─┬ read ───────────────────► Reads ─► ReadQueue ─┐
- *                    │                 ├ write, this node leads ─► writes.ts ──────────┤
- *                    │                 ├ of operators, likewise ─► Administration ─────┼─► Answers ─► Replies
- *                    │                 └ another node leads ─────► forwards.ts ────────┤
- *                    └─ refused, or about this node ───────────────────────────────────┘
+ *     message ─► Admission ─┬─ read ──────────────► ReadCoordinator ─► ReadQueue ─┐
+ *                           ├─ write, on leader ──► writes.ts ────────────────────┤
+ *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► Responder
+ *                           ├─ on a follower ─────► forward.ts ───────────────────┘       │
+ *                           └─ invalid, or a node-local query ───────────────────► ReplyBuffer
  *
- * Each of these says in its own drawing what a request waits for there. None of them calls back: what the core has
- * decided, what was applied and what other nodes say is handed to them from here.
+ * The components never call back into this class. It passes them the core's output, the applied
+ * entries and the messages from other nodes.
  *
- * Several requests at a time, in both directions: a message to or from a client or a peer costs much more than what is
- * in it. Plain puts and gets stay runs (lib/protocol/client/fast-batch.ts) from the message to the reply.
+ * Requests and replies are batched in both directions, because a message costs much more than its
+ * contents. Simple puts and gets stay in fast-path batches (lib/protocol/client/fast-batch.ts) from
+ * arrival to reply.
  */
-export class Desk {
-  readonly #world: DeskWorld;
+export class RequestHandler {
+  readonly #context: RequestContext;
   readonly #admission: Admission;
-  readonly #queue: ReadQueue;
-  readonly #reads: Reads;
-  readonly #administration: Administration;
-  readonly #comparison: DatabaseComparison;
-  #status: View | null = null;
+  readonly #readQueue: ReadQueue;
+  readonly #reads: ReadCoordinator;
+  readonly #admin: AdminRequests;
+  readonly #consistencyCheck: ConsistencyCheck;
+  #status: RaftStatus | null = null;
 
-  constructor(outside: ServiceWorld, core: Pick<DeskWorld, 'submit' | 'snapshotter'>) {
-    const pending = new PendingTable(outside.firstToken, outside.limits);
-    const linked = new Set<NodeId>();
-    const replies = new Replies({ ...outside, linked });
-    const exceptions = new RequestExceptions(outside);
-    const answers = new Answers({ ...outside, pending, replies, exceptions });
-    const getStatus = (): View | null => this.#status;
-    const world = { ...outside, ...core, pending, linked, replies, answers, exceptions, getStatus };
-    this.#world = world;
-    this.#queue = new ReadQueue(world);
-    this.#reads = new Reads(world, this.#queue);
-    this.#administration = new Administration(world);
-    this.#admission = new Admission(world, this.#administration);
-    this.#comparison = new DatabaseComparison(world);
+  constructor(service: ServiceContext, core: Pick<RequestContext, 'submit' | 'snapshotter'>) {
+    const pending = new PendingTable(service.firstInternalId, service.limits);
+    const connectedPeers = new Set<NodeId>();
+    const replies = new ReplyBuffer({ ...service, connectedPeers });
+    const exceptions = new RequestExceptions(service);
+    const responder = new Responder({ ...service, pending, replies, exceptions });
+    const getStatus = (): RaftStatus | null => this.#status;
+    const context = {
+      ...service,
+      ...core,
+      pending,
+      connectedPeers,
+      replies,
+      responder,
+      exceptions,
+      getStatus,
+    };
+    this.#context = context;
+    this.#readQueue = new ReadQueue(context);
+    this.#reads = new ReadCoordinator(context, this.#readQueue);
+    this.#admin = new AdminRequests(context);
+    this.#admission = new Admission(context, this.#admin);
+    this.#consistencyCheck = new ConsistencyCheck(context);
   }
 
-  /** True once nobody waits for an answer any more, and a leader that leaves has tried to hand over. */
-  get isDone(): boolean {
-    return this.#world.pending.size === 0 && !this.#administration.isHandingOver;
+  /** True if no request is pending and no leadership transfer for a shutdown is in progress. */
+  get isIdle(): boolean {
+    return this.#context.pending.size === 0 && !this.#admin.isTransferring;
   }
 
-  /** Sends what has been answered. Whoever calls any of the others calls this when it is done. */
+  /** Sends the buffered replies. The caller must call it after any other method. */
   flush(): void {
-    this.#world.replies.flush();
+    this.#context.replies.flush();
   }
 
-  /** True while an answer waits for room in the link to a node: `onTime` tries again. */
-  get isHeld(): boolean {
-    return this.#world.replies.isHeld;
+  /** True while a reply is waiting for space on a peer link, so the caller must keep ticking. */
+  get hasBacklog(): boolean {
+    return this.#context.replies.hasBacklog;
   }
 
-  onMessage(message: ClientMessage): void {
+  onClientMessage(message: ClientMessage): void {
     this.#dispatch(this.#admission.fromClient(message));
   }
 
-  /** What another desk sent; mail of the core itself is not for us. */
-  onMail(mail: Mail): void {
-    if (mail.kind === 'Forward') this.#dispatch(this.#admission.fromNode(mail));
-    if (mail.kind === 'Answer') {
-      this.#world.answers.onAnswer(mail.from, mail);
-      this.#comparison.onAnswer(mail.from, mail);
+  /** Handles messages from other nodes' request handlers, and ignores all other peer messages. */
+  onPeerMessage(message: PeerMessage): void {
+    if (message.kind === 'Forward') this.#dispatch(this.#admission.fromNode(message));
+    if (message.kind === 'Answer') {
+      this.#context.responder.onForwardReply(message.from, message);
+      this.#consistencyCheck.onReply(message.from, message);
     }
-    if (mail.kind === 'AskIndex') this.#reads.onAsk(mail.from, mail);
-    if (mail.kind === 'Index') {
-      this.#reads.onIndex(mail.from, mail);
-      this.#queue.serve();
+    if (message.kind === 'AskIndex') this.#reads.onReadIndex(message.from, message);
+    if (message.kind === 'Index') {
+      this.#reads.onReadIndexReply(message.from, message);
+      this.#readQueue.serve();
     }
   }
 
-  /** Passes checked requests on: to the core if we lead, else to the leader. */
-  #dispatch(taken: readonly Pending[]): void {
-    const isLeader = this.#status?.leader === this.#world.identity.node;
-    const writes: Pending[] = [];
-    const reads: Pending[] = [];
-    const abroad: Pending[] = [];
-    for (const pending of taken) {
+  /** Routes admitted requests to the read path, the core or the leader. */
+  #dispatch(admitted: readonly PendingRequest[]): void {
+    const isLeader = this.#status?.leader === this.#context.identity.node;
+    const writes: PendingRequest[] = [];
+    const reads: PendingRequest[] = [];
+    const toForward: PendingRequest[] = [];
+    for (const pending of admitted) {
       if (pending.kind === 'read') reads.push(pending);
-      else if (pending.kind === 'snapshot') this.#administration.takeSnapshot(pending);
-      else if (!isLeader) abroad.push(pending);
+      else if (pending.kind === 'snapshot') this.#admin.takeSnapshot(pending);
+      else if (!isLeader) toForward.push(pending);
       else if (pending.kind === 'write') writes.push(pending);
-      else this.#administration.ask(pending);
+      else this.#admin.submit(pending);
     }
-    if (writes.length > 0) propose(this.#world, writes);
-    if (abroad.length > 0) forward(this.#world, abroad);
-    if (reads.length > 0) this.#reads.take(reads);
-    this.#queue.serve();
+    if (writes.length > 0) propose(this.#context, writes);
+    if (toForward.length > 0) forward(this.#context, toForward);
+    if (reads.length > 0) this.#reads.add(reads);
+    this.#readQueue.serve();
   }
 
-  onDecided(decided: Decided): void {
-    const { accepted, refused, readable, release, view } = decided;
-    const past = this.#status;
-    this.#status = view;
-    if (release?.install) {
-      this.#queue.pause(release.install.index);
-      skipWrites(this.#world, release.install.index);
+  onOutput(output: OutputSummary): void {
+    const { accepted, rejected, readable, applyBatch, status } = output;
+    const previous = this.#status;
+    this.#status = status;
+    if (applyBatch?.install) {
+      this.#readQueue.pause(applyBatch.install.index);
+      failWritesInSnapshot(this.#context, applyBatch.install.index);
     }
-    this.#administration.onDecided(decided);
-    for (const run of accepted) placeWrites(this.#world, run);
-    for (const refusal of refused) this.#onRefused(refusal);
-    for (const { tokens, index } of readable) this.#reads.onAnswered(tokens, index);
-    if (past?.role === 'leader' && !(view.role === 'leader' && view.term === past.term)) {
-      loseWrites(this.#world, past.commit, LOST);
-      this.#administration.lose(LOST);
+    this.#admin.onOutput(output);
+    for (const batch of accepted) assignLogIndexes(this.#context, batch);
+    for (const rejection of rejected) this.#onRejected(rejection);
+    for (const { requestIds, index } of readable) this.#reads.onCoreResult(requestIds, index);
+    if (previous && lostLeadership(previous, status)) {
+      failUncommittedWrites(this.#context, previous.commit, LEADERSHIP_LOST);
+      this.#admin.failSubmitted(LEADERSHIP_LOST);
     }
-    if (past?.leader && past.leader !== view.leader) doubtLeader(this.#world, past.leader);
-    if (past?.leader !== view.leader) this.#reads.giveUp((leader) => leader !== view.leader);
-    if (readable.length > 0) this.#queue.serve();
+    if (previous?.leader && previous.leader !== status.leader) {
+      shortenForwardDeadlines(this.#context, previous.leader);
+    }
+    if (previous?.leader !== status.leader) {
+      this.#reads.failRequests((leader) => leader !== status.leader);
+    }
+    if (readable.length > 0) this.#readQueue.serve();
   }
 
-  #onRefused(refused: Refused): void {
-    const refusal = refusalOf(refused, this.#status);
-    for (const token of refused.tokens) {
-      if (this.#administration.holds(token, refused)) continue;
-      const pending = this.#world.pending.find(token);
-      if (pending) this.#world.answers.give(pending, refusal);
+  #onRejected(rejection: RejectedRequests): void {
+    const error = toErrorReply(rejection, this.#status);
+    for (const requestId of rejection.requestIds) {
+      if (this.#admin.deferIfBlocked(requestId, rejection)) continue;
+      const pending = this.#context.pending.find(requestId);
+      if (pending) this.#context.responder.reply(pending, error);
     }
-    this.#reads.onAnswered(refused.tokens, null);
+    this.#reads.onCoreResult(rejection.requestIds, null);
   }
 
-  /** Entries were applied: their clients are answered, and reads that waited for them served. */
+  /** Replies to the applied writes, and serves the reads that were waiting for them. */
   onApplied(batch: readonly Applied[]): void {
-    answerWrites(this.#world, batch);
-    this.#comparison.onApplied();
-    this.#queue.serve();
+    replyToWrites(this.#context, batch);
+    this.#consistencyCheck.onApplied();
+    this.#readQueue.serve();
   }
 
-  onLink({ peer, up }: Link): void {
-    if (up) this.#world.linked.add(peer);
+  onLink({ peer, up }: LinkEvent): void {
+    if (up) this.#context.connectedPeers.add(peer);
     else {
-      this.#world.linked.delete(peer);
-      loseContact(this.#world, peer);
-      this.#reads.giveUp((leader) => leader === peer);
+      this.#context.connectedPeers.delete(peer);
+      failForwardedTo(this.#context, peer);
+      this.#reads.failRequests((leader) => leader === peer);
     }
   }
 
-  onTime(): void {
-    const now = this.#world.clock.now();
-    this.#administration.onTime(now);
-    this.#world.counts?.hold('pendingRequests', this.#world.pending.size);
-    this.#world.counts?.hold('pendingBytes', this.#world.pending.bytes);
+  onTick(): void {
+    const now = this.#context.clock.now();
+    this.#admin.onTick(now);
+    this.#context.serviceMetrics?.setGauge('pendingRequests', this.#context.pending.size);
+    this.#context.serviceMetrics?.setGauge('pendingBytes', this.#context.pending.bytes);
     const leader = this.#status?.leader ?? null;
-    for (const pending of this.#world.pending.filter(({ deadline }) => deadline <= now)) {
-      this.#world.answers.give(pending, overdue(pending, leader));
+    for (const pending of this.#context.pending.filter(({ deadline }) => deadline <= now)) {
+      this.#context.responder.reply(pending, deadlineExceeded(pending, leader));
     }
-    this.#reads.giveUp(() => false);
-    // reads do not wait for the disk of this node where the leader can serve them
-    const isHelped = leader !== null && leader !== this.#world.identity.node;
-    forward(this.#world, this.#queue.takeLate(isHelped ? LATE_READ_MS : Number.POSITIVE_INFINITY));
+    this.#reads.failRequests(() => false);
+    // Reads do not have to wait for this node's disk if the leader can serve them.
+    const canForward = leader !== null && leader !== this.#context.identity.node;
+    const maxWaitMs = canForward ? DELAYED_READ_MS : Number.POSITIVE_INFINITY;
+    forward(this.#context, this.#readQueue.removeDelayed(maxWaitMs));
   }
 
-  /** Takes nothing new from here on; a leader makes somebody else lead. */
+  /** Stops accepting requests. A leader also starts a leadership transfer. */
   close(): void {
     this.#admission.isClosing = true;
-    if (this.#status?.role === 'leader') this.#administration.handOver();
+    if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
   }
 
-  /** Answers whoever still waits: what is in the log may yet happen, the rest will not. */
-  giveUp(): void {
-    this.#administration.isHandingOver = false;
-    const unknown = refuse('LEADERSHIP_LOST', 'this node stopped before the outcome was known');
-    const rejected = refuse('SHUTTING_DOWN', 'this node is stopping: ask another');
-    for (const pending of this.#world.pending.filter(() => true)) {
-      this.#world.answers.give(pending, pending.kind === 'read' ? rejected : unknown);
+  /** Fails all pending requests. Reads are rejected; other requests may still take effect. */
+  failAll(): void {
+    this.#admin.isTransferring = false;
+    const unknownOutcome = errorReply(
+      'LEADERSHIP_LOST',
+      'this node shut down before the outcome was known; the request may still take effect',
+    );
+    const shuttingDown = errorReply(
+      'SHUTTING_DOWN',
+      'this node is shutting down; retry on another node',
+    );
+    for (const pending of this.#context.pending.filter(() => true)) {
+      this.#context.responder.reply(
+        pending,
+        pending.kind === 'read' ? shuttingDown : unknownOutcome,
+      );
     }
   }
 }
 
-const LOST = refuse('LEADERSHIP_LOST', 'this node stopped leading before that was committed');
+function lostLeadership(previous: RaftStatus, { role, term }: RaftStatus): boolean {
+  return previous.role === 'leader' && (role !== 'leader' || term !== previous.term);
+}
+
+const LEADERSHIP_LOST = errorReply(
+  'LEADERSHIP_LOST',
+  'this node lost leadership before the request was committed; it may still take effect',
+);

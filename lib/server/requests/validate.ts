@@ -1,154 +1,173 @@
-import { readAsked } from '../../protocol/client/command.ts';
-import {
-  isWithoutEffect,
-  operationOf,
-  ROLES,
-  type Role,
-} from '../../protocol/client/operations.ts';
-import { type Refusal, type Request, refuse } from '../../protocol/client/request.ts';
-import { lacksHistory } from '../../raft/membership/cluster-id.ts';
+import { parseOperation } from '../../protocol/client/command.ts';
+import { findOperation, isReadOnly, ROLES, type Role } from '../../protocol/client/operations.ts';
+import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
+import { needsClusterId } from '../../raft/membership/cluster-id.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import { committedHistory, committedVersion } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import type { Visitor } from '../../transport/authenticator.ts';
+import type { Principal } from '../../transport/authenticator.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
-import type { ServiceWorld } from '../context.ts';
-import type { Kind } from './pending.ts';
+import type { ServiceContext } from '../context.ts';
+import type { RequestKind } from './pending.ts';
 
-type Checks = Pick<StateMachine, 'route' | 'check' | 'logTime'>;
+type Validator = Pick<StateMachine, 'route' | 'check' | 'logTime'>;
 
-/** What has to be done with a request, or why it cannot be taken. */
-export function kindOf(request: Request, machine: Checks, view: View | null): Kind | Refusal {
+/** Validates a request and returns its kind, or an error reply if it is invalid. */
+export function classifyRequest(
+  request: Request,
+  stateMachine: Validator,
+  status: RaftStatus | null,
+): RequestKind | ErrorReply {
   const { op } = request;
-  const kind = operationOf(op)?.kind;
-  // it takes no arguments, and never minded any
+  const kind = findOperation(op)?.kind;
+  // `snapshot` has no arguments. Extra ones are ignored, since clients may depend on that.
   if (kind === 'snapshot') return kind;
   if (kind === 'transfer' || kind === 'change') {
-    const objection = objectionIn(view, (version) => {
-      const asked = readAsked(request, undefined, version);
-      return 'ok' in asked ? asked : null;
+    const error = checkVersion(status, (version) => {
+      const parsed = parseOperation(request, undefined, version);
+      return 'ok' in parsed ? parsed : null;
     });
-    return objection ?? kind;
+    return error ?? kind;
   }
-  // all others are the machine's: that of a user has operations of its own, maybe under the same names
-  const route = machine.route(op);
-  if (route === null) return refuse('UNKNOWN_OP', `no operation is called ${op}`);
-  if (route === 'write' && request.session !== null && !machine.logTime) {
-    // a promise that an effect happens once must not be broken in silence
-    return refuse('SESSION_EXPIRED', 'this state machine keeps no sessions; leave session out');
+  // The state machine routes all other operations, because a custom one may reuse built-in names.
+  const route = stateMachine.route(op);
+  if (route === null) return errorReply('UNKNOWN_OP', `unknown operation ${op}`);
+  if (route === 'write' && request.session !== null && !stateMachine.logTime) {
+    // Ignoring the session would silently break the exactly-once guarantee.
+    return errorReply(
+      'SESSION_EXPIRED',
+      'this state machine does not support sessions; omit the session field',
+    );
   }
-  return objectionIn(view, (version) => machine.check(request, version)) ?? route;
+  return checkVersion(status, (version) => stateMachine.check(request, version)) ?? route;
 }
 
 /**
- * Why a request is not for this cluster, or not yet, as far as histories tell (docs/protocol.md); mostly
- * null. An address may have passed to another cluster, and a cluster to another history: what a client
- * knows of sessions, leases and revs would be taken for something else here.
+ * Returns an error if the request is for a different cluster ID, or needs a cluster ID that is not
+ * known yet (see docs/protocol.md). An address can pass to another cluster, and a cluster can be
+ * re-created or restored. The client's sessions, leases and revs would then mean something else.
  */
-export function strangerTo(
-  { history, op, session }: Pick<Request, 'history' | 'op' | 'session'>,
-  view: View,
-): Refusal | null {
-  const { configuration } = view;
-  // the one that is effective is the committed one, if any client knows it
-  if (history !== null && history !== configuration.history) {
-    const committed = committedHistory(view);
-    if (committed !== null && committed !== history) {
-      return refuse(
+export function checkClusterId(
+  { history: clusterId, op, session }: Pick<Request, 'history' | 'op' | 'session'>,
+  status: RaftStatus,
+): ErrorReply | null {
+  const { configuration } = status;
+  // A client can only know a committed ID, so a match with the latest configuration is enough.
+  if (clusterId !== null && clusterId !== configuration.history) {
+    const committed = committedClusterId(status);
+    if (committed !== null && committed !== clusterId) {
+      return errorReply(
         'OTHER_HISTORY',
-        `this cluster has the history ${committed}, and the request is for ${history}: it was founded anew or restored since, or its address passed to this one. Ask status, and begin anew: sessions, leases and revs of the other one mean nothing here`,
+        `cluster ID mismatch: the request is for cluster ID ${clusterId}, but this cluster has ID ` +
+          `${committed}. The cluster was re-created or restored, or another cluster now uses this ` +
+          'address. Call status to get the current ID, and discard the old sessions, leases and revs',
       );
     }
-    if (committed === null && operationOf(op)?.kind !== 'about') return NOT_KNOWN;
+    if (committed === null && findOperation(op)?.kind !== 'local') return CLUSTER_ID_UNKNOWN;
   }
-  if (configuration.history !== undefined || !lacksHistory(configuration)) return null;
-  const isInSession = session !== null && !isWithoutEffect(op);
-  return isInSession || operationOf(op)?.prolongs ? NOT_BEGUN : null;
+  if (configuration.history !== undefined || !needsClusterId(configuration)) return null;
+  const isInSession = session !== null && !isReadOnly(op);
+  return isInSession || findOperation(op)?.renewsTtl ? CLUSTER_ID_PENDING : null;
 }
 
-const NOT_KNOWN = refuse(
+const CLUSTER_ID_UNKNOWN = errorReply(
   'NOT_READY',
-  'this node does not know yet which history its cluster has: ask again, or another node',
+  'this node does not know its cluster ID yet; retry shortly or use another node',
 );
 
 /**
- * Numbers of sessions and leases come from the history, so none is given before there is one, and none is
- * believed: in a cluster that was restored it could be that of another client by chance.
+ * Session and lease IDs are derived from the cluster ID, so none is issued or accepted before that
+ * exists. In a restored cluster, an old ID could otherwise match another client's by chance.
  */
-const NOT_BEGUN = refuse(
+const CLUSTER_ID_PENDING = errorReply(
   'NOT_READY',
-  'the history of this cluster is about to begin, and with it sessions and leases: ask again',
+  'sessions and leases are unavailable until the cluster ID is assigned; retry shortly',
 );
 
 /**
- * Why a request cannot be taken, as far as that depends on what the cluster has switched on. What it has
- * not is refused before it is in the log, where older programs would read it otherwise; only a committed
- * configuration counts, because one that is not may be replaced.
+ * Validates a request against the cluster version. A request that needs a newer version is rejected
+ * before it reaches the log, where older binaries would interpret it differently. Only the
+ * committed version counts, because an uncommitted configuration may be replaced.
  *
- * A cluster that has just begun, or was just upgraded, switches in a moment: as long as nobody is known to
- * speak less, the client is told to ask again.
+ * A new or just upgraded cluster enables the next version within moments. Unless a member is known
+ * to hold it back, the error is therefore `NOT_READY`, which the client retries.
  *
- * @param check looks at the request as if that version were on.
+ * @param check validates the request as if the given version were enabled.
  */
-export function objectionIn(
-  view: View | null,
-  check: (version: number) => Refusal | null,
-): Refusal | null {
-  const version = view ? committedVersion(view) : OLDEST_VERSION;
-  const refusal = check(version);
-  if (refusal === null || !view) return refusal;
-  let needed = version + 1;
-  while (needed <= NEWEST_VERSION && check(needed) !== null) needed += 1;
-  if (needed > NEWEST_VERSION) return refusal;
-  const { members } = view.configuration;
-  const older = members.find((member) => (member.version ?? needed) < needed);
-  if (older) {
-    const why = `Node ${older.id} speaks version ${older.version} at most: start it with a newer program, or without the setting clusterVersion`;
-    return { ...refusal, message: `${refusal.message}. ${why}` };
+export function checkVersion(
+  status: RaftStatus | null,
+  check: (version: number) => ErrorReply | null,
+): ErrorReply | null {
+  const version = status ? committedVersion(status) : OLDEST_VERSION;
+  const error = check(version);
+  if (error === null || !status) return error;
+  let requiredVersion = version + 1;
+  while (requiredVersion <= NEWEST_VERSION && check(requiredVersion) !== null) requiredVersion += 1;
+  if (requiredVersion > NEWEST_VERSION) return error;
+  const { members } = status.configuration;
+  const olderMember = members.find(
+    (member) => (member.version ?? requiredVersion) < requiredVersion,
+  );
+  if (olderMember) {
+    const hint =
+      `Node ${olderMember.id} supports at most version ${olderMember.version}; ` +
+      'upgrade it, or restart it without the clusterVersion setting';
+    return { ...error, message: `${error.message}. ${hint}` };
   }
-  const silent = members.filter((member) => member.version === undefined).map(({ id }) => id);
-  const who = silent.length === 0 ? 'All do' : `Not heard yet: ${silent.join(', ')}`;
-  return refuse('NOT_READY', `${refusal.message}. ${who}, so ask again in a moment`);
+  const unreported = members.filter((member) => member.version === undefined).map(({ id }) => id);
+  const progress =
+    unreported.length === 0
+      ? 'All nodes support it'
+      : `These nodes have not reported their version yet: ${unreported.join(', ')}`;
+  return errorReply('NOT_READY', `${error.message}. ${progress}; retry shortly`);
 }
 
-const STRANGER = refuse(
+const UNKNOWN_CONNECTION = errorReply(
   'UNAUTHORIZED',
-  'this node does not know whose connection this is: connect again',
+  'this node cannot identify the client of this connection; reconnect',
 );
 
-/** Who may ask what, where clients have keys. */
-export class Rights {
-  readonly #world: Pick<ServiceWorld, 'machine' | 'accessCounts'>;
+/** Checks requests against the client's role, when authentication is enabled. */
+export class Authorizer {
+  readonly #context: Pick<ServiceContext, 'stateMachine' | 'accessMetrics'>;
   readonly #logger: Logger;
 
-  constructor(world: Pick<ServiceWorld, 'machine' | 'accessCounts' | 'logger' | 'clock'>) {
-    this.#world = world;
-    this.#logger = rateLimited(world.logger, { by: ['client'], now: world.clock.now });
+  constructor(
+    context: Pick<ServiceContext, 'stateMachine' | 'accessMetrics' | 'logger' | 'clock'>,
+  ) {
+    this.#context = context;
+    this.#logger = rateLimited(context.logger, { by: ['client'], now: context.clock.now });
   }
 
-  /** Why whoever that is may not ask for `op`; null if it may. */
-  objection(visitor: Visitor, op: string): Refusal | null {
-    if (this.allow(visitor, op)) return null;
-    const { name, role } = visitor;
-    this.#world.accessCounts?.deny(role);
-    if (name === null) return STRANGER;
+  /** Returns an error if the principal may not perform `op`, and logs and counts the denial. */
+  check(principal: Principal, op: string): ErrorReply | null {
+    if (this.isAllowed(principal, op)) return null;
+    const { name, role } = principal;
+    this.#context.accessMetrics?.countDeniedRequest(role);
+    if (name === null) return UNKNOWN_CONNECTION;
     this.#logger.warn('access.denied', { client: name, op, role });
-    const why =
+    const hint =
       role === null
-        ? `the key of ${name} has been taken away`
-        : `${op} needs the role ${this.#neededFor(op)}, and ${name} has ${role}`;
-    return refuse('UNAUTHORIZED', why);
+        ? `permission denied: the key of client ${name} has been revoked`
+        : `permission denied: ${op} requires the ${this.#requiredRole(op)} role, ` +
+          `but client ${name} has the ${role} role`;
+    return errorReply('UNAUTHORIZED', hint);
   }
 
-  allow({ role }: Visitor, op: string): boolean {
+  isAllowed({ role }: Principal, op: string): boolean {
     if (role === null || role === 'admin') return role === 'admin';
-    return ROLES.indexOf(role) >= ROLES.indexOf(this.#neededFor(op));
+    return ROLES.indexOf(role) >= ROLES.indexOf(this.#requiredRole(op));
   }
 
-  /** A state machine of a user has writes of its own, maybe under the name of a read of ours. */
-  #neededFor(op: string): Role {
-    const known = operationOf(op)?.role ?? 'read';
-    return known !== 'admin' && this.#world.machine.route(op) === 'write' ? 'write' : known;
+  /**
+   * Returns the role that `op` requires. The state machine is consulted too, because a custom one
+   * may use the name of a built-in read for a write.
+   */
+  #requiredRole(op: string): Role {
+    const builtInRole = findOperation(op)?.role ?? 'read';
+    return builtInRole !== 'admin' && this.#context.stateMachine.route(op) === 'write'
+      ? 'write'
+      : builtInRole;
   }
 }

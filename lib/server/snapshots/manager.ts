@@ -1,32 +1,32 @@
 import { peersOf } from '../../raft/membership/quorum.ts';
-import type { Outcome, Shipment } from '../../raft/output.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { Output, SnapshotAction } from '../../raft/output.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { SnapshotContext } from './context.ts';
-import { ReceiveSnapshots } from './receiver.ts';
-import { SendSnapshot } from './sender.ts';
-import { TakeSnapshots } from './snapshotter.ts';
+import { SnapshotReceiver } from './receiver.ts';
+import { SnapshotSender } from './sender.ts';
+import { Snapshotter } from './snapshotter.ts';
 
 /**
  * Owns the components that take, send and receive this node's snapshots. The Raft core decides
  * which snapshot goes to which follower; these components handle the files and the bytes.
  */
 export class SnapshotManager {
-  readonly snapshotter: TakeSnapshots;
-  readonly receiver: ReceiveSnapshots;
+  readonly snapshotter: Snapshotter;
+  readonly receiver: SnapshotReceiver;
   readonly #context: SnapshotContext;
-  readonly #senders = new Map<NodeId, SendSnapshot>();
-  #status: View;
+  readonly #senders = new Map<NodeId, SnapshotSender>();
+  #status: RaftStatus;
 
-  constructor(context: Omit<SnapshotContext, 'view'>, initialStatus: View) {
+  constructor(context: Omit<SnapshotContext, 'getStatus'>, initialStatus: RaftStatus) {
     this.#status = initialStatus;
-    this.#context = { ...context, view: () => this.#status };
-    this.snapshotter = new TakeSnapshots(this.#context);
-    this.receiver = new ReceiveSnapshots(this.#context);
+    this.#context = { ...context, getStatus: () => this.#status };
+    this.snapshotter = new Snapshotter(this.#context);
+    this.receiver = new SnapshotReceiver(this.#context);
   }
 
   /** Starts and stops outgoing transfers, and passes followers' replies to them. */
-  onOutput({ shipments: actions, view: status }: Outcome): void {
+  onOutput({ snapshotActions: actions, status }: Output): void {
     const previous = this.#status;
     this.#status = status;
     const isSameRole = status.role === previous.role && status.term === previous.term;
@@ -42,18 +42,18 @@ export class SnapshotManager {
   }
 
   /** Only the leader of the current term sends snapshots, and only to members. */
-  #stopObsoleteSenders(status: View): void {
+  #stopObsoleteSenders(status: RaftStatus): void {
     const followers = status.role === 'leader' ? peersOf(status.configuration, status.id) : [];
-    for (const [to, { order }] of this.#senders) {
-      if (!followers.includes(to) || order.term !== status.term) this.#stopSender(to);
+    for (const [to, { action }] of this.#senders) {
+      if (!followers.includes(to) || action.term !== status.term) this.#stopSender(to);
     }
   }
 
-  #perform(action: Shipment): void {
+  #perform(action: SnapshotAction): void {
     if (action.kind === 'reply') this.#senders.get(action.from)?.onReply(action.message);
     if (action.kind !== 'send') return;
     this.#stopSender(action.to);
-    this.#senders.set(action.to, new SendSnapshot(action, this.#context));
+    this.#senders.set(action.to, new SnapshotSender(action, this.#context));
   }
 
   #stopSender(to: NodeId): void {

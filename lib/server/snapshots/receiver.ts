@@ -1,93 +1,102 @@
 import { isSameSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Receiving } from '../../storage/snapshot/content.ts';
+import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
-import type { SnapshotNews } from './events.ts';
+import type { SnapshotEvent } from './events.ts';
 
-/** Chunks that may be on their way to this node at a time. */
+/** The flow control window: the number of chunks that the leader may have in flight. */
 const CREDIT_CHUNKS = 8;
 
-/** A chunk of the leader that this node follows. */
-export type Chunk = { readonly from: NodeId; readonly message: Message<'InstallSnapshot'> };
+/** A snapshot chunk from this node's current leader. */
+export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'InstallSnapshot'> };
 
 /**
- * Writes the chunks of a leader's snapshot, in order and one after the other, and tells it how much
- * is there. What does not follow is not written, whichever it is: lost, doubled, late, or of another
- * snapshot than the one that is under way.
+ * Writes the chunks of a leader's snapshot in order, and acknowledges the offset reached. A chunk
+ * at any other offset (after a loss, or because it is a duplicate, late, or from another snapshot)
+ * is not written, and the reply asks the leader to resume at the expected offset.
  */
-export class ReceiveSnapshots {
-  readonly #site: SnapshotContext;
-  #underWay: { readonly snapshot: Snapshot; readonly receiving: Receiving } | null = null;
+export class SnapshotReceiver {
+  readonly #context: SnapshotContext;
+  #current: { readonly snapshot: Snapshot; readonly download: SnapshotDownload } | null = null;
 
-  constructor(site: SnapshotContext) {
-    this.#site = site;
+  constructor(context: SnapshotContext) {
+    this.#context = context;
   }
 
-  /** No more of the one under way need ever come: the next leader may have had the entries. */
-  get isOvertaken(): boolean {
-    return this.#underWay !== null && this.#underWay.snapshot.index <= this.#site.view().commit;
+  /**
+   * True if this node has already committed the incoming snapshot's index. The remaining chunks may
+   * then never arrive.
+   */
+  get isObsolete(): boolean {
+    return (
+      this.#current !== null && this.#current.snapshot.index <= this.#context.getStatus().commit
+    );
   }
 
-  /** Takes chunks, and gives up what was overtaken. @returns what was completed. */
-  async takeAll(chunks: readonly Chunk[]): Promise<readonly SnapshotNews[]> {
-    const completed: SnapshotNews[] = [];
+  /** Writes chunks, abandons an obsolete transfer, and returns the completed transfers. */
+  async receiveAll(chunks: readonly SnapshotChunk[]): Promise<readonly SnapshotEvent[]> {
+    const completed: SnapshotEvent[] = [];
     for (const chunk of chunks) {
-      const news = await this.take(chunk);
-      if (news) completed.push(news);
+      const event = await this.receive(chunk);
+      if (event) completed.push(event);
     }
-    if (this.isOvertaken) await this.#drop();
+    if (this.isObsolete) await this.#abandon();
     return completed;
   }
 
-  async take({ from, message }: Chunk): Promise<SnapshotNews | null> {
+  async receive({ from, message }: SnapshotChunk): Promise<SnapshotEvent | null> {
     const { snapshot, offset, chunk } = message;
-    if (snapshot.index <= this.#site.view().commit) {
-      await this.#drop();
+    if (snapshot.index <= this.#context.getStatus().commit) {
+      await this.#abandon();
       this.#reply(from, snapshot, snapshot.bytes, 'complete');
       return null;
     }
-    const receiving = await this.#open(snapshot, from);
-    const follows = chunk.length > 0 && offset === receiving.offset;
-    if (follows) await receiving.write(chunk);
-    const done = receiving.offset;
-    const { incoming } = this.#site.traffic;
-    if (incoming) incoming.done = done;
-    if (done === snapshot.bytes) return this.#finish(receiving, snapshot, from);
-    this.#reply(from, snapshot, done, follows ? 'continue' : 'resume');
+    const download = await this.#open(snapshot, from);
+    const isNext = chunk.length > 0 && offset === download.offset;
+    if (isNext) await download.write(chunk);
+    const receivedBytes = download.offset;
+    const { incoming } = this.#context.traffic;
+    if (incoming) incoming.done = receivedBytes;
+    if (receivedBytes === snapshot.bytes) return this.#finish(download, snapshot, from);
+    this.#reply(from, snapshot, receivedBytes, isNext ? 'continue' : 'resume');
     return null;
   }
 
-  async #open(snapshot: Snapshot, from: NodeId): Promise<Receiving> {
-    const past = this.#underWay;
-    if (past && isSameSnapshot(past.snapshot, snapshot)) return past.receiving;
-    await this.#drop();
-    const receiving = await this.#site.store.receive(snapshot);
+  async #open(snapshot: Snapshot, from: NodeId): Promise<SnapshotDownload> {
+    const previous = this.#current;
+    if (previous && isSameSnapshot(previous.snapshot, snapshot)) return previous.download;
+    await this.#abandon();
+    const download = await this.#context.store.receive(snapshot);
     const { index, bytes } = snapshot;
-    this.#site.traffic.incoming = { from, index, bytes, done: receiving.offset };
-    this.#underWay = { snapshot, receiving };
-    return receiving;
+    this.#context.traffic.incoming = { from, index, bytes, done: download.offset };
+    this.#current = { snapshot, download };
+    return download;
   }
 
-  async #finish(receiving: Receiving, snapshot: Snapshot, from: NodeId): Promise<SnapshotNews> {
-    this.#forget();
-    const isWhole = (await receiving.finish()) === 'complete';
-    if (isWhole) this.#reply(from, snapshot, snapshot.bytes, 'complete');
+  async #finish(
+    download: SnapshotDownload,
+    snapshot: Snapshot,
+    from: NodeId,
+  ): Promise<SnapshotEvent> {
+    this.#clear();
+    const isIntact = (await download.finish()) === 'complete';
+    if (isIntact) this.#reply(from, snapshot, snapshot.bytes, 'complete');
     else this.#reply(from, snapshot, 0, 'resume');
-    const inputs = isWhole ? [{ kind: 'Fetched', snapshot } as const] : [];
-    return { kind: isWhole ? 'received' : 'damaged', snapshot, from, inputs };
+    const inputs = isIntact ? [{ kind: 'SnapshotReceived', snapshot } as const] : [];
+    return { kind: isIntact ? 'received' : 'damaged', snapshot, from, inputs };
   }
 
-  /** What is there of it stays, in case it comes again. */
-  async #drop(): Promise<void> {
-    const past = this.#underWay;
-    this.#forget();
-    await past?.receiving.abandon();
+  /** Abandons the transfer. The partial file is kept, so that the transfer can resume. */
+  async #abandon(): Promise<void> {
+    const previous = this.#current;
+    this.#clear();
+    await previous?.download.suspend();
   }
 
-  #forget(): void {
-    this.#underWay = null;
-    this.#site.traffic.incoming = null;
+  #clear(): void {
+    this.#current = null;
+    this.#context.traffic.incoming = null;
   }
 
   #reply(
@@ -96,11 +105,11 @@ export class ReceiveSnapshots {
     offset: number,
     result: Message<'InstallSnapshotReply'>['result'],
   ): void {
-    const { chunkBytes, view } = this.#site;
+    const { chunkBytes, getStatus } = this.#context;
     const granted = offset + CREDIT_CHUNKS * chunkBytes;
-    const { term } = view();
+    const { term } = getStatus();
     const kind = 'InstallSnapshotReply';
-    // if it is not taken, the leader asks
-    sendToPeer(this.#site, to, { kind, term, index, checksum, offset, granted, result });
+    // If this reply is lost, the leader probes again.
+    sendToPeer(this.#context, to, { kind, term, index, checksum, offset, granted, result });
   }
 }

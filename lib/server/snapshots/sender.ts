@@ -1,122 +1,131 @@
 import type { Message } from '../../raft/message.ts';
-import type { Shipment } from '../../raft/output.ts';
+import type { SnapshotAction } from '../../raft/output.ts';
 import { Timer } from '../timer.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { OutgoingSnapshot } from './transfers.ts';
 
-/** A word that nobody answers for so long is said again, in ms. */
-const PATIENCE_MS = 500;
+/** The sender probes again if the follower has not replied for this long. */
+const RETRY_MS = 500;
 
-export type Order = Shipment & { readonly kind: 'send' };
+export type SendAction = SnapshotAction & { readonly kind: 'send' };
 
 /**
- * One snapshot on its way to one follower.
+ * Sends one snapshot to one follower.
  *
- *     ask ─► how much is there ─► chunks, as far as granted ─► what was written, what is granted ─┐
- *      ▲                            ▲                                                             │
- *      └ silence: start again       └─────────────────────────────────────────────────────────────┘
+ *     probe ─► reply (offset, credit) ─► chunks, up to the credit ─► reply (offset, credit) ─┐
+ *       ▲                                  ▲                                                 │
+ *       └── timeout                        └─────────────────────────────────────────────────┘
  *
- * The follower grants how far it may be sent, so that neither side ever holds more than that, and no
- * chunk waits before other mail for long. What does not follow it asks for again. Nothing is lost
- * with a link: the next question finds out where to go on.
+ * Flow control is credit-based: each reply grants an offset up to which chunks may be sent. That
+ * bounds memory on both sides, and keeps chunks from delaying other messages for long. After a gap,
+ * the follower asks to resume. After a lost connection, the next probe finds the offset.
  */
-export class SendSnapshot {
-  readonly order: Order;
-  readonly #site: SnapshotContext;
-  readonly #release: () => void;
-  /** Where the follower is, as far as it has said, is `done`. */
+export class SnapshotSender {
+  readonly action: SendAction;
+  readonly #context: SnapshotContext;
+  readonly #unpinSnapshot: () => void;
+  /** The progress that `status` reports. `done` is the offset acknowledged by the follower. */
   readonly #progress: OutgoingSnapshot;
-  #sent = 0;
-  #granted = 0;
-  /** A gap is told of by every chunk after it; only the first word is news. */
-  #resumedAt: number | null = null;
+  #sentOffset = 0;
+  #grantedOffset = 0;
+  /**
+   * The last resume offset. The follower repeats it for every chunk after a gap, but the sender
+   * rewinds once.
+   */
+  #resumeOffset: number | null = null;
   #isReading = false;
-  #hasEnded = false;
+  #isStopped = false;
   readonly #retryTimer: Timer;
 
-  constructor(order: Order, site: SnapshotContext) {
-    const { to, attempt, snapshot } = order;
-    this.order = order;
-    this.#site = site;
-    this.#retryTimer = new Timer(site.clock, () => this.#ask());
-    this.#release = site.store.hold(snapshot);
+  constructor(action: SendAction, context: SnapshotContext) {
+    const { to, attempt, snapshot } = action;
+    this.action = action;
+    this.#context = context;
+    this.#retryTimer = new Timer(context.clock, () => this.#probe());
+    this.#unpinSnapshot = context.store.pin(snapshot);
     this.#progress = { to, index: snapshot.index, bytes: snapshot.bytes, done: 0, attempt };
-    site.traffic.outgoing.set(to, this.#progress);
-    this.#ask();
+    context.traffic.outgoing.set(to, this.#progress);
+    this.#probe();
   }
 
   stop(): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
+    if (this.#isStopped) return;
+    this.#isStopped = true;
     this.#retryTimer.stop();
-    this.#release();
-    this.#site.traffic.outgoing.delete(this.order.to);
+    this.#unpinSnapshot();
+    this.#context.traffic.outgoing.delete(this.action.to);
   }
 
   onReply({ index, checksum, offset, granted, result }: Message<'InstallSnapshotReply'>): void {
-    const { snapshot } = this.order;
-    if (this.#hasEnded || index !== snapshot.index || checksum !== snapshot.checksum) return;
-    if (result === 'complete') return this.#end(true);
-    const isNews = offset > this.#progress.done;
-    if (result === 'resume' && offset !== this.#resumedAt) {
-      this.#resumedAt = offset;
+    const { snapshot } = this.action;
+    if (this.#isStopped || index !== snapshot.index || checksum !== snapshot.checksum) return;
+    if (result === 'complete') return this.#finish(true);
+    const hasAdvanced = offset > this.#progress.done;
+    if (result === 'resume' && offset !== this.#resumeOffset) {
+      this.#resumeOffset = offset;
       this.#progress.done = offset;
-      this.#sent = offset;
+      this.#sentOffset = offset;
     }
-    if (isNews) {
+    if (hasAdvanced) {
       this.#progress.done = offset;
-      this.#sent = Math.max(this.#sent, offset);
+      this.#sentOffset = Math.max(this.#sentOffset, offset);
     }
-    this.#granted = granted;
-    this.#retryTimer.start(PATIENCE_MS);
-    this.#pump();
+    this.#grantedOffset = granted;
+    this.#retryTimer.start(RETRY_MS);
+    this.#sendNextChunk();
   }
 
-  /** How much is there already? What was sent and not answered is forgotten. */
-  #ask(): void {
-    this.#resumedAt = null;
-    this.#granted = 0;
-    this.#say(this.#progress.done, NOTHING);
-    this.#retryTimer.start(PATIENCE_MS);
+  /** Asks for the follower's offset with an empty chunk, and forgets unacknowledged chunks. */
+  #probe(): void {
+    this.#resumeOffset = null;
+    this.#grantedOffset = 0;
+    this.#send(this.#progress.done, EMPTY_CHUNK);
+    this.#retryTimer.start(RETRY_MS);
   }
 
-  #pump(): void {
-    const { snapshot } = this.order;
-    const offset = this.#sent;
-    const upTo = Math.min(this.#granted, snapshot.bytes);
-    if (this.#isReading || this.#hasEnded || offset >= upTo) return;
+  #sendNextChunk(): void {
+    const { snapshot } = this.action;
+    const offset = this.#sentOffset;
+    const upTo = Math.min(this.#grantedOffset, snapshot.bytes);
+    if (this.#isReading || this.#isStopped || offset >= upTo) return;
     this.#isReading = true;
-    const { store, chunkBytes, onError } = this.#site;
+    const { store, chunkBytes, onError } = this.#context;
     store
       .read(snapshot, offset, Math.min(chunkBytes, upTo - offset))
-      .then((chunk) => this.#read(offset, chunk))
+      .then((chunk) => this.#onChunkRead(offset, chunk))
       .catch(onError);
   }
 
-  #read(offset: number, chunk: Uint8Array | null): void {
+  #onChunkRead(offset: number, chunk: Uint8Array | null): void {
     this.#isReading = false;
-    if (this.#hasEnded) return;
-    if (chunk === null) return this.#end(false);
-    // the follower may have asked for another place meanwhile
-    if (offset === this.#sent) {
-      // what is not taken is asked about, some time later
-      if (!this.#say(offset, chunk)) return;
-      this.#sent = offset + chunk.length;
+    if (this.#isStopped) return;
+    if (chunk === null) return this.#finish(false);
+    // The follower may have asked for a different offset during the read.
+    if (offset === this.#sentOffset) {
+      // If the chunk cannot be queued, the retry timer probes again.
+      if (!this.#send(offset, chunk)) return;
+      this.#sentOffset = offset + chunk.length;
     }
-    this.#pump();
+    this.#sendNextChunk();
   }
 
-  #say(offset: number, chunk: Uint8Array): boolean {
-    const { to, term, snapshot } = this.order;
-    return sendToPeer(this.#site, to, { kind: 'InstallSnapshot', term, snapshot, offset, chunk });
+  #send(offset: number, chunk: Uint8Array): boolean {
+    const { to, term, snapshot } = this.action;
+    return sendToPeer(this.#context, to, {
+      kind: 'InstallSnapshot',
+      term,
+      snapshot,
+      offset,
+      chunk,
+    });
   }
 
-  #end(ok: boolean): void {
+  #finish(ok: boolean): void {
     this.stop();
-    const { to, term, snapshot } = this.order;
-    const inputs = [{ kind: 'Delivered', to, term, index: snapshot.index, ok } as const];
-    this.#site.onEvent({ kind: ok ? 'sent' : 'lost', snapshot, to, inputs });
+    const { to, term, snapshot } = this.action;
+    const inputs = [{ kind: 'SnapshotSendFinished', to, term, index: snapshot.index, ok } as const];
+    this.#context.onEvent({ kind: ok ? 'sent' : 'lost', snapshot, to, inputs });
   }
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_CHUNK = new Uint8Array(0);

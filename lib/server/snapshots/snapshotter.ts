@@ -2,109 +2,128 @@ import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { configurationAt } from '../../raft/state/configurations.ts';
 import type { Index, Millis } from '../../raft/types.ts';
 import { StorageError } from '../../util/errors.ts';
-import { InTurn } from '../../util/serial-queue.ts';
+import { SerialQueue } from '../../util/serial-queue.ts';
 import { Timer } from '../timer.ts';
 import type { SnapshotContext } from './context.ts';
-import { outgrownBefore } from './retention.ts';
+import { computeRetentionIndex } from './retention.ts';
 
-/** A snapshot up to here is cheap enough to be taken whenever `everyEntries` says so, in bytes. */
-const SMALL_BYTES = 4 << 20;
-/** Bytes that the log must have grown by for each byte of a larger one, so that copying is a small part of the work. */
-const WORTH = 4;
-/** So much is enough, or a quarter of the snapshot: after a power cut all of it is applied again. */
-const ENOUGH_BYTES = 64 << 20;
-/** After a larger one a node rests so many times as long as that took, so that they take a tenth of its time. */
-const REST = 9;
+/** A snapshot up to this size is cheap enough to take every `everyEntries` entries. */
+const SMALL_SNAPSHOT_BYTES = 4 << 20;
+/**
+ * The log must grow by this many bytes for each byte of the snapshot above `SMALL_SNAPSHOT_BYTES`,
+ * so that snapshots remain a small share of the total work.
+ */
+const LOG_GROWTH_FACTOR = 4;
+/**
+ * The required log growth is capped at this size or a quarter of the snapshot, whichever is larger,
+ * because all of it must be replayed after a power failure.
+ */
+const LOG_GROWTH_CAP_BYTES = 64 << 20;
+/**
+ * The cooldown after a large snapshot, as a multiple of its duration. It caps snapshots at 10% of
+ * the time.
+ */
+const COOLDOWN_FACTOR = 9;
 
-/** Takes snapshots of this node's own state machine: one at a time, when enough has happened. */
-export class TakeSnapshots {
-  readonly #site: SnapshotContext;
-  /** Copying the state and replacing it take turns. */
-  readonly #inTurn = new InTurn();
-  #underWay: Promise<Snapshot | null> | null = null;
-  /** Where the last one was not taken: it is tried again when as much has happened once more. */
-  #failedAt: Index = 0;
-  #restsUntil: Millis = Number.NEGATIVE_INFINITY;
-  /** Retries after the cooldown, because no further entry may be applied to trigger a snapshot. */
+/** Takes snapshots of this node's state machine, one at a time, and installs received ones. */
+export class Snapshotter {
+  readonly #context: SnapshotContext;
+  /** Serializes taking and installing snapshots. */
+  readonly #queue = new SerialQueue();
+  #inProgress: Promise<Snapshot | null> | null = null;
+  /** The applied index at the last failed attempt. The thresholds are counted from there. */
+  #failedAtIndex: Index = 0;
+  #cooldownUntil: Millis = Number.NEGATIVE_INFINITY;
+  /**
+   * Calls `takeIfDue` after the cooldown, since an idle node applies no entry that would call it.
+   */
   readonly #cooldownTimer: Timer;
 
-  constructor(site: SnapshotContext) {
-    this.#site = site;
-    this.#cooldownTimer = new Timer(site.clock, () => this.takeIfDue());
+  constructor(context: SnapshotContext) {
+    this.#context = context;
+    this.#cooldownTimer = new Timer(context.clock, () => this.takeIfDue());
   }
 
   install(snapshot: Snapshot): Promise<void> {
-    return this.#inTurn.run(async () => {
-      await this.#site.store.install(snapshot);
-      // the log has begun anew after it
-      await this.#site.store.keepFrom(snapshot.index);
+    return this.#queue.run(async () => {
+      await this.#context.store.install(snapshot);
+      // The log now starts at the snapshot, so older snapshots can be deleted.
+      await this.#context.store.setLogBase(snapshot.index);
     });
   }
 
   /**
-   * Takes one if so much was applied since the newest, and no other node is sending us one. All of the
-   * database is copied, however little of it has changed: so the larger the newest one is, the more must
-   * have been written since, or a large database would do nothing else. Where so much is written within
-   * seconds it waits a while, but not beyond `everyBytes`.
+   * Takes a snapshot if enough has been applied since the last one, and none is being received.
+   *
+   * A snapshot copies the whole database, however little has changed, so the required log growth
+   * rises with the snapshot size. A cooldown spaces out large snapshots under heavy load. Reaching
+   * `everyBytes` overrides both rules.
    */
   takeIfDue(): void {
-    const { clock, machine, log, store, traffic, everyEntries, everyBytes } = this.#site;
-    if (this.#underWay || traffic.incoming) return;
-    const past = Math.max(store.newest?.index ?? 0, this.#failedAt);
-    const entries = machine.applied - past;
-    if (entries <= 0) return;
-    const bytes = log.bytesAfter(past);
-    const size = store.newest?.bytes ?? 0;
-    const worth = Math.min(WORTH * (size - SMALL_BYTES), Math.max(ENOUGH_BYTES, size / 4));
-    const isFull = bytes >= everyBytes;
-    if (!isFull && (entries < everyEntries || bytes < worth)) return;
-    const restMs = isFull ? 0 : this.#restsUntil - clock.now();
-    if (restMs <= 0) this.take().catch(() => undefined);
-    else if (!this.#cooldownTimer.isPending) this.#cooldownTimer.start(restMs);
+    const { clock, stateMachine, log, store, traffic, everyEntries, everyBytes } = this.#context;
+    if (this.#inProgress || traffic.incoming) return;
+    const previousIndex = Math.max(store.newest?.index ?? 0, this.#failedAtIndex);
+    const newEntries = stateMachine.applied - previousIndex;
+    if (newEntries <= 0) return;
+    const newBytes = log.bytesAfter(previousIndex);
+    const snapshotBytes = store.newest?.bytes ?? 0;
+    const requiredBytes = Math.min(
+      LOG_GROWTH_FACTOR * (snapshotBytes - SMALL_SNAPSHOT_BYTES),
+      Math.max(LOG_GROWTH_CAP_BYTES, snapshotBytes / 4),
+    );
+    const isOverdue = newBytes >= everyBytes;
+    if (!isOverdue && (newEntries < everyEntries || newBytes < requiredBytes)) return;
+    const cooldownMs = isOverdue ? 0 : this.#cooldownUntil - clock.now();
+    if (cooldownMs <= 0) this.take().catch(() => undefined);
+    else if (!this.#cooldownTimer.isPending) this.#cooldownTimer.start(cooldownMs);
   }
 
   stop(): void {
     this.#cooldownTimer.stop();
   }
 
-  /** Takes one now, or waits for the one that is under way. @returns the newest then; null if there is none. */
+  /**
+   * Takes a snapshot, or joins the one in progress. Resolves to the newest snapshot, or to null if
+   * none could be taken.
+   */
   take(): Promise<Snapshot | null> {
-    this.#underWay ??= this.#inTurn
-      .run(() => this.#copy())
+    this.#inProgress ??= this.#queue
+      .run(() => this.#createSnapshot())
       .finally(() => {
-        this.#underWay = null;
+        this.#inProgress = null;
       });
-    return this.#underWay;
+    return this.#inProgress;
   }
 
-  async #copy(): Promise<Snapshot | null> {
-    const { clock, machine, log, store, keepBytes, view, onEvent, onError } = this.#site;
-    const past = store.newest;
-    if (machine.applied === 0 || machine.applied === past?.index) return past;
-    const begunAt = clock.now();
+  async #createSnapshot(): Promise<Snapshot | null> {
+    const { clock, stateMachine, log, store, keepBytes, getStatus, onEvent, onError } =
+      this.#context;
+    const previous = store.newest;
+    if (stateMachine.applied === 0 || stateMachine.applied === previous?.index) return previous;
+    const startedAt = clock.now();
     try {
-      const snapshot = await store.take((index) => configurationAt(view(), index));
-      this.#rest(snapshot, begunAt);
-      if (snapshot === null) this.#failedAt = machine.applied;
-      else if (snapshot !== past) {
-        const outgrown = outgrownBefore(snapshot.index, log, keepBytes);
-        const inputs = [{ kind: 'Snapshotted', snapshot, outgrown } as const];
+      const snapshot = await store.create((index) => configurationAt(getStatus(), index));
+      this.#startCooldown(snapshot, startedAt);
+      if (snapshot === null) this.#failedAtIndex = stateMachine.applied;
+      else if (snapshot !== previous) {
+        const retentionIndex = computeRetentionIndex(snapshot.index, log, keepBytes);
+        const inputs = [{ kind: 'SnapshotCreated', snapshot, retentionIndex } as const];
         onEvent({ kind: 'taken', snapshot, inputs });
       }
       return snapshot;
     } catch (reason) {
-      this.#failedAt = machine.applied;
-      const isFull = reason instanceof StorageError && reason.code === 'FULL';
-      if (isFull) onEvent({ kind: 'failed', reason: reason.message, inputs: [] });
+      this.#failedAtIndex = stateMachine.applied;
+      const isDiskFull = reason instanceof StorageError && reason.code === 'FULL';
+      if (isDiskFull) onEvent({ kind: 'failed', reason: reason.message, inputs: [] });
       else onError(reason);
       return null;
     }
   }
 
-  #rest(after: Snapshot | null, begunAt: Millis): void {
+  #startCooldown(snapshot: Snapshot | null, startedAt: Millis): void {
     this.stop();
-    const now = this.#site.clock.now();
-    const isLarge = after !== null && after.bytes > SMALL_BYTES;
-    this.#restsUntil = isLarge ? now + REST * (now - begunAt) : now;
+    const now = this.#context.clock.now();
+    const isLarge = snapshot !== null && snapshot.bytes > SMALL_SNAPSHOT_BYTES;
+    this.#cooldownUntil = isLarge ? now + COOLDOWN_FACTOR * (now - startedAt) : now;
   }
 }

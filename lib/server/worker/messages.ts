@@ -1,187 +1,203 @@
 import type { Config } from '../../../config/schema.ts';
 import type { Keyring } from '../../auth/keyring.ts';
 import { asBuffer } from '../../protocol/msgpack/walk.ts';
-import type { Identity, Mail } from '../../protocol/peer/envelope.ts';
+import type { NodeIdentity, PeerMessage } from '../../protocol/peer/envelope.ts';
 import {
   decodeItems,
   encodeItems,
-  type Item,
-  type ReceivedItem,
+  type ForwardedItem,
+  type ReceivedForwardedItem,
 } from '../../protocol/peer/forwarded-batch.ts';
 import type { Input } from '../../raft/input.ts';
-import { copyRecords, type Entry, entryIn, recordBytes } from '../../raft/log/entry.ts';
+import { copyRecords, decodeEntry, type Entry, recordBytes } from '../../raft/log/entry.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
-import type { Change, CopiedState, Digesting, StateMachine } from '../../storage/state-machine.ts';
-import type { AccessOptions } from '../../transport/authenticator.ts';
-import type { Peer } from '../../transport/network.ts';
+import type {
+  Change,
+  DigestTracker,
+  SnapshotPoint,
+  StateMachine,
+} from '../../storage/state-machine.ts';
+import type { AuthOptions } from '../../transport/authenticator.ts';
+import type { PeerEndpoints } from '../../transport/network.ts';
 import { assert } from '../../util/assert.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
-import type { Places } from '../context.ts';
-import type { PageDoor } from '../dashboard/auth.ts';
-import { type Decided, withoutEntries } from '../output-summary.ts';
-import type { SnapshotTraffic } from '../snapshots/transfers.ts';
-import type { Packed } from './channel.ts';
-import type { Fault } from './rpc.ts';
+import type { Endpoints } from '../context.ts';
+import type { DashboardAuth } from '../dashboard/auth.ts';
+import { type OutputSummary, withoutEntries } from '../output-summary.ts';
+import type { SnapshotTransfers } from '../snapshots/transfers.ts';
+import type { TransferableBytes } from './channel.ts';
+import type { SerializedError } from './rpc.ts';
 
-/** All that the loop says to the thread that serves clients, and asks it. */
-export type ServiceEnd = {
-  open(): Promise<Progress & { readonly canBeCopied: boolean }>;
-  /** The log is recovered: opens the sockets, and serves. */
-  serve(serving: Serving): Promise<void>;
-  decided(
-    decided: Sealed<Decided> & {
-      /** Changes of keys are worth sending: somebody watches. */
+/** The methods of the service thread, which the Raft thread calls. */
+export type ServiceMethods = {
+  open(): Promise<ApplyProgress & { readonly supportsSnapshots: boolean }>;
+  /** Opens the sockets and starts serving. Called once the log has been recovered. */
+  serve(options: ServeOptions): Promise<void>;
+  output(
+    output: Serialized<OutputSummary> & {
+      /** True if a client is watching keys, so the service must report key changes. */
       readonly isWatched: boolean;
-      /** Snapshots on their way, for the status; null if there are none. */
-      readonly traffic: SnapshotTraffic | null;
+      /** The snapshot transfers in progress, for `status`, or null if there are none. */
+      readonly traffic: SnapshotTransfers | null;
     },
   ): void;
-  mail(mail: Sealed<Mail>): void;
-  setPeers(peers: readonly Peer[]): void;
-  setKeys(keyring: Keyring): void;
-  /** Those of the state machine, which gives and takes the pieces one by one. */
-  copy(write: (bytes: Uint8Array) => Promise<void>): Promise<CopiedState>;
+  peerMessage(peerMessage: Serialized<PeerMessage>): void;
+  setPeers(peers: readonly PeerEndpoints[]): void;
+  setKeyring(keyring: Keyring): void;
+  /**
+   * `copy` and `install` call the state machine's methods of the same names, one chunk at a time.
+   */
+  copy(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint>;
   install(next: () => Promise<Uint8Array | null>): Promise<void>;
-  leave(): void;
-  /** All is over: close what is open, and end. */
+  shutdown(): void;
+  /** Closes all resources and ends the thread. */
   close(): void;
 };
 
-/** All that this thread says to the loop, and asks it. */
-export type LoopEnd = {
-  input(input: Sealed<Input>): void;
-  applied(applied: Progress & { readonly changes: readonly Change[] }): void;
-  told(line: {
-    readonly level: LogLevel;
-    readonly event: string;
-    readonly fields: LogFields;
-  }): void;
-  /** After `leave`: nobody waits for an answer any more. */
-  left(): void;
-  failed(fault: Fault): void;
-  /** Entries of the log, as LogStore.read gives them. */
-  load(asked: { readonly from: Index; readonly bytesMax: number }): Promise<Packed>;
-  /** As those of `Snapshots`. */
+/** The methods of the Raft thread, which the service thread calls. */
+export type RaftMethods = {
+  input(input: Serialized<Input>): void;
+  applied(applied: ApplyProgress & { readonly changes: readonly Change[] }): void;
+  log(line: { readonly level: LogLevel; readonly event: string; readonly fields: LogFields }): void;
+  /** Reports that no request is pending any more, after `shutdown`. */
+  drained(): void;
+  failed(error: SerializedError): void;
+  /** Reads log entries, like `LogStore.read`. */
+  load(range: { readonly from: Index; readonly bytesMax: number }): Promise<TransferableBytes>;
+  /** `takeSnapshot` and `installSnapshot` call `take` and `install` of the `SnapshotStage`. */
   takeSnapshot(): Promise<Snapshot | null>;
   installSnapshot(snapshot: Snapshot): Promise<void>;
 };
 
-/** All that the thread is told when it is started: plain data, and memory that is shared. */
-export type ServiceOrder = {
+/** The `workerData` of the service thread. It holds only plain data and shared memory. */
+export type WorkerOptions = {
   readonly config: Config;
-  readonly identity: Identity;
+  readonly identity: NodeIdentity;
   readonly dbPath: string;
   readonly logLast: Index;
-  /** A module that exports `openMachine`, or null for the key-value database. */
-  readonly machine: string | null;
-  /** Two numbers, at the places of END. */
-  readonly end: SharedArrayBuffer;
+  /** The module of a custom state machine, or null for the built-in database. */
+  readonly stateMachineUrl: string | null;
+  /** Two 32-bit flags, at the indexes in `EXIT_FLAG`. */
+  readonly exitFlags: SharedArrayBuffer;
 };
 
 /**
- * How a thread and its process end together: the process is aborted if the thread ends with a socket open, or
- * in a call of LMDB. Each is 0, and then 1.
+ * The indexes of the flags that coordinate process exit. Each flag changes from 0 to 1 once. The
+ * process would abort if the thread were terminated with a socket open or during an LMDB call.
  */
-export const END = {
-  /** Set by the thread: it may be ended. */
-  ready: 0,
-  /** Set by the process: it ends. */
-  now: 1,
+export const EXIT_FLAG = {
+  /** Set by the service thread when it is safe to terminate. */
+  safeToTerminate: 0,
+  /** Set by the main thread when the process is exiting. */
+  processExiting: 1,
 } as const;
 
-export type Serving = {
-  /** In ms since the epoch: each thread counts from a beginning of its own. */
+export type ServeOptions = {
+  /**
+   * The node's start time, in milliseconds since the epoch because each thread has its own
+   * monotonic time origin.
+   */
   readonly startedAt: number;
-  readonly listens: Places;
-  readonly counts: SharedArrayBuffer | null;
-  /** Null without keys. Both threads count in the same memory. */
-  readonly access: (Omit<AccessOptions, 'counts'> & { readonly counts: SharedArrayBuffer }) | null;
-  readonly page: PageDoor | undefined;
+  readonly endpoints: Endpoints;
+  readonly serviceMetrics: SharedArrayBuffer | null;
+  /** Null if authentication is disabled. Both threads update the same counters. */
+  readonly access: (Omit<AuthOptions, 'counts'> & { readonly counts: SharedArrayBuffer }) | null;
+  readonly page: DashboardAuth | undefined;
 };
 
-/** How far the state machine is, and which nodes have another database. */
-export type Progress = Pick<StateMachine, 'applied' | 'rev'> & {
-  readonly digests: Pick<Digesting, 'differing'>;
+/** The state machine's progress, and the nodes whose database differs from this node's. */
+export type ApplyProgress = Pick<StateMachine, 'applied' | 'rev'> & {
+  readonly digests: Pick<DigestTracker, 'differing'>;
 };
 
-/** `T` without its largest bytes, which are packed; and of how many items they are, if they are no entries. */
-type Sealed<T> = { readonly value: T; readonly packed: Packed | null; readonly count?: number };
+/**
+ * A value whose bulk data has been moved to `packed`, for transfer to another thread. `count` is
+ * the number of packed items; it is omitted for log entries.
+ */
+type Serialized<T> = {
+  readonly value: T;
+  readonly packed: TransferableBytes | null;
+  readonly count?: number;
+};
 
-export function sealDecided({ release, ...rest }: Decided): Sealed<Decided> {
-  const value = withOwnBytes({ ...rest, release: release && withoutEntries(release) });
-  const isEmpty = !release || release.entries.length === 0;
-  return { value, packed: isEmpty ? null : packEntries(release.entries) };
+export function serializeOutput({ applyBatch, ...rest }: OutputSummary): Serialized<OutputSummary> {
+  const value = withCopiedBytes({ ...rest, applyBatch: applyBatch && withoutEntries(applyBatch) });
+  const isEmpty = !applyBatch || applyBatch.entries.length === 0;
+  return { value, packed: isEmpty ? null : packEntries(applyBatch.entries) };
 }
 
-export function openDecided({ value, packed }: Sealed<Decided>): Decided {
-  if (!packed || !value.release) return value;
-  return { ...value, release: { ...value.release, entries: unpackEntries(packed) } };
+export function deserializeOutput({ value, packed }: Serialized<OutputSummary>): OutputSummary {
+  if (!packed || !value.applyBatch) return value;
+  return { ...value, applyBatch: { ...value.applyBatch, entries: unpackEntries(packed) } };
 }
 
-export function packEntries(entries: readonly Entry[]): Packed {
+export function packEntries(entries: readonly Entry[]): TransferableBytes {
   const packed = new Uint8Array(recordBytes(entries));
   copyRecords(entries, packed, 0);
   return packed;
 }
 
-/** The entries again; their records are views of `packed`. They were checked before they came here. */
+/** Decodes entries as views of `packed`. Their checksums have already been verified. */
 export function unpackEntries(packed: Uint8Array): readonly Entry[] {
   const bytes = asBuffer(packed);
   const entries: Entry[] = [];
-  for (let at = 0; at < bytes.length; at = (entries.at(-1) as Entry).end) {
-    entries.push(entryIn(bytes, at));
+  for (let offset = 0; offset < bytes.length; offset = (entries.at(-1) as Entry).end) {
+    entries.push(decodeEntry(bytes, offset));
   }
   return entries;
 }
 
-export function packItems(items: readonly Item[]) {
-  return { count: items.length, packed: encodeItems(items) as Packed };
+export function packItems(items: readonly ForwardedItem[]) {
+  return { count: items.length, packed: encodeItems(items) as TransferableBytes };
 }
 
-/** The items again; their frames are views of what was packed. */
-function unpackItems({ count = 0, packed }: Sealed<unknown>): readonly ReceivedItem[] {
+/** Decodes items, whose frames are views of the packed bytes. */
+function unpackItems({ count = 0, packed }: Serialized<unknown>): readonly ReceivedForwardedItem[] {
   const items = packed ? decodeItems(asBuffer(packed), count) : [];
-  assert(typeof items !== 'string', 'a run is whole on the way to another thread');
+  assert(typeof items !== 'string', 'items passed between threads must be intact');
   return items;
 }
 
-export function sealMail(mail: Mail): Sealed<Mail> {
-  if (!('items' in mail)) return { value: withOwnBytes(mail), packed: null };
-  return { value: { ...mail, items: [] }, ...packItems(mail.items) };
+export function serializePeerMessage(message: PeerMessage): Serialized<PeerMessage> {
+  if (!('items' in message)) return { value: withCopiedBytes(message), packed: null };
+  return { value: { ...message, items: [] }, ...packItems(message.items) };
 }
 
-export function openMail(sealed: Sealed<Mail>): Mail {
-  const { value } = sealed;
-  return 'items' in value ? { ...value, items: unpackItems(sealed) } : value;
+export function deserializePeerMessage(serialized: Serialized<PeerMessage>): PeerMessage {
+  const { value } = serialized;
+  return 'items' in value ? { ...value, items: unpackItems(serialized) } : value;
 }
 
-export function sealInput(input: Input): Sealed<Input> {
-  if (input.kind !== 'Proposed') return { value: withOwnBytes(input), packed: null };
-  const nothing = new Uint8Array(0);
-  const proposals = input.proposals.map((proposal) => ({ ...proposal, payload: nothing }));
-  const items = input.proposals.map(({ token, payload }) => ({ token, frame: payload }));
+export function serializeInput(input: Input): Serialized<Input> {
+  if (input.kind !== 'Proposed') return { value: withCopiedBytes(input), packed: null };
+  const empty = new Uint8Array(0);
+  const proposals = input.proposals.map((proposal) => ({ ...proposal, payload: empty }));
+  const items = input.proposals.map(({ requestId: internalId, payload }) => ({
+    internalId,
+    frame: payload,
+  }));
   return { value: { ...input, proposals }, ...packItems(items) };
 }
 
-export function openInput(sealed: Sealed<Input>): Input {
-  const { value } = sealed;
+export function deserializeInput(serialized: Serialized<Input>): Input {
+  const { value } = serialized;
   if (value.kind !== 'Proposed') return value;
-  const payloads = unpackItems(sealed);
+  const payloads = unpackItems(serialized);
   const proposals = value.proposals.map((proposal, i) => {
-    return { ...proposal, payload: (payloads[i] as ReceivedItem).frame };
+    return { ...proposal, payload: (payloads[i] as ReceivedForwardedItem).frame };
   });
   return { ...value, proposals };
 }
 
-/** Plain data of which every run of bytes has memory of its own. */
-export function withOwnBytes<T>(value: T): T {
+/** Deep-copies plain data so that each byte array has its own buffer and is cheap to post. */
+export function withCopiedBytes<T>(value: T): T {
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Uint8Array) return new Uint8Array(value) as T;
   if (Array.isArray(value)) {
-    return (typeof value[0] === 'object' ? value.map(withOwnBytes) : value) as T;
+    return (typeof value[0] === 'object' ? value.map(withCopiedBytes) : value) as T;
   }
-  const owned: Record<string, unknown> = {};
-  for (const name of Object.keys(value)) owned[name] = withOwnBytes(value[name as keyof T]);
-  return owned as T;
+  const copy: Record<string, unknown> = {};
+  for (const name of Object.keys(value)) copy[name] = withCopiedBytes(value[name as keyof T]);
+  return copy as T;
 }

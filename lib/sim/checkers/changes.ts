@@ -1,125 +1,153 @@
 import type { Change, WatchItem } from '../../client/client.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
 import type { Applied } from '../../storage/state-machine.ts';
-import { rule } from '../violation.ts';
+import { invariant } from '../violation.ts';
 
-/** All changes that were committed, as the servers that apply them have them. */
-export class Changes {
-  readonly #all: Change[] = [];
+/** The sequence of committed key changes, collected from the nodes that apply them. */
+export class CommittedChanges {
+  readonly #changes: Change[] = [];
 
   get rev(): number {
-    return this.#all.length;
+    return this.#changes.length;
   }
 
-  applied(done: readonly Applied[]): void {
-    for (const { rev, key, value } of done.flatMap(({ changes }) => changes))
-      this.add({ rev, key, ...(value === null ? { deleted: true } : { value: valueIn(value) }) });
+  addApplied(results: readonly Applied[]): void {
+    for (const { rev, key, value } of results.flatMap(({ changes }) => changes))
+      this.add({
+        rev,
+        key,
+        ...(value === null ? { deleted: true } : { value: decodeValue(value) }),
+      });
   }
 
-  /** @throws {InvariantViolation} if there is another one of that rev. */
+  /**
+   * Records a change.
+   *
+   * @throws {InvariantViolation} if a different change has the same rev.
+   */
   add(change: Change): void {
     const { rev } = change;
-    if (rev === this.#all.length + 1) this.#all.push(change);
-    else rule(isSame(this.#all[rev - 1], change), `rev ${rev} is not the same on all servers`);
+    if (rev === this.#changes.length + 1) this.#changes.push(change);
+    else
+      invariant(
+        isSame(this.#changes[rev - 1], change),
+        `nodes applied different changes at rev ${rev}`,
+      );
   }
 
   at(rev: number): Change | null {
-    return this.#all[rev - 1] ?? null;
+    return this.#changes[rev - 1] ?? null;
   }
 
-  /** The next change above `rev` of a key with this prefix. */
+  /** Returns the first change after `rev` to a key with this prefix. */
   next(rev: number, prefix: string): Change | null {
-    return this.#all.find((change, at) => at >= rev && change.key.startsWith(prefix)) ?? null;
+    return (
+      this.#changes.find((change, position) => position >= rev && change.key.startsWith(prefix)) ??
+      null
+    );
   }
 
   isWrittenAfter(rev: number, key: string): boolean {
-    return this.#all.slice(rev).some((change) => change.key === key);
+    return this.#changes.slice(rev).some((change) => change.key === key);
   }
 
-  /** The last change up to `rev` of each key with this prefix that was there then. */
-  state(rev: number, prefix: string): ReadonlyMap<string, Change> {
-    const state = new Map<string, Change>();
-    for (const change of this.#all.slice(0, rev)) {
+  /** Returns the latest change to each key with this prefix that exists at `rev`. */
+  stateAt(rev: number, prefix: string): ReadonlyMap<string, Change> {
+    const stateAt = new Map<string, Change>();
+    for (const change of this.#changes.slice(0, rev)) {
       if (!change.key.startsWith(prefix)) continue;
-      if (change.deleted) state.delete(change.key);
-      else state.set(change.key, change);
+      if (change.deleted) stateAt.delete(change.key);
+      else stateAt.set(change.key, change);
     }
-    return state;
+    return stateAt;
   }
 }
 
-/** Holds what a watch hands over against what was committed. */
-export class WatchJudge {
-  readonly #changes: Changes;
+/** Checks that a watch delivers exactly the committed changes, in order. */
+export class WatchChecker {
+  readonly #changes: CommittedChanges;
   readonly #prefix: string;
   readonly #name: string;
-  /** Everything up to here was handed over; null until the watch says where it begins. */
-  #known: number | null;
-  /** Keys that were handed over by a reading that goes on, and the rev of which it is. */
-  #reading: { readonly rev: number; readonly keys: Map<string, Change> } | null = null;
+  /** All changes up to this rev were delivered. Null until the watch knows its starting rev. */
+  #deliveredRev: number | null;
+  /** The reread in progress: its rev and the keys that it has delivered so far. */
+  #reread: { readonly rev: number; readonly keys: Map<string, Change> } | null = null;
 
-  constructor(changes: Changes, prefix: string, name: string, since: number | null) {
+  constructor(changes: CommittedChanges, prefix: string, name: string, since: number | null) {
     this.#changes = changes;
     this.#prefix = prefix;
     this.#name = name;
-    this.#known = since;
+    this.#deliveredRev = since;
   }
 
-  began(rev: number): void {
-    this.#known ??= rev;
+  onStart(rev: number): void {
+    this.#deliveredRev ??= rev;
   }
 
-  hands(item: WatchItem): void {
+  checkItem(item: WatchItem): void {
     if ('reread' in item) {
-      rule(item.rev >= (this.#known ?? 0), `${this.#name} reads a state that is older than it has`);
-      if (item.reread === 'begin') this.#reading = { rev: item.rev, keys: new Map() };
-      else this.#endReading(item.rev);
-    } else if (this.#reading) this.#readKey(this.#reading.rev, item);
-    else this.#change(item);
+      invariant(
+        item.rev >= (this.#deliveredRev ?? 0),
+        `${this.#name} rereads a state older than the last rev it delivered`,
+      );
+      if (item.reread === 'begin') this.#reread = { rev: item.rev, keys: new Map() };
+      else this.#checkRereadEnd(item.rev);
+    } else if (this.#reread) this.#checkRereadKey(this.#reread.rev, item);
+    else this.#checkChange(item);
   }
 
-  #change(change: Change): void {
-    const expected = this.#changes.next(this.#known ?? 0, this.#prefix);
-    const told = `${this.#name} hands over ${change.rev} after ${this.#known}`;
-    rule(isSame(expected, change), `${told}, where ${expected?.rev} comes next`);
-    this.#known = change.rev;
+  #checkChange(change: Change): void {
+    const expected = this.#changes.next(this.#deliveredRev ?? 0, this.#prefix);
+    const prefix = `${this.#name} delivered rev ${change.rev} after rev ${this.#deliveredRev}`;
+    invariant(isSame(expected, change), `${prefix}, expected rev ${expected?.rev}`);
+    this.#deliveredRev = change.rev;
   }
 
-  #readKey(rev: number, change: Change): void {
-    rule(change.rev <= rev, `${this.#name} reads rev ${change.rev} in a state at ${rev}`);
-    rule(isSame(this.#changes.at(change.rev), change), `${this.#name} reads what nobody wrote`);
-    this.#reading?.keys.set(change.key, change);
+  #checkRereadKey(rev: number, change: Change): void {
+    invariant(change.rev <= rev, `${this.#name} read rev ${change.rev} in the state at rev ${rev}`);
+    invariant(
+      isSame(this.#changes.at(change.rev), change),
+      `${this.#name} read a value that was never written`,
+    );
+    this.#reread?.keys.set(change.key, change);
   }
 
-  /** All that was there at the rev, except for what has changed since: that comes as a change. */
-  #endReading(rev: number): void {
-    const { keys = new Map<string, Change>() } = this.#reading ?? {};
-    this.#reading = null;
-    this.#known = rev;
-    const state = this.#changes.state(rev, this.#prefix);
+  /**
+   * Checks that a reread delivered every key that existed at `rev`. A key that was written later
+   * may be missing, because it arrives as a change.
+   */
+  #checkRereadEnd(rev: number): void {
+    const { keys = new Map<string, Change>() } = this.#reread ?? {};
+    this.#reread = null;
+    this.#deliveredRev = rev;
+    const stateAt = this.#changes.stateAt(rev, this.#prefix);
     for (const [key, change] of keys) {
-      rule(state.get(key)?.rev === change.rev, `${this.#name} reads ${key} at ${change.rev}`);
+      invariant(
+        stateAt.get(key)?.rev === change.rev,
+        `${this.#name} read ${key} at outdated rev ${change.rev}`,
+      );
     }
-    for (const [key, { rev: written }] of state) {
+    for (const [key, { rev: written }] of stateAt) {
       const isRead = keys.has(key) || this.#changes.isWrittenAfter(rev, key);
-      rule(isRead, `${this.#name} does not read ${key}, written at ${written}`);
+      invariant(isRead, `${this.#name} did not read ${key}, which was written at rev ${written}`);
     }
   }
 
+  /** Describes what the watch has yet to deliver. Null if the watch has caught up. */
   get missing(): string | null {
-    if (this.#reading) return `${this.#name} still reads`;
-    const next = this.#changes.next(this.#known ?? 0, this.#prefix);
-    return next === null ? null : `${this.#name} has not handed over rev ${next.rev}`;
+    if (this.#reread) return `${this.#name} has not finished rereading`;
+    const next = this.#changes.next(this.#deliveredRev ?? 0, this.#prefix);
+    return next === null ? null : `${this.#name} has not delivered rev ${next.rev}`;
   }
 }
 
-function valueIn(bytes: Uint8Array): unknown {
+function decodeValue(bytes: Uint8Array): unknown {
   const unpacked = unpack(bytes);
-  rule(typeof unpacked !== 'string', `a value that is none: ${unpacked}`);
+  invariant(typeof unpacked !== 'string', `cannot decode an applied value: ${unpacked}`);
   return unpacked.value;
 }
 
-/** Values of simulated clients are strings. */
+/** Compares values with `===`, which is enough because simulated clients write only strings. */
 function isSame(a: Change | null | undefined, b: Change): boolean {
   return a?.rev === b.rev && a.key === b.key && a.deleted === b.deleted && a.value === b.value;
 }

@@ -1,64 +1,83 @@
 import { holdsLease } from '../../raft/leader-lease.ts';
 import { payloadOf } from '../../raft/log/entry.ts';
-import { readClock } from '../../raft/log-clock.ts';
-import type { Outcome } from '../../raft/output.ts';
+import { decodeClock } from '../../raft/log-clock.ts';
+import type { Output } from '../../raft/output.ts';
+import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis, NodeId, Term } from '../../raft/types.ts';
-import type { SimServer } from '../env/node.ts';
-import { rule } from '../violation.ts';
-import { isEnough } from './members.ts';
+import { invariant } from '../violation.ts';
+import { isQuorum } from './members.ts';
 
-/** Less than a ms is left for the next entry of time. */
+/** Clock entries record whole milliseconds. The remainder carries over to the next entry. */
 const ROUNDING_MS = 1;
 
 /**
- * Judges that log time neither stands still nor runs ahead for who has seen time pass: whoever leads writes down
- * all that has passed, by its own clock, since it got the last entry that marks a moment, or since its process
- * began, whoever has led meanwhile or nobody. So nothing that lives by log time ends too soon.
+ * Checks that log time neither stalls nor runs ahead, so that no TTL expires early.
+ * A leader's clock entry must record all the time that has elapsed on its own clock since the
+ * latest of these events: its process started, it wrote a clock entry or a snapshot, or it received
+ * another leader's no-op entry.
  */
-export class LogClock {
-  #marked: Millis;
-  /** The term that it led before this turn: what it writes of that is its own, also in its last turn as leader. */
-  #led: Term | null = null;
+export class LogTimeChecker {
+  /** The time on the node's clock up to which the log has recorded elapsed time. */
+  #accountedUntil: Millis;
+  /**
+   * The term in which the node was leader before this turn. Entries of that term are its own, even
+   * if it writes them in the turn in which it steps down.
+   */
+  #leaderTerm: Term | null = null;
 
-  /** @param now by the clock of a process that begins. */
+  /** @param now the node's clock when its process starts. */
   constructor(now: Millis = 0) {
-    this.#marked = now;
+    this.#accountedUntil = now;
   }
 
-  seen(id: NodeId, { state: { now, role, hard }, write }: Outcome): void {
-    if (role.name === 'leader') this.#led = hard.term;
-    if (write?.base) this.#marked = now;
+  checkTurn(id: NodeId, { state: { now, role, hard }, write }: Output): void {
+    if (role.name === 'leader') this.#leaderTerm = hard.term;
+    if (write?.base) this.#accountedUntil = now;
     for (const entry of write?.entries ?? []) {
-      const isOwn = entry.term === this.#led;
+      const isOwn = entry.term === this.#leaderTerm;
       if (entry.kind === 'clock' && isOwn) {
-        const ms = readClock(payloadOf(entry));
-        const passed = now - this.#marked;
-        const isAll = ms <= passed && ms > passed - ROUNDING_MS;
-        rule(isAll, `n${id} writes that ${ms} ms have passed; it was ${passed}`);
-        this.#marked += ms;
-      } else if (entry.kind === 'clock' || (entry.kind === 'noop' && !isOwn)) this.#marked = now;
+        const ms = decodeClock(payloadOf(entry));
+        const elapsed = now - this.#accountedUntil;
+        const isAccurate = ms <= elapsed && ms > elapsed - ROUNDING_MS;
+        invariant(
+          isAccurate,
+          `n${id} appended a clock entry of ${ms} ms, but ${elapsed} ms had elapsed`,
+        );
+        this.#accountedUntil += ms;
+      } else if (entry.kind === 'clock' || (entry.kind === 'noop' && !isOwn))
+        this.#accountedUntil = now;
     }
-    if (role.name !== 'leader') this.#led = null;
+    if (role.name !== 'leader') this.#leaderTerm = null;
   }
 }
+
+/** A node's Raft state, which is null while it is down, and the clock of its host. */
+type TimedNode = {
+  readonly id: NodeId;
+  readonly state: RaftState | null;
+  readonly host: { readonly aheadMs: Millis; now(): Millis };
+};
 
 /**
- * While a leader may read by its lease, those that are free to vote for another are not enough to elect
- * one, each by its own clock (thesis §6.4.1). Who is down will be loyal when it is back.
+ * Checks that no quorum could elect another leader while this node holds a leader lease. Each node
+ * is judged by its own clock (thesis §6.4.1). A node that is down does not count, because it
+ * withholds its vote for an election timeout after it restarts.
  *
- * @param servers those whose votes count.
+ * @param nodes the nodes whose votes count.
  */
-export function mustHoldLease({ id, state }: SimServer, servers: readonly SimServer[]): void {
+export function checkLeaderLease({ id, state }: TimedNode, nodes: readonly TimedNode[]): void {
   if (state?.role.name !== 'leader' || !holdsLease(state, state.role)) return;
-  const free = servers.filter((server) => server.id !== id && isFree(server));
-  const isLost = isEnough(state.configuration, (voter) => free.some((one) => one.id === voter));
-  rule(!isLost, `n${id} may read by its lease, while enough others may elect another`);
+  const freeVoters = nodes.filter((node) => node.id !== id && canVote(node));
+  const canElect = isQuorum(state.configuration, (voter) =>
+    freeVoters.some((node) => node.id === voter),
+  );
+  invariant(!canElect, `n${id} holds a leader lease while a quorum could elect another leader`);
 }
 
-/** True if it has not heard a leader so lately that it would not vote for another. */
-function isFree({ state, host }: SimServer): boolean {
-  // who is busy votes for nobody before that is over
+/** Returns true if the node has no recent leader and could therefore vote for another candidate. */
+function canVote({ state, host }: TimedNode): boolean {
+  // A busy node cannot vote until its current task finishes.
   if (state === null || host.aheadMs > 0) return false;
   const { role, settings } = state;
-  return role.name !== 'follower' || host.now() - role.heardAt >= settings.electionMsMin;
+  return role.name !== 'follower' || host.now() - role.lastContactAt >= settings.electionMsMin;
 }

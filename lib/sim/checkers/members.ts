@@ -1,76 +1,103 @@
-import type { Facts } from '../../diagnostics/invariants.ts';
+import type { StateSummary } from '../../diagnostics/invariants.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import {
+  enabledVersion,
   forSnapshot,
-  isOn,
+  isFeatureEnabled,
+  maxSupportedVersion,
   OLDEST_VERSION,
-  spokenBy,
-  versionOf,
 } from '../../raft/membership/cluster-version.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Configuration, ConfigurationAt, Index, NodeId } from '../../raft/types.ts';
 import { IdentityError, StorageError } from '../../util/errors.ts';
-import { rule } from '../violation.ts';
-import type { Watched } from './safety.ts';
+import { invariant } from '../violation.ts';
+import type { ObservedNode } from './observed-node.ts';
 
-/** A client is told that the change of who takes part is complete at `index`. */
-export function mustBeComplete({ id, log }: Watched, index: Index, state: RaftState): void {
-  const [at] = log.since(index) as [ConfigurationAt];
-  const isIts = isOfSnapshot(index, state.log) ? at.index <= index : at.index === index;
-  const isLeft = at.configuration.outgoing.length === 0;
-  const isRight = index <= state.commit && isIts && isLeft;
-  rule(isRight, `n${id} calls the change at ${index} complete`);
+/** Checks a membership change that is reported to a client as complete at `index`. */
+export function checkChangeComplete(
+  { id, log }: ObservedNode,
+  index: Index,
+  state: RaftState,
+): void {
+  const [at] = log.configurationsSince(index) as [ConfigurationAt];
+  const hasIndex = isInSnapshot(index, state.log) ? at.index <= index : at.index === index;
+  const hasLeftJoint = at.configuration.outgoing.length === 0;
+  const isComplete = index <= state.commit && hasIndex && hasLeftJoint;
+  invariant(
+    isComplete,
+    `n${id} reported an incomplete membership change at index ${index} as complete`,
+  );
 }
 
-/** What a turn did to the configurations of a server follows the rules of the thesis, chapter 4. */
-export function judgeMembers(
-  { id, log }: Watched,
-  before: Facts,
+/** Checks a turn's changes to a node's configurations against chapter 4 of the thesis. */
+export function checkMembership(
+  { id, log }: ObservedNode,
+  before: StateSummary,
   state: RaftState,
-  versions: Versions,
+  versions: VersionChecker,
 ): void {
   const { index, configuration } = state.configurations.at(-1) as ConfigurationAt;
-  const known = log.latest;
-  const isVague = isOfSnapshot(index, state.log) && !isOn(configuration, 'configurationIndex');
-  const isIts = isVague ? index >= known.index : index === known.index;
-  rule(isIts, `n${id} goes by the configuration of ${index}, its log by another`);
-  const isSaid = known.index === 0 || isAlike(configuration, known.configuration);
-  rule(isSaid, `n${id} goes by another configuration than the entry ${index} has`);
-  const hadPart = log.configurations.some(
-    (one) => one.index <= state.commit && isMember(one.configuration, id),
+  const known = log.latestConfiguration;
+  const isIndexUnknown =
+    isInSnapshot(index, state.log) && !isFeatureEnabled(configuration, 'configurationIndex');
+  const hasIndex = isIndexUnknown ? index >= known.index : index === known.index;
+  invariant(
+    hasIndex,
+    `n${id} uses the configuration at index ${index}, which is not the latest in its log`,
   );
-  rule(!state.view.isRemoved || hadPart, `n${id} takes itself for removed, and never was a member`);
+  const isSameContent = known.index === 0 || isEquivalent(configuration, known.configuration);
+  invariant(isSameContent, `n${id} uses a configuration that differs from entry ${index}`);
+  const wasMember = log.configurations.some(
+    (item) => item.index <= state.commit && isMember(item.configuration, id),
+  );
+  invariant(
+    !state.status.isRemoved || wasMember,
+    `n${id} considers itself removed, but was never a member`,
+  );
   if (state.role.name !== 'leader' || before.role !== 'leader') return;
   if (before.hard.term !== state.hard.term || index <= before.last.index) return;
-  const all = log.since(before.last.index);
-  all.slice(1).forEach((one, i) => {
-    const { configuration: past } = all[i] as ConfigurationAt;
-    follows(past, one);
-    versions.follows(past, one);
+  const appended = log.configurationsSince(before.last.index);
+  appended.slice(1).forEach((item, i) => {
+    const { configuration: previous } = appended[i] as ConfigurationAt;
+    checkTransition(previous, item);
+    versions.checkAppend(previous, item);
   });
 }
 
-/** An older snapshot does not tell at which entry the configuration began that was in force at its end. */
-function isOfSnapshot(index: Index, { base }: RaftState['log']): boolean {
+/**
+ * Returns true if `index` is covered by a snapshot. Older snapshots do not record the index of
+ * their configuration.
+ */
+function isInSnapshot(index: Index, { base }: RaftState['log']): boolean {
   return index > 0 && index <= base.index;
 }
 
-function follows(past: Configuration, { index, configuration: now }: ConfigurationAt): void {
-  // who has it from a snapshot has to hear again what members speak
-  const isHeardAgain = !isSame(now, forSnapshot(now));
-  rule(isHeardAgain || !isSame(past, now), `the configuration at ${index} changes nothing`);
-  if (past.outgoing.length > 0) {
-    const isLeft = now.outgoing.length === 0 && isEqual(past.voters, now.voters);
-    rule(isLeft, `the configuration at ${index} does not leave the joint one before it`);
+function checkTransition(
+  previous: Configuration,
+  { index, configuration: current }: ConfigurationAt,
+): void {
+  // A node that restored its configuration from a snapshot must record the member versions again.
+  const recordsVersions = !isSame(current, forSnapshot(current));
+  invariant(
+    recordsVersions || !isSame(previous, current),
+    `the configuration at index ${index} changes nothing`,
+  );
+  if (previous.outgoing.length > 0) {
+    const hasLeftJoint =
+      current.outgoing.length === 0 && isSameSet(previous.voters, current.voters);
+    invariant(
+      hasLeftJoint,
+      `the configuration at index ${index} does not leave the preceding joint configuration`,
+    );
     return;
   }
-  const deciding = now.outgoing.length === 0 ? now.voters : now.outgoing;
-  const haveSay = isEqual(past.voters, deciding);
-  rule(haveSay, `the voters change at ${index} without those before having a say`);
+  const oldVoters = current.outgoing.length === 0 ? current.voters : current.outgoing;
+  const includesOldVoters = isSameSet(previous.voters, oldVoters);
+  invariant(includesOldVoters, `the voters change at index ${index} without a joint configuration`);
 }
 
-function isEqual(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+function isSameSet(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return [...a].sort().join() === [...b].sort().join();
 }
 
@@ -78,15 +105,18 @@ function isSame(a: Configuration, b: Configuration): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
-/** What was found alike: it is compared at every turn, and frozen, so that it stays true. */
-const ALIKE = new WeakMap<Configuration, Configuration>();
+/**
+ * Caches pairs that are known to be equivalent, because they are compared in every turn. The key is
+ * frozen so that the result stays valid.
+ */
+const KNOWN_EQUIVALENT = new WeakMap<Configuration, Configuration>();
 
-/** As a snapshot would hold them: that may be where a server has it from. */
-function isAlike(a: Configuration, b: Configuration): boolean {
-  if (ALIKE.get(a) === b) return true;
+/** Compares two configurations as a snapshot stores them, because either may come from one. */
+function isEquivalent(a: Configuration, b: Configuration): boolean {
+  if (KNOWN_EQUIVALENT.get(a) === b) return true;
   if (!isSame(forSnapshot(a), forSnapshot(b))) return false;
   freeze(a);
-  ALIKE.set(a, b);
+  KNOWN_EQUIVALENT.set(a, b);
   return true;
 }
 
@@ -96,75 +126,101 @@ function freeze(value: unknown): void {
   for (const part of Object.values(value)) freeze(part);
 }
 
-/** The arithmetic of lib/raft/membership/quorum.ts once more, in other words, so that a mistake in one of them shows. */
-export function isEnough(
+/**
+ * Returns true if the agreeing nodes form a quorum. This deliberately reimplements
+ * lib/raft/membership/quorum.ts, so that a mistake in either one is detected.
+ */
+export function isQuorum(
   { voters, outgoing }: Configuration,
-  agree: (id: NodeId) => boolean,
+  agrees: (id: NodeId) => boolean,
 ): boolean {
   return [voters, outgoing].every((members) => {
-    const agreeing = members.filter(agree).length;
+    const agreeing = members.filter(agrees).length;
     return members.length === 0 || agreeing > members.length - agreeing;
   });
 }
 
-/** True of what ends a process because the cluster has switched on what it does not speak. */
-export function isOfVersions(reason: unknown): boolean {
+/** Returns true if a process exited because it does not support the cluster version. */
+export function isVersionError(reason: unknown): boolean {
   if (reason instanceof StorageError) return reason.code === 'TOO_NEW';
   return reason instanceof IdentityError && reason.message.includes('has switched to version');
 }
 
 /**
- * What is switched on, as somebody sees it who knows all programs: only what all members have said
- * that they speak, never less than before, used by nobody before it is committed, and by nobody who
- * does not speak it.
+ * Checks the cluster version. A version is enabled only after every member has reported support for
+ * it. The version never decreases. A node uses only a committed version that it supports.
  */
-export class Versions {
-  /** What programs of a server have spoken, in all its lives; the last is that of now. */
-  readonly #spoken = new Map<NodeId, number[]>();
-  /** The highest in any log, and of those that are committed. */
+export class VersionChecker {
+  /** The version that each process of a node supported. The last is that of the current process. */
+  readonly #supported = new Map<NodeId, number[]>();
+  /** The highest cluster version in any log, committed or not. */
   #appended = OLDEST_VERSION;
+  /** The highest committed cluster version. */
   #committed = OLDEST_VERSION;
 
-  speaks(id: NodeId, version: number): void {
-    this.#spoken.set(id, [...(this.#spoken.get(id) ?? []), version]);
+  recordSupport(id: NodeId, version: number): void {
+    this.#supported.set(id, [...(this.#supported.get(id) ?? []), version]);
   }
 
-  /** A leader appends a configuration after another. */
-  follows(past: Configuration, { index, configuration }: ConfigurationAt): void {
-    const [before, version] = [versionOf(past), versionOf(configuration)];
-    const told = `the configuration at ${index} has version ${version}`;
+  /** Checks a configuration that a leader appends after `previous`. */
+  checkAppend(previous: Configuration, { index, configuration }: ConfigurationAt): void {
+    const [before, version] = [enabledVersion(previous), enabledVersion(configuration)];
+    const prefix = `the configuration at index ${index} has version ${version}`;
     for (const member of configuration.members) {
       const { id } = member;
-      const spoken = spokenBy(member);
-      const isTold = member.version !== undefined;
-      rule(version === before || isTold, `${told}, and n${id} has not told what it speaks`);
-      // whoever is not heard to say more is taken for the oldest
-      const hasSpoken = spoken === OLDEST_VERSION || this.#spoken.get(id)?.includes(spoken);
-      rule(!isTold || hasSpoken === true, `n${id} speaks ${spoken} at ${index}, and never did`);
+      const supported = maxSupportedVersion(member);
+      const isReported = member.version !== undefined;
+      invariant(
+        version === before || isReported,
+        `${prefix}, but n${id} has not reported its version`,
+      );
+      // A member that has not reported a version is assumed to support the oldest.
+      const didSupport =
+        supported === OLDEST_VERSION || this.#supported.get(id)?.includes(supported);
+      invariant(
+        !isReported || didSupport === true,
+        `n${id} is recorded with version ${supported} at index ${index}, which it never supported`,
+      );
     }
     this.#appended = Math.max(this.#appended, version);
   }
 
-  commits(configuration: Configuration): void {
-    this.#committed = Math.max(this.#committed, versionOf(configuration));
+  recordCommit(configuration: Configuration): void {
+    this.#committed = Math.max(this.#committed, enabledVersion(configuration));
   }
 
-  /** A server goes by what it knows to be switched on. */
-  uses(id: NodeId, version: number): void {
-    rule(version <= this.#committed, `n${id} uses version ${version} before it is committed`);
-    const spoken = this.#spoken.get(id)?.at(-1) ?? OLDEST_VERSION;
-    rule(version <= spoken, `n${id} uses version ${version}, and speaks ${spoken}`);
+  /** Checks the cluster version that a node considers enabled. */
+  checkUse(id: NodeId, version: number): void {
+    invariant(version <= this.#committed, `n${id} uses version ${version} before it is committed`);
+    const supported = this.#supported.get(id)?.at(-1) ?? OLDEST_VERSION;
+    invariant(
+      version <= supported,
+      `n${id} uses version ${version}, but supports only version ${supported}`,
+    );
   }
 
-  /** Before version 2 programs make the label of a snapshot anew without what members speak. */
-  holds(id: NodeId, { configuration, index }: Snapshot): void {
-    const isFree = configuration.members.every(({ version }) => version === undefined);
-    const isRead = versionOf(configuration) > OLDEST_VERSION || isFree;
-    rule(isRead, `the snapshot of n${id} at ${index} holds what members speak`);
+  /**
+   * Checks that a snapshot has no member versions before version 2, because older binaries rebuild
+   * the snapshot metadata without them.
+   */
+  checkSnapshot(id: NodeId, { configuration, index }: Snapshot): void {
+    const hasNoVersions = configuration.members.every(({ version }) => version === undefined);
+    const isReadable = enabledVersion(configuration) > OLDEST_VERSION || hasNoVersions;
+    invariant(
+      isReadable,
+      `the snapshot of n${id} at index ${index} records member versions before version 2 is enabled`,
+    );
   }
 
-  refused(id: NodeId): void {
-    const spoken = this.#spoken.get(id)?.at(-1) ?? OLDEST_VERSION;
-    rule(spoken < this.#appended, `n${id} speaks ${spoken}, and is refused for it`);
+  /**
+   * Checks that a node is rejected as too old only if some log has a version that it does not
+   * support.
+   */
+  checkRejection(id: NodeId): void {
+    const supported = this.#supported.get(id)?.at(-1) ?? OLDEST_VERSION;
+    invariant(
+      supported < this.#appended,
+      `n${id} was rejected as too old, but its version ${supported} is sufficient`,
+    );
   }
 }

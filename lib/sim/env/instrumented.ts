@@ -1,31 +1,41 @@
 import type { LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import type { Simulation } from '../simulation.ts';
-import type { SimServer } from './node.ts';
+import type { CommittedChanges } from '../checkers/changes.ts';
+import type { SimContext } from '../context.ts';
+import type { SystemUnderTest } from '../system-under-test.ts';
+import type { SimHost } from './host.ts';
+import type { SimStorage } from './storage.ts';
 
-/** `real` with some members that are `other`; all else is its own. */
-export function withOther<T extends object>(real: T, other: Partial<T>): T {
+export type InstrumentationContext = SimContext & {
+  readonly system: SystemUnderTest<unknown>;
+  readonly watches: { readonly changes: CommittedChanges };
+};
+
+/** Returns a proxy of `real` in which the properties of `overrides` take precedence. */
+export function withOverrides<T extends object>(real: T, overrides: Partial<T>): T {
   return new Proxy(real, {
     get: (_, name) => {
-      if (Object.hasOwn(other, name)) return Reflect.get(other, name);
-      const member = Reflect.get(real, name);
-      return typeof member === 'function' ? member.bind(real) : member;
+      if (Object.hasOwn(overrides, name)) return Reflect.get(overrides, name);
+      const value = Reflect.get(real, name);
+      return typeof value === 'function' ? value.bind(real) : value;
     },
   });
 }
 
-/** The log of a server, under the eyes of the judge; entries are read back as slowly as disks may be. */
-export function watchedLog(
-  sim: Simulation,
-  { id, host, storage }: SimServer,
+/**
+ * Wraps a node's log so that the checker sees every write, and reads have simulated disk latency.
+ */
+export function instrumentLog(
+  sim: InstrumentationContext,
+  { id, host, storage }: { id: number; host: SimHost; storage: SimStorage },
   log: LogStore,
 ): LogStore {
-  const stored = (): void => sim.look(() => sim.judge.of(id)?.stored());
-  return withOther(log, {
+  const onDurable = (): void => sim.observe(() => sim.checker.forNode(id)?.onWriteDurable());
+  return withOverrides(log, {
     commit: (writes) => {
-      sim.look(() => sim.judge.of(id)?.begun(writes));
-      const later = log.commit(writes);
-      return later ? later.then(stored) : stored();
+      sim.observe(() => sim.checker.forNode(id)?.onWriteStart(writes));
+      const pending = log.commit(writes);
+      return pending ? pending.then(onDurable) : onDurable();
     },
     read: async (from, bytesMax) => {
       await new Promise<void>((resolve) => host.after(storage.readMs(), resolve));
@@ -34,30 +44,38 @@ export function watchedLog(
   });
 }
 
-/** The state machine of a server, whose every step the judge sees. */
-export function watchedMachine(sim: Simulation, id: number, machine: StateMachine): StateMachine {
-  const { judge, subject } = sim;
-  const { copy, install } = machine;
-  return withOther(machine, {
+/** Wraps a node's state machine so that the checker sees every apply, snapshot and restore. */
+export function instrumentStateMachine(
+  sim: InstrumentationContext,
+  id: number,
+  stateMachine: StateMachine,
+): StateMachine {
+  const { checker, system } = sim;
+  const { copy, install } = stateMachine;
+  return withOverrides(stateMachine, {
     apply: (entries) => {
-      const done = machine.apply(entries);
-      sim.look(() => {
-        sim.tally.applied += entries.length;
-        judge.of(id)?.applied(entries, done);
-        sim.watches.changes.applied(done);
+      const results = stateMachine.apply(entries);
+      sim.observe(() => {
+        sim.counters.applied += entries.length;
+        checker.forNode(id)?.checkApply(entries, results);
+        sim.watches.changes.addApplied(results);
       });
-      return done;
+      return results;
     },
     ...(copy && {
       copy: (write) => {
-        sim.look(() => judge.copied(machine.applied, subject.digest(machine)));
-        return copy.call(machine, write);
+        sim.observe(() =>
+          checker.recordSnapshot(stateMachine.applied, system.digest(stateMachine)),
+        );
+        return copy.call(stateMachine, write);
       },
     }),
     ...(install && {
       install: async (content) => {
-        await install.call(machine, content);
-        sim.look(() => judge.installed(id, machine.applied, subject.digest(machine)));
+        await install.call(stateMachine, content);
+        sim.observe(() =>
+          checker.checkRestore(id, stateMachine.applied, system.digest(stateMachine)),
+        );
       },
     }),
   });

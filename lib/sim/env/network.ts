@@ -1,241 +1,260 @@
-import { mapsIn } from '../../protocol/client/multi-request.ts';
-import { valueEnd } from '../../protocol/msgpack/walk.ts';
+import { splitMaps } from '../../protocol/client/multi-request.ts';
 import { OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { Visitor } from '../../transport/authenticator.ts';
+import type { Principal } from '../../transport/authenticator.ts';
 import type { ClientMessage } from '../../transport/network.ts';
-import { BEATS_WAITING_MAX } from '../../transport/receive.ts';
+import { HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
+import type { SimAddress } from '../identity.ts';
 import type { NetworkPlan } from '../plan.ts';
-import type { Chance } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
-import { type Line, Lines, type Party } from './connections.ts';
-import type { Host } from './host.ts';
-import { Sockets } from './sockets.ts';
+import type { Prng } from '../prng.ts';
+import { type SimConnection, SimConnections } from './connections.ts';
+import type { SimHost } from './host.ts';
+import { readOpcode } from './opcode.ts';
+import type { SocketsContext } from './sockets.ts';
+import { SimSockets } from './sockets.ts';
+
+type NetworkContext = SocketsContext & {
+  readonly clients: {
+    onReplies(frames: readonly Uint8Array[]): void;
+    onDisconnect(connection: SimAddress, node: NodeId, at: Millis): void;
+  };
+};
 
 /**
- * All that lies between the servers, and between them and their clients. Without faults it behaves
- * as ZeroMQ does: in order and complete on each connection, beats dropped when they pile up. Mail of
- * servers can also be lost, doubled, late or damaged one by one, which ZeroMQ would not do.
+ * The simulated network between nodes, and between nodes and clients.
+ *
+ * Without faults it behaves like ZeroMQ: each connection delivers all messages in order, and
+ * heartbeats are dropped when their queue is full. With faults, individual peer messages can also
+ * be lost, duplicated, delayed or corrupted, which ZeroMQ itself would not do.
  */
 export class SimNetwork {
-  readonly lines: Lines;
-  readonly #sim: Simulation;
+  readonly connections: SimConnections;
+  readonly #sim: NetworkContext;
   readonly #plan: NetworkPlan;
-  readonly #hosts: ReadonlyMap<NodeId, Host>;
-  readonly #sockets = new Map<NodeId, Sockets>();
-  readonly #slow = new Map<NodeId, Millis>();
-  /** To whom one more part of a snapshot is lost. */
-  readonly #losesPart = new Set<NodeId>();
+  readonly #hosts: ReadonlyMap<NodeId, SimHost>;
+  readonly #sockets = new Map<NodeId, SimSockets>();
+  readonly #extraDelayMs = new Map<NodeId, Millis>();
+  /** The nodes that lose one more snapshot chunk after the network heals. */
+  readonly #dropNextChunk = new Set<NodeId>();
   #isHealed = false;
 
-  constructor(sim: Simulation, hosts: readonly Host[]) {
+  constructor(sim: NetworkContext, hosts: readonly SimHost[]) {
     const { plan } = sim;
     this.#sim = sim;
     this.#plan = plan.network;
     this.#hosts = new Map(hosts.map((host) => [host.id, host]));
-    this.lines = new Lines(sim, (party) => !this.#hosts.has(party) || this.#sockets.has(party));
+    this.connections = new SimConnections(
+      sim,
+      (address) => !this.#hosts.has(address) || this.#sockets.has(address),
+    );
     for (const { id: a } of hosts) {
-      for (const { id: b } of hosts) if (a !== b) this.#addServers(a, b);
-      for (let i = 1; i <= plan.clients.connections; i += 1) this.#addClients(plan.size + i, a);
+      for (const { id: b } of hosts) if (a !== b) this.#connectPeers(a, b);
+      for (let i = 1; i <= plan.clients.connections; i += 1) this.#connectClient(plan.size + i, a);
     }
   }
 
-  #addServers(a: NodeId, b: NodeId): void {
-    const told = (up: boolean): void => {
-      this.#host(a).run(() => this.#sockets.get(a)?.linked(b, up));
+  #connectPeers(a: NodeId, b: NodeId): void {
+    const onStateChange = (up: boolean): void => {
+      this.#host(a).run(() => this.#sockets.get(a)?.onConnectionChange(b, up));
     };
-    this.lines.add('mail', a, b, told);
-    this.lines.add('beats', a, b);
+    // The connection names are seed labels, so changing them would change every run.
+    this.connections.add('mail', a, b, onStateChange);
+    this.connections.add('beats', a, b);
   }
 
-  #addClients(connection: Party, server: NodeId): void {
-    const { agenda } = this.#sim;
-    const told = (up: boolean): void => {
+  #connectClient(connection: SimAddress, node: NodeId): void {
+    const { eventQueue } = this.#sim;
+    const onStateChange = (up: boolean): void => {
       if (up) return;
-      const { now } = agenda;
-      // What was replied before is there first.
-      agenda.after(this.#plan.delayMs, () => {
-        this.#sim.clients.disconnected(connection, server, now);
+      const { now } = eventQueue;
+      // Replies that were sent before the disconnect arrive first.
+      eventQueue.after(this.#plan.delayMs, () => {
+        this.#sim.clients.onDisconnect(connection, node, now);
       });
     };
-    this.lines.add('requests', connection, server, told);
-    this.lines.add('replies', server, connection);
+    this.connections.add('requests', connection, node, onStateChange);
+    this.connections.add('replies', node, connection);
   }
 
-  #host(id: NodeId): Host {
-    return this.#hosts.get(id) as Host;
+  #host(id: NodeId): SimHost {
+    return this.#hosts.get(id) as SimHost;
   }
 
-  open(id: NodeId): Sockets {
-    const sockets = new Sockets(id, this.#sim);
+  open(id: NodeId): SimSockets {
+    const sockets = new SimSockets(id, this.#sim);
     this.#sockets.set(id, sockets);
-    this.lines.begin(id);
+    this.connections.onProcessStart(id);
     return sockets;
   }
 
-  /** A process has ended. @param isNoticed by its peers at once: its machine still runs. */
-  close(id: NodeId, isNoticed: boolean): void {
-    if (this.#sockets.delete(id)) this.lines.end(id, isNoticed);
+  /**
+   * Closes the sockets of a process that exited.
+   *
+   * @param isDetected true if peers notice immediately, because the host is still running.
+   */
+  close(id: NodeId, isDetected: boolean): void {
+    if (this.#sockets.delete(id)) this.connections.onProcessExit(id, isDetected);
   }
 
+  /** Adds `ms` of delay to every message to or from a node. Zero removes the delay. */
   clog(id: NodeId, ms: Millis): void {
-    this.#slow.set(id, ms);
+    this.#extraDelayMs.set(id, ms);
   }
 
   /**
-   * From now on mail arrives, soon, once and in order; what is cut is mended by who cut it. Only one
-   * more part of a snapshot is lost on its way to each server, if mail was ever lost: nothing that
-   * comes later makes up for that, so its sender has to notice.
+   * Ends all message faults, so that messages arrive promptly, once and in order. The fault
+   * injector heals partitions separately.
+   *
+   * If the plan drops messages, each node still loses one more snapshot chunk. No later message
+   * makes up for that loss, so the sender has to detect it.
    */
   heal(): void {
     this.#isHealed = true;
-    this.#slow.clear();
-    if (this.#plan.parts.drop > 0) for (const id of this.#hosts.keys()) this.#losesPart.add(id);
+    this.#extraDelayMs.clear();
+    if (this.#plan.parts.drop > 0) for (const id of this.#hosts.keys()) this.#dropNextChunk.add(id);
   }
 
-  #delay({ chance, from, to }: Line): Millis {
-    const slow = (this.#slow.get(from) ?? 0) + (this.#slow.get(to) ?? 0);
-    // what a process sends after work in its thread leaves when that is done
+  #delay({ prng, from, to }: SimConnection): Millis {
+    const extraDelayMs = (this.#extraDelayMs.get(from) ?? 0) + (this.#extraDelayMs.get(to) ?? 0);
+    // A message that is sent after blocking work leaves when that work has finished.
     const aheadMs = this.#hosts.get(from)?.aheadMs ?? 0;
-    return chance.between(0.1, 1) * this.#plan.delayMs + slow + aheadMs;
+    return prng.between(0.1, 1) * this.#plan.delayMs + extraDelayMs + aheadMs;
   }
 
-  #strikes(chance: Chance, fault: keyof NetworkPlan['parts']): boolean {
-    const part = this.#plan.parts[fault];
-    const isStruck = part > 0 && !this.#isHealed && chance.happens(part);
-    if (isStruck) this.#sim.faults[fault] += 1;
-    return isStruck;
+  #shouldInject(prng: Prng, fault: keyof NetworkPlan['parts']): boolean {
+    const probability = this.#plan.parts[fault];
+    const isInjected = probability > 0 && !this.#isHealed && prng.happens(probability);
+    if (isInjected) this.#sim.faults[fault] += 1;
+    return isInjected;
   }
 
-  /** See Network. */
-  sendMail(from: NodeId, to: NodeId, sent: readonly Uint8Array[]): boolean {
-    this.#sim.look(() => {
-      this.#sim.tell('sent', from, to, sent);
-      this.#sim.judge.of(from)?.mailLeaves(to, sent);
+  /** Sends a peer message. Returns false if the connection is down or its queue is full. */
+  sendPeerMessage(from: NodeId, to: NodeId, sent: readonly Uint8Array[]): boolean {
+    this.#sim.observe(() => {
+      this.#sim.trace('onSend', from, to, sent);
+      this.#sim.checker.forNode(from)?.checkSend(to, sent);
     });
-    const line = this.lines.find('mail', from, to);
-    if (!line?.isUp || line.unread >= this.#plan.messagesMax) return false;
-    const { chance } = line;
+    const link = this.connections.find('mail', from, to);
+    if (!link?.isUp || link.unread >= this.#plan.messagesMax) return false;
+    const { prng } = link;
     const frames = sent as readonly Buffer[];
-    const kind = kindOf(frames);
-    // a part of a snapshot, rather than the question how much is there
-    const isPart = frames.length > 1 && kind === OPCODES.InstallSnapshot;
-    const isLast = this.#isHealed && isPart && this.#losesPart.delete(to);
-    if (isLast || this.#strikes(chance, 'drop')) return true;
-    this.#carry(line, this.#damaged(frames, chance));
-    // requests that are passed on are done as often as they come
-    if (kind < FIRST_PASSED_ON && this.#strikes(chance, 'duplicate')) this.#carry(line, frames);
+    const kind = readOpcode(frames);
+    // A message without a data frame only queries the receiver's offset.
+    const isChunk = frames.length > 1 && kind === OPCODES.InstallSnapshot;
+    const isDroppedChunk = this.#isHealed && isChunk && this.#dropNextChunk.delete(to);
+    if (isDroppedChunk || this.#shouldInject(prng, 'drop')) return true;
+    this.#transmit(link, this.#maybeCorrupt(frames, prng));
+    // Forwarded requests are not deduplicated, so only Raft messages are duplicated.
+    if (kind < FIRST_FORWARDING_OPCODE && this.#shouldInject(prng, 'duplicate'))
+      this.#transmit(link, frames);
     return true;
   }
 
-  #damaged(frames: readonly Buffer[], chance: Chance): readonly Buffer[] {
-    return this.#strikes(chance, 'corrupt') ? corrupted(frames, chance) : frames;
+  #maybeCorrupt(frames: readonly Buffer[], prng: Prng): readonly Buffer[] {
+    return this.#shouldInject(prng, 'corrupt') ? corrupt(frames, prng) : frames;
   }
 
-  #carry(line: Line, frames: readonly Buffer[]): void {
-    const { chance, from, to } = line;
-    if (this.#strikes(chance, 'late')) {
-      // arrives whatever has become of its connection by then
-      const ms = chance.between(0.05, 1) * this.#plan.lateMs;
-      this.#sim.agenda.after(ms, () => this.inject('fromPeers', from, to, frames));
-    } else line.send(this.#delay(line), (read) => this.inject('fromPeers', from, to, frames, read));
+  #transmit(link: SimConnection, frames: readonly Buffer[]): void {
+    const { prng, from, to } = link;
+    if (this.#shouldInject(prng, 'late')) {
+      // A delayed message arrives even if its connection has broken in the meantime.
+      const ms = prng.between(0.05, 1) * this.#plan.lateMs;
+      this.#sim.eventQueue.after(ms, () => this.inject('fromPeers', from, to, frames));
+    } else
+      link.send(this.#delay(link), (onRead) => this.inject('fromPeers', from, to, frames, onRead));
   }
 
-  /** Frames reach a server's port for mail, or for beats, as if they came from `from`. */
+  /** Delivers frames to a node's peer or heartbeat socket, as if `from` had sent them. */
   inject(
-    port: 'fromPeers' | 'beats',
-    from: Party,
+    port: 'fromPeers' | 'heartbeats',
+    from: SimAddress,
     to: NodeId,
     frames: readonly Buffer[],
-    read?: () => void,
+    onRead?: () => void,
   ): void {
-    const isBeat = port === 'beats';
+    const isHeartbeat = port === 'heartbeats';
     this.#host(to).run(() => {
-      if (isBeat) read?.();
-      this.#sim.tell('arrived', from, to, frames);
-      this.#sockets.get(to)?.[port].push(frames, isBeat ? undefined : read);
+      if (isHeartbeat) onRead?.();
+      this.#sim.trace('onReceive', from, to, frames);
+      this.#sockets.get(to)?.[port].push(frames, isHeartbeat ? undefined : onRead);
     });
   }
 
-  /** See Network: dropped, without a word, for those that do not keep up. */
-  publishBeat(from: NodeId, topic: string, body: Uint8Array): void {
+  /** Publishes a heartbeat. It is silently dropped for subscribers whose queue is full. */
+  publishHeartbeat(from: NodeId, topic: string, body: Uint8Array): void {
     const { faults } = this.#sim;
     const frames = [Buffer.from(topic), body as Buffer];
     for (const to of this.#hosts.keys()) {
-      const line = this.lines.find('beats', from, to);
-      if (!line?.isUp || !this.#sockets.get(to)?.hears(from)) continue;
-      this.#sim.tell('sent', from, to, frames);
-      const isDeaf = this.#plan.parts.deaf > 0 && from === 1 && to === 2;
-      if (isDeaf) faults.deaf += 1;
-      if (isDeaf || this.#strikes(line.chance, 'beats')) continue;
-      if (line.unread >= BEATS_WAITING_MAX) {
+      const link = this.connections.find('beats', from, to);
+      if (!link?.isUp || !this.#sockets.get(to)?.isSubscribedTo(from)) continue;
+      this.#sim.trace('onSend', from, to, frames);
+      const isBlackholed = this.#plan.parts.deaf > 0 && from === 1 && to === 2;
+      if (isBlackholed) faults.deaf += 1;
+      if (isBlackholed || this.#shouldInject(link.prng, 'beats')) continue;
+      if (link.unread >= HEARTBEAT_QUEUE_MAX) {
         faults.beats += 1;
         continue;
       }
-      const arriving = this.#damaged(frames, line.chance);
-      line.send(this.#delay(line), (read) => this.inject('beats', from, to, arriving, read));
+      const arriving = this.#maybeCorrupt(frames, link.prng);
+      link.send(this.#delay(link), (onRead) =>
+        this.inject('heartbeats', from, to, arriving, onRead),
+      );
     }
   }
 
-  /** Clients ask a server, perhaps with the key of a visitor. @returns false if there is no connection to it. */
-  ask(
-    from: Party,
+  /**
+   * Sends client requests to a node, optionally authenticated. Returns false if there is no
+   * connection.
+   */
+  sendRequest(
+    from: SimAddress,
     to: NodeId,
     frames: readonly Buffer[],
     delimited: boolean,
-    visitor?: Visitor,
+    principal?: Principal,
   ): boolean {
-    const line = this.lines.find('requests', from, to);
-    const isBothWays = this.lines.find('replies', to, from)?.isUp;
-    if (!line?.isUp || !isBothWays) return false;
+    const link = this.connections.find('requests', from, to);
+    const canReply = this.connections.find('replies', to, from)?.isUp;
+    if (!link?.isUp || !canReply) return false;
     const envelope = delimited ? [Buffer.alloc(0)] : [];
-    const client = { route: routeOf(from, line.epoch), envelope, ...(visitor && { visitor }) };
+    const client = {
+      route: createRoute(from, link.epoch),
+      envelope,
+      ...(principal && { principal }),
+    };
     const message: ClientMessage = { client, frames };
-    line.send(this.#delay(line), (read) => {
-      this.#host(to).run(() => this.#sockets.get(to)?.fromClients.push(message, read));
+    link.send(this.#delay(link), (onRead) => {
+      this.#host(to).run(() => this.#sockets.get(to)?.fromClients.push(message, onRead));
     });
     return true;
   }
 
-  /** A server replies over the connection that was asked over, if it is still there. */
-  reply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void {
-    const to = route[0] as Party;
-    const requests = this.lines.find('requests', to, from);
-    const line = this.lines.find('replies', from, to);
-    if (!line?.isUp || !requests?.isUp || !routeOf(to, requests.epoch).equals(route)) return;
-    line.send(this.#delay(line), (read) => {
-      read();
-      this.#sim.clients.replied(frames.flatMap(mapsIn));
+  /** Sends a reply over the connection that carried the request, if that connection is still up. */
+  sendReply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void {
+    const to = route[0] as SimAddress;
+    const requests = this.connections.find('requests', to, from);
+    const link = this.connections.find('replies', from, to);
+    if (!link?.isUp || !requests?.isUp || !createRoute(to, requests.epoch).equals(route)) return;
+    link.send(this.#delay(link), (onRead) => {
+      onRead();
+      this.#sim.clients.onReplies(frames.flatMap(splitMaps));
     });
   }
 }
 
-function routeOf(party: Party, epoch: number): Buffer {
-  return Buffer.from([party, epoch & 0xff, epoch >> 8]);
+function createRoute(address: SimAddress, epoch: number): Buffer {
+  return Buffer.from([address, epoch & 0xff, epoch >> 8]);
 }
 
-/** Fields of a header before the one that says what kind of mail it is (lib/protocol/peer/envelope.ts). */
-const FIELDS_BEFORE_KIND = 5;
-const DEPTH = 2;
-/** What an array of more than fifteen values begins with; its length follows. */
-const ARRAY_16 = 0xdc;
-/** Kinds from here on are requests and answers that servers pass on. */
-const FIRST_PASSED_ON = 16;
+/** Opcodes from this one up belong to forwarded requests and their replies. */
+const FIRST_FORWARDING_OPCODE = 16;
 
-/** What kind of mail it is, as a number of the wire; 0 if it cannot be read. */
-export function kindOf([header]: readonly Uint8Array[]): number {
-  if (!header) return 0;
-  let at = header[0] === ARRAY_16 ? 3 : 1;
-  for (let i = 0; i < FIELDS_BEFORE_KIND && at > 0; i += 1) at = valueEnd(header, at, DEPTH);
-  return at > 0 ? (header[at] ?? 0) : 0;
-}
-
-/** The frames with a few bits turned over, at any place. */
-function corrupted(frames: readonly Buffer[], chance: Chance): readonly Buffer[] {
+/** Returns a copy of the frames with a few random bits flipped. */
+function corrupt(frames: readonly Buffer[], prng: Prng): readonly Buffer[] {
   const bytes = Buffer.concat(frames);
-  for (let flips = chance.pick([1, 1, 1, 2, 8, 32]); flips > 0; flips -= 1) {
-    const at = chance.whole(0, bytes.length - 1);
-    bytes[at] = (bytes[at] ?? 0) ^ (1 << chance.whole(0, 7));
+  for (let flips = prng.pick([1, 1, 1, 2, 8, 32]); flips > 0; flips -= 1) {
+    const at = prng.integer(0, bytes.length - 1);
+    bytes[at] = (bytes[at] ?? 0) ^ (1 << prng.integer(0, 7));
   }
   let end = 0;
   return frames.map(({ length }) => {

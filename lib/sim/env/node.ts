@@ -1,78 +1,94 @@
 import { type NodeHandle, type NodeListener, startNode } from '../../../streams/node-handle.ts';
-import type { Identity } from '../../protocol/peer/envelope.ts';
+import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import {
+  enabledVersion,
+  maxSupportedVersion,
   NEWEST_VERSION,
   OLDEST_VERSION,
-  spokenBy,
-  versionOf,
 } from '../../raft/membership/cluster-version.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
-import { bootState } from '../../server/boot.ts';
-import type { World } from '../../server/context.ts';
+import { createInitialState } from '../../server/boot.ts';
+import type { NodeContext } from '../../server/context.ts';
 import { ShutdownSignal } from '../../server/shutdown-signal.ts';
-import { SnapshotTraffic } from '../../server/snapshots/transfers.ts';
+import { SnapshotTransfers } from '../../server/snapshots/transfers.ts';
 import type { TurnRecorder } from '../../server/turn-recorder.ts';
-import { refuseIfOutdated } from '../../storage/data-dir/identity.ts';
-import { type RecoveredServer, recoverServer } from '../../storage/recover-node.ts';
+import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
+import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { createLog } from '../../storage/wal/segment-writer.ts';
 import { SILENT } from '../../util/logger.ts';
-import { mustHoldLease } from '../checkers/clocks.ts';
-import { CLUSTER, incarnationOf, isNew, memberOf } from '../identity.ts';
-import { type Chance, chanceOf } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
-import { rule } from '../violation.ts';
-import type { Host } from './host.ts';
-import { watchedLog, watchedMachine } from './instrumented.ts';
-import type { Crash } from './memory-file.ts';
-import { isOfDisk, Storage } from './storage.ts';
+import { checkLeaderLease } from '../checkers/clocks.ts';
+import { CLUSTER, createMember, initialIncarnation, startsEmpty } from '../identity.ts';
+import { derivePrng, type Prng } from '../prng.ts';
+import { invariant } from '../violation.ts';
+import type { SimHost } from './host.ts';
+import type { InstrumentationContext } from './instrumented.ts';
+import { instrumentLog, instrumentStateMachine } from './instrumented.ts';
+import type { CrashOptions } from './memory-file.ts';
+import type { SimNetwork } from './network.ts';
+import { isStorageError, SimStorage } from './storage.ts';
 import { startThreadedNode } from './worker.ts';
 
-/** Names of requests of one process are far from those of another. */
-const TOKENS = 1e9;
+type SimNodeContext = InstrumentationContext & {
+  readonly network: SimNetwork;
+  readonly nodes: readonly SimNode[];
+  readonly unrecoverable: ReadonlyMap<NodeId, string>;
+  readonly offline: Set<NodeId>;
+  checkLifetimes(): void;
+  onProcessExit(node: SimNode, reason: unknown): void;
+};
 
-/** @param node whose it is: the server's own, unless its data is a copy of another's. */
-function emptyDirectory(node: NodeId, incarnation: number) {
+/** Keeps the internal request IDs of successive processes far apart. */
+const REQUEST_IDS_PER_PROCESS = 1e9;
+
+/**
+ * Returns the identity state of a new data directory. `switchedTo` is the enabled cluster version,
+ * and `history` is the cluster ID.
+ * @param node the node ID in the directory. It differs from the host's ID only for copied data.
+ */
+function createEmptyDirectory(node: NodeId, incarnation: number) {
   const history = null as number | null;
   return { node, incarnation, hasLog: false, switchedTo: OLDEST_VERSION, history };
 }
 
-/** One server: the shipped node on a simulated machine, whose process comes and goes. */
-export class SimServer {
+/** A production node on a simulated host. The object persists while its process restarts. */
+export class SimNode {
   readonly id: NodeId;
-  readonly host: Host;
-  readonly storage: Storage;
-  readonly #sim: Simulation;
-  readonly #chance: Chance;
-  #directory: ReturnType<typeof emptyDirectory>;
+  readonly host: SimHost;
+  readonly storage: SimStorage;
+  readonly #sim: SimNodeContext;
+  readonly #prng: Prng;
+  #directory: ReturnType<typeof createEmptyDirectory>;
   #running: NodeHandle | null = null;
   #shutdown: ShutdownSignal | null = null;
-  /** True from when the process was asked to stop until it has. */
-  isLeaving = false;
-  #hasLed = false;
-  /** Up to which version of the cluster its next process speaks, and the one that runs. */
+  /** True from the request to shut down until the process exits. */
+  isShuttingDown = false;
+  #wasLeader = false;
+  /** The highest cluster version that the next process supports. */
   version: number;
-  #speaks = OLDEST_VERSION;
-  /** As the last turn left it; null until the first, and while no process runs. */
+  #runningVersion = OLDEST_VERSION;
+  /**
+   * The Raft state after the latest turn. Null until recovery finishes, and while the node is down.
+   */
   state: RaftState | null = null;
-  machine: StateMachine | null = null;
+  stateMachine: StateMachine | null = null;
 
-  constructor(sim: Simulation, host: Host) {
+  constructor(sim: SimNodeContext, host: SimHost) {
     const { plan } = sim;
     const { id } = host;
     this.#sim = sim;
     this.host = host;
     this.id = id;
-    this.#chance = chanceOf(plan.seed, 'server', id);
-    this.storage = new Storage(sim, host);
-    this.#directory = emptyDirectory(id, incarnationOf(id, plan.disksBefore));
+    this.#prng = derivePrng(plan.seed, 'server', id);
+    this.storage = new SimStorage(sim, host);
+    this.#directory = createEmptyDirectory(id, initialIncarnation(id, plan.disksBefore));
     this.version = plan.old.includes(id) ? OLDEST_VERSION : NEWEST_VERSION;
   }
 
-  /** True from the start of a process to its end, while it recovers too. */
+  /** True while a process exists, including during recovery. */
   get isUp(): boolean {
     return this.host.isAlive;
   }
@@ -89,63 +105,70 @@ export class SimServer {
     return this.#directory.incarnation;
   }
 
-  /** True if the cluster has written down what its program speaks, as another server has it. */
-  isKnownTo({ configuration }: RaftState): boolean {
+  /**
+   * Returns true if the given configuration records the version that this node's process supports.
+   */
+  isVersionRecordedIn({ configuration }: RaftState): boolean {
     const member = configuration.members.find(({ id }) => id === this.id);
-    return member === undefined || spokenBy(member) === this.#speaks;
+    return member === undefined || maxSupportedVersion(member) === this.#runningVersion;
   }
 
-  /** True if it has on disk, for good, who the other server is. */
-  knows({ id }: SimServer): boolean {
+  /**
+   * Returns true if this node has the other's incarnation in a committed, durable configuration.
+   */
+  knowsIncarnation({ id }: SimNode): boolean {
     if (!this.state) return false;
-    const { configuration, view, commit, log } = this.state;
-    const member = configuration.members.find((one) => one.id === id);
-    const isForGood = Math.min(commit, log.stored) >= view.configurationIndex;
-    return isForGood && member !== undefined && member.incarnation !== null;
+    const { configuration, status, commit, log } = this.state;
+    const member = configuration.members.find((item) => item.id === id);
+    const isDurable = Math.min(commit, log.persisted) >= status.configurationIndex;
+    return isDurable && member !== undefined && member.incarnation !== null;
   }
 
   start(): void {
     if (this.isUp) return;
-    this.host.begin();
-    this.storage.beginProcess();
-    const { life } = this.host;
-    this.#boot(life, this.version).catch((reason: unknown) => this.#fail(life, reason));
+    this.host.start();
+    this.storage.onProcessStart();
+    const { generation } = this.host;
+    this.#boot(generation, this.version).catch((reason: unknown) =>
+      this.#onExit(generation, reason),
+    );
   }
 
-  /** It loses its disk, and will come back with another that is empty. */
+  /** Kills the process and replaces its disk with an empty one. */
   wipe(): void {
     this.kill();
     this.storage.clear();
-    this.#directory = emptyDirectory(this.#directory.node, this.incarnation + 1);
+    this.#directory = createEmptyDirectory(this.#directory.node, this.incarnation + 1);
   }
 
-  /** Its directory becomes a copy of that of the other, which may go on with its own. */
-  copy(other: SimServer): void {
-    this.storage.copy(other.storage);
+  /** Replaces this node's data directory with a copy of the other's, which may keep running. */
+  copyDataFrom(other: SimNode): void {
+    this.storage.copyFrom(other.storage);
     this.#directory = { ...other.#directory, hasLog: true };
   }
 
-  #identity(version: number): Identity {
-    const { node, incarnation, history } = this.#directory;
-    // of two that run at once it tells who was there first
-    const run = 1 + Math.round(this.host.begunAt * 1024);
-    return { cluster: CLUSTER, node, incarnation, version, run, history };
+  #createIdentity(version: number): NodeIdentity {
+    const { node, incarnation, history: clusterId } = this.#directory;
+    // The process ID orders two processes that run at the same time by their start.
+    const processId = 1 + Math.round(this.host.startedAt * 1024);
+    return { cluster: CLUSTER, node, incarnation, version, processId, clusterId };
   }
 
-  async #boot(life: number, version: number): Promise<void> {
-    const { plan, judge } = this.#sim;
-    const identity = this.#identity(version);
-    this.#speaks = version;
-    this.#sim.look(() => judge.oracle.versions.speaks(this.id, version));
-    refuseIfOutdated('its directory', this.#directory.switchedTo, version);
-    // until there is an identity that says so, what lies there is no log (data-directory.ts)
+  async #boot(generation: number, version: number): Promise<void> {
+    const { plan, checker } = this.#sim;
+    const identity = this.#createIdentity(version);
+    this.#runningVersion = version;
+    this.#sim.observe(() => checker.oracle.versions.recordSupport(this.id, version));
+    checkVersionSupported('the data directory', this.#directory.switchedTo, version);
+    // As in a real data directory, log files are discarded unless the identity records that the log
+    // was created.
     if (!this.#directory.hasLog) this.storage.clear();
     const { disk: wal, snapshots } = this.storage;
     const { segmentBytes } = plan.disk;
     if (!this.#directory.hasLog) await createLog(wal, identity, segmentBytes);
-    if (this.host.life !== life) return;
-    const recovered = await recoverServer(
-      { wal, snapshots, openMachine: async () => this.#openMachine() },
+    if (this.host.generation !== generation) return;
+    const recovered = await recoverNode(
+      { wal, snapshots, openStateMachine: async () => this.#openStateMachine() },
       {
         owner: identity,
         segmentBytes,
@@ -155,68 +178,74 @@ export class SimServer {
         idleMs: plan.disk.idleMs,
       },
     );
-    if (this.host.life !== life) return;
-    await this.#mustHaveAll(recovered);
-    if (this.host.life !== life) return;
-    this.machine = recovered.machine;
-    const boot = this.#stateAtStart(recovered);
+    if (this.host.generation !== generation) return;
+    await this.#checkRecovery(recovered);
+    if (this.host.generation !== generation) return;
+    this.stateMachine = recovered.stateMachine;
+    const boot = this.#createInitialState(recovered);
     this.#directory.hasLog = true;
-    refuseIfOutdated('its log', versionOf(boot.configuration), version);
+    checkVersionSupported('the log', enabledVersion(boot.configuration), version);
     this.state = boot;
-    this.#sim.look(() => {
-      judge.of(this.id)?.began(boot);
-      this.#sim.tell('began', this.id, boot);
+    this.#sim.observe(() => {
+      checker.forNode(this.id)?.onStart(boot);
+      this.#sim.trace('onStart', this.id, boot);
     });
-    this.host.open();
-    this.#run(life, boot, this.#world(recovered, boot, identity), recovered);
+    this.host.markReachable();
+    this.#run(generation, boot, this.#createContext(recovered, boot, identity), recovered);
   }
 
-  #openMachine(): StateMachine {
-    const { plan, subject } = this.#sim;
-    const machine = subject.openMachine(this.storage.openTables(), plan);
-    return watchedMachine(this.#sim, this.id, machine);
+  #openStateMachine(): StateMachine {
+    const { plan, system } = this.#sim;
+    const stateMachine = system.openMachine(this.storage.openTables(), plan);
+    return instrumentStateMachine(this.#sim, this.id, stateMachine);
   }
 
-  async #mustHaveAll({ log }: RecoveredServer): Promise<void> {
+  async #checkRecovery({ log }: RecoveredNode): Promise<void> {
     try {
-      await this.#sim.judge.of(this.id)?.recovered(log);
+      await this.#sim.checker.forNode(this.id)?.checkRecovery(log);
     } catch (reason) {
-      // a bit may flip between its reading and ours: the process would meet it later
-      if (isOfDisk(reason) && this.#sim.lost.has(this.id)) throw reason;
+      // A bit can flip between recovery and this check. The process would hit that error later.
+      if (isStorageError(reason) && this.#sim.unrecoverable.has(this.id)) throw reason;
       this.#sim.fail(reason);
     }
   }
 
-  #stateAtStart(recovered: RecoveredServer): RaftState {
+  #createInitialState(recovered: RecoveredNode): RaftState {
     const { size, settings, snapshots } = this.#sim.plan;
     const { node: id, hasLog } = this.#directory;
-    const founders = Array.from({ length: isNew(this.id) ? 0 : size }, (_, i) => memberOf(i + 1));
-    const seed = this.#chance.whole(1, 0xffff_fffe);
+    const initialMembers = Array.from({ length: startsEmpty(this.id) ? 0 : size }, (_, i) =>
+      createMember(i + 1),
+    );
+    const seed = this.#prng.integer(1, 0xffff_fffe);
     const { keepBytes } = snapshots;
-    const start = { id, founders, isNew: !hasLog, settings, keepBytes, seed };
-    return bootState({ ...start, now: this.host.now() }, recovered);
+    const start = { id, initialMembers, isNew: !hasLog, settings, keepBytes, seed };
+    return createInitialState({ ...start, now: this.host.now() }, recovered);
   }
 
-  #world({ log, machine, snapshots }: RecoveredServer, boot: RaftState, identity: Identity): World {
+  #createContext(
+    { log, stateMachine, snapshots }: RecoveredNode,
+    boot: RaftState,
+    identity: NodeIdentity,
+  ): NodeContext {
     const { network, plan } = this.#sim;
-    const { clock, life } = this.host;
+    const { clock, generation } = this.host;
     this.#shutdown = new ShutdownSignal();
-    const traffic = new SnapshotTraffic();
-    const hears = this.#hears.bind(this);
+    const traffic = new SnapshotTransfers();
+    const onLog = this.#checkLogEvent.bind(this);
     return {
       clock,
       network: network.open(this.id),
-      log: watchedLog(this.#sim, this, log.store),
-      machine,
-      ...(machine.copy && { snapshots: { store: snapshots, ...plan.snapshots, traffic } }),
-      logger: { ...SILENT, warn: hears, error: hears },
+      log: instrumentLog(this.#sim, this, log.store),
+      stateMachine,
+      ...(stateMachine.copy && { snapshots: { store: snapshots, ...plan.snapshots, traffic } }),
+      logger: { ...SILENT, warn: onLog, error: onLog },
       identity,
-      listens: memberOf(this.id),
-      configured: [],
-      // who has a history knows where it belongs, and does not ask again
+      endpoints: createMember(this.id),
+      configuredNodes: [],
+      // A node that already has members in its configuration does not join again.
       isJoining: boot.configuration.members.length === 0,
-      note: ({ removed, version, history }) => {
-        if (removed !== undefined) this.#removed(removed);
+      persistIdentity: ({ removed, version, history }) => {
+        if (removed !== undefined) this.#onRemoved(removed);
         this.#directory.switchedTo = version ?? this.#directory.switchedTo;
         this.#directory.history = history ?? this.#directory.history;
       },
@@ -227,120 +256,136 @@ export class SimServer {
         pendingBytes: 1 << 20,
       },
       version: 'simulated',
-      firstToken: 1 + life * TOKENS,
+      firstInternalId: 1 + generation * REQUEST_IDS_PER_PROCESS,
       startedAt: clock.now(),
       shutdown: this.#shutdown,
-      recorder: this.#recorder(),
+      recorder: this.#createRecorder(),
     };
   }
 
   /**
-   * Of all that a node tells its operator, what must not be. A snapshot may arrive otherwise than it left only if
-   * a power failure has taken a part of it: what its sender reads is checked, and so is mail on its way.
+   * Fails the run if the node logs an event that must never occur. A snapshot may be corrupt only
+   * after a power failure or bit rot, because both the sender's reads and the messages are
+   * checksummed.
    */
-  #hears(event: string): void {
-    this.#sim.look(() => {
-      const isRight = event !== 'snapshot.damaged' || this.storage.wasHurt;
-      rule(isRight, `n${this.id} says that a snapshot is damaged, and its disk was always well`);
+  #checkLogEvent(event: string): void {
+    this.#sim.observe(() => {
+      const isExplained = event !== 'snapshot.damaged' || this.storage.mayBeDamaged;
+      invariant(
+        isExplained,
+        `n${this.id} reported a corrupt snapshot, but no fault damaged its disk`,
+      );
       const isSame = event !== 'database.differs';
-      rule(isSame, `server ${this.id} has another database than the others`);
-      rule(event !== 'request.failed', `server ${this.id} threw an exception on a request`);
+      invariant(isSame, `n${this.id} reported that its database differs from the others`);
+      invariant(
+        event !== 'request.failed',
+        `n${this.id} threw an exception while handling a request`,
+      );
     });
   }
 
-  #removed(index: Index): void {
-    this.#sim.look(() => {
-      this.#sim.judge.removed(this.id, index);
-      this.#sim.tell('noted', this.id, 'is told that it was removed');
-      this.#sim.gone.add(this.id);
+  #onRemoved(index: Index): void {
+    this.#sim.observe(() => {
+      this.#sim.checker.checkRemoval(this.id, index);
+      this.#sim.trace('onNote', this.id, 'learns that it was removed');
+      this.#sim.offline.add(this.id);
     });
-    this.leave();
+    this.shutDown();
   }
 
-  #recorder(): TurnRecorder {
-    let taken: Turn;
+  #createRecorder(): TurnRecorder {
+    let currentTurn: Turn;
     return {
       before: (_, turn) => {
-        taken = turn;
+        currentTurn = turn;
       },
-      after: (outcome) => {
-        this.state = outcome.state;
-        this.#sim.look(() => this.#show(taken, outcome));
+      after: (output) => {
+        this.state = output.state;
+        this.#sim.observe(() => this.#observeTurn(currentTurn, output));
       },
     };
   }
 
-  #show(turn: Turn, outcome: Outcome): void {
-    const { tally, judge, plan, servers } = this.#sim;
-    tally.turns += 1;
-    tally.inputs += turn.inputs.length;
-    if (this.isLeader && !this.#hasLed) tally.elections += 1;
-    this.#hasLed = this.isLeader;
-    this.#sim.tell('turn', this.id, turn, outcome);
-    judge.of(this.id)?.seen(turn, outcome);
-    this.#sim.lookAtLives();
-    // clocks that jump end a lease before its leader knows
-    if (!plan.clients.hasLeaseReads || judge.forgotten.has(this.id)) return;
-    const heard = servers.filter((one) => !judge.forgotten.has(one.id));
-    mustHoldLease(this, heard);
+  #observeTurn(turn: Turn, output: Output): void {
+    const { counters, checker, plan, nodes } = this.#sim;
+    counters.turns += 1;
+    counters.inputs += turn.inputs.length;
+    if (this.isLeader && !this.#wasLeader) counters.elections += 1;
+    this.#wasLeader = this.isLeader;
+    this.#sim.trace('onTurn', this.id, turn, output);
+    checker.forNode(this.id)?.checkTurn(turn, output);
+    this.#sim.checkLifetimes();
+    // A clock jump can end a lease before its leader knows.
+    if (!plan.clients.hasLeaseReads || checker.untrusted.has(this.id)) return;
+    const trusted = nodes.filter((item) => !checker.untrusted.has(item.id));
+    checkLeaderLease(this, trusted);
   }
 
-  #run(life: number, boot: RaftState, world: World, { snapshots }: RecoveredServer): void {
+  #run(
+    generation: number,
+    boot: RaftState,
+    context: NodeContext,
+    { snapshots }: RecoveredNode,
+  ): void {
     const { seed, threadedPart } = this.#sim.plan;
-    const isThreaded = chanceOf(seed, 'threads', this.id, life).happens(threadedPart);
-    const onError = (reason: unknown): void => this.#fail(life, reason);
+    const isThreaded = derivePrng(seed, 'threads', this.id, generation).happens(threadedPart);
+    const onError = (reason: unknown): void => this.#onExit(generation, reason);
     const listener: NodeListener = {
       onError,
-      onComplete: () => void this.#close(life, world).catch(onError),
+      onComplete: () => void this.#close(generation, context).catch(onError),
     };
     this.#running = isThreaded
-      ? startThreadedNode(boot, world, snapshots, listener)
-      : startNode(boot, world, listener);
+      ? startThreadedNode(boot, context, snapshots, listener)
+      : startNode(boot, context, listener);
   }
 
-  /** As a process does that was asked to stop: it closes what it has open, and ends. */
-  async #close(life: number, { log, machine, network }: World): Promise<void> {
+  /** Completes a graceful shutdown: closes the node's resources and exits. */
+  async #close(generation: number, { log, stateMachine, network }: NodeContext): Promise<void> {
     await network.close();
     this.#sim.network.close(this.id, true);
-    await machine.close();
+    await stateMachine.close();
     await log.close();
-    if (this.host.life !== life) return;
+    if (this.host.generation !== generation) return;
     this.storage.closeTables();
-    this.#fail(life, null);
+    this.#onExit(generation, null);
   }
 
-  /** The process ends by itself. @param reason null if it was asked to. */
-  #fail(life: number, reason: unknown): void {
-    if (this.host.life !== life) return;
-    this.#end(true);
-    this.#sim.look(() => this.#sim.ended(this, reason));
+  /**
+   * Handles a process that exits by itself.
+   *
+   * @param reason the error, or null after a graceful shutdown.
+   */
+  #onExit(generation: number, reason: unknown): void {
+    if (this.host.generation !== generation) return;
+    this.#terminate(true);
+    this.#sim.observe(() => this.#sim.onProcessExit(this, reason));
   }
 
-  leave(): void {
-    this.isLeaving = true;
+  shutDown(): void {
+    this.isShuttingDown = true;
     this.host.run(() => this.#shutdown?.request());
   }
 
   kill(): void {
-    if (this.isUp) this.#end(true);
+    if (this.isUp) this.#terminate(true);
   }
 
-  /** The machine loses power, whether a process runs or not. */
-  losePower(crash: Crash): void {
-    if (this.isUp) this.#end(false);
+  /** Simulates a power failure on the host, whether or not a process is running. */
+  losePower(crash: CrashOptions): void {
+    if (this.isUp) this.#terminate(false);
     this.storage.losePower(crash);
   }
 
-  #end(isNoticed: boolean): void {
-    this.host.end();
+  #terminate(isDetected: boolean): void {
+    this.host.stop();
     this.#running?.stop();
     this.#running = null;
     this.#shutdown = null;
-    this.isLeaving = false;
+    this.isShuttingDown = false;
     this.state = null;
-    this.machine = null;
-    this.#sim.network.close(this.id, isNoticed);
-    this.storage.endProcess();
-    this.#sim.look(() => this.#sim.tell('ended', this.id));
+    this.stateMachine = null;
+    this.#sim.network.close(this.id, isDetected);
+    this.storage.onProcessExit();
+    this.#sim.observe(() => this.#sim.trace('onStop', this.id));
   }
 }

@@ -1,86 +1,106 @@
-import { HEARTBEAT } from '../../protocol/events.ts';
+import { HEARTBEAT_TOPIC } from '../../protocol/events.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Client, ClientMessage, Link, Network, Peer } from '../../transport/network.ts';
-import { BEATS_WAITING_MAX, Pushed } from '../../transport/receive.ts';
-import type { Simulation } from '../simulation.ts';
+import type {
+  ClientMessage,
+  ClientRoute,
+  LinkEvent,
+  Network,
+  PeerEndpoints,
+} from '../../transport/network.ts';
+import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
+import type { SimContext } from '../context.ts';
 
-/** The sockets of one process: the ports of lib/net, with a simulated network behind them. */
-export class Sockets implements Network {
-  readonly fromPeers: Pushed<readonly Buffer[]> = new Pushed();
-  readonly fromClients = new Pushed<ClientMessage>();
-  readonly beats: Pushed<readonly Buffer[]> = new Pushed(BEATS_WAITING_MAX);
-  readonly links = new Pushed<Link>();
+export type SocketsContext = SimContext & {
+  readonly network: {
+    sendPeerMessage(from: NodeId, to: NodeId, frames: readonly Uint8Array[]): boolean;
+    sendReply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void;
+    publishHeartbeat(from: NodeId, topic: string, body: Uint8Array): void;
+  };
+  readonly watches: {
+    subscribed(id: NodeId): readonly string[];
+    onPublish(id: NodeId, topic: string, body: Uint8Array): void;
+  };
+};
+
+/** The `Network` implementation for one simulated process. */
+export class SimSockets implements Network {
+  readonly fromPeers: AsyncQueue<readonly Buffer[]> = new AsyncQueue();
+  readonly fromClients = new AsyncQueue<ClientMessage>();
+  readonly heartbeats: AsyncQueue<readonly Buffer[]> = new AsyncQueue(HEARTBEAT_QUEUE_MAX);
+  readonly links = new AsyncQueue<LinkEvent>();
   readonly #id: NodeId;
-  readonly #sim: Simulation;
+  readonly #sim: SocketsContext;
 
-  /** The parties that are dialled, by the number of the link to each. */
+  /** The address of each dialed peer, by link ID. */
   #dialled = new Map<number, NodeId>();
-  readonly #up = new Set<NodeId>();
+  readonly #connected = new Set<NodeId>();
 
-  constructor(id: NodeId, sim: Simulation) {
+  constructor(id: NodeId, sim: SocketsContext) {
     this.#id = id;
     this.#sim = sim;
   }
 
-  setPeers(peers: readonly Peer[]): readonly string[] {
+  setPeers(peers: readonly PeerEndpoints[]): readonly string[] {
     const before = this.#dialled;
-    this.#dialled = new Map(peers.map((peer) => [peer.id, partyAt(peer.peer)]));
-    const tellChanges = (now: typeof before, other: typeof before, up: boolean): void => {
-      for (const [peer, party] of now)
-        if (other.get(peer) !== party && this.#up.has(party)) this.links.push({ peer, up });
+    this.#dialled = new Map(peers.map((peer) => [peer.id, parseAddress(peer.peer)]));
+    const reportChanges = (now: typeof before, other: typeof before, up: boolean): void => {
+      for (const [peer, address] of now)
+        if (other.get(peer) !== address && this.#connected.has(address))
+          this.links.push({ peer, up });
     };
-    tellChanges(before, this.#dialled, false);
-    tellChanges(this.#dialled, before, true);
+    reportChanges(before, this.#dialled, false);
+    reportChanges(this.#dialled, before, true);
     return [];
   }
 
-  /** The connection to another party was made, or lost; that is told if it is dialled. */
-  linked(party: NodeId, up: boolean): void {
-    if (up) this.#up.add(party);
-    else this.#up.delete(party);
-    for (const [peer, to] of this.#dialled) if (to === party) this.links.push({ peer, up });
+  /** Records that a connection went up or down, and notifies the node if it dials that address. */
+  onConnectionChange(address: NodeId, up: boolean): void {
+    if (up) this.#connected.add(address);
+    else this.#connected.delete(address);
+    for (const [peer, to] of this.#dialled) if (to === address) this.links.push({ peer, up });
   }
 
-  /** True if it hears what that party publishes. */
-  hears(party: NodeId): boolean {
-    return [...this.#dialled.values()].includes(party);
+  /** Returns true if this process subscribes to what `address` publishes. */
+  isSubscribedTo(address: NodeId): boolean {
+    return [...this.#dialled.values()].includes(address);
   }
 
   toPeer(peer: number, frames: readonly Uint8Array[]): boolean {
-    const party = this.#dialled.get(peer);
-    return party !== undefined && this.#sim.network.sendMail(this.#id, party, frames);
+    const address = this.#dialled.get(peer);
+    return address !== undefined && this.#sim.network.sendPeerMessage(this.#id, address, frames);
   }
 
-  toClient({ route }: Client, frames: readonly Uint8Array[]): void {
-    this.#sim.network.reply(this.#id, route, frames);
+  toClient({ route }: ClientRoute, frames: readonly Uint8Array[]): void {
+    this.#sim.network.sendReply(this.#id, route, frames);
   }
 
-  wants(topic: string): boolean {
-    return topic === HEARTBEAT || this.#sim.plan.clients.isWatched;
+  hasSubscriber(topic: string): boolean {
+    return topic === HEARTBEAT_TOPIC || this.#sim.plan.clients.isWatched;
   }
 
-  wantsWithin(prefix: string): boolean {
-    return this.wants(prefix);
+  hasSubscriberUnder(prefix: string): boolean {
+    return this.hasSubscriber(prefix);
   }
 
-  subscribed(start: string): readonly string[] {
+  listSubscriptions(start: string): readonly string[] {
     return this.#sim.watches.subscribed(this.#id).filter((topic) => topic.startsWith(start));
   }
 
   publish(topic: string, body: Uint8Array): void {
-    const { network, judge, watches } = this.#sim;
-    if (topic === HEARTBEAT) network.publishBeat(this.#id, topic, body);
-    this.#sim.look(() => {
-      judge.of(this.#id)?.published(topic, body);
-      watches.published(this.#id, topic, body);
+    const { network, checker, watches } = this.#sim;
+    if (topic === HEARTBEAT_TOPIC) network.publishHeartbeat(this.#id, topic, body);
+    this.#sim.observe(() => {
+      checker.forNode(this.#id)?.checkPublish(topic, body);
+      watches.onPublish(this.#id, topic, body);
     });
   }
 
   async close(): Promise<void> {
-    for (const source of [this.fromPeers, this.fromClients, this.beats, this.links]) source.end();
+    for (const source of [this.fromPeers, this.fromClients, this.heartbeats, this.links])
+      source.end();
   }
 }
 
-function partyAt(endpoint: string): NodeId {
+function parseAddress(endpoint: string): NodeId {
   return Number(/^\w+:\/\/n(\d+)/.exec(endpoint)?.[1]);
 }

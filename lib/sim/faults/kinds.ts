@@ -1,50 +1,49 @@
-/** Everything that goes wrong in a simulated cluster, by class. */
+/** The faults that the simulator can inject, each with its description. */
 export const FAULTS = {
-  drop: 'mail that is lost',
-  duplicate: 'mail of the core that arrives twice',
-  late: 'mail that comes up to several elections later, whoever has ended or begun meanwhile',
-  beats: 'beats that a subscriber does not get',
-  deaf: 'a subscription to beats that never works',
-  corrupt: 'frames with flipped bits',
-  stranger:
-    'frames that are no mail, or not ours: garbage, oversized, another cluster, another node',
-  reset: 'a connection that breaks and takes with it what is under way',
-  cut: 'a partition in both directions',
+  drop: 'a peer message is lost',
+  duplicate: 'a Raft message is delivered twice',
+  late: 'a peer message is delayed by up to several election timeouts, even across restarts',
+  beats: 'a subscriber misses a heartbeat or an event',
+  deaf: 'one node never receives the heartbeats of another',
+  corrupt: 'bits are flipped in a message',
+  stranger: 'a node receives invalid messages: garbage, oversized, or for another cluster or node',
+  reset: 'a connection is reset, and its in-flight messages are lost',
+  cut: 'the network is partitioned in both directions',
   commitCut:
-    'a leader that is partitioned as it commits a write, before its followers learn of the commit',
-  oneWay: 'a partition in one direction',
-  partial: 'links that are gone while others between the same sides work',
-  clog: 'a server whose links are very slow',
-  clientCut: 'clients that do not reach a server, or do not get its replies',
-  kill: 'a process that ends at once; the page cache survives it',
-  boundary: 'a process that ends right before one operation of its disk, wherever that is',
-  power: 'a machine that loses power: unsynced sectors are kept, lost or torn, each by itself',
-  blackout: 'all machines lose power at once',
-  leave: 'a process that is asked to stop, and stops in order',
-  transfer: 'a client that wants another leader',
-  pause: 'a process that does not run for a while',
-  drift: 'clocks that run at different rates',
-  jump: 'a clock that jumps ahead',
-  stall: 'a disk that takes far too long',
-  ioError: 'an operation of the disk that fails',
-  lie: 'a sync that fails, after which the page cache shows what the disk does not hold',
-  full: 'a disk without room for new files',
-  rot: 'a bit of a file that flips, at any place',
-  wipe: 'a server that loses its disk and comes back under its id: the others must not take it',
-  upgrade: 'a process that is stopped, and comes back as a program of another version',
-  reconfigure: 'an operator who takes votes away from servers and gives them back',
-  join: 'a new server with an empty disk that is added to the cluster, and votes once it has caught up',
-  remove: 'an operator who removes such a server for good: it is told, and stops',
-  twin: 'a second process with a copy of the data of a server: the others must not take it',
-  older: 'a disk that returns to an older state: the leader must find out what it lacks',
-  relic: 'a server that comes back with its data of before, after its cluster was founded anew',
+    'a leader is partitioned as it commits a write, before its followers learn of the commit',
+  oneWay: 'the network is partitioned in one direction',
+  partial: 'the network is partially partitioned: some links fail while others work',
+  clog: 'all links of a node become very slow',
+  clientCut: 'clients cannot reach a node, or do not receive its replies',
+  kill: 'a process is killed; the page cache survives',
+  boundary: 'a process crashes just before a randomly chosen disk operation',
+  power: 'a host loses power; each unsynced sector is independently kept, lost or torn',
+  blackout: 'all hosts lose power at the same time',
+  leave: 'a process shuts down gracefully',
+  transfer: 'a client requests a leadership transfer',
+  pause: 'a process is paused',
+  drift: 'clocks run at different rates',
+  jump: 'a clock jumps forward',
+  stall: 'a disk stalls',
+  ioError: 'a disk operation fails',
+  lie: 'an fsync fails, and the page cache keeps data that never reaches the disk',
+  full: 'a disk has no space for new files',
+  rot: 'a random bit of a file is flipped',
+  wipe: 'a node loses its disk and restarts with the same ID; its peers must reject it',
+  upgrade: 'a node is restarted with a different version',
+  reconfigure: 'an operator demotes and promotes nodes',
+  join: 'a node with an empty disk is added, and becomes a voter once it has caught up',
+  remove: 'an operator removes an added node, which is notified and shuts down',
+  twin: "a second process starts with a copy of a node's data; its peers must reject it",
+  older: 'a disk is rolled back to an earlier state; the leader must detect the missing entries',
+  relic: 'a node restarts with its old data after the cluster was re-created',
 } as const satisfies Record<string, string>;
 
 export type Fault = keyof typeof FAULTS;
 
 export const FAULT_NAMES = Object.keys(FAULTS) as readonly Fault[];
 
-/** Counts what a table names, from zero. */
-export function countsOf<Name extends string>(table: Readonly<Record<Name, unknown>>) {
+/** Returns a counter, initially zero, for each key of `table`. */
+export function createCounters<Name extends string>(table: Readonly<Record<Name, unknown>>) {
   return Object.fromEntries(Object.keys(table).map((name) => [name, 0])) as Record<Name, number>;
 }

@@ -1,29 +1,32 @@
-import { OLDEST_VERSION, versionOf } from '../../raft/membership/cluster-version.ts';
+import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../raft/types.ts';
-import type { SimServer } from '../env/node.ts';
-import { isSpare, memberOf } from '../identity.ts';
+import type { SimNode } from '../env/node.ts';
+import { createMember, isSpare } from '../identity.ts';
 import type { Simulation } from '../simulation.ts';
 
-/** Who changes who takes part: they wait for no answer, and ask again until it is as they want it. */
-export class Operators {
+/**
+ * A simulated operator that changes the membership. It does not wait for replies, and retries until
+ * the configuration is as requested.
+ */
+export class MembershipOperator {
   readonly #sim: Simulation;
-  readonly #isToGo = new Set<NodeId>();
+  readonly #toRemove = new Set<NodeId>();
   /** Nodes that an operator has asked to promote or demote. */
-  readonly #votesInDoubt = new Set<NodeId>();
-  #areGone = false;
+  readonly #pendingVoteChanges = new Set<NodeId>();
+  #isStopped = false;
 
   constructor(sim: Simulation) {
     this.#sim = sim;
   }
 
-  leave(): void {
-    this.#areGone = true;
+  stop(): void {
+    this.#isStopped = true;
   }
 
-  /** A configuration as it is once all are gone that are to go. */
-  withoutLeaving(configuration: Configuration): Configuration {
-    const stays = (id: NodeId): boolean => !this.#isToGo.has(id);
+  /** Returns the configuration that results once all requested removals are complete. */
+  withoutRemoved(configuration: Configuration): Configuration {
+    const stays = (id: NodeId): boolean => !this.#toRemove.has(id);
     const { voters, outgoing } = configuration;
     return { ...configuration, voters: voters.filter(stays), outgoing: outgoing.filter(stays) };
   }
@@ -33,108 +36,116 @@ export class Operators {
    * for replies, so a request can take effect after the faults have ended.
    */
   withVoteChanges(configuration: Configuration): readonly Configuration[] {
-    let sets = [configuration.voters];
-    for (const id of this.#votesInDoubt) {
-      const others = sets.map((voters) => voters.filter((voter) => voter !== id));
-      sets = others.flatMap((voters) => [voters, [...voters, id]]);
+    let voterSets = [configuration.voters];
+    for (const id of this.#pendingVoteChanges) {
+      const others = voterSets.map((voters) => voters.filter((voter) => voter !== id));
+      voterSets = others.flatMap((voters) => [voters, [...voters, id]]);
     }
-    return sets.map((voters) => ({ ...configuration, voters }));
+    return voterSets.map((voters) => ({ ...configuration, voters }));
   }
 
-  /** Requests promotions and demotions. Returns false if there is no connection to the server. */
-  changeVotes(server: SimServer, changes: readonly { readonly id: NodeId }[]): boolean {
-    for (const { id } of changes) this.#votesInDoubt.add(id);
-    return this.change(server, changes);
+  /** Requests promotions and demotions. Returns false if there is no connection to the node. */
+  changeVotes(node: SimNode, changes: readonly { readonly id: NodeId }[]): boolean {
+    for (const { id } of changes) this.#pendingVoteChanges.add(id);
+    return this.change(node, changes);
   }
 
-  /** What they have wanted of one of `servers` and the cluster has not come to, or null. */
-  unmet(servers: readonly SimServer[]): string | null {
-    for (const server of servers.filter(({ id }) => isSpare(id))) {
-      const { id } = server;
-      if (!this.#isToGo.has(id)) {
-        if (!this.#votes(id)) return `n${id} does not vote yet`;
-      } else if (this.#isMember(id)) return `n${id} is not removed`;
-      else if (this.#hasToHear(server)) return `n${id} does not know that it is out`;
+  /** Describes a requested change to one of `nodes` that is not complete yet, or returns null. */
+  findPendingChange(nodes: readonly SimNode[]): string | null {
+    for (const node of nodes.filter(({ id }) => isSpare(id))) {
+      const { id } = node;
+      if (!this.#toRemove.has(id)) {
+        if (!this.#isVoter(id)) return `n${id} is not a voter yet`;
+      } else if (this.#isMember(id)) return `n${id} has not been removed yet`;
+      else if (this.#awaitsRemovalNotice(node)) return `n${id} has not learned of its removal`;
     }
     return null;
   }
 
-  /** Only who leads can tell, and a server introduces itself to nobody but those that it knows. */
-  #hasToHear(server: SimServer): boolean {
-    if (!server.isServing || !this.#sim.judge.hasComeIn(server.id)) return false;
-    return this.#sim.leaders.some(({ id }) => isIn(server, id));
+  /**
+   * Returns true if a removed node can still learn of its removal. Only the leader can notify it,
+   * and the node connects only to the peers in its own configuration.
+   */
+  #awaitsRemovalNotice(node: SimNode): boolean {
+    if (!node.isServing || !this.#sim.checker.hasJoined(node.id)) return false;
+    return this.#sim.leaders.some(({ id }) => hasMember(node, id));
   }
 
   /**
-   * A server asks to be added (streams/join.ts). If it was too slow to catch up an operator has it vote.
+   * Starts a spare node and adds it to the cluster, as streams/join.ts does. If the node is too
+   * slow to be promoted automatically, the operator promotes it.
    *
-   * @returns false if it has come before.
+   * @returns false if the node has been started or removed before.
    */
-  join(server: SimServer): boolean {
-    const { id } = server;
-    const { gone } = this.#sim;
-    if (server.host.life > 0 || this.#isToGo.has(id)) return false;
-    gone.delete(id);
-    server.start();
-    this.#askUntil(
+  join(node: SimNode): boolean {
+    const { id } = node;
+    const { offline } = this.#sim;
+    if (node.host.generation > 0 || this.#toRemove.has(id)) return false;
+    offline.delete(id);
+    node.start();
+    this.#retryUntil(
       (leader) => {
-        if (!isIn(leader, id)) return addition(server, leader);
-        const isToVote = leader.state?.configuration.promoting.includes(id);
-        return isToVote ? null : { op: 'promote', id };
+        if (!hasMember(leader, id)) return createAddChange(node, leader);
+        const isPromoting = leader.state?.configuration.promoting.includes(id);
+        return isPromoting ? null : { op: 'promote', id };
       },
-      () => gone.has(id) || this.#isToGo.has(id) || this.#votes(id),
+      () => offline.has(id) || this.#toRemove.has(id) || this.#isVoter(id),
     );
     return true;
   }
 
   /**
-   * That is asked for until the server has heard of it, or, if it never comes back, until it is no member.
+   * Requests a node's removal until the node has stopped and is no longer a member.
    *
-   * @returns false if it is none.
+   * @returns false if that is already the case.
    */
-  remove({ id }: SimServer): boolean {
-    const { gone } = this.#sim;
-    const isOver = (): boolean =>
-      gone.has(id) && this.#sim.leaders.length > 0 && !this.#isMember(id);
-    if (isOver()) return false;
-    this.#isToGo.add(id);
-    this.#askUntil(() => ({ op: 'remove', id }), isOver);
+  remove({ id }: SimNode): boolean {
+    const { offline } = this.#sim;
+    const isDone = (): boolean =>
+      offline.has(id) && this.#sim.leaders.length > 0 && !this.#isMember(id);
+    if (isDone()) return false;
+    this.#toRemove.add(id);
+    this.#retryUntil(() => ({ op: 'remove', id }), isDone);
     return true;
   }
 
-  /** @param change what is to be asked of who leads now; null if that is under way. */
-  #askUntil(change: (leader: SimServer) => object | null, isOver: () => boolean): void {
-    const { agenda, plan, leaders } = this.#sim;
-    if (this.#areGone || isOver()) return;
+  /**
+   * Requests a change from the leader once per maximum election timeout, until `isDone` returns
+   * true.
+   * @param change returns the change to request, or null if it is already in progress.
+   */
+  #retryUntil(change: (leader: SimNode) => object | null, isDone: () => boolean): void {
+    const { eventQueue, plan, leaders } = this.#sim;
+    if (this.#isStopped || isDone()) return;
     const [leader] = leaders;
     const wanted = leader && change(leader);
     if (leader && wanted) this.change(leader, [wanted]);
-    agenda.after(plan.settings.electionMsMax, () => this.#askUntil(change, isOver));
+    eventQueue.after(plan.settings.electionMsMax, () => this.#retryUntil(change, isDone));
   }
 
-  /** By the word of whoever leads, committed or not. */
+  /** Returns true if a leader's latest configuration, committed or not, includes the node. */
   #isMember(id: NodeId): boolean {
-    return this.#sim.leaders.some((leader) => isIn(leader, id));
+    return this.#sim.leaders.some((leader) => hasMember(leader, id));
   }
 
-  #votes(id: NodeId): boolean {
+  #isVoter(id: NodeId): boolean {
     return this.#sim.leaders.some(({ state }) => state?.configuration.voters.includes(id));
   }
 
-  /** @returns false if there is no connection to the server. */
-  change({ id }: SimServer, changes: readonly object[]): boolean {
-    return this.#sim.clients.wish(id, 'member.change', { changes });
+  /** Requests membership changes. Returns false if there is no connection to the node. */
+  change({ id }: SimNode, changes: readonly object[]): boolean {
+    return this.#sim.clients.sendAndForget(id, 'member.change', { changes });
   }
 }
 
-function addition({ id, incarnation, version }: SimServer, leader: SimServer): object {
-  const { peer, client, events } = memberOf(id);
+function createAddChange({ id, incarnation, version }: SimNode, leader: SimNode): object {
+  const { peer, client, events } = createMember(id);
   const known = leader.state?.configuration;
-  const takesVersion = known !== undefined && versionOf(known) > OLDEST_VERSION;
-  const node = { id, peer, client, events, incarnation, ...(takesVersion && { version }) };
+  const acceptsVersion = known !== undefined && enabledVersion(known) > OLDEST_VERSION;
+  const node = { id, peer, client, events, incarnation, ...(acceptsVersion && { version }) };
   return { op: 'add', node };
 }
 
-function isIn({ state }: SimServer, id: NodeId): boolean {
+function hasMember({ state }: SimNode, id: NodeId): boolean {
   return state !== null && isMember(state.configuration, id);
 }

@@ -1,23 +1,23 @@
 import { isDeepStrictEqual } from 'node:util';
 import { assert } from '../../util/assert.ts';
 import {
-  type Committed,
+  type CommittedEntry,
   type Freshness,
+  formatRequest,
   type History,
-  type Members,
   type Operation,
-  type Replay,
-  tellAsk,
+  type ReplayModel,
+  type ReplyFields,
 } from './operation.ts';
 
-export type Violation = {
-  readonly rule: Rule;
+export type WitnessViolation = {
+  readonly rule: WitnessRule;
   readonly operationIds: readonly number[];
-  /** Who saw what, what must be, and at which index. */
+  /** Describes the operation, what it observed, and what was expected at which index. */
   readonly sentence: string;
 };
 
-export type Rule =
+export type WitnessRule =
   | 'log'
   | 'once'
   | 'acknowledged'
@@ -28,222 +28,292 @@ export type Rule =
   | 'monotone';
 
 /**
- * Checks a history against the order that the replies themselves claim: every write tells its place
- * in the log, every read the rev it saw, so nothing has to be searched for. Takes n log n time.
+ * Checks a history against the order that its replies claim. Each write reports its log index and
+ * each read reports the rev that it saw, so no search is needed and the check takes O(n log n)
+ * time.
  *
- * If no rule is broken, the history is linearizable but for its stale reads, and
+ * If there are no violations, the history is linearizable except for its stale reads, and:
  *
- * - the log is whole, and all that is in it was asked, once each;
- * - what was acknowledged is in it, and what was rejected is not;
- * - carrying out the log gives every reply, member for member, and every read the state it claims,
- *   never one in the middle of a transaction;
- * - who asks after another was answered sees what that one saw. That holds for writes of unknown
- *   outcome too, and stale reads, which may see the past, never saw the future;
- * - a read is as fresh as it asked to be, and no node goes back in time.
+ * - The log has no gaps, and each request in it was sent by a client and appears once.
+ * - Every acknowledged write is in the log, and no rejected write took effect.
+ * - Replaying the log reproduces every field of every reply. No read sees an intermediate state of
+ *   a transaction.
+ * - An operation that starts after another returned sees at least what that one saw. This includes
+ *   writes with an unknown outcome. Stale reads may see the past, but never the future.
+ * - Each read is as fresh as it required, and the reads at each node are monotonic.
  *
- * @param replay the state machine before its first entry; it is used up.
- * @throws {InvariantViolation} if the operations are no history: then whoever wrote them down is wrong.
+ * @param replay the model in its initial state. The check modifies it.
+ * @throws {InvariantViolation} if the operations are malformed, which is a bug in the caller.
  * @see Herlihy and Wing, "Linearizability: a correctness condition for concurrent objects"
  */
-export function checkWitness<A>(history: History<A>, replay: Replay<A>): readonly Violation[] {
+export function checkWitness<A>(
+  history: History<A>,
+  replay: ReplayModel<A>,
+): readonly WitnessViolation[] {
   assertWellFormed(history.operations);
   const witness = new Witness(history.operations, replay);
-  witness.followLog(history.committed);
-  witness.followTime();
+  witness.replayLog(history.committed);
+  witness.checkRealTime();
   return witness.violations;
 }
 
 function assertWellFormed(operations: readonly Operation<unknown>[]): void {
   const ids = operations.map(({ id }) => id);
-  assert(new Set(ids).size === ids.length, 'two operations have one id');
+  assert(new Set(ids).size === ids.length, 'two operations have the same id');
   const events = operations.flatMap(({ calledAt, returnedAt }) =>
     returnedAt === null ? [calledAt] : [calledAt, returnedAt],
   );
-  assert(new Set(events).size === events.length, 'two events have one place');
+  assert(new Set(events).size === events.length, 'two events have the same timestamp');
   for (const { id, calledAt, returnedAt } of operations) {
     const isLater = returnedAt === null || returnedAt > calledAt;
     assert(isLater, `operation ${id} returns before it is called`);
   }
 }
 
-type Seen<A> = { readonly operation: Operation<A>; readonly reply: Members; readonly at: number };
+type ObservedRead<A> = {
+  readonly operation: Operation<A>;
+  readonly reply: ReplyFields;
+  readonly at: number;
+};
 
 /**
- * Where an operation took effect: a write at its entry of the log (`first` and `last` are its
- * index), a read anywhere after entry `first` and before the one that follows `last`.
+ * The position in the log at which an operation took effect. For a write, `first` and `last` are
+ * its index. A read took effect after entry `first` and before entry `last + 1`.
  */
-type Place = { readonly first: number; last: number };
+type LogRange = { readonly first: number; last: number };
 
-/** What an answer has shown to be in the log already. */
-type Shown = { readonly index: number; readonly by: Operation<unknown> };
+/** A log index that the reply to an operation has shown to be committed. */
+type ObservedIndex = { readonly index: number; readonly by: Operation<unknown> };
 
 class Witness<A> {
-  readonly violations: Violation[] = [];
-  /** Operations that did not take effect, or broke a rule, have no place. */
-  readonly #places = new Map<number, Place>();
+  readonly violations: WitnessViolation[] = [];
+  /** The position of each operation. Operations that had no effect or are invalid have none. */
+  readonly #ranges = new Map<number, LogRange>();
   readonly #operations: readonly Operation<A>[];
-  readonly #replay: Replay<A>;
-  /** By the rev they saw. Those before `#nextRead` were looked at. */
-  readonly #reads: readonly Seen<A>[];
+  readonly #replay: ReplayModel<A>;
+  /** The reads, sorted by the rev that they saw. Those before `#nextRead` have been checked. */
+  readonly #reads: readonly ObservedRead<A>[];
   #nextRead = 0;
-  /** Between which entries the state is as it is now. Shared by all who see it. */
-  #now: Place = { first: 0, last: Number.POSITIVE_INFINITY };
+  /** The range of entries over which the current state holds. All reads of that state share it. */
+  #currentRange: LogRange = { first: 0, last: Number.POSITIVE_INFINITY };
 
-  constructor(operations: readonly Operation<A>[], replay: Replay<A>) {
+  constructor(operations: readonly Operation<A>[], replay: ReplayModel<A>) {
     this.#operations = operations;
     this.#replay = replay;
     this.#reads = operations
-      .flatMap((operation) => this.#claimOf(operation))
+      .flatMap((operation) => this.#toObservedRead(operation))
       .sort((a, b) => a.at - b.at);
   }
 
-  #claimOf(operation: Operation<A>): readonly Seen<A>[] {
-    const { ask, answer } = operation;
-    if (answer.kind !== 'ok' || !this.#replay.freshness(ask)) return [];
+  #toObservedRead(operation: Operation<A>): readonly ObservedRead<A>[] {
+    const { ask: request, answer } = operation;
+    if (answer.kind !== 'ok' || !this.#replay.freshness(request)) return [];
     const at = answer.reply['at'];
     if (typeof at === 'number') return [{ operation, reply: answer.reply, at }];
-    this.#says('reply', operation, 'was not told which rev it saw');
+    this.#reportOperation('reply', operation, 'has a reply without the rev that it read');
     return [];
   }
 
-  /** Carries out the log, and compares on the way. */
-  followLog(committed: readonly Committed<A>[]): void {
+  /** Replays the log, and compares each reply with the model's. */
+  replayLog(committed: readonly CommittedEntry<A>[]): void {
     const byId = new Map(this.#operations.map((operation) => [operation.id, operation]));
     let last = 0;
-    this.#look(0);
+    this.#checkReadsAt(0);
     for (const entry of committed) {
       if (entry.index !== last + 1)
-        this.#breaks('log', [], `entry ${entry.index} of the log follows entry ${last}`);
+        this.#report('log', [], `entry ${entry.index} of the log follows entry ${last}`);
       last = entry.index;
       const { rev } = this.#replay;
       this.#apply(entry, byId);
       if (this.#replay.rev === rev) continue;
-      this.#now.last = last - 1;
-      this.#look(last);
+      this.#currentRange.last = last - 1;
+      this.#checkReadsAt(last);
     }
     for (const { operation, at } of this.#reads.slice(this.#nextRead)) {
-      this.#says('reply', operation, `saw rev ${at}; the log ends with rev ${this.#replay.rev}`);
+      this.#reportOperation(
+        'reply',
+        operation,
+        `read rev ${at}, but the log ends at rev ${this.#replay.rev}`,
+      );
     }
     for (const operation of this.#operations) {
-      const { id, ask, answer } = operation;
-      if (answer.kind !== 'ok' || this.#replay.freshness(ask) || this.#places.has(id)) continue;
+      const { id, ask: request, answer } = operation;
+      if (answer.kind !== 'ok' || this.#replay.freshness(request) || this.#ranges.has(id)) continue;
       const { index } = answer.reply;
-      this.#says('acknowledged', operation, `was told index ${index}; no entry holds it`);
+      this.#reportOperation(
+        'acknowledged',
+        operation,
+        `was acknowledged with index ${index}, but is not in the log`,
+      );
     }
   }
 
   #apply(
-    { index, id, ask, clockMs, history }: Committed<A>,
+    { index, id, ask: request, clockMs, history }: CommittedEntry<A>,
     byId: ReadonlyMap<number, Operation<A>>,
   ): void {
     if (clockMs !== undefined) this.#replay.pass?.(clockMs);
     if (history !== undefined) this.#replay.begin?.(history);
-    if (id === null || ask === null) return;
-    const reply = this.#replay.apply(ask, index);
+    if (id === null || request === null) return;
+    const reply = this.#replay.apply(request, index);
     const operation = byId.get(id);
     if (!operation)
-      return this.#breaks('log', [id], `entry ${index} is request ${id}, which nobody asked`);
-    if (ask !== operation.ask && !isDeepStrictEqual(ask, operation.ask))
-      this.#says('log', operation, `is ${tellAsk(ask)} in entry ${index}`);
-    const before = this.#places.get(id);
+      return this.#report(
+        'log',
+        [id],
+        `entry ${index} contains request ${id}, which no client sent`,
+      );
+    if (request !== operation.ask && !isDeepStrictEqual(request, operation.ask))
+      this.#reportOperation(
+        'log',
+        operation,
+        `appears as ${formatRequest(request)} in entry ${index}`,
+      );
+    const before = this.#ranges.get(id);
     if (before) {
-      if (this.#replay.mayRepeat?.(ask)) return;
-      return this.#says('once', operation, `is in the log at ${before.first} and at ${index}`);
+      if (this.#replay.mayRepeat?.(request)) return;
+      return this.#reportOperation(
+        'once',
+        operation,
+        `is in the log twice, at index ${before.first} and ${index}`,
+      );
     }
-    this.#places.set(id, { first: index, last: index });
+    this.#ranges.set(id, { first: index, last: index });
     const { answer } = operation;
-    if (answer.kind === 'ok') this.#compare(operation, answer.reply, reply, `entry ${index} gives`);
+    if (answer.kind === 'ok')
+      this.#compare(operation, answer.reply, reply, `replaying entry ${index} gives`);
     else if (answer.kind === 'rejected' && reply['code'] !== answer.code)
-      this.#says('rejected', operation, `was told ${answer.code}, and took effect at ${index}`);
+      this.#reportOperation(
+        'rejected',
+        operation,
+        `was rejected with ${answer.code}, but took effect at index ${index}`,
+      );
   }
 
-  /** Compares all who saw the state that entry `index` left. */
-  #look(index: number): void {
-    this.#now = { first: index, last: Number.POSITIVE_INFINITY };
+  /** Checks the reads that saw the state after entry `index`. */
+  #checkReadsAt(index: number): void {
+    this.#currentRange = { first: index, last: Number.POSITIVE_INFINITY };
     const { rev } = this.#replay;
     for (; this.#nextRead < this.#reads.length; this.#nextRead += 1) {
-      const { operation, reply, at } = this.#reads[this.#nextRead] as Seen<A>;
+      const { operation, reply, at } = this.#reads[this.#nextRead] as ObservedRead<A>;
       if (at > rev) return;
       if (at < rev) {
-        this.#says('reply', operation, `saw rev ${at}, a state in the middle of entry ${index}`);
+        this.#reportOperation(
+          'reply',
+          operation,
+          `read rev ${at}, an intermediate state of entry ${index}`,
+        );
         continue;
       }
-      this.#places.set(operation.id, this.#now);
-      const truth = this.#replay.read(operation.ask);
-      this.#compare(operation, reply, truth, `the state after entry ${index} has`);
+      this.#ranges.set(operation.id, this.#currentRange);
+      const expected = this.#replay.read(operation.ask);
+      this.#compare(operation, reply, expected, `the state after entry ${index} has`);
     }
   }
 
-  #compare(operation: Operation<A>, told: Members, truth: Members, source: string): void {
-    const wrong = Object.keys({ ...told, ...truth }).filter(
-      (name) => name !== 'ok' && !isDeepStrictEqual(told[name], truth[name]),
+  #compare(
+    operation: Operation<A>,
+    actual: ReplyFields,
+    expected: ReplyFields,
+    source: string,
+  ): void {
+    const differingFields = Object.keys({ ...actual, ...expected }).filter(
+      (name) => name !== 'ok' && !isDeepStrictEqual(actual[name], expected[name]),
     );
-    if (wrong.length === 0) return;
-    const some = (members: Members): string =>
-      wrong.map((name) => `${name} ${JSON.stringify(members[name]) ?? 'left out'}`).join(', ');
-    this.#says('reply', operation, `was told ${some(told)}; ${source} ${some(truth)}`);
+    if (differingFields.length === 0) return;
+    const formatFields = (fields: ReplyFields): string =>
+      differingFields
+        .map((name) => `${name} ${JSON.stringify(fields[name]) ?? 'missing'}`)
+        .join(', ');
+    this.#reportOperation(
+      'reply',
+      operation,
+      `returned ${formatFields(actual)}, but ${source} ${formatFields(expected)}`,
+    );
   }
 
   /**
-   * Holds places in the log against real time: an operation takes effect after all that was shown, by any
-   * answer, before it was asked. Then an order of all operations exists that keeps to real time: each read
-   * stands as early as what it saw, and what was shown before its call, let it.
+   * Checks log positions against real time: each operation must take effect after every entry that
+   * a reply revealed before its call. If that holds, a valid total order exists, in which each read
+   * is placed as early as its rev and the earlier replies allow.
    */
-  followTime(): void {
+  checkRealTime(): void {
     const returns = this.#operations
       .filter(({ answer }) => answer.kind === 'ok')
       .sort((a, b) => Number(a.returnedAt) - Number(b.returnedAt));
-    let highest: Shown | undefined;
-    const highestOf = new Map<string, Shown>();
+    let highest: ObservedIndex | undefined;
+    const highestByNode = new Map<string, ObservedIndex>();
     let next = 0;
     for (const operation of this.#operations.toSorted((a, b) => a.calledAt - b.calledAt)) {
       for (; Number(returns[next]?.returnedAt) < operation.calledAt; next += 1) {
         const by = returns[next] as Operation<A>;
-        const index = this.#places.get(by.id)?.first ?? 0;
+        const index = this.#ranges.get(by.id)?.first ?? 0;
         if (index > (highest?.index ?? 0)) highest = { index, by };
         const { servedBy = '' } = by;
-        if (index > (highestOf.get(servedBy)?.index ?? 0)) highestOf.set(servedBy, { index, by });
+        if (index > (highestByNode.get(servedBy)?.index ?? 0))
+          highestByNode.set(servedBy, { index, by });
       }
-      const place = this.#places.get(operation.id);
-      if (!place) continue;
+      const range = this.#ranges.get(operation.id);
+      if (!range) continue;
       const freshness = this.#replay.freshness(operation.ask);
       const { servedBy } = operation;
       if (freshness) {
-        this.#checkRead(operation, place, freshness, highest);
-        const shown = servedBy && highestOf.get(servedBy);
-        if (shown && place.last < shown.index)
-          this.#says('monotone', operation, `goes back in time at ${servedBy}`, shown);
-      } else if (highest && place.first <= highest.index)
-        this.#says('real time', operation, `took effect at ${place.first}`, highest);
+        this.#checkRead(operation, range, freshness, highest);
+        const observed = servedBy && highestByNode.get(servedBy);
+        if (observed && range.last < observed.index)
+          this.#reportOperation(
+            'monotone',
+            operation,
+            `read an older state than an earlier read at ${servedBy}`,
+            observed,
+          );
+      } else if (highest && range.first <= highest.index)
+        this.#reportOperation(
+          'real time',
+          operation,
+          `took effect at index ${range.first}`,
+          highest,
+        );
     }
   }
 
   #checkRead(
     read: Operation<A>,
-    { last }: Place,
+    { last }: LogRange,
     { isStale, atLeast }: Freshness,
-    highest: Shown | undefined,
+    highest: ObservedIndex | undefined,
   ): void {
     const at = read.answer.kind === 'ok' ? Number(read.answer.reply['at']) : 0;
-    const saw = `saw rev ${at}`;
-    if (at < atLeast) this.#says('fresh', read, `${saw}; it asked for ${atLeast} at least`);
+    const description = `read rev ${at}`;
+    if (at < atLeast)
+      this.#reportOperation('fresh', read, `${description}, but required at least rev ${atLeast}`);
     if (!isStale && highest && last < highest.index)
-      this.#says('real time', read, `${saw}, which ends with entry ${last}`, highest);
+      this.#reportOperation(
+        'real time',
+        read,
+        `${description}, which was current only up to entry ${last}`,
+        highest,
+      );
   }
 
-  #says(rule: Rule, operation: Operation<A>, what: string, shown?: Shown): void {
-    const ids = shown ? [operation.id, shown.by.id] : [operation.id];
-    const before = shown
-      ? `; before it was asked, ${tellOperation(shown.by)} had shown entry ${shown.index}`
+  #reportOperation(
+    rule: WitnessRule,
+    operation: Operation<A>,
+    problem: string,
+    observed?: ObservedIndex,
+  ): void {
+    const ids = observed ? [operation.id, observed.by.id] : [operation.id];
+    const before = observed
+      ? `; before it started, ${formatOperation(observed.by)} had observed entry ${observed.index}`
       : '';
-    this.#breaks(rule, ids, `${tellOperation(operation)} ${what}${before}`);
+    this.#report(rule, ids, `${formatOperation(operation)} ${problem}${before}`);
   }
 
-  #breaks(rule: Rule, operationIds: readonly number[], sentence: string): void {
+  #report(rule: WitnessRule, operationIds: readonly number[], sentence: string): void {
     this.violations.push({ rule, operationIds, sentence });
   }
 }
 
-function tellOperation({ id, client, ask }: Operation<unknown>): string {
-  return `client ${client}'s ${tellAsk(ask)} (operation ${id})`;
+function formatOperation({ id, client, ask: request }: Operation<unknown>): string {
+  return `client ${client}'s ${formatRequest(request)} (operation ${id})`;
 }

@@ -1,141 +1,162 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
-import { type Flight, type MailKind, type Scene, tellFlight, tellStand } from './recording.ts';
+import {
+  type Diagram,
+  type DiagramMessage,
+  type DiagramMessageKind,
+  formatDiagramMessage,
+  formatRoleChange,
+} from './recording.ts';
 
-/** Room at the sides and above, for names and captions; between lanes; half the height of a lane. */
-const SIDE = 64;
-const TOP = 120;
-const GAP = 120;
-const HALF = 7;
-/** Least and most width of the time, and how much of it mail should have. */
+/** The side margin, the top margin, the distance between lanes, and half the height of a lane. */
+const SIDE_MARGIN = 64;
+const TOP_MARGIN = 120;
+const LANE_GAP = 120;
+const HALF_LANE_HEIGHT = 7;
+/** The width of the time axis grows with the number of messages, within these limits. */
 const WIDTH_MIN = 1320;
 const WIDTH_MAX = 5000;
-const WIDTH_OF_LETTER = 2.5;
+const WIDTH_PER_MESSAGE = 2.5;
 const TICKS = 12;
-/** Words of what strikes one server stand in so many rows, one after the other. */
-const ROWS = 4;
+/** Fault labels cycle through this many rows, so that they overlap less. */
+const LABEL_ROWS = 4;
 
-/** Colours that are seen on white and on black. */
+/** The colors are readable on both light and dark backgrounds. */
 const STYLE = `
 text { font: 11px ui-sans-serif, system-ui, Helvetica, Arial, sans-serif; fill: #0f172a }
 .paper { fill: #ffffff }
 .title { font-size: 15px; font-weight: 600 }
 .grid { stroke: #94a3b8; stroke-opacity: 0.3 }
 .fault { fill: #ef4444 }
-.blow, .cross { stroke: #ef4444; stroke-width: 1.5; fill: none }
+.note, .cross { stroke: #ef4444; stroke-width: 1.5; fill: none }
 .commit { stroke: #0f172a; stroke-width: 1.6 }
 .role { fill: #94a3b8 }
 .role.leader { fill: #16a34a }
 .role.precandidate { fill: #fcd34d }
 .role.candidate { fill: #f97316 }
 .role.down { fill: none; stroke: #94a3b8; stroke-dasharray: 2 4 }
-.mail { stroke: #a16207; stroke-width: 1.1 }
-.mail.lost { stroke-dasharray: 4 3 }
-.mail.votes { stroke: #c026d3 }
-.mail.append { stroke: #3b82f6 }
-.mail.snapshot { stroke: #8b5cf6 }
-.mail.beats { stroke: #94a3b8; stroke-width: 0.7 }
-.mail.damaged { stroke: #ef4444 }
+.message { stroke: #a16207; stroke-width: 1.1 }
+.message.lost { stroke-dasharray: 4 3 }
+.message.votes { stroke: #c026d3 }
+.message.append { stroke: #3b82f6 }
+.message.snapshot { stroke: #8b5cf6 }
+.message.heartbeats { stroke: #94a3b8; stroke-width: 0.7 }
+.message.damaged { stroke: #ef4444 }
 @media (prefers-color-scheme: dark) {
 .paper { fill: #0b1220 } text { fill: #e2e8f0 } .commit { stroke: #e2e8f0 } .fault { fill: #f87171 }
 }`;
 
 const LEGEND =
-  'green leads, orange stands for election, dotted is down; mail: pink votes, blue appends, violet snapshots, grey beats, brown requests and introductions; × never arrives; strokes in lanes are commits';
+  'Roles: green leader, orange candidate, dotted down. Messages: pink votes, blue appends, ' +
+  'violet snapshots, grey heartbeats, brown forwarded requests and handshakes, × lost. ' +
+  'Ticks in a lane are commits.';
 
-/** Where things are: time goes to the right, every server has a lane. */
+/** Maps time to the x axis, and each node to a horizontal lane. */
 type Layout = { readonly x: (at: Millis) => number; readonly y: (id: NodeId) => number };
 
-/** A space-time diagram as one SVG that needs nothing else, for light and dark. @param violation is told in red. */
-export function drawSvg(scene: Scene, title: string, violation: string | null): string {
-  const { from, to, servers, flights, marks } = scene;
-  const inner = Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, flights.length * WIDTH_OF_LETTER));
+/**
+ * Renders a space-time diagram as a self-contained SVG.
+ *
+ * @param violation a message to show in red.
+ */
+export function renderSvg(diagram: Diagram, title: string, violation: string | null): string {
+  const { from, to, nodes, messages, marks } = diagram;
+  const axisWidth = Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, messages.length * WIDTH_PER_MESSAGE));
   const layout: Layout = {
-    x: (at) => SIDE + ((at - from) * inner) / Math.max(to - from, 0.001),
-    y: (id) => TOP + GAP * servers.indexOf(id),
+    x: (at) => SIDE_MARGIN + ((at - from) * axisWidth) / Math.max(to - from, 0.001),
+    y: (id) => TOP_MARGIN + LANE_GAP * nodes.indexOf(id),
   };
-  const width = inner + 2 * SIDE;
-  const height = TOP + GAP * servers.length;
+  const width = axisWidth + 2 * SIDE_MARGIN;
+  const height = TOP_MARGIN + LANE_GAP * nodes.length;
   const ticks = Array.from({ length: TICKS + 1 }, (_, i) => from + ((to - from) * i) / TICKS);
   const parts = [
     `<style>${STYLE}</style>`,
     `<rect class="paper" width="${width}" height="${height}"/>`,
-    words(SIDE, 26, 'title', title),
-    words(SIDE, 44, 'fault', violation?.split('\n')[0] ?? ''),
-    words(SIDE, 62, '', LEGEND),
+    label(SIDE_MARGIN, 26, 'title', title),
+    label(SIDE_MARGIN, 44, 'fault', violation?.split('\n')[0] ?? ''),
+    label(SIDE_MARGIN, 62, '', LEGEND),
     ...ticks.flatMap((at) => [
       line('grid', [layout.x(at), 76], [layout.x(at), height - 40], ''),
-      words(layout.x(at) - 20, height - 24, '', `${at.toFixed(0)} ms`),
+      label(layout.x(at) - 20, height - 24, '', `${at.toFixed(0)} ms`),
     ]),
-    ...flights.map((flight) => drawFlight(scene, layout, flight)),
-    ...servers.flatMap((id) => drawLane(scene, layout, id)),
+    ...messages.map((message) => renderMessage(diagram, layout, message)),
+    ...nodes.flatMap((id) => renderLane(diagram, layout, id)),
     ...marks.flatMap(({ at, id, kind, text }, i) => {
       const [x, y] = [layout.x(at), layout.y(id)];
-      if (kind === 'commit') return line('commit', [x, y - HALF + 2], [x, y + HALF - 2], text);
-      const top = y - 20 - 12 * (i % ROWS);
-      return [line('blow', [x, top], [x, y + HALF], text), words(x + 3, top, 'fault', text)];
+      if (kind === 'commit')
+        return line('commit', [x, y - HALF_LANE_HEIGHT + 2], [x, y + HALF_LANE_HEIGHT - 2], text);
+      const top = y - 20 - 12 * (i % LABEL_ROWS);
+      return [
+        line('note', [x, top], [x, y + HALF_LANE_HEIGHT], text),
+        label(x + 3, top, 'fault', text),
+      ];
     }),
   ];
   const size = `viewBox="0 0 ${width} ${height}" width="${width}" height="${height}"`;
   return `<svg xmlns="http://www.w3.org/2000/svg" ${size}>\n${parts.join('\n')}\n</svg>\n`;
 }
 
-/** What a server is, piece by piece. */
-function drawLane(scene: Scene, { x, y }: Layout, id: NodeId): readonly string[] {
-  const all = scene.stands.filter((stand) => stand.id === id);
-  const pieces = all.map((stand, i) => {
-    const start = x(stand.at);
-    const length = Math.max(1, x(all[i + 1]?.at ?? scene.to) - start);
-    const place = `x="${round(start)}" y="${y(id) - HALF}" width="${round(length)}"`;
-    const told = `<title>${safe(tellStand(stand))}</title>`;
-    return `<rect class="role ${stand.role}" ${place} height="${2 * HALF}">${told}</rect>`;
+/** Renders a node's lane, with one segment for each role. */
+function renderLane(diagram: Diagram, { x, y }: Layout, id: NodeId): readonly string[] {
+  const changes = diagram.roleChanges.filter((change) => change.id === id);
+  const segments = changes.map((change, i) => {
+    const start = x(change.at);
+    const length = Math.max(1, x(changes[i + 1]?.at ?? diagram.to) - start);
+    const position = `x="${round(start)}" y="${y(id) - HALF_LANE_HEIGHT}" width="${round(length)}"`;
+    const tooltip = `<title>${escapeXml(formatRoleChange(change))}</title>`;
+    return `<rect class="role ${change.role}" ${position} height="${2 * HALF_LANE_HEIGHT}">${tooltip}</rect>`;
   });
-  const leads = all.filter(({ role }) => role === 'leader');
+  const leaderships = changes.filter(({ role }) => role === 'leader');
   return [
-    words(SIDE - 56, y(id) + 4, 'title', `n${id}`),
-    ...pieces,
-    ...leads.map(({ at, term }) => words(x(at), y(id) + HALF + 12, '', `leads ${term}`)),
+    label(SIDE_MARGIN - 56, y(id) + 4, 'title', `n${id}`),
+    ...segments,
+    ...leaderships.map(({ at, term }) =>
+      label(x(at), y(id) + HALF_LANE_HEIGHT + 12, '', `term ${term}`),
+    ),
   ];
 }
 
-/** From where it was sent to where it arrived; what never does ends on its way. */
-function drawFlight({ delayMs, from }: Scene, { x, y }: Layout, flight: Flight): string {
-  const { sentAt, at, isUnderWay, words: mail } = flight;
+/** Renders a message as a line from sender to receiver. A lost message ends halfway. */
+function renderMessage(
+  { delayMs, from }: Diagram,
+  { x, y }: Layout,
+  message: DiagramMessage,
+): string {
+  const { sentAt, at, isInFlight, description } = message;
   const until = at ?? (sentAt ?? from) + delayMs;
-  const side = Math.sign(y(flight.to) - y(flight.from)) * HALF;
-  const start = [x(sentAt ?? until - delayMs), y(flight.from) + side] as const;
-  const end = [x(until), y(flight.to) - side] as const;
-  const kinds = `mail ${groupOf(mail.kind)}`;
-  if (at !== null) return line(kinds, start, end, tellFlight(flight));
+  const side = Math.sign(y(message.to) - y(message.from)) * HALF_LANE_HEIGHT;
+  const start = [x(sentAt ?? until - delayMs), y(message.from) + side] as const;
+  const end = [x(until), y(message.to) - side] as const;
+  const classes = `message ${classifyMessage(description.kind)}`;
+  if (at !== null) return line(classes, start, end, formatDiagramMessage(message));
   const [cx, cy] = [(start[0] + end[0]) / 2, (start[1] + end[1]) / 2];
-  const drawn = line(`${kinds} lost`, start, [cx, cy], tellFlight(flight));
-  if (isUnderWay) return drawn;
-  return `${drawn}<path class="cross" d="M${round(cx - 3)} ${round(cy - 3)}l6 6m0 -6l-6 6"/>`;
+  const svg = line(`${classes} lost`, start, [cx, cy], formatDiagramMessage(message));
+  if (isInFlight) return svg;
+  return `${svg}<path class="cross" d="M${round(cx - 3)} ${round(cy - 3)}l6 6m0 -6l-6 6"/>`;
 }
 
-function groupOf(kind: MailKind): string {
+function classifyMessage(kind: DiagramMessageKind): string {
   if (/Vote|TimeoutNow/.test(kind)) return 'votes';
   if (kind.startsWith('Append')) return 'append';
   if (kind.startsWith('Install')) return 'snapshot';
-  if (kind.startsWith('Heartbeat')) return 'beats';
-  return kind === 'Unreadable' ? 'damaged' : 'passed';
+  if (kind.startsWith('Heartbeat')) return 'heartbeats';
+  return kind === 'Unreadable' ? 'damaged' : 'forwarded';
 }
 
 type Point = readonly [x: number, y: number];
 
-/** @param told what is shown when one points at it. */
-function line(kinds: string, [x1, y1]: Point, [x2, y2]: Point, told: string): string {
-  const place = `x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}"`;
-  return `<line class="${kinds}" ${place}><title>${safe(told)}</title></line>`;
+function line(classes: string, [x1, y1]: Point, [x2, y2]: Point, tooltip: string): string {
+  const position = `x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}"`;
+  return `<line class="${classes}" ${position}><title>${escapeXml(tooltip)}</title></line>`;
 }
 
-function words(x: number, y: number, kind: string, text: string): string {
-  return `<text class="${kind}" x="${round(x)}" y="${round(y)}">${safe(text)}</text>`;
+function label(x: number, y: number, kind: string, text: string): string {
+  return `<text class="${kind}" x="${round(x)}" y="${round(y)}">${escapeXml(text)}</text>`;
 }
 
 function round(value: number): number {
   return Math.round(value * 10) / 10;
 }
 
-function safe(text: string): string {
-  return text.replace(/[&<>"]/g, (letter) => `&#${letter.charCodeAt(0)};`);
+function escapeXml(text: string): string {
+  return text.replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);
 }

@@ -1,175 +1,207 @@
-import { tellMessage } from '../../diagnostics/format.ts';
-import { decodeBeat } from '../../protocol/events.ts';
-import { decodeMail, type OPCODES } from '../../protocol/peer/envelope.ts';
+import { formatFields } from '../../diagnostics/format.ts';
+import { decodeHeartbeat } from '../../protocol/events.ts';
+import { decodePeerMessage, type OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { RoleName } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
-import type { Party } from '../env/connections.ts';
+import type { SimAddress } from '../identity.ts';
 import { CLUSTER } from '../identity.ts';
 import type { Plan } from '../plan.ts';
-import type { Watcher } from './tracer.ts';
+import type { Tracer } from './tracer.ts';
 
-/** What a server was from `at` on. */
-export type Stand = {
+/** A node's role and term from time `at` on. */
+export type RoleChange = {
   readonly at: Millis;
   readonly id: NodeId;
   readonly role: RoleName | 'down';
   readonly term: Term;
 };
 
-/** Something worth a line happened to a server, or a leader found entries committed. */
-type Mark = {
+/** A point event on a node's lane: a note such as a fault, or a commit by a leader. */
+type Marker = {
   readonly at: Millis;
   readonly id: NodeId;
   readonly kind: 'note' | 'commit';
   readonly text: string;
 };
 
-/** One way of a piece of mail, or of a beat to one server. */
-type Letter = {
-  readonly from: Party;
+/** One transmission of a peer message, or of a heartbeat to one node. */
+type Transmission = {
+  readonly from: SimAddress;
   readonly to: NodeId;
   readonly frames: readonly Uint8Array[];
-  /** Null for what no server sent: damaged on its way, or from a stranger. */
+  /** Null if no node sent these frames, because they were corrupted or injected. */
   readonly sentAt: Millis | null;
   at: Millis | null;
-  readonly isAgain: boolean;
+  readonly isDuplicate: boolean;
 };
 
-/** The part of a run that is drawn, in ms; its end if nothing is said. */
-export type Span = { readonly fromMs?: number; readonly toMs?: number };
+/** The time range to render, in simulated milliseconds. The default is the last second. */
+export type TimeRange = { readonly fromMs?: number; readonly toMs?: number };
 
-/** A recording as it is drawn. */
-export type Scene = ReturnType<Recording['scene']>;
-export type Flight = Scene['flights'][number];
+/** The part of a trace that is rendered. */
+export type Diagram = ReturnType<TraceRecorder['toDiagram']>;
+export type DiagramMessage = Diagram['messages'][number];
 
-const LAST_MS = 1000;
+const DEFAULT_RANGE_MS = 1000;
 
-/** Mail that was sent is known again by the identity of its frames, however late it comes. */
-export class Recording implements Watcher {
+/**
+ * Records a run for rendering as a diagram. Arrivals are matched to sends by the object identity of
+ * their frames, however late they are.
+ */
+export class TraceRecorder implements Tracer {
   readonly #plan: Plan;
-  readonly #stands: Stand[] = [];
-  readonly #marks: Mark[] = [];
-  readonly #letters: Letter[] = [];
+  readonly #roleChanges: RoleChange[] = [];
+  readonly #marks: Marker[] = [];
+  readonly #transmissions: Transmission[] = [];
   #end: Millis = 0;
-  readonly #sent = new WeakMap<readonly Uint8Array[], Map<NodeId, Letter>>();
-  readonly #now = new Map<NodeId, Stand>();
+  readonly #sent = new WeakMap<readonly Uint8Array[], Map<NodeId, Transmission>>();
+  readonly #currentRoles = new Map<NodeId, RoleChange>();
   readonly #committed = new Map<NodeId, Index>();
 
   constructor(plan: Plan) {
     this.#plan = plan;
   }
 
-  #stand(at: Millis, id: NodeId, role: Stand['role'], term: Term): void {
-    const before = this.#now.get(id);
+  #recordRole(at: Millis, id: NodeId, role: RoleChange['role'], term: Term): void {
+    const before = this.#currentRoles.get(id);
     this.#end = at;
     if (before?.role === role && before.term === term) return;
-    const stand = { at, id, role, term };
-    this.#now.set(id, stand);
-    this.#stands.push(stand);
+    const change = { at, id, role, term };
+    this.#currentRoles.set(id, change);
+    this.#roleChanges.push(change);
   }
 
-  began(at: Millis, id: NodeId, { hard, commit }: RaftState): void {
-    this.#stand(at, id, 'follower', hard.term);
+  onStart(at: Millis, id: NodeId, { hard, commit }: RaftState): void {
+    this.#recordRole(at, id, 'follower', hard.term);
     this.#committed.set(id, commit);
   }
 
-  ended(at: Millis, id: NodeId): void {
-    this.#stand(at, id, 'down', this.#now.get(id)?.term ?? 0);
+  onStop(at: Millis, id: NodeId): void {
+    this.#recordRole(at, id, 'down', this.#currentRoles.get(id)?.term ?? 0);
   }
 
-  noted(at: Millis, id: NodeId, line: string): void {
+  onNote(at: Millis, id: NodeId, line: string): void {
     this.#marks.push({ at, id, kind: 'note', text: `n${id} ${line}` });
     this.#end = at;
   }
 
-  turn(at: Millis, id: NodeId, _: Turn, { view }: Outcome): void {
-    this.#stand(at, id, view.role, view.term);
+  onTurn(at: Millis, id: NodeId, _: Turn, { status }: Output): void {
+    this.#recordRole(at, id, status.role, status.term);
     const before = this.#committed.get(id) ?? 0;
-    this.#committed.set(id, view.commit);
-    if (view.commit === before || view.role !== 'leader') return;
-    const all = before + 1 === view.commit ? view.commit : `${before + 1}..${view.commit}`;
-    this.#marks.push({ at, id, kind: 'commit', text: `n${id} commits ${all}` });
+    this.#committed.set(id, status.commit);
+    if (status.commit === before || status.role !== 'leader') return;
+    const range = before + 1 === status.commit ? status.commit : `${before + 1}..${status.commit}`;
+    this.#marks.push({ at, id, kind: 'commit', text: `n${id} commits ${range}` });
   }
 
-  sent(at: Millis, from: NodeId, to: NodeId, frames: readonly Uint8Array[]): void {
-    const letter = { from, to, frames, sentAt: at, at: null, isAgain: false };
-    this.#letters.push(letter);
-    const letters = this.#sent.get(frames) ?? new Map<NodeId, Letter>();
-    this.#sent.set(frames, letters.set(to, letter));
+  onSend(at: Millis, from: NodeId, to: NodeId, frames: readonly Uint8Array[]): void {
+    const transmission = { from, to, frames, sentAt: at, at: null, isDuplicate: false };
+    this.#transmissions.push(transmission);
+    const transmissions = this.#sent.get(frames) ?? new Map<NodeId, Transmission>();
+    this.#sent.set(frames, transmissions.set(to, transmission));
     this.#end = at;
   }
 
-  arrived(at: Millis, from: Party, to: NodeId, frames: readonly Uint8Array[]): void {
-    const letter = this.#sent.get(frames)?.get(to);
-    const { sentAt = null } = letter ?? {};
-    if (letter?.at === null) letter.at = at;
-    else this.#letters.push({ from, to, frames, sentAt, at, isAgain: letter !== undefined });
+  onReceive(at: Millis, from: SimAddress, to: NodeId, frames: readonly Uint8Array[]): void {
+    const transmission = this.#sent.get(frames)?.get(to);
+    const { sentAt = null } = transmission ?? {};
+    if (transmission?.at === null) transmission.at = at;
+    else
+      this.#transmissions.push({
+        from,
+        to,
+        frames,
+        sentAt,
+        at,
+        isDuplicate: transmission !== undefined,
+      });
     this.#end = at;
   }
 
-  /** What was recorded between two moments, with mail that is read. @param hasBeats whether beats are drawn. */
-  scene({ fromMs, toMs = Infinity }: Span = {}, hasBeats = true) {
+  /** Returns the events in a time range, with their messages decoded. */
+  toDiagram({ fromMs, toMs = Infinity }: TimeRange = {}, includeHeartbeats = true) {
     const { size, spares, network } = this.#plan;
-    /** The longest time that mail takes if nothing is wrong. */
+    /** The maximum message delay without faults. */
     const { delayMs } = network;
     const to = Math.min(this.#end, toMs);
-    const from = Math.max(0, fromMs ?? to - LAST_MS);
-    const servers = [...Array.from({ length: size }, (_, i) => i + 1), ...spares];
+    const from = Math.max(0, fromMs ?? to - DEFAULT_RANGE_MS);
+    const nodes = [...Array.from({ length: size }, (_, i) => i + 1), ...spares];
     const isWithin = (at: Millis | null): boolean => at !== null && at >= from && at <= to;
-    const known = this.#stands.filter(({ id, at }) => servers.includes(id) && at <= to);
+    const known = this.#roleChanges.filter(({ id, at }) => nodes.includes(id) && at <= to);
     const before = known.filter(({ at }) => at <= from);
-    const first = new Map(before.map((stand) => [stand.id, { ...stand, at: from }]));
-    const flights = this.#letters
-      .filter((one) => servers.includes(one.from) && servers.includes(one.to))
+    const first = new Map(before.map((change) => [change.id, { ...change, at: from }]));
+    const messages = this.#transmissions
+      .filter((item) => nodes.includes(item.from) && nodes.includes(item.to))
       .filter(({ sentAt, at }) => isWithin(sentAt) || isWithin(at))
-      .map((letter) => {
-        /** It may only not have come yet. */
-        const isUnderWay = letter.at === null && this.#end - Number(letter.sentAt) < delayMs;
-        return { ...letter, words: tellMail(letter.frames, letter.to), isUnderWay };
+      .map((transmission) => {
+        /** A message that was sent just before the end of the run is in flight rather than lost. */
+        const isInFlight =
+          transmission.at === null && this.#end - Number(transmission.sentAt) < delayMs;
+        return {
+          ...transmission,
+          description: describeFrames(transmission.frames, transmission.to),
+          isInFlight,
+        };
       });
     return {
       from,
       to,
       delayMs,
-      servers,
-      /** What each server is at first, and then what they become. */
-      stands: [...first.values(), ...known.filter(({ at }) => at > from)],
-      marks: this.#marks.filter(({ id, at }) => servers.includes(id) && isWithin(at)),
-      flights: flights.filter(({ words }) => hasBeats || !words.kind.startsWith('Heartbeat')),
+      nodes,
+      /** Each node's role at the start of the range, followed by the later changes. */
+      roleChanges: [...first.values(), ...known.filter(({ at }) => at > from)],
+      marks: this.#marks.filter(({ id, at }) => nodes.includes(id) && isWithin(at)),
+      messages: messages.filter(
+        ({ description }) => includeHeartbeats || !description.kind.startsWith('Heartbeat'),
+      ),
     };
   }
 }
 
-/** What a picture distinguishes: mail by its name on the wire, and what cannot be read. */
-export type MailKind = keyof typeof OPCODES | 'Unreadable';
+/** The kind of a peer message, or `Unreadable` if it cannot be decoded. */
+export type DiagramMessageKind = keyof typeof OPCODES | 'Unreadable';
 
-/** Whatever a record of a simulated server may weigh. */
+/** A limit that no simulated record reaches. */
 const LIMITS = { recordBytes: 1 << 30 };
 
-/** Says what frames are: mail, a beat (two frames, the first a topic), or nothing of ours. */
-function tellMail(frames: readonly Uint8Array[], to: NodeId): { kind: MailKind; text: string } {
+/** Describes frames as a peer message, a heartbeat (a topic and a body), or unreadable data. */
+function describeFrames(
+  frames: readonly Uint8Array[],
+  to: NodeId,
+): { kind: DiagramMessageKind; text: string } {
   const identity = { cluster: CLUSTER, node: to, incarnation: 0 };
   const [topic, body] = frames;
-  const beat = topic && body ? decodeBeat(topic, body, identity) : 'no beat';
-  if (typeof beat !== 'string') return { kind: 'Heartbeat', text: tellMessage(beat.heartbeat) };
-  const mail = decodeMail(frames, identity, LIMITS);
-  if (typeof mail === 'string') return { kind: 'Unreadable', text: 'damaged' };
-  if (mail.kind !== 'Received') return { kind: mail.kind, text: mail.kind };
-  return { kind: mail.message.kind, text: tellMessage(mail.message) };
+  const heartbeat = topic && body ? decodeHeartbeat(topic, body, identity) : 'not a heartbeat';
+  if (typeof heartbeat !== 'string')
+    return { kind: 'Heartbeat', text: formatFields(heartbeat.heartbeat) };
+  const decoded = decodePeerMessage(frames, identity, LIMITS);
+  if (typeof decoded === 'string') return { kind: 'Unreadable', text: 'damaged' };
+  if (decoded.kind !== 'Received') return { kind: decoded.kind, text: decoded.kind };
+  return { kind: decoded.message.kind, text: formatFields(decoded.message) };
 }
 
-export function tellStand({ id, role, term }: Stand): string {
+export function formatRoleChange({ id, role, term }: RoleChange): string {
   if (role === 'down') return `n${id} is down`;
-  return role === 'leader' ? `n${id} leads term ${term}` : `n${id} is a ${role} in term ${term}`;
+  return role === 'leader'
+    ? `n${id} is leader of term ${term}`
+    : `n${id} is a ${role} in term ${term}`;
 }
 
-/** Whose mail it is, what it says and how it fared. */
-export function tellFlight({ from, to, words, sentAt, at, isAgain, isUnderWay }: Flight): string {
-  const head = `n${from} → n${to}  ${words.text}`;
-  if (at === null) return `${head}  (${isUnderWay ? 'under way' : 'never arrives'})`;
-  const sent = sentAt === null ? 'not sent like this' : `sent ${sentAt.toFixed(2)}`;
-  return `${head}  (${sent}${isAgain ? ', once more' : ''})`;
+/** Formats a message with its sender, receiver, content and delivery status. */
+export function formatDiagramMessage({
+  from,
+  to,
+  description,
+  sentAt,
+  at,
+  isDuplicate,
+  isInFlight,
+}: DiagramMessage): string {
+  const head = `n${from} → n${to}  ${description.text}`;
+  if (at === null) return `${head}  (${isInFlight ? 'in flight' : 'lost'})`;
+  const sent = sentAt === null ? 'corrupted or injected' : `sent ${sentAt.toFixed(2)}`;
+  return `${head}  (${sent}${isDuplicate ? ', duplicate' : ''})`;
 }

@@ -5,24 +5,24 @@ import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { StorageError } from '../../util/errors.ts';
 import type { Disk } from '../fs/disk.ts';
 import {
-  fromSystem,
   makeDirectory,
   readOnlyDisk,
   realDisk,
   syncDirectory,
+  withStorageError,
 } from '../fs/node-disk.ts';
 import {
-  type Applicant,
-  establishIdentity,
+  type ExpectedIdentity,
+  ensureIdentity,
   findIdentity,
   type Identity,
   writeIdentity,
 } from './identity.ts';
-import { releaseLock, takeLock } from './lock.ts';
-import { refuseElsewhere } from './misplaced.ts';
+import { acquireLock, releaseLock } from './lock.ts';
+import { checkNotMisplaced } from './misplaced.ts';
 
-/** Where a node keeps what. */
-export function pathsIn(directory: string) {
+/** Returns the absolute paths of a node's data directory and its subdirectories. */
+export function nodePaths(directory: string) {
   const path = resolve(directory);
   return {
     path,
@@ -33,88 +33,96 @@ export function pathsIn(directory: string) {
   };
 }
 
-/** The directory of one node, held by this process alone until it is closed. Its identity is that of the start. */
+/**
+ * A node's data directory, locked by this process until it is closed. The identity fields keep the
+ * values that they had when it was opened.
+ */
 export type DataDirectory = Awaited<ReturnType<typeof openDataDirectory>>;
 
-/** `randomInt` takes a range below 2^48. */
+/** The exclusive upper bound of a random incarnation. `randomInt` requires a range below 2^48. */
 const INCARNATION_MAX = 2 ** 48 - 1;
 
 /**
- * Takes the data directory of one node; makes it if it does not exist.
+ * Opens and locks a node's data directory, creating it if necessary.
  *
- * @param path of this node's own directory, not of the directory that holds those of all nodes.
- * @throws {StorageError} LOCKED if another process holds it, FOREIGN if it belongs to another node or cluster, or the
- *   node's data lies elsewhere, REMOVED if the cluster has removed it and it does not join, TOO_NEW, CORRUPT if it has
- *   lost its log or its identity, FULL, IO.
+ * @param path the node's own directory (`DATA/N`), not the parent that holds all nodes.
+ * @throws {StorageError} with one of these codes:
+ * - LOCKED: another process holds the lock.
+ * - FOREIGN: the directory belongs to another node or cluster, or the node's data is misplaced.
+ * - REMOVED: the cluster removed the node, and it is not joining again.
+ * - CORRUPT: the log or the identity file is lost.
+ * - TOO_NEW, FULL or IO.
  */
-export async function openDataDirectory(path: string, applicant: Applicant) {
-  const paths = pathsIn(path);
+export async function openDataDirectory(path: string, expected: ExpectedIdentity) {
+  const paths = nodePaths(path);
   const { path: root, walPath, snapshotsPath } = paths;
-  refuseElsewhere(root);
-  await makeDirectories(root, walPath);
-  const lock = takeLock(root);
+  checkNotMisplaced(root);
+  await createDirectories(root, walPath);
+  const lock = acquireLock(root);
   try {
-    const made = await fromSystem('make', snapshotsPath, makeDirectory(snapshotsPath));
-    if (made !== undefined) await syncDirectory(root);
+    const created = await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
+    if (created !== undefined) await syncDirectory(root);
     const incarnation = randomInt(1, INCARNATION_MAX);
     const disk = realDisk(root);
-    const identity = await establishIdentity(disk, realDisk(walPath), applicant, incarnation);
-    const kept = new KeptIdentity(disk, identity);
+    const identity = await ensureIdentity(disk, realDisk(walPath), expected, incarnation);
+    const identityFile = new IdentityFile(disk, identity);
     return {
       ...identity,
       ...paths,
-      /** It was made by this very call: no server has run from it, and promised anything. */
+      /** True if this call created the directory, so the node has never voted or stored entries. */
       isNew: identity.incarnation === incarnation,
-      change: (change: Partial<Changing>) => kept.change(change),
-      /** What is stored in it must be closed before. */
+      change: (change: Partial<MutableFields>) => identityFile.change(change),
+      /** Releases the lock. Close the log and the state machine first. */
       close: async () => {
-        await kept.written;
+        await identityFile.written;
         releaseLock(lock);
       },
     };
-  } catch (reason) {
+  } catch (error) {
     releaseLock(lock);
-    throw reason;
+    throw error;
   }
 }
 
-/** Null if nothing was ever stored there. */
-export function identityIn(directory: string, applicant: Applicant | null = null) {
-  const { path, walPath } = pathsIn(directory);
-  return findIdentity(readOnlyDisk(path), readOnlyDisk(walPath), applicant);
+/**
+ * Reads a node's identity without changing anything. Returns null if the directory was never used.
+ */
+export function readIdentity(directory: string, expected: ExpectedIdentity | null = null) {
+  const { path, walPath } = nodePaths(directory);
+  return findIdentity(readOnlyDisk(path), readOnlyDisk(walPath), expected);
 }
 
 /**
- * Makes the directory of the log and those above it, and makes them durable: each is recorded in
- * the one above it. Those two levels up may have been made by a start that was cut short.
+ * Creates the WAL directory and its ancestors, and makes each durable by syncing its parent. The
+ * two levels above `root` are always synced, because an interrupted start may have created them.
  */
-async function makeDirectories(root: string, walPath: string): Promise<void> {
-  const made = await fromSystem('make', walPath, makeDirectory(walPath));
+async function createDirectories(root: string, walPath: string): Promise<void> {
+  const created = await withStorageError('create', walPath, makeDirectory(walPath));
   const grandparent = dirname(dirname(root));
-  const top = made === undefined ? grandparent : dirname(made);
-  const highest = top.length < grandparent.length ? top : grandparent;
+  const parentOfCreated = created === undefined ? grandparent : dirname(created);
+  const highest = parentOfCreated.length < grandparent.length ? parentOfCreated : grandparent;
   for (let path = root; ; path = dirname(path)) {
-    await syncReadable(path);
+    await syncIfReadable(path);
     if (path === highest) return;
   }
 }
 
-async function syncReadable(path: string): Promise<void> {
+async function syncIfReadable(path: string): Promise<void> {
   try {
     await syncDirectory(path);
-  } catch (reason) {
-    // What we may not even read was made by somebody else, long before.
-    const { cause } = reason as StorageError;
-    if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EACCES') throw reason;
+  } catch (error) {
+    // This process did not create a directory that it cannot read, so there is nothing to sync.
+    const { cause } = error as StorageError;
+    if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EACCES') throw error;
   }
 }
 
-type Changing = Pick<Identity, 'members' | 'listens' | 'removed' | 'version' | 'history'>;
+type MutableFields = Pick<Identity, 'members' | 'listens' | 'removed' | 'version' | 'history'>;
 
-/** The identity of a directory that is held: its changes are written one after the other. */
-export class KeptIdentity {
+/** The identity file of an open data directory. Changes are written one at a time, in order. */
+export class IdentityFile {
   identity: Identity;
-  /** Resolves once all changes so far are on disk, or have failed. */
+  /** Resolves once every change so far is on disk or has failed. */
   written: Promise<void> = Promise.resolve();
   readonly #root: Disk;
 
@@ -123,14 +131,14 @@ export class KeptIdentity {
     this.identity = identity;
   }
 
-  /** Versions of a cluster only rise. */
-  async change(change: Partial<Changing>): Promise<void> {
+  /** Persists a change. The cluster version never decreases, so a lower one is ignored. */
+  async change(change: Partial<MutableFields>): Promise<void> {
     const version = Math.max(this.identity.version, change.version ?? OLDEST_VERSION);
     const identity = { ...this.identity, ...change, version };
     if (isDeepStrictEqual(identity, this.identity)) return;
     this.identity = identity;
     const written = this.written.then(() => writeIdentity(this.#root, identity));
-    this.written = written.catch(() => {}); // whoever asked is told
+    this.written = written.catch(() => {}); // The caller gets the error below.
     await written;
   }
 }

@@ -1,170 +1,206 @@
 import {
-  howToSpeak,
   NEWEST_VERSION,
   OLDEST_VERSION,
+  upgradeAdvice,
 } from '../../raft/membership/cluster-version.ts';
-import { isMember } from '../../raft/membership/codec.ts';
+import { isStoredMember } from '../../raft/membership/codec.ts';
 import type { Index, Member, NodeId } from '../../raft/types.ts';
 import { decodeText } from '../../util/decode.ts';
 import { StorageError } from '../../util/errors.ts';
 import { readJson } from '../../util/json.ts';
 import type { Disk } from '../fs/disk.ts';
 import { readFile, replaceFile } from '../fs/files.ts';
-import { type Owner, segmentId } from '../wal/segment.ts';
+import { type LogOwner, segmentId } from '../wal/segment.ts';
 import { createLog } from '../wal/segment-writer.ts';
 
 /**
- * `identity.json` says whose data directory this is, and from which members its cluster began. It is
- * written twice: first with `hasLog` false, before anything else; then with `hasLog` true, once an
- * empty log is durable. Nobody gets the directory before that, so as long as `hasLog` is false
- * nothing was ever stored there, and once it is true a directory without a log has lost one. Later
- * it is only written when the cluster removes the node, takes it back, switches on another version or
- * gets its history.
+ * The contents of `identity.json`: which node owns the data directory, and the initial members of
+ * its cluster. The field names are the stored JSON keys, so do not rename them.
+ *
+ * A new node writes the file twice: first with `hasLog` false, and again with `hasLog` true once an
+ * empty log is durable. The directory is not used before that. So if `hasLog` is false, nothing was
+ * ever stored, and if it is true, a missing log means data loss.
+ *
+ * After that, the file changes only when the node is removed or added again, or when the cluster
+ * enables a new version or gets its cluster ID.
  */
-export type Identity = Owner & {
+export type Identity = LogOwner & {
   readonly format: number;
-  /** The configuration before the first entry of the log: its voters. None if the node was added. */
+  /** The voters before the first log entry. Empty if the node joined an existing cluster. */
   readonly members: readonly Member[];
-  /** Where a node that was added listens, until its log says so. */
-  readonly listens: Places | null;
-  /** The entry of the configuration by which the cluster has removed the node. */
+  /**
+   * The endpoints of a node that joined an existing cluster, used until a configuration in its log
+   * lists them. Null for an initial member.
+   */
+  readonly listens: Endpoints | null;
+  /**
+   * The index of the configuration entry that removed the node from the cluster, or null if it has
+   * not been removed.
+   */
   readonly removed: Index | null;
-  /** What the cluster has switched on: an older program must not touch the directory. */
+  /** The enabled cluster version. A binary that does not support it must not open the directory. */
   readonly version: number;
+  /** The cluster ID, or null if the cluster has none yet. */
   readonly history: number | null;
-  /** Of a restored or recovered node: the checksum of the snapshot that it began with, which tells histories apart. */
+  /**
+   * For a restored or recovered node, the checksum of the snapshot that it started from. It
+   * distinguishes clusters that were restored from different backups.
+   */
   readonly origin: number | null;
+  /** True once the initial empty log is durable. */
   readonly hasLog: boolean;
 };
 
-export type Places = Pick<Member, 'peer' | 'client' | 'events'>;
+export type Endpoints = Pick<Member, 'peer' | 'client' | 'events'>;
 
-export type Applicant = {
+export type ExpectedIdentity = {
   readonly cluster: string;
   readonly node: NodeId;
   readonly members: readonly Member[];
-  /** Where a node listens that is to be added to a cluster; null for one that founds it. */
-  readonly joins?: Places | null;
-  /** Up to which version of the cluster the program speaks; all that it knows if left out. */
+  /**
+   * The node's endpoints if it is joining an existing cluster, or null if it is an initial member.
+   */
+  readonly joinEndpoints?: Endpoints | null;
+  /** The highest cluster version that the node supports. Defaults to the newest one. */
   readonly version?: number;
+  /** The `Identity.origin` to store if the directory is new. */
   readonly origin?: number;
 };
 
-export function foundersOf(
-  nodes: readonly (Places & { readonly id: NodeId })[],
+export function toInitialMembers(
+  nodes: readonly (Endpoints & { readonly id: NodeId })[],
 ): readonly Member[] {
   return nodes.map(({ id, peer, client, events }) => {
     return { id, peer, client, events, incarnation: null };
   });
 }
 
-export const NAME = 'identity.json';
-export const TEMPORARY = 'identity.json.tmp';
-/** 1 held the ids of the voters only: nothing could be added to them. */
+export const IDENTITY_FILE = 'identity.json';
+export const IDENTITY_TEMP_FILE = 'identity.json.tmp';
+/**
+ * The format for cluster version 1. It stores each member's endpoints, whereas format 1 stored only
+ * the voters' IDs and so did not allow for membership changes.
+ */
 const FORMAT = 2;
-/** Of a cluster above version 1: programs that know no versions refuse the directory by that. */
+/**
+ * The format that is written once a cluster version above 1 is enabled. It makes releases that know
+ * nothing of cluster versions reject the directory.
+ */
 const FORMAT_WITH_VERSION = 3;
 
-/** Makes sure that the directory belongs to this node, and has a log. A new directory is given both. */
-export async function establishIdentity(
+/**
+ * Verifies that the directory belongs to this node and has a log. A new directory gets both an
+ * identity and a log.
+ */
+export async function ensureIdentity(
   root: Disk,
   wal: Disk,
-  applicant: Applicant,
+  expected: ExpectedIdentity,
   newIncarnation: number,
 ): Promise<Identity> {
-  const found = await findIdentity(root, wal, applicant);
-  if (found?.hasLog) {
-    const established = { ...found, removed: null };
-    if (found.format < FORMAT || found.removed !== null) await writeIdentity(root, established);
-    return established;
+  const stored = await findIdentity(root, wal, expected);
+  if (stored?.hasLog) {
+    const initialized = { ...stored, removed: null };
+    if (stored.format < FORMAT || stored.removed !== null) await writeIdentity(root, initialized);
+    return initialized;
   }
-  const { cluster, node, members, joins = null, origin = null } = applicant;
-  const identity = found ?? {
+  const { cluster, node, members, joinEndpoints = null, origin = null } = expected;
+  const identity = stored ?? {
     format: FORMAT,
     cluster,
     node,
     incarnation: newIncarnation,
     hasLog: false,
-    ...FRESH,
+    ...DEFAULTS,
     origin,
-    members: joins ? [] : members,
-    listens: joins,
+    members: joinEndpoints ? [] : members,
+    listens: joinEndpoints,
   };
-  if (found === null) await writeIdentity(root, identity);
+  if (stored === null) await writeIdentity(root, identity);
   await createLog(wal, identity);
-  const established = { ...identity, hasLog: true };
-  await writeIdentity(root, established);
-  return established;
+  const initialized = { ...identity, hasLog: true };
+  await writeIdentity(root, initialized);
+  return initialized;
 }
 
-const FRESH = { removed: null, version: OLDEST_VERSION, history: null };
+const DEFAULTS = { removed: null, version: OLDEST_VERSION, history: null };
 
-/** What a start finds, null if nothing; refuses what it must not go on with, and changes nothing. */
+/**
+ * Reads and validates the identity without changing anything. Returns null if the directory is
+ * unused, and throws if the node must not start from it.
+ */
 export async function findIdentity(
   root: Disk,
   wal: Disk,
-  applicant: Applicant | null,
+  expected: ExpectedIdentity | null,
 ): Promise<Identity | null> {
   const hasSegments = (await wal.list()).some((name) => segmentId(name) !== null);
-  const bytes = await readFile(root, NAME);
+  const bytes = await readFile(root, IDENTITY_FILE);
   if (bytes === null) {
-    if (hasSegments) throw withoutIdentity(root.path, `there is a log, but no ${NAME}`);
+    if (hasSegments) throw identityError(root.path, `there is a log, but no ${IDENTITY_FILE}`);
     return null;
   }
-  const found = parseIdentity(bytes, root.path);
-  checkFormat(found, root.path);
-  refuseIfOutdated(root.path, found.version, applicant?.version);
-  const completed = applicant === null ? found : complete(found, applicant, root.path);
-  if (found.hasLog && !hasSegments) {
-    throw lost(wal.path, `${NAME} says that there is a log, but it is gone`);
+  const stored = parseIdentity(bytes, root.path);
+  checkFormat(stored, root.path);
+  checkVersionSupported(root.path, stored.version, expected?.version);
+  const checked = expected === null ? stored : checkOwnerAndUpgrade(stored, expected, root.path);
+  if (stored.hasLog && !hasSegments) {
+    throw missingLogError(
+      wal.path,
+      `the log is missing, although ${IDENTITY_FILE} shows that it was created`,
+    );
   }
-  return completed;
+  return checked;
 }
 
-/** @throws {StorageError} CORRUPT, naming what is wrong with it. */
+/** @throws {StorageError} CORRUPT, with the reason why the file is invalid. */
 export function parseIdentity(bytes: Uint8Array, path: string): Identity {
   const decoded = decodeText(bytes);
-  if ('problem' in decoded) throw unreadable(path, decoded.problem);
-  const read = readJson(decoded.text);
-  if ('problem' in read) throw unreadable(path, `it is not JSON: ${read.problem}`);
-  const identity = readIdentityIn(read.value);
-  if (identity === null) throw unreadable(path, 'what it says is not whole');
+  if ('problem' in decoded) throw unreadableError(path, decoded.problem);
+  const parsed = readJson(decoded.text);
+  if ('problem' in parsed) throw unreadableError(path, `it is not valid JSON: ${parsed.problem}`);
+  const identity = validateIdentity(parsed.value);
+  if (identity === null) throw unreadableError(path, 'it has missing or invalid fields');
   return identity;
 }
 
-function readIdentityIn(value: unknown): Identity | null {
+function validateIdentity(value: unknown): Identity | null {
   if (typeof value !== 'object' || value === null) return null;
-  const identity = { ...FRESH, listens: null, origin: null, ...value } as Identity;
+  const identity = { ...DEFAULTS, listens: null, origin: null, ...value } as Identity;
   const { format, cluster, node, incarnation, listens, removed, history, origin } = identity;
   if (typeof format === 'number' && format > FORMAT_WITH_VERSION) return identity;
-  const members = format === 1 ? withoutPlaces(Object(value).voters) : identity.members;
-  const known = [removed, history, origin].filter((one) => one !== null);
-  const numbers = [format, node, incarnation, identity.version, ...known];
-  const isSound =
-    numbers.every((one) => Number.isSafeInteger(one)) &&
+  const members = format === 1 ? membersFromIds(Object(value).voters) : identity.members;
+  const optional = [removed, history, origin].filter((number) => number !== null);
+  const numbers = [format, node, incarnation, identity.version, ...optional];
+  const isValid =
+    numbers.every((number) => Number.isSafeInteger(number)) &&
     format >= 1 &&
     typeof cluster === 'string' &&
     typeof identity.hasLog === 'boolean' &&
-    (listens === null || isPlaces(listens));
-  if (!isSound || !Array.isArray(members) || !members.every(isMember)) return null;
+    (listens === null || isEndpoints(listens));
+  if (!isValid || !Array.isArray(members) || !members.every(isStoredMember)) return null;
   return { ...identity, members };
 }
 
-function withoutPlaces(voters: unknown): readonly Member[] | null {
+function membersFromIds(voters: unknown): readonly Member[] | null {
   if (!Array.isArray(voters)) return null;
   return voters.map((id) => ({ id, peer: '', client: '', events: '', incarnation: null }));
 }
 
-/** @param version that the cluster of what is stored at `path` has switched on. @param spoken by the program. */
-export function refuseIfOutdated(
+/**
+ * @param version the cluster version that the data at `path` requires.
+ * @throws {StorageError} TOO_NEW if this node does not support that version.
+ */
+export function checkVersionSupported(
   path: string,
   version: number,
-  spoken: number = NEWEST_VERSION,
+  maxSupportedVersion: number = NEWEST_VERSION,
 ): void {
-  if (version <= spoken) return;
+  if (version <= maxSupportedVersion) return;
   throw new StorageError(
     'TOO_NEW',
-    `${path} is of a cluster that has switched to version ${version}, and this program speaks version ${spoken} at most: ${howToSpeak(version)}`,
+    `${path} requires cluster version ${version}, but this node supports at most version ` +
+      `${maxSupportedVersion}: ${upgradeAdvice(version)}`,
   );
 }
 
@@ -172,41 +208,52 @@ function checkFormat({ format }: Identity, path: string): void {
   if (format <= FORMAT_WITH_VERSION) return;
   throw new StorageError(
     'TOO_NEW',
-    `${path} has format ${format}, this program knows ${FORMAT_WITH_VERSION}: start the version that wrote it, or a newer one`,
+    `${path} has format ${format}, but this version of raftmq supports at most ` +
+      `${FORMAT_WITH_VERSION}: use the version that wrote it, or a newer one`,
   );
 }
 
-function complete(found: Identity, wanted: Applicant, path: string): Identity {
-  if (found.cluster !== wanted.cluster || found.node !== wanted.node) {
+function checkOwnerAndUpgrade(
+  stored: Identity,
+  expected: ExpectedIdentity,
+  path: string,
+): Identity {
+  if (stored.cluster !== expected.cluster || stored.node !== expected.node) {
     throw new StorageError(
       'FOREIGN',
-      `${path} belongs to node ${found.node} of cluster "${found.cluster}", not to node ${wanted.node} of "${wanted.cluster}": give this node a directory of its own, or correct the configuration`,
+      `${path} belongs to node ${stored.node} of cluster "${stored.cluster}", not to node ` +
+        `${expected.node} of "${expected.cluster}": give this node its own directory, or correct ` +
+        'the configuration',
     );
   }
-  if (found.removed !== null && !wanted.joins) {
+  if (stored.removed !== null && !expected.joinEndpoints) {
     throw new StorageError(
       'REMOVED',
-      `${path} is of node ${found.node}, which was removed from its cluster (entry ${found.removed}): start it with --join and the client endpoint of a member to add it again, or bring in another node, under a new id or with an empty directory`,
+      `${path} belongs to node ${stored.node}, which was removed from its cluster (entry ` +
+        `${stored.removed}): start it with --join and the client endpoint of a member to add it ` +
+        'again, or add a new node with a new ID or an empty directory',
     );
   }
-  if (found.format > 1) return found;
-  const members = found.members.map((member) => {
-    const known = wanted.members.find(({ id }) => id === member.id);
-    if (known) return known;
-    const ids = found.members.map(({ id }) => id).join(', ');
+  if (stored.format > 1) return stored;
+  const members = stored.members.map((member) => {
+    const configured = expected.members.find(({ id }) => id === member.id);
+    if (configured) return configured;
+    const ids = stored.members.map(({ id }) => id).join(', ');
     throw new StorageError(
       'FOREIGN',
-      `${path} was written by an earlier version, for a cluster of nodes ${ids}, and the configuration does not say where node ${member.id} is: name the same nodes once more for this start`,
+      `${path} was written by an earlier version for a cluster of nodes ${ids}, but the ` +
+        `configuration has no endpoints for node ${member.id}: list the same nodes for this ` +
+        'one start, so that the directory can be upgraded',
     );
   });
-  return { ...found, members };
+  return { ...stored, members };
 }
 
-/** What the file holds, in the oldest format that can hold it. */
-export function formatted(identity: Omit<Identity, 'format'>): object {
-  const { version, history, origin, ...always } = identity;
+/** Returns the JSON object to store, in the oldest format that can represent the identity. */
+export function toStoredIdentity(identity: Omit<Identity, 'format'>): object {
+  const { version, history, origin, ...required } = identity;
   return {
-    ...always,
+    ...required,
     ...(history !== null && { history }),
     ...(origin !== null && { origin }),
     ...(version === OLDEST_VERSION ? { format: FORMAT } : { format: FORMAT_WITH_VERSION, version }),
@@ -214,30 +261,42 @@ export function formatted(identity: Omit<Identity, 'format'>): object {
 }
 
 export function writeIdentity(root: Disk, identity: Identity): Promise<void> {
-  return replaceFile(root, NAME, TEMPORARY, JSON.stringify(formatted(identity), null, 2));
+  return replaceFile(
+    root,
+    IDENTITY_FILE,
+    IDENTITY_TEMP_FILE,
+    JSON.stringify(toStoredIdentity(identity), null, 2),
+  );
 }
 
-function isPlaces(value: unknown): value is Places {
+function isEndpoints(value: unknown): value is Endpoints {
   if (typeof value !== 'object' || value === null) return false;
   const { peer, client, events } = value as Record<string, unknown>;
   return [peer, client, events].every((endpoint) => typeof endpoint === 'string');
 }
 
-function unreadable(path: string, why: string): StorageError {
-  return withoutIdentity(path, `${NAME} cannot be read: ${why}`);
+function unreadableError(path: string, reason: string): StorageError {
+  return identityError(path, `${IDENTITY_FILE} cannot be read: ${reason}`);
 }
 
-/** The file can be mended or made again, and nothing that the node promised is in it. */
-function withoutIdentity(path: string, found: string): StorageError {
+/**
+ * Returns the error for a missing or invalid identity file. The file holds no votes or entries, so
+ * it is safe to repair or re-create.
+ */
+function identityError(path: string, detail: string): StorageError {
   return new StorageError(
     'CORRUPT',
-    `${path}: ${found}. The log may be whole: mend that file, or put back a copy of it from this directory, never that of another node; raftmq doctor ${path} --config FILE says what it has to say, as far as the log proves it`,
+    `${path}: ${detail}. The log may be intact. Repair the file or restore this node's own copy ` +
+      `of it, never that of another node. raftmq doctor ${path} --config FILE prints the ` +
+      'correct content if it can be derived from the log',
   );
 }
 
-function lost(path: string, found: string): StorageError {
+function missingLogError(path: string, detail: string): StorageError {
   return new StorageError(
     'CORRUPT',
-    `${path}: ${found}. What this node promised may be lost, so it must not go on under its name: put the missing files back, or retire this node and bring in a new one under another id`,
+    `${path}: ${detail}. The node may have lost its vote and acknowledged entries, so it must not ` +
+      'start with this identity. Restore the missing files, or remove this node from the cluster ' +
+      'and add a new one with a different ID',
   );
 }

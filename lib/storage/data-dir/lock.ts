@@ -4,14 +4,17 @@ import { join } from 'node:path';
 import { StorageError } from '../../util/errors.ts';
 import { storageError } from '../fs/node-disk.ts';
 
-export const LOCK = 'lock';
+export const LOCK_FILE = 'lock';
 
-/** What is used of the addon: of `length` 0 the whole file is locked. Throws EAGAIN if another has it. */
+/**
+ * The part of the fs-native-extensions addon that this file uses. A `length` of 0 locks the whole
+ * file. `tryLock` throws EAGAIN if another process holds the lock.
+ */
 type Addon = { tryLock(fd: number, offset: number, length: number, exclusive: boolean): void };
 
 /**
- * The addon of fs-native-extensions for this machine. Its own loader finds none on Alpine, although
- * the build for glibc runs there: all it needs of the C library is in musl as well.
+ * Loads the fs-native-extensions addon for this platform. The package's own loader finds none on
+ * Alpine, but the glibc build works there because musl provides every function that it needs.
  */
 function loadAddon(): Addon {
   const host = `${process.platform}-${process.arch}`;
@@ -21,7 +24,9 @@ function loadAddon(): Addon {
   } catch (cause) {
     throw new StorageError(
       'IO',
-      `nothing can lock a directory here (${host}), and without a lock two nodes could write to one: ${(cause as Error).message.split('\n')[0]}; install raftmq anew on this machine, and run it on Linux or macOS with an x64 or arm64 processor`,
+      `cannot load the file locking addon for ${host}: ${(cause as Error).message.split('\n')[0]}. ` +
+        'Without a lock, two nodes could write to one directory. Reinstall raftmq on this host; ' +
+        'it requires Linux or macOS on x64 or arm64',
       { cause },
     );
   }
@@ -32,57 +37,64 @@ function tryLock(fd: number, exclusive: boolean): boolean {
   try {
     addon.tryLock(fd, 0, 0, exclusive);
     return true;
-  } catch (reason) {
-    if ((reason as NodeJS.ErrnoException).code === 'EAGAIN') return false;
-    throw reason;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return false;
+    throw error;
   }
 }
 
 let addon: Addon | undefined;
 
-/** Takes the kernel's lock, which ends with the process however that ends. @returns the descriptor that holds it. */
-export function takeLock(root: string): number {
-  const path = join(root, LOCK);
+/**
+ * Locks the data directory. The kernel releases the lock when the process exits for any reason.
+ *
+ * @returns the file descriptor that holds the lock.
+ */
+export function acquireLock(root: string): number {
+  const path = join(root, LOCK_FILE);
   try {
     const fd = openSync(path, 'a+');
-    let isKept = false;
+    let isAcquired = false;
     try {
       if (tryLock(fd, true)) {
         ftruncateSync(fd);
         writeSync(fd, `${process.pid}\n`);
-        isKept = true;
+        isAcquired = true;
         return fd;
       }
     } finally {
-      if (!isKept) closeSync(fd);
+      if (!isAcquired) closeSync(fd);
     }
-  } catch (reason) {
-    throw storageError('lock', path, reason);
+  } catch (error) {
+    throw storageError('lock', path, error);
   }
   const holder = readFileSync(path, 'utf8').trim();
   throw new StorageError(
     'LOCKED',
-    `another process holds ${root}${holder && ` (pid ${holder})`}: stop that one first, or give this node a directory of its own`,
+    `${root} is locked by another process${holder && ` (pid ${holder})`}: stop that process, or ` +
+      'give this node its own directory',
   );
 }
 
 export function releaseLock(fd: number): void {
   try {
-    // or who kills the process that stands there may hit another that was given its number since
+    // Clear the pid, or an operator might kill an unrelated process that has reused it.
     ftruncateSync(fd);
   } catch {
-    // it says more than it should, on a disk that takes no writes: nothing depends on it
+    // If the disk rejects writes, the stale pid remains. It is used only in messages, not for
+    // locking.
   } finally {
     closeSync(fd);
   }
 }
 
 /**
- * The pid of who holds the lock, maybe empty; null if nobody does. A node that starts meanwhile is told it is
- * held.
+ * Returns the pid of the process that holds the lock (possibly an empty string), or null if the
+ * directory is not locked. This briefly takes a shared lock, so a node that starts at that instant
+ * fails with LOCKED.
  */
 export function lockHolder(root: string): string | null {
-  const path = join(root, LOCK);
+  const path = join(root, LOCK_FILE);
   try {
     const fd = openSync(path, 'r');
     try {
@@ -91,8 +103,8 @@ export function lockHolder(root: string): string | null {
       closeSync(fd);
     }
     return readFileSync(path, 'utf8').trim();
-  } catch (reason) {
-    if ((reason as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    throw storageError('look at', path, reason);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw storageError('inspect', path, error);
   }
 }

@@ -5,185 +5,204 @@ import {
   RECORD_HEADER_BYTES,
   recordBytes,
 } from '../../raft/log/entry.ts';
-import { readConfiguration } from '../../raft/membership/codec.ts';
+import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../../raft/types.ts';
-import { checksum, checksumOf } from '../../util/checksum.ts';
-import { putU32, putU48, u32At, u48At } from '../../util/little-endian.ts';
-import { corrupt, type LogPosition, SECTOR_BYTES } from './segment.ts';
+import { checksum, checksumRange } from '../../util/checksum.ts';
+import { readU32, readU48, writeU32, writeU48 } from '../../util/little-endian.ts';
+import { corruptLogError, type LogPosition, SECTOR_BYTES } from './segment.ts';
 
 /**
- * The file format of the write-ahead log, inner part: one batch is what one sync makes durable.
+ * The format of a batch in the write-ahead log. A batch is the unit that one sync makes durable.
  *
- *     header    96 bytes, below
- *     records   as they are everywhere (lib/raft/log/entry.ts), one run of consecutive indexes
- *     zeros     up to the end of the last sector
- *     end       the last 16 bytes of that sector
+ *     header    96 bytes, see below
+ *     records   entries with consecutive indexes, in the format of lib/raft/log/entry.ts
+ *     zeros     padding up to the footer
+ *     footer    the last 16 bytes of the last sector
  *
  *     header  0  u32  magic "RMQB"         4  u32  CRC-32 of the rest of the header
- *             8  u32  owner               12  u32  number of records
- *            16  u48  segment id          22  u48  offset in the segment
- *            28  u48  bytes of the batch  34  u48  sequence: counts batches from 1
- *            40  u32  checksum of the batch before, 0 for the first of all
- *            44  u48  index of the first record: it and all after it are replaced
- *            50  u48  term                56  u48  vote, 0 for none
- *            62  u48  segment that continues the log, 0 unless this batch ends its segment
+ *             8  u32  owner checksum      12  u32  number of records
+ *            16  u48  segment ID          22  u48  offset in the segment
+ *            28  u48  batch size          34  u48  sequence number, starting at 1
+ *            40  u32  checksum of the previous batch, or 0 for the first batch
+ *            44  u48  index of the first record; replaces any entries from that index on
+ *            50  u48  term                56  u48  vote, or 0 for none
+ *            62  u48  ID of the next segment if this batch ends its segment, otherwise 0
  *            68  u48  mark: segment       74  u48  mark: offset
- *            80  u48  mark: last index    86  u48  mark: its term
- *            92  u32  1 if the log begins with this batch: all that lies before it is gone, else 0
- *     end     0  u32  CRC-32 of the batch up to here
- *             4  u48  sequence            10  u16  zero
+ *            80  u48  mark: last index    86  u48  mark: last term
+ *            92  u32  1 if the log starts with this batch and earlier ones are obsolete, otherwise 0
+ *     footer  0  u32  CRC-32 of the batch up to the footer
+ *             4  u48  sequence number     10  u16  zero
  *            12  u32  magic "RMQE"
  *
- * The mark says what was durable before this batch was written. So whoever finds a batch, or only
- * its header, knows that everything before the mark may have been acknowledged.
+ * The mark is the position up to which the log was durable when this batch was written. An intact
+ * header therefore shows that everything before its mark may have been acknowledged.
  */
 export type BatchHeader = {
+  /** The result of `ownerChecksum` for the node that owns the log. */
   readonly owner: number;
-  readonly place: LogPosition;
+  readonly position: LogPosition;
   readonly bytes: number;
   readonly sequence: number;
-  readonly chain: number;
+  readonly previousChecksum: number;
+  /** The number of entries. */
   readonly count: number;
+  /** The index of the first entry, or the next unused index if the batch is empty. */
   readonly first: Index;
   readonly hard: HardState;
-  readonly next: number;
-  /** Everything before it is durable. A batch is written when that is so of all before it: so it is its place. */
+  /** The ID of the next segment if this batch ends its segment, otherwise 0. */
+  readonly nextSegment: number;
+  /**
+   * Everything before this position was durable when the batch was written. A batch is written only
+   * after all earlier batches are durable, so `mark` equals `position`.
+   */
   readonly mark: LogPosition;
-  readonly before: EntryId;
-  readonly begins: boolean;
+  /** The last entry of the log before this batch was written. */
+  readonly previous: EntryId;
+  readonly startsLog: boolean;
 };
 
 export const HEADER_BYTES = 96;
-export const END_BYTES = 16;
+export const FOOTER_BYTES = 16;
 const MAGIC = 0x42514d52;
-const END_MAGIC = 0x45514d52;
+const FOOTER_MAGIC = 0x45514d52;
 
 export function batchBytes(entries: readonly Entry[]): number {
-  const bytes = HEADER_BYTES + recordBytes(entries) + END_BYTES;
+  const bytes = HEADER_BYTES + recordBytes(entries) + FOOTER_BYTES;
   return Math.ceil(bytes / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
-/** What follows neither from the entries nor from the place. */
+/** The header fields that cannot be derived from the entries or the position. */
 type NewHeader = Omit<BatchHeader, 'bytes' | 'count' | 'first' | 'mark'>;
 
-/** Fills `into` with the whole batch. @returns its checksum, which the next batch carries on. */
+/** Encodes a batch into `into`, and returns its checksum for the next batch's header. */
 export function encodeBatch(header: NewHeader, entries: readonly Entry[], into: Buffer): number {
   encodeHeader(header, entries, into);
   const offset = copyRecords(entries, into, HEADER_BYTES);
-  const end = into.length - END_BYTES;
+  const end = into.length - FOOTER_BYTES;
   into.fill(0, offset, end);
   const sum = checksum(into.subarray(0, end));
-  putU32(into, end, sum);
-  putU48(into, end + 4, header.sequence);
+  writeU32(into, end, sum);
+  writeU48(into, end + 4, header.sequence);
   into[end + 10] = 0;
   into[end + 11] = 0;
-  putU32(into, end + 12, END_MAGIC);
+  writeU32(into, end + 12, FOOTER_MAGIC);
   return sum;
 }
 
 function encodeHeader(header: NewHeader, entries: readonly Entry[], into: Buffer): void {
-  const { place, before, hard } = header;
-  putU32(into, 0, MAGIC);
-  putU32(into, 8, header.owner);
-  putU32(into, 12, entries.length);
-  putU48(into, 16, place.segment);
-  putU48(into, 22, place.offset);
-  putU48(into, 28, into.length);
-  putU48(into, 34, header.sequence);
-  putU32(into, 40, header.chain);
-  putU48(into, 44, entries[0]?.index ?? before.index + 1);
-  putU48(into, 50, hard.term);
-  putU48(into, 56, hard.vote ?? 0);
-  putU48(into, 62, header.next);
-  putU48(into, 68, place.segment);
-  putU48(into, 74, place.offset);
-  putU48(into, 80, before.index);
-  putU48(into, 86, before.term);
-  putU32(into, 92, header.begins ? 1 : 0);
-  putU32(into, 4, checksumOf(into, 8, HEADER_BYTES));
+  const { position, previous, hard } = header;
+  writeU32(into, 0, MAGIC);
+  writeU32(into, 8, header.owner);
+  writeU32(into, 12, entries.length);
+  writeU48(into, 16, position.segment);
+  writeU48(into, 22, position.offset);
+  writeU48(into, 28, into.length);
+  writeU48(into, 34, header.sequence);
+  writeU32(into, 40, header.previousChecksum);
+  writeU48(into, 44, entries[0]?.index ?? previous.index + 1);
+  writeU48(into, 50, hard.term);
+  writeU48(into, 56, hard.vote ?? 0);
+  writeU48(into, 62, header.nextSegment);
+  writeU48(into, 68, position.segment);
+  writeU48(into, 74, position.offset);
+  writeU48(into, 80, previous.index);
+  writeU48(into, 86, previous.term);
+  writeU32(into, 92, header.startsLog ? 1 : 0);
+  writeU32(into, 4, checksumRange(into, 8, HEADER_BYTES));
 }
 
-/** Null if that is no header of a batch of `owner` written to exactly `place`. */
+/**
+ * Returns the header at `offset`, or null unless it is intact and has the given owner and position.
+ */
 export function decodeHeader(
   bytes: Buffer,
   offset: number,
   owner: number,
-  place: LogPosition,
+  position: LogPosition,
 ): BatchHeader | null {
-  // Cheapest first: this is asked of every sector when a log is searched for later batches.
-  if (bytes.length - offset < HEADER_BYTES || u32At(bytes, offset) !== MAGIC) return null;
-  if (u32At(bytes, offset + 4) !== checksumOf(bytes, offset + 8, offset + HEADER_BYTES))
+  // Check the magic first, because the search for later batches calls this for every sector.
+  if (bytes.length - offset < HEADER_BYTES || readU32(bytes, offset) !== MAGIC) return null;
+  if (readU32(bytes, offset + 4) !== checksumRange(bytes, offset + 8, offset + HEADER_BYTES))
     return null;
-  if (u48At(bytes, offset + 16) !== place.segment) return null;
-  if (u48At(bytes, offset + 22) !== place.offset) return null;
-  if (u32At(bytes, offset + 8) !== owner) return null;
+  if (readU48(bytes, offset + 16) !== position.segment) return null;
+  if (readU48(bytes, offset + 22) !== position.offset) return null;
+  if (readU32(bytes, offset + 8) !== owner) return null;
   return {
     owner,
-    place,
-    count: u32At(bytes, offset + 12),
-    bytes: u48At(bytes, offset + 28),
-    sequence: u48At(bytes, offset + 34),
-    chain: u32At(bytes, offset + 40),
-    first: u48At(bytes, offset + 44),
-    hard: { term: u48At(bytes, offset + 50), vote: u48At(bytes, offset + 56) || null },
-    next: u48At(bytes, offset + 62),
-    mark: { segment: u48At(bytes, offset + 68), offset: u48At(bytes, offset + 74) },
-    before: { index: u48At(bytes, offset + 80), term: u48At(bytes, offset + 86) },
-    begins: u32At(bytes, offset + 92) === 1,
+    position,
+    count: readU32(bytes, offset + 12),
+    bytes: readU48(bytes, offset + 28),
+    sequence: readU48(bytes, offset + 34),
+    previousChecksum: readU32(bytes, offset + 40),
+    first: readU48(bytes, offset + 44),
+    hard: { term: readU48(bytes, offset + 50), vote: readU48(bytes, offset + 56) || null },
+    nextSegment: readU48(bytes, offset + 62),
+    mark: { segment: readU48(bytes, offset + 68), offset: readU48(bytes, offset + 74) },
+    previous: { index: readU48(bytes, offset + 80), term: readU48(bytes, offset + 86) },
+    startsLog: readU32(bytes, offset + 92) === 1,
   };
 }
 
-/** Null if the batch is not complete, or not as it was written. */
+/** Returns the batch's checksum, or null if the batch is incomplete or corrupt. */
 export function verifyBatch(batch: Buffer): number | null {
-  const end = batch.length - END_BYTES;
-  const sum = checksumOf(batch, 0, end);
-  return sum === u32At(batch, end) ? sum : null;
+  const end = batch.length - FOOTER_BYTES;
+  const sum = checksumRange(batch, 0, end);
+  return sum === readU32(batch, end) ? sum : null;
 }
 
 /**
- * How much of the end of batch number `sequence` the last bytes of `sector` show. One flipped bit
- * leaves a part, so a rotten batch does not pass for one that was never finished.
+ * Reports how much of the footer of batch `sequence` is at the end of `sector`. A single flipped
+ * bit still leaves a partial match, so a corrupt batch is not mistaken for an unfinished one.
  */
-export function endIn(sector: Buffer, sequence: number): 'whole' | 'part' | 'none' {
-  const end = sector.length - END_BYTES;
-  const hasSequence = u48At(sector, end + 4) === sequence;
-  const hasMagic = u32At(sector, end + 12) === END_MAGIC;
+export function matchFooter(sector: Buffer, sequence: number): 'whole' | 'part' | 'none' {
+  const end = sector.length - FOOTER_BYTES;
+  const hasSequence = readU48(sector, end + 4) === sequence;
+  const hasMagic = readU32(sector, end + 12) === FOOTER_MAGIC;
   if (hasSequence && hasMagic) return 'whole';
   return hasSequence || hasMagic ? 'part' : 'none';
 }
 
-/** The records must follow each other, before any of them counts. @returns the configurations among them. */
+/**
+ * Verifies that a batch's records are consecutive and well formed, and returns the configuration
+ * entries among them.
+ */
 export function checkRecords(
   header: BatchHeader,
   batch: Buffer,
-  termBefore: Term,
+  previousTerm: Term,
   path: string,
 ): readonly ConfigurationAt[] {
   const configurations: ConfigurationAt[] = [];
-  const end = batch.length - END_BYTES;
-  let at = HEADER_BYTES;
-  let termMin = termBefore;
+  const end = batch.length - FOOTER_BYTES;
+  let offset = HEADER_BYTES;
+  let termMin = previousTerm;
   for (let i = 0; i < header.count; i += 1) {
-    const { bytes, kind, term, index } = peekRecord(batch, at);
-    const isInside = bytes >= RECORD_HEADER_BYTES && at + bytes <= end;
+    const { bytes, kind, term, index } = peekRecord(batch, offset);
+    const isInside = bytes >= RECORD_HEADER_BYTES && offset + bytes <= end;
     const follows = index === header.first + i && term >= termMin && term <= header.hard.term;
     if (!isInside || !follows) {
-      throw corrupt(path, header.place.offset + at, 'the records of a batch do not fit together');
+      throw corruptLogError(
+        path,
+        header.position.offset + offset,
+        'a record in the batch has an invalid size, index or term',
+      );
     }
     if (kind === 'config') {
-      const configuration = readConfiguration(batch.subarray(at + RECORD_HEADER_BYTES, at + bytes));
-      // none is ever stored that cannot be read
+      const configuration = decodeConfiguration(
+        batch.subarray(offset + RECORD_HEADER_BYTES, offset + bytes),
+      );
+      // Configurations are validated before they are stored, so an invalid one means corruption.
       if (typeof configuration === 'string') {
-        throw corrupt(
+        throw corruptLogError(
           path,
-          header.place.offset + at,
-          `entry ${index} of the log is ${configuration}`,
+          header.position.offset + offset,
+          `entry ${index} is invalid: ${configuration}`,
         );
       }
       configurations.push({ index, configuration });
     }
     termMin = term;
-    at += bytes;
+    offset += bytes;
   }
   return configurations;
 }

@@ -1,34 +1,43 @@
 import type { Entry } from '../../raft/log/entry.ts';
-import type { Write } from '../../raft/output.ts';
+import type { LogWrite } from '../../raft/output.ts';
 import type { EntryId, HardState } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 
-/** What is to be stored, without whom to tell of it. */
-export type Storable = Omit<Write, 'receipt'>;
+/**
+ * A `LogWrite` without `onPersisted`, the input that tells the Raft core that the write is durable.
+ */
+export type WalWrite = Omit<LogWrite, 'onPersisted'>;
 
-/** What a batch stores: the hard state as it then is, and one run of entries. */
-export type Content = { readonly hard: HardState; readonly entries: readonly Entry[] };
-
-/** Several writes in one. With a `base` the log begins anew after it, and the entries follow it. */
-export type Coalesced = Content & { readonly base: EntryId | null };
+/** The content of a batch: the current hard state and a list of consecutive entries. */
+export type BatchContent = { readonly hard: HardState; readonly entries: readonly Entry[] };
 
 /**
- * What several writes come to when they become durable together; null if nothing. A later write replaces what an
- * earlier one put at or past its first entry, and one with a base all that any put.
+ * Several writes merged into one. If `base` is set, the old log is discarded and `entries` follow
+ * `base`.
+ */
+export type CoalescedWrite = BatchContent & { readonly base: EntryId | null };
+
+/**
+ * Merges writes that will be synced together, or returns null if there is nothing to store. A later
+ * write replaces earlier entries from its first index on, and a write with a `base` replaces all
+ * earlier entries. `hard` and `last` describe the log before these writes.
  */
 export function coalesce(
-  writes: readonly Storable[],
+  writes: readonly WalWrite[],
   hard: HardState,
   last: EntryId,
-): Coalesced | null {
+): CoalescedWrite | null {
   let entries: readonly Entry[] = [];
   let base: EntryId | null = null;
-  let changed = false;
+  let hasHardState = false;
   for (const write of writes) {
     if (write.hard !== null) {
-      assert(!movesBack(hard, write.hard), `term and vote would go back from term ${hard.term}`);
+      assert(
+        !regresses(hard, write.hard),
+        `the write would revert the term or vote of term ${hard.term}`,
+      );
       hard = write.hard;
-      changed = true;
+      hasHardState = true;
     }
     if (write.base) {
       base = write.base;
@@ -36,40 +45,44 @@ export function coalesce(
     }
     entries = splice(entries, write.entries);
   }
-  if (!changed && entries.length === 0 && base === null) return null;
-  checkRun(entries, hard, base ?? last);
+  if (!hasHardState && entries.length === 0 && base === null) return null;
+  checkEntries(entries, hard, base ?? last);
   return { hard, entries, base };
 }
 
-/** What comes of `run` when `added` is written after it. Mostly there is one of them, which stays as it is. */
-function splice(run: readonly Entry[], added: readonly Entry[]): readonly Entry[] {
+/**
+ * Appends `added` to `entries`, replacing any entries from the first added index on. Usually one
+ * list is empty, and nothing is copied.
+ */
+function splice(entries: readonly Entry[], added: readonly Entry[]): readonly Entry[] {
   const [first] = added;
-  const [oldest] = run;
-  if (first === undefined) return run;
+  const [oldest] = entries;
+  if (first === undefined) return entries;
   if (oldest === undefined) return added;
-  const kept = first.index - oldest.index;
-  assert(kept <= run.length, `entry ${first.index} does not follow the write before it`);
-  return kept <= 0 ? added : [...run.slice(0, kept), ...added];
+  const keptCount = first.index - oldest.index;
+  assert(keptCount <= entries.length, `entry ${first.index} does not follow the previous write`);
+  return keptCount <= 0 ? added : [...entries.slice(0, keptCount), ...added];
 }
 
-export function movesBack(before: HardState, after: HardState): boolean {
-  if (after.term !== before.term) return after.term < before.term;
-  return before.vote !== null && after.vote !== before.vote;
+/** Returns whether `next` lowers the term, or changes a vote within the same term. */
+export function regresses(previous: HardState, next: HardState): boolean {
+  if (next.term !== previous.term) return next.term < previous.term;
+  return previous.vote !== null && next.vote !== previous.vote;
 }
 
-function checkRun(entries: readonly Entry[], hard: HardState, last: EntryId): void {
-  let before = entries[0];
-  if (before === undefined) return;
+function checkEntries(entries: readonly Entry[], hard: HardState, last: EntryId): void {
+  let previous = entries[0];
+  if (previous === undefined) return;
   assert(
-    before.index <= last.index + 1,
-    `entry ${before.index} would leave a gap after ${last.index}`,
+    previous.index <= last.index + 1,
+    `entry ${previous.index} would leave a gap after ${last.index}`,
   );
   for (let i = 1; i < entries.length; i += 1) {
     const entry = entries[i] as Entry;
-    const follows = entry.index === before.index + 1 && entry.term >= before.term;
-    // words cost more than the check, so they are made only if it fails
-    if (!follows) assert(false, `entry ${entry.index} does not follow entry ${before.index}`);
-    before = entry;
+    const follows = entry.index === previous.index + 1 && entry.term >= previous.term;
+    // Build the message only on failure, because it costs more than the check.
+    if (!follows) assert(false, `entry ${entry.index} does not follow entry ${previous.index}`);
+    previous = entry;
   }
-  assert(before.term <= hard.term, `entry ${before.index} is of a term that is not stored yet`);
+  assert(previous.term <= hard.term, `entry ${previous.index} has a term above the stored term`);
 }

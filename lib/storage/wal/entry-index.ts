@@ -4,41 +4,47 @@ import type { EntryId, Index, Term } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { HEADER_BYTES } from './batch.ts';
 
-/** Where entries that follow each other lie in one segment. */
-export type Stretch = {
+/** The location of consecutive entries within one segment. */
+export type Extent = {
   readonly segment: number;
   readonly offsets: Uint32Array;
   readonly end: number;
 };
 
-/** What the log has in one segment: consecutive entries, of which `first + i` begins at `offsets[i]`. */
-type Part = {
+/**
+ * The entries of one segment that have not been replaced. They are consecutive, and entry `first +
+ * i` is at `offsets[i]`.
+ */
+type SegmentIndex = {
   readonly segment: number;
-  /** What its batches build on. */
-  readonly before: EntryId;
-  /** The lowest entry that one of its batches begins with. */
+  /** The last entry of the log when this segment was started. */
+  readonly previous: EntryId;
+  /**
+   * The lowest first index of any batch in this segment, even if its entries were later replaced.
+   */
   lowest: Index;
   first: Index;
   offsets: Uint32Array;
   count: number;
-  /** Where the last one ends. */
+  /** The offset just past the last entry. */
   end: number;
 };
 
 /**
- * Where each entry of the log lies on disk, and the term of each. Four to eight bytes an entry: a segment's
- * entries are consecutive, so only their offsets are kept.
+ * An in-memory index of each log entry's location on disk and its term. It takes four to eight
+ * bytes per entry, because the entries in a segment are consecutive and only their offsets are
+ * stored.
  */
-export class Positions {
+export class EntryIndex {
   #base: EntryId;
   #last: EntryId;
   #terms: TermStart[] = [];
-  readonly #parts: Part[] = [];
+  readonly #segments: SegmentIndex[] = [];
 
   constructor(base: EntryId, segment: number) {
     this.#base = base;
     this.#last = base;
-    this.#begin(segment);
+    this.#addSegment(segment);
   }
 
   get base(): EntryId {
@@ -49,83 +55,85 @@ export class Positions {
     return this.#last;
   }
 
-  /** Where each term begins; those of entries that were forgotten may be among them. */
+  /** The first index of each term. It may include terms whose entries have been compacted. */
   get terms(): readonly TermStart[] {
     return this.#terms;
   }
 
-  /** Takes note of the next batch, at `offset` of `segment`: its `count` entries replace `first` and all after it. */
+  /**
+   * Indexes the batch at `offset` in `segment`. Its `count` entries replace those from `first` on.
+   */
   add(segment: number, offset: number, batch: Buffer, first: Index, count: number): void {
-    const last = this.#parts.at(-1) as Part;
-    const part = last.segment === segment ? last : this.#begin(segment);
+    const last = this.#segments.at(-1) as SegmentIndex;
+    const segmentIndex = last.segment === segment ? last : this.#addSegment(segment);
     if (count === 0) return;
-    part.lowest = Math.min(part.lowest, first);
+    segmentIndex.lowest = Math.min(segmentIndex.lowest, first);
     this.#truncate(first);
-    if (part.count === 0) part.first = first;
-    if (part.count + count > part.offsets.length) {
-      const grown = new Uint32Array(Math.max(64, (part.count + count) * 2));
-      grown.set(part.offsets);
-      part.offsets = grown;
+    if (segmentIndex.count === 0) segmentIndex.first = first;
+    if (segmentIndex.count + count > segmentIndex.offsets.length) {
+      const grown = new Uint32Array(Math.max(64, (segmentIndex.count + count) * 2));
+      grown.set(segmentIndex.offsets);
+      segmentIndex.offsets = grown;
     }
-    let at = HEADER_BYTES;
-    let known = this.#terms.at(-1)?.term;
+    let recordOffset = HEADER_BYTES;
+    let currentTerm = this.#terms.at(-1)?.term;
     for (let i = 0; i < count; i += 1) {
-      const { bytes, term } = peekRecord(batch, at);
-      part.offsets[part.count + i] = offset + at;
-      at += bytes;
-      if (term === known) continue;
-      known = term;
+      const { bytes, term } = peekRecord(batch, recordOffset);
+      segmentIndex.offsets[segmentIndex.count + i] = offset + recordOffset;
+      recordOffset += bytes;
+      if (term === currentTerm) continue;
+      currentTerm = term;
       this.#terms.push({ term, first: first + i });
     }
-    part.count += count;
-    part.end = offset + at;
-    this.#last = { index: first + count - 1, term: known as Term };
+    segmentIndex.count += count;
+    segmentIndex.end = offset + recordOffset;
+    this.#last = { index: first + count - 1, term: currentTerm as Term };
   }
 
-  #begin(segment: number): Part {
-    const part = {
+  #addSegment(segment: number): SegmentIndex {
+    const segmentIndex = {
       segment,
-      before: this.#last,
+      previous: this.#last,
       lowest: Number.POSITIVE_INFINITY,
       first: 0,
       offsets: new Uint32Array(0),
       count: 0,
       end: 0,
     };
-    this.#parts.push(part);
-    return part;
+    this.#segments.push(segmentIndex);
+    return segmentIndex;
   }
 
   #truncate(from: Index): void {
     if (from > this.#last.index) return;
-    assert(from > this.#base.index, `entry ${from} is no longer in the log`);
-    for (let i = this.#parts.length - 1; i >= 0; i -= 1) {
-      const part = this.#parts[i] as Part;
-      const count = Math.max(0, from - part.first);
-      if (count < part.count) {
-        part.end = part.offsets[count] as number;
-        part.count = count;
+    assert(from > this.#base.index, `cannot replace entry ${from}: it has been compacted`);
+    for (let i = this.#segments.length - 1; i >= 0; i -= 1) {
+      const segmentIndex = this.#segments[i] as SegmentIndex;
+      const count = Math.max(0, from - segmentIndex.first);
+      if (count < segmentIndex.count) {
+        segmentIndex.end = segmentIndex.offsets[count] as number;
+        segmentIndex.count = count;
       }
-      if (part.count > 0) break;
+      if (segmentIndex.count > 0) break;
     }
     while ((this.#terms.at(-1)?.first ?? 0) >= from) this.#terms.pop();
     this.#last = { index: from - 1, term: this.termBefore(from) };
   }
 
   /**
-   * Forgets the segments before the latest one that the log can begin with, at or before `upTo`. No batch in that, or
-   * after it, may replace anything that lay there before it: else it could not be replayed without that.
-   *
-   * @returns the first segment of the log, or null if it has not changed.
+   * Drops as many leading segments as possible without dropping an entry after `upTo`. A segment
+   * can become the first only if neither it nor a later segment has a batch that replaces an entry
+   * of a dropped segment, because recovery could not replay such a batch.
+   * @returns the ID of the new first segment, or null if nothing was dropped.
    */
   compact(upTo: Index): number | null {
     let lowest = Number.POSITIVE_INFINITY;
-    for (let i = this.#parts.length - 1; i > 0; i -= 1) {
-      const { segment, before, lowest: own } = this.#parts[i] as Part;
-      lowest = Math.min(lowest, own);
-      if (before.index > upTo || lowest <= before.index) continue;
-      this.#parts.splice(0, i);
-      this.#base = before;
+    for (let i = this.#segments.length - 1; i > 0; i -= 1) {
+      const { segment, previous, lowest: segmentLowest } = this.#segments[i] as SegmentIndex;
+      lowest = Math.min(lowest, segmentLowest);
+      if (previous.index > upTo || lowest <= previous.index) continue;
+      this.#segments.splice(0, i);
+      this.#base = previous;
       return segment;
     }
     return null;
@@ -133,36 +141,40 @@ export class Positions {
 
   bytesAfter(index: Index): number {
     let bytes = 0;
-    for (const { first, offsets, count, end } of this.#parts) {
+    for (const { first, offsets, count, end } of this.#segments) {
       const start = Math.max(0, index + 1 - first);
       if (start < count) bytes += end - (offsets[start] as number);
     }
     return bytes;
   }
 
-  /** True if that is the entry at its index, or the place before the first one. */
-  holds({ index, term }: EntryId): boolean {
-    const isThere = index >= this.#base.index && index <= this.#last.index;
-    return isThere && this.termBefore(index + 1) === term;
+  /** Returns whether the log has an entry with this index and term. The base counts as an entry. */
+  contains({ index, term }: EntryId): boolean {
+    const isInRange = index >= this.#base.index && index <= this.#last.index;
+    return isInRange && this.termBefore(index + 1) === term;
   }
 
+  /** Returns the term of the entry at `index - 1`. */
   termBefore(index: Index): Term {
     return this.#terms.findLast(({ first }) => first < index)?.term ?? this.#base.term;
   }
 
   /**
-   * The offsets of `from` and of what follows it in the same segment and in so many `bytes`, and where the last
-   * of them ends at the latest. A copy: it stays right when the log is rewritten meanwhile.
+   * Locates entry `from` and the entries after it that are in the same segment and within `bytes`.
+   * The result is a copy, so it stays valid if the log is truncated during a read.
    */
-  stretch(from: Index, bytes: number): Stretch {
-    const part = this.#parts.find(({ first, count }) => first <= from && from < first + count);
+  extent(from: Index, bytes: number): Extent {
+    const segmentIndex = this.#segments.find(
+      ({ first, count }) => first <= from && from < first + count,
+    );
     assert(
-      part !== undefined,
+      segmentIndex !== undefined,
       `entry ${from} is not stored; the log holds ${this.#base.index + 1} to ${this.#last.index}`,
     );
-    const { segment, offsets, count } = part;
-    const endOf = (i: number): number => (i + 1 < count ? (offsets[i + 1] as number) : part.end);
-    const start = from - part.first;
+    const { segment, offsets, count } = segmentIndex;
+    const endOf = (i: number): number =>
+      i + 1 < count ? (offsets[i + 1] as number) : segmentIndex.end;
+    const start = from - segmentIndex.first;
     const limit = (offsets[start] as number) + bytes;
     let next = start + 1;
     while (next < count && endOf(next) <= limit) next += 1;

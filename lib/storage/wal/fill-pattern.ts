@@ -1,19 +1,21 @@
 import { SECTOR_BYTES } from './segment.ts';
 
 /**
- * The pattern of sectors that nothing was written to yet.
+ * The pattern that fills the unwritten sectors of a segment.
  *
- * Each sector repeats one word of eight bytes that depends on the owner, the segment and the sector, and that
- * no payload holds but by a chance of 2^-64. So a blank word inside a batch is proof that the disk
- * did not get all of it, which zeros would not be: payloads are full of zeros.
+ * Each sector repeats an 8-byte word derived from the owner, the segment ID and the sector number.
+ * A payload is practically certain not to contain that word, so finding it inside a batch proves
+ * that the batch was not completely written. Zeros would prove nothing, because payloads are full
+ * of them.
  */
-export class Blank {
+export class FillPattern {
   readonly #seed: number;
 
   constructor(owner: number, segment: number) {
     this.#seed = mix(owner ^ mix(segment)) ^ Math.floor(segment / 2 ** 32);
   }
 
+  /** Returns the pattern for `length` bytes at the sector-aligned `offset` of the segment. */
   bytes(offset: number, length: number, scratch = new ArrayBuffer(length)): Buffer {
     const words = new BigUint64Array(scratch, 0, length / 8);
     const halves = new Uint32Array(2);
@@ -28,15 +30,17 @@ export class Blank {
     return Buffer.from(scratch, 0, length);
   }
 
-  sectors(bytes: Buffer, offset: number): boolean[] {
-    const blank = this.bytes(offset, bytes.length);
+  /** Returns one flag per sector of `bytes`: true if the sector still holds only the pattern. */
+  findUnwrittenSectors(bytes: Buffer, offset: number): boolean[] {
+    const pattern = this.bytes(offset, bytes.length);
     const flags: boolean[] = [];
     for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {
-      flags.push(bytes.compare(blank, at, at + SECTOR_BYTES, at, at + SECTOR_BYTES) === 0);
+      flags.push(bytes.compare(pattern, at, at + SECTOR_BYTES, at, at + SECTOR_BYTES) === 0);
     }
     return flags;
   }
 
+  /** Returns whether any aligned 8-byte word of `bytes` still holds the fill pattern. */
   hasWord(bytes: Buffer, offset: number): boolean {
     for (let at = 0; at + 8 <= bytes.length; at += 8) {
       const sector = Math.floor((offset + at) / SECTOR_BYTES);
@@ -46,7 +50,7 @@ export class Blank {
     return false;
   }
 
-  // Every byte has its high bit set: never zero, and never the letters that a batch begins with.
+  // Every byte has its high bit set, so it is never zero and never part of a batch's magic.
   #low(sector: number): number {
     return (mix(this.#seed ^ sector) | 0x80808080) >>> 0;
   }
@@ -56,7 +60,7 @@ export class Blank {
   }
 }
 
-/** The finishing steps of MurmurHash3: every bit of the input moves about half of the output. */
+/** The MurmurHash3 finalizer. Each input bit flips about half of the output bits. */
 function mix(value: number): number {
   let x = value | 0;
   x = Math.imul(x ^ (x >>> 16), 0x85ebca6b);

@@ -1,60 +1,65 @@
 import { StorageError } from '../../util/errors.ts';
-import type { Timer } from '../fs/disk.ts';
-import type { Segment, SegmentFiles } from './segment-files.ts';
+import type { Scheduler } from '../fs/disk.ts';
+import type { SegmentFiles, WalSegment } from './segment-files.ts';
 
-/** Between two steps in the background: leaves most of the disk to the commits. */
+/** The pause between background writes, which leaves most of the disk's bandwidth to commits. */
 const PAUSE_MS = 20;
 
-/** The segment after the active one, made in the background, so that commits need not wait for it. */
-export class Spare {
+/** Preallocates the next segment in the background, so that commits do not have to wait for it. */
+export class PreallocatedSegment {
   readonly #files: SegmentFiles;
-  readonly #timer: Timer;
-  /** Of null if it could not be made: until it is needed nothing depends on it. */
-  #segment: Promise<Segment | null> | null = null;
+  readonly #timer: Scheduler;
+  /** Resolves to null if preallocation failed. That is harmless until the segment is needed. */
+  #segment: Promise<WalSegment | null> | null = null;
   #isUrgent = false;
   #endPause = (): void => {};
 
-  constructor(files: SegmentFiles, timer: Timer) {
+  constructor(files: SegmentFiles, timer: Scheduler) {
     this.#files = files;
     this.#timer = timer;
   }
 
-  begin(id: number, bytes: number): void {
+  /** Starts preallocating segment `id`, unless a preallocation has already been started. */
+  start(id: number, bytes: number): void {
     if (this.#segment !== null) return;
     this.#isUrgent = false;
     const pause = () => this.#pause();
-    this.#segment = this.#files.make(id, bytes, { pause }).catch((reason) => {
-      if (reason instanceof StorageError) return null;
-      throw reason;
+    this.#segment = this.#files.create(id, bytes, { pause }).catch((error) => {
+      if (error instanceof StorageError) return null;
+      throw error;
     });
-    this.#segment.catch(() => {}); // a bug is told to whoever takes the segment
+    this.#segment.catch(() => {}); // Avoid an unhandled rejection. `take` rethrows the error.
   }
 
   /**
-   * Hands over segment `id`, waiting for it or making it if need be: what was wrong when it was made in advance
-   * may be over. One that is too small for an entry is thrown away and made anew.
+   * Returns segment `id`, waiting for preallocation to finish if necessary. The segment is created
+   * again if preallocation failed, since the cause may be gone, or if it is smaller than
+   * `bytesMin`.
    */
-  async take(id: number, bytesMin: number, bytes: number): Promise<Segment> {
-    this.begin(id, Math.max(bytes, bytesMin));
-    const segment = await this.#finished();
+  async take(id: number, bytesMin: number, bytes: number): Promise<WalSegment> {
+    this.start(id, Math.max(bytes, bytesMin));
+    const segment = await this.#finishNow();
     if (segment !== null && segment.bytes >= bytesMin) return segment;
     if (segment !== null) await this.#files.remove(segment);
-    return this.#files.make(id, Math.max(bytes, bytesMin));
+    return this.#files.create(id, Math.max(bytes, bytesMin));
   }
 
   async discard(): Promise<void> {
-    const segment = await this.#finished();
+    const segment = await this.#finishNow();
     if (segment !== null) await this.#files.remove(segment);
   }
 
-  /** The next start removes what was made in advance. */
+  /** Closes the preallocated segment. The next start removes the file. */
   async close(): Promise<void> {
-    const segment = await this.#finished();
-    await segment?.file.close().catch(() => {}); // nothing was stored in it
+    const segment = await this.#finishNow();
+    await segment?.file.close().catch(() => {}); // The file holds no data.
   }
 
-  /** The segment, which is whoever asks's own from now on, as soon as it can be had. */
-  async #finished(): Promise<Segment | null> {
+  /**
+   * Finishes preallocation without further pauses, and passes ownership of the segment to the
+   * caller.
+   */
+  async #finishNow(): Promise<WalSegment | null> {
     this.#isUrgent = true;
     this.#endPause();
     const segment = await this.#segment;

@@ -1,148 +1,160 @@
-import { copyRecords, type Entry, entriesIn, recordBytes } from '../../raft/log/entry.ts';
+import { copyRecords, decodeEntries, type Entry, recordBytes } from '../../raft/log/entry.ts';
 import type { EntryId } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { Disk } from '../fs/disk.ts';
 import { withFile } from '../fs/files.ts';
-import { lastBefore, type Recovered } from '../log-store.ts';
+import { findTailBoundary, type RecoveredLog } from '../log-store.ts';
 import { decodeHeader } from './batch.ts';
-import { Blank } from './fill-pattern.ts';
-import { type Scan, type ScanEnd, scanLog } from './scan.ts';
+import { FillPattern } from './fill-pattern.ts';
+import { type LogScan, type ScanResult, scanLog } from './scan.ts';
 import {
-  corrupt,
-  FIRST_BATCH,
+  corruptLogError,
+  FIRST_BATCH_OFFSET,
   isTemporary,
-  type Owner,
-  ownerCheck,
+  type LogOwner,
+  ownerChecksum,
   SECTOR_BYTES,
   segmentId,
   segmentName,
 } from './segment.ts';
-import { entriesOf, type Segment, SegmentFiles } from './segment-files.ts';
+import { readEntries, SegmentFiles, type WalSegment } from './segment-files.ts';
 import { findTornTail, type TornTail } from './torn-tail.ts';
 import { Wal, type WalOptions } from './wal.ts';
 
 export type RecoverOptions = WalOptions & {
-  readonly owner: Owner;
-  /** Newest entries to hand over in memory: at most so many bytes of the log. */
+  readonly owner: LogOwner;
+  /**
+   * The maximum total size of `RecoveredLog.tail`, the newest entries that recovery loads into
+   * memory.
+   */
   readonly tailBytes: number;
-  /** Those that are there, newest first. The log may begin after one of them. */
-  readonly snapshots?: readonly SnapshotPlace[];
+  /** The node's snapshots, newest first. The log may start after one of them. */
+  readonly snapshots?: readonly SnapshotPosition[];
 };
 
 /**
- * Opens the log of a node, and repairs what a crash has left behind.
- *
- * Only what provably was never acknowledged is dropped: the remains of one unfinished batch at the
- * end. All else that is not as it was written is refused, and then nothing is changed. That
- * includes a last batch that is complete but damaged and that no mark covers yet: it may have been
- * acknowledged, so it is not dropped, and the node does not start.
- *
- * @throws {StorageError} CORRUPT, FOREIGN, TOO_NEW, FULL, IO.
- * @see docs/durability.md for the table of what is found, what is done and why that is safe.
+ * Opens a node's log and repairs the effects of a crash.
+ * Recovery drops only data that provably was never acknowledged: one unfinished batch at the end.
+ * On any other damage it fails without changing anything. That includes a last batch that is
+ * complete but corrupt, because it may have been acknowledged even if no later batch shows that it
+ * was durable.
+ * @throws {StorageError} CORRUPT, FOREIGN, TOO_NEW, FULL or IO.
+ * @see docs/durability.md for each case, the action taken and why it is safe.
  */
-export async function recover(disk: Disk, options: RecoverOptions): Promise<Recovered> {
-  const files = new SegmentFiles(disk, ownerCheck(options.owner));
+export async function recoverLog(disk: Disk, options: RecoverOptions): Promise<RecoveredLog> {
+  const files = new SegmentFiles(disk, ownerChecksum(options.owner));
   try {
-    const examined = await examineLog(files, options.snapshots ?? []);
-    const { names, scan, torn, snapshot, isReplaced, fault } = examined;
-    if (fault !== null) throw fault;
-    assert(scan !== null, 'a log without a fault was read');
-    const notes = [...(await repair(scan, torn)), ...(await tidy(files, names))];
-    // before the log is there: it would write a mark some time later, whatever became of its files
+    const inspection = await inspectWal(files, options.snapshots ?? []);
+    const { names, scan, torn, snapshot, isReplaced, error } = inspection;
+    if (error !== null) throw error;
+    assert(scan !== null, 'the inspection returned neither a scan nor an error');
+    const notes = [...(await repair(scan, torn)), ...(await removeUnusedSegments(files, names))];
+    // Read the tail before creating the Wal. Its constructor starts the idle timer, which would
+    // write to the log even if this read failed.
     const tail = isReplaced ? [] : await readTail(scan, options.tailBytes);
     const store = new Wal(scan, options);
-    if (snapshot !== null && isReplaced) notes.push(await makeWay(store, scan, snapshot));
-    const { hard, positions } = scan;
-    const { base, last, terms } = positions;
+    if (snapshot !== null && isReplaced) notes.push(await resetToSnapshot(store, scan, snapshot));
+    const { hard, entryIndex } = scan;
+    const { base, last, terms } = entryIndex;
     const configurations = isReplaced ? [] : scan.configurations;
     return { store, hard, base, last, snapshot, terms: [...terms], tail, configurations, notes };
-  } catch (reason) {
+  } catch (error) {
     await files.close();
-    throw reason;
+    throw error;
   }
 }
 
-/** A snapshot was received and is durable, but the process ended before the log made way for it. */
-async function makeWay(store: Wal, { hard, positions }: Scan, snapshot: EntryId): Promise<string> {
+/** Resets the log to a received snapshot that became durable just before the process exited. */
+async function resetToSnapshot(
+  store: Wal,
+  { hard, entryIndex }: LogScan,
+  snapshot: EntryId,
+): Promise<string> {
   const { index, term } = snapshot;
-  const { last } = positions;
-  // Whoever never heard of the snapshot's term has not voted in it either.
-  const after = term > hard.term ? { term, vote: null } : hard;
-  await store.commit([{ hard: after, base: snapshot, entries: [] }]);
-  return `the log ended at entry ${last.index} of term ${last.term}, and a snapshot that was received takes its place: it begins anew after entry ${index} of term ${term}`;
+  const { last } = entryIndex;
+  // If the node never saw the snapshot's term, it has not voted in that term.
+  const newHard = term > hard.term ? { term, vote: null } : hard;
+  await store.commit([{ hard: newHard, base: snapshot, entries: [] }]);
+  return `replaced the log, which ended at entry ${last.index} of term ${last.term}, with a received snapshot; it now starts after entry ${index} of term ${term}`;
 }
 
 /**
- * Writes and syncs the last intact batch once more, and makes the space after it blank again. It is the only one
- * whose sync may have failed: the page cache may show it although the disk lost it.
+ * Rewrites and syncs the last intact batch, and overwrites a torn tail with the fill pattern. The
+ * last batch is the only one whose sync may have failed, in which case the page cache may still
+ * show data that the disk lost.
  */
-async function repair(scan: Scan, torn: TornTail | null): Promise<string[]> {
-  assert(scan.lastBatch !== null, 'a log without a fault has a batch');
+async function repair(scan: LogScan, torn: TornTail | null): Promise<string[]> {
+  assert(scan.lastBatch !== null, 'an intact log must have at least one batch');
   const { segment, offset, bytes } = scan.lastBatch;
   segment.file.write(offset, [await segment.file.read(offset, bytes)]);
   const { owner, last: active } = scan.files;
   if (torn !== null) {
-    active.file.write(scan.end, [new Blank(owner, active.id).bytes(scan.end, torn.bytes)]);
+    active.file.write(scan.end, [new FillPattern(owner, active.id).bytes(scan.end, torn.bytes)]);
   }
   await segment.file.sync();
   if (active !== segment) await active.file.sync();
   if (torn === null) return [];
   return [
-    `${active.path} at offset ${scan.end}: dropped ${torn.bytes} bytes of an unfinished batch (${torn.why}); its sync cannot have returned, so nothing in it was acknowledged`,
+    `${active.path} at offset ${scan.end}: dropped ${torn.bytes} bytes of an unfinished batch ` +
+      `(${torn.why}); its sync never completed, so nothing in it was acknowledged`,
   ];
 }
 
-/** Removes segments that are not in use, or not any more; makes the names of the others durable for certain. */
-async function tidy(
+/** Removes unused and obsolete segments, and syncs the directory. */
+async function removeUnusedSegments(
   { disk, segments }: SegmentFiles,
-  { ids, temporary, unknown }: LogNames,
+  { ids, temporary, unknown }: LogListing,
 ): Promise<string[]> {
-  // left behind when the log began anew, or made in advance
+  // A segment that the scan did not open was either preallocated or made obsolete by a log reset.
   const unused = ids.filter((id) => segments.every((segment) => segment.id !== id));
   for (const name of [...temporary, ...unused.map(segmentName)]) await disk.remove(name);
-  // Also for the names that are there: the process that made them may have ended before its sync.
+  // Sync even if nothing was removed, because the previous process may have exited before it synced
+  // the directory.
   await disk.syncDirectory();
-  return unknown.map((name) => `${disk.path}/${name}: not a file of this program, left alone`);
+  return unknown.map((name) => `${disk.path}/${name}: ignored because it is not a raftmq file`);
 }
 
-async function readTail(scan: Scan, bytesMax: number): Promise<Entry[]> {
-  const { positions } = scan;
-  const { index } = positions.last;
-  const before = lastBefore(positions, bytesMax, positions.base.index, index);
+async function readTail(scan: LogScan, bytesMax: number): Promise<Entry[]> {
+  const { entryIndex } = scan;
+  const { index } = entryIndex.last;
+  const boundary = findTailBoundary(entryIndex, bytesMax, entryIndex.base.index, index);
   const tail: Entry[] = [];
-  for await (const entries of entriesOf(scan, before + 1, index)) {
-    for (const entry of packed(entries)) tail.push(entry);
+  for await (const entries of readEntries(scan, boundary + 1, index)) {
+    for (const entry of copyCompactly(entries)) tail.push(entry);
   }
   return tail;
 }
 
-/** The same entries without the bytes that lay between them: they stay in memory for long. */
-function packed(entries: readonly Entry[]): readonly Entry[] {
+/**
+ * Copies entries into a tight buffer, so that caching them does not retain the padding between
+ * batches.
+ */
+function copyCompactly(entries: readonly Entry[]): readonly Entry[] {
   const run = Buffer.allocUnsafeSlow(recordBytes(entries));
   copyRecords(entries, run, 0);
-  return entriesIn(run, 0, entries.length);
+  return decodeEntries(run, 0, entries.length);
 }
 
-/** What lies in the directory of a log. */
-export type LogNames = Awaited<ReturnType<typeof surveyLog>>;
+/** The files in a WAL directory, by kind. */
+export type LogListing = Awaited<ReturnType<typeof listLogFiles>>;
 
-/** What a log must know of a snapshot. */
-export type SnapshotPlace = EntryId & {
-  /** It came from another server, so the log may never have held what it stands for. */
+/** The facts about a snapshot that log recovery needs. */
+export type SnapshotPosition = EntryId & {
+  /** True if the snapshot came from another node, so this log may never have held its entries. */
   readonly isReceived: boolean;
-  /** Its content is known not to be what was written. */
+  /** True if the content is known to be corrupt. */
   readonly isDamaged: boolean;
 };
 
-type Joined = {
-  /** The snapshot that the log goes on from; null if it begins with the first entry. */
+type SnapshotMatch = {
+  /** The snapshot that the log continues from, or null if there is none. */
   readonly snapshot: EntryId | null;
-  /** That snapshot takes the place of the whole log, which then begins anew after it. */
+  /** True if the snapshot replaces the whole log, which must restart after it. */
   readonly isReplaced: boolean;
 };
 
-export async function surveyLog(disk: Disk) {
+export async function listLogFiles(disk: Disk) {
   const names = [...(await disk.list())].sort();
   const ids = names.map(segmentId).filter((id) => id !== null);
   const temporary = names.filter(isTemporary);
@@ -151,70 +163,80 @@ export async function surveyLog(disk: Disk) {
 }
 
 /**
- * The verdict of recovery. Changes nothing. @param snapshots newest first.
- * @returns also what can be read, and what follows the end and would be dropped.
+ * Decides how the log would be recovered, without changing anything.
+ *
+ * @param snapshots the node's snapshots, newest first.
+ * @returns the readable part of the log, the torn tail to drop, and any error that prevents
+ * recovery.
  */
-export async function examineLog(files: SegmentFiles, snapshots: readonly SnapshotPlace[]) {
-  const names = await surveyLog(files.disk);
-  assert(names.ids.length > 0, 'who looks at a log has seen that there is one');
-  let { scan, fault }: ScanEnd = { scan: null, fault: null };
+export async function inspectWal(files: SegmentFiles, snapshots: readonly SnapshotPosition[]) {
+  const names = await listLogFiles(files.disk);
+  assert(names.ids.length > 0, 'cannot inspect a log that has no segments');
+  let { scan, error }: ScanResult = { scan: null, error: null };
   let torn: TornTail | null = null;
-  let joined: Joined = { snapshot: null, isReplaced: false };
+  let match: SnapshotMatch = { snapshot: null, isReplaced: false };
   try {
-    ({ scan, fault } = await scanLog(files, await beginningOf(files, names.ids)));
-    if (scan !== null && fault === null) {
-      const later = names.ids.filter((id) => id > files.last.id);
-      const remains = await findTornTail(scan, later);
-      joined = joinSnapshot(scan, snapshots);
-      torn = remains;
+    ({ scan, error } = await scanLog(files, await findFirstSegment(files, names.ids)));
+    if (scan !== null && error === null) {
+      const laterIds = names.ids.filter((id) => id > files.last.id);
+      const tail = await findTornTail(scan, laterIds);
+      match = matchSnapshot(scan, snapshots);
+      torn = tail;
     }
-  } catch (reason) {
-    if (!(reason instanceof StorageError)) throw reason;
-    fault = reason;
+  } catch (cause) {
+    if (!(cause instanceof StorageError)) throw cause;
+    error = cause;
   }
-  return { names, scan, torn, fault, ...joined };
+  return { names, scan, torn, error, ...match };
 }
 
 /**
- * Finds the newest snapshot that the log goes on from, or that takes its place. Refuses a log that has lost
- * something: its beginning without a snapshot that stands for it, or what a snapshot was taken of.
+ * Finds the newest snapshot that the log continues from or that replaces the log. Throws if the log
+ * has lost entries: it starts after entries that no snapshot covers, or it lacks the last entry of
+ * a locally created snapshot.
  */
-function joinSnapshot({ positions, files }: Scan, snapshots: readonly SnapshotPlace[]): Joined {
-  const { base, last } = positions;
+function matchSnapshot(
+  { entryIndex, files }: LogScan,
+  snapshots: readonly SnapshotPosition[],
+): SnapshotMatch {
+  const { base, last } = entryIndex;
   for (const { index, term, isReceived, isDamaged } of snapshots) {
     if (index < base.index) break;
     const snapshot = { index, term };
-    if (positions.holds(snapshot)) return { snapshot, isReplaced: false };
-    // It is of what this log held, so a log that does not has lost it.
-    if (!isReceived) throw lost(files.last.path, last, snapshot);
-    // One that was received may be of entries that never came here. A damaged one never came itself.
+    if (entryIndex.contains(snapshot)) return { snapshot, isReplaced: false };
+    // This node created the snapshot, so the log once held its last entry and has since lost it.
+    if (!isReceived) throw lostEntriesError(files.last.path, last, snapshot);
+    // A received snapshot may cover entries that this log never had. Ignore it if it is damaged.
     if (!isDamaged) return { snapshot, isReplaced: true };
   }
   if (base.index === 0) return { snapshot: null, isReplaced: false };
-  throw corrupt(
-    (files.segments[0] as Segment).path,
+  throw corruptLogError(
+    (files.segments[0] as WalSegment).path,
     0,
-    `the log begins after entry ${base.index}, and no snapshot stands for what came before`,
+    `the log starts after entry ${base.index}, but no snapshot covers the earlier entries`,
   );
 }
 
-function lost(path: string, last: EntryId, { index, term }: EntryId): StorageError {
-  const found =
+function lostEntriesError(path: string, last: EntryId, { index, term }: EntryId): StorageError {
+  const detail =
     index > last.index
       ? `the log ends at entry ${last.index}, although this node took a snapshot at ${index}`
-      : `entry ${index} is not of term ${term}, although this node took a snapshot of it`;
-  return corrupt(path, 0, found);
+      : `entry ${index} does not have term ${term}, although this node took a snapshot at that entry`;
+  return corruptLogError(path, 0, detail);
 }
 
-/** The segment that a log begins with: the last one that says so, or the oldest that there is. */
-async function beginningOf(files: SegmentFiles, ids: readonly number[]): Promise<number> {
+/**
+ * Returns the ID of the segment at which the log begins: the newest one whose first batch has the
+ * `startsLog` flag, or the oldest one if none has it.
+ */
+async function findFirstSegment(files: SegmentFiles, ids: readonly number[]): Promise<number> {
   for (const id of [...ids].reverse()) {
-    const begins = await withFile(files.disk, segmentName(id), async (file) => {
-      const sector = await file.read(FIRST_BATCH, SECTOR_BYTES);
-      const place = { segment: id, offset: FIRST_BATCH };
-      return decodeHeader(sector, 0, files.owner, place)?.begins;
+    const startsLog = await withFile(files.disk, segmentName(id), async (file) => {
+      const sector = await file.read(FIRST_BATCH_OFFSET, SECTOR_BYTES);
+      const position = { segment: id, offset: FIRST_BATCH_OFFSET };
+      return decodeHeader(sector, 0, files.owner, position)?.startsLog;
     });
-    if (begins) return id;
+    if (startsLog) return id;
   }
   return ids[0] as number;
 }

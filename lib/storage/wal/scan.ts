@@ -2,84 +2,92 @@ import type { ConfigurationAt } from '../../raft/types.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { DiskFile } from '../fs/disk.ts';
 import { type BatchHeader, checkRecords, decodeHeader, verifyBatch } from './batch.ts';
-import { movesBack } from './coalesce.ts';
-import { Positions } from './entry-index.ts';
-import { corrupt, FIRST_BATCH, SECTOR_BYTES } from './segment.ts';
-import type { Segment, SegmentFiles } from './segment-files.ts';
-import { Chain } from './segment-writer.ts';
+import { regresses } from './coalesce.ts';
+import { EntryIndex } from './entry-index.ts';
+import { corruptLogError, FIRST_BATCH_OFFSET, SECTOR_BYTES } from './segment.ts';
+import type { SegmentFiles, WalSegment } from './segment-files.ts';
+import { SegmentWriter } from './segment-writer.ts';
 
-export type ScanEnd = {
-  /** What the intact part holds; null if there is no intact first batch. */
-  readonly scan: Scan | null;
-  readonly fault: StorageError | null;
+export type ScanResult = {
+  /** The intact part of the log, or null if even the first batch is not intact. */
+  readonly scan: LogScan | null;
+  readonly error: StorageError | null;
 };
 
 export type ReplayedBatch = {
   readonly header: BatchHeader;
-  /** The whole batch; a view that is valid until the next one. */
+  /** The whole batch. The buffer is reused for the next batch. */
   readonly bytes: Buffer;
-  readonly segment: Segment;
+  readonly segment: WalSegment;
+  /** True if the batch is a mark: it has no entries and does not change the hard state. */
   readonly isMark: boolean;
 };
 
-type Watch = (batch: ReplayedBatch) => Promise<boolean>;
+type BatchVisitor = (batch: ReplayedBatch) => Promise<boolean>;
 
 /**
- * Reads a log from its first batch on, each segment from front to back, and replays it: a batch
- * replaces the entries from its first one on. Changes nothing on disk.
+ * Reads a log sequentially and replays its batches, each of which replaces the entries from its
+ * first index on. It does not write to the disk.
  *
- * @param first id of the oldest segment.
- * @param watch is shown each batch, and waited for; the log ends for it where it returns false.
- * @returns with the fault CORRUPT if an intact batch contradicts what comes before it, or a segment
- *   is missing or has a damaged header; FOREIGN, TOO_NEW, IO.
+ * @param first the ID of the oldest segment.
+ * @param visit called and awaited for each batch. The scan stops if it returns false.
+ * @returns the scan and any error. The error is CORRUPT if an intact batch contradicts earlier
+ * ones, or if a segment is missing or has a corrupt header. It can also be FOREIGN, TOO_NEW or IO.
  */
-export async function scanLog(files: SegmentFiles, first: number, watch?: Watch): Promise<ScanEnd> {
-  const scan = new Scan(files);
-  let fault: StorageError | null = null;
+export async function scanLog(
+  files: SegmentFiles,
+  first: number,
+  visit?: BatchVisitor,
+): Promise<ScanResult> {
+  const scan = new LogScan(files);
+  let error: StorageError | null = null;
   try {
-    const window = new Window();
-    for (let id = first; id !== 0; id = scan.next) {
-      await readBatches(scan, await files.openNext(id), window, watch);
+    const buffer = new ReadBuffer();
+    for (let id = first; id !== 0; id = scan.nextSegment) {
+      await readBatches(scan, await files.openNext(id), buffer, visit);
     }
-  } catch (reason) {
-    if (!(reason instanceof StorageError)) throw reason;
-    fault = reason;
+  } catch (cause) {
+    if (!(cause instanceof StorageError)) throw cause;
+    error = cause;
   }
-  if (scan.sequence > 0) return { scan, fault };
-  const damaged = 'the first batch of the log is damaged';
-  return { scan: null, fault: fault ?? corrupt(files.pathOf(first), FIRST_BATCH, damaged) };
+  if (scan.sequence > 0) return { scan, error };
+  const detail = 'the first batch of the log is damaged';
+  return {
+    scan: null,
+    error: error ?? corruptLogError(files.pathOf(first), FIRST_BATCH_OFFSET, detail),
+  };
 }
 
 async function readBatches(
-  scan: Scan,
-  segment: Segment,
-  window: Window,
-  watch: Watch | undefined,
+  scan: LogScan,
+  segment: WalSegment,
+  buffer: ReadBuffer,
+  visit: BatchVisitor | undefined,
 ): Promise<void> {
-  scan.next = 0;
-  scan.end = FIRST_BATCH;
-  window.moveTo(segment.file);
-  while (scan.end < segment.bytes && scan.next === 0) {
+  scan.nextSegment = 0;
+  scan.end = FIRST_BATCH_OFFSET;
+  buffer.moveTo(segment.file);
+  while (scan.end < segment.bytes && scan.nextSegment === 0) {
     const offset = scan.end;
-    const place = { segment: segment.id, offset };
-    // to wait for what was read costs more than to look at it
-    const sector = window.at(offset, SECTOR_BYTES) ?? (await window.read(offset, SECTOR_BYTES));
-    const header = decodeHeader(sector, 0, scan.files.owner, place);
+    const position = { segment: segment.id, offset };
+    // Avoid `await` when the bytes are already buffered, because it costs more than decoding them.
+    const sector = buffer.at(offset, SECTOR_BYTES) ?? (await buffer.read(offset, SECTOR_BYTES));
+    const header = decodeHeader(sector, 0, scan.files.owner, position);
     if (header === null) return;
     scan.check(header);
-    const bytes = window.at(offset, header.bytes) ?? (await window.read(offset, header.bytes));
+    const bytes = buffer.at(offset, header.bytes) ?? (await buffer.read(offset, header.bytes));
     // The read is short if the file was truncated after it was opened.
     const checksum = bytes.length === header.bytes ? verifyBatch(bytes) : null;
     if (checksum === null) return;
     scan.add(header, bytes, checksum);
-    if (!watch || (await watch({ header, bytes, segment, isMark: scan.hasMark }))) continue;
-    scan.next = 0;
+    if (!visit || (await visit({ header, bytes, segment, isMark: scan.hasMark }))) continue;
+    scan.nextSegment = 0;
     return;
   }
 }
 
-/** A part of a file in memory that moves forward as it is read: few system calls, and always the same memory. */
-class Window {
+/** A reusable read-ahead buffer that moves forward through a file, to minimize system calls. */
+class ReadBuffer {
   #memory = Buffer.allocUnsafeSlow(1024 * 1024);
   #file: DiskFile | null = null;
   #start = 0;
@@ -91,15 +99,15 @@ class Window {
     this.#bytes = this.#memory.subarray(0, 0);
   }
 
-  /** A view, valid until the next reading; null if these bytes are yet to be read. */
+  /** Returns a slice that is valid until the next `read`, or null if the bytes are not buffered. */
   at(offset: number, length: number): Buffer | null {
-    const inside = offset - this.#start;
-    return inside + length > this.#bytes.length
+    const relativeOffset = offset - this.#start;
+    return relativeOffset + length > this.#bytes.length
       ? null
-      : this.#bytes.subarray(inside, inside + length);
+      : this.#bytes.subarray(relativeOffset, relativeOffset + length);
   }
 
-  /** Fewer than `length` if the file ends before. */
+  /** Refills the buffer from `offset`. Returns fewer than `length` bytes at the end of the file. */
   async read(offset: number, length: number): Promise<Buffer> {
     if (length > this.#memory.length) this.#memory = Buffer.allocUnsafeSlow(length);
     const file = this.#file as DiskFile;
@@ -110,80 +118,91 @@ class Window {
 }
 
 /** Describes a contradiction between the fields of a batch header, or returns null. */
-function headerProblem({
-  place,
+function findHeaderProblem({
+  position,
   sequence,
   first,
   count,
-  before,
-  next,
+  previous,
+  nextSegment,
 }: BatchHeader): string | null {
   if (sequence === 0) return 'a batch has sequence number 0, but numbering starts at 1';
   if (first === 0) return `batch ${sequence} starts at entry 0, but the first entry is 1`;
-  if (count === 0 && first !== before.index + 1) {
-    return `batch ${sequence} is empty, but starts at entry ${first} instead of ${before.index + 1}`;
+  if (count === 0 && first !== previous.index + 1) {
+    return `batch ${sequence} is empty, but starts at entry ${first} instead of ${previous.index + 1}`;
   }
-  if (next !== 0 && next <= place.segment) {
-    return `batch ${sequence} continues in segment ${next}, which does not follow segment ${place.segment}`;
+  if (nextSegment !== 0 && nextSegment <= position.segment) {
+    return `batch ${sequence} continues in segment ${nextSegment}, which does not follow segment ${position.segment}`;
   }
   return null;
 }
 
-/** What a log holds from its first batch up to the first place where no intact batch follows. */
-export class Scan extends Chain {
-  /** The entries that carry a configuration, rising by index. */
+/**
+ * The state of a log after replaying its batches, up to the first position without an intact batch.
+ */
+export class LogScan extends SegmentWriter {
+  /** The configuration entries, in index order. */
   readonly configurations: ConfigurationAt[] = [];
-  /** How many batches say nothing new. */
-  empty = 0;
-  lastBatch: { readonly segment: Segment; readonly offset: number; readonly bytes: number } | null =
-    null;
-  /** Id of the segment that continues the log, or 0 if it ends here. */
-  next = 0;
+  /** The number of batches with no entries and no change to the hard state. */
+  emptyBatches = 0;
+  lastBatch: {
+    readonly segment: WalSegment;
+    readonly offset: number;
+    readonly bytes: number;
+  } | null = null;
+  /** The ID of the segment that continues the log, or 0 if the log ends in this one. */
+  nextSegment = 0;
 
-  /** The header is intact and was written to this very place: anything odd is not a torn write. */
+  /**
+   * Validates a header that has the right checksum and position. A torn write cannot produce such a
+   * header with wrong fields, so any inconsistency is corruption.
+   */
   check(header: BatchHeader): void {
-    const { place, bytes, sequence, chain } = header;
-    const { offset } = place;
+    const { position, bytes, sequence, previousChecksum } = header;
+    const { offset } = position;
     const { path, bytes: bytesMax } = this.segment;
     if (bytes < SECTOR_BYTES || bytes > bytesMax - offset || bytes % SECTOR_BYTES !== 0) {
-      throw corrupt(path, offset, `a batch claims ${bytes} bytes, which cannot be`);
+      throw corruptLogError(path, offset, `a batch has an invalid size of ${bytes} bytes`);
     }
-    const problem = headerProblem(header);
-    if (problem !== null) throw corrupt(path, offset, problem);
-    const follows = sequence === this.sequence + 1 && chain === this.checksum;
+    const problem = findHeaderProblem(header);
+    if (problem !== null) throw corruptLogError(path, offset, problem);
+    const follows = sequence === this.sequence + 1 && previousChecksum === this.checksum;
     if (this.sequence === 0 || follows) return;
-    throw corrupt(path, offset, `batch ${sequence} does not follow batch ${this.sequence}`);
+    throw corruptLogError(path, offset, `batch ${sequence} does not follow batch ${this.sequence}`);
   }
 
   /**
-   * Segments that are not needed any more are removed one by one, the oldest first. Where a crash came
-   * in between, the first that is left may replace entries of those that are gone (`Positions.compact`): then
-   * what it carries was to go as well, a snapshot stands for it, and the log begins behind it.
+   * Replays an intact batch.
+   * Compaction removes segments one at a time, oldest first. If a crash interrupts it, a batch in
+   * the first remaining segment may replace entries of a removed segment (see
+   * `EntryIndex.compact`). The segment with that batch was about to be removed too, and a snapshot
+   * covers its entries, so the log is taken to start after the batch.
    */
   add(header: BatchHeader, bytes: Buffer, checksum: number): void {
     const { segment } = this;
-    const { place, before, first, count, hard, sequence } = header;
-    if (this.sequence === 0) this.positions = new Positions(before, segment.id);
-    const { last, base } = this.positions;
-    const isNext = before.index === last.index && before.term === last.term;
-    if (!isNext || first > last.index + 1 || movesBack(this.hard, hard)) {
+    const { position, previous, first, count, hard, sequence } = header;
+    if (this.sequence === 0) this.entryIndex = new EntryIndex(previous, segment.id);
+    const { last, base } = this.entryIndex;
+    const continuesLog = previous.index === last.index && previous.term === last.term;
+    if (!continuesLog || first > last.index + 1 || regresses(this.hard, hard)) {
       const end = `ends with entry ${last.index} in term ${this.hard.term}`;
-      const found = `batch ${sequence} does not continue the log, which ${end}`;
-      throw corrupt(segment.path, place.offset, found);
+      const detail = `batch ${sequence} does not continue the log, which ${end}`;
+      throw corruptLogError(segment.path, position.offset, detail);
     }
-    const isBehind = first <= base.index;
-    const termBefore = isBehind ? 0 : this.positions.termBefore(first);
+    const startsBeforeBase = first <= base.index;
+    const termBefore = startsBeforeBase ? 0 : this.entryIndex.termBefore(first);
     const configurations = checkRecords(header, bytes, termBefore, segment.path);
     if (count > 0) {
       while ((this.configurations.at(-1)?.index ?? 0) >= first) this.configurations.pop();
     }
-    if (isBehind) this.positions = new Positions({ index: first - 1, term: 0 }, segment.id);
+    if (startsBeforeBase)
+      this.entryIndex = new EntryIndex({ index: first - 1, term: 0 }, segment.id);
     else for (const configuration of configurations) this.configurations.push(configuration);
-    this.settle({ hard, first, count, bytes, checksum });
-    if (isBehind) this.positions = new Positions(this.positions.last, segment.id);
-    if (this.hasMark) this.empty += 1;
+    this.recordDurable({ hard, first, count, bytes, checksum });
+    if (startsBeforeBase) this.entryIndex = new EntryIndex(this.entryIndex.last, segment.id);
+    if (this.hasMark) this.emptyBatches += 1;
     this.sequence = sequence;
-    this.lastBatch = { segment, offset: place.offset, bytes: header.bytes };
-    this.next = header.next;
+    this.lastBatch = { segment, offset: position.offset, bytes: header.bytes };
+    this.nextSegment = header.nextSegment;
   }
 }

@@ -2,13 +2,13 @@ import { type Entry, readRecord } from '../../raft/log/entry.ts';
 import type { Index } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import type { Disk, DiskFile } from '../fs/disk.ts';
-import type { Positions, Stretch } from './entry-index.ts';
-import { Blank } from './fill-pattern.ts';
+import type { EntryIndex, Extent } from './entry-index.ts';
+import { FillPattern } from './fill-pattern.ts';
 import {
   checkSegmentHeader,
-  corrupt,
+  corruptLogError,
   encodeSegmentHeader,
-  FIRST_BATCH,
+  FIRST_BATCH_OFFSET,
   SECTOR_BYTES,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
@@ -16,51 +16,58 @@ import {
   temporaryName,
 } from './segment.ts';
 
-export type Segment = {
+export type WalSegment = {
   readonly id: number;
   readonly bytes: number;
   readonly file: DiskFile;
   readonly path: string;
 };
 
-/** Written and synced at a time, so that the syncs of commits never wait behind much. */
+/**
+ * A new segment is filled and synced in steps of this size, so that a commit's sync never queues
+ * behind a large write.
+ */
 const STEP_BYTES = 512 * 1024;
 
-export type MakeOptions = {
-  /** The first batch, where the log begins with this segment. */
-  readonly opening?: Buffer;
-  /** Waited for between two steps; default not at all. */
+export type CreateSegmentOptions = {
+  /** The first batch, if the log starts with this segment. */
+  readonly firstBatch?: Buffer;
+  /** Awaited after each `STEP_BYTES` of the file is filled. By default there is no pause. */
   readonly pause?: () => Promise<void>;
 };
 
-/** The files of one log in their directory, and whose they are. Whoever makes one closes it. */
+/** The segment files of one log. The code that creates an instance must close it. */
 export class SegmentFiles {
   readonly disk: Disk;
-  /** What `ownerCheck` says of the owner. */
+  /** The result of `ownerChecksum` for the node that owns the log. */
   readonly owner: number;
-  /** What is open of the log, the oldest first. */
-  readonly segments: Segment[] = [];
-  readonly #reads = new Set<Promise<unknown>>();
-  #removed: Promise<void> = Promise.resolve();
+  /** The open segments, oldest first. */
+  readonly segments: WalSegment[] = [];
+  readonly #pendingReads = new Set<Promise<unknown>>();
+  #pendingRemoval: Promise<void> = Promise.resolve();
 
   constructor(disk: Disk, owner: number) {
     this.disk = disk;
     this.owner = owner;
   }
 
-  get last(): Segment {
-    return this.segments.at(-1) as Segment;
+  get last(): WalSegment {
+    return this.segments.at(-1) as WalSegment;
   }
 
   pathOf(id: number): string {
     return `${this.disk.path}/${segmentName(id)}`;
   }
 
-  /** Opens the segment that the log begins with, or goes on in. */
-  async openNext(id: number): Promise<Segment> {
-    const [name, path, before] = [segmentName(id), this.pathOf(id), this.segments.at(-1)];
-    if (before !== undefined && !(await this.disk.list()).includes(name)) {
-      throw corrupt(path, 0, `the file is missing, although ${before.path} goes on in it`);
+  /** Opens the first segment of the log, or the one that follows the last open segment. */
+  async openNext(id: number): Promise<WalSegment> {
+    const [name, path, previous] = [segmentName(id), this.pathOf(id), this.segments.at(-1)];
+    if (previous !== undefined && !(await this.disk.list()).includes(name)) {
+      throw corruptLogError(
+        path,
+        0,
+        `the file is missing, although ${previous.path} continues in it`,
+      );
     }
     const file = await this.disk.open(name);
     try {
@@ -69,81 +76,88 @@ export class SegmentFiles {
       checkSegmentHeader(sector, bytes, { path, owner: this.owner, id });
       this.segments.push({ id, bytes, file, path });
       return this.last;
-    } catch (reason) {
+    } catch (error) {
       await file.close();
-      throw reason;
+      throw error;
     }
   }
 
   /**
-   * Makes a new segment of at least `bytesMin`, blank and durable. It gets its name only when it is complete, so a
-   * crash on the way leaves a temporary file and nothing else.
+   * Creates a durable segment of at least `bytesMin`, filled with the fill pattern. The file is
+   * renamed only when it is complete, so a crash leaves at most a temporary file.
    */
-  async make(id: number, bytesMin: number, { opening, pause }: MakeOptions = {}): Promise<Segment> {
+  async create(
+    id: number,
+    bytesMin: number,
+    { firstBatch, pause }: CreateSegmentOptions = {},
+  ): Promise<WalSegment> {
     const bytes = Math.max(SEGMENT_BYTES_MIN, Math.ceil(bytesMin / SECTOR_BYTES) * SECTOR_BYTES);
     assert(
       bytes <= SEGMENT_BYTES_MAX,
-      `a segment of ${bytes} bytes is larger than positions reach`,
+      `segment size ${bytes} exceeds the maximum of ${SEGMENT_BYTES_MAX} bytes`,
     );
     let name = temporaryName(id);
     const file = await this.disk.create(name);
     try {
       await this.#fill(file, id, bytes, pause);
-      if (opening !== undefined) {
-        file.write(FIRST_BATCH, [opening]);
+      if (firstBatch !== undefined) {
+        file.write(FIRST_BATCH_OFFSET, [firstBatch]);
         await file.sync();
       }
-      const isTaken = (await this.disk.list()).includes(segmentName(id));
-      assert(!isTaken, `segment ${id} exists, a new one would replace what is stored in it`);
+      const exists = (await this.disk.list()).includes(segmentName(id));
+      assert(!exists, `cannot create segment ${id}: it already exists`);
       await this.disk.rename(name, segmentName(id));
       name = segmentName(id);
       await this.disk.syncDirectory();
-    } catch (reason) {
-      // The reason is told, whatever else fails with it, and recovery removes temporary files.
+    } catch (error) {
+      // Report the original error. Recovery removes the temporary file if this cleanup fails.
       await file.close().catch(() => {});
       await this.disk.remove(name).catch(() => {});
-      throw reason;
+      throw error;
     }
     return { id, bytes, file, path: this.pathOf(id) };
   }
 
   async #fill(file: DiskFile, id: number, bytes: number, pause?: () => Promise<void>) {
-    const blank = new Blank(this.owner, id);
+    const pattern = new FillPattern(this.owner, id);
     const scratch = new ArrayBuffer(Math.min(STEP_BYTES, bytes));
     for (let offset = 0; offset < bytes; offset += STEP_BYTES) {
       if (offset > 0) await pause?.();
-      const step = blank.bytes(offset, Math.min(STEP_BYTES, bytes - offset), scratch);
+      const step = pattern.bytes(offset, Math.min(STEP_BYTES, bytes - offset), scratch);
       if (offset === 0) step.set(encodeSegmentHeader(this.owner, id, bytes));
       file.write(offset, [step]);
       await file.sync();
     }
   }
 
-  /** Entries from `from` on, about `bytes` of them; the first is read whole even if it is larger. */
-  async read(positions: Positions, from: Index, bytes: number): Promise<readonly Entry[]> {
-    const stretch = positions.stretch(from, bytes);
-    const segment = this.segments.find(({ id }) => id === stretch.segment) as Segment;
-    const read = readStretch(segment, from, stretch);
-    this.#reads.add(read);
+  /**
+   * Reads about `bytes` of entries, starting at `from`. The first entry is read whole even if it is
+   * larger.
+   */
+  async read(entryIndex: EntryIndex, from: Index, bytes: number): Promise<readonly Entry[]> {
+    const extent = entryIndex.extent(from, bytes);
+    const segment = this.segments.find(({ id }) => id === extent.segment) as WalSegment;
+    const read = readExtent(segment, from, extent);
+    this.#pendingReads.add(read);
     try {
       return await read;
     } finally {
-      this.#reads.delete(read);
+      this.#pendingReads.delete(read);
     }
   }
 
   /**
-   * Removes the segments before `id`, in which nobody looks for anything from now on. Each is gone for
-   * good before the next one is touched: what is left of the log must have no gap.
+   * Removes the segments before `id`. The caller must not start new reads in them. Each removal is
+   * synced before the next one, so that a crash cannot leave a gap in the log.
    */
   removeBefore(id: number): Promise<void> {
-    const before = this.#removed.catch(() => {});
-    this.#removed = before.then(() => this.#removeBefore(id));
-    return this.#removed;
+    const previous = this.#pendingRemoval.catch(() => {});
+    this.#pendingRemoval = previous.then(() => this.#removeBefore(id));
+    return this.#pendingRemoval;
   }
 
   async #removeBefore(id: number): Promise<void> {
-    await Promise.allSettled([...this.#reads]);
+    await Promise.allSettled([...this.#pendingReads]);
     for (let [oldest] = this.segments; oldest && oldest.id < id; [oldest] = this.segments) {
       this.segments.shift();
       await this.remove(oldest);
@@ -151,49 +165,53 @@ export class SegmentFiles {
     }
   }
 
-  async remove({ file, id }: Segment): Promise<void> {
+  async remove({ file, id }: WalSegment): Promise<void> {
     await file.close();
     await this.disk.remove(segmentName(id));
   }
 
   async close(): Promise<void> {
-    // how it ends is told to who asked for it
-    await this.#removed.catch(() => {});
+    // Ignore a failed removal here, because `removeBefore` has already reported it to its caller.
+    await this.#pendingRemoval.catch(() => {});
     for (const { file } of this.segments.splice(0)) await file.close();
   }
 }
 
 const READ_BYTES = 1024 * 1024;
 
-/** Reads the entries `from` to `to` of a log, a stretch at a time. */
-export async function* entriesOf(
-  { positions, files }: { readonly positions: Positions; readonly files: SegmentFiles },
+/** Reads the entries `from` to `to`, inclusive, one extent at a time. */
+export async function* readEntries(
+  { entryIndex, files }: { readonly entryIndex: EntryIndex; readonly files: SegmentFiles },
   from: Index,
   to: Index,
 ): AsyncGenerator<readonly Entry[]> {
   for (let next = from; next <= to; ) {
-    const entries = await files.read(positions, next, READ_BYTES);
+    const entries = await files.read(entryIndex, next, READ_BYTES);
     yield entries.slice(0, to + 1 - next);
     next += entries.length;
   }
 }
 
-async function readStretch(
-  { file, path, bytes }: Segment,
+async function readExtent(
+  { file, path, bytes }: WalSegment,
   from: Index,
-  { offsets, end }: Stretch,
+  { offsets, end }: Extent,
 ): Promise<readonly Entry[]> {
   const start = offsets[0] as number;
-  const stretch = await file.read(start, end - start);
+  const data = await file.read(start, end - start);
   const entries: Entry[] = [];
   for (const offset of offsets) {
-    const wanted = from + entries.length;
-    const entry = readRecord(stretch, offset - start, bytes);
+    const expectedIndex = from + entries.length;
+    const entry = readRecord(data, offset - start, bytes);
     if (typeof entry === 'string') {
-      throw corrupt(path, offset, `entry ${wanted} is damaged (${entry})`);
+      throw corruptLogError(path, offset, `entry ${expectedIndex} is damaged (${entry})`);
     }
-    if (entry.index !== wanted) {
-      throw corrupt(path, offset, `entry ${entry.index} lies where ${wanted} was stored`);
+    if (entry.index !== expectedIndex) {
+      throw corruptLogError(
+        path,
+        offset,
+        `expected entry ${expectedIndex}, but found entry ${entry.index}`,
+      );
     }
     entries.push(entry);
   }

@@ -2,250 +2,278 @@ import type { Entry } from '../../raft/log/entry.ts';
 import type { EntryId, HardState, Index, Millis } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation } from '../../util/errors.ts';
-import type { Timer } from '../fs/disk.ts';
+import type { Scheduler } from '../fs/disk.ts';
 import type { LogStore } from '../log-store.ts';
 import { batchBytes } from './batch.ts';
-import { type Coalesced, type Content, coalesce, type Storable } from './coalesce.ts';
-import { Spare } from './preallocate.ts';
-import { FIRST_BATCH, nextSegmentBytes, SECTOR_BYTES } from './segment.ts';
-import type { Batch, Chain } from './segment-writer.ts';
+import { type BatchContent, type CoalescedWrite, coalesce, type WalWrite } from './coalesce.ts';
+import { PreallocatedSegment } from './preallocate.ts';
+import { FIRST_BATCH_OFFSET, nextSegmentBytes, SECTOR_BYTES } from './segment.ts';
+import type { EncodedBatch, SegmentWriter } from './segment-writer.ts';
 
 export type WalOptions = {
-  /** Full size of a segment; the first ones of a log are smaller. An entry may be larger. */
+  /**
+   * The size that segments grow to. The first few segments are smaller, and a segment is larger if
+   * one batch needs more space.
+   */
   readonly segmentBytes: number;
-  readonly timer: Timer;
-  /** Largest batch that may be synced in this thread; 0 for none. Default 4 KiB. */
+  readonly timer: Scheduler;
+  /**
+   * The size of the largest batch that may be synced in the calling thread instead of the thread
+   * pool, or 0 to always use the pool.
+   * @default 4096
+   */
   readonly inThreadBytes?: number;
-  /** Quiet time after which a mark is written, within a factor of two. Default 50 ms. */
+  /**
+   * The log writes a mark, an empty batch that shows that all earlier batches are durable, after it
+   * has been idle for between `idleMs` and twice `idleMs`.
+   * @default 50
+   */
   readonly idleMs?: Millis;
 };
 
 const IN_THREAD_BYTES = 4096;
 const IDLE_MS = 50;
-/** A disk slower than this on average would hold up the whole node if it were waited for. */
+/** If syncs average longer than this, syncing in this thread would stall the whole node. */
 const IN_THREAD_MS_MAX = 1;
-/** Entries of a batch that may be synced in this thread: more of them mean that there is load. */
+/** A batch with more entries than this indicates load, so it is synced in the thread pool. */
 const IN_THREAD_ENTRIES_MAX = 2;
-/** Weight of the past in the mean time of a sync. */
+/** The smoothing factor of the moving average of sync times: each sync has a weight of 1/8. */
 const SYNCS_AVERAGED = 8;
 
-/** The write-ahead log: a chain of batches, one a sync, in segments that are made in advance. */
+/** The write-ahead log: a chain of batches, one per sync, in preallocated segment files. */
 export class Wal implements LogStore {
   readonly #options: Required<WalOptions>;
-  readonly #chain: Chain;
-  readonly #spare: Spare;
-  /** Why nothing can be stored or read any more. */
-  #closed: Error | null = null;
-  /** It is being closed: the last mark is on its way, and nothing may come between. */
+  readonly #writer: SegmentWriter;
+  readonly #preallocated: PreallocatedSegment;
+  /** The error that every call throws once the log has failed or been closed. */
+  #closeReason: Error | null = null;
+  /** True once `close` has been called. No commit may start before the final mark is written. */
   #isClosing = false;
-  underWay: Promise<void> | null = null;
-  /** The mark that is being written. It never fails: a failure is kept in `#closed`. */
-  #marking: Promise<void> | null = null;
-  #commits = 0;
+  pendingCommit: Promise<void> | null = null;
+  /**
+   * The write of a mark, if one is in progress. The promise never rejects; a failure is stored in
+   * `#closeReason`.
+   */
+  #pendingMark: Promise<void> | null = null;
+  #commitCount = 0;
   #stopTimer: (() => void) | null = null;
-  #syncMs = 0;
-  #tellFailure: (reason: unknown) => void = () => {};
+  #averageSyncMs = 0;
+  #reportFailure: (error: unknown) => void = () => {};
   readonly failed: Promise<never> = new Promise((_, reject) => {
-    this.#tellFailure = reject;
+    this.#reportFailure = reject;
   });
 
-  constructor(chain: Chain, options: WalOptions) {
+  constructor(writer: SegmentWriter, options: WalOptions) {
     this.#options = { inThreadBytes: IN_THREAD_BYTES, idleMs: IDLE_MS, ...options };
-    this.#chain = chain;
-    this.#spare = new Spare(chain.files, options.timer);
-    // Whoever does not ask is told by the next call.
+    this.#writer = writer;
+    this.#preallocated = new PreallocatedSegment(writer.files, options.timer);
+    // Callers need not observe `failed`, because their next call throws the same error.
     this.failed.catch(() => {});
-    if (!chain.hasMark) this.#startTimer();
+    if (!writer.hasMark) this.#startTimer();
   }
 
-  commit(writes: readonly Storable[]): Promise<void> | void {
-    this.#mustBeOpen();
+  commit(writes: readonly WalWrite[]): Promise<void> | void {
+    this.#assertOpen();
     assert(!this.#isClosing, 'the log is being closed');
-    assert(this.underWay === null, 'the log takes one commit at a time');
-    const content = coalesce(writes, this.#chain.hard, this.#chain.positions.last);
+    assert(this.pendingCommit === null, 'another commit is already in progress');
+    const content = coalesce(writes, this.#writer.hard, this.#writer.entryIndex.last);
     if (content === null) return;
-    this.#commits += 1;
+    this.#commitCount += 1;
     this.#startTimer();
-    if (this.#isQuick(content)) {
-      this.#storeNow(content);
+    if (this.#canSyncInThread(content)) {
+      this.#storeInThread(content);
       return;
     }
-    this.underWay = this.#commitLater(content);
-    return this.underWay;
+    this.pendingCommit = this.#commitAsync(content);
+    return this.pendingCommit;
   }
 
   async read(from: Index, bytesMax: number): Promise<readonly Entry[]> {
-    this.#mustBeOpen();
-    const { positions, files } = this.#chain;
-    // it was there when the caller looked, and has been compacted since
-    return from <= positions.base.index ? [] : files.read(positions, from, bytesMax);
+    this.#assertOpen();
+    const { entryIndex, files } = this.#writer;
+    // The entry may have been compacted since the caller checked.
+    return from <= entryIndex.base.index ? [] : files.read(entryIndex, from, bytesMax);
   }
 
   async compact(upTo: Index): Promise<EntryId> {
-    this.#mustBeOpen();
-    const { positions, files } = this.#chain;
-    const segment = positions.compact(Math.min(upTo, positions.last.index));
+    this.#assertOpen();
+    const { entryIndex, files } = this.#writer;
+    const segment = entryIndex.compact(Math.min(upTo, entryIndex.last.index));
     if (segment !== null) await files.removeBefore(segment);
-    return this.#chain.positions.base;
+    return this.#writer.entryIndex.base;
   }
 
   bytesAfter(index: Index): number {
-    return this.#chain.positions.bytesAfter(index);
+    return this.#writer.entryIndex.bytesAfter(index);
   }
 
-  /** Waits for the commit in flight, and marks all that is stored unless storing has failed. */
+  /**
+   * Waits for the commit in progress, writes a final mark unless the log has failed, and closes the
+   * files.
+   */
   async close(): Promise<void> {
     this.#isClosing = true;
-    // How it ends is told to who committed, and kept in #closed.
-    await this.underWay?.catch(() => {});
+    // Ignore a failed commit here. Its caller receives the error, and `#closeReason` stores it.
+    await this.pendingCommit?.catch(() => {});
     this.#stopTimer?.();
-    await this.#marking;
+    await this.#pendingMark;
     try {
-      if (this.#closed === null && !this.#chain.hasMark) await this.#store(this.#nothing());
+      if (this.#closeReason === null && !this.#writer.hasMark)
+        await this.#store(this.#emptyContent());
     } finally {
-      this.#closed ??= new InvariantViolation('the log is closed');
-      await this.#spare.close();
-      await this.#chain.files.close();
+      this.#closeReason ??= new InvariantViolation('the log is closed');
+      await this.#preallocated.close();
+      await this.#writer.files.close();
     }
   }
 
-  async #commitLater(content: Coalesced): Promise<void> {
+  async #commitAsync(content: CoalescedWrite): Promise<void> {
     try {
-      if (this.#marking !== null) await this.#marking;
-      if (content.base !== null) await this.#beginAnew(content.hard, content.base);
+      if (this.#pendingMark !== null) await this.#pendingMark;
+      if (content.base !== null) await this.#reset(content.hard, content.base);
       if (content.base === null || content.entries.length > 0) await this.#store(content);
     } finally {
-      this.underWay = null;
+      this.pendingCommit = null;
     }
   }
 
-  async #store(content: Content): Promise<void> {
-    this.#mustBeOpen();
+  async #store(content: BatchContent): Promise<void> {
+    this.#assertOpen();
     try {
-      if (!this.#chain.hasRoom(content)) await this.#rotate(content);
+      if (!this.#writer.fits(content)) await this.#rotate(content);
       await this.#append(content);
-      this.#lookAhead();
-    } catch (reason) {
-      throw this.#fail(reason);
+      this.#preallocateIfDue();
+    } catch (error) {
+      throw this.#fail(error);
     }
   }
 
-  #storeNow(content: Content): void {
+  #storeInThread(content: BatchContent): void {
     try {
       const startedAt = this.#options.timer.now();
-      const batch = this.#chain.write(content);
-      this.#chain.segment.file.syncNow();
-      this.#settle(batch, startedAt);
-      this.#lookAhead();
-    } catch (reason) {
-      throw this.#fail(reason);
+      const batch = this.#writer.write(content);
+      this.#writer.segment.file.syncBlocking();
+      this.#recordSync(batch, startedAt);
+      this.#preallocateIfDue();
+    } catch (error) {
+      throw this.#fail(error);
     }
   }
 
   /**
-   * Leaves all segments behind for a new one that says so. It is durable before the others go, so
-   * recovery finds either log, and knows from the snapshot which of them counts.
+   * Replaces all segments with a new one that starts the log after `base`. The new segment is
+   * durable before the old ones are removed, so a crash leaves either the old log or the new one.
+   * If the old log remains, recovery uses the snapshot to finish the reset.
    */
-  async #beginAnew(hard: HardState, base: EntryId): Promise<void> {
-    this.#mustBeOpen();
+  async #reset(hard: HardState, base: EntryId): Promise<void> {
+    this.#assertOpen();
     try {
-      await this.#spare.discard();
-      await this.#chain.begin(this.#options.segmentBytes, hard, base);
-      await this.#chain.files.removeBefore(this.#chain.segment.id);
-    } catch (reason) {
-      throw this.#fail(reason);
+      await this.#preallocated.discard();
+      await this.#writer.startLog(this.#options.segmentBytes, hard, base);
+      await this.#writer.files.removeBefore(this.#writer.segment.id);
+    } catch (error) {
+      throw this.#fail(error);
     }
   }
 
-  async #append(content: Content, next?: number): Promise<void> {
+  async #append(content: BatchContent, nextSegment?: number): Promise<void> {
     const startedAt = this.#options.timer.now();
-    const batch = this.#chain.write(content, next);
-    await this.#chain.segment.file.sync();
-    this.#settle(batch, startedAt);
+    const batch = this.#writer.write(content, nextSegment);
+    await this.#writer.segment.file.sync();
+    this.#recordSync(batch, startedAt);
   }
 
   /**
-   * Ends the active segment with a batch that names the next one, and goes on there. The next one
-   * was durable before it is named, and is named before it is used: so a lost file is missed.
+   * Closes the active segment with a batch that records the next segment's ID, and switches to that
+   * segment. The next segment is durable before its ID is recorded, and gets no batches until
+   * afterwards, so recovery can detect a missing file.
    */
-  async #rotate({ entries }: Content): Promise<void> {
-    const id = this.#chain.segment.id + 1;
-    const bytesMin = FIRST_BATCH + batchBytes(entries) + SECTOR_BYTES;
-    const next = await this.#spare.take(id, bytesMin, this.#nextBytes());
+  async #rotate({ entries }: BatchContent): Promise<void> {
+    const id = this.#writer.segment.id + 1;
+    const bytesMin = FIRST_BATCH_OFFSET + batchBytes(entries) + SECTOR_BYTES;
+    const next = await this.#preallocated.take(id, bytesMin, this.#nextSegmentBytes());
     try {
-      await this.#append(this.#nothing(), id);
+      await this.#append(this.#emptyContent(), id);
     } finally {
-      // closed with the others, whatever comes of it
-      this.#chain.files.segments.push(next);
+      // Register the segment even on failure, so that `close` closes its file.
+      this.#writer.files.segments.push(next);
     }
-    this.#chain.end = FIRST_BATCH;
+    this.#writer.end = FIRST_BATCH_OFFSET;
   }
 
-  #settle(batch: Batch, startedAt: Millis): void {
-    this.#chain.settle(batch);
-    this.#syncMs += (this.#options.timer.now() - startedAt - this.#syncMs) / SYNCS_AVERAGED;
+  #recordSync(batch: EncodedBatch, startedAt: Millis): void {
+    this.#writer.recordDurable(batch);
+    this.#averageSyncMs +=
+      (this.#options.timer.now() - startedAt - this.#averageSyncMs) / SYNCS_AVERAGED;
   }
 
-  #lookAhead(): void {
-    const { end, segment } = this.#chain;
-    if (end * 2 > segment.bytes) this.#spare.begin(segment.id + 1, this.#nextBytes());
+  #preallocateIfDue(): void {
+    const { end, segment } = this.#writer;
+    if (end * 2 > segment.bytes) this.#preallocated.start(segment.id + 1, this.#nextSegmentBytes());
   }
 
-  #nothing(): Content {
-    return { hard: this.#chain.hard, entries: [] };
+  #emptyContent(): BatchContent {
+    return { hard: this.#writer.hard, entries: [] };
   }
 
-  #nextBytes(): number {
-    return nextSegmentBytes(this.#chain.segment.bytes, this.#options.segmentBytes);
+  #nextSegmentBytes(): number {
+    return nextSegmentBytes(this.#writer.segment.bytes, this.#options.segmentBytes);
   }
 
-  /** A lone small write on a quick disk is over sooner without a detour through the thread pool. */
-  #isQuick(content: Coalesced): boolean {
+  /** A single small write on a fast disk finishes sooner without a handoff to the thread pool. */
+  #canSyncInThread(content: CoalescedWrite): boolean {
     return (
       content.base === null &&
-      this.#marking === null &&
-      this.#syncMs <= IN_THREAD_MS_MAX &&
+      this.#pendingMark === null &&
+      this.#averageSyncMs <= IN_THREAD_MS_MAX &&
       content.entries.length <= IN_THREAD_ENTRIES_MAX &&
       batchBytes(content.entries) <= this.#options.inThreadBytes &&
-      this.#chain.hasRoom(content)
+      this.#writer.fits(content)
     );
   }
 
   #startTimer(): void {
     if (this.#stopTimer !== null) return;
-    const commits = this.#commits;
-    this.#stopTimer = this.#options.timer.after(this.#options.idleMs, () => this.#onTimer(commits));
-  }
-
-  /**
-   * Once nothing was committed for a while, writes a batch with nothing in it whose mark covers
-   * all there is. Until then no mark covers the last batch, however long ago it was acknowledged.
-   */
-  #onTimer(commits: number): void {
-    this.#stopTimer = null;
-    if (this.#closed !== null) return;
-    if (this.underWay !== null || this.#commits !== commits) {
-      this.#startTimer();
-      return;
-    }
-    this.#marking = this.#store(this.#nothing()).then(
-      () => {
-        this.#marking = null;
-      },
-      // Nobody waits for a mark, so its node would go on with a log that takes nothing more.
-      (reason: unknown) => this.#tellFailure(reason),
+    const commitCountAtStart = this.#commitCount;
+    this.#stopTimer = this.#options.timer.after(this.#options.idleMs, () =>
+      this.#onTimer(commitCountAtStart),
     );
   }
 
-  #mustBeOpen(): void {
-    if (this.#closed !== null) throw this.#closed;
+  /**
+   * Writes a mark once the log is idle. A mark is an empty batch whose header shows that all
+   * earlier batches are durable. Without it, recovery could mistake a damaged last batch for a torn
+   * tail, even if that batch was acknowledged long ago.
+   */
+  #onTimer(commitCountAtStart: number): void {
+    this.#stopTimer = null;
+    if (this.#closeReason !== null) return;
+    if (this.pendingCommit !== null || this.#commitCount !== commitCountAtStart) {
+      this.#startTimer();
+      return;
+    }
+    this.#pendingMark = this.#store(this.#emptyContent()).then(
+      () => {
+        this.#pendingMark = null;
+      },
+      // No caller awaits a mark, so report the failure. Otherwise the node would keep running with
+      // a failed log.
+      (error: unknown) => this.#reportFailure(error),
+    );
   }
 
-  /** The end: what the disk holds now is found out by reading it back after a restart. */
-  #fail(reason: unknown): unknown {
-    this.#closed ??= reason as Error;
+  #assertOpen(): void {
+    if (this.#closeReason !== null) throw this.#closeReason;
+  }
+
+  /**
+   * Closes the log permanently after an error. Only recovery can find out what the disk holds at this
+   * point.
+   */
+  #fail(error: unknown): unknown {
+    this.#closeReason ??= error as Error;
     this.#stopTimer?.();
     this.#stopTimer = null;
-    return this.#closed;
+    return this.#closeReason;
   }
 }

@@ -1,169 +1,211 @@
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { inSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
-import { NEWEST_VERSION, versionOf } from '../../raft/membership/cluster-version.ts';
-import { foundedBy } from '../../raft/membership/quorum.ts';
+import { type Snapshot, toSnapshotMembership } from '../../raft/log/snapshot.ts';
+import { enabledVersion, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
-import { identityIn, openDataDirectory, pathsIn } from '../../storage/data-dir/data-directory.ts';
-import { type Identity, refuseIfOutdated } from '../../storage/data-dir/identity.ts';
-import { withFile } from '../../storage/fs/files.ts';
-import { fromSystem, makeDirectory, readOnlyDisk, realDisk } from '../../storage/fs/node-disk.ts';
-import { newestWhole } from '../../storage/recover-node.ts';
 import {
-  type About,
-  HeldSnapshot,
-  type Source,
+  nodePaths,
+  openDataDirectory,
+  readIdentity,
+} from '../../storage/data-dir/data-directory.ts';
+import { checkVersionSupported, type Identity } from '../../storage/data-dir/identity.ts';
+import { withFile } from '../../storage/fs/files.ts';
+import {
+  makeDirectory,
+  readOnlyDisk,
+  realDisk,
+  withStorageError,
+} from '../../storage/fs/node-disk.ts';
+import { findNewestIntact } from '../../storage/recover-node.ts';
+import {
+  SnapshotFile,
+  type SnapshotInfo,
+  type SnapshotSource,
   writeSnapshot,
 } from '../../storage/snapshot/content.ts';
-import { type Label, readLabel } from '../../storage/snapshot/format.ts';
+import { readMetadata, type SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { StorageError } from '../../util/errors.ts';
-import { snapshotsIn } from '../doctor/check-snapshots.ts';
+import { listNodeSnapshots } from '../doctor/check-snapshots.ts';
 
-/** Copies the newest whole snapshot of a node, which may run: a snapshot never changes. Every byte is checked. */
-export async function backUp(root: string, out: string): Promise<Label> {
+/**
+ * Copies a node's newest intact snapshot to `out`, verifying every byte. The node may be running,
+ * because snapshot files never change.
+ */
+export async function createBackup(root: string, out: string): Promise<SnapshotMetadata> {
   const file = resolve(out);
-  refuseIfThere(file);
-  const { cluster } = await identityOf(root);
-  const { held } = await snapshotsIn(root, cluster);
-  const newest = await newestWhole(held, 0);
+  checkNotExists(file);
+  const { cluster } = await requireIdentity(root);
+  const { snapshotFiles } = await listNodeSnapshots(root, cluster);
+  const newest = await findNewestIntact(snapshotFiles, 0);
   if (newest !== null) {
-    const source = newest.source({ ...newest.label, isReceived: false });
+    const source = newest.source({ ...newest.metadata, isReceived: false });
     return await writeSnapshot(realDisk(dirname(file)), basename(file), source);
   }
   throw new StorageError(
     'CORRUPT',
-    `${pathsIn(root).snapshotsPath} holds no snapshot that is whole: start the node if it does not run, ask it for one (raftmq snapshot), and try again`,
+    `${nodePaths(root).snapshotsPath} contains no intact snapshot: start the node if it is stopped, ` +
+      'create a snapshot with raftmq snapshot, and try again',
   );
 }
 
-export function refuseIfThere(path: string): void {
+export function checkNotExists(path: string): void {
   if (!existsSync(path)) return;
-  throw new StorageError('IO', `${path} exists already: name another one, or move it away`);
+  throw new StorageError('IO', `${path} already exists: specify another path, or move it away`);
 }
 
-export async function identityOf(root: string): Promise<Identity> {
-  const found = await identityIn(root);
-  if (found?.hasLog) return found;
-  throw new StorageError('CORRUPT', `${root} holds nothing that a node ever stored`);
+export async function requireIdentity(root: string): Promise<Identity> {
+  const identity = await readIdentity(root);
+  if (identity?.hasLog) return identity;
+  throw new StorageError('CORRUPT', `${root} contains no node data`);
 }
 
-/** The cluster that begins with a state that is there. */
+/** A new cluster that starts from existing data. */
 export type NewCluster = {
   readonly cluster: string;
   readonly members: readonly Member[];
-  /** Up to which version of a cluster its program speaks; all that this one knows if left out. */
-  readonly speaks?: number;
+  /** The highest cluster version that its nodes support. Defaults to the newest one. */
+  readonly maxSupportedVersion?: number;
 };
 
 /**
- * What a snapshot says that such a cluster begins with. All that its program speaks is switched on, so that it has a
- * history of its own before anybody is served: numbers of sessions and leases in that state are of another one.
+ * Returns the metadata of a new cluster's first snapshot. Its configuration enables the highest
+ * supported cluster version immediately, so that the cluster has its own cluster ID before it
+ * serves any client. That matters because the session and lease IDs in the data were issued by the
+ * old cluster.
  */
-export function beginning(
-  { cluster, members, speaks = NEWEST_VERSION }: NewCluster,
+export function initialSnapshotInfo(
+  { cluster, members, maxSupportedVersion = NEWEST_VERSION }: NewCluster,
   { index, term, rev }: Pick<Snapshot, 'index' | 'term' | 'rev'>,
-): About {
-  const from = inSnapshot({ index, configuration: foundedBy(members, speaks) });
-  return { cluster, snapshot: { index, term, rev, ...from }, isReceived: true };
+): SnapshotInfo {
+  const membership = toSnapshotMembership({
+    index,
+    configuration: bootstrapConfiguration(members, maxSupportedVersion),
+  });
+  return { cluster, snapshot: { index, term, rev, ...membership }, isReceived: true };
 }
 
-/** Makes the data directories of several nodes, all of them or none. */
+/** Creates the data directories of several nodes from a backup: either all of them or none. */
 export function restoreNodes(
   file: string,
   data: string,
   nodes: readonly NodeId[],
-  founded: NewCluster,
-): Promise<readonly Label[]> {
-  for (const node of nodes) refuseUnlessEmpty(join(data, `${node}`));
-  const fill = async (): Promise<readonly Label[]> => {
-    const labels: Label[] = [];
-    for (const node of nodes) labels.push(await restoreNode(file, data, node, founded));
-    return labels;
+  newCluster: NewCluster,
+): Promise<readonly SnapshotMetadata[]> {
+  for (const node of nodes) checkEmpty(join(data, `${node}`));
+  const fill = async (): Promise<readonly SnapshotMetadata[]> => {
+    const restored: SnapshotMetadata[] = [];
+    for (const node of nodes) restored.push(await restoreNode(file, data, node, newCluster));
+    return restored;
   };
-  // one inside of the other: if anything fails, all of them go
-  const inAll = nodes.reduceRight(
+  // Nest one `inEmptyDirectory` call per node around `fill`, so that any failure cleans up every
+  // directory.
+  const restoreAll = nodes.reduceRight(
     (work, node) => () => inEmptyDirectory(join(data, `${node}`), work),
     fill,
   );
-  return inAll();
+  return restoreAll();
 }
 
-/** Makes a directory for `work` to fill, if need be. If that fails, whatever was made there goes again. */
+/**
+ * Runs `work` to fill an empty directory, which is created if necessary. If `work` fails,
+ * everything that was created is removed.
+ */
 export async function inEmptyDirectory<T>(directory: string, work: () => Promise<T>): Promise<T> {
   const path = resolve(directory);
-  refuseUnlessEmpty(path);
-  const top = await fromSystem('make', path, makeDirectory(path));
+  checkEmpty(path);
+  const topmostCreated = await withStorageError('create', path, makeDirectory(path));
   try {
     return await work();
-  } catch (reason) {
+  } catch (error) {
     for (const name of readdirSync(path)) rmSync(join(path, name), { recursive: true });
-    if (top !== undefined) rmSync(top, { recursive: true, force: true });
-    throw reason;
+    if (topmostCreated !== undefined) rmSync(topmostCreated, { recursive: true, force: true });
+    throw error;
   }
 }
 
-/** A start takes the snapshot for one that was received, and goes on from it. */
+/** Stores the backup as a received snapshot, which the node installs when it starts. */
 async function restoreNode(
   file: string,
   data: string,
   node: NodeId,
-  founded: NewCluster,
-): Promise<Label> {
+  newCluster: NewCluster,
+): Promise<SnapshotMetadata> {
   const path = resolve(file);
   const [disk, name] = [readOnlyDisk(dirname(path)), basename(path)];
-  const label = await withFile(disk, name, readLabel);
-  if (typeof label === 'string') {
-    const remedy = 'name a file that raftmq backup has written, or another copy of it';
-    throw new StorageError('CORRUPT', `${path} is no whole backup: ${label}; ${remedy}`);
+  const metadata = await withFile(disk, name, readMetadata);
+  if (typeof metadata === 'string') {
+    const remedy = 'specify a file that raftmq backup wrote, or use another copy of it';
+    throw new StorageError('CORRUPT', `${path} is not a valid backup: ${metadata}; ${remedy}`);
   }
-  refuseSameName(path, label, founded.cluster);
-  refuseIfOutdated(path, versionOf(label.snapshot.configuration), founded.speaks);
-  const held = new HeldSnapshot(disk, label, name);
-  const source = held.source(beginning(founded, label.snapshot));
-  return makeNode(join(data, `${node}`), node, founded, source, label.snapshot.checksum);
+  checkNewClusterName(path, metadata, newCluster.cluster);
+  checkVersionSupported(
+    path,
+    enabledVersion(metadata.snapshot.configuration),
+    newCluster.maxSupportedVersion,
+  );
+  const backup = new SnapshotFile(disk, metadata, name);
+  const source = backup.source(initialSnapshotInfo(newCluster, metadata.snapshot));
+  return createNodeDirectory(
+    join(data, `${node}`),
+    node,
+    newCluster,
+    source,
+    metadata.snapshot.checksum,
+  );
 }
 
-/** Fills the directory of a node that begins with a snapshot, and with it a new history. */
-export async function makeNode(
+/**
+ * Creates the data directory of a node that starts a new cluster from a snapshot.
+ *
+ * @param origin the checksum of the backup, which is stored as `Identity.origin`. Defaults to the
+ * checksum of the new snapshot.
+ */
+export async function createNodeDirectory(
   root: string,
   node: NodeId,
   { cluster, members }: NewCluster,
-  source: Source,
+  source: SnapshotSource,
   origin?: number,
-): Promise<Label> {
-  const { snapshotsPath } = pathsIn(root);
-  await fromSystem('make', snapshotsPath, makeDirectory(snapshotsPath));
-  // First the state, then the name under which a node may use it.
-  const label = await writeSnapshot(realDisk(snapshotsPath), null, source);
-  const begun = { origin: origin ?? label.snapshot.checksum };
-  const directory = await openDataDirectory(root, { cluster, node, members, ...begun });
+): Promise<SnapshotMetadata> {
+  const { snapshotsPath } = nodePaths(root);
+  await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
+  // Write the snapshot before the identity, so that a crash cannot leave a valid but empty node.
+  const metadata = await writeSnapshot(realDisk(snapshotsPath), null, source);
+  const directory = await openDataDirectory(root, {
+    cluster,
+    node,
+    members,
+    origin: origin ?? metadata.snapshot.checksum,
+  });
   try {
-    await directory.change({ version: versionOf(label.snapshot.configuration) });
+    await directory.change({ version: enabledVersion(metadata.snapshot.configuration) });
   } finally {
     await directory.close();
   }
-  return label;
+  return metadata;
 }
 
-export function refuseUnlessEmpty(root: string): void {
+export function checkEmpty(root: string): void {
   if (!existsSync(root)) return;
-  if (!statSync(root).isDirectory()) throw new StorageError('IO', `${root} is no directory`);
+  if (!statSync(root).isDirectory()) throw new StorageError('IO', `${root} is not a directory`);
   const [first] = readdirSync(root);
   if (first === undefined) return;
   throw new StorageError(
     'IO',
-    `${root} holds ${first} already, and only an empty directory is filled: name another one, or move that away`,
+    `${root} is not empty (it contains ${first}): specify an empty directory, or move its contents away`,
   );
 }
 
-export function refuseSameName(
+export function checkNewClusterName(
   path: string,
-  label: { readonly cluster: string },
+  metadata: { readonly cluster: string },
   cluster: string,
 ): void {
-  if (label.cluster !== cluster) return;
+  if (metadata.cluster !== cluster) return;
   throw new StorageError(
     'FOREIGN',
-    `${path} is of cluster ${JSON.stringify(cluster)}, and a new cluster needs a name of its own, so that the old nodes are refused: name one with --cluster`,
+    `${path} is from cluster ${JSON.stringify(cluster)}, and the new cluster needs a different ` +
+      'name so that it rejects the old nodes: set one with --cluster',
   );
 }

@@ -1,77 +1,81 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { openDatabase } from '../../kv/open.ts';
-import type { ReplaceableMachine } from '../../kv/snapshot-support.ts';
-import type { MachineLimits } from '../../kv/state-machine.ts';
-import { OLDEST_VERSION, versionOf } from '../../raft/membership/cluster-version.ts';
+import type { SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
+import type { KvLimits } from '../../kv/state-machine.ts';
+import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { ORIGIN } from '../../raft/types.ts';
-import { pathsIn } from '../../storage/data-dir/data-directory.ts';
-import { refuseIfOutdated } from '../../storage/data-dir/identity.ts';
+import { nodePaths } from '../../storage/data-dir/data-directory.ts';
+import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
-import { newestWhole } from '../../storage/recover-node.ts';
-import type { HeldSnapshot } from '../../storage/snapshot/content.ts';
-import type { Label } from '../../storage/snapshot/format.ts';
-import { entriesOf } from '../../storage/wal/segment-files.ts';
+import { findNewestIntact } from '../../storage/recover-node.ts';
+import type { SnapshotFile } from '../../storage/snapshot/content.ts';
+import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
+import { readEntries } from '../../storage/wal/segment-files.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type ReadableLog, readLog } from '../doctor/read-log.ts';
 import {
-  beginning,
-  identityOf,
+  checkNewClusterName,
+  createNodeDirectory,
   inEmptyDirectory,
-  makeNode,
+  initialSnapshotInfo,
   type NewCluster,
-  refuseSameName,
+  requireIdentity,
 } from './backup.ts';
 
-/** What a node that has outlived its cluster still holds. */
-export type Survivor = Awaited<ReturnType<typeof examineSurvivor>>;
+/** The data of a surviving node from a cluster that has permanently lost its quorum. */
+export type RecoverySource = Awaited<ReturnType<typeof inspectRecoverySource>>;
 
-/** Looks at the directory of a node that does not run, and reads its snapshots. Changes nothing. */
-export async function examineSurvivor(root: string) {
-  refuseIfRuns(root);
-  const { cluster, node, version } = await identityOf(root);
-  const log = await openLogOf(root);
+/** Inspects the log and snapshots of a stopped node, without changing anything. */
+export async function inspectRecoverySource(root: string) {
+  checkNotRunning(root);
+  const { cluster, node, version } = await requireIdentity(root);
+  const log = await openIntactLog(root);
   try {
-    const snapshot = await snapshotOf(root, log);
-    const positions = log.scan?.positions;
-    // one that the log does not hold takes its place, whatever comes after it there
-    const isInstead = snapshot !== null && !positions?.holds(snapshot.place);
-    const { index, term } = isInstead ? snapshot.place : (positions?.last ?? ORIGIN);
-    // what its cluster has switched on, as far as is known here
-    const switchedOn = Math.max(version, versionIn(log));
-    return { root, cluster, node, snapshot, last: { index, term }, version: switchedOn };
+    const snapshot = await findUsableSnapshot(root, log);
+    const entryIndex = log.scan?.entryIndex;
+    // A snapshot whose last entry is not in the log replaces the log, including any later entries.
+    const replacesLog = snapshot !== null && !entryIndex?.contains(snapshot.position);
+    const { index, term } = replacesLog ? snapshot.position : (entryIndex?.last ?? ORIGIN);
+    // The highest cluster version that this node knows to be enabled.
+    const enabledVersion = Math.max(version, findClusterVersion(log));
+    return { root, cluster, node, snapshot, last: { index, term }, version: enabledVersion };
   } finally {
     await log.close();
   }
 }
 
 /**
- * Makes the data directory of a new cluster of one, in `data`: this node, with all that it holds, whether it was
- * ever acknowledged or not. Its own directory stays as it is.
+ * Creates the data directory of a new single-node cluster in `data`. It contains every entry that
+ * the source node has, whether committed or not. The source directory is not modified.
  */
-export async function recoverAlone(
-  survivor: Survivor,
+export async function forceNewCluster(
+  source: RecoverySource,
   data: string,
-  founded: NewCluster,
-  limits: MachineLimits,
-): Promise<Label> {
-  const { root, node, version } = survivor;
-  refuseIfRuns(root);
-  refuseIfOutdated(root, version, founded.speaks);
-  refuseSameName(root, survivor, founded.cluster);
+  newCluster: NewCluster,
+  limits: KvLimits,
+): Promise<SnapshotMetadata> {
+  const { root, node, version } = source;
+  checkNotRunning(root);
+  checkVersionSupported(root, version, newCluster.maxSupportedVersion);
+  checkNewClusterName(root, source, newCluster.cluster);
   const target = resolve(data, `${node}`);
   return await inEmptyDirectory(target, async () => {
     const directory = mkdtempSync(join(resolve(data), '.recovering-'));
     try {
-      const { machine } = await openDatabase({ directory, logLast: survivor.last.index, limits });
+      const { machine: stateMachine } = await openDatabase({
+        directory,
+        lastLogIndex: source.last.index,
+        limits,
+      });
       try {
-        await rebuild(machine, survivor);
-        return await makeNode(target, node, founded, async (write) => {
-          const { applied, rev } = await machine.copy(write);
-          return beginning(founded, { ...applied, rev });
+        await rebuild(stateMachine, source);
+        return await createNodeDirectory(target, node, newCluster, async (write) => {
+          const { applied, rev } = await stateMachine.copy(write);
+          return initialSnapshotInfo(newCluster, { ...applied, rev });
         });
       } finally {
-        await machine.close();
+        await stateMachine.close();
       }
     } finally {
       rmSync(directory, { recursive: true, force: true });
@@ -80,59 +84,62 @@ export async function recoverAlone(
 }
 
 async function rebuild(
-  machine: ReplaceableMachine,
-  { root, snapshot, last }: Survivor,
+  stateMachine: SnapshottableKvStateMachine,
+  { root, snapshot, last }: RecoverySource,
 ): Promise<void> {
-  if (snapshot !== null) await machine.install(snapshot.content());
-  const log = await openLogOf(root);
+  if (snapshot !== null) await stateMachine.install(snapshot.content());
+  const log = await openIntactLog(root);
   try {
     if (log.scan === null) return;
-    for await (const entries of entriesOf(log.scan, machine.applied + 1, last.index)) {
-      machine.apply(entries);
+    for await (const entries of readEntries(log.scan, stateMachine.applied + 1, last.index)) {
+      stateMachine.apply(entries);
     }
   } finally {
     await log.close();
   }
 }
 
-/** Null if the log is enough. */
-async function snapshotOf(
+/** Returns the snapshot to rebuild from, or null if the log alone is enough. */
+async function findUsableSnapshot(
   root: string,
-  { held, scan, snapshot, isReplaced }: ReadableLog,
-): Promise<HeldSnapshot | null> {
-  const joined = held.filter(({ place }) => {
-    return (isReplaced && place.index === snapshot?.index) || scan?.positions.holds(place);
+  { snapshotFiles, scan, snapshot, isReplaced }: ReadableLog,
+): Promise<SnapshotFile | null> {
+  const candidates = snapshotFiles.filter(({ position }) => {
+    return (
+      (isReplaced && position.index === snapshot?.index) || scan?.entryIndex.contains(position)
+    );
   });
-  const { index } = scan?.positions.base ?? ORIGIN;
-  const found = await newestWhole(joined, index);
+  const { index } = scan?.entryIndex.base ?? ORIGIN;
+  const found = await findNewestIntact(candidates, index);
   if (found !== null || index === 0) return found;
   throw new StorageError(
     'CORRUPT',
-    `${pathsIn(root).snapshotsPath} holds no whole snapshot of entry ${index} or later, where the log begins: recover another node, or restore a backup`,
+    `${nodePaths(root).snapshotsPath} contains no intact snapshot at or after entry ${index}, ` +
+      'where the log starts: recover another node, or restore a backup',
   );
 }
 
-function versionIn({ scan, isReplaced, held, snapshot }: ReadableLog): number {
+function findClusterVersion({ scan, isReplaced, snapshotFiles, snapshot }: ReadableLog): number {
   const { configuration } = (isReplaced ? undefined : scan?.configurations.at(-1)) ?? {};
-  if (configuration !== undefined) return versionOf(configuration);
-  // what it says of itself holds, whatever became of its content
-  const beside = held.find(({ place }) => place.index === snapshot?.index);
-  return beside ? versionOf(beside.label.snapshot.configuration) : OLDEST_VERSION;
+  if (configuration !== undefined) return enabledVersion(configuration);
+  // The metadata is valid even if the content is damaged.
+  const file = snapshotFiles.find(({ position }) => position.index === snapshot?.index);
+  return file ? enabledVersion(file.metadata.snapshot.configuration) : OLDEST_VERSION;
 }
 
-async function openLogOf(root: string): Promise<ReadableLog> {
-  const log = await readLog(pathsIn(root).walPath);
+async function openIntactLog(root: string): Promise<ReadableLog> {
+  const log = await readLog(nodePaths(root).walPath);
   if (log === null) throw new StorageError('CORRUPT', `${root} has no log`);
-  if (log.fault === null) return log;
+  if (log.error === null) return log;
   await log.close();
-  throw log.fault;
+  throw log.error;
 }
 
-function refuseIfRuns(root: string): void {
+function checkNotRunning(root: string): void {
   const holder = lockHolder(root);
   if (holder === null) return;
   throw new StorageError(
     'LOCKED',
-    `a node runs in ${root} (pid ${holder || 'unknown'}): stop it first`,
+    `a node is running in ${root} (pid ${holder || 'unknown'}): stop it first`,
   );
 }

@@ -1,129 +1,142 @@
 import { accessSync, constants, type Stats, type StatsFs, statfsSync, statSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
-import { RecordingFault, readRecording } from '../../diagnostics/recorder/read-recording.ts';
+import { RecordingError, readRecording } from '../../diagnostics/recorder/read-recording.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
-import { kindOfName } from '../../storage/snapshot/format.ts';
+import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isTemporary, nextSegmentBytes } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
-import { note, ok, refusal, type Said, warning } from './finding.ts';
-import { isKnown, namesIn, PARTS } from './layout.ts';
+import { type CheckResult, fatal, note, ok, warning } from './finding.ts';
+import { isKnownFile, listNames, SUBDIRECTORIES } from './layout.ts';
 
-/** Whether whoever asks may read and write all that a node must, and whose the files are. */
-export function* checkRights(root: string, access = accessSync): Generator<Said> {
-  const rootFault = accessFault(root, statSync(root), access);
-  if (rootFault?.code === 'EROFS') {
-    // said once: it holds for every file
-    const says = `${root}: this file system is mounted read-only, and a start writes from the first moment on. Systems do that to a disk that fails: see the kernel's log, check the disk, and mount it for writing (mount -o remount,rw)`;
-    yield refusal(new StorageError('IO', says));
+/**
+ * Checks that the current user can read and write the node's files, and that they have one owner.
+ */
+export function* checkPermissions(root: string, access = accessSync): Generator<CheckResult> {
+  const rootError = findAccessError(root, statSync(root), access);
+  if (rootError?.code === 'EROFS') {
+    // Report this once instead of for every file.
+    const message =
+      `${root}: the file system is mounted read-only, so the node cannot start. The kernel does ` +
+      'this to a failing disk: check the kernel log and the disk, then remount it for writing ' +
+      '(mount -o remount,rw)';
+    yield fatal(new StorageError('IO', message));
     return;
   }
   const owner = statSync(root).uid;
-  const strangers: string[] = [];
-  const files = ownFiles(root);
+  const foreignOwned: string[] = [];
+  const files = listNodeFiles(root);
   for (const path of files) {
     const stats = statSync(path, { throwIfNoEntry: false });
-    const fault = accessFault(path, stats, access);
-    if (fault !== null) {
-      const refused = refusal(storageError('open', path, fault));
-      // a node that cannot record starts all the same
+    const error = findAccessError(path, stats, access);
+    if (error !== null) {
+      const finding = fatal(storageError('open', path, error));
+      // A node starts even if it cannot write recordings.
       const isRecording = relative(root, path).split(sep)[0] === 'flight';
-      yield isRecording ? warning(refused.says) : refused;
+      yield isRecording ? warning(finding.says) : finding;
     }
-    if (stats && stats.uid !== owner) strangers.push(path);
+    if (stats && stats.uid !== owner) foreignOwned.push(path);
   }
-  const [first] = strangers;
+  const [first] = foreignOwned;
   if (first !== undefined) {
     yield warning(
-      `${first}${strangers.length > 1 ? ` and ${strangers.length - 1} more` : ''}: owned by another user than ${root}, as after a start by the wrong one; chown them alike`,
+      `${first}${foreignOwned.length > 1 ? ` and ${foreignOwned.length - 1} more` : ''}: owned by a different user than ${root}, probably because the wrong user started the node; use chown to give all files the same owner`,
     );
-  } else yield ok(`${files.length} files and directories, all of one owner`);
+  } else yield ok(`${files.length} files and directories, all with the same owner`);
 }
 
-/** The directory, and all in it that a node would make. */
-function ownFiles(root: string): readonly string[] {
-  const files = PARTS.flatMap((part) => {
-    const known = namesIn(join(root, part)).filter((name) => isKnown(part, name));
-    return known.map((name) => join(root, part, name));
+/** Returns the directory itself and every file or subdirectory in it that a node would create. */
+function listNodeFiles(root: string): readonly string[] {
+  const files = SUBDIRECTORIES.flatMap((subdirectory) => {
+    const known = listNames(join(root, subdirectory)).filter((name) =>
+      isKnownFile(subdirectory, name),
+    );
+    return known.map((name) => join(root, subdirectory, name));
   });
   return [root, ...files];
 }
 
-/** Null also of a file that has gone meanwhile, as those of a running node may. */
-function accessFault(path: string, stats: Stats | undefined, access: typeof accessSync) {
+/** Returns null if the file is accessible, or if a running node has removed it in the meantime. */
+function findAccessError(path: string, stats: Stats | undefined, access: typeof accessSync) {
   const { R_OK, W_OK, X_OK } = constants;
   try {
     access(path, stats?.isDirectory() ? R_OK | W_OK | X_OK : R_OK | W_OK);
     return null;
-  } catch (reason) {
-    const fault = reason as NodeJS.ErrnoException;
-    return fault.code === 'ENOENT' ? null : fault;
+  } catch (error) {
+    const systemError = error as NodeJS.ErrnoException;
+    return systemError.code === 'ENOENT' ? null : systemError;
   }
 }
 
-export function* checkNames(root: string): Generator<Said> {
-  for (const part of PARTS) {
-    for (const name of namesIn(join(root, part))) {
-      const path = join(root, part, name);
-      if (!isKnown(part, name)) {
-        yield note(`${path}: not a file of this program, left alone`);
-      } else if (part === 'wal' && isTemporary(name)) {
-        const says = `${path}: a segment that was being made; it holds nothing, and a start removes it`;
-        yield note(says);
-      } else if (part === 'snapshots' && kindOfName(name) === 'temporary') {
-        const says = `${path}: a snapshot that was being taken; it counts for nothing, and a start removes it`;
-        yield note(says);
+export function* checkFileNames(root: string): Generator<CheckResult> {
+  for (const subdirectory of SUBDIRECTORIES) {
+    for (const name of listNames(join(root, subdirectory))) {
+      const path = join(root, subdirectory, name);
+      if (!isKnownFile(subdirectory, name)) {
+        yield note(`${path}: ignored because it is not a raftmq file`);
+      } else if (subdirectory === 'wal' && isTemporary(name)) {
+        const message = `${path}: temporary file of an unfinished segment; it holds no data, and the node will remove it at startup`;
+        yield note(message);
+      } else if (subdirectory === 'snapshots' && classifyFileName(name) === 'temporary') {
+        const message = `${path}: temporary file of an unfinished snapshot; the node will remove it at startup`;
+        yield note(message);
       }
     }
   }
 }
 
-/** A start writes some small files, of a block each, over those that there are. */
+/**
+ * The free space that a node needs to start: one block, because it rewrites a few small files one
+ * after another.
+ */
 const START_BYTES = 4096;
 
-/** Whether the disk takes what a start writes, and then the segment after the active one. */
+/** Checks that the disk has space for a node to start, and then for the next WAL segment. */
 export function* checkSpace(
   path: string,
-  log: { readonly activeBytes: number; readonly spareBytes: number } | null,
+  log: { readonly activeBytes: number; readonly preallocatedBytes: number } | null,
   segmentBytes: number,
   stat: (path: string) => StatsFs = statfsSync,
-): Generator<Said> {
+): Generator<CheckResult> {
   const { bavail, bfree, bsize, files, ffree } = stat(path);
-  // what is kept back for root is there for a node of root too
-  const usable = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
-  if (usable < START_BYTES || (files > 0 && ffree === 0)) {
-    const what = usable < START_BYTES ? `${usable} bytes` : 'no inodes';
-    const says = `${what} free on the disk of ${path}: a start writes some small files first, and fails; make room on this disk, or bring the directory to a larger one`;
-    yield refusal(new StorageError('FULL', says));
+  // A node that runs as root can also use the reserved blocks.
+  const usableBytes = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
+  if (usableBytes < START_BYTES || (files > 0 && ffree === 0)) {
+    const amount = usableBytes < START_BYTES ? `${usableBytes} bytes` : 'no inodes';
+    const message = `${amount} free on the disk of ${path}: the node cannot start without writing a few small files; free up space on this disk, or move the directory to a larger one`;
+    yield fatal(new StorageError('FULL', message));
     return;
   }
   const free = bavail * bsize;
-  const says = `${free} bytes free on the disk of ${path}`;
-  const next = log ? nextSegmentBytes(log.activeBytes, segmentBytes) : 0;
-  if (log === null) yield ok(says);
-  // what was made in advance is used, or removed before it is made anew
-  else if (free + log.spareBytes >= next) {
-    yield ok(`${says}; the next segment of the log takes ${next}`);
+  const message = `${free} bytes free on the disk of ${path}`;
+  const nextBytes = log ? nextSegmentBytes(log.activeBytes, segmentBytes) : 0;
+  if (log === null) yield ok(message);
+  // A preallocated segment counts as free space, because the node either uses it as the next
+  // segment or removes it before creating that segment.
+  else if (free + log.preallocatedBytes >= nextBytes) {
+    yield ok(`${message}; the next log segment needs ${nextBytes}`);
   } else {
     yield warning(
-      `${says}, and the next segment of the log takes ${next}: the node ends when it needs it; make room before`,
+      `${message}, but the next log segment needs ${nextBytes}: the node will exit when the current segment is full; free up space before then`,
     );
   }
 }
 
-export function* checkRecordings(root: string): Generator<Said> {
+export function* checkRecordings(root: string): Generator<CheckResult> {
   const directory = join(root, 'flight');
-  const names = namesIn(directory).filter((name) => isKnown('flight', name));
+  const names = listNames(directory).filter((name) => isKnownFile('flight', name));
   let turns = 0;
-  let faults = 0;
+  let unreadable = 0;
   for (const name of names) {
     try {
       for (const segment of readRecording(join(directory, name))) turns += segment.turns.length;
-    } catch (reason) {
-      if (!(reason instanceof RecordingFault)) throw reason;
-      faults += 1;
-      yield note(`${reason.message}; it may be removed`);
+    } catch (error) {
+      if (!(error instanceof RecordingError)) throw error;
+      unreadable += 1;
+      yield note(`${error.message}; it may be removed`);
     }
   }
-  const readable = names.length - faults;
-  if (readable > 0) yield ok(`${readable} files with ${turns} turns`);
+  const readable = names.length - unreadable;
+  if (readable === 0) return;
+  const fileNoun = readable === 1 ? 'file' : 'files';
+  yield ok(`${readable} ${fileNoun} with ${turns} ${turns === 1 ? 'turn' : 'turns'}`);
 }

@@ -1,11 +1,11 @@
 import test from 'ava';
-import { readArguments } from '../../../lib/cli/arguments.ts';
+import { parseCommandLine } from '../../../lib/cli/arguments.ts';
 import { type BenchOptions, parseBenchOptions } from '../../../lib/cli/bench/options.ts';
 import { BENCH } from '../../../lib/cli/options.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 
 const parse = (argv: readonly string[]): BenchOptions =>
-  parseBenchOptions(readArguments(argv, BENCH));
+  parseBenchOptions(parseCommandLine(argv, BENCH));
 
 test('the defaults measure puts at four concurrency levels on three nodes', (t) => {
   t.like(parse([]), {
@@ -48,9 +48,9 @@ test('node settings on the command line are passed to the nodes', (t) => {
 test('--runtime sets a node setting with one value and requests a comparison with two', (t) => {
   const single = parse(['--runtime', 'threaded']);
   t.like(single, { settings: { runtime: 'threaded' }, comparison: null });
-  const both = parse(['--runtime', 'threaded,async', '--rounds', '3']);
+  const compared = parse(['--runtime', 'threaded,async', '--rounds', '3']);
   const variants = ['threaded', 'async'].map((name) => ({ name, runtime: name }));
-  t.like(both, { settings: {}, comparison: { option: '--runtime', variants }, rounds: 3 });
+  t.like(compared, { settings: {}, comparison: { option: '--runtime', variants }, rounds: 3 });
 });
 
 const rejects = test.macro({
@@ -61,26 +61,26 @@ const rejects = test.macro({
   title: (_, line) => `option parsing rejects ${line}`,
 });
 
-test(rejects, '--op write', /--op write: allowed is one of put, get, mixed/);
+test(rejects, '--op write', /--op write: expected one of put, get, mixed/);
 test(
   rejects,
   '--outstanding 64,none',
-  /--outstanding 64,none: allowed is up to 20 integers from 1 to 10000/,
+  /--outstanding 64,none: expected up to 20 integers from 1 to 10000/,
 );
-test(rejects, '--seconds 0', /--seconds 0: allowed is a number from 0.1/);
-test(rejects, '--seconds soon', /--seconds soon: allowed is a number/);
+test(rejects, '--seconds 0', /--seconds 0: expected a number from 0.1/);
+test(rejects, '--seconds soon', /--seconds soon: expected a number/);
 test(rejects, '--size 100000000', /--size 100000000: .* integer from 1 to/);
 test(rejects, '--keys 0', /--keys 0: /);
-test(rejects, '--keys 10,20,30', /--keys 10,20,30: allowed is .*, or two to compare/);
+test(rejects, '--keys 10,20,30', /--keys 10,20,30: expected .*, or two to compare/);
 test(rejects, '--keys 10,10', /--keys 10,10: the two key counts must differ/);
 test(rejects, '--keys 10,20 --curve', /--keys and --curve: only one comparison can run at a time/);
 test(rejects, '--keys 10,20 --runtime async,threaded', /--runtime and --keys: only one comparison/);
 test(rejects, '--curve --runtime async,threaded', /--runtime and --curve: only one comparison/);
-test(rejects, '--runtime green', /--runtime green: allowed is async, threaded, or both/);
-test(rejects, '--runtime async,async', /--runtime async,async: allowed is/);
+test(rejects, '--runtime green', /--runtime green: expected async, threaded, or both/);
+test(rejects, '--runtime async,async', /--runtime async,async: expected/);
 test(rejects, '--rounds 0', /--rounds 0: /);
 test(rejects, '--nodes 99', /--nodes 99: .* from 1 to 15/);
-test(rejects, '--second 5', /--second is no option; did you mean --seconds\?/);
+test(rejects, '--second 5', /unknown option --second; did you mean --seconds\?/);
 test(rejects, '--raft.heartbeat 400', /raft\.election starts at 300 ms/);
 
 test('all invalid options and settings are reported in one error', (t) => {

@@ -2,57 +2,57 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { InOrder } from '../../../lib/cli/request-runner.ts';
+import { KeyedSerialQueue } from '../../../lib/cli/request-runner.ts';
 import { complete, HISTORY_MAX, openHistory } from '../../../lib/cli/shell/lines.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { type FakeNode, fakeCluster, nobody, refusal } from '../client/fake-node.ts';
+import { type FakeNode, fakeCluster, fakeErrorReply, unusedEndpoint } from '../client/fake-node.ts';
 import { command } from './command.ts';
 import { raftmq } from './process.ts';
 
-async function start(t: ExecutionContext) {
+async function startFakeNode(t: ExecutionContext) {
   const nodes = await fakeCluster(1);
   const [node] = nodes as [FakeNode];
   t.teardown(() => node.close());
-  const reach = ['--endpoints', node.endpoint];
+  const connection = ['--endpoints', node.endpoint];
   return {
     node,
-    reach,
-    client: (...argv: string[]) => command('client', ...reach, ...argv),
-    shell: (input: string | Buffer) => command('shell', ...reach).ended(input),
+    connection,
+    client: (...argv: string[]) => command('client', ...connection, ...argv),
+    shell: (input: string | Buffer) => command('shell', ...connection).finish(input),
   };
 }
 
-const parsed = (lines: string[]) => lines.map((line) => JSON.parse(line));
+const parseJsonLines = (lines: string[]) => lines.map((line) => JSON.parse(line));
 
-test('each command gets one reply, as a JSON map with its number, and all good is exit code 0', async (t) => {
-  const { client } = await start(t);
-  const { code, lines } = await client('--json').ended('put a 1\n\n# comment\nget a\nprefix b');
-  t.deepEqual(parsed(lines), [
+test('client --json prints one numbered reply per command and exits with 0 if all succeed', async (t) => {
+  const { client } = await startFakeNode(t);
+  const { code, lines } = await client('--json').finish('put a 1\n\n# comment\nget a\nprefix b');
+  t.deepEqual(parseJsonLines(lines), [
     { id: 1, ok: true, rev: 1, index: 1 },
     { id: 2, ok: true, found: true, value: 1, rev: 1, created: 1, version: 1, at: 1 },
     { id: 3, ok: true, entries: [], more: false, at: 1 },
   ]);
   t.is(code, 0);
-  t.deepEqual(await client().ended(), { code: 0, stdout: '', stderr: '', lines: [] });
+  t.deepEqual(await client().finish(), { code: 0, stdout: '', stderr: '', lines: [] });
 });
 
-test('without --json replies are short lines for people', async (t) => {
-  const { client } = await start(t);
-  const { stdout } = await client().ended('put a {"b":1}\nget a\nnonsense\n');
+test('client prints short text replies without --json', async (t) => {
+  const { client } = await startFakeNode(t);
+  const { stdout } = await client().finish('put a {"b":1}\nget a\nnonsense\n');
   t.regex(stdout, /^ok {2}rev 1\n\{"b":1\} {2}rev 1, version 1\nerror BAD_REQUEST .*\n$/);
 });
 
-test('a key that is absent is spelled out, as one may be there that looks the same', async (t) => {
-  const { client } = await start(t);
-  const { lines } = await client().ended('put cafe\u0301 1\nget café\nget cafe\nprefix c\n');
-  const held = '1 key: "cafe\\u0301" = 1  rev 1';
-  t.deepEqual(lines.slice(1), ['absent under "caf\\u00e9"', 'absent', held]);
+test('client shows the code points of a missing non-ASCII key', async (t) => {
+  const { client } = await startFakeNode(t);
+  const { lines } = await client().finish('put cafe\u0301 1\nget café\nget cafe\nprefix c\n');
+  const expectedListing = '1 key: "cafe\\u0301" = 1  rev 1';
+  t.deepEqual(lines.slice(1), ['absent under "caf\\u00e9"', 'absent', expectedListing]);
 });
 
-test('what stands behind a value is part of it, and that is said', async (t) => {
-  const { client } = await start(t);
-  const { lines } = await client().ended('put a 1 --ttl 10\nput a tea # mine\nput a #1 --\n');
+test('client points out an option or comment that became part of a value', async (t) => {
+  const { client } = await startFakeNode(t);
+  const { lines } = await client().finish('put a 1 --ttl 10\nput a tea # mine\nput a #1 --\n');
   t.deepEqual(lines, [
     'ok  rev 1; all of this is the value: "1 --ttl 10"',
     'ok  rev 2; all of this is the value: "tea # mine"',
@@ -60,36 +60,41 @@ test('what stands behind a value is part of it, and that is said', async (t) => 
   ]);
 });
 
-test('a line that does not parse fails in its place, and the others are carried out: exit code 1', async (t) => {
-  const { client } = await start(t);
-  const { code, lines } = await client('--json').ended('put a 1\nput a\nwatch a\nget a\n');
-  const [, bad, endless, good] = parsed(lines);
-  t.like(bad, { id: 2, ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
-  t.regex(bad.message, /usage: put KEY VALUE/);
-  t.regex(endless.message, /a watch never ends/);
-  t.like(good, { id: 4, found: true });
+test('client reports an invalid line in order, runs the other lines and exits with 1', async (t) => {
+  const { client } = await startFakeNode(t);
+  const { code, lines } = await client('--json').finish('put a 1\nput a\nwatch a\nget a\n');
+  const [, usageError, watchError, getReply] = parseJsonLines(lines);
+  t.like(usageError, { id: 2, ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
+  t.regex(usageError.message, /usage: put KEY VALUE/);
+  t.regex(watchError.message, /watch is not supported here because it never ends/);
+  t.like(getReply, { id: 4, found: true });
   t.is(code, 1);
 });
 
-test('a refusal is printed as it came, and makes the exit code 1', async (t) => {
-  const { node, client } = await start(t);
+test('client prints an error reply unchanged and exits with 1', async (t) => {
+  const { node, client } = await startFakeNode(t);
   node.behaviour = ({ op }) =>
-    op === 'changes' ? { ...refusal('COMPACTED', 'gone'), oldest: 5 } : undefined;
-  const { code, lines } = await client('--json').ended('changes 1\nsnapshot\n');
-  t.like(parsed(lines)[0], { ok: false, code: 'COMPACTED', outcome: 'rejected', oldest: 5 });
-  t.like(parsed(lines)[1], { ok: false, code: 'UNKNOWN_OP' });
+    op === 'changes' ? { ...fakeErrorReply('COMPACTED', 'gone'), oldest: 5 } : undefined;
+  const { code, lines } = await client('--json').finish('changes 1\nsnapshot\n');
+  t.like(parseJsonLines(lines)[0], {
+    ok: false,
+    code: 'COMPACTED',
+    outcome: 'rejected',
+    oldest: 5,
+  });
+  t.like(parseJsonLines(lines)[1], { ok: false, code: 'UNKNOWN_OP' });
   t.is(code, 1);
 });
 
-test('commands are pipelined, replies keep their order, and one key is written in order', async (t) => {
-  const { node, client } = await start(t);
+test('client pipelines commands, and keeps replies and writes to the same key in order', async (t) => {
+  const { node, client } = await startFakeNode(t);
   let delayed = 0;
   node.behaviour = ({ op, key }) =>
-    op === 'put' && key === 'k3' && delayed++ < 3 ? refusal('BUSY') : undefined;
+    op === 'put' && key === 'k3' && delayed++ < 3 ? fakeErrorReply('BUSY') : undefined;
   const puts = Array.from({ length: 1000 }, (_, i) => `put k${i % 100} ${i}\n`);
   const gets = Array.from({ length: 100 }, (_, i) => `get k${i}\n`);
-  const { code, lines } = await client('--json').ended([...puts, ...gets].join(''));
-  const replies = parsed(lines);
+  const { code, lines } = await client('--json').finish([...puts, ...gets].join(''));
+  const replies = parseJsonLines(lines);
   t.deepEqual(
     replies.map(({ id }) => id),
     Array.from({ length: 1100 }, (_, i) => i + 1),
@@ -102,32 +107,40 @@ test('commands are pipelined, replies keep their order, and one key is written i
   t.is(code, 0);
 });
 
-test('replies come while standard input is still open, and a reader that had enough ends it quietly', async (t) => {
-  const { reach } = await start(t);
-  const { child, said, ended } = raftmq(t, 'client', ...reach, '--json');
+test('client prints replies while stdin is open, and exits quietly when stdout closes', async (t) => {
+  const { connection } = await startFakeNode(t);
+  const { child, waitForStdout, finish } = raftmq(t, 'client', ...connection, '--json');
   child.stdin.write('put a 1\n');
-  await said('"id":1');
+  await waitForStdout('"id":1');
   child.stdin.write('get a\n');
-  await said('"id":2');
+  await waitForStdout('"id":2');
 
   child.stdout.destroy();
-  child.stdin.on('error', () => {}); // it may be gone before it has read all of this
-  const { code, stderr } = await ended('put b 1\n'.repeat(100));
+  child.stdin.on('error', () => {}); // The process may exit before it has read all input.
+  const { code, stderr } = await finish('put b 1\n'.repeat(100));
   t.deepEqual([code, stderr], [0, '']);
 });
 
-test('a cluster that is not there fails every command by its deadline', async (t) => {
-  const client = command('client', '--endpoints', await nobody(), '--json', '--timeout', '200');
-  const { code, lines } = await client.ended('put a 1\nget a\n');
-  t.like(parsed(lines)[0], { code: 'UNREACHABLE', outcome: 'rejected' });
+test('client fails every command at its timeout if the cluster is unreachable', async (t) => {
+  const client = command(
+    'client',
+    '--endpoints',
+    await unusedEndpoint(),
+    '--json',
+    '--timeout',
+    '200',
+  );
+  const { code, lines } = await client.finish('put a 1\nget a\n');
+  t.like(parseJsonLines(lines)[0], { code: 'UNREACHABLE', outcome: 'rejected' });
   t.deepEqual([lines.length, code], [2, 1]);
 });
 
-test('shell: each line is answered in turn, faults do not end it, and it ends with exit code 0', async (t) => {
-  const { node, shell } = await start(t);
-  node.behaviour = ({ op }) => (op === 'snapshot' ? refusal('UNKNOWN_OP', 'not yet') : undefined);
-  const typed = ['put a 1', 'get a', 'put', 'snapshot', '', 'prefix a', 'exit', 'put b 1'];
-  const { code, lines } = await shell(`${typed.join('\n')}\n`);
+test('shell replies to each line in order, continues after errors and exits with 0', async (t) => {
+  const { node, shell } = await startFakeNode(t);
+  node.behaviour = ({ op }) =>
+    op === 'snapshot' ? fakeErrorReply('UNKNOWN_OP', 'not yet') : undefined;
+  const inputLines = ['put a 1', 'get a', 'put', 'snapshot', '', 'prefix a', 'exit', 'put b 1'];
+  const { code, lines } = await shell(`${inputLines.join('\n')}\n`);
   t.deepEqual(lines, [
     'ok  rev 1',
     '1  rev 1, version 1',
@@ -140,12 +153,12 @@ test('shell: each line is answered in turn, faults do not end it, and it ends wi
   t.is(node.requests.length, 4);
 });
 
-test('shell: a line that is no text is told, and the others are carried out up to the end of the input', async (t) => {
-  const { node, shell } = await start(t);
+test('shell reports a line with invalid UTF-8 and runs the remaining lines', async (t) => {
+  const { node, shell } = await startFakeNode(t);
   const { code, lines } = await shell(Buffer.from('get a\nput Müller 1\nget a', 'latin1'));
   t.deepEqual(lines, [
     'absent',
-    'line 2 is not UTF-8 (byte FC, column 6): save it as UTF-8',
+    'line 2 is not valid UTF-8 (byte FC, column 6); save it as UTF-8',
     'absent',
   ]);
   t.is(code, 0);
@@ -155,18 +168,18 @@ test('shell: a line that is no text is told, and the others are carried out up t
   );
 });
 
-test('shell: help lists every command, and explains one', async (t) => {
-  const { shell } = await start(t);
+test('shell help lists all commands or describes one', async (t) => {
+  const { shell } = await startFakeNode(t);
   const { stdout } = await shell('help\nhelp cas\n');
-  t.regex(stdout, /^put KEY VALUE {2,}write VALUE/);
-  t.regex(stdout, /\ncas KEY EXPECT VALUE: write VALUE under KEY if/);
+  t.regex(stdout, /^put KEY VALUE {2,}set KEY to VALUE/);
+  t.regex(stdout, /\ncas KEY EXPECT VALUE: set KEY to VALUE if/);
 });
 
-test('shell: names of commands complete, and keys from the cluster if there is one', async (t) => {
-  const { node } = await start(t);
+test('shell completes command names, and completes keys if the cluster is reachable', async (t) => {
+  const { node } = await startFakeNode(t);
   const client = connect({ endpoints: [node.endpoint] });
-  const lost = connect({ endpoints: [await nobody()] });
-  t.teardown(() => Promise.all([client.close(), lost.close()]));
+  const unreachable = connect({ endpoints: [await unusedEndpoint()] });
+  t.teardown(() => Promise.all([client.close(), unreachable.close()]));
   await Promise.all(['orders/1', 'orders/2', 'or der', 'x'].map((key) => client.put(key, 1)));
 
   t.deepEqual(await complete('p', client), [['put ', 'prefix ', 'page ', 'promote '], 'p']);
@@ -174,10 +187,10 @@ test('shell: names of commands complete, and keys from the cluster if there is o
   t.deepEqual(await complete('get or', client), [['orders/1', 'orders/2'], 'or']);
   t.deepEqual(await complete('status x', client), [[], 'x']);
   t.true((await complete('', client))[0].length > 20);
-  t.deepEqual(await complete('get a', lost), [[], 'a']);
+  t.deepEqual(await complete('get a', unreachable), [[], 'a']);
 });
 
-test('shell: history is kept from one session to the next, bounded, and for its owner only', (t) => {
+test('shell history persists across sessions, is bounded and is readable only by its owner', (t) => {
   const folder = temporaryDirectory(t);
   const file = join(folder, 'sub', 'history');
   const latestFirst = Array.from({ length: HISTORY_MAX + 5 }, (_, i) => `get k${i}`);
@@ -186,41 +199,44 @@ test('shell: history is kept from one session to the next, bounded, and for its 
   t.is(readFileSync(file, 'utf8').split('\n').at(-2), 'get k0');
   t.is(statSync(file).mode & 0o777, 0o600);
 
-  t.regex(openHistory('/dev/null/x').save(['get a']) ?? '', /could not be kept in \/dev\/null\/x/);
+  t.regex(
+    openHistory('/dev/null/x').save(['get a']) ?? '',
+    /cannot save the shell history to \/dev\/null\/x/,
+  );
   t.deepEqual(openHistory('/dev/null/x').lines, []);
   t.is(openHistory('none').save(['get a']), null);
 });
 
-/** Which of the operations, each given as `op key`, have begun before any has ended. */
-async function begun(...operations: string[]): Promise<string[]> {
-  const inOrder = new InOrder();
-  const began: string[] = [];
+/** Returns the operations, each written as `op key`, that start before any has finished. */
+async function startedOperations(...operations: string[]): Promise<string[]> {
+  const queue = new KeyedSerialQueue();
+  const started: string[] = [];
   for (const operation of operations) {
     const [op = '', key] = operation.split(' ');
-    void inOrder.run(op, key === undefined ? {} : { key }, () => {
-      began.push(operation);
+    void queue.run(op, key === undefined ? {} : { key }, () => {
+      started.push(operation);
       return new Promise(() => {});
     });
   }
   await new Promise(setImmediate);
-  return began;
+  return started;
 }
 
-const together = test.macro({
+const runsConcurrently = test.macro({
   async exec(t, ...operations: string[]) {
-    t.deepEqual(await begun(...operations), operations);
+    t.deepEqual(await startedOperations(...operations), operations);
   },
-  title: (_, ...operations) => `${operations.join(', ')} run side by side`,
+  title: (_, ...operations) => `KeyedSerialQueue runs ${operations.join(', ')} concurrently`,
 });
 
-test(together, 'put a', 'put b', 'get c', 'delete d', 'cas e');
-test(together, 'get a', 'get a', 'range', 'changes', 'status', 'members');
+test(runsConcurrently, 'put a', 'put b', 'get c', 'delete d', 'cas e');
+test(runsConcurrently, 'get a', 'get a', 'range', 'changes', 'status', 'members');
 
 const waits = test.macro({
   async exec(t, first: string, second: string) {
-    t.deepEqual(await begun(first, second), [first]);
+    t.deepEqual(await startedOperations(first, second), [first]);
   },
-  title: (_, first, second) => `${second} waits for ${first}`,
+  title: (_, first, second) => `KeyedSerialQueue makes ${second} wait for ${first}`,
 });
 
 test(waits, 'put a', 'get a');
@@ -235,19 +251,19 @@ test(waits, 'txn', 'get a');
 test(waits, 'txn', 'txn');
 test(waits, 'member.add', 'members');
 
-test('writes begin in their order, even if only the first of them has to wait', async (t) => {
-  t.deepEqual(await begun('get a', 'put a', 'put b', 'get c'), ['get a', 'get c']);
+test('KeyedSerialQueue starts writes in order even if only the first has to wait', async (t) => {
+  t.deepEqual(await startedOperations('get a', 'put a', 'put b', 'get c'), ['get a', 'get c']);
 });
 
-test('what waits runs when what it waits for is done, or has failed', async (t) => {
-  const inOrder = new InOrder();
+test('KeyedSerialQueue runs a waiting task after the earlier task fails', async (t) => {
+  const queue = new KeyedSerialQueue();
   let isDone = false;
-  const failed = inOrder.run('put', { key: 'a' }, async () => {
+  const failed = queue.run('put', { key: 'a' }, async () => {
     await new Promise(setImmediate);
     isDone = true;
     throw new Error('put');
   });
-  const next = inOrder.run('get', { key: 'a' }, async () => isDone);
+  const next = queue.run('get', { key: 'a' }, async () => isDone);
   await t.throwsAsync(failed, { message: 'put' });
   t.true(await next);
 });

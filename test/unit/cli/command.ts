@@ -4,70 +4,73 @@ import { runCommand } from '../../../lib/cli/run-command.ts';
 
 process.env['NO_COLOR'] = '1';
 
-type Output = 'stdout' | 'stderr';
+type StreamName = 'stdout' | 'stderr';
 
-/** The streams of this process belong to one command at a time. */
-let before: Promise<unknown> = Promise.resolve();
+/** Commands share the streams of this process, so they must run one at a time. */
+let previousCommand: Promise<unknown> = Promise.resolve();
 
 /**
- * A command of the binary with its streams, but without a process of its own (process.ts has that): quick
- * enough for every question about what is read and printed.
+ * Runs a `raftmq` command in this process with captured streams. This is much faster than spawning
+ * a process, which process.ts does for the tests that need one.
  */
 export function command(...argv: readonly string[]) {
   const stdin = new PassThrough();
   const printed = { stdout: '', stderr: '' };
-  const news = new EventEmitter();
-  const hear = (output: Output, text: string): void => {
+  const emitter = new EventEmitter();
+  const onOutput = (output: StreamName, text: string): void => {
     printed[output] += text;
-    news.emit(output);
+    emitter.emit(output);
   };
-  const ran = before.then(() => withStreams(stdin, hear, () => runCommand(argv)));
-  before = ran.catch(() => {});
-  const until = async (output: Output, text: string): Promise<void> => {
-    while (!printed[output].includes(text)) await once(news, output);
+  const exitCode = previousCommand.then(() => withStreams(stdin, onOutput, () => runCommand(argv)));
+  previousCommand = exitCode.catch(() => {});
+  const waitForText = async (output: StreamName, text: string): Promise<void> => {
+    while (!printed[output].includes(text)) await once(emitter, output);
   };
   return {
     stdin,
-    /** Types `input` and waits for the end. */
-    async ended(input: string | Buffer = '') {
+    /** Writes `input`, closes standard input and waits for the command to finish. */
+    async finish(input: string | Buffer = '') {
       stdin.end(input);
-      const code = await ran;
+      const code = await exitCode;
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },
-    /** Waits until standard output holds `text`. */
-    said: (text: string) => until('stdout', text),
-    complained: (text: string) => until('stderr', text),
-    /** Lets it hear a signal, as if this process had got it. */
+    /** Waits until standard output contains `text`. */
+    waitForStdout: (text: string) => waitForText('stdout', text),
+    waitForStderr: (text: string) => waitForText('stderr', text),
+    /** Emits a signal event, as if this process had received the signal. */
     signal: (name: NodeJS.Signals) => process.emit(name, name),
   };
 }
 
 async function withStreams(
   stdin: PassThrough,
-  hear: (output: Output, text: string) => void,
+  onOutput: (output: StreamName, text: string) => void,
   run: () => Promise<number>,
 ): Promise<number> {
-  const ownStdin = Object.getOwnPropertyDescriptor(process, 'stdin') ?? {};
-  const giveBack = [
-    take('stdout', hear),
-    take('stderr', hear),
-    keepListeners('SIGINT'),
-    keepListeners('SIGTERM'),
+  const originalStdin = Object.getOwnPropertyDescriptor(process, 'stdin') ?? {};
+  const restorers = [
+    capture('stdout', onOutput),
+    capture('stderr', onOutput),
+    saveListeners('SIGINT'),
+    saveListeners('SIGTERM'),
   ];
   Object.defineProperty(process, 'stdin', { configurable: true, value: stdin });
   try {
     return await run();
   } finally {
-    Object.defineProperty(process, 'stdin', ownStdin);
-    for (const undo of giveBack) undo();
+    Object.defineProperty(process, 'stdin', originalStdin);
+    for (const undo of restorers) undo();
   }
 }
 
-function take(output: Output, hear: (output: Output, text: string) => void): () => void {
+function capture(
+  output: StreamName,
+  onOutput: (output: StreamName, text: string) => void,
+): () => void {
   const stream = process[output];
   const { write } = stream;
   stream.write = (text: string | Uint8Array): boolean => {
-    hear(output, String(text));
+    onOutput(output, String(text));
     return true;
   };
   return () => {
@@ -75,12 +78,15 @@ function take(output: Output, hear: (output: Output, text: string) => void): () 
   };
 }
 
-/** A command may leave its listeners to the end of its process. */
-function keepListeners(signal: 'SIGINT' | 'SIGTERM'): () => void {
-  const own = process.listeners(signal);
+/**
+ * Returns a function that removes the signal listeners added after this call. Commands do not remove
+ * their own, because they expect the process to exit.
+ */
+function saveListeners(signal: 'SIGINT' | 'SIGTERM'): () => void {
+  const originalListeners = process.listeners(signal);
   return () => {
     for (const listener of process.listeners(signal)) {
-      if (!own.includes(listener)) process.off(signal, listener);
+      if (!originalListeners.includes(listener)) process.off(signal, listener);
     }
   };
 }

@@ -4,31 +4,31 @@ import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 
 const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
-/** A bound that only a hang exceeds. */
-const BOUND_MS = 90_000;
+/** Long enough that only a hang exceeds it. */
+const TIMEOUT_MS = 90_000;
 
-/** The binary with these arguments. */
+/** Spawns `raftmq` with the given arguments. */
 export function raftmq(t: ExecutionContext, ...argv: string[]) {
-  return started(t, process.execPath, [MAIN, ...argv]);
+  return startProcess(t, process.execPath, [MAIN, ...argv]);
 }
 
-/** The same in a process group of its own, as a terminal would run it. */
+/** Spawns `raftmq` in its own process group, as a terminal does. */
 export function raftmqInTerminal(t: ExecutionContext, ...argv: string[]) {
-  return started(t, process.execPath, [MAIN, ...argv], true);
+  return startProcess(t, process.execPath, [MAIN, ...argv], true);
 }
 
-/** The same, but it cannot write a file of more than 64 KiB: it fails in the middle, as on a full disk. */
-export function crampedRaftmq(t: ExecutionContext, ...argv: string[]) {
+/** Spawns `raftmq` with a 64 KiB file size limit, so that writes fail midway as on a full disk. */
+export function raftmqWithFileLimit(t: ExecutionContext, ...argv: string[]) {
   const script = 'ulimit -f 64; exec "$@"';
-  return started(t, 'bash', ['-c', script, 'bash', process.execPath, MAIN, ...argv]);
+  return startProcess(t, 'bash', ['-c', script, 'bash', process.execPath, MAIN, ...argv]);
 }
 
 /**
- * A process, and what it prints; ended with the test at the latest.
+ * Spawns a process and captures its output. The process is killed when the test ends.
  *
- * @param isGroup it has a process group of its own, and is ended with all of that.
+ * @param isGroup whether to create a process group, in which case signals go to the whole group.
  */
-export function started(
+export function startProcess(
   t: ExecutionContext,
   program: string,
   argv: readonly string[],
@@ -42,42 +42,51 @@ export function started(
       printed[output] += text;
     });
   }
-  const closed = once(child, 'close', { signal: AbortSignal.timeout(BOUND_MS) });
-  let isOver = false;
+  const closed = once(child, 'close', { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  let isClosed = false;
   child.once('close', () => {
-    isOver = true;
+    isClosed = true;
   });
-  /** Signals all of its group, as a terminal does; 0 to ask whether there is any of it. */
+  /**
+   * Sends a signal, and returns whether any process received it. Signal 0 only checks for
+   * existence.
+   */
   const signal = (name: NodeJS.Signals | 0): boolean => {
     try {
       return process.kill(isGroup ? -(child.pid as number) : (child.pid as number), name);
     } catch {
-      return false; // it has ended already
+      return false; // The process has already exited.
     }
   };
   t.teardown(() => signal('SIGKILL'));
-  const until = async (output: 'stdout' | 'stderr', wanted: string | RegExp): Promise<string> => {
-    const isWanted = (line: string): boolean =>
-      typeof wanted === 'string' ? line.includes(wanted) : wanted.test(line);
+  const waitForLine = async (
+    output: 'stdout' | 'stderr',
+    pattern: string | RegExp,
+  ): Promise<string> => {
+    const matches = (line: string): boolean =>
+      typeof pattern === 'string' ? line.includes(pattern) : pattern.test(line);
     for (;;) {
-      const line = printed[output].split('\n').find(isWanted);
+      const line = printed[output].split('\n').find(matches);
       if (line !== undefined) return line;
-      if (isOver) throw new Error(`ended without ${wanted}:\n${printed.stdout}${printed.stderr}`);
-      const more = once(child[output], 'data', { signal: AbortSignal.timeout(BOUND_MS) });
-      await Promise.race([more, closed]);
+      if (isClosed)
+        throw new Error(
+          `the process exited without printing ${pattern}:\n${printed.stdout}${printed.stderr}`,
+        );
+      const nextChunk = once(child[output], 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) });
+      await Promise.race([nextChunk, closed]);
     }
   };
   return {
     child,
     signal,
-    /** Types `input` and waits for the end. */
-    async ended(input?: string | Buffer) {
+    /** Writes `input`, if given, and waits for the process to exit. */
+    async finish(input?: string | Buffer) {
       if (input !== undefined) child.stdin.end(input);
       const [code] = await closed;
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },
-    /** Waits for a line like that on standard output. */
-    said: (wanted: string | RegExp) => until('stdout', wanted),
-    complained: (wanted: string | RegExp) => until('stderr', wanted),
+    /** Waits for a matching line on standard output, and returns it. */
+    waitForStdout: (pattern: string | RegExp) => waitForLine('stdout', pattern),
+    waitForStderr: (pattern: string | RegExp) => waitForLine('stderr', pattern),
   };
 }

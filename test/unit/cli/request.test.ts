@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
 import { command } from './command.ts';
 
-type Row = readonly [
+type CommandCase = readonly [
   argv: string,
   stdin: string | Buffer,
   code: number,
@@ -12,8 +12,8 @@ type Row = readonly [
 
 const BYTES = Buffer.from([255, 0, 10]);
 
-/** Carried out one after another: `_` stands for a blank within an argument. */
-const ROWS: readonly Row[] = [
+/** The commands to run, in order. `_` stands for a space inside an argument. */
+const CASES: readonly CommandCase[] = [
   ['put greeting hello_there', '', 0, 'ok  rev 1\n'],
   ['get greeting', '', 0, 'hello there\n'],
   ['get greeting --json', '', 0, /^\{"id":1,"ok":true,"found":true,"value":"hello there",.*\}\n$/],
@@ -23,77 +23,77 @@ const ROWS: readonly Row[] = [
   ['get lines', '', 0, 'one\ntwo\n'],
   ['put map -', '{"a":[1]}\n', 0, /^ok/],
   ['get map', '', 0, '{"a":[1]}\n'],
-  ['put photo -', BYTES, 2, '', /or store the very bytes with --bytes/],
+  ['put photo -', BYTES, 2, '', /or use --bytes to store the raw bytes/],
   ['put photo - --bytes', BYTES, 0, /^ok/],
   ['get photo', '', 0, '{"$bytes":"/wAK"}\n'],
   ['get photo --bytes', '', 0, String(BYTES)],
   ['get greeting --bytes', '', 0, 'hello there'],
-  ['put photo 1 --bytes', '', 2, '', /--bytes: only with -/],
+  ['put photo 1 --bytes', '', 2, '', /--bytes requires -/],
   ['get nothing', '', 1, ''],
   ['get number --stale', '', 0, '-5\n'],
-  ['put number 6 --stale', '', 2, '', /--stale is no option/],
+  ['put number 6 --stale', '', 2, '', /unknown option --stale/],
   ['get nothing --json', '', 1, /^\{"id":1,"ok":true,"found":false/],
   ['cas number rev:99 6', '', 1, 'not swapped, it is -5\n'],
   ['cas number -5 6', '', 0, /^swapped/],
   ['prefix l', '', 0, /^lines = "one\\ntwo" {2}rev 3\n$/],
   ['{"op":"get","key":"number"}', '', 0, '6\n'],
-  ['{"op":"get"', '', 2, '', /must be a request as JSON/],
+  ['{"op":"get"', '', 2, '', /must be a JSON request/],
   ['delete map', '', 0, /^deleted/],
   [
     'put a b c',
     '',
     2,
     '',
-    /"c" is too much \(quote what holds white space\); usage: put KEY VALUE/,
+    /unexpected argument "c" \(quote arguments that contain whitespace\); usage: put KEY VALUE/,
   ],
   ['put a', '', 2, '', /VALUE is missing/],
   ['put a -', '{"a":', 2, '', /standard input: column 6/],
   ['put a 1 --ttl soon', '', 2, '', /--ttl soon/],
-  ['get a --ttl 5', '', 2, '', /--ttl is no option/],
+  ['get a --ttl 5', '', 2, '', /unknown option --ttl/],
   ['grant 100', '', 1, '', /UNKNOWN_OP \(rejected\) no operation is called lease.grant/],
   ['set a 1', '', 2, '', /did you mean put\?/],
 ];
 
-const start = async (t: ExecutionContext) => {
+const startFakeNode = async (t: ExecutionContext) => {
   const nodes = await fakeCluster(1);
   const node = nodes[0] as FakeNode;
   t.teardown(() => node.close());
   return node;
 };
 
-test('a command as arguments prints the answer alone, and its exit code says whether it was done', async (t) => {
-  process.env['RAFTMQ_ENDPOINTS'] = (await start(t)).endpoint;
+test('a one-line command prints only its result and reports success in its exit code', async (t) => {
+  process.env['RAFTMQ_ENDPOINTS'] = (await startFakeNode(t)).endpoint;
   t.teardown(() => delete process.env['RAFTMQ_ENDPOINTS']);
-  for (const [typed, stdin, code, stdout, stderr = /^$/] of ROWS) {
-    const argv = typed.split(' ').map((word) => word.replaceAll('_', ' '));
-    const ended = await command(...argv).ended(stdin);
-    t.is(ended.code, code, typed);
-    if (typeof stdout === 'string') t.is(ended.stdout, stdout, typed);
-    else t.regex(ended.stdout, stdout, typed);
-    t.regex(ended.stderr, stderr, typed);
+  for (const [commandLine, stdin, code, stdout, stderr = /^$/] of CASES) {
+    const argv = commandLine.split(' ').map((word) => word.replaceAll('_', ' '));
+    const result = await command(...argv).finish(stdin);
+    t.is(result.code, code, commandLine);
+    if (typeof stdout === 'string') t.is(result.stdout, stdout, commandLine);
+    else t.regex(result.stdout, stdout, commandLine);
+    t.regex(result.stderr, stderr, commandLine);
   }
 });
 
-test('a list is printed to its end, however many replies it takes', async (t) => {
-  const node = await start(t);
-  const cells = ['a', 'b', 'c'].map((key, place) => ({ key, value: 1, rev: place + 1 }));
+test('range and changes print every page of a paginated result', async (t) => {
+  const node = await startFakeNode(t);
+  const items = ['a', 'b', 'c'].map((key, index) => ({ key, value: 1, rev: index + 1 }));
   node.behaviour = ({ op, from = '', since = 0 }) => {
     if (op !== 'range' && op !== 'changes') return undefined;
-    const [next, ...left] = cells.filter(({ key, rev }) =>
+    const [next, ...remaining] = items.filter(({ key, rev }) =>
       op === 'range' ? key >= String(from) : rev > Number(since),
     );
-    const list = op === 'range' ? 'entries' : 'changes';
-    return { ok: true, [list]: [next], more: left.length > 0, at: next?.rev };
+    const listField = op === 'range' ? 'entries' : 'changes';
+    return { ok: true, [listField]: [next], more: remaining.length > 0, at: next?.rev };
   };
-  const ask = (...argv: string[]) => command(...argv, '--endpoints', node.endpoint).ended();
-  for (const [argv, list, at] of [
+  const run = (...argv: string[]) => command(...argv, '--endpoints', node.endpoint).finish();
+  for (const [argv, listField, at] of [
     [['range', '', ''], 'entries', 1],
     [['changes', '0'], 'changes', 3],
   ] as const) {
-    t.deepEqual((await ask(...argv)).lines, ['a = 1  rev 1', 'b = 1  rev 2', 'c = 1  rev 3']);
-    const { stdout } = await ask(...argv, '--json');
-    t.deepEqual(JSON.parse(stdout), { id: 1, ok: true, more: false, at, [list]: cells });
+    t.deepEqual((await run(...argv)).lines, ['a = 1  rev 1', 'b = 1  rev 2', 'c = 1  rev 3']);
+    const { stdout } = await run(...argv, '--json');
+    t.deepEqual(JSON.parse(stdout), { id: 1, ok: true, more: false, at, [listField]: items });
   }
-  const { stdout } = await ask('{"op":"range","limit":1}', '--json');
+  const { stdout } = await run('{"op":"range","limit":1}', '--json');
   t.like(JSON.parse(stdout), { more: true, entries: [{ key: 'a' }] });
 });

@@ -2,159 +2,164 @@ import { EventEmitter } from 'node:events';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { serve } from '../../../lib/cli/commands/node.ts';
-import { faultOf } from '../../../lib/cli/errors.ts';
+import { toErrorReport } from '../../../lib/cli/errors.ts';
 import { listenForStop, STOP_MESSAGE, type StopSignals } from '../../../lib/cli/processes.ts';
 import { InvariantViolation, StorageError } from '../../../lib/util/errors.ts';
 import type { LogFields, Logger } from '../../../lib/util/logger.ts';
 
-function telling(t: ExecutionContext, boundMs = 60_000) {
+function listen(t: ExecutionContext, timeoutMs = 60_000) {
   const source = new EventEmitter();
   const clock = { now: 0 };
-  const told = listenForStop(source, boundMs, () => clock.now);
-  t.teardown(told.close);
-  let ended = false;
-  void told.toEnd.then(() => {
-    ended = true;
+  const signals = listenForStop(source, timeoutMs, () => clock.now);
+  t.teardown(signals.close);
+  let isForced = false;
+  void signals.exitForced.then(() => {
+    isForced = true;
   });
-  const hasEnded = async (): Promise<boolean> => {
+  const isExitForced = async (): Promise<boolean> => {
     await new Promise(setImmediate);
-    return ended;
+    return isForced;
   };
-  return { source, clock, told, hasEnded };
+  return { source, clock, signals, isExitForced };
 }
 
-test('a second signal ends at once', async (t) => {
-  const { source, clock, told } = telling(t);
+test('a second signal forces an exit', async (t) => {
+  const { source, clock, signals } = listen(t);
   source.emit('SIGINT', 'SIGINT');
   clock.now = 501;
   source.emit('SIGINT', 'SIGINT');
-  t.is(await told.toEnd, 'SIGINT again');
+  t.is(await signals.exitForced, 'second SIGINT');
 });
 
-test('one press of Ctrl-C that arrives twice, by way of npm, is one signal', async (t) => {
-  const { source, clock, hasEnded } = telling(t);
+test('a Ctrl-C that npm delivers twice counts as one signal', async (t) => {
+  const { source, clock, isExitForced } = listen(t);
   source.emit('SIGINT', 'SIGINT');
   clock.now = 100;
   source.emit('SIGINT', 'SIGINT');
-  t.false(await hasEnded());
+  t.false(await isExitForced());
 });
 
-test('a child stops when its parent says so or is gone, and neither is impatience', async (t) => {
-  const { source, clock, told, hasEnded } = telling(t);
+test('a stop message or disconnect from the parent requests a stop but never forces an exit', async (t) => {
+  const { source, clock, signals, isExitForced } = listen(t);
   source.emit('message', { kind: 'something else' });
   source.emit('message', STOP_MESSAGE);
-  t.is(await told.toStop, 'its parent stops');
+  t.is(await signals.stopRequested, 'the parent process is stopping');
   clock.now = 9_000;
   source.emit('message', STOP_MESSAGE);
   source.emit('disconnect');
-  t.false(await hasEnded());
+  t.false(await isExitForced());
 });
 
-test('a stop that takes longer than its bound ends', async (t) => {
-  const { source, told } = telling(t, 10);
+test('a shutdown that exceeds the timeout forces an exit', async (t) => {
+  const { source, signals } = listen(t, 10);
   source.emit('SIGTERM', 'SIGTERM');
-  t.is(await told.toEnd, 'not done after 0.01 s');
+  t.is(await signals.exitForced, 'shutdown timed out after 0.01 s');
 });
 
-test('the bound only runs once a stop was asked for', async (t) => {
-  const { hasEnded } = telling(t, 1);
+test('the shutdown timeout does not start before a stop request', async (t) => {
+  const { isExitForced } = listen(t, 1);
   await new Promise((resolve) => setTimeout(resolve, 20));
-  t.false(await hasEnded());
+  t.false(await isExitForced());
 });
 
-test('closed, it leaves nothing behind', (t) => {
+test('close removes all listeners', (t) => {
   const source = new EventEmitter();
   listenForStop(source, 10).close();
   t.deepEqual(source.eventNames(), []);
 });
 
-test('a parent that died before anybody listened is noticed, too', async (t) => {
+test('listenForStop detects a parent that exited before it was called', async (t) => {
   const source = Object.assign(new EventEmitter(), { connected: false });
-  const told = listenForStop(source, 60_000);
-  t.teardown(told.close);
-  t.is(await told.toStop, 'its parent is gone');
+  const signals = listenForStop(source, 60_000);
+  t.teardown(signals.close);
+  t.is(await signals.stopRequested, 'the parent process exited');
 });
 
-const FULL = new StorageError('FULL', 'the disk is full: make room');
+const DISK_FULL = new StorageError('FULL', 'the disk is full');
 const NEVER = new Promise<never>(() => {});
 
-function recorder() {
-  const said: [string, LogFields | undefined][] = [];
-  const at = (event: string, fields?: LogFields): void => {
-    said.push([event, fields]);
+function recordingLogger() {
+  const logged: [string, LogFields | undefined][] = [];
+  const log = (event: string, fields?: LogFields): void => {
+    logged.push([event, fields]);
   };
-  const logger: Logger = { debug: at, info: at, warn: at, error: at };
-  const onFault = (error: unknown): void => at('fatal', { error });
-  return { said, events: () => said.map(([event]) => event), logger, onFault };
+  const logger: Logger = { debug: log, info: log, warn: log, error: log };
+  const onError = (error: unknown): void => log('fatal', { error });
+  return { logged, events: () => logged.map(([event]) => event), logger, onError };
 }
 
-function toldThat(promises: Partial<StopSignals>): StopSignals {
-  return { toStop: NEVER, toEnd: NEVER, close: () => {}, ...promises };
+function fakeSignals(promises: Partial<StopSignals>): StopSignals {
+  return { stopRequested: NEVER, exitForced: NEVER, close: () => {}, ...promises };
 }
 
-test('told to stop while the node still starts, it says so at once and stops it afterwards', async (t) => {
-  const { events, logger, onFault } = recorder();
+test('a stop request during startup is logged immediately, and the node stops after it has started', async (t) => {
+  const { events, logger, onError } = recordingLogger();
   const start = async () => {
     await new Promise(setImmediate);
     logger.info('node starts');
-    return { ended: NEVER, stop: async () => logger.info('node stops') };
+    return { closed: NEVER, stop: async () => logger.info('node stops') };
   };
-  t.is(await serve(start, logger, toldThat({ toStop: Promise.resolve('SIGINT') }), onFault), 0);
+  t.is(
+    await serve(start, logger, fakeSignals({ stopRequested: Promise.resolve('SIGINT') }), onError),
+    0,
+  );
   t.deepEqual(events(), ['stopping', 'node starts', 'node stops', 'stopped']);
 });
 
-test('a node that still waits for its port when it is told to stop has stopped', async (t) => {
-  const { events, logger, onFault } = recorder();
-  const told = toldThat({ toStop: Promise.resolve('SIGTERM') });
-  t.is(await serve(() => NEVER, logger, told, onFault), 0);
+test('serve returns 0 if a stop is requested while the node still waits for its port', async (t) => {
+  const { events, logger, onError } = recordingLogger();
+  const signals = fakeSignals({ stopRequested: Promise.resolve('SIGTERM') });
+  t.is(await serve(() => NEVER, logger, signals, onError), 0);
   t.deepEqual(events(), ['stopping', 'stopped']);
 });
 
-test('a node that dies is a fault, and a 1', async (t) => {
-  const { said, logger, onFault } = recorder();
-  const ended = Promise.reject(FULL);
+test('serve reports a node failure and returns 1', async (t) => {
+  const { logged, logger, onError } = recordingLogger();
+  const closed = Promise.reject(DISK_FULL);
   t.is(
-    await serve(async () => ({ ended, stop: async () => {} }), logger, toldThat({}), onFault),
+    await serve(async () => ({ closed, stop: async () => {} }), logger, fakeSignals({}), onError),
     1,
   );
-  t.deepEqual(said, [['fatal', { error: FULL }]]);
+  t.deepEqual(logged, [['fatal', { error: DISK_FULL }]]);
 });
 
-test('a stack is shown for a bug only, and causes are told once', (t) => {
-  const bug = faultOf(new InvariantViolation('commit went back'));
-  t.regex(bug.reason, /^commit went back \(a bug in raftmq/);
+test('toErrorReport includes a stack only for bugs, and each cause only once', (t) => {
+  const bug = toErrorReport(new InvariantViolation('commit went back'));
+  t.regex(bug.reason, /^commit went back \(this is a bug in raftmq/);
   t.regex(bug.stack ?? '', /InvariantViolation: commit went back\n {4}at /);
   const cause = new Error('EIO: i/o error', { cause: new Error('sector 7') });
-  const disk = faultOf(new StorageError('IO', 'cannot sync 1.wal', { cause }));
+  const disk = toErrorReport(new StorageError('IO', 'cannot sync 1.wal', { cause }));
   t.deepEqual(disk, { reason: 'cannot sync 1.wal (EIO: i/o error: sector 7)' });
-  const quoted = faultOf(new StorageError('IO', 'cannot sync: sector 7', { cause: cause.cause }));
+  const quoted = toErrorReport(
+    new StorageError('IO', 'cannot sync: sector 7', { cause: cause.cause }),
+  );
   t.deepEqual(quoted, { reason: 'cannot sync: sector 7' });
-  t.deepEqual(faultOf('text'), { reason: 'text' });
+  t.deepEqual(toErrorReport('text'), { reason: 'text' });
 });
 
-test('an addon that does not load here is told with what the program needs', (t) => {
+test('toErrorReport lists the system requirements if a native addon fails to load', (t) => {
   for (const message of [
     'No native build was found for platform=linux arch=x64\nattempted loading from: x',
     "/lib/libc.so.6: version `GLIBC_2.34' not found (required by node.napi.glibc.node)",
     'No compatible zeromq.js addon found',
     "The requested module 'node:zlib' does not provide an export named 'crc32'",
   ]) {
-    const { reason, stack } = faultOf(new Error(message));
+    const { reason, stack } = toErrorReport(new Error(message));
     t.true(reason.startsWith(`${message.split('\n')[0]}: this system`));
-    t.regex(reason, /needs Node .* glibc 2\.34/);
+    t.regex(reason, /requires Node.* glibc 2\.34/);
     t.is(stack, undefined);
   }
 });
 
-test('a stop that fails is a fault', async (t) => {
-  const { events, logger, onFault } = recorder();
-  const node = { ended: NEVER, stop: () => Promise.reject(new StorageError('IO', 'sync failed')) };
+test('serve reports a failed shutdown and returns 1', async (t) => {
+  const { events, logger, onError } = recordingLogger();
+  const node = { closed: NEVER, stop: () => Promise.reject(new StorageError('IO', 'sync failed')) };
   t.is(
     await serve(
       async () => node,
       logger,
-      toldThat({ toStop: Promise.resolve('SIGTERM') }),
-      onFault,
+      fakeSignals({ stopRequested: Promise.resolve('SIGTERM') }),
+      onError,
     ),
     1,
   );

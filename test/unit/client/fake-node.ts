@@ -4,61 +4,64 @@ import { setTimeout } from 'node:timers/promises';
 import { Packr } from 'msgpackr';
 import { Router } from 'zeromq';
 
-/** A codec of its own, so that the client's is tested against another. */
+/** An independent codec, so that the client's codec is not tested against itself. */
 const packr = new Packr({ useRecords: false, int64AsType: 'number' });
 
 export type FakeRequest = { readonly id: number; readonly op: string } & {
   readonly [argument: string]: unknown;
 };
-export type FakeReply = { readonly [member: string]: unknown };
+export type FakeReply = { readonly [field: string]: unknown };
 
 /**
- * What a node does with a request: a reply, `undefined` to leave it to the store, `'silent'` to
- * say nothing, or `'die'` to go without a word.
+ * Decides how a fake node handles a request. It returns a reply, `undefined` to let the store
+ * execute the request, `'silent'` to send nothing, or `'die'` to close the socket.
  */
 export type Behaviour = (request: FakeRequest) => FakeReply | 'silent' | 'die' | undefined;
 
+/** A stored value and its metadata. */
 type Cell = { value: unknown; rev: number; created: number; version: number };
 
-/** What all nodes of a fake cluster share: as if consensus were a matter of course. */
+/** The state that all nodes of a fake cluster share, in place of consensus. */
 export class FakeStore {
   readonly cells = new Map<string, Cell>();
   cluster = 'fake';
+  /** The cluster ID, under its wire name. */
   history: number | undefined;
   leader: number | null = 1;
   term = 1;
   rev = 0;
-  /** Whether its nodes say that they take several requests in a frame. */
-  packs = false;
-  /** Of sessions, in ms. */
+  /** Whether the nodes advertise multi-request frames. */
+  supportsMultiRequest = false;
+  /** The session TTL in milliseconds. */
   ttl = 60_000;
 
-  /** First replies by session and seq. */
+  /** The first reply for each session and sequence number, for deduplication. */
   readonly #replies = new Map<string, FakeReply>();
   readonly sessions = new Set<number>();
-  /** Numbers of sessions are never given twice. */
-  readonly #given = new Set<number>();
+  /** Session IDs are never reused. */
+  readonly #usedSessionIds = new Set<number>();
 
-  carryOut(request: FakeRequest, node: number): FakeReply {
+  execute(request: FakeRequest, node: number): FakeReply {
     const { session, seq, history } = request;
     if (history !== undefined && history !== this.history) {
-      return refusal('OTHER_HISTORY', `not history ${history}`);
+      return fakeErrorReply('OTHER_HISTORY', `cluster ID mismatch: ${history}`);
     }
-    if (typeof session !== 'number') return this.#carryOut(request, node);
-    if (!this.sessions.has(session)) return refusal('SESSION_EXPIRED', 'there is no such session');
-    if (seq === undefined) return this.#ofSession(request.op, session);
-    const place = `${session}/${seq}`;
-    const reply = this.#replies.get(place) ?? this.#carryOut(request, node);
-    this.#replies.set(place, reply);
+    if (typeof session !== 'number') return this.#execute(request, node);
+    if (!this.sessions.has(session))
+      return fakeErrorReply('SESSION_EXPIRED', 'there is no such session');
+    if (seq === undefined) return this.#executeSessionOp(request.op, session);
+    const replyKey = `${session}/${seq}`;
+    const reply = this.#replies.get(replyKey) ?? this.#execute(request, node);
+    this.#replies.set(replyKey, reply);
     return reply;
   }
 
-  #ofSession(op: string, session: number): FakeReply {
+  #executeSessionOp(op: string, session: number): FakeReply {
     if (op === 'session.close') this.sessions.delete(session);
     return { ok: true, session, ttl: this.ttl };
   }
 
-  #carryOut(request: FakeRequest, node: number): FakeReply {
+  #execute(request: FakeRequest, node: number): FakeReply {
     const { op } = request;
     const key = String(request['key']);
     const cell = this.cells.get(key);
@@ -81,8 +84,8 @@ export class FakeStore {
         return { ok: true, ...this.#status(node) };
       case 'session.open': {
         let session = 1000 * this.term;
-        while (this.#given.has(session)) session += 1;
-        this.#given.add(session);
+        while (this.#usedSessionIds.has(session)) session += 1;
+        this.#usedSessionIds.add(session);
         this.sessions.add(session);
         return { ok: true, session, ttl: this.ttl };
       }
@@ -91,7 +94,7 @@ export class FakeStore {
       case 'members':
         return { ok: true, members: [], joint: false, index: 1 };
       default:
-        return refusal('UNKNOWN_OP', `no operation is called ${op}`);
+        return fakeErrorReply('UNKNOWN_OP', `no operation is called ${op}`);
     }
   }
 
@@ -105,13 +108,13 @@ export class FakeStore {
 
   #cas(key: string, expect: FakeReply, value: unknown): FakeReply {
     const cell = this.cells.get(key);
-    const holds =
+    const isMatch =
       'absent' in expect
         ? cell === undefined
         : 'rev' in expect
           ? cell?.rev === expect['rev']
           : JSON.stringify(cell?.value) === JSON.stringify(expect['value']);
-    if (holds) return { ...this.#put(key, value), swapped: true };
+    if (isMatch) return { ...this.#put(key, value), swapped: true };
     const current = cell === undefined ? {} : { current: cell.value };
     return { ok: true, swapped: false, ...current, rev: this.rev, index: this.rev };
   }
@@ -130,19 +133,19 @@ export class FakeStore {
   #status(node: number): FakeReply {
     const { cluster, history, term, leader } = this;
     const role = leader === node ? 'leader' : 'follower';
-    const known = history === undefined ? {} : { history };
-    const packed = this.packs ? { packed: true } : {};
-    return { node, cluster, ...known, role, term, leader, version: '0', ...packed };
+    const clusterIdField = history === undefined ? {} : { history };
+    const packed = this.supportsMultiRequest ? { packed: true } : {};
+    return { node, cluster, ...clusterIdField, role, term, leader, version: '0', ...packed };
   }
 }
 
-/** A node that speaks the client protocol and does what a test tells it. */
+/** A scriptable node that implements the client protocol. */
 export class FakeNode {
   readonly id: number;
   readonly store: FakeStore;
-  /** Everything asked of it but what clients ask on their own: `status`, and about sessions. */
+  /** The requests received, except the client's internal status and session requests. */
   readonly requests: FakeRequest[] = [];
-  /** How many frames each message had that held none of these. */
+  /** The number of frames in each message that contained no internal request. */
   readonly messages: number[] = [];
   behaviour: Behaviour = () => undefined;
   endpoint = '';
@@ -156,9 +159,9 @@ export class FakeNode {
   }
 
   /**
-   * Listens on the port it had before, or on a free one.
+   * Listens on the previous endpoint, or on a free port the first time.
    *
-   * @param options of its socket, such as those for keys.
+   * @param options Socket options, such as CURVE keys.
    */
   async open(options: Partial<Router> = {}): Promise<this> {
     const socket = Object.assign(new Router(), options);
@@ -176,17 +179,17 @@ export class FakeNode {
     this.#socket = null;
   }
 
-  /** Sends a reply, asked or not, to whoever asked last. */
-  say(reply: FakeReply): void {
-    this.sayRaw(packr.pack(reply));
+  /** Sends a reply, solicited or not, to the client that sent the last message. */
+  send(reply: FakeReply): void {
+    this.sendRaw(packr.pack(reply));
   }
 
-  sayRaw(frame: Buffer): void {
+  sendRaw(frame: Buffer): void {
     if (this.#route !== null) void this.#socket?.send([this.#route, frame]);
   }
 
-  /** The next request for `op` that comes. */
-  async asked(op: string): Promise<FakeRequest> {
+  /** Resolves with the next request for `op`. */
+  async nextRequest(op: string): Promise<FakeRequest> {
     const [request] = await once(this.#events, op);
     return request;
   }
@@ -195,31 +198,31 @@ export class FakeNode {
     for await (const [route, ...frames] of socket) {
       if (route === undefined) continue;
       this.#route = route;
-      const requests = readAll(frames);
-      // a node of another test looks for a peer that once had this port
+      const requests = decodeRequests(frames);
+      // A node from another test may dial a peer that once used this port.
       if (requests === null) continue;
-      if (!requests.some(isOwn)) this.messages.push(frames.length);
+      if (!requests.some(isInternal)) this.messages.push(frames.length);
       const replies: Buffer[] = [];
       for (const request of requests) {
-        if (!isOwn(request)) this.requests.push(request);
-        const does = this.behaviour(request) ?? this.store.carryOut(request, this.id);
-        if (does === 'die') this.close();
-        else if (does !== 'silent') replies.push(packr.pack({ id: request.id, ...does }));
+        if (!isInternal(request)) this.requests.push(request);
+        const action = this.behaviour(request) ?? this.store.execute(request, this.id);
+        if (action === 'die') this.close();
+        else if (action !== 'silent') replies.push(packr.pack({ id: request.id, ...action }));
       }
-      const answer = this.store.packs ? [Buffer.concat(replies)] : replies;
-      if (replies.length > 0 && !socket.closed) await socket.send([route, ...answer]);
+      const replyFrames = this.store.supportsMultiRequest ? [Buffer.concat(replies)] : replies;
+      if (replies.length > 0 && !socket.closed) await socket.send([route, ...replyFrames]);
       for (const request of requests) this.#events.emit(request.op, request);
     }
   }
 }
 
-/** What clients ask on their own. */
-function isOwn({ op }: FakeRequest): boolean {
+/** Whether the client sent the request on its own behalf. */
+function isInternal({ op }: FakeRequest): boolean {
   return op === 'status' || op.startsWith('session.');
 }
 
-/** An endpoint where nobody listens, at least not yet. */
-export async function nobody(): Promise<string> {
+/** Returns a loopback endpoint where nothing is listening. */
+export async function unusedEndpoint(): Promise<string> {
   const server = createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const address = server.address();
@@ -228,7 +231,7 @@ export async function nobody(): Promise<string> {
   return `tcp://127.0.0.1:${typeof address === 'object' ? address?.port : ''}`;
 }
 
-/** A port is not free in the very moment its socket is closed. */
+/** Binds with retries, because a port is not free immediately after its socket closes. */
 async function bind(socket: Router, endpoint: string): Promise<void> {
   for (let attempts = 1; ; attempts++) {
     try {
@@ -240,22 +243,26 @@ async function bind(socket: Router, endpoint: string): Promise<void> {
   }
 }
 
-/** The requests, or null if this is not what clients send. */
-function readAll(frames: readonly Buffer[]): FakeRequest[] | null {
+/** Decodes the requests in a message. Returns null if they are not client requests. */
+function decodeRequests(frames: readonly Buffer[]): FakeRequest[] | null {
   try {
     const requests = frames.flatMap((frame) => packr.unpackMultiple(frame) as FakeRequest[]);
     return requests.every(({ op }) => typeof op === 'string') ? requests : null;
   } catch {
-    return null; // it is not even one msgpack value
+    return null; // The frame is not msgpack.
   }
 }
 
-export function refusal(code: string, message = `told to say ${code}`, leader?: object): FakeReply {
+export function fakeErrorReply(
+  code: string,
+  message = `fake ${code} error`,
+  leader?: object,
+): FakeReply {
   const outcome = code === 'TIMEOUT' || code === 'LEADERSHIP_LOST' ? 'unknown' : 'rejected';
   return { ok: false, code, message, outcome, ...(leader === undefined ? {} : { leader }) };
 }
 
-/** `count` nodes over one store, numbered from 1. */
+/** Starts `count` nodes that share one store, with IDs from 1. */
 export async function fakeCluster(count: number): Promise<FakeNode[]> {
   const store = new FakeStore();
   const nodes: FakeNode[] = [];

@@ -2,20 +2,26 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { Summary } from '../../../lib/cli/format/replay-summary.ts';
-import { compareDigest, digestOf } from '../../../lib/diagnostics/recorder/digest.ts';
-import { readSegment, type Segment } from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { RecordingSummary } from '../../../lib/cli/format/replay-summary.ts';
+import { compareDigest, computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
+import {
+  type RecordingSegment,
+  readSegment,
+} from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
-import { MAGIC_BYTES, packStart, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
+import { encodeStart, MAGIC_BYTES, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { server, step, turn } from '../raft/builders.ts';
+import { createNode, step, turn } from '../raft/builders.ts';
 
-/** Recordings that released versions wrote (test/fixtures/README.md). Never regenerate them to make a test pass. */
+/**
+ * A recording that a released version wrote (test/fixtures/README.md). Never regenerate a fixture
+ * to make a test pass.
+ */
 
-type Fixture = { readonly bytes: Buffer; readonly segment: Segment };
+type Fixture = { readonly bytes: Buffer; readonly segment: RecordingSegment };
 
 function readFixtures(t: ExecutionContext, format: number): readonly Fixture[] {
   const directory = temporaryDirectory(t);
@@ -28,39 +34,42 @@ function readFixtures(t: ExecutionContext, format: number): readonly Fixture[] {
     });
 }
 
-function readNodes(t: ExecutionContext, format: number): readonly Fixture[] {
+function readNodeFixtures(t: ExecutionContext, format: number): readonly Fixture[] {
   return readFixtures(t, format).filter(({ segment }) => segment.name.startsWith('node-'));
 }
 
-/** The only recorded turn with three distinct error messages. It cannot be verified once they are reworded. */
-const THREE_ERRORS = 'errors.flight: turn 6';
+/**
+ * The only recorded turn with three distinct error messages. That is more than `compareDigest` can
+ * search, so the turn cannot be verified if the messages are reworded.
+ */
+const TURN_WITH_THREE_ERRORS = 'errors.flight: turn 6';
 
 test('replay verifies the digest of every turn in the format 7 recordings', (t) => {
   const unverified: string[] = [];
   let turns = 0;
   for (const { segment } of readFixtures(t, 7)) {
     t.is(segment.format, 7);
-    for (const { isProven, number } of replay([segment])) {
+    for (const { isVerified, number } of replay([segment])) {
       turns += 1;
-      if (!isProven) unverified.push(`${segment.name}: turn ${number}`);
+      if (!isVerified) unverified.push(`${segment.name}: turn ${number}`);
     }
   }
   t.deepEqual(
-    unverified.filter((one) => one !== THREE_ERRORS),
+    unverified.filter((name) => name !== TURN_WITH_THREE_ERRORS),
     [],
   );
   t.is(turns, 1108);
 });
 
 test('replay follows the format 3 recordings of a cluster to their final state', (t) => {
-  const ends = readNodes(t, 3).map(({ segment }) => {
+  const finalStates = readNodeFixtures(t, 3).map(({ segment }) => {
     t.is(segment.format, 3);
-    const moments = [...replay([segment])];
-    t.true(moments.every(({ result }) => 'outcome' in result));
-    const state = moments.at(-1)?.state;
-    return [moments.length, state?.commit, state?.hard.term];
+    const turns = [...replay([segment])];
+    t.true(turns.every(({ result }) => 'outcome' in result));
+    const state = turns.at(-1)?.state;
+    return [turns.length, state?.commit, state?.hard.term];
   });
-  t.deepEqual(ends, [
+  t.deepEqual(finalStates, [
     [426, 25, 3],
     [185, 25, 3],
     [84, 25, 3],
@@ -80,21 +89,25 @@ test('the start block of a format 7 recording is decoded and encoded with its st
     'lost',
     'state',
   ];
-  const fieldsOf = (body: Buffer): readonly string[] => {
+  const formatFields = (body: Buffer): readonly string[] => {
     const map = unpackMap(body) as Record<string, unknown>;
     return names.map((name) => `${name}=${pack(map[name]).toString('hex')}`);
   };
   for (const { bytes, segment } of readFixtures(t, 7)) {
     const stored = readBlock(bytes, MAGIC_BYTES)?.body as Buffer;
-    t.deepEqual(fieldsOf(packStart(segment.start, segment.image)), fieldsOf(stored), segment.name);
+    t.deepEqual(
+      formatFields(encodeStart(segment.start, segment.startState)),
+      formatFields(stored),
+      segment.name,
+    );
   }
 });
 
 test('the JSON summary of a replay keeps its released names for inputs', (t) => {
-  const summary = new Summary();
+  const summary = new RecordingSummary();
   for (const { segment } of readFixtures(t, 7)) {
-    summary.begin(segment);
-    for (const moment of replay([segment])) summary.add(moment);
+    summary.addSegment(segment);
+    for (const replayedTurn of replay([segment])) summary.addTurn(replayedTurn);
   }
   const names = new Set(summary.runs.flatMap(({ inputs }) => Object.keys(inputs)));
   t.is(
@@ -105,36 +118,39 @@ test('the JSON summary of a replay keeps its released names for inputs', (t) => 
   );
 });
 
-const OUTCOME = step(server(1), turn({ kind: 'Tick' }));
+const OUTPUT = step(createNode(1), turn({ kind: 'Tick' }));
 
-function withTexts(changes: Partial<Outcome>): Outcome {
-  return { ...OUTCOME, ...changes };
+function withTexts(changes: Partial<Output>): Output {
+  return { ...OUTPUT, ...changes };
 }
 
-function rejected(why: string): Partial<Outcome> {
-  return { refused: [{ tokens: [1], reason: 'BadChange', leader: 1, why }] };
+function rejected(detail: string): Partial<Output> {
+  return { rejected: [{ requestIds: [1], reason: 'BadChange', leader: 1, detail }] };
 }
 
-for (const [what, recorded, replayed] of [
-  ['an error', { alarms: ['old'] }, { alarms: ['the new text'] }],
-  ['a warning', { notices: ['the old text'] }, { notices: ['new'] }],
+for (const [description, recorded, replayed] of [
+  ['an error', { protocolErrors: ['old'] }, { protocolErrors: ['the new text'] }],
+  ['a warning', { warnings: ['the old text'] }, { warnings: ['new'] }],
   ['the detail of a rejection', rejected('old'), rejected('the new text')],
   [
     'two errors, one of them repeated',
-    { alarms: ['a', 'bb', 'a'] },
-    { alarms: ['ccc', 'd', 'ccc'] },
+    { protocolErrors: ['a', 'bb', 'a'] },
+    { protocolErrors: ['ccc', 'd', 'ccc'] },
   ],
-] satisfies [string, Partial<Outcome>, Partial<Outcome>][]) {
-  test(`a turn matches its digest after rewording ${what}, unless something else differs`, (t) => {
-    const digest = digestOf(withTexts(recorded));
+] satisfies [string, Partial<Output>, Partial<Output>][]) {
+  test(`a turn matches its digest after rewording ${description}, unless something else differs`, (t) => {
+    const digest = computeDigest(withTexts(recorded));
     t.is(compareDigest(withTexts(replayed), digest), 'match');
-    t.is(compareDigest(withTexts({ ...replayed, wakeAt: OUTCOME.wakeAt + 1 }), digest), 'mismatch');
-    t.is(compareDigest(OUTCOME, digest), 'mismatch');
+    t.is(compareDigest(withTexts({ ...replayed, wakeAt: OUTPUT.wakeAt + 1 }), digest), 'mismatch');
+    t.is(compareDigest(OUTPUT, digest), 'mismatch');
   });
 }
 
 test('the comparison is undecided when a turn has three reworded texts', (t) => {
-  const recorded = withTexts({ alarms: ['a', 'b', 'c'] });
-  t.is(compareDigest(recorded, digestOf(recorded)), 'match');
-  t.is(compareDigest(withTexts({ alarms: ['aa', 'bb', 'cc'] }), digestOf(recorded)), 'unknown');
+  const recorded = withTexts({ protocolErrors: ['a', 'b', 'c'] });
+  t.is(compareDigest(recorded, computeDigest(recorded)), 'match');
+  t.is(
+    compareDigest(withTexts({ protocolErrors: ['aa', 'bb', 'cc'] }), computeDigest(recorded)),
+    'unknown',
+  );
 });

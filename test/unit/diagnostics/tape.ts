@@ -1,31 +1,38 @@
-import { itemsOfTurn } from '../../../lib/diagnostics/recorder/codecs.ts';
-import { digestOf } from '../../../lib/diagnostics/recorder/digest.ts';
-import { readSegment, type Segment } from '../../../lib/diagnostics/recorder/read-recording.ts';
-import { magic, makeBlock, packStart } from '../../../lib/diagnostics/recorder/segment.ts';
+import { encodeTurn } from '../../../lib/diagnostics/recorder/codecs.ts';
+import { computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
+import {
+  type RecordingSegment,
+  readSegment,
+} from '../../../lib/diagnostics/recorder/read-recording.ts';
+import {
+  encodeBlock,
+  encodeMagic,
+  encodeStart,
+} from '../../../lib/diagnostics/recorder/segment.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import type { Turn } from '../../../lib/raft/input.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import { play } from '../../../lib/sim/run-seed.ts';
+import { runSeed } from '../../../lib/sim/run-seed.ts';
 
-/** What is played of a seed. */
+/** Options for a short simulation of a three-node cluster. */
 export const SMALL = { size: 3, troubleMs: 600, connections: 1 };
 
-/** A recording of one life of a server, made in memory: one segment, a block a turn. */
-export class Tape {
+/** An in-memory recording of one node process: a single segment with one block per turn. */
+export class MemoryRecording {
   readonly #blocks: Buffer[];
 
   constructor(state: RaftState) {
     const owner = { cluster: 'tape', node: state.id, incarnation: 1 };
-    const times = { began: 0, wall: 0, now: 0, turnsBefore: 0, lost: 0 };
+    const times = { startedAt: 0, wall: 0, now: 0, turnsBefore: 0, skippedTurns: 0 };
     const start = { ...owner, version: '0', ...times };
-    this.#blocks = [magic(), makeBlock('S', packStart(start, state))];
+    this.#blocks = [encodeMagic(), encodeBlock('S', encodeStart(start, state))];
   }
 
-  add(turn: Turn, outcome: Outcome): void {
+  add(turn: Turn, output: Output): void {
     this.#blocks.push(
-      makeBlock('T', Buffer.concat([pack(itemsOfTurn(turn)), pack(digestOf(outcome))])),
+      encodeBlock('T', Buffer.concat([pack(encodeTurn(turn)), pack(computeDigest(output))])),
     );
   }
 
@@ -33,34 +40,37 @@ export class Tape {
     return Buffer.concat(this.#blocks);
   }
 
-  get segment(): Segment {
+  get segment(): RecordingSegment {
     return readSegment(this.bytes, 'tape');
   }
 }
 
-/** Recordings of all lives of all servers of a small cluster in trouble. */
-export async function tapesOf(seed: number): Promise<readonly Tape[]> {
-  const tapes: Tape[] = [];
-  const running = new Map<NodeId, Tape>();
-  await play(seed, SMALL, [
+/** Simulates a small cluster with fault injection, and returns a recording of each node process. */
+export async function recordSeed(seed: number): Promise<readonly MemoryRecording[]> {
+  const recordings: MemoryRecording[] = [];
+  const running = new Map<NodeId, MemoryRecording>();
+  await runSeed(seed, SMALL, [
     {
-      began: (_, id, state) => {
-        const tape = new Tape(state);
-        tapes.push(tape);
-        running.set(id, tape);
+      onStart: (_, id, state) => {
+        const recording = new MemoryRecording(state);
+        recordings.push(recording);
+        running.set(id, recording);
       },
-      turn: (_, id, turn, outcome) => running.get(id)?.add(turn, outcome),
+      onTurn: (_, id, turn, output) => running.get(id)?.add(turn, output),
     },
   ]);
-  return tapes;
+  return recordings;
 }
 
-/** The longest of these lives that has no more than so many turns. */
-export function longestOf(tapes: readonly Tape[], turnsMax = Number.POSITIVE_INFINITY): Tape {
-  const lengthOf = ({ segment }: Tape): number => segment.turns.length;
-  const [longest] = tapes
-    .filter((tape) => lengthOf(tape) <= turnsMax)
-    .sort((a, b) => lengthOf(b) - lengthOf(a));
-  if (!longest) throw new Error('no life is that short');
+/** Returns the longest recording that has at most `turnsMax` turns. */
+export function findLongest(
+  recordings: readonly MemoryRecording[],
+  turnsMax = Number.POSITIVE_INFINITY,
+): MemoryRecording {
+  const countTurns = ({ segment }: MemoryRecording): number => segment.turns.length;
+  const [longest] = recordings
+    .filter((recording) => countTurns(recording) <= turnsMax)
+    .sort((a, b) => countTurns(b) - countTurns(a));
+  if (!longest) throw new Error(`no recording has at most ${turnsMax} turns`);
   return longest;
 }

@@ -9,9 +9,9 @@ import { readJson } from '../../../lib/util/json.ts';
 const print = (hex: string): string => toText(new StoredValue(Buffer.from(hex, 'hex')));
 
 function parse(text: string): string {
-  const read = readJson(text);
-  if ('problem' in read) throw new Error(read.problem);
-  return fromTypedJson(read.value).toString('hex');
+  const parsed = readJson(text);
+  if ('problem' in parsed) throw new Error(parsed.problem);
+  return fromTypedJson(parsed.value).toString('hex');
 }
 
 const FORMS = {
@@ -77,7 +77,7 @@ const MALFORMED: readonly (readonly [string, RegExp])[] = [
   ['{"$map16": []}', /of type map/],
   [`{"$str8": "${'a'.repeat(256)}"}`, /at most 255/],
   ['{"$msgpack": "kQ=="}', /exactly one msgpack value/],
-  ['{"$msgpack": "AQE="}', /bytes follow the end/],
+  ['{"$msgpack": "AQE="}', /unexpected bytes after the end/],
   ['"\\ud800"', /unpaired surrogate/],
   [`${'['.repeat(513)}1${']'.repeat(513)}`, /nested deeper than 512/],
 ];
@@ -97,17 +97,22 @@ test('typed JSON round-trips the deepest and the largest values', (t) => {
 });
 
 const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
-const digits = (number: number, bytes: number): string =>
+const toHexDigits = (number: number, bytes: number): string =>
   number.toString(16).padStart(2 * bytes, '0');
-/** Mostly the bytes that make limits, infinities, NaNs and small numbers. */
+/** A byte, biased toward those in boundary values, infinities, NaNs and small numbers. */
 const byte = fc.oneof(fc.constantFrom(0, 0, 0x7f, 0x80, 0xf0, 0xff), fc.nat(255));
 const payload = (minLength: number, maxLength = minLength) =>
   fc.array(byte, { minLength, maxLength }).map((bytes) => toHex(Uint8Array.from(bytes)));
 
-/** Each header as its first byte and the width of its length field; 0 for a length in that byte. */
+/**
+ * Generates a function that writes a header in one of `formats`. A format is a tag and the width of
+ * its length field, which is 0 if the tag itself holds the length.
+ */
 function header(...formats: readonly (readonly [tag: number, width: number])[]) {
   return fc.constantFrom(...formats).map(([tag, width]) => (length: number) => {
-    return width === 0 ? digits(tag + length, 1) : digits(tag, 1) + digits(length, width);
+    return width === 0
+      ? toHexDigits(tag + length, 1)
+      : toHexDigits(tag, 1) + toHexDigits(length, width);
   });
 }
 
@@ -116,7 +121,7 @@ const FIXED_SIZES = {
   '00': 0, '7f': 0, e0: 0, c0: 0, c2: 0, c3: 0, ca: 4, cb: 8, cc: 1, cd: 2, ce: 4, cf: 8, d0: 1, d1: 2, d2: 4, d3: 8,
   d4: 2, d5: 3, d6: 5, d7: 9, d8: 17, d6ff: 4, d7ff: 8, c704ff: 4, c70cff: 12, c70cff00000000000000: 5, c70cff0000000fffffff: 5,
 };
-const NAMES = [
+const SPECIAL_STRINGS = [
   'a',
   '1',
   '0',
@@ -130,7 +135,7 @@ const NAMES = [
   '😀',
 ];
 const text = fc.oneof(
-  fc.constantFrom(...NAMES).map((name) => toHex(Buffer.from(name))),
+  fc.constantFrom(...SPECIAL_STRINGS).map((name) => toHex(Buffer.from(name))),
   payload(0, 6),
 );
 const string = fc
@@ -162,7 +167,7 @@ const { value } = fc.letrec<{ value: string }>((tie) => {
   };
 });
 
-test('typed JSON reproduces random msgpack byte for byte, also through a tool that uses doubles', (t) => {
+test('typed JSON reproduces random msgpack byte for byte, even after JSON.parse and JSON.stringify', (t) => {
   const property = fc.property(value, (hex) => {
     const reformatted = JSON.stringify(
       JSON.parse(toJson(new StoredValue(Buffer.from(hex, 'hex')))),

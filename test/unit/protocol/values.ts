@@ -1,7 +1,17 @@
 import fc from 'fast-check';
 
-/** Where encodings change. */
-const EDGES = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 ** 60].concat([
+/** The boundaries between msgpack integer formats. */
+const INTEGER_BOUNDARIES = [
+  0,
+  127,
+  128,
+  255,
+  256,
+  65_535,
+  65_536,
+  2 ** 32 - 1,
+  2 ** 32,
+  2 ** 60,
   -1,
   -32,
   -33,
@@ -12,14 +22,14 @@ const EDGES = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 **
   -(2 ** 31),
   -(2 ** 31) - 1,
   Number.MAX_SAFE_INTEGER,
-]);
+];
 
-/** A number that every language writes alike: no -0, and NaN only where it is meant. */
+/** A number that is encoded the same way in every language. This excludes -0 and NaN. */
 const anyNumber = fc.oneof(
   fc.integer(),
   fc.maxSafeInteger(),
   fc.double({ noNaN: true }).map((number) => number + 0),
-  fc.constantFrom(...EDGES),
+  fc.constantFrom(...INTEGER_BOUNDARIES),
 );
 
 const anyText = fc.oneof(
@@ -29,13 +39,13 @@ const anyText = fc.oneof(
 
 const anyBytes = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
 
-/** Integers that a number cannot hold. */
+/** An integer outside the safe range. */
 const anyBigInt = fc.oneof(
   fc.bigInt({ min: 2n ** 53n + 1n, max: 2n ** 64n - 1n }),
   fc.bigInt({ min: -(2n ** 63n), max: -(2n ** 53n) - 1n }),
 );
 
-/** Any value that a client of ours writes and reads back as the same. */
+/** Any value that survives a round trip through `pack` and `unpack` unchanged. */
 export const anyValue: fc.Arbitrary<unknown> = fc.letrec((tie) => ({
   value: fc.oneof(
     { maxDepth: 4, withCrossShrink: true },

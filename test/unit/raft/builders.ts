@@ -1,16 +1,16 @@
-import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
+import { checkStep, summarizeState } from '../../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
 import { isUrgent } from '../../../lib/raft/input-priority.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
-import type { LogImage, TermStart } from '../../../lib/raft/log/log.ts';
+import type { LogState, TermStart } from '../../../lib/raft/log/log.ts';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
-import type { Settings } from '../../../lib/raft/settings.ts';
-import { configurationsIn } from '../../../lib/raft/state/configurations.ts';
-import { begin } from '../../../lib/raft/state/init.ts';
+import type { Output } from '../../../lib/raft/output.ts';
+import type { RaftSettings } from '../../../lib/raft/settings.ts';
+import { extractConfigurations } from '../../../lib/raft/state/configurations.ts';
+import { createState } from '../../../lib/raft/state/init.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
-import { step as plainStep } from '../../../lib/raft/step.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
+import { step as uncheckedStep } from '../../../lib/raft/step.ts';
 import { nextDeadline } from '../../../lib/raft/timeouts.ts';
 import {
   type ConfigurationAt,
@@ -21,9 +21,12 @@ import {
   type Term,
 } from '../../../lib/raft/types.ts';
 
-/** Small words to write tests of the core with. A log is its terms as in the paper's figure 7. */
+/**
+ * Builders for tests of the Raft core. A log is written as the terms of its entries, as in figure
+ * 3.6 of the thesis.
+ */
 
-export const SETTINGS: Settings = {
+export const SETTINGS: RaftSettings = {
   heartbeatMs: 50,
   electionMsMin: 300,
   electionMsMax: 600,
@@ -37,57 +40,63 @@ export const SETTINGS: Settings = {
   keepEntries: 0,
 };
 
-/** The entries `from`, `from + 1`, … of the terms in `log`: `entries('1 1 3')`. */
+/** Creates entries with the terms in `log`, starting at index `from`: `entries('1 1 3')`. */
 export function entries(log: string, from = 1): readonly Entry[] {
-  return termsIn(log).map((term, i) => makeEntry(from + i, term, 'command', PAYLOAD));
+  return parseTerms(log).map((term, i) => makeEntry(from + i, term, 'command', PAYLOAD));
 }
 
-/** What a command carries where it does not matter. */
+/** A command payload for tests in which the content does not matter. */
 export const PAYLOAD = new Uint8Array([0x80]);
 
-/** The terms in `1 1 3` or `1,1,3`. */
-export function termsIn(log: string): readonly Term[] {
+/** Parses a list of terms such as `1 1 3` or `1,1,3`. */
+export function parseTerms(log: string): readonly Term[] {
   return log.split(/[ ,]+/).filter(Boolean).map(Number);
 }
 
-/** Entries as `2/1 3/1`. */
-export function told(all: readonly EntryId[] = []): string {
-  return all.map(({ index, term }) => `${index}/${term}`).join(' ');
+/** Formats entry IDs as `index/term`, such as `2/1 3/1`. */
+export function formatEntryIds(ids: readonly EntryId[] = []): string {
+  return ids.map(({ index, term }) => `${index}/${term}`).join(' ');
 }
 
-/** What recovery would find of `all`, with the last `tail` of them in memory. */
-export function imageOf(all: readonly Entry[], tail = all.length, base = ORIGIN): LogImage {
+/** Creates the recovered state of a log with these entries, of which the last `tail` are cached. */
+export function createLogState(
+  logEntries: readonly Entry[],
+  tail = logEntries.length,
+  base = ORIGIN,
+): LogState {
   const terms: TermStart[] = [];
-  for (const { index, term } of all) {
+  for (const { index, term } of logEntries) {
     if (terms.at(-1)?.term !== term) terms.push({ term, first: index });
   }
-  const last = all.at(-1);
+  const last = logEntries.at(-1);
   return {
     base,
     last: last ? { index: last.index, term: last.term } : base,
     terms,
-    tail: all.slice(all.length - tail),
+    tail: logEntries.slice(logEntries.length - tail),
   };
 }
 
-/** The configurations that recovery would find among `all`. */
-export function configurationsOf(all: readonly Entry[]): readonly ConfigurationAt[] {
-  const found = configurationsIn(all);
-  if (typeof found === 'string') throw new Error(found);
-  return found;
+/** Returns the configurations in these entries, and throws if one is invalid. */
+export function findConfigurations(logEntries: readonly Entry[]): readonly ConfigurationAt[] {
+  const configurations = extractConfigurations(logEntries);
+  if (typeof configurations === 'string') throw new Error(configurations);
+  return configurations;
 }
 
-/** `'3/2'` is the entry 3 of term 2. */
+/** Parses an entry ID: `'3/2'` is index 3, term 2. */
 export function entryId(text: string): EntryId {
   const [index = 0, term = 0] = text.split('/').map(Number);
   return { index, term };
 }
 
+/** The disk contents, membership and settings that a test node starts with. */
 export type Recovered = {
   readonly term?: Term;
   readonly vote?: NodeId | null;
+  /** The terms of the log entries, such as `'1 1 2'`. */
   readonly log?: string;
-  /** How many entries are in memory; all if not said. */
+  /** The number of cached entries. Defaults to all of them. */
   readonly tail?: number;
   readonly applied?: number;
   readonly voters?: readonly NodeId[];
@@ -95,55 +104,58 @@ export type Recovered = {
   readonly learners?: readonly NodeId[];
   readonly promoting?: readonly NodeId[];
   readonly members?: readonly Member[];
-  readonly settings?: Partial<Settings>;
+  readonly settings?: Partial<RaftSettings>;
   readonly seed?: number;
-  /** When it may last have heard a leader; never if not said. */
-  readonly heardAt?: number;
+  /** When the node may last have heard from a leader. Defaults to never. */
+  readonly lastContactAt?: number;
 };
 
-/** A server that has just started, at time 0, with what is given on its disk. */
-export function server(id: NodeId, recovered: Recovered = {}): RaftState {
+/** Creates the state of a node that starts at time 0 with `recovered` on its disk. */
+export function createNode(id: NodeId, recovered: Recovered = {}): RaftState {
   const { log = '', vote = null, voters = [1, 2, 3], outgoing = [], learners = [] } = recovered;
   const { members = [], promoting = [] } = recovered;
-  const all = entries(log);
-  return begin({
+  const logEntries = entries(log);
+  return createState({
     id,
     configurations: [
       { index: 0, configuration: { voters, outgoing, learners, promoting, members } },
     ],
     settings: { ...SETTINGS, ...recovered.settings },
     seed: recovered.seed ?? id,
-    hard: { term: recovered.term ?? all.at(-1)?.term ?? 0, vote },
-    log: imageOf(all, recovered.tail),
+    hard: { term: recovered.term ?? logEntries.at(-1)?.term ?? 0, vote },
+    log: createLogState(logEntries, recovered.tail),
     applied: recovered.applied ?? 0,
-    ...(recovered.heardAt !== undefined && { heardAt: recovered.heardAt }),
+    ...(recovered.lastContactAt !== undefined && { lastContactAt: recovered.lastContactAt }),
   });
 }
 
 /**
- * One turn, with every invariant of one server checked. What it decided never changes afterwards. An input that
- * may wait for another decides nothing.
+ * Runs one turn and checks all single-node invariants. It also checks that a non-urgent input has
+ * no effects, and freezes the output so that later mutation throws.
  */
-export function step(state: RaftState, turn: Turn): Outcome {
-  const before = factsOf(state);
-  const { view } = state;
-  const mayWait =
-    turn.now < nextDeadline(state) && !turn.inputs.some((one) => isUrgent(state, one));
-  const outcome = plainStep(state, turn);
-  checkStep(before, outcome);
-  if (turn.inputs.length === 1 && mayWait && saysAnything(outcome, view)) {
-    throw new Error(`what may wait decides something: ${JSON.stringify(turn)}`);
+export function step(state: RaftState, turn: Turn): Output {
+  const before = summarizeState(state);
+  const { status } = state;
+  const isDeferrable =
+    turn.now < nextDeadline(state) && !turn.inputs.some((input) => isUrgent(state, input));
+  const output = uncheckedStep(state, turn);
+  checkStep(before, output);
+  if (turn.inputs.length === 1 && isDeferrable && hasEffects(output, status)) {
+    throw new Error(`a non-urgent input had effects: ${JSON.stringify(turn)}`);
   }
-  freeze({ ...outcome, state: null });
-  return outcome;
+  freeze({ ...output, state: null });
+  return output;
 }
 
-function saysAnything({ state, wakeAt, view, ...decisions }: Outcome, before: View): boolean {
-  const isThere = (one: unknown) => (Array.isArray(one) ? one.length > 0 : one !== null);
-  return view !== before || Object.values(decisions).some(isThere);
+function hasEffects(
+  { state, wakeAt, status, ...decisions }: Output,
+  previousStatus: RaftStatus,
+): boolean {
+  const isPresent = (field: unknown) => (Array.isArray(field) ? field.length > 0 : field !== null);
+  return status !== previousStatus || Object.values(decisions).some(isPresent);
 }
 
-/** Freezes everything but bytes: whoever edits any of it later throws. */
+/** Deeply freezes a value, except for byte arrays. */
 function freeze(value: unknown): void {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return;
   if (Object.isFrozen(value)) return;
@@ -151,23 +163,24 @@ function freeze(value: unknown): void {
   for (const part of Object.values(value)) freeze(part);
 }
 
-/** A turn at a time that has come already. */
+/** Creates a turn that does not advance the clock. */
 export function turn(...inputs: readonly Input[]): Turn {
   return { now: 0, inputs };
 }
 
+/** Creates the input for a message received from node `id`. */
 export function from(id: NodeId, message: Message): Input<'Received'> {
   return { kind: 'Received', from: id, message };
 }
 
-/** `append(3, '3/1', '3 3')`: the leader of term 3 sends the entries 4/3 and 5/3. */
+/** Creates an AppendEntries: `append(3, '3/1', '3 3')` sends entries 4/3 and 5/3 in term 3. */
 export function append(term: Term, prev: string, log = '', commit = 0): Message<'AppendEntries'> {
-  const before = entryId(prev);
+  const prevId = entryId(prev);
   return {
     kind: 'AppendEntries',
     term,
-    prev: before,
-    entries: entries(log, before.index + 1),
+    prev: prevId,
+    entries: entries(log, prevId.index + 1),
     commit,
   };
 }

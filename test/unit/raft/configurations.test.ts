@@ -1,305 +1,374 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { tellConfiguration } from '../../../lib/diagnostics/format.ts';
+import { formatConfiguration } from '../../../lib/diagnostics/format.ts';
 import {
   applyChanges,
-  type Change,
-  withMore,
-  withoutOutgoing,
+  leaveJoint,
+  type MembershipChange,
+  raiseClusterVersion,
 } from '../../../lib/raft/membership/change.ts';
-import { drawHistory, isHistory } from '../../../lib/raft/membership/cluster-id.ts';
-import { forSnapshot, isOn, versionOf } from '../../../lib/raft/membership/cluster-version.ts';
-import { encodeConfiguration, readConfiguration } from '../../../lib/raft/membership/codec.ts';
+import { generateClusterId, isClusterId } from '../../../lib/raft/membership/cluster-id.ts';
 import {
-  foundedBy,
+  enabledVersion,
+  forSnapshot,
+  isFeatureEnabled,
+} from '../../../lib/raft/membership/cluster-version.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
+import {
+  bootstrapConfiguration,
   isQuorum,
-  reachedByQuorum,
+  quorumValue,
   tally,
   votersOf,
   votersOnly,
 } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration, Member, NodeId } from '../../../lib/raft/types.ts';
-import { add, memberOf } from './membership-fixture.ts';
+import { add, createMember } from './membership-fixture.ts';
 
-/** Who decides, and what comes of a change of it: configurations as values (thesis §4.3). */
+/** Tests of quorums, membership changes and the encoding of configurations (thesis §4.3). */
 
 const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 7 });
 const configuration = fc
   .record({ voters: ids, outgoing: fc.oneof(fc.constant([]), ids) })
   .map((sets): Configuration => ({ ...votersOnly([]), ...sets }));
-const set = fc.integer({ min: 0, max: 511 }).map((bits) => (id: NodeId): boolean => {
+/** A random subset of the nodes 1 to 9, as a predicate. */
+const subset = fc.integer({ min: 0, max: 511 }).map((bits) => (id: NodeId): boolean => {
   return (bits & (1 << (id - 1))) !== 0;
 });
 
-/** More than half, counted on fingers. */
+/** A simple reference implementation of a majority. */
 function majority(members: readonly NodeId[], agrees: (id: NodeId) => boolean): boolean {
-  const yes = members.filter(agrees).length;
-  return members.length === 0 || yes > members.length - yes;
+  const agreeing = members.filter(agrees).length;
+  return members.length === 0 || agreeing > members.length - agreeing;
 }
 
-test('a quorum is a majority of the voters, and of the outgoing ones while there are any', (t) => {
+test('a quorum is a majority of the voters and, in a joint configuration, of the outgoing voters', (t) => {
   fc.assert(
-    fc.property(configuration, set, set, (config, agrees, others) => {
+    fc.property(configuration, subset, subset, (config, agrees, others) => {
       const { voters, outgoing } = config;
       t.is(isQuorum(config, agrees), majority(voters, agrees) && majority(outgoing, agrees));
       if (!isQuorum(config, agrees) || !isQuorum(config, others)) return;
       t.true(
         votersOf(config).some((id) => agrees(id) && others(id)),
-        'two share a voter',
+        'any two quorums share a voter',
       );
     }),
     { numRuns: 500 },
   );
 });
 
-test('what a quorum has reached is the highest value that a quorum has at least', (t) => {
+test('quorumValue returns the highest value that a quorum has reached', (t) => {
   const values = fc.array(fc.integer({ min: 0, max: 6 }), { minLength: 10, maxLength: 10 });
   fc.assert(
     fc.property(configuration, values, (config, reached) => {
-      const at = (id: NodeId): number => reached[id] as number;
-      const candidates = [0, 1, 2, 3, 4, 5, 6].filter((n) => isQuorum(config, (id) => at(id) >= n));
-      t.is(reachedByQuorum(config, at), Math.max(...candidates));
+      const valueFor = (id: NodeId): number => reached[id] as number;
+      const candidates = [0, 1, 2, 3, 4, 5, 6].filter((n) =>
+        isQuorum(config, (id) => valueFor(id) >= n),
+      );
+      t.is(quorumValue(config, valueFor), Math.max(...candidates));
     }),
     { numRuns: 500 },
   );
 });
 
-test('E09: an election is won or lost as soon as no other vote could change that; strangers have none', (t) => {
+test('an election is decided as soon as the remaining votes cannot change it, ignoring non-voters', (t) => {
   fc.assert(
-    fc.property(configuration, set, set, (config, voted, granted) => {
+    fc.property(configuration, subset, subset, (config, voted, granted) => {
       const votes = new Map(
         [1, 2, 3, 4, 5, 6, 7, 8, 9].filter(voted).map((id) => [id, granted(id)]),
       );
       const isWon = isQuorum(config, (id) => votes.get(id) === true);
-      const isOpen = isQuorum(config, (id) => votes.get(id) !== false);
-      t.is(tally(config, votes), isWon ? 'won' : isOpen ? 'pending' : 'lost');
+      const canStillWin = isQuorum(config, (id) => votes.get(id) !== false);
+      t.is(tally(config, votes), isWon ? 'won' : canStillWin ? 'pending' : 'lost');
     }),
     { numRuns: 500 },
   );
 });
 
-/** n1, n2 and n3 vote, n4 learns, n5 learns and is to be promoted. */
-const NOW: Configuration = {
-  ...foundedBy([1, 2, 3, 4, 5].map(memberOf)),
+/** n1, n2 and n3 are voters, n4 is a learner, and n5 is a learner marked for promotion. */
+const CURRENT: Configuration = {
+  ...bootstrapConfiguration([1, 2, 3, 4, 5].map(createMember)),
   voters: [1, 2, 3],
   learners: [4, 5],
   promoting: [5],
 };
-const SAME = tellConfiguration(NOW);
+const UNCHANGED = formatConfiguration(CURRENT);
 
-const promote = (id: NodeId): Change => ({ kind: 'promote', id });
-const demote = (id: NodeId): Change => ({ kind: 'demote', id });
-const remove = (id: NodeId): Change => ({ kind: 'remove', id });
-const update = (member: Member): Change => ({ kind: 'update', member });
+const promote = (id: NodeId): MembershipChange => ({ kind: 'promote', id });
+const demote = (id: NodeId): MembershipChange => ({ kind: 'demote', id });
+const remove = (id: NodeId): MembershipChange => ({ kind: 'remove', id });
+const update = (member: Member): MembershipChange => ({ kind: 'update', member });
 
-/** What comes of a change: the configuration in words, or why there is none. */
-function resultOf(now: Configuration, changes: readonly Change[]): string {
-  const next = applyChanges(now, changes);
-  return 'reason' in next ? next.reason : tellConfiguration(next);
+/** Returns the formatted configuration after `changes`, or the reason they are invalid. */
+function resultOf(current: Configuration, changes: readonly MembershipChange[]): string {
+  const next = applyChanges(current, changes);
+  return 'reason' in next ? next.reason : formatConfiguration(next);
 }
 
-const moved = { ...memberOf(1), peer: 'tcp://elsewhere:1' };
-const RESULTS: readonly [what: string, changes: readonly Change[], result: string][] = [
+const movedMember = { ...createMember(1), peer: 'tcp://elsewhere:1' };
+const RESULTS: readonly [
+  description: string,
+  changes: readonly MembershipChange[],
+  result: string,
+][] = [
   [
-    'a new voter begins as a learner that is to be promoted',
+    'a new voter starts as a learner marked for promotion',
     [add(6, 'voter')],
     'n1,n2,n3+n4,n5^,n6^',
   ],
-  ['a learner needs no vote of others than voters', [add(6, 'learner')], 'n1,n2,n3+n4,n5^,n6'],
-  ['a learner that is added as a voter is to be promoted', [add(4, 'voter')], 'n1,n2,n3+n4^,n5^'],
-  ['who becomes a voter needs both sets', [promote(4)], 'n1,n2,n3,n4<n1,n2,n3+n5^'],
-  ['M11: who is demoted still votes while it is joint', [demote(3)], 'n1,n2<n1,n2,n3+n4,n5^,n3'],
-  ['a demotion takes back a promotion that was to come', [demote(5)], 'n1,n2,n3+n4,n5'],
-  ['a voter is removed by both sets', [remove(3)], 'n1,n2<n1,n2,n3+n4,n5^'],
-  ['a learner is removed by the voters', [remove(5)], 'n1,n2,n3+n4'],
-  ['several changes are one step', [promote(4), remove(1)], 'n2,n3,n4<n1,n2,n3+n5^'],
-  ['M10: a voter that is there may be added as one', [add(1, 'voter')], SAME],
-  ['M10: a learner that is there may be added as one', [add(4, 'learner')], SAME],
-  ['M10: a voter may be promoted, a learner demoted', [promote(1), demote(4)], SAME],
-  ['M10: a member may be updated to what it is', [update(memberOf(1))], SAME],
-  ['M09: the last voter stays', [remove(1), remove(2), remove(3)], 'BadChange'],
-  ['M09: not all voters become learners', [demote(1), demote(2), demote(3)], 'BadChange'],
-  ['M10: who is not there cannot be removed', [remove(9)], 'NotAMember'],
-  ['who is not there cannot be promoted', [promote(9)], 'NotAMember'],
-  ['who is not there cannot be demoted', [demote(9)], 'NotAMember'],
-  ['who is not there cannot move', [update(memberOf(9))], 'NotAMember'],
-  ['M10: nobody is named twice', [promote(4), demote(4)], 'BadChange'],
-  ['a voter is no new learner', [add(1, 'learner')], 'BadChange'],
+  ['adding a learner needs no joint configuration', [add(6, 'learner')], 'n1,n2,n3+n4,n5^,n6'],
   [
-    'no member is added at another address',
-    [{ kind: 'add', member: moved, as: 'voter' }],
+    'adding an existing learner as a voter marks it for promotion',
+    [add(4, 'voter')],
+    'n1,n2,n3+n4^,n5^',
+  ],
+  ['promoting a learner creates a joint configuration', [promote(4)], 'n1,n2,n3,n4<n1,n2,n3+n5^'],
+  [
+    'a demoted voter keeps voting in the joint configuration',
+    [demote(3)],
+    'n1,n2<n1,n2,n3+n4,n5^,n3',
+  ],
+  ['demoting a learner cancels its pending promotion', [demote(5)], 'n1,n2,n3+n4,n5'],
+  ['removing a voter creates a joint configuration', [remove(3)], 'n1,n2<n1,n2,n3+n4,n5^'],
+  ['removing a learner needs no joint configuration', [remove(5)], 'n1,n2,n3+n4'],
+  [
+    'several changes are applied in one joint configuration',
+    [promote(4), remove(1)],
+    'n2,n3,n4<n1,n2,n3+n5^',
+  ],
+  ['adding an existing voter as a voter has no effect', [add(1, 'voter')], UNCHANGED],
+  ['adding an existing learner as a learner has no effect', [add(4, 'learner')], UNCHANGED],
+  ['promoting a voter or demoting a learner has no effect', [promote(1), demote(4)], UNCHANGED],
+  ['updating a member to its current values has no effect', [update(createMember(1))], UNCHANGED],
+  ['removing all voters is rejected', [remove(1), remove(2), remove(3)], 'BadChange'],
+  ['demoting all voters is rejected', [demote(1), demote(2), demote(3)], 'BadChange'],
+  ['removing a non-member is rejected', [remove(9)], 'NotAMember'],
+  ['promoting a non-member is rejected', [promote(9)], 'NotAMember'],
+  ['demoting a non-member is rejected', [demote(9)], 'NotAMember'],
+  ['updating a non-member is rejected', [update(createMember(9))], 'NotAMember'],
+  ['a change that lists a node twice is rejected', [promote(4), demote(4)], 'BadChange'],
+  ['adding an existing voter as a learner is rejected', [add(1, 'learner')], 'BadChange'],
+  [
+    'adding an existing member with a different address is rejected',
+    [{ kind: 'add', member: movedMember, as: 'voter' }],
     'BadChange',
   ],
   [
-    'no two have one address',
-    [update({ ...memberOf(1), events: memberOf(2).events })],
+    'giving two members the same address is rejected',
+    [update({ ...createMember(1), events: createMember(2).events })],
     'BadChange',
   ],
 ];
-for (const [what, changes, result] of RESULTS) {
-  test(what, (t) => t.is(resultOf(NOW, changes), result));
+for (const [description, changes, result] of RESULTS) {
+  test(description, (t) => t.is(resultOf(CURRENT, changes), result));
 }
 
-test('addresses are changed without a vote of anybody new; two members may change places', (t) => {
-  const [one, two] = [memberOf(1), memberOf(2)];
-  const next = applyChanges(NOW, [update({ ...two, id: 1 }), update({ ...one, id: 2 })]);
-  if ('reason' in next) return t.fail(next.why);
-  t.is(tellConfiguration(next), SAME);
-  t.deepEqual([next.members[0]?.peer, next.members[1]?.peer], [two.peer, one.peer]);
+test('two members can swap addresses without a joint configuration', (t) => {
+  const [first, second] = [createMember(1), createMember(2)];
+  const next = applyChanges(CURRENT, [update({ ...second, id: 1 }), update({ ...first, id: 2 })]);
+  if ('reason' in next) return t.fail(next.detail);
+  t.is(formatConfiguration(next), UNCHANGED);
+  t.deepEqual([next.members[0]?.peer, next.members[1]?.peer], [second.peer, first.peer]);
 });
 
-test('a member is known by the data that it named first: with others it has lost what it promised', (t) => {
-  const next = applyChanges(NOW, [update({ ...moved, incarnation: 7 })]);
-  if ('reason' in next) return t.fail(next.why);
-  const again = applyChanges(next, [update(memberOf(1))]);
-  t.is('reason' in again ? null : again.members[0]?.incarnation, 7, 'silence takes nothing back');
-  t.is(resultOf(next, [update({ ...moved, incarnation: 8 })]), 'BadChange');
+test('an update cannot change or clear a recorded incarnation', (t) => {
+  const next = applyChanges(CURRENT, [update({ ...movedMember, incarnation: 7 })]);
+  if ('reason' in next) return t.fail(next.detail);
+  const afterSecondUpdate = applyChanges(next, [update(createMember(1))]);
+  t.is(
+    'reason' in afterSecondUpdate ? null : afterSecondUpdate.members[0]?.incarnation,
+    7,
+    'a null incarnation keeps the recorded one',
+  );
+  t.is(resultOf(next, [update({ ...movedMember, incarnation: 8 })]), 'BadChange');
 });
 
-test('who leaves is known by address until the joint configuration is left', (t) => {
-  const joint = applyChanges(NOW, [remove(3), demote(2)]);
-  if ('reason' in joint) return t.fail(joint.why);
+test('a removed voter keeps its addresses until the joint configuration ends', (t) => {
+  const joint = applyChanges(CURRENT, [remove(3), demote(2)]);
+  if ('reason' in joint) return t.fail(joint.detail);
   t.is(joint.members.length, 5);
-  const after = withoutOutgoing(joint);
-  t.is(tellConfiguration(after), 'n1+n4,n5^,n2');
+  const finalConfiguration = leaveJoint(joint);
+  t.is(formatConfiguration(finalConfiguration), 'n1+n4,n5^,n2');
   t.deepEqual(
-    after.members.map(({ id }) => id),
+    finalConfiguration.members.map(({ id }) => id),
     [1, 2, 4, 5],
   );
 });
 
-test('M17: whoever decides while it is joint meets whoever decided before, and will decide after', (t) => {
+test('a joint quorum overlaps every quorum of the old and of the new configuration', (t) => {
   fc.assert(
-    fc.property(ids, ids, set, (old, next, agrees) => {
-      const all = [...new Set([...old, ...next])];
-      const learners = next.filter((id) => !old.includes(id));
-      const now = { ...votersOnly(old), learners, members: all.map(memberOf) };
+    fc.property(ids, ids, subset, (oldVoters, newVoters, agrees) => {
+      const all = [...new Set([...oldVoters, ...newVoters])];
+      const learners = newVoters.filter((id) => !oldVoters.includes(id));
+      const current = { ...votersOnly(oldVoters), learners, members: all.map(createMember) };
       const changes = [
         ...learners.map(promote),
-        ...old.filter((id) => !next.includes(id)).map(remove),
+        ...oldVoters.filter((id) => !newVoters.includes(id)).map(remove),
       ];
-      const joint = applyChanges(now, changes);
-      if ('reason' in joint) return t.fail(joint.why);
-      if (joint === now || !isQuorum(joint, agrees)) return;
-      // the others alone can decide neither before nor after
+      const joint = applyChanges(current, changes);
+      if ('reason' in joint) return t.fail(joint.detail);
+      if (joint === current || !isQuorum(joint, agrees)) return;
+      // The remaining nodes form a quorum of neither the old nor the new configuration.
       const others = (id: NodeId): boolean => !agrees(id);
-      t.false(isQuorum(now, others) || isQuorum(withoutOutgoing(joint), others));
+      t.false(isQuorum(current, others) || isQuorum(leaveJoint(joint), others));
     }),
   );
 });
 
-/** Three voters that speak so much each; 0 stands for one that has not told. */
-function speaking(version: number, ...spoken: readonly number[]): Configuration {
-  const members = spoken.map((one, i) => ({
-    ...memberOf(i + 1),
-    ...(one > 0 && { version: one }),
+/**
+ * Creates a configuration that enables `version`, with one voter for each `supported` version. 0
+ * means that the voter has not reported its version.
+ */
+function withVersions(version: number, ...supported: readonly number[]): Configuration {
+  const members = supported.map((memberVersion, i) => ({
+    ...createMember(i + 1),
+    ...(memberVersion > 0 && { version: memberVersion }),
   }));
-  return { ...foundedBy(members), ...(version > 1 && { version }) };
+  return { ...bootstrapConfiguration(members), ...(version > 1 && { version }) };
 }
 
-const MORE: readonly [what: string, now: Configuration, more: number | null][] = [
-  ['all speak it', speaking(1, 2, 2, 2), 2],
-  ['one speaks less', speaking(1, 2, 2, 1), null],
-  ['one has not told', speaking(1, 2, 2, 0), null],
-  ['it is switched on already', speaking(2, 2, 3, 3), null],
-  ['all speak one more', speaking(2, 3, 3, 4), 3],
-  ['a learner speaks less', { ...speaking(1, 2, 2, 1), voters: [1, 2], learners: [3] }, null],
-  ['the configuration is joint', { ...speaking(1, 2, 2, 2), outgoing: [1] }, null],
-  ['a voter is not known', { ...speaking(1, 2, 2), voters: [1, 2, 3] }, null],
-];
-for (const [what, now, more] of MORE) {
-  test(`O01: a cluster may switch on ${more ?? 'nothing'} if ${what}`, (t) => {
-    t.is(withMore(now)?.version ?? null, more);
+const UPGRADES: readonly [description: string, current: Configuration, raisedTo: number | null][] =
+  [
+    ['all members support it', withVersions(1, 2, 2, 2), 2],
+    ['one member supports only an older version', withVersions(1, 2, 2, 1), null],
+    ['one member has not reported its version', withVersions(1, 2, 2, 0), null],
+    ['the highest common version is already enabled', withVersions(2, 2, 3, 3), null],
+    ['all members support at least that version', withVersions(2, 3, 3, 4), 3],
+    [
+      'a learner supports only an older version',
+      { ...withVersions(1, 2, 2, 1), voters: [1, 2], learners: [3] },
+      null,
+    ],
+    ['the configuration is joint', { ...withVersions(1, 2, 2, 2), outgoing: [1] }, null],
+    ['a voter has no member record', { ...withVersions(1, 2, 2), voters: [1, 2, 3] }, null],
+  ];
+for (const [description, current, raisedTo] of UPGRADES) {
+  test(`the cluster version ${raisedTo === null ? 'is not raised' : `is raised to ${raisedTo}`} if ${description}`, (t) => {
+    t.is(raiseClusterVersion(current)?.version ?? null, raisedTo);
   });
 }
 
-const ON = speaking(2, 2, 2, 2);
-const fourth = (more: Partial<Member>): Change => {
-  return { kind: 'add', as: 'voter', member: { ...memberOf(4), ...more } };
+const VERSION_2 = withVersions(2, 2, 2, 2);
+const addFourth = (overrides: Partial<Member>): MembershipChange => {
+  return { kind: 'add', as: 'voter', member: { ...createMember(4), ...overrides } };
 };
-const SPOKEN: readonly [what: string, now: Configuration, change: Change, isTaken: boolean][] = [
-  ['a member comes back as an older program', ON, update({ ...memberOf(2), version: 1 }), false],
-  ['a newcomer speaks less', ON, fourth({ version: 1 }), false],
-  ['a newcomer names its data, and no version', ON, fourth({ incarnation: 7 }), false],
-  ['an operator adds a newcomer that has told nothing yet', ON, fourth({}), true],
-  ['a newcomer speaks it', ON, fourth({ version: 2 }), true],
-  ['nothing is switched on yet', speaking(1, 2, 2, 2), fourth({ incarnation: 7 }), true],
+const VERSION_CHECKS: readonly [
+  description: string,
+  current: Configuration,
+  change: MembershipChange,
+  isAccepted: boolean,
+][] = [
+  [
+    'a member returns with an older release',
+    VERSION_2,
+    update({ ...createMember(2), version: 1 }),
+    false,
+  ],
+  ['a new member supports only an older version', VERSION_2, addFourth({ version: 1 }), false],
+  [
+    'a new member reports an incarnation but no version',
+    VERSION_2,
+    addFourth({ incarnation: 7 }),
+    false,
+  ],
+  ['an operator adds a member that has not reported anything yet', VERSION_2, addFourth({}), true],
+  ['a new member supports the enabled version', VERSION_2, addFourth({ version: 2 }), true],
+  [
+    'the cluster is still at version 1',
+    withVersions(1, 2, 2, 2),
+    addFourth({ incarnation: 7 }),
+    true,
+  ],
 ];
-for (const [what, now, change, isTaken] of SPOKEN) {
-  test(`N04: what is switched on must be spoken: ${isTaken ? 'taken' : 'refused'} if ${what}`, (t) => {
-    const next = applyChanges(now, [change]);
-    t.is('reason' in next ? null : versionOf(next), isTaken ? versionOf(now) : null);
+for (const [description, current, change, isAccepted] of VERSION_CHECKS) {
+  test(`the version check ${isAccepted ? 'accepts' : 'rejects'} a change if ${description}`, (t) => {
+    const next = applyChanges(current, [change]);
+    t.is(
+      'reason' in next ? null : enabledVersion(next),
+      isAccepted ? enabledVersion(current) : null,
+    );
   });
 }
 
-test('a feature is on from its version on; before it a snapshot has nothing of what members speak', (t) => {
+test('features are enabled by version, and snapshots omit member versions before version 2', (t) => {
   t.deepEqual(
-    [{}, { version: 1 }, { version: 2 }, { version: 3 }].map((one) =>
-      isOn(one, 'configurationIndex'),
+    [{}, { version: 1 }, { version: 2 }, { version: 3 }].map((config) =>
+      isFeatureEnabled(config, 'configurationIndex'),
     ),
     [false, false, true, true],
   );
-  t.deepEqual(forSnapshot(speaking(1, 2, 1, 2)), speaking(1, 0, 0, 0));
-  t.is(forSnapshot(ON), ON);
+  t.deepEqual(forSnapshot(withVersions(1, 2, 1, 2)), withVersions(1, 0, 0, 0));
+  t.is(forSnapshot(VERSION_2), VERSION_2);
 });
 
-test('two clusters draw two histories, and the same state the same', (t) => {
+test('generated cluster IDs differ between states and are the same for the same state', (t) => {
   const seeds = [
     { random: 7, now: 1234.5678 },
     { random: 8, now: 1234.5678 },
     { random: 7, now: 99.5 },
     { random: 0xffff_ffff, now: 2 ** 40 },
   ];
-  const drawn = seeds.map((seed) => drawHistory({ ...seed }));
-  t.is(new Set(drawn).size, seeds.length);
-  t.true(drawn.every((one) => isHistory(one)));
+  const generated = seeds.map((seed) => generateClusterId({ ...seed }));
+  t.is(new Set(generated).size, seeds.length);
+  t.true(generated.every((clusterId) => isClusterId(clusterId)));
   t.deepEqual(
-    seeds.map((seed) => drawHistory({ ...seed })),
-    drawn,
+    seeds.map((seed) => generateClusterId({ ...seed })),
+    generated,
   );
 });
 
-const ONE = { id: 1, peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3', incarnation: 7 };
-const TWO = { ...ONE, id: 2, incarnation: null };
-const WRITTEN: Configuration = {
+const MEMBER_1 = {
+  id: 1,
+  peer: 'tcp://a:1',
+  client: 'tcp://a:2',
+  events: 'tcp://a:3',
+  incarnation: 7,
+};
+const MEMBER_2 = { ...MEMBER_1, id: 2, incarnation: null };
+const SAMPLE: Configuration = {
   voters: [1],
   outgoing: [2],
   learners: [2],
   promoting: [2],
-  members: [ONE, TWO],
+  members: [MEMBER_1, MEMBER_2],
 };
 
-test('a configuration is read as it was written, without what is not of it', (t) => {
-  const known = {
-    ...WRITTEN,
-    members: [{ ...ONE, version: 3 }, TWO],
+test('a configuration survives encoding and decoding, and unknown fields are dropped', (t) => {
+  const withOptionalFields = {
+    ...SAMPLE,
+    members: [{ ...MEMBER_1, version: 3 }, MEMBER_2],
     version: 3,
     history: 2 ** 48 - 1,
   };
-  for (const one of [WRITTEN, known]) t.deepEqual(readConfiguration(encodeConfiguration(one)), one);
-  const more = { ...WRITTEN, other: 1, members: [{ ...ONE, other: 2 }, TWO] };
-  t.deepEqual(readConfiguration(Buffer.from(JSON.stringify(more))), WRITTEN);
+  for (const config of [SAMPLE, withOptionalFields])
+    t.deepEqual(decodeConfiguration(encodeConfiguration(config)), config);
+  const withUnknownFields = { ...SAMPLE, other: 1, members: [{ ...MEMBER_1, other: 2 }, MEMBER_2] };
+  t.deepEqual(decodeConfiguration(Buffer.from(JSON.stringify(withUnknownFields))), SAMPLE);
 });
 
-const SPOILED: readonly [what: string, part: object][] = [
-  ['an id twice', { voters: [1, 1] }],
-  ['an id that is none', { outgoing: [0] }],
-  ['no learners', { learners: undefined }],
-  ['a promotion of who is no learner', { promoting: [1] }],
-  ['a voter that learns', { learners: [1] }],
-  ['a member without an address', { members: [{ ...ONE, peer: 1 }] }],
-  ['members that are no list', { members: {} }],
-  ['a member twice', { members: [ONE, ONE] }],
-  ['a member whose version is none', { members: [{ ...ONE, version: 'x' }] }],
-  ['a version that is none', { version: 0 }],
-  ['a history that is none', { version: 3, history: 2 ** 48 }],
+const INVALID: readonly [description: string, overrides: object][] = [
+  ['a duplicate ID', { voters: [1, 1] }],
+  ['an invalid ID', { outgoing: [0] }],
+  ['no learners field', { learners: undefined }],
+  ['a promotion of a non-learner', { promoting: [1] }],
+  ['a voter that is also a learner', { learners: [1] }],
+  ['a member without an address', { members: [{ ...MEMBER_1, peer: 1 }] }],
+  ['a members field that is not a list', { members: {} }],
+  ['a duplicate member', { members: [MEMBER_1, MEMBER_1] }],
+  ['an invalid member version', { members: [{ ...MEMBER_1, version: 'x' }] }],
+  ['an invalid cluster version', { version: 0 }],
+  ['an invalid cluster ID', { version: 3, history: 2 ** 48 }],
 ];
-for (const [what, part] of SPOILED) {
-  test(`${what} makes no configuration`, (t) => {
-    t.is(typeof readConfiguration(Buffer.from(JSON.stringify({ ...WRITTEN, ...part }))), 'string');
+for (const [description, overrides] of INVALID) {
+  test(`decoding rejects a configuration with ${description}`, (t) => {
+    t.is(
+      typeof decodeConfiguration(Buffer.from(JSON.stringify({ ...SAMPLE, ...overrides }))),
+      'string',
+    );
   });
 }
 
-test('bytes that are no JSON object make no configuration', (t) => {
-  for (const bytes of ['[1', 'null']) t.is(typeof readConfiguration(Buffer.from(bytes)), 'string');
+test('decoding rejects bytes that are not a JSON object', (t) => {
+  for (const bytes of ['[1', 'null'])
+    t.is(typeof decodeConfiguration(Buffer.from(bytes)), 'string');
 });

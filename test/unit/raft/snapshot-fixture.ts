@@ -4,28 +4,34 @@ import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration, Index } from '../../../lib/raft/types.ts';
 import { entryId } from './builders.ts';
 
-/** `snapshot('7/2')` ends with the entry 7 of term 2. */
+/** Creates snapshot metadata: `snapshot('7/2')` ends at index 7, term 2. */
 export function snapshot(
-  end: string,
+  lastEntry: string,
   configuration: Configuration = votersOnly([1, 2, 3]),
 ): Snapshot {
-  return { ...entryId(end), configuration, rev: 0, bytes: 100, checksum: 7 };
+  return { ...entryId(lastEntry), configuration, rev: 0, bytes: 100, checksum: 7 };
 }
 
-/** One that names the entry of its configuration, as of a cluster that has switched that on. */
-export function naming(
-  end: string,
+/** Creates the input for a received snapshot that records the index of its configuration. */
+export function receivedWithConfigurationIndex(
+  lastEntry: string,
   configurationIndex: Index,
   configuration: Partial<Configuration>,
-): Input<'Fetched'> {
-  const members = { ...votersOnly([1, 2]), ...configuration, version: 2 };
-  return { kind: 'Fetched', snapshot: { ...snapshot(end, members), configurationIndex } };
+): Input<'SnapshotReceived'> {
+  const fullConfiguration = { ...votersOnly([1, 2]), ...configuration, version: 2 };
+  return {
+    kind: 'SnapshotReceived',
+    snapshot: { ...snapshot(lastEntry, fullConfiguration), configurationIndex },
+  };
 }
 
-export function taken(end: string): Input<'Snapshotted'> {
-  return { kind: 'Snapshotted', snapshot: snapshot(end) };
+export function snapshotCreated(lastEntry: string): Input<'SnapshotCreated'> {
+  return { kind: 'SnapshotCreated', snapshot: snapshot(lastEntry) };
 }
 
-export function fetched(end: string, configuration?: Configuration): Input<'Fetched'> {
-  return { kind: 'Fetched', snapshot: snapshot(end, configuration) };
+export function snapshotReceived(
+  lastEntry: string,
+  configuration?: Configuration,
+): Input<'SnapshotReceived'> {
+  return { kind: 'SnapshotReceived', snapshot: snapshot(lastEntry, configuration) };
 }

@@ -1,75 +1,85 @@
 import type { Input } from '../../../lib/raft/input.ts';
-import type { Change } from '../../../lib/raft/membership/change.ts';
+import type { MembershipChange } from '../../../lib/raft/membership/change.ts';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { Outcome, Write } from '../../../lib/raft/output.ts';
+import type { LogWrite, Output } from '../../../lib/raft/output.ts';
 import type { EntryId, Millis, NodeId, Term } from '../../../lib/raft/types.ts';
-import { entryId, from, PAYLOAD, type Recovered, server, step, termsIn } from './builders.ts';
+import {
+  createNode,
+  entryId,
+  from,
+  PAYLOAD,
+  parseTerms,
+  type Recovered,
+  step,
+} from './builders.ts';
 
 /**
- * One server under test. It is brought into a situation by turns alone, and shows what the core
- * promises: what each turn sends, writes, commits and tells clients. So tests do not depend on how its
- * state is made. Every invariant is checked in every turn.
+ * A single Raft node under test. Tests drive it only through inputs and observe only its outputs,
+ * so they do not depend on the layout of the state. Every turn checks all invariants.
  *
- *     const n1 = leader({ log: '1 1' });      // leads term 2, with an entry of its own at 3
- *     n1.proposes(7);                         // a turn in which a client proposes the command 7
- *     n1.acked(2, 4);                         // server 2 acknowledges all entries up to 4
- *     n1.view.commit                          // 4, once its own disk has it too: n1.syncs()
+ *     const n1 = leader({ log: '1 1' });  // Leader of term 2, with its no-op at index 3.
+ *     n1.propose(7);                      // A client proposes a command with request ID 7.
+ *     n1.sync();                          // The leader's disk stores it at index 4.
+ *     n1.receiveAck(2, 4);                // Node 2 acknowledges index 4.
+ *     n1.status.commit;                   // 4
  */
-export class OneServer {
-  #state: ReturnType<typeof server>;
+export class TestNode {
+  #state: ReturnType<typeof createNode>;
   #now = 0;
-  #owed: Input<'Stored'>[] = [];
+  #pendingWrites: Input<'LogPersisted'>[] = [];
+  /** The term of each written entry, starting at index 1. */
   #terms: Term[];
   #round = 0;
-  /** Of the last turn. */
-  outcome: Outcome;
-  /** Whom it has voted for in its term, as written down. */
+  /** The output of the last turn. */
+  output: Output;
+  /** The vote in the node's last write. */
   vote: NodeId | null;
 
   constructor(id: NodeId, recovered: Recovered = {}) {
-    this.#state = server(id, recovered);
-    this.#terms = [...termsIn(recovered.log ?? '')];
+    this.#state = createNode(id, recovered);
+    this.#terms = [...parseTerms(recovered.log ?? '')];
     this.vote = recovered.vote ?? null;
-    this.outcome = this.turn();
+    this.output = this.turn();
   }
 
-  get view(): Outcome['view'] {
-    return this.outcome.view;
+  get status(): Output['status'] {
+    return this.output.status;
   }
 
   get now(): Millis {
     return this.#now;
   }
 
-  /** What it has written down, as terms: `1 1 2`. Without what a snapshot stands for. */
+  /** The terms of the written entries that have not been compacted, such as `1 1 2`. */
   get log(): string {
-    return this.#terms.slice(this.view.first - 1).join(' ');
+    return this.#terms.slice(this.status.first - 1).join(' ');
   }
 
-  /** The entry at its end. */
+  /** The ID of the last entry. */
   get end(): EntryId {
-    const { last } = this.view;
+    const { last } = this.status;
     return { index: last, term: this.#terms[last - 1] ?? 0 };
   }
 
-  /** The beat that it has published or sent last. */
+  /** The round of the last heartbeat that the node sent. */
   get round(): number {
     return this.#round;
   }
 
-  turn(...inputs: readonly Input[]): Outcome {
-    const outcome = step(this.#state, { now: this.#now, inputs });
-    this.#state = outcome.state;
-    for (const beat of [...outcome.free.map(({ message }) => message), outcome.beat]) {
-      if (beat?.kind === 'Heartbeat') this.#round = beat.round;
+  /** Runs one turn without advancing the clock. */
+  turn(...inputs: readonly Input[]): Output {
+    const output = step(this.#state, { now: this.#now, inputs });
+    this.#state = output.state;
+    for (const sent of [...output.messages.map(({ message }) => message), output.heartbeat]) {
+      if (sent?.kind === 'Heartbeat') this.#round = sent.round;
     }
-    if (outcome.write) this.#write(outcome.write);
-    this.outcome = outcome;
-    return outcome;
+    if (output.write) this.#write(output.write);
+    this.output = output;
+    return output;
   }
 
-  #write({ base, hard, entries, receipt }: Write): void {
-    this.#owed.push(receipt);
+  #write({ base, hard, entries, onPersisted }: LogWrite): void {
+    this.#pendingWrites.push(onPersisted);
     if (hard) this.vote = hard.vote;
     if (base) this.#terms = [...Array(base.index - 1).fill(0), base.term];
     const [first] = entries;
@@ -77,121 +87,126 @@ export class OneServer {
     this.#terms.push(...entries.map(({ term }) => term));
   }
 
-  /** A turn after so many ms. */
-  after(ms: Millis, ...inputs: readonly Input[]): Outcome {
+  /** Advances the clock by `ms` and runs a turn. */
+  after(ms: Millis, ...inputs: readonly Input[]): Output {
     this.#now += ms;
     return this.turn(...inputs);
   }
 
-  /** Its next deadline comes: a follower has waited long enough, a leader has to beat. */
-  wakes(): Outcome {
-    return this.after(this.outcome.wakeAt - this.#now);
+  /** Advances the clock to the next deadline: an election timeout, or a leader's next heartbeat. */
+  timeout(): Output {
+    return this.after(this.output.wakeAt - this.#now);
   }
 
-  /** The disk has done its first `count` writes, or all that it owes. */
-  syncs(count = this.#owed.length): Outcome {
-    return this.turn(...this.#owed.splice(0, count));
+  /** Completes the first `count` pending writes, or all of them. */
+  sync(count = this.#pendingWrites.length): Output {
+    return this.turn(...this.#pendingWrites.splice(0, count));
   }
 
-  hears(by: NodeId, ...messages: readonly Message[]): Outcome {
-    return this.turn(...messages.map((message) => from(by, message)));
+  receive(sender: NodeId, ...messages: readonly Message[]): Output {
+    return this.turn(...messages.map((message) => from(sender, message)));
   }
 
-  /** What it says to one server in answer to a message. */
-  answers(by: NodeId, message: Message): readonly Message[] {
-    this.hears(by, message);
-    return this.said(by);
+  /** Delivers a message and returns the node's replies to its sender. */
+  repliesTo(sender: NodeId, message: Message): readonly Message[] {
+    this.receive(sender, message);
+    return this.sentTo(sender);
   }
 
-  /** What the last turn said to one server, be it at once or after a write. */
-  said(to: NodeId): readonly Message[] {
-    const { free, sworn } = this.outcome;
-    return [...free, ...sworn].filter((mail) => mail.to === to).map(({ message }) => message);
+  /** Returns the last turn's messages to `to`, including those that wait for a write. */
+  sentTo(to: NodeId): readonly Message[] {
+    const { messages, messagesAfterSync } = this.output;
+    return [...messages, ...messagesAfterSync]
+      .filter((envelope) => envelope.to === to)
+      .map(({ message }) => message);
   }
 
-  /** Stands for election in its next term, with every voter agreed beforehand. */
-  stands(): Outcome {
-    this.wakes();
-    const term = this.view.term + 1;
+  /** Times out and wins the pre-vote, which makes the node a candidate in the next term. */
+  campaign(): Output {
+    this.timeout();
+    const term = this.status.term + 1;
     for (const id of this.#otherVoters()) {
-      if (this.view.role !== 'precandidate') break;
-      this.hears(id, { kind: 'PreVoteReply', term, granted: true });
+      if (this.status.role !== 'precandidate') break;
+      this.receive(id, { kind: 'PreVoteReply', term, granted: true });
     }
-    return this.outcome;
+    return this.output;
   }
 
-  /** Wins the election of its next term; nobody knows yet, and its first entry is not stored. */
-  wins(): Outcome {
-    this.stands();
-    this.syncs();
-    const { term } = this.view;
+  /** Wins an election in the next term. The new leader's no-op entry is not durable yet. */
+  winElection(): Output {
+    this.campaign();
+    this.sync();
+    const { term } = this.status;
     for (const id of this.#otherVoters()) {
-      if (this.view.role !== 'candidate') break;
-      this.hears(id, { kind: 'RequestVoteReply', term, granted: true });
+      if (this.status.role !== 'candidate') break;
+      this.receive(id, { kind: 'RequestVoteReply', term, granted: true });
     }
-    return this.outcome;
+    return this.output;
   }
 
   #otherVoters(): readonly NodeId[] {
-    const { id, configuration } = this.view;
+    const { id, configuration } = this.status;
     return configuration.voters.filter((voter) => voter !== id);
   }
 
-  /** To this leader a follower acknowledges everything up to `index`. */
-  acked(by: NodeId, index = this.view.last): Outcome {
-    const { term } = this.view;
-    return this.hears(by, { kind: 'AppendEntriesReply', term, result: 'matched', index });
+  /** Delivers a follower's acknowledgement of all entries up to `index`. */
+  receiveAck(sender: NodeId, index = this.status.last): Output {
+    const { term } = this.status;
+    return this.receive(sender, { kind: 'AppendEntriesReply', term, result: 'matched', index });
   }
 
-  /** A follower refuses entries after `rejected`, and may share those up to `hint`. */
-  refused(by: NodeId, rejected: number, hint: string): Outcome {
-    const { term } = this.view;
+  /** Delivers a follower's rejection of the entries after `rejected`, with a conflict hint. */
+  receiveConflict(sender: NodeId, rejected: number, hint: string): Output {
+    const { term } = this.status;
     const conflict = { result: 'conflict', rejected, hint: entryId(hint) } as const;
-    return this.hears(by, { kind: 'AppendEntriesReply', term, ...conflict });
+    return this.receive(sender, { kind: 'AppendEntriesReply', term, ...conflict });
   }
 
-  /** A follower whose log ends with `last` answers the newest beat, or that of `round`. */
-  beatAnswered(by: NodeId, last: EntryId = this.end, round = this.#round): Outcome {
-    return this.hears(by, { kind: 'HeartbeatReply', term: this.view.term, round, last });
+  /** Delivers a heartbeat reply from a follower whose log ends with `last`. */
+  receiveHeartbeatReply(sender: NodeId, last: EntryId = this.end, round = this.#round): Output {
+    return this.receive(sender, { kind: 'HeartbeatReply', term: this.status.term, round, last });
   }
 
-  proposes(...tokens: readonly number[]): Outcome {
-    return this.turn(proposed(tokens));
+  propose(...requestIds: readonly number[]): Output {
+    return this.turn(proposed(requestIds));
   }
 
-  isAsked(...tokens: readonly number[]): Outcome {
-    return this.turn({ kind: 'Asked', tokens });
+  read(...requestIds: readonly number[]): Output {
+    return this.turn({ kind: 'ReadIndexRequested', requestIds });
   }
 
-  /** A read for which a lease is enough. */
-  isAskedByLease(token: number): Outcome {
-    return this.turn({ kind: 'Asked', tokens: [token], byLease: true });
+  /** Requests a lease read. */
+  readByLease(requestId: number): Output {
+    return this.turn({ kind: 'ReadIndexRequested', requestIds: [requestId], byLease: true });
   }
 
-  isToHandOver(to: NodeId | null, token = 70): Outcome {
-    return this.turn({ kind: 'TransferAsked', token, to });
+  transferTo(to: NodeId | null, requestId = 70): Output {
+    return this.turn({ kind: 'TransferRequested', requestId, to });
   }
 
-  isToChange(token: number, ...changes: readonly Change[]): Outcome {
-    return this.turn({ kind: 'Reconfigured', token, changes });
+  reconfigure(requestId: number, ...changes: readonly MembershipChange[]): Output {
+    return this.turn({ kind: 'ReconfigureRequested', requestId, changes });
   }
 }
 
-export function proposed(tokens: readonly number[]): Input<'Proposed'> {
-  return { kind: 'Proposed', proposals: tokens.map((token) => ({ token, payload: PAYLOAD })) };
+export function proposed(requestIds: readonly number[]): Input<'Proposed'> {
+  return {
+    kind: 'Proposed',
+    proposals: requestIds.map((requestId) => ({ requestId, payload: PAYLOAD })),
+  };
 }
 
-/** Server 1, leading the term after that of its log, with its first entry stored. */
-export function leader(recovered: Recovered = {}): OneServer {
-  const n1 = new OneServer(1, recovered);
-  n1.wins();
-  n1.syncs();
+/** Creates node 1 as a newly elected leader whose no-op entry is durable but not committed. */
+export function leader(recovered: Recovered = {}): TestNode {
+  const n1 = new TestNode(1, recovered);
+  n1.winElection();
+  n1.sync();
   return n1;
 }
 
-/** The same, when every voter holds all and all is committed. */
-export function settledLeader(recovered: Recovered = {}): OneServer {
+/** Creates a leader whose whole log is committed and acknowledged by every voter. */
+export function stableLeader(recovered: Recovered = {}): TestNode {
   const n1 = leader(recovered);
-  for (const id of n1.view.configuration.voters) if (id !== 1) n1.acked(id);
+  for (const id of n1.status.configuration.voters) if (id !== 1) n1.receiveAck(id);
   return n1;
 }

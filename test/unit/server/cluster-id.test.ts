@@ -1,299 +1,355 @@
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { firstValueFrom } from 'rxjs';
-import { mailOf } from '../../../lib/protocol/peer/envelope.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
-import { Duplicates } from '../../../lib/server/peers/duplicate-detector.ts';
+import { encodePeerMessage } from '../../../lib/protocol/peer/envelope.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
+import { DuplicateDetector } from '../../../lib/server/peers/duplicate-detector.ts';
 import { IdentityError } from '../../../lib/util/errors.ts';
-import { mailFromPeers } from '../../../streams/inbound.ts';
-import { at, belongs, introduction, member, refused, setUp, speaks } from './handshake-fixture.ts';
+import { receivePeerMessages } from '../../../streams/inbound.ts';
+import {
+  clusterInfo,
+  endpointsOf,
+  hello,
+  member,
+  rejection,
+  setUp,
+  versionInfo,
+} from './handshake-fixture.ts';
 
 const SECOND = 1000;
 
-test('a node tells its history to whoever reads that, at once and before each introduction', (t) => {
-  const { mail$, link$, sent } = setUp({ belongs: { history: 5 } });
+test('a node sends its cluster ID only to peers that advertise support for it', (t) => {
+  const { peerMessage$, link$, sent } = setUp({ identity: { clusterId: 5 } });
   link$.next({ peer: 2, up: true });
-  mail$.next(speaks(2, 2));
+  peerMessage$.next(versionInfo(2, 2));
   t.deepEqual(sent(), [
     [2, 'Speaks'],
     [2, 'Introduction'],
   ]);
-  mail$.next(speaks(2, 3));
-  mail$.next(speaks(2, 3));
+  peerMessage$.next(versionInfo(2, 3));
+  peerMessage$.next(versionInfo(2, 3));
   t.deepEqual(sent(), [[2, 'Belongs']]);
   link$.next({ peer: 2, up: false });
   link$.next({ peer: 2, up: true });
-  t.is(sent().length, 2, 'an older program may have come back');
+  t.is(sent().length, 2, 'the peer may have come back with an older binary');
 });
 
-type World = ReturnType<typeof setUp>;
+type Fixture = ReturnType<typeof setUp>;
 
-/** What becomes of node 3 when it introduces itself: what it is told, and whether its mail is taken. */
-function meets({ mail$, network, link$, sent, peers }: World, told: Parameters<typeof belongs>[1]) {
-  mail$.next(belongs(3, told));
-  mail$.next(introduction(3));
+/**
+ * Receives node 3's handshake. Returns whether node 3 gets a rejection, and whether it is trusted.
+ */
+function runHandshake(
+  { peerMessage$, network, link$, sent, addressBook }: Fixture,
+  report: Parameters<typeof clusterInfo>[1],
+) {
+  peerMessage$.next(clusterInfo(3, report));
+  peerMessage$.next(hello(3));
   sent();
-  // a node that is refused is reached over a link of its own
+  // A rejected node is reached over an auxiliary link.
   for (const { id } of network.peers) link$.next({ peer: id, up: true });
-  const answers = sent().filter((one) => Array.isArray(one) && one[1] === 'history');
-  return { isTold: answers.length > 0, isTaken: peers.objection(3, 33) === null };
+  const rejections = sent().filter((item) => Array.isArray(item) && item[1] === 'history');
+  return { isNotified: rejections.length > 0, isAccepted: addressBook.checkSender(3, 33) === null };
 }
 
-const TOGETHER = { isTold: false, isTaken: true };
-const APART = { isTold: true, isTaken: false };
+const ACCEPTED = { isNotified: false, isAccepted: true };
+const REJECTED = { isNotified: true, isAccepted: false };
 
-const MEETINGS: readonly [string, World, Parameters<typeof belongs>[1], typeof APART][] = [
-  ['the same history', setUp({ belongs: { history: 5 } }), { history: 5, origin: 8 }, TOGETHER],
-  ['another history', setUp({ belongs: { history: 5 } }), { history: 6 }, APART],
-  ['none yet', setUp({ belongs: { history: 5 } }), {}, TOGETHER],
-  ['one, where a follower may be behind', setUp(), { history: 6 }, TOGETHER],
-  ['another backup', setUp({ belongs: { origin: 7 } }), { origin: 8 }, APART],
+const CASES: readonly [string, Fixture, Parameters<typeof clusterInfo>[1], typeof REJECTED][] = [
   [
-    'another backup, and behind',
-    setUp({ belongs: { history: 5, origin: 7 } }),
-    { origin: 8 },
-    APART,
+    'the same cluster ID',
+    setUp({ identity: { clusterId: 5 } }),
+    { clusterId: 5, origin: 8 },
+    ACCEPTED,
   ],
-  ['the same backup', setUp({ belongs: { origin: 7 } }), { origin: 7 }, TOGETHER],
-  ['no backup', setUp({ belongs: { origin: 7 } }), {}, TOGETHER],
+  ['a different cluster ID', setUp({ identity: { clusterId: 5 } }), { clusterId: 6 }, REJECTED],
+  ['no cluster ID yet', setUp({ identity: { clusterId: 5 } }), {}, ACCEPTED],
+  ['a cluster ID that this follower may not have seen yet', setUp(), { clusterId: 6 }, ACCEPTED],
+  ['a different backup', setUp({ identity: { origin: 7 } }), { origin: 8 }, REJECTED],
+  [
+    'a different backup and no cluster ID yet',
+    setUp({ identity: { clusterId: 5, origin: 7 } }),
+    { origin: 8 },
+    REJECTED,
+  ],
+  ['the same backup', setUp({ identity: { origin: 7 } }), { origin: 7 }, ACCEPTED],
+  ['no backup', setUp({ identity: { origin: 7 } }), {}, ACCEPTED],
 ];
 
-for (const [what, world, told, expected] of MEETINGS) {
-  test(`a member that is of ${what}`, (t) => {
-    t.deepEqual(meets(world, told), expected);
+for (const [description, fixture, report, expected] of CASES) {
+  test(`the handshake ${expected.isAccepted ? 'accepts' : 'rejects'} a member with ${description}`, (t) => {
+    t.deepEqual(runHandshake(fixture, report), expected);
   });
 }
 
-test('a node that was restored takes no mail before it knows from which backup that comes', (t) => {
-  const options = { switchedOn: 3, version: 3, belongs: { origin: 7 } };
-  const { peers, mail$ } = setUp(options);
-  mail$.next(speaks(2, 3));
-  mail$.next(introduction(2));
-  t.regex(peers.objection(2, 22) ?? '', /has not told yet from which backup/);
-  mail$.next(belongs(2, { origin: 7 }));
-  mail$.next(belongs(3, { origin: 8 }));
-  t.deepEqual([peers.objection(2, 22), peers.objection(3, 33) === null], [null, false]);
-  const { peers: later, decide: follow } = setUp(options);
-  const configuration = { ...foundedBy([member(1), member(2)], 3), history: 5 };
-  follow({ configuration, configurationIndex: 5 });
-  t.is(later.objection(2, 22), null, 'a history has a name, which every introduction tells');
-});
-
-test('what a node says of its history is heard whatever is known of it', async (t) => {
-  const { world, peers, network } = setUp({ belongs: { origin: 7 }, switchedOn: 3 });
-  peers.estrange(2, 22, true);
-  const heard = firstValueFrom(mailFromPeers(world, peers));
-  const told = { history: null, origin: 7, knows: null, isLed: false };
-  const frames = mailOf('Belongs', told, 1, { cluster: 'test', node: 2, incarnation: 22 });
-  network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
-  t.like(await heard, { kind: 'Belongs', from: 2, origin: 7 });
-});
-
-test('a leader knows that its cluster has no history, and refuses who has one', (t) => {
-  const world = setUp();
-  world.decide({ role: 'leader', leader: 1 });
-  t.deepEqual(meets(world, { history: 6 }), APART);
-  t.false(JSON.stringify(world.inputs).includes('"id":3'), 'nor is it written down');
-});
-
-test('a new leader goes by the history in its log before it can commit anything', (t) => {
-  const world = setUp({ version: 3 });
-  const configuration = { ...foundedBy([member(1), member(2), member(3)], 3), history: 6 };
-  world.decide({ role: 'leader', leader: 1, configuration, configurationIndex: 6 });
-  t.deepEqual(meets(world, { history: 6 }), TOGETHER);
-  t.deepEqual(meets(world, { history: 7 }), APART);
-});
-
-test('a process of another history is refused also while the member of its id is there', (t) => {
-  const world = setUp({ belongs: { history: 5 } });
-  t.deepEqual(meets(world, { history: 6 }), APART);
-  world.mail$.next(belongs(3, { incarnation: 34, history: 5 }));
-  world.mail$.next(introduction(3, { incarnation: 34 }));
+test('a restored node drops messages from a peer until that peer reports its backup', (t) => {
+  const options = { enabledVersion: 3, version: 3, identity: { origin: 7 } };
+  const { addressBook, peerMessage$ } = setUp(options);
+  peerMessage$.next(versionInfo(2, 3));
+  peerMessage$.next(hello(2));
+  t.regex(addressBook.checkSender(2, 22) ?? '', /has not yet reported which backup/);
+  peerMessage$.next(clusterInfo(2, { origin: 7 }));
+  peerMessage$.next(clusterInfo(3, { origin: 8 }));
   t.deepEqual(
-    [33, 34].map((incarnation) => world.peers.objection(3, incarnation) === null),
+    [addressBook.checkSender(2, 22), addressBook.checkSender(3, 33) === null],
+    [null, false],
+  );
+  const { addressBook: afterCommit, emitOutput } = setUp(options);
+  const configuration = { ...bootstrapConfiguration([member(1), member(2)], 3), history: 5 };
+  emitOutput({ configuration, configurationIndex: 5 });
+  t.is(
+    afterCommit.checkSender(2, 22),
+    null,
+    'the backup no longer matters once the cluster ID is committed',
+  );
+});
+
+test('a cluster ID report is received even from a peer marked as belonging to another cluster', async (t) => {
+  const { context, addressBook, network } = setUp({ identity: { origin: 7 }, enabledVersion: 3 });
+  addressBook.recordClusterCheck(2, 22, true);
+  const received = firstValueFrom(receivePeerMessages(context, addressBook));
+  const report = { clusterId: null, origin: 7, receiverIncarnation: null, hasLeader: false };
+  const frames = encodePeerMessage('Belongs', report, 1, {
+    cluster: 'test',
+    node: 2,
+    incarnation: 22,
+  });
+  network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
+  t.like(await received, { kind: 'Belongs', from: 2, origin: 7 });
+});
+
+test('a leader without a cluster ID rejects a member that has one', (t) => {
+  const fixture = setUp();
+  fixture.emitOutput({ role: 'leader', leader: 1 });
+  t.deepEqual(runHandshake(fixture, { clusterId: 6 }), REJECTED);
+  t.false(JSON.stringify(fixture.inputs).includes('"id":3'), 'the member record is not updated');
+});
+
+test('a new leader uses the cluster ID in its log before it has committed anything', (t) => {
+  const fixture = setUp({ version: 3 });
+  const configuration = {
+    ...bootstrapConfiguration([member(1), member(2), member(3)], 3),
+    history: 6,
+  };
+  fixture.emitOutput({ role: 'leader', leader: 1, configuration, configurationIndex: 6 });
+  t.deepEqual(runHandshake(fixture, { clusterId: 6 }), ACCEPTED);
+  t.deepEqual(runHandshake(fixture, { clusterId: 7 }), REJECTED);
+});
+
+test('a node from another cluster stays rejected after the real member with its ID connects', (t) => {
+  const fixture = setUp({ identity: { clusterId: 5 } });
+  t.deepEqual(runHandshake(fixture, { clusterId: 6 }), REJECTED);
+  fixture.peerMessage$.next(clusterInfo(3, { incarnation: 34, clusterId: 5 }));
+  fixture.peerMessage$.next(hello(3, { incarnation: 34 }));
+  t.deepEqual(
+    [33, 34].map((incarnation) => fixture.addressBook.checkSender(3, incarnation) === null),
     [false, true],
   );
 });
 
-test('of two nodes that know no leader neither sends the other away', (t) => {
-  const world = setUp({ belongs: { history: 5 } });
-  world.decide({ leader: null });
-  t.deepEqual(meets(world, { history: 6 }), { isTold: false, isTaken: false });
+test('a node without a leader does not send a rejection for a cluster ID mismatch', (t) => {
+  const fixture = setUp({ identity: { clusterId: 5 } });
+  fixture.emitOutput({ leader: null });
+  t.deepEqual(runHandshake(fixture, { clusterId: 6 }), { isNotified: false, isAccepted: false });
 });
 
-function ends(t: ExecutionContext, errors: readonly unknown[], why: RegExp): void {
+function assertExits(t: ExecutionContext, errors: readonly unknown[], pattern: RegExp): void {
   t.true(errors[0] instanceof IdentityError);
-  t.regex(String(errors[0]), why);
+  t.regex(String(errors[0]), pattern);
 }
 
-test('a node of an old history ends once it has been without a leader for a while, and says why', (t) => {
-  const { mail$, decide, clock, errors } = setUp();
-  mail$.next(refused('history'));
-  decide({ leader: null });
+test('a node rejected for its cluster ID exits after five seconds without a leader', (t) => {
+  const { peerMessage$, emitOutput, clock, errors } = setUp();
+  peerMessage$.next(rejection('history'));
+  emitOutput({ leader: null });
   clock.advance(4 * SECOND);
-  mail$.next(refused('history'));
-  t.deepEqual(errors, [], 'its own cluster may go on');
+  peerMessage$.next(rejection('history'));
+  t.deepEqual(errors, [], 'its own cluster may still elect a leader');
   clock.advance(SECOND);
-  mail$.next(refused('history'));
-  ends(t, errors, /cluster ID mismatch: .* move the data directory of node 1 aside/);
+  peerMessage$.next(rejection('history'));
+  assertExits(t, errors, /cluster ID mismatch: .* move the data directory of node 1 aside/);
 });
 
-test('a stranger at the address of one member does not end a node whose cluster may go on', (t) => {
-  const { mail$, decide, clock, errors } = setUp({ belongs: { history: 5 } });
-  mail$.next(refused('history', { from: 3 }));
-  decide({ leader: 2 });
-  decide({ leader: null });
+test('a node does not exit while the members that have not rejected it form a quorum', (t) => {
+  const { peerMessage$, emitOutput, clock, errors } = setUp({ identity: { clusterId: 5 } });
+  peerMessage$.next(rejection('history', { from: 3 }));
+  emitOutput({ leader: 2 });
+  emitOutput({ leader: null });
   clock.advance(60 * SECOND);
-  mail$.next(refused('history'));
-  mail$.next(refused('history'));
+  peerMessage$.next(rejection('history'));
+  peerMessage$.next(rejection('history'));
   t.deepEqual(errors, []);
-  mail$.next(refused('history', { from: 3 }));
-  ends(t, errors, /cluster ID mismatch/);
+  peerMessage$.next(rejection('history', { from: 3 }));
+  assertExits(t, errors, /cluster ID mismatch/);
 });
 
-test('a node whose members had changed ends as well, once no majority of them comes', (t) => {
-  for (const isThere of [false, true]) {
+test('a node rejected by an unknown peer exits if no quorum of its members starts in time', (t) => {
+  for (const isRunning of [false, true]) {
     const members = [member(1, 11), member(4, 44), member(5, 55)];
-    const { mail$, link$, decide, clock, errors, peers } = setUp({
+    const { peerMessage$, link$, emitOutput, clock, errors, addressBook } = setUp({
       members,
-      belongs: { history: 5 },
+      identity: { clusterId: 5 },
     });
-    mail$.next(belongs(2));
-    mail$.next(introduction(2));
-    t.is(peers.objection(2, 22), null, 'it may be a member of which this node has yet to hear');
-    mail$.next(refused('history'));
-    mail$.next(belongs(2));
-    t.regex(peers.objection(2, 22) ?? '', /another history/, 'and would be followed');
-    decide({ leader: null });
+    peerMessage$.next(clusterInfo(2));
+    peerMessage$.next(hello(2));
+    t.is(
+      addressBook.checkSender(2, 22),
+      null,
+      'the peer may be a member that this node does not know yet',
+    );
+    peerMessage$.next(rejection('history'));
+    peerMessage$.next(clusterInfo(2));
+    t.regex(
+      addressBook.checkSender(2, 22) ?? '',
+      /cluster ID mismatch/,
+      'the peer must not be accepted as a leader',
+    );
+    emitOutput({ leader: null });
     clock.advance(29 * SECOND);
     link$.next({ peer: 4, up: true });
-    if (isThere) mail$.next(introduction(4));
-    mail$.next(refused('history'));
+    if (isRunning) peerMessage$.next(hello(4));
+    peerMessage$.next(rejection('history'));
     t.deepEqual(errors, []);
     clock.advance(SECOND);
-    mail$.next(refused('history'));
-    if (isThere) t.deepEqual(errors, [], 'they will elect a leader');
-    else ends(t, errors, /move the data directory of node 1 aside/);
+    peerMessage$.next(rejection('history'));
+    if (isRunning) t.deepEqual(errors, [], 'the running members can elect a leader');
+    else assertExits(t, errors, /move the data directory of node 1 aside/);
   }
 });
 
-test('a member in office is not sent away by who comes back with data of before its cluster', (t) => {
-  const { mail$, decide, clock, errors } = setUp({
+test('a committed member exits on an incarnation mismatch only after five leaderless seconds', (t) => {
+  const { peerMessage$, emitOutput, clock, errors } = setUp({
     members: [member(1, 11), member(2), member(3)],
   });
-  mail$.next(refused('wiped', { from: 3 }));
-  decide({ leader: null });
-  mail$.next(refused('wiped', { from: 3 }));
+  peerMessage$.next(rejection('wiped', { from: 3 }));
+  emitOutput({ leader: null });
+  peerMessage$.next(rejection('wiped', { from: 3 }));
   t.deepEqual(errors, []);
   clock.advance(5 * SECOND);
-  mail$.next(refused('wiped', { from: 3 }));
-  ends(t, errors, /incarnation mismatch: .* member 1 /);
+  peerMessage$.next(rejection('wiped', { from: 3 }));
+  assertExits(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
-test('a member believes another that it knows, and no single stranger, while it has no leader', (t) => {
+test('a leaderless member exits on an incarnation mismatch only if a known member reports it', (t) => {
   const members = [member(1, 11), member(2, 22), member(3, 33)];
-  const { mail$, decide, clock, errors } = setUp({ members, belongs: { history: 5 } });
-  decide({ leader: null });
+  const { peerMessage$, emitOutput, clock, errors } = setUp({
+    members,
+    identity: { clusterId: 5 },
+  });
+  emitOutput({ leader: null });
   clock.advance(5 * SECOND);
-  mail$.next(refused('wiped', { incarnation: 23 }));
+  peerMessage$.next(rejection('wiped', { incarnation: 23 }));
   t.deepEqual(errors, []);
-  mail$.next(refused('wiped'));
-  ends(t, errors, /incarnation mismatch: .* member 1 /);
+  peerMessage$.next(rejection('wiped'));
+  assertExits(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
-test('a node is not removed by the word of another history', (t) => {
-  const { mail$, decide, removed } = setUp({ belongs: { history: 5 } });
-  decide({ leader: 3 });
-  mail$.next(belongs(2, { history: 6 }));
-  mail$.next(refused('removed'));
+test('a node ignores a removal notice from a different cluster', (t) => {
+  const { peerMessage$, emitOutput, removed } = setUp({ identity: { clusterId: 5 } });
+  emitOutput({ leader: 3 });
+  peerMessage$.next(clusterInfo(2, { clusterId: 6 }));
+  peerMessage$.next(rejection('removed'));
   t.deepEqual(removed, []);
-  mail$.next(belongs(2, { history: 5 }));
-  mail$.next(refused('removed'));
+  peerMessage$.next(clusterInfo(2, { clusterId: 5 }));
+  peerMessage$.next(rejection('removed'));
   t.deepEqual(removed, [7]);
 });
 
-test('a member believes the leader that it follows', (t) => {
-  const { mail$, errors } = setUp({ members: [member(1, 11), member(2), member(3)] });
-  mail$.next(refused('wiped'));
-  ends(t, errors, /incarnation mismatch: .* member 1 /);
+test('a member exits immediately when its own leader reports an incarnation mismatch', (t) => {
+  const { peerMessage$, errors } = setUp({ members: [member(1, 11), member(2), member(3)] });
+  peerMessage$.next(rejection('wiped'));
+  assertExits(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
-test('a node whose majority goes on with other data ends, and not while they wait for it', (t) => {
+test('a node exits when a majority of its members run with different data and have a leader', (t) => {
   const members = [member(1, 11), member(2, 22), member(3, 33)];
-  const { mail$, decide, clock, errors } = setUp({ members });
-  decide({ leader: null });
+  const { peerMessage$, emitOutput, clock, errors } = setUp({ members });
+  emitOutput({ leader: null });
   clock.advance(5 * SECOND);
-  const hears = (id: number, isLed: boolean): void => {
-    mail$.next(belongs(id, { incarnation: id * 7, isLed }));
-    mail$.next(introduction(id, { incarnation: id * 7 }));
+  const receiveHandshake = (id: number, hasLeader: boolean): void => {
+    peerMessage$.next(clusterInfo(id, { incarnation: id * 7, hasLeader }));
+    peerMessage$.next(hello(id, { incarnation: id * 7 }));
   };
-  for (const id of [2, 3]) hears(id, false);
-  hears(2, true);
+  for (const id of [2, 3]) receiveHandshake(id, false);
+  receiveHandshake(2, true);
   t.deepEqual(errors, []);
-  hears(3, true);
-  ends(t, errors, /stale data directory: .* recover it first/);
+  receiveHandshake(3, true);
+  assertExits(t, errors, /stale data directory: .* recover it first/);
 });
 
-test('a node stays whose majority was replaced, member by member, while it was away', (t) => {
+test('a node keeps running if a majority was replaced one member at a time while it was down', (t) => {
   const members = [member(1, 11), member(2, 22), member(3, 33)];
-  const { mail$, decide, clock, errors } = setUp({ members, belongs: { history: 5 } });
-  decide({ leader: null });
+  const { peerMessage$, emitOutput, clock, errors } = setUp({
+    members,
+    identity: { clusterId: 5 },
+  });
+  emitOutput({ leader: null });
   clock.advance(5 * SECOND);
   for (const id of [2, 3]) {
-    mail$.next(belongs(id, { incarnation: id * 7, history: 5 }));
-    mail$.next(introduction(id, { incarnation: id * 7 }));
+    peerMessage$.next(clusterInfo(id, { incarnation: id * 7, clusterId: 5 }));
+    peerMessage$.next(hello(id, { incarnation: id * 7 }));
   }
   t.deepEqual(errors, []);
 });
 
-test('a member that is about to tell its history is written down once it has', (t) => {
+test('a leader waits for the cluster ID report of a member before pinning its incarnation', (t) => {
   const members = [member(1, 11, 3), member(2, 22, 3), member(3)];
-  for (const [version, written] of [
+  for (const [version, updateCounts] of [
     [2, [1, 1]],
     [3, [0, 1]],
   ] as const) {
-    const { mail$, decide, inputs } = setUp({ members, version });
-    decide({ role: 'leader', leader: 1 });
+    const { peerMessage$, emitOutput, inputs } = setUp({ members, version });
+    emitOutput({ role: 'leader', leader: 1 });
     inputs.splice(0);
-    mail$.next(speaks(3, 3));
-    mail$.next(introduction(3));
-    const before = inputs.length;
-    mail$.next(belongs(3));
-    t.deepEqual([before, inputs.length], written, `a node that speaks version ${version}`);
+    peerMessage$.next(versionInfo(3, 3));
+    peerMessage$.next(hello(3));
+    const countBeforeReport = inputs.length;
+    peerMessage$.next(clusterInfo(3));
+    t.deepEqual(
+      [countBeforeReport, inputs.length],
+      updateCounts,
+      `a leader that supports version ${version}`,
+    );
   }
 });
 
-test('who takes this node for another is not written down as the member', (t) => {
-  const { mail$, decide, inputs } = setUp({
+test('a leader does not pin a member that expects a different incarnation of the leader', (t) => {
+  const { peerMessage$, emitOutput, inputs } = setUp({
     members: [member(1, 11, 2), member(2, 22, 2), member(3)],
   });
-  decide({ role: 'leader', leader: 1 });
-  mail$.next(belongs(3, { knows: 12 }));
-  mail$.next(introduction(3));
+  emitOutput({ role: 'leader', leader: 1 });
+  peerMessage$.next(clusterInfo(3, { receiverIncarnation: 12 }));
+  peerMessage$.next(hello(3));
   t.deepEqual(inputs, []);
-  mail$.next(belongs(3, { knows: 11 }));
-  mail$.next(introduction(3));
+  peerMessage$.next(clusterInfo(3, { receiverIncarnation: 11 }));
+  peerMessage$.next(hello(3));
   t.is(inputs.length, 1);
 });
 
 const [OLDER, NEWER, NEWEST] = [501, 502, 503];
 
-/** Node 2 says at these moments, in seconds, which run it is. @returns whom it takes for a twin then. */
-function heard(all: readonly (readonly [run: number, seconds: number])[], incarnation = 22) {
-  const twins = new Duplicates();
-  return all.map(([run, seconds]) => {
-    twins.onSpeaks({ kind: 'Speaks', from: 2, incarnation, version: 2, run }, seconds * SECOND);
-    return twins.refusedAt(seconds * SECOND);
+/** Receives node 2's process IDs at the given times. Returns the duplicate found after each. */
+function detect(
+  messages: readonly (readonly [processId: number, seconds: number])[],
+  incarnation = 22,
+) {
+  const detector = new DuplicateDetector();
+  return messages.map(([processId, seconds]) => {
+    detector.onVersionInfo(
+      { kind: 'Speaks', from: 2, incarnation, version: 2, processId },
+      seconds * SECOND,
+    );
+    return detector.findDuplicate(seconds * SECOND);
   });
 }
 
-test('two that are heard by turns are twins, and the one that was started later is not taken', (t) => {
+test('duplicate detection reports the newer of two processes whose messages alternate', (t) => {
   const [first, second] = [OLDER, NEWER];
   for (const [a, b] of [
     [first, second],
     [second, first],
   ] as const) {
-    const told = heard([
+    const duplicates = detect([
       [a, 0],
       [b, 1],
       [a, 2],
@@ -302,94 +358,100 @@ test('two that are heard by turns are twins, and the one that was started later 
       [b, 5],
       [a, 6],
     ]);
-    t.deepEqual(told.slice(0, 4), [null, null, null, null]);
-    t.deepEqual(told.slice(5), b === NEWER ? [NEWER, null] : [null, NEWER]);
+    t.deepEqual(duplicates.slice(0, 4), [null, null, null, null]);
+    t.deepEqual(duplicates.slice(5), b === NEWER ? [NEWER, null] : [null, NEWER]);
   }
 });
 
-test('a node that is restarted, however often, is no twin of itself', (t) => {
+test('duplicate detection ignores repeated restarts', (t) => {
   const restarts = Array.from({ length: 20 }, (_, i) => [OLDER + i, i] as const);
-  t.true(heard(restarts).every((twin) => twin === null));
+  t.true(detect(restarts).every((duplicate) => duplicate === null));
 });
 
-test('what was on its way when a node ended makes no twin of the next run', (t) => {
-  const late = Array.from({ length: 10 }, (_, i) => [i % 2 ? OLDER : NEWER, 2 + i / 100] as const);
-  const told = heard([[OLDER, 0], [NEWER, 1], ...late, [NEWER, 4], [NEWER, 6]]);
-  t.true(told.every((twin) => twin === null));
+test('duplicate detection ignores messages that were in flight when a process exited', (t) => {
+  const inFlight = Array.from(
+    { length: 10 },
+    (_, i) => [i % 2 ? OLDER : NEWER, 2 + i / 100] as const,
+  );
+  const duplicates = detect([[OLDER, 0], [NEWER, 1], ...inFlight, [NEWER, 4], [NEWER, 6]]);
+  t.true(duplicates.every((duplicate) => duplicate === null));
 });
 
-test('who does not tell which run it is has no twin', (t) => {
-  const silent = Array.from({ length: 10 }, (_, i) => [i % 2 ? 0 : OLDER, i] as const);
-  t.true(heard(silent).every((twin) => twin === null));
+test('duplicate detection ignores handshakes without a process ID', (t) => {
+  const withoutIds = Array.from({ length: 10 }, (_, i) => [i % 2 ? 0 : OLDER, i] as const);
+  t.true(detect(withoutIds).every((duplicate) => duplicate === null));
 });
 
-test('a twin that has ended is forgotten, and the next one is found like the first', (t) => {
-  const twins = new Duplicates();
-  const say = (run: number, seconds: number): number | null => {
-    twins.onSpeaks({ kind: 'Speaks', from: 2, incarnation: 22, version: 2, run }, seconds * SECOND);
-    return twins.refusedAt(seconds * SECOND);
+test('duplicate detection forgets an exited duplicate and detects the next one', (t) => {
+  const detector = new DuplicateDetector();
+  const receive = (processId: number, seconds: number): number | null => {
+    detector.onVersionInfo(
+      { kind: 'Speaks', from: 2, incarnation: 22, version: 2, processId },
+      seconds * SECOND,
+    );
+    return detector.findDuplicate(seconds * SECOND);
   };
-  for (let i = 0; i < 6; i += 1) say(i % 2 ? NEWER : OLDER, i);
-  t.is(say(NEWER, 7), NEWER);
-  t.is(twins.refusedAt(30 * SECOND), null, 'it is silent');
-  t.is(say(OLDER, 31), null);
-  const told = [0, 1, 2, 3, 4, 5, 6].map((i) => say(i % 2 ? OLDER : NEWEST, 40 + i));
-  t.is(told.at(-1), NEWEST);
+  for (let i = 0; i < 6; i += 1) receive(i % 2 ? NEWER : OLDER, i);
+  t.is(receive(NEWER, 7), NEWER);
+  t.is(detector.findDuplicate(30 * SECOND), null, 'the duplicate has gone silent');
+  t.is(receive(OLDER, 31), null);
+  const duplicates = [0, 1, 2, 3, 4, 5, 6].map((i) => receive(i % 2 ? OLDER : NEWEST, 40 + i));
+  t.is(duplicates.at(-1), NEWEST);
 });
 
-/** Both introduce themselves, each from where it is, every two seconds. */
-function twice(world: ReturnType<typeof setUp>): void {
-  const { mail$, clock } = world;
+/** Sends handshakes from two processes of node 2, each from its own address, every two seconds. */
+function sendFromBothProcesses(fixture: ReturnType<typeof setUp>): void {
+  const { peerMessage$, clock } = fixture;
   for (let i = 0; i < 5; i += 1) {
-    mail$.next(speaks(2, 2, OLDER));
-    mail$.next(introduction(2));
+    peerMessage$.next(versionInfo(2, 2, OLDER));
+    peerMessage$.next(hello(2));
     clock.advance(SECOND);
-    mail$.next(speaks(2, 2, NEWER));
-    mail$.next(introduction(2, COPY));
+    peerMessage$.next(versionInfo(2, 2, NEWER));
+    peerMessage$.next(hello(2, COPY_ENDPOINTS));
     clock.advance(SECOND);
   }
 }
 
-const COPY = { peer: 'tcp://copy:21', client: 'tcp://copy:22', events: 'tcp://copy:23' };
+const COPY_ENDPOINTS = { peer: 'tcp://copy:21', client: 'tcp://copy:22', events: 'tcp://copy:23' };
 
-test('a twin is told so where it is, and is not written down as having moved', (t) => {
-  const world = setUp({ members: [member(1, 11, 2), member(2, 22, 2), member(3, 33)] });
-  const { network, link$, mail$, decide, inputs, sent } = world;
-  decide({ role: 'leader', leader: 1 });
-  twice(world);
-  const aside = network.peers.find(({ peer }) => peer === COPY.peer)?.id ?? 0;
-  t.true(aside > 2 ** 31, 'on a link of its own');
+test('a duplicate process is rejected at its own address, which is not recorded for the member', (t) => {
+  const fixture = setUp({ members: [member(1, 11, 2), member(2, 22, 2), member(3, 33)] });
+  const { network, link$, peerMessage$, emitOutput, inputs, sent } = fixture;
+  emitOutput({ role: 'leader', leader: 1 });
+  sendFromBothProcesses(fixture);
+  const auxiliaryLink = network.peers.find(({ peer }) => peer === COPY_ENDPOINTS.peer)?.id ?? 0;
+  t.true(auxiliaryLink > 2 ** 31, 'the duplicate gets an auxiliary link');
   inputs.length = 0;
   sent();
-  link$.next({ peer: aside, up: true });
+  link$.next({ peer: auxiliaryLink, up: true });
   t.deepEqual(sent(), [[2, 'twin']]);
-  mail$.next(speaks(2, 2, OLDER));
-  mail$.next(introduction(2));
-  t.deepEqual(sent(), [], 'the other one is taken');
+  peerMessage$.next(versionInfo(2, 2, OLDER));
+  peerMessage$.next(hello(2));
+  t.deepEqual(sent(), [], 'the older process is accepted');
   t.deepEqual(inputs, []);
 });
 
-test('a member keeps its place while another process runs with its data, until its link goes down', (t) => {
-  const world = setUp({ members: [member(1, 11, 2), member(2, 22, 2), member(3, 33)] });
-  const { network, link$, mail$, decide, inputs } = world;
-  decide({ role: 'leader', leader: 1 });
-  const dialled = () => network.peers.find(({ id }) => id === 2)?.peer;
+test('a connected member keeps its address when a copy of it appears, until its link goes down', (t) => {
+  const fixture = setUp({ members: [member(1, 11, 2), member(2, 22, 2), member(3, 33)] });
+  const { network, link$, peerMessage$, emitOutput, inputs } = fixture;
+  emitOutput({ role: 'leader', leader: 1 });
+  const dialedEndpoint = () => network.peers.find(({ id }) => id === 2)?.peer;
   link$.next({ peer: 2, up: true });
-  for (const run of [OLDER, NEWER]) {
-    mail$.next(speaks(2, 2, run));
-    mail$.next(introduction(2, run === OLDER ? {} : COPY));
+  for (const processId of [OLDER, NEWER]) {
+    peerMessage$.next(versionInfo(2, 2, processId));
+    peerMessage$.next(hello(2, processId === OLDER ? {} : COPY_ENDPOINTS));
   }
-  t.is(dialled(), at(2).peer);
-  t.deepEqual(inputs, [], 'nor is it written down as having moved');
+  t.is(dialedEndpoint(), endpointsOf(2).peer);
+  t.deepEqual(inputs, [], 'the member record is not updated');
   link$.next({ peer: 2, up: false });
-  mail$.next(introduction(2, COPY));
-  t.is(dialled(), COPY.peer);
+  peerMessage$.next(hello(2, COPY_ENDPOINTS));
+  t.is(dialedEndpoint(), COPY_ENDPOINTS.peer);
 });
 
-test('only the run that is refused as a twin ends, and says what to do', (t) => {
-  const { mail$, errors } = setUp();
-  for (const run of [0, 110, 112]) mail$.next(refused('twin', { run }));
+test('only the process named in a duplicate rejection exits', (t) => {
+  const { peerMessage$, errors } = setUp();
+  for (const processId of [0, 110, 112]) peerMessage$.next(rejection('twin', { processId }));
   t.deepEqual(errors, []);
-  mail$.next(refused('twin', { run: 111 }));
+  peerMessage$.next(rejection('twin', { processId: 111 }));
   t.regex(String(errors[0]), /duplicate process: .* as node 1 with the same data.*Stop one/);
 });

@@ -1,152 +1,165 @@
 import { Subject } from 'rxjs';
-import { decodeMail, type Identity, type Mail } from '../../../lib/protocol/peer/envelope.ts';
-import type { Belongs, Introduction, Refused } from '../../../lib/protocol/peer/handshake.ts';
+import {
+  decodePeerMessage,
+  type NodeIdentity,
+  type PeerMessage,
+} from '../../../lib/protocol/peer/envelope.ts';
+import type { ClusterInfo, Hello, PeerRejection } from '../../../lib/protocol/peer/handshake.ts';
 import type { Input } from '../../../lib/raft/input.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
-import type { Forgetful, Outcome, Refused as RefusedByCore } from '../../../lib/raft/output.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
+import type { LogRegression, Output, RejectedRequests } from '../../../lib/raft/output.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
-import type { World } from '../../../lib/server/context.ts';
-import { Peers } from '../../../lib/server/peers/address-book.ts';
-import { REGISTRAR } from '../../../lib/server/peers/member-info-updater.ts';
-import type { Link } from '../../../lib/transport/network.ts';
+import type { NodeContext } from '../../../lib/server/context.ts';
+import { AddressBook } from '../../../lib/server/peers/address-book.ts';
+import { MEMBER_UPDATE_ID } from '../../../lib/server/peers/member-info-updater.ts';
+import type { LinkEvent } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { introduceNodes } from '../../../streams/handshake.ts';
+import { runHandshake } from '../../../streams/handshake.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
-export const at = (id: number) => ({
+export const endpointsOf = (id: number) => ({
   peer: `tcp://h:${id}1`,
   client: `tcp://h:${id}2`,
   events: `tcp://h:${id}3`,
 });
 export const member = (id: number, incarnation: number | null = null, version?: number): Member => {
-  const one = { id, ...at(id), incarnation };
-  return version === undefined ? one : { ...one, version };
+  const record = { id, ...endpointsOf(id), incarnation };
+  return version === undefined ? record : { ...record, version };
 };
-export const speaks = (from: number, version: number, run = 0): Mail => {
-  return { kind: 'Speaks', from, incarnation: from * 11, version, run };
+export const versionInfo = (from: number, version: number, processId = 0): PeerMessage => {
+  return { kind: 'Speaks', from, incarnation: from * 11, version, processId };
 };
-export const belongs = (from: number, change: Partial<Belongs> = {}): Belongs => ({
+export const clusterInfo = (from: number, overrides: Partial<ClusterInfo> = {}): ClusterInfo => ({
   kind: 'Belongs',
   from,
   incarnation: from * 11,
-  history: null,
+  clusterId: null,
   origin: null,
-  knows: null,
-  isLed: true,
-  ...change,
+  receiverIncarnation: null,
+  hasLeader: true,
+  ...overrides,
 });
-export const introduction = (from: number, change: Partial<Introduction> = {}): Introduction => ({
+export const hello = (from: number, overrides: Partial<Hello> = {}): Hello => ({
   kind: 'Introduction',
   cluster: 'test',
   from,
   incarnation: from * 11,
-  ...at(from),
-  ...change,
+  ...endpointsOf(from),
+  ...overrides,
 });
-export const refused = (reason: Refused['reason'], change: Partial<Refused> = {}): Refused => ({
+export const rejection = (
+  reason: PeerRejection['reason'],
+  overrides: Partial<PeerRejection> = {},
+): PeerRejection => ({
   kind: 'Refused',
   from: 2,
   incarnation: 22,
   reason,
-  refused: 11,
+  rejectedIncarnation: 11,
   index: 7,
   cluster: 'test',
   version: 1,
-  run: 0,
-  ...change,
+  processId: 0,
+  ...overrides,
 });
 
-/** Node 1 of a cluster, as it gets to know others. */
+/** Runs the handshake stage of node 1 on a fake network. */
 export function setUp({
   members = [member(1), member(2), member(3)],
   isJoining = false,
   version = 2,
-  switchedOn = 1,
-  belongs = {} as Pick<Identity, 'history' | 'origin'>,
+  enabledVersion = 1,
+  identity = {} as Pick<NodeIdentity, 'clusterId' | 'origin'>,
   logger = SILENT,
 } = {}) {
   const network = new FakeNetwork();
   const clock = manualClock(0);
   const removed: number[] = [];
-  const noted: number[] = [];
-  const world = {
+  const persistedVersions: number[] = [];
+  const context = {
     network,
     clock,
-    identity: { cluster: 'test', node: 1, incarnation: 11, version, run: 111, ...belongs },
-    listens: at(1),
-    configured: [],
+    identity: { cluster: 'test', node: 1, incarnation: 11, version, processId: 111, ...identity },
+    endpoints: endpointsOf(1),
+    configuredNodes: [],
     isJoining,
-    note: (news: { removed?: number; version?: number }) => {
-      if (news.removed) removed.push(news.removed);
-      if (news.version) noted.push(news.version);
+    persistIdentity: (changes: { removed?: number; version?: number }) => {
+      if (changes.removed) removed.push(changes.removed);
+      if (changes.version) persistedVersions.push(changes.version);
     },
     logger,
     limits: { recordBytes: 1000 },
-  } as unknown as World;
-  let view = { role: 'follower', term: 1, leader: 2, commit: 5, last: 5 } as View;
-  const configuration = foundedBy(members, switchedOn);
+  } as unknown as NodeContext;
+  let status = { role: 'follower', term: 1, leader: 2, commit: 5, last: 5 } as RaftStatus;
+  const configuration = bootstrapConfiguration(members, enabledVersion);
   const configurations = [{ index: 3, configuration }];
-  view = { ...view, configuration, configurationIndex: 3, configurations };
-  const peers = new Peers(world, view);
-  const [mail$, link$, decided$] = [
-    new Subject<Mail>(),
-    new Subject<Link>(),
-    new Subject<Outcome>(),
+  status = { ...status, configuration, configurationIndex: 3, configurations };
+  const addressBook = new AddressBook(context, status);
+  const [peerMessage$, link$, output$] = [
+    new Subject<PeerMessage>(),
+    new Subject<LinkEvent>(),
+    new Subject<Output>(),
   ];
   const inputs: Input[] = [];
   const errors: unknown[] = [];
-  introduceNodes(world, peers, mail$, link$, decided$).subscribe({
+  runHandshake(context, addressBook, peerMessage$, link$, output$).subscribe({
     next: (input) => inputs.push(input),
     error: (reason: unknown) => errors.push(reason),
   });
-  const decide = (
-    change: Partial<View>,
-    refusals: readonly RefusedByCore[] = [],
-    forgetful: readonly Forgetful[] = [],
+  const emitOutput = (
+    overrides: Partial<RaftStatus>,
+    rejected: readonly RejectedRequests[] = [],
+    logRegressions: readonly LogRegression[] = [],
   ): void => {
-    view = { ...view, ...change };
-    const { configuration, configurationIndex: index } = view;
-    const founding = { index: 0, configuration: foundedBy(members) };
-    view = { ...view, configurations: [founding, { index, configuration }] };
-    peers.follow(view);
-    decided$.next({ view, refused: refusals, forgetful } as unknown as Outcome);
+    status = { ...status, ...overrides };
+    const { configuration, configurationIndex: index } = status;
+    const initial = { index: 0, configuration: bootstrapConfiguration(members) };
+    status = { ...status, configurations: [initial, { index, configuration }] };
+    addressBook.onStatus(status);
+    output$.next({ status, rejected, logRegressions } as unknown as Output);
   };
-  decide({});
-  /** What was sent since the last time, as its receiver reads it. */
+  emitOutput({});
+  /** Returns the messages sent since the last call, decoded as their recipients would. */
   const sent = (): unknown[] =>
-    network.mail.splice(0).map(({ to, frames }) => {
+    network.peerMessages.splice(0).map(({ to, frames }) => {
       for (const [cluster, node] of [
         ['test', to],
         ['test', 2],
         ['test', 3],
         ['other', 9],
       ] as const) {
-        const mail = decodeMail(frames, { cluster, node, incarnation: 0 }, { recordBytes: 1000 });
-        if (typeof mail !== 'string')
-          return mail.kind === 'Refused' ? [node, mail.reason] : [node, mail.kind];
+        const message = decodePeerMessage(
+          frames,
+          { cluster, node, incarnation: 0 },
+          { recordBytes: 1000 },
+        );
+        if (typeof message !== 'string') {
+          return message.kind === 'Refused' ? [node, message.reason] : [node, message.kind];
+        }
       }
       return 'unreadable';
     });
   return {
-    world,
+    context,
     network,
     clock,
-    peers,
-    mail$,
+    addressBook,
+    peerMessage$,
     link$,
-    decide,
+    emitOutput,
     inputs,
     errors,
     removed,
-    noted,
+    persistedVersions,
     sent,
   };
 }
 
+/** Returns the input with which the leader updates these member records. */
 export const update = (...members: readonly Member[]): Input => ({
-  kind: 'Reconfigured',
-  token: REGISTRAR,
-  changes: members.map((one) => ({ kind: 'update', member: one })),
+  kind: 'ReconfigureRequested',
+  requestId: MEMBER_UPDATE_ID,
+  changes: members.map((member) => ({ kind: 'update', member })),
 });

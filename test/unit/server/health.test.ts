@@ -2,66 +2,73 @@ import test from 'ava';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { Clock } from '../../../lib/server/context.ts';
 import { NodeHealth } from '../../../lib/server/metrics/health.ts';
-import { RaftCounts } from '../../../lib/server/metrics/raft.ts';
+import { RaftMetrics } from '../../../lib/server/metrics/raft.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
-import { quietOutcome } from '../../support/idle-output.ts';
+import { idleOutput } from '../../support/idle-output.ts';
 
 const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }];
 
-/** A node of three at the time 10 s, which has followed server 2 for long. */
-function patient() {
+/** Creates the health checks of a follower of node 2, with the clock fixed at 10 s. */
+function createFixture() {
   const clock = { now: () => 10_000 } as Clock;
-  const raftCounts = new RaftCounts();
+  const raftMetrics = new RaftMetrics();
   const shutdown = new ShutdownSignal();
-  const machine = { applied: 0, rev: 0 };
+  const stateMachine = { applied: 0, rev: 0 };
   const health = new NodeHealth(clock);
-  const { state, view } = quietOutcome({ leader: 2 });
+  const { state, status } = idleOutput({ leader: 2 });
   const configuration = { ...state.configuration, members: MEMBERS };
   const turn = (change: Partial<RaftState>, leader: number | null = 2): void => {
-    const changed = { ...state, configuration, ...change, view: { ...view, leader } };
-    raftCounts.turned({ state: changed, view: changed.view });
-    raftCounts.look(changed.now, machine.applied);
+    const changed = { ...state, configuration, ...change, status: { ...status, leader } };
+    raftMetrics.onTurn({ state: changed, status: changed.status });
+    raftMetrics.updateFreshness(changed.now, stateMachine.applied);
   };
-  const service = { stillSeconds: 0 };
-  const counts = { loops: { service } };
-  const begin = () =>
-    health.begin({ clock, counts, raftCounts, shutdown, machine, identity: { node: 1 } } as never);
-  const problems = () =>
+  const service = { stalledSeconds: 0 };
+  const serviceMetrics = { loops: { service } };
+  const attach = () =>
+    health.attach({
+      clock,
+      serviceMetrics,
+      raftMetrics,
+      shutdown,
+      stateMachine,
+      identity: { node: 1 },
+    } as never);
+  const failures = () =>
     health
       .ready()
-      .flatMap(({ name, problem }) => (problem === null ? [] : [`${name}: ${problem}`]));
-  return { service, raftCounts, shutdown, turn, begin, problems };
+      .flatMap(({ name, failure }) => (failure === null ? [] : [`${name}: ${failure}`]));
+  return { service, raftMetrics, shutdown, turn, attach, failures };
 }
 
-const COMMITTED = { heardCommit: { index: 9, term: 1 } };
+const COMMITTED = { leaderCommit: { index: 9, term: 1 } };
 
-test('a node is ready when it can serve, and says what keeps it from that', (t) => {
-  const { service, raftCounts, shutdown, turn, begin, problems } = patient();
-  t.regex(problems().join(), /^start: it has been reading back its log/);
-  begin();
-  t.regex(problems().join(), /^start: /);
+test('each readiness check fails with a reason while its condition is not met', (t) => {
+  const { service, raftMetrics, shutdown, turn, attach, failures } = createFixture();
+  t.regex(failures().join(), /^start: still loading the log/);
+  attach();
+  t.regex(failures().join(), /^start: /);
   turn({ now: 9900 });
-  t.deepEqual(problems(), []);
-  raftCounts.link({ peer: 2, up: false });
-  t.deepEqual(problems(), ['leader: server 2 leads, and there is no connection to it']);
-  raftCounts.link({ peer: 2, up: true });
-  service.stillSeconds = 5;
-  t.deepEqual(problems(), ['thread: the thread that serves clients has stood still for 5.0 s']);
-  service.stillSeconds = 0;
+  t.deepEqual(failures(), []);
+  raftMetrics.onLink({ peer: 2, up: false });
+  t.deepEqual(failures(), ['leader: not connected to the leader (node 2)']);
+  raftMetrics.onLink({ peer: 2, up: true });
+  service.stalledSeconds = 5;
+  t.deepEqual(failures(), ['thread: the client service thread has been blocked for 5.0 s']);
+  service.stalledSeconds = 0;
   turn({ now: 9000 }, null);
-  t.regex(problems().join(), /^leader: it has known of no leader for 1\.0 s/);
-  turn({ now: 9950, configuration: quietOutcome().state.configuration });
-  t.regex(problems().join(), /^member: /);
-  turn({ now: 9950, unstoredSince: 4000 });
-  t.deepEqual(problems(), ['disk: its disk has not stored what it was given 6.0 s ago']);
+  t.regex(failures().join(), /^leader: no leader for 1\.0 s/);
+  turn({ now: 9950, configuration: idleOutput().state.configuration });
+  t.regex(failures().join(), /^member: /);
+  turn({ now: 9950, unpersistedSince: 4000 });
+  t.deepEqual(failures(), ['disk: a log write has been waiting for the disk for 6.0 s']);
   shutdown.request();
   turn({ now: 9950 });
-  t.deepEqual(problems(), ['stop: this node is stopping']);
+  t.deepEqual(failures(), ['stop: this node is shutting down']);
 });
 
-test('a node whose database lacks what was committed for long is not ready', (t) => {
-  const { turn, begin, problems } = patient();
-  begin();
+test('a node is not ready when its database lags behind the commit index for too long', (t) => {
+  const { turn, attach, failures } = createFixture();
+  attach();
   for (const now of [4000, 5000, 5050, 9950]) turn({ now, ...(now > 4000 && COMMITTED) });
-  t.deepEqual(problems(), ['database: its state is that of 6.0 s ago: entry 0 of 9 is applied']);
+  t.deepEqual(failures(), ['database: 6.0 s behind: applied 0 of 9 committed entries']);
 });

@@ -2,54 +2,63 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test from 'ava';
-import { RecordingFault, readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
-import { MAGIC_BYTES, makeBlock, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
-import { Blocks, Rows } from '../../../lib/kv/engine/memtable.ts';
+import { RecordingError, readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { encodeBlock, MAGIC_BYTES, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
+import { Arena, Memtable } from '../../../lib/kv/engine/memtable.ts';
 import { u48 } from '../../../lib/kv/engine/u48.ts';
 import { copyFile } from '../../../lib/kv/lmdb/compacting-copy.ts';
-import { LmdbTables } from '../../../lib/kv/lmdb/store.ts';
+import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { parseIdentity } from '../../../lib/storage/data-dir/identity.ts';
 import { withFile } from '../../../lib/storage/fs/files.ts';
-import { readLabel } from '../../../lib/storage/snapshot/format.ts';
+import { readMetadata } from '../../../lib/storage/snapshot/format.ts';
 import { encodeBatch } from '../../../lib/storage/wal/batch.ts';
-import { ownerCheck } from '../../../lib/storage/wal/segment.ts';
-import { keptOf, readLog } from '../../../lib/tools/doctor/read-log.ts';
+import { ownerChecksum } from '../../../lib/storage/wal/segment.ts';
+import { countLiveEntries, readLog } from '../../../lib/tools/doctor/read-log.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { createLmdbFile, readJournal } from '../../verification/fuzz/targets/storage/database.ts';
 import { DESCRIPTION, snapshotWith } from '../../verification/fuzz/targets/storage/snapshot.ts';
 import { jsonBytes } from '../../verification/fuzz/targets/storage/support.ts';
 import {
-  changed,
+  editFile,
+  expectRecoveryError,
   FIRST,
-  type Files,
-  forge,
-  refusal,
-  seal,
+  fixBatchChecksum,
+  type LogFiles,
+  setHeaderField,
   threeEntries,
 } from './wal-corruption.ts';
 import { diskWith, hard, OWNER } from './wal-fixture.ts';
 
-// These files are malformed although their checksums, where they have any, are correct.
+// These tests use files that are malformed in ways that no checksum detects.
 
 const CORRUPT = { instanceOf: StorageError, code: 'CORRUPT' };
 
 /** Returns a log whose first batch has one entry, at `index`, and follows entry 5. */
-async function logStartingWith(index: number): Promise<Files> {
-  return changed(await threeEntries(true), FIRST, (bytes) => {
-    const place = { segment: 1, offset: 512 };
-    const position = { place, sequence: 1, chain: 0, next: 0, before: { index: 5, term: 1 } };
-    const header = { ...position, owner: ownerCheck(OWNER), hard: hard(1), begins: true };
+async function logStartingWith(index: number): Promise<LogFiles> {
+  return editFile(await threeEntries(true), FIRST, (bytes) => {
+    const position = { segment: 1, offset: 512 };
+    const fields = {
+      position,
+      sequence: 1,
+      previousChecksum: 0,
+      nextSegment: 0,
+      previous: { index: 5, term: 1 },
+    };
+    const header = { ...fields, owner: ownerChecksum(OWNER), hard: hard(1), startsLog: true };
     encodeBatch(header, [makeEntry(index, 1, 'noop')], bytes.subarray(512, 1024));
   });
 }
 
 test('log recovery rejects a batch that starts at entry 0', async (t) => {
-  t.regex((await refusal(await logStartingWith(0))).message, /\.wal at offset 512: .* entry 0/);
+  t.regex(
+    (await expectRecoveryError(await logStartingWith(0))).message,
+    /\.wal at offset 512: .* entry 0/,
+  );
 });
 
 test('log recovery rejects a batch header whose fields contradict each other', async (t) => {
@@ -59,25 +68,27 @@ test('log recovery rejects a batch header whose fields contradict each other', a
     { field: 62, value: 1, message: /continues in segment 1/ },
   ];
   for (const { field, value, message } of cases) {
-    const files = changed(await threeEntries(true), FIRST, (bytes) => {
-      forge(bytes, 512, field, value);
-      seal(bytes, 512, 512);
+    const files = editFile(await threeEntries(true), FIRST, (bytes) => {
+      setHeaderField(bytes, 512, field, value);
+      fixBatchChecksum(bytes, 512, 512);
     });
-    t.regex((await refusal(files)).message, message);
+    t.regex((await expectRecoveryError(files)).message, message);
   }
 });
 
-test('keptOf counts no entries of a batch that lies before the start of the log', async (t) => {
+test('countLiveEntries returns 0 for a batch that lies before the start of the log', async (t) => {
   const disk = await diskWith(await logStartingWith(3));
   const log = await readLog(join(temporaryDirectory(t), 'wal'), disk);
-  const kept: number[] = [];
-  await log?.batches(async (batch) => log.scan !== null && kept.push(keptOf(batch, log.scan)) > 0);
-  t.deepEqual(kept, [0]);
+  const liveCounts: number[] = [];
+  await log?.batches(
+    async (batch) => log.scan !== null && liveCounts.push(countLiveEntries(batch, log.scan)) > 0,
+  );
+  t.deepEqual(liveCounts, [0]);
 });
 
-test('readLabel reports a malformed snapshot description', async (t) => {
+test('readMetadata reports a malformed snapshot description', async (t) => {
   const read = (description: Buffer) =>
-    withFile(MemoryDisk.holding([['file', snapshotWith(description)]]), 'file', readLabel);
+    withFile(MemoryDisk.fromFiles([['file', snapshotWith(description)]]), 'file', readMetadata);
   t.like(await read(jsonBytes(DESCRIPTION)), { snapshot: { index: 9, configurationIndex: 3 } });
   const changes = [
     ...[{ cluster: 1 }, { index: null }, { term: -1 }, { rev: '5' }, { bytes: 2 ** 40 }],
@@ -95,11 +106,11 @@ test('parseIdentity rejects a format that is an object', (t) => {
 
 const RECORDING = gunzipSync(readFileSync('test/fixtures/recording-6.flight.gz'));
 const START = readBlock(RECORDING, MAGIC_BYTES)?.body as Buffer;
-const [LOADED, RECONFIGURED] = [5, 8];
+const [ENTRIES_LOADED_TAG, RECONFIGURE_REQUESTED_TAG] = [5, 8];
 
 function readTurns(values: readonly unknown[], start = START) {
   const turns = Buffer.concat(values.map((value) => Buffer.from(pack(value))));
-  const blocks = [makeBlock('S', start), makeBlock('T', turns)];
+  const blocks = [encodeBlock('S', start), encodeBlock('T', turns)];
   return readSegment(Buffer.concat([RECORDING.subarray(0, MAGIC_BYTES), ...blocks]), 'file').turns;
 }
 
@@ -109,21 +120,27 @@ test('readSegment rejects malformed turns', (t) => {
     [[[1], 7, 7], /digest after turn 1/],
     [['text'], /does not begin with its time/],
     [[[1, null]], /not a list/],
-    [[[1, [RECONFIGURED, 1, jsonBytes([null])]]], /membership change/],
-    [[[1, [LOADED, 2, 1, Buffer.of(1, 1, 30 * 4 + 2)]]], /configuration entry 1 is truncated/],
+    [[[1, [RECONFIGURE_REQUESTED_TAG, 1, jsonBytes([null])]]], /membership change/],
+    [
+      [[1, [ENTRIES_LOADED_TAG, 2, 1, Buffer.of(1, 1, 30 * 4 + 2)]]],
+      /configuration entry 1 is truncated/,
+    ],
   ];
   for (const [values, message] of cases) {
-    t.throws(() => readTurns(values), { instanceOf: RecordingFault, message });
+    t.throws(() => readTurns(values), { instanceOf: RecordingError, message });
   }
 });
 
 test('readSegment rejects a start block whose time is not a number', (t) => {
   const start = pack({ ...(unpackMap(START) as object), wall: 'noon' });
-  t.throws(() => readTurns([], start), { instanceOf: RecordingFault, message: /wall is not/ });
+  t.throws(() => readTurns([], start), { instanceOf: RecordingError, message: /wall is not/ });
 });
 
 test('readSegment does not retain the entries that a short run expands to', (t) => {
-  const [recorded] = readTurns([[1, [LOADED, 2, 1, Buffer.of(0x80, 0x40, 1, 24 * 4)]], 7]);
+  const [recorded] = readTurns([
+    [1, [ENTRIES_LOADED_TAG, 2, 1, Buffer.of(0x80, 0x40, 1, 24 * 4)]],
+    7,
+  ]);
   t.like(recorded, { digest: 7, turn: { inputs: [{ entries: { length: 8192 } }] } });
   t.not(recorded?.turn, recorded?.turn);
 });
@@ -131,7 +148,7 @@ test('readSegment does not retain the entries that a short run expands to', (t) 
 test('the database journal rejects malformed and missing runs', (t) => {
   const row = Buffer.from('0001000000016162', 'hex');
   const run = (key: Buffer, value = row) => [key, value] as const;
-  const rows = new Rows(new Blocks());
+  const rows = new Memtable(new Arena());
   readJournal([run(u48(1)), run(u48(2))], rows);
   t.is(rows.size, 1);
   const journals = [
@@ -144,11 +161,11 @@ test('the database journal rejects malformed and missing runs', (t) => {
   for (const runs of journals) t.throws(() => readJournal(runs, rows), CORRUPT);
 });
 
-test('copyFile reports a node outside its page and an invalid page count', async (t) => {
+test('copyFile reports a B-tree node outside its page and an invalid page count', async (t) => {
   const path = join(temporaryDirectory(t), 'data.mdb');
   const file = await createLmdbFile(path);
   const pageBytes = file.readUInt32LE(48);
-  const damaged = (what: string) => new StorageError('CORRUPT', what);
+  const damaged = (detail: string) => new StorageError('CORRUPT', detail);
   const source = { path, pageBytes, pages: file.length / pageBytes, damaged };
   const cases = [
     { kind: 2, offset: 24, value: 0xfff0, message: /a node ends at offset/ },
@@ -167,18 +184,18 @@ test('copyFile reports a node outside its page and an invalid page count', async
   }
 });
 
-test('LmdbTables rejects a header that claims far more pages than the file has', async (t) => {
+test('LmdbStore rejects a header that claims far more pages than the file has', async (t) => {
   const path = join(temporaryDirectory(t), 'data.mdb');
   const file = await createLmdbFile(path);
   for (const meta of [0, file.readUInt32LE(48)]) file.writeUIntLE(2 ** 40, meta + 144, 6);
   writeFileSync(path, file);
-  t.throws(() => new LmdbTables(path, () => {}), { ...CORRUPT, message: /header claims/ });
+  t.throws(() => new LmdbStore(path, () => {}), { ...CORRUPT, message: /header claims/ });
 });
 
-test('read-only LmdbTables report a missing table as damage', async (t) => {
+test('a read-only LmdbStore reports a missing table as corruption', async (t) => {
   const path = join(temporaryDirectory(t), 'data.mdb');
   await createLmdbFile(path);
-  const tables = new LmdbTables(path, () => {}, true);
+  const tables = new LmdbStore(path, () => {}, true);
   t.throws(() => tables.open('meta'), { ...CORRUPT, message: /table meta is missing/ });
   await tables.close();
 });

@@ -1,8 +1,9 @@
 import test from 'ava';
+
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables, openInMemory } from '../../../lib/sim/env/tables-memory.ts';
-import { END_BYTES, encodeLabel, snapshotName } from '../../../lib/storage/snapshot/format.ts';
+import { encodeTrailer, FOOTER_BYTES, snapshotName } from '../../../lib/storage/snapshot/format.ts';
 import { openSnapshots } from '../../../lib/storage/snapshot/store.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
@@ -10,101 +11,101 @@ import { LIMITS } from '../kv/state-machine-fixture.ts';
 import {
   applyUpTo,
   CLUSTER,
-  founding,
-  handOver,
+  createNode,
+  initialConfiguration,
   KINDS,
   MEMBERS,
-  newServer,
-  type Server,
+  openNode,
+  type SnapshotNode,
   send,
-  serverOn,
-  takeAt,
+  snapshotAt,
+  transferSnapshot,
 } from './snapshot-fixture.ts';
 
 for (const kind of KINDS) {
-  test(`S23: what a snapshot is installed to is as what it was taken of, ${kind}`, async (t) => {
-    const from = await newServer(t, kind);
-    const to = await newServer(t, kind);
-    const snapshot = await takeAt(from, 700);
+  test(`installing a snapshot reproduces the state that it was taken from, ${kind}`, async (t) => {
+    const sender = await createNode(t, kind);
+    const receiver = await createNode(t, kind);
+    const snapshot = await snapshotAt(sender, 700);
     t.deepEqual(snapshot.configuration, MEMBERS);
-    t.deepEqual([snapshot.index, snapshot.term, snapshot.rev], [700, 1, from.machine.rev]);
+    t.deepEqual([snapshot.index, snapshot.term, snapshot.rev], [700, 1, sender.stateMachine.rev]);
 
-    // what the other one has applied does not matter, and it goes on from there
-    applyUpTo(to.machine, 30);
-    t.is(await handOver(from, to, snapshot), 'complete');
-    t.is(to.machine.digest(), from.machine.digest());
-    for (const { machine } of [from, to]) applyUpTo(machine, 900);
-    t.is(to.machine.digest(), from.machine.digest());
-    t.is(to.machine.rev, from.machine.rev);
-    await from.machine.close();
-    await to.machine.close();
+    // The snapshot replaces whatever the receiver had applied.
+    applyUpTo(receiver.stateMachine, 30);
+    t.is(await transferSnapshot(sender, receiver, snapshot), 'complete');
+    t.is(receiver.stateMachine.digest(), sender.stateMachine.digest());
+    for (const { stateMachine } of [sender, receiver]) applyUpTo(stateMachine, 900);
+    t.is(receiver.stateMachine.digest(), sender.stateMachine.digest());
+    t.is(receiver.stateMachine.rev, sender.stateMachine.rev);
+    await sender.stateMachine.close();
+    await receiver.stateMachine.close();
   });
 
-  test(`S21: entries go on being applied while the state is copied, ${kind}`, async (t) => {
-    const from = await newServer(t, kind);
-    applyUpTo(from.machine, 500);
-    const digest = from.machine.digest();
-    const taking = from.snapshots.take(founding);
-    let isTaken = false;
-    void taking.then(() => {
-      isTaken = true;
+  test(`the state machine keeps applying entries while a snapshot is created, ${kind}`, async (t) => {
+    const sender = await createNode(t, kind);
+    applyUpTo(sender.stateMachine, 500);
+    const digest = sender.stateMachine.digest();
+    const creating = sender.snapshots.create(initialConfiguration);
+    let isCreated = false;
+    void creating.then(() => {
+      isCreated = true;
     });
-    const before = from.machine.applied;
-    while (!isTaken) {
-      const next = from.machine.applied + 1;
-      from.machine.apply(generatedEntries(next, next));
+    const before = sender.stateMachine.applied;
+    while (!isCreated) {
+      const next = sender.stateMachine.applied + 1;
+      sender.stateMachine.apply(generatedEntries(next, next));
       await new Promise((resolve) => setImmediate(resolve));
     }
-    const snapshot = await taking;
+    const snapshot = await creating;
     t.true(snapshot !== null && snapshot.index >= before);
-    const to = await newServer(t, kind);
-    if (snapshot) t.is(await handOver(from, to, snapshot), 'complete');
-    const same = await newServer(t, 'in memory');
-    applyUpTo(same.machine, to.machine.applied);
-    t.is(to.machine.digest(), same.machine.digest());
-    if (snapshot?.index === 500) t.is(to.machine.digest(), digest);
-    await from.machine.close();
-    await to.machine.close();
+    const receiver = await createNode(t, kind);
+    if (snapshot) t.is(await transferSnapshot(sender, receiver, snapshot), 'complete');
+    const reference = await createNode(t, 'in memory');
+    applyUpTo(reference.stateMachine, receiver.stateMachine.applied);
+    t.is(receiver.stateMachine.digest(), reference.stateMachine.digest());
+    if (snapshot?.index === 500) t.is(receiver.stateMachine.digest(), digest);
+    await sender.stateMachine.close();
+    await receiver.stateMachine.close();
   });
 
-  test(`S15: a snapshot that was received in part goes on after a restart, ${kind}`, async (t) => {
-    const from = await newServer(t, kind);
-    const to = await newServer(t, kind);
-    const older = await takeAt(from, 200);
-    const half = await to.snapshots.receive(older);
-    await send(from.snapshots, older, half, 1000, older.bytes / 2);
-    await half.abandon();
+  test(`a partially received snapshot resumes after a restart, ${kind}`, async (t) => {
+    const sender = await createNode(t, kind);
+    const receiver = await createNode(t, kind);
+    const older = await snapshotAt(sender, 200);
+    const partialDownload = await receiver.snapshots.receive(older);
+    await send(sender.snapshots, older, partialDownload, 1000, older.bytes / 2);
+    await partialDownload.suspend();
 
-    const again = await serverOn(to.disk, to.machine);
-    const receiving = await again.snapshots.receive(older);
-    t.true(receiving.offset >= older.bytes / 2 && receiving.offset < older.bytes);
-    await send(from.snapshots, older, receiving, 1000);
-    t.is(await receiving.finish(), 'complete');
-    t.deepEqual(again.snapshots.newest, older);
+    const restartedReceiver = await openNode(receiver.disk, receiver.stateMachine);
+    const download = await restartedReceiver.snapshots.receive(older);
+    t.true(download.offset >= older.bytes / 2 && download.offset < older.bytes);
+    await send(sender.snapshots, older, download, 1000);
+    t.is(await download.finish(), 'complete');
+    t.deepEqual(restartedReceiver.snapshots.newest, older);
 
-    // one that is there is not asked for again
-    t.is((await again.snapshots.receive(older)).offset, older.bytes);
-    await from.machine.close();
-    await to.machine.close();
+    // A snapshot that is already on disk needs no more bytes.
+    t.is((await restartedReceiver.snapshots.receive(older)).offset, older.bytes);
+    await sender.stateMachine.close();
+    await receiver.stateMachine.close();
   });
 }
 
-test('D21: a snapshot that arrives otherwise than it left is dropped, and can be sent anew', async (t) => {
-  const from = await newServer(t, 'in memory');
-  const to = await newServer(t, 'in memory');
-  const snapshot = await takeAt(from, 200);
-  const receiving = await to.snapshots.receive(snapshot);
-  const bytes = Buffer.from((await from.snapshots.read(snapshot, 0, snapshot.bytes)) ?? []);
+test('a snapshot that is corrupted in transit is dropped and can be sent again', async (t) => {
+  const sender = await createNode(t, 'in memory');
+  const receiver = await createNode(t, 'in memory');
+  const snapshot = await snapshotAt(sender, 200);
+  const download = await receiver.snapshots.receive(snapshot);
+  const bytes = Buffer.from((await sender.snapshots.read(snapshot, 0, snapshot.bytes)) ?? []);
   bytes[700] = (bytes[700] as number) ^ 1;
-  await receiving.write(bytes);
-  t.is(await receiving.finish(), 'damaged');
-  t.is(to.snapshots.newest, null);
-  t.is(await handOver(from, to, snapshot), 'complete');
+  await download.write(bytes);
+  t.is(await download.finish(), 'damaged');
+  t.is(receiver.snapshots.newest, null);
+  t.is(await transferSnapshot(sender, receiver, snapshot), 'complete');
 });
 
-test('one of another cluster, configuration or term does not pass for it', async (t) => {
-  const from = await newServer(t, 'in memory');
-  const snapshot = await takeAt(from, 200);
+test('a received snapshot is rejected if its cluster, index, term, rev or configuration differs', async (t) => {
+  const sender = await createNode(t, 'in memory');
+  const snapshot = await snapshotAt(sender, 200);
   const others = [
     { ...snapshot, term: 2 },
     { ...snapshot, index: 201 },
@@ -112,175 +113,180 @@ test('one of another cluster, configuration or term does not pass for it', async
     { ...snapshot, configuration: { ...MEMBERS, voters: [1] } },
   ];
   for (const other of others) {
-    const to = await newServer(t, 'in memory');
-    const receiving = await to.snapshots.receive(other);
-    await send(from.snapshots, snapshot, receiving);
-    t.is(await receiving.finish(), 'damaged');
+    const receiver = await createNode(t, 'in memory');
+    const download = await receiver.snapshots.receive(other);
+    await send(sender.snapshots, snapshot, download);
+    t.is(await download.finish(), 'damaged');
   }
   const disk = new MemoryDisk();
   const { snapshots } = await openSnapshots(disk, 'another');
-  const receiving = await snapshots.receive(snapshot);
-  await send(from.snapshots, snapshot, receiving);
-  t.is(await receiving.finish(), 'damaged');
+  const download = await snapshots.receive(snapshot);
+  await send(sender.snapshots, snapshot, download);
+  t.is(await download.finish(), 'damaged');
 });
 
-test('S26: what names the entry of its configuration arrives and is opened with it', async (t) => {
-  const from = await newServer(t, 'in memory');
-  const to = await newServer(t, 'in memory');
+test('the configuration index of a snapshot survives a transfer and a restart', async (t) => {
+  const sender = await createNode(t, 'in memory');
+  const receiver = await createNode(t, 'in memory');
   const configuration = { ...MEMBERS, version: 2 };
-  const snapshot = await takeAt(from, 200, () => ({ index: 150, configuration }));
+  const snapshot = await snapshotAt(sender, 200, () => ({ index: 150, configuration }));
   t.is(snapshot.configurationIndex, 150);
-  t.is(await handOver(from, to, snapshot), 'complete');
-  for (const { disk } of [from, to]) {
+  t.is(await transferSnapshot(sender, receiver, snapshot), 'complete');
+  for (const { disk } of [sender, receiver]) {
     const { snapshots } = await openSnapshots(disk, CLUSTER);
     t.deepEqual(snapshots.newest, snapshot);
   }
-  const other = await newServer(t, 'in memory');
-  const receiving = await other.snapshots.receive({ ...snapshot, configurationIndex: 149 });
-  await send(from.snapshots, snapshot, receiving);
-  t.is(await receiving.finish(), 'damaged', 'another entry does not pass for it');
+  const other = await createNode(t, 'in memory');
+  const download = await other.snapshots.receive({ ...snapshot, configurationIndex: 149 });
+  await send(sender.snapshots, snapshot, download);
+  t.is(await download.finish(), 'damaged', 'a different configuration index is rejected');
 });
 
-test('S26: what names none is written as by a program that knows no versions', (t) => {
+test('a snapshot without a configuration index is written in format 1', (t) => {
   const snapshot = { index: 9, term: 2, configuration: MEMBERS, rev: 4, bytes: 5 };
-  const label = { cluster: 'test', snapshot, sums: [77], isReceived: false };
-  const { bytes } = encodeLabel(label);
-  t.is(bytes.subarray(4, -END_BYTES).toString(), DESCRIPTION_OF_OLDER);
-  t.is(formatIn(bytes), 1);
-  const named = encodeLabel({ ...label, snapshot: { ...snapshot, configurationIndex: 3 } });
-  t.is(formatIn(named.bytes), 2);
+  const metadata = { cluster: 'test', snapshot, chunkChecksums: [77], isReceived: false };
+  const { bytes } = encodeTrailer(metadata);
+  t.is(bytes.subarray(4, -FOOTER_BYTES).toString(), FORMAT_1_DESCRIPTION);
+  t.is(readFormat(bytes), 1);
+  const withIndex = encodeTrailer({
+    ...metadata,
+    snapshot: { ...snapshot, configurationIndex: 3 },
+  });
+  t.is(readFormat(withIndex.bytes), 2);
 });
 
-/** Where docs/durability.md says that it stands. */
-function formatIn(bytes: Buffer): number {
-  return bytes.readUInt32LE(bytes.length - END_BYTES + 8);
+/** Reads the format number from its documented offset in the footer. */
+function readFormat(bytes: Buffer): number {
+  return bytes.readUInt32LE(bytes.length - FOOTER_BYTES + 8);
 }
 
-const DESCRIPTION_OF_OLDER =
+const FORMAT_1_DESCRIPTION =
   '{"cluster":"test","index":9,"term":2,"rev":4,"bytes":5,"configuration":{"voters":[1,2,3],"outgoing":[],"learners":[],"promoting":[],"members":[]}}';
 
-test('the newest stays, the one before it as long as the log goes on from it, and what is sent', async (t) => {
-  const server = await newServer(t, 'in memory');
-  const { disk, snapshots } = server;
-  const first = await takeAt(server, 10);
-  const release = snapshots.hold(first);
-  const second = await takeAt(server, 20);
-  const third = await takeAt(server, 30);
-  const there = async () => [...(await disk.list())].sort();
-  t.deepEqual(await there(), [first, second, third].map(snapshotName));
+test('the store keeps the newest snapshot, pinned ones, and the previous one while the log reaches it', async (t) => {
+  const node = await createNode(t, 'in memory');
+  const { disk, snapshots } = node;
+  const first = await snapshotAt(node, 10);
+  const unpin = snapshots.pin(first);
+  const second = await snapshotAt(node, 20);
+  const third = await snapshotAt(node, 30);
+  const listFiles = async () => [...(await disk.list())].sort();
+  t.deepEqual(await listFiles(), [first, second, third].map(snapshotName));
   t.truthy(await snapshots.read(first, 0, 10));
-  release();
-  await snapshots.keepFrom(20);
-  t.deepEqual(await there(), [second, third].map(snapshotName));
+  unpin();
+  await snapshots.setLogBase(20);
+  t.deepEqual(await listFiles(), [second, third].map(snapshotName));
   t.is(await snapshots.read(first, 0, 10), null);
-  await snapshots.keepFrom(21);
-  t.deepEqual(await there(), [snapshotName(third)]);
+  await snapshots.setLogBase(21);
+  t.deepEqual(await listFiles(), [snapshotName(third)]);
 });
 
-test('D21: rot is found when a snapshot is read, and it is no snapshot any more', async (t) => {
-  const server = await newServer(t, 'in memory');
-  const snapshot = await takeAt(server, 100);
-  (server.disk as MemoryDisk).flip(snapshotName(snapshot), 500, 3);
-  t.is(await server.snapshots.read(snapshot, 0, 100), null);
-  t.is(server.snapshots.newest, null);
-  await t.throwsAsync(server.snapshots.install(snapshot), {
+test('reading a corrupt snapshot detects the damage and stops it from being used', async (t) => {
+  const node = await createNode(t, 'in memory');
+  const snapshot = await snapshotAt(node, 100);
+  (node.disk as MemoryDisk).flipBit(snapshotName(snapshot), 500, 3);
+  t.is(await node.snapshots.read(snapshot, 0, 100), null);
+  t.is(node.snapshots.newest, null);
+  await t.throwsAsync(node.snapshots.install(snapshot), {
     instanceOf: StorageError,
     message: /is damaged/,
   });
-  t.is(server.machine.applied, 100);
-  // the state machine is all right, so there can be another
-  t.deepEqual(await server.snapshots.take(founding), snapshot);
-  t.truthy(await server.snapshots.read(snapshot, 0, 100));
+  t.is(node.stateMachine.applied, 100);
+  // The state machine is intact, so it can create the snapshot again.
+  t.deepEqual(await node.snapshots.create(initialConfiguration), snapshot);
+  t.truthy(await node.snapshots.read(snapshot, 0, 100));
 });
 
-test('a directory of snapshots is opened as it was left; what is of no use is told', async (t) => {
-  const server = await newServer(t, 'in memory');
-  const disk = server.disk as MemoryDisk;
-  const first = await takeAt(server, 10);
-  const second = await takeAt(server, 20);
-  const third = await takeAt(server, 30);
+test('openSnapshots finds the usable snapshots and reports the other files', async (t) => {
+  const node = await createNode(t, 'in memory');
+  const disk = node.disk as MemoryDisk;
+  const first = await snapshotAt(node, 10);
+  const second = await snapshotAt(node, 20);
+  const third = await snapshotAt(node, 30);
   t.deepEqual(second, { ...second, index: 20 });
-  disk.flip(snapshotName(third), disk.sizeOf(snapshotName(third)) - 50, 1);
+  disk.flipBit(snapshotName(third), disk.sizeOf(snapshotName(third)) - 50, 1);
   for (const name of ['taking.tmp', 'notes.txt']) await disk.create(name);
   const { snapshots, notes } = await openSnapshots(disk, CLUSTER);
   t.deepEqual(snapshots.newest, second);
   t.false((await disk.list()).includes('taking.tmp'));
   t.is(notes.length, 2);
-  t.regex(notes.join('\n'), /notes.txt: not a file of this program/);
-  t.regex(notes.join('\n'), /of no use: its description is damaged/);
+  t.regex(notes.join('\n'), /notes.txt: ignored because it is not a raftmq file/);
+  t.regex(notes.join('\n'), /unusable snapshot: its description is damaged/);
   t.is(await snapshots.read(first, 0, 1), null);
 
-  // with the next one, what says nothing goes
-  snapshots.serve(server.machine);
-  applyUpTo(server.machine, 40);
-  const fourth = await snapshots.take(founding);
+  // The next snapshot removes the unusable file.
+  snapshots.attach(node.stateMachine);
+  applyUpTo(node.stateMachine, 40);
+  const fourth = await snapshots.create(initialConfiguration);
   t.true(fourth !== null && (await disk.list()).includes(snapshotName(fourth)));
   t.false((await disk.list()).includes(snapshotName(third)));
 
   const other = await openSnapshots(disk, 'another');
   t.is(other.snapshots.newest, null);
-  t.regex(other.notes.join('\n'), /of no use: it is of cluster "test"/);
+  t.regex(other.notes.join('\n'), /unusable snapshot: it belongs to cluster "test"/);
 });
 
-test('S18: of two snapshots that come in the newest counts, whichever is whole first', async (t) => {
-  const from = await newServer(t, 'in memory');
-  const older = await takeAt(from, 200);
-  const release = from.snapshots.hold(older);
-  const newer = await takeAt(from, 400);
-  const to = await newServer(t, 'in memory');
-  t.is(await handOver(from, to, newer), 'complete');
-  const late = await to.snapshots.receive(older);
-  await send(from.snapshots, older, late);
-  t.is(await late.finish(), 'complete');
-  t.deepEqual(to.snapshots.newest, newer);
-  release();
+test('the snapshot with the highest index is the newest, even if an older one arrives later', async (t) => {
+  const sender = await createNode(t, 'in memory');
+  const older = await snapshotAt(sender, 200);
+  const unpin = sender.snapshots.pin(older);
+  const newer = await snapshotAt(sender, 400);
+  const receiver = await createNode(t, 'in memory');
+  t.is(await transferSnapshot(sender, receiver, newer), 'complete');
+  const lateDownload = await receiver.snapshots.receive(older);
+  await send(sender.snapshots, older, lateDownload);
+  t.is(await lateDownload.finish(), 'complete');
+  t.deepEqual(receiver.snapshots.newest, newer);
+  unpin();
 });
 
-test('what is yet to be installed stays, however many newer ones come', async (t) => {
-  const from = await newServer(t, 'in memory');
-  const to = await newServer(t, 'in memory');
-  const all: Snapshot[] = [];
+test('a snapshot that is waiting to be installed is kept when newer ones arrive', async (t) => {
+  const sender = await createNode(t, 'in memory');
+  const receiver = await createNode(t, 'in memory');
+  const received: Snapshot[] = [];
   for (const index of [100, 200, 300]) {
-    const snapshot = await takeAt(from, index);
-    const receiving = await to.snapshots.receive(snapshot);
-    await send(from.snapshots, snapshot, receiving);
-    await receiving.finish();
-    await to.snapshots.keepFrom(index);
-    all.push(snapshot);
+    const snapshot = await snapshotAt(sender, index);
+    const download = await receiver.snapshots.receive(snapshot);
+    await send(sender.snapshots, snapshot, download);
+    await download.finish();
+    await receiver.snapshots.setLogBase(index);
+    received.push(snapshot);
   }
-  const there = async () => [...(await to.disk.list())].sort();
-  t.deepEqual(await there(), all.map(snapshotName));
-  await to.snapshots.install(all[1] as Snapshot);
-  await to.snapshots.keepFrom(300);
-  t.deepEqual(await there(), all.slice(2).map(snapshotName));
+  const listFiles = async () => [...(await receiver.disk.list())].sort();
+  t.deepEqual(await listFiles(), received.map(snapshotName));
+  await receiver.snapshots.install(received[1] as Snapshot);
+  await receiver.snapshots.setLogBase(300);
+  t.deepEqual(await listFiles(), received.slice(2).map(snapshotName));
 });
 
-test('a disk that is full leaves all as it was', async (t) => {
+test('creating a snapshot on a full disk fails and leaves no files', async (t) => {
   const tables = new MemoryTables();
-  const machine = openInMemory(tables, LIMITS);
+  const stateMachine = openInMemory(tables, LIMITS);
   const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'write' ? 'full' : null) });
-  const server: Server = await serverOn(disk, machine);
-  applyUpTo(machine, 300);
-  const refused = await t.throwsAsync(server.snapshots.take(founding));
-  t.is((refused as StorageError).code, 'FULL');
+  const node: SnapshotNode = await openNode(disk, stateMachine);
+  applyUpTo(stateMachine, 300);
+  const error = await t.throwsAsync(node.snapshots.create(initialConfiguration));
+  t.is((error as StorageError).code, 'FULL');
   t.deepEqual(disk.names, []);
-  t.is(server.snapshots.newest, null);
+  t.is(node.snapshots.newest, null);
 });
 
-test('rule 9: a snapshot that goes on after a failed sync is durable in all of its parts', async (t) => {
-  const from = await newServer(t, 'in memory');
-  const snapshot = await takeAt(from, 100);
-  const machine = openInMemory(new MemoryTables(), LIMITS);
-  // the kernel gives up what it could not write, and shows it all the same
+test('a download that resumes after a failed sync makes the whole snapshot durable', async (t) => {
+  const sender = await createNode(t, 'in memory');
+  const snapshot = await snapshotAt(sender, 100);
+  const stateMachine = openInMemory(new MemoryTables(), LIMITS);
+  // The kernel drops the pages that it failed to write, but reads still return them.
   const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'sync' ? 'lie' : null) });
-  const receiving = await (await serverOn(disk, machine)).snapshots.receive(snapshot);
-  await send(from.snapshots, snapshot, receiving);
-  await t.throwsAsync(receiving.finish(), { instanceOf: StorageError });
+  const download = await (await openNode(disk, stateMachine)).snapshots.receive(snapshot);
+  await send(sender.snapshots, snapshot, download);
+  await t.throwsAsync(download.finish(), { instanceOf: StorageError });
 
-  const next = disk.restart({});
-  const again = await (await serverOn(next, machine)).snapshots.receive(snapshot);
-  t.is(again.offset, snapshot.bytes);
-  t.is(await again.finish(), 'complete');
-  const powerCut = next.crash(() => 0, { kept: 0, torn: 0 });
-  t.deepEqual((await serverOn(powerCut, machine)).snapshots.newest, snapshot);
+  const restartedDisk = disk.restart({});
+  const resumedDownload = await (await openNode(restartedDisk, stateMachine)).snapshots.receive(
+    snapshot,
+  );
+  t.is(resumedDownload.offset, snapshot.bytes);
+  t.is(await resumedDownload.finish(), 'complete');
+  const powerCut = restartedDisk.crash(() => 0, { kept: 0, torn: 0 });
+  t.deepEqual((await openNode(powerCut, stateMachine)).snapshots.newest, snapshot);
 });

@@ -1,20 +1,20 @@
 import { type Entry, makeEntry, payloadOf } from '../../../lib/raft/log/entry.ts';
-import type { Write } from '../../../lib/raft/output.ts';
+import type { LogWrite } from '../../../lib/raft/output.ts';
 import type { HardState, Index, NodeId, Term } from '../../../lib/raft/types.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import type { Disk, Timer } from '../../../lib/storage/fs/disk.ts';
-import type { LogStore, Recovered } from '../../../lib/storage/log-store.ts';
-import { type RecoverOptions, recover } from '../../../lib/storage/wal/recover.ts';
-import { type Owner, segmentId } from '../../../lib/storage/wal/segment.ts';
+import type { Disk, Scheduler } from '../../../lib/storage/fs/disk.ts';
+import type { LogStore, RecoveredLog } from '../../../lib/storage/log-store.ts';
+import { type RecoverOptions, recoverLog } from '../../../lib/storage/wal/recover.ts';
+import { type LogOwner, segmentId } from '../../../lib/storage/wal/segment.ts';
 import { createLog } from '../../../lib/storage/wal/segment-writer.ts';
 import { fraction, nextRandom } from '../../../lib/util/random.ts';
 
-/** A log with what it needs around it, small and under control. */
+/** Helpers for opening, writing and reading a small WAL with a manual clock. */
 
-export const OWNER: Owner = { cluster: 'test', node: 1, incarnation: 7 };
+export const OWNER: LogOwner = { cluster: 'test', node: 1, incarnation: 7 };
 
-/** Time that passes only when it is told to. */
-export class ManualTimer implements Timer {
+/** A timer that moves only when `advance` is called. */
+export class ManualTimer implements Scheduler {
   #now = 0;
   #tasks: { readonly at: number; readonly task: () => void }[] = [];
 
@@ -32,7 +32,7 @@ export class ManualTimer implements Timer {
     return this.#tasks.length;
   }
 
-  pass(ms: number): void {
+  advance(ms: number): void {
     this.#now += ms;
     const due = this.#tasks.filter(({ at }) => at <= this.#now);
     this.#tasks = this.#tasks.filter(({ at }) => at > this.#now);
@@ -40,12 +40,12 @@ export class ManualTimer implements Timer {
   }
 }
 
-/** The log on `disk`, which is made if there is none. */
+/** Opens the log on `disk`, creating it if necessary. */
 export async function openLog(
   disk: Disk,
   options: Partial<RecoverOptions> = {},
-): Promise<Recovered> {
-  const all = {
+): Promise<RecoveredLog> {
+  const resolvedOptions = {
     owner: OWNER,
     segmentBytes: 64 * 1024,
     tailBytes: 1024 * 1024,
@@ -53,8 +53,9 @@ export async function openLog(
     inThreadBytes: 0,
     ...options,
   };
-  if (!(await hasLog(disk))) await createLog(disk, all.owner, all.segmentBytes);
-  return recover(disk, all);
+  if (!(await hasLog(disk)))
+    await createLog(disk, resolvedOptions.owner, resolvedOptions.segmentBytes);
+  return recoverLog(disk, resolvedOptions);
 }
 
 export async function hasLog(disk: Disk): Promise<boolean> {
@@ -65,28 +66,32 @@ export function hard(term: Term, vote: NodeId | null = null): HardState {
   return { term, vote };
 }
 
-/** A write of entries `first`, `first + 1`, …, one for each payload. */
+/** Creates one entry per payload, starting at index `first`. */
 export function entries(first: Index, term: Term, ...payloads: (string | Buffer)[]): Entry[] {
   return payloads.map((payload, i) =>
     makeEntry(first + i, term, 'command', Buffer.from(payload as string)),
   );
 }
 
-export function write(stored: readonly Entry[], state: HardState | null = null): Write {
-  return { hard: state, entries: stored, receipt: { kind: 'Stored', last: 0, term: 0, epoch: 0 } };
+export function write(newEntries: readonly Entry[], hardState: HardState | null = null): LogWrite {
+  return {
+    hard: hardState,
+    entries: newEntries,
+    onPersisted: { kind: 'LogPersisted', last: 0, term: 0, epoch: 0 },
+  };
 }
 
-/** An entry in a form that prints well: `index/term payload`. */
-export function told(entry: Entry): string {
+/** Formats an entry as `index/term payload`. */
+export function showEntry(entry: Entry): string {
   return `${entry.index}/${entry.term} ${Buffer.from(payloadOf(entry)).toString('latin1')}`;
 }
 
 /** All entries of the log, read back from disk. */
 export async function readAll(
-  { store, base, last }: Pick<Recovered, 'store' | 'base' | 'last'>,
+  { store, base, last }: Pick<RecoveredLog, 'store' | 'base' | 'last'>,
   bytesMax = 4096,
 ): Promise<string[]> {
-  return (await readRange(store, base.index + 1, last.index, bytesMax)).map(told);
+  return (await readRange(store, base.index + 1, last.index, bytesMax)).map(showEntry);
 }
 
 export async function readRange(
@@ -95,20 +100,20 @@ export async function readRange(
   to: Index,
   bytesMax = 4096,
 ): Promise<Entry[]> {
-  const found: Entry[] = [];
-  while (from + found.length <= to) {
-    for (const entry of await store.read(from + found.length, bytesMax)) found.push(entry);
+  const result: Entry[] = [];
+  while (from + result.length <= to) {
+    for (const entry of await store.read(from + result.length, bytesMax)) result.push(entry);
   }
-  return found.slice(0, to - from + 1);
+  return result.slice(0, to - from + 1);
 }
 
-/** What a file holds, as programs see it. */
+/** Returns a file's content as a process sees it, including unsynced writes. */
 export async function fileBytes(disk: Disk, name: string): Promise<Buffer> {
   const file = await disk.open(name);
   return file.read(0, await file.size());
 }
 
-/** A disk with these files, all durable. */
+/** Returns a disk on which the given files are durable. */
 export async function diskWith(files: Record<string, Buffer>): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
   for (const [name, bytes] of Object.entries(files)) {
@@ -120,15 +125,15 @@ export async function diskWith(files: Record<string, Buffer>): Promise<MemoryDis
   return disk;
 }
 
-/** Everything a disk holds, by file name. */
-export async function filesOf(disk: Disk): Promise<Record<string, Buffer>> {
+/** Returns the content of every file on a disk, by name. */
+export async function readFiles(disk: Disk): Promise<Record<string, Buffer>> {
   const files: Record<string, Buffer> = {};
   for (const name of [...(await disk.list())].sort()) files[name] = await fileBytes(disk, name);
   return files;
 }
 
 /** A seeded generator of numbers in [0, 1). */
-export function chance(seed: number): () => number {
+export function seededRandom(seed: number): () => number {
   let state = nextRandom(seed + 1);
   return () => {
     state = nextRandom(state);
@@ -136,7 +141,7 @@ export function chance(seed: number): () => number {
   };
 }
 
-/** Until all that waits for nothing else has run. */
+/** Resolves after all pending microtasks have run. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

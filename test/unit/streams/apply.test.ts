@@ -2,14 +2,14 @@ import test from 'ava';
 import { Subject } from 'rxjs';
 import type { Input } from '../../../lib/raft/input.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { Applied, LogTime, StateMachine } from '../../../lib/storage/state-machine.ts';
-import { applyReleased } from '../../../streams/apply.ts';
-import { logTime } from '../../../streams/expiry.ts';
-import { readBack } from '../../../streams/load-entries.ts';
-import { quietOutcome } from '../../support/idle-output.ts';
+import { applyCommitted } from '../../../streams/apply.ts';
+import { scheduleExpiry } from '../../../streams/expiry.ts';
+import { loadEntries } from '../../../streams/load-entries.ts';
+import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { entries, hard, openLog, write } from '../storage/wal-fixture.ts';
 
@@ -17,8 +17,8 @@ const entry = (index: number): Entry => makeEntry(index, 1, 'noop');
 const noops = (from: number, to: number): Entry[] =>
   Array.from({ length: to - from + 1 }, (_, i) => entry(from + i));
 
-/** A machine that only remembers in what batches it was asked to apply. */
-class Recorder {
+/** A state machine that only records the batches that it applies. */
+class RecordingStateMachine {
   readonly rev = 0;
   readonly batches: number[][] = [];
   applied: number;
@@ -35,269 +35,280 @@ class Recorder {
 }
 
 function setUp(applied: number, onDisk: readonly Entry[] = []) {
-  const machine = new Recorder(applied);
+  const stateMachine = new RecordingStateMachine(applied);
   const clock = manualClock();
-  const read: [number, number][] = [];
+  const logReads: [number, number][] = [];
   const log = {
-    underWay: null as Promise<void> | null,
+    pendingCommit: null as Promise<void> | null,
     read: async (from: number, bytesMax: number) => {
-      read.push([from, bytesMax]);
+      logReads.push([from, bytesMax]);
       return onDisk.filter(({ index }) => index >= from).slice(0, 10);
     },
   };
-  const decided$ = new Subject<Outcome>();
-  const world = {
-    machine: machine as unknown as StateMachine,
+  const output$ = new Subject<Output>();
+  const context = {
+    stateMachine: stateMachine as unknown as StateMachine,
     log: log as unknown as LogStore,
     clock,
   };
-  const applied$ = applyReleased(world, decided$);
-  const release = (upTo: number, held: readonly Entry[], role = 'follower'): void =>
-    decided$.next({ release: { upTo, entries: held }, view: { role } } as unknown as Outcome);
-  return { machine, clock, read, log, decided$, applied$, release };
+  const applied$ = applyCommitted(context, output$);
+  const commit = (upTo: number, inMemory: readonly Entry[], role = 'follower'): void =>
+    output$.next({
+      applyBatch: { upTo, entries: inMemory },
+      status: { role },
+    } as unknown as Output);
+  return { stateMachine, clock, logReads, log, output$, applied$, commit };
 }
 
-const breathe = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('a long run is applied in parts, with a trip of the loop between them', (t) => {
-  const { machine, clock, applied$, release } = setUp(0);
+test('many committed entries are applied in batches, one per event loop iteration', (t) => {
+  const { stateMachine, clock, applied$, commit } = setUp(0);
   applied$.subscribe();
-  release(3000, noops(1, 3000));
-  t.is(machine.applied, 1024);
-  release(3001, noops(3001, 3001));
-  t.is(machine.applied, 1024);
+  commit(3000, noops(1, 3000));
+  t.is(stateMachine.applied, 1024);
+  commit(3001, noops(3001, 3001));
+  t.is(stateMachine.applied, 1024);
   while (clock.runDeferred() > 0);
-  t.is(machine.applied, 3001);
+  t.is(stateMachine.applied, 3001);
   t.deepEqual(
-    machine.batches.flat(),
+    stateMachine.batches.flat(),
     noops(1, 3001).map(({ index }) => index),
   );
 });
 
-test('a follower acknowledges what it is writing before it applies; a leader has clients that wait', async (t) => {
-  const { machine, clock, log, applied$, release } = setUp(0);
+test('a follower finishes its log write before applying, and a leader applies immediately', async (t) => {
+  const { stateMachine, clock, log, applied$, commit } = setUp(0);
   applied$.subscribe();
-  let written = (): void => {};
-  log.underWay = new Promise((resolve) => {
-    written = resolve;
+  let finishWrite = (): void => {};
+  log.pendingCommit = new Promise((resolve) => {
+    finishWrite = resolve;
   });
-  release(1, noops(1, 1), 'leader');
-  t.is(machine.applied, 1);
-  release(2, noops(2, 2));
-  release(3, noops(3, 3));
-  await breathe();
+  commit(1, noops(1, 1), 'leader');
+  t.is(stateMachine.applied, 1);
+  commit(2, noops(2, 2));
+  commit(3, noops(3, 3));
+  await nextTick();
   clock.runDeferred();
-  t.is(machine.applied, 1);
-  written();
-  await breathe();
+  t.is(stateMachine.applied, 1);
+  finishWrite();
+  await nextTick();
   while (clock.runDeferred() > 0);
-  t.is(machine.applied, 3);
+  t.is(stateMachine.applied, 3);
 });
 
-test('large entries make short transactions', (t) => {
-  const { machine, clock, applied$, release } = setUp(0);
+test('apply batches are limited by size when entries are large', (t) => {
+  const { stateMachine, clock, applied$, commit } = setUp(0);
   applied$.subscribe();
   const sizes = [10, 300_000, 300_000, 500_000, 2_000_000, 10, 10];
   const large = sizes.map((bytes, i) => makeEntry(i + 1, 1, 'command', new Uint8Array(bytes)));
-  release(large.length, large);
+  commit(large.length, large);
   while (clock.runDeferred() > 0);
-  t.deepEqual(machine.batches, [[1, 2, 3], [4], [5], [6, 7]]);
+  t.deepEqual(stateMachine.batches, [[1, 2, 3], [4], [5], [6, 7]]);
 });
 
-test('what memory no longer holds is read back from the log, up to what it holds', async (t) => {
-  const { machine, clock, read, applied$, release } = setUp(5, noops(1, 40));
+test('committed entries that are not in memory are read from the log', async (t) => {
+  const { stateMachine, clock, logReads, applied$, commit } = setUp(5, noops(1, 40));
   applied$.subscribe();
-  release(42, noops(39, 42));
+  commit(42, noops(39, 42));
   for (let i = 0; i < 12; i += 1) {
-    await breathe();
+    await nextTick();
     clock.runDeferred();
   }
-  t.is(machine.applied, 42);
+  t.is(stateMachine.applied, 42);
   t.deepEqual(
-    machine.batches.flat(),
+    stateMachine.batches.flat(),
     noops(6, 42).map(({ index }) => index),
   );
   t.deepEqual(
-    read.map(([from]) => from),
+    logReads.map(([from]) => from),
     [6, 16, 26, 36],
   );
 });
 
-test('what waits to be applied takes no more memory than it may: the rest is read from the log', async (t) => {
+test('entries beyond the memory limit of the apply queue are read from the log', async (t) => {
   const MEBIBYTE = new Uint8Array(1 << 20);
   const large = Array.from({ length: 20 }, (_, i) => makeEntry(2001 + i, 1, 'command', MEBIBYTE));
-  const { machine, clock, read, applied$, release } = setUp(0, large);
+  const { stateMachine, clock, logReads, applied$, commit } = setUp(0, large);
   applied$.subscribe();
-  release(2000, noops(1, 2000));
-  for (const entry of large) release(entry.index, [entry]);
-  while (machine.applied < 2020) {
+  commit(2000, noops(1, 2000));
+  for (const entry of large) commit(entry.index, [entry]);
+  while (stateMachine.applied < 2020) {
     clock.runDeferred();
-    await breathe();
+    await nextTick();
   }
   t.deepEqual(
-    machine.batches.flat(),
+    stateMachine.batches.flat(),
     Array.from({ length: 2020 }, (_, i) => i + 1),
   );
   t.deepEqual(
-    read.map(([from]) => from),
+    logReads.map(([from]) => from),
     [2016],
   );
 });
 
-test('what was wanted for a follower is not looked for after another leader has replaced it by less', async (t) => {
+test('a read for a follower is skipped once a new leader has truncated the log', async (t) => {
   const { store } = await openLog(new MemoryDisk());
   await store.commit([write(entries(1, 1, 'a', 'b', 'c', 'd'), hard(1))]);
-  const decided$ = new Subject<Outcome>();
+  const output$ = new Subject<Output>();
   const inputs: Input[] = [];
   const errors: unknown[] = [];
-  readBack(store, decided$).subscribe({
+  loadEntries(store, output$).subscribe({
     next: (input) => inputs.push(input),
     error: (reason: unknown) => errors.push(reason),
   });
   const loads = [2, 3].map((to) => ({ to, from: 4, bytesMax: 100 }));
-  decided$.next({ ...quietOutcome({ role: 'leader', term: 1 }), loads });
-  // a node hands over what to store in the turn that says so
-  const storing = store.commit([write(entries(2, 2, 'B'), hard(2))]);
-  decided$.next(quietOutcome({ role: 'follower', term: 2 }));
-  await storing;
+  output$.next({ ...idleOutput({ role: 'leader', term: 1 }), loads });
+  // In a real node, the write starts in the same turn as the status change.
+  const pendingWrite = store.commit([write(entries(2, 2, 'B'), hard(2))]);
+  output$.next(idleOutput({ role: 'follower', term: 2 }));
+  await pendingWrite;
   await new Promise(setImmediate);
   t.deepEqual(errors, []);
   t.deepEqual(
-    inputs.map((input) => input.kind === 'Loaded' && input.to),
+    inputs.map((input) => input.kind === 'EntriesLoaded' && input.to),
     [2],
-    'that was read when it was still there',
+    'the first read started before the truncation',
   );
 });
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
-/** A node that leads in `term`, or in none, of a machine of which something ends at `next`. */
-function timed(next: number | null) {
+/** Runs the expiry stage on a state machine whose next expiry is at log time `next`. */
+function setUpExpiry(next: number | null) {
   const clock = manualClock(1000);
-  const time: Writable<LogTime> = { now: 0, entries: 0, next, isTimed: () => false };
-  const machine = { logTime: time } as unknown as StateMachine;
-  const decided$ = new Subject<Outcome>();
+  const logTime: Writable<LogTime> = { now: 0, entries: 0, next, isTimed: () => false };
+  const stateMachine = { logTime } as unknown as StateMachine;
+  const output$ = new Subject<Output>();
   const applied$ = new Subject<readonly Applied[]>();
-  let asked = 0;
-  logTime({ clock, machine }, decided$, applied$).subscribe(() => {
-    asked += 1;
+  let requestCount = 0;
+  scheduleExpiry({ clock, stateMachine }, output$, applied$).subscribe(() => {
+    requestCount += 1;
   });
-  const lead = (term: number | null): void =>
-    decided$.next({
-      view: { role: term ? 'leader' : 'follower', term: term ?? 1 },
-    } as unknown as Outcome);
-  /** A clock entry is applied, and then something ends at `nextEnd`. */
-  const pass = (ms: number, nextEnd: number | null): void => {
-    time.now += ms;
-    time.entries += 1;
-    time.next = nextEnd;
+  const setLeaderTerm = (term: number | null): void =>
+    output$.next({
+      status: { role: term ? 'leader' : 'follower', term: term ?? 1 },
+    } as unknown as Output);
+  /** Applies a clock entry of `ms`, after which the next expiry is at `nextExpiry`. */
+  const applyClockEntry = (ms: number, nextExpiry: number | null): void => {
+    logTime.now += ms;
+    logTime.entries += 1;
+    logTime.next = nextExpiry;
     applied$.next([]);
   };
-  /** It leads, and what had passed until then is applied. */
-  const takeOffice = (nextEnd = next): void => {
-    lead(1);
+  /** Makes the node the leader, and applies its first clock entry. */
+  const becomeLeader = (nextExpiry = next): void => {
+    setLeaderTerm(1);
     clock.advance(0);
-    pass(0, nextEnd);
-    asked = 0;
+    applyClockEntry(0, nextExpiry);
+    requestCount = 0;
   };
-  return { clock, time, lead, takeOffice, pass, applied$, asked: () => asked };
+  return {
+    clock,
+    logTime,
+    setLeaderTerm,
+    becomeLeader,
+    applyClockEntry,
+    applied$,
+    requestCount: () => requestCount,
+  };
 }
 
-test('who takes office asks for the time that has passed without a leader', (t) => {
-  const { clock, lead, asked } = timed(500);
+test('a new leader immediately requests a clock entry when a TTL is pending', (t) => {
+  const { clock, setLeaderTerm, requestCount } = setUpExpiry(500);
   clock.advance(10_000);
-  t.is(asked(), 0, 'who does not lead asks for nothing');
-  lead(1);
+  t.is(requestCount(), 0, 'a follower requests nothing');
+  setLeaderTerm(1);
   clock.advance(0);
-  t.is(asked(), 1);
-  lead(null);
+  t.is(requestCount(), 1);
+  setLeaderTerm(null);
   clock.advance(10_000);
-  lead(2);
+  setLeaderTerm(2);
   clock.advance(0);
-  t.is(asked(), 2);
+  t.is(requestCount(), 2);
 });
 
-test('a leader asks for time when the next end has come, once', (t) => {
-  const { clock, takeOffice, asked } = timed(500);
-  takeOffice();
+test('a leader requests one clock entry when the next expiry is due', (t) => {
+  const { clock, becomeLeader, requestCount } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(499);
-  t.is(asked(), 0);
+  t.is(requestCount(), 0);
   clock.advance(1);
-  t.is(asked(), 1);
+  t.is(requestCount(), 1);
   clock.advance(10_000);
-  t.is(asked(), 1, 'nothing came of it yet, so there is no majority');
+  t.is(requestCount(), 1, 'no second request is made until the first entry is applied');
 });
 
-test('when the time that came was not enough, it asks again after the rest', (t) => {
-  const { clock, takeOffice, pass, asked } = timed(500);
-  takeOffice();
+test('a leader requests another clock entry if the previous one fell short of the expiry', (t) => {
+  const { clock, becomeLeader, applyClockEntry, requestCount } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(500);
-  pass(350, 500);
+  applyClockEntry(350, 500);
   clock.advance(149);
-  t.is(asked(), 1);
+  t.is(requestCount(), 1);
   clock.advance(1);
-  t.is(asked(), 2);
+  t.is(requestCount(), 2);
 });
 
-test('ends that follow each other closely share an entry', (t) => {
-  const { clock, takeOffice, pass, asked } = timed(500);
-  takeOffice();
+test('expiries that are close together share one clock entry', (t) => {
+  const { clock, becomeLeader, applyClockEntry, requestCount } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(500);
-  pass(500, 501);
+  applyClockEntry(500, 501);
   clock.advance(99);
-  t.is(asked(), 1);
+  t.is(requestCount(), 1);
   clock.advance(1);
-  t.is(asked(), 2);
+  t.is(requestCount(), 2);
 });
 
-test('when more has ended than one entry could do, it asks again at once, even if no time passed', (t) => {
-  const { clock, takeOffice, pass, asked } = timed(500);
-  takeOffice();
+test('a leader immediately requests another clock entry while expired items remain', (t) => {
+  const { clock, becomeLeader, applyClockEntry, requestCount } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(500);
-  pass(500, 500);
+  applyClockEntry(500, 500);
   clock.advance(0);
-  pass(0, 500);
+  applyClockEntry(0, 500);
   clock.advance(0);
-  t.is(asked(), 3);
-  pass(0, null);
+  t.is(requestCount(), 3);
+  applyClockEntry(0, null);
   clock.advance(100_000);
-  t.is(asked(), 3);
+  t.is(requestCount(), 3);
 });
 
-test('an end that comes nearer is minded', (t) => {
-  const { clock, time, takeOffice, applied$, asked } = timed(500);
-  takeOffice();
+test('a leader reschedules the clock entry when an earlier expiry appears', (t) => {
+  const { clock, logTime, becomeLeader, applied$, requestCount } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(100);
-  time.next = 200;
+  logTime.next = 200;
   applied$.next([]);
   clock.advance(99);
-  t.is(asked(), 0);
+  t.is(requestCount(), 0);
   clock.advance(1);
-  t.is(asked(), 1);
+  t.is(requestCount(), 1);
 });
 
 const DAY_MS = 24 * 60 * 60 * 1000;
-const WRITTEN: readonly [what: string, leftMs: number, afterMs: number][] = [
+const INTERVALS: readonly [description: string, untilExpiryMs: number, intervalMs: number][] = [
   ['soon', 900, 900],
-  ['in some seconds', 3000, 1000],
+  ['in a few seconds', 3000, 1000],
   ['in a minute', 60_000, 15_000],
   ['in a month', 30 * DAY_MS, 60_000],
   ['in a year', 365 * DAY_MS, 60_000],
 ];
-for (const [what, leftMs, afterMs] of WRITTEN) {
-  test(`while something ends ${what}, time is written after ${afterMs} ms`, (t) => {
-    const { clock, takeOffice, asked } = timed(leftMs);
-    takeOffice();
-    clock.advance(afterMs - 1);
-    t.is(asked(), 0);
+for (const [description, untilExpiryMs, intervalMs] of INTERVALS) {
+  test(`a leader requests a clock entry after ${intervalMs} ms when the next expiry is ${description}`, (t) => {
+    const { clock, becomeLeader, requestCount } = setUpExpiry(untilExpiryMs);
+    becomeLeader();
+    clock.advance(intervalMs - 1);
+    t.is(requestCount(), 0);
     clock.advance(1);
-    t.is(asked(), 1);
+    t.is(requestCount(), 1);
   });
 }
 
-test('where nothing ends nothing is asked for', (t) => {
-  const { clock, lead, asked } = timed(null);
-  lead(1);
+test('a leader requests no clock entry when no TTL is pending', (t) => {
+  const { clock, setLeaderTerm, requestCount } = setUpExpiry(null);
+  setLeaderTerm(1);
   clock.advance(100_000);
-  t.is(asked(), 0);
+  t.is(requestCount(), 0);
 });

@@ -1,33 +1,37 @@
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
-import { decodeBeat, HEARTBEAT } from '../../../lib/protocol/events.ts';
-import { decodeMail, encodeMail, type Mail } from '../../../lib/protocol/peer/envelope.ts';
+import { decodeHeartbeat, HEARTBEAT_TOPIC } from '../../../lib/protocol/events.ts';
+import {
+  decodePeerMessage,
+  encodeRaftMessage,
+  type PeerMessage,
+} from '../../../lib/protocol/peer/envelope.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { Write } from '../../../lib/raft/output.ts';
-import { begin } from '../../../lib/raft/state/init.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
+import type { LogWrite } from '../../../lib/raft/output.ts';
+import { createState } from '../../../lib/raft/state/init.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Configuration, EntryId } from '../../../lib/raft/types.ts';
-import type { World } from '../../../lib/server/context.ts';
+import type { NodeContext } from '../../../lib/server/context.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
 import { startThreadedNode } from '../../../lib/sim/env/worker.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
-import type { Client } from '../../../lib/transport/network.ts';
+import type { ClientRoute } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { type NodeListener, startNode } from '../../../streams/node-handle.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';
-import { LIMITS, memoryMachine } from '../kv/state-machine-fixture.ts';
+import { createMemoryStateMachine, LIMITS } from '../kv/state-machine-fixture.ts';
 import { SETTINGS } from '../raft/builders.ts';
 
 /**
- * One shipped node, server 1 of three, with everything around it under control: what a client, a peer or a
- * disk does to it is said in a line, and what it does is seen from outside only.
+ * A fixture that runs the real pipeline as node 1 of three, with a fake clock, network and log.
+ * Tests act as clients, peers and the disk, and observe the node only from the outside.
  */
 
-export const ALICE: Client = { route: Buffer.from('alice'), envelope: [] };
-export const BOB: Client = { route: Buffer.from('bob'), envelope: [] };
-export const REQ: Client = { route: Buffer.from('req'), envelope: [Buffer.alloc(0)] };
+export const ALICE: ClientRoute = { route: Buffer.from('alice'), envelope: [] };
+export const BOB: ClientRoute = { route: Buffer.from('bob'), envelope: [] };
+export const REQ: ClientRoute = { route: Buffer.from('req'), envelope: [Buffer.alloc(0)] };
 
 export const put = (id: number, args: object = {}): Buffer =>
   encodeRequest(id, 'put', { key: 'k', value: id, ...args });
@@ -43,34 +47,34 @@ export const member = (id: number) => ({
 });
 export const identityOf = (node: number) => ({ cluster: 'test', node, incarnation: node * 11 });
 
-/** A disk that syncs at once, or when it is told to. */
+/** A log that syncs immediately or, if `isSyncManual` is set, when the test calls `finishSync`. */
 class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
   readonly #entries: Entry[] = [];
-  readonly #story: string[];
-  /** A sync that goes on. */
-  #sync: { done: () => void; fail: (reason: Error) => void } | null = null;
-  isStuck = false;
+  readonly #trace: string[];
+  /** The sync in progress. */
+  #pendingSync: { done: () => void; fail: (reason: Error) => void } | null = null;
+  isSyncManual = false;
 
-  constructor(story: string[]) {
-    this.#story = story;
+  constructor(trace: string[]) {
+    this.#trace = trace;
   }
 
-  commit(writes: readonly Write[]): Promise<void> | void {
+  commit(writes: readonly LogWrite[]): Promise<void> | void {
     const entries = writes.flatMap((write) => write.entries);
     for (const entry of entries) this.#entries.splice(entry.index - 1, Infinity, entry);
-    this.#story.push(`write ${entries.length} entries`);
-    if (!this.isStuck) return;
+    this.#trace.push(`write ${entries.length} entries`);
+    if (!this.isSyncManual) return;
     return new Promise((resolve, reject) => {
-      this.#sync = { done: resolve, fail: reject };
+      this.#pendingSync = { done: resolve, fail: reject };
     });
   }
 
-  synced(): void {
-    this.#sync?.done();
+  finishSync(): void {
+    this.#pendingSync?.done();
   }
 
-  fails(reason: Error): void {
-    this.#sync?.fail(reason);
+  failSync(reason: Error): void {
+    this.#pendingSync?.fail(reason);
   }
 
   async read(from: number): Promise<readonly Entry[]> {
@@ -83,184 +87,205 @@ class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
 }
 
 type Options = {
-  /** With the database and the clients in a thread of their own. */
+  /** Runs the client service behind a worker channel, as in the threaded runtime. */
   readonly isThreaded?: boolean;
   readonly pendingRequests?: number;
-  /** What the cluster begins with, besides its members. */
+  /** Overrides for the initial Raft configuration. */
   readonly configuration?: Partial<Configuration>;
 };
 
-export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: Options = {}) {
-  const story: string[] = [];
+export function createNodeFixture({
+  isThreaded,
+  pendingRequests = 100,
+  configuration,
+}: Options = {}) {
+  const trace: string[] = [];
   const network = new FakeNetwork();
   const clock = manualClock(1000);
-  const log = new FakeLog(story);
-  const machine = memoryMachine({ ...LIMITS, digestEvery: 4 });
-  const shutdown = new ShutdownSignal();
-  const world = {
+  const log = new FakeLog(trace);
+  const stateMachine = createMemoryStateMachine({ ...LIMITS, digestEvery: 4 });
+  const shutdownSignal = new ShutdownSignal();
+  const context = {
     clock,
     network,
     log: log as unknown as LogStore,
-    machine,
+    stateMachine,
     logger: SILENT,
     identity: identityOf(1),
-    listens: member(1),
-    configured: [],
+    endpoints: member(1),
+    configuredNodes: [],
     isJoining: false,
-    note: () => {},
+    persistIdentity: () => {},
     limits: { valueBytes: 1 << 20, recordBytes: 2 << 20, pendingRequests, pendingBytes: 1 << 20 },
     version: '1.2.3',
-    firstToken: 1,
+    firstInternalId: 1,
     startedAt: 0,
-    shutdown,
-  } satisfies World;
-  const founded = { ...foundedBy([1, 2, 3].map(member)), ...configuration };
-  const configurations = [{ index: 0, configuration: founded }];
-  const boot = begin({ id: 1, configurations, settings: SETTINGS, seed: 7, now: 1000 });
-  const ends: unknown[] = [];
-  let view: View | null = null;
-  const peers = new FakePeers(network, story);
+    shutdown: shutdownSignal,
+  } satisfies NodeContext;
+  const initialConfiguration = {
+    ...bootstrapConfiguration([1, 2, 3].map(member)),
+    ...configuration,
+  };
+  const configurations = [{ index: 0, configuration: initialConfiguration }];
+  const initialState = createState({
+    id: 1,
+    configurations,
+    settings: SETTINGS,
+    seed: 7,
+    now: 1000,
+  });
+  const exitReasons: unknown[] = [];
+  let status: RaftStatus | null = null;
+  const peers = new FakePeers(network, trace);
   const listener: NodeListener = {
     onOutput: (output) => {
-      view = output.view;
+      status = output.status;
     },
-    onError: (reason) => ends.push(reason),
-    onComplete: () => ends.push('complete'),
+    onError: (reason) => exitReasons.push(reason),
+    onComplete: () => exitReasons.push('complete'),
   };
   const running = isThreaded
-    ? startThreadedNode(boot, world, { serve: () => {} }, listener)
-    : startNode(boot, world, listener);
+    ? startThreadedNode(initialState, context, { attach: () => {} }, listener)
+    : startNode(initialState, context, listener);
 
-  /** Lets everything that can happen now happen. */
-  const quiet = async (): Promise<void> => {
+  /** Runs the event loop until the node is idle, without advancing the clock. */
+  const settle = async (): Promise<void> => {
     for (let i = 0; i < 12; i += 1) {
       await new Promise(setImmediate);
       clock.runDeferred();
     }
   };
-  const pass = async (ms: number): Promise<void> => {
-    for (let left = ms; left > 0; left -= 25) {
-      clock.advance(Math.min(left, 25));
-      peers.beat();
-      await quiet();
+  const advance = async (ms: number): Promise<void> => {
+    for (let remainingMs = ms; remainingMs > 0; remainingMs -= 25) {
+      clock.advance(Math.min(remainingMs, 25));
+      peers.sendHeartbeat();
+      await settle();
     }
   };
   return {
-    story,
+    trace,
     network,
     clock,
     log,
-    machine,
+    stateMachine,
     peers,
-    ends,
+    exitReasons,
     running,
-    quiet,
-    pass,
-    leave: () => shutdown.request(),
-    view: () => view as View,
-    /** @returns what clients have been told since the last time. */
-    async ask(client: Client, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {
+    settle,
+    advance,
+    shutdown: () => shutdownSignal.request(),
+    getStatus: () => status as RaftStatus,
+    /** Sends a client message, and returns all replies sent since the last call. */
+    async request(client: ClientRoute, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {
       network.fromClients.push({ client, frames });
-      await quiet();
+      await settle();
       return network.takeReplies();
     },
-    /** Until it leads; its peers vote for it. */
-    async lead(): Promise<void> {
-      while (view?.role !== 'leader') await pass(25);
-      await quiet();
-      story.length = 0;
+    /** Advances the clock until the node has won an election. */
+    async becomeLeader(): Promise<void> {
+      while (status?.role !== 'leader') await advance(25);
+      await settle();
+      trace.length = 0;
     },
-    /** What a peer says to it. */
-    async hear(frames: readonly Uint8Array[]): Promise<void> {
+    /** Delivers a peer message to the node. */
+    async receive(frames: readonly Uint8Array[]): Promise<void> {
       network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
-      await quiet();
+      await settle();
     },
   };
 }
 
-/** Servers 2, 3 and whoever else is added, as far as the node hears of them. */
+/** Plays the roles of all other nodes. */
 class FakePeers {
-  /** Healthy followers of the node, who have on disk whatever they are sent; or silent. */
-  answer = true;
-  /** Whether they take entries, besides voting. */
+  /**
+   * If true, the peers act as healthy followers that persist everything. If false, they are silent.
+   */
+  isResponding = true;
+  /** If false, the peers vote but do not acknowledge entries. */
   isWriting = true;
-  /** Those who say nothing whatever the others do. */
+  /** The peers that stay silent regardless of `isResponding`. */
   readonly silent = new Set<number>();
-  /** Who leads, and beats while time passes, if it is one of them. */
-  leads: { readonly id: number; readonly term: number } | null = null;
-  /** What they were told besides: requests, answers, introductions. */
-  readonly #mail: { readonly to: number; readonly mail: Mail }[] = [];
+  /** The peer that is the leader, if any. It sends heartbeats as the clock advances. */
+  leader: { readonly id: number; readonly term: number } | null = null;
+  /** The messages received other than Raft messages: forwarded requests, replies and handshakes. */
+  readonly #received: { readonly to: number; readonly peerMessage: PeerMessage }[] = [];
   readonly #network: FakeNetwork;
-  readonly #last = new Map<number, EntryId>();
+  readonly #lastEntryByPeer = new Map<number, EntryId>();
 
-  constructor(network: FakeNetwork, story: string[]) {
+  constructor(network: FakeNetwork, trace: string[]) {
     this.#network = network;
     const { publish } = network;
     network.publish = (topic, body) => {
       publish.call(network, topic, body);
-      if (topic === HEARTBEAT) this.#onBeat(Buffer.from(topic), body);
+      if (topic === HEARTBEAT_TOPIC) this.#onHeartbeat(Buffer.from(topic), body);
     };
     network.toPeer = (to, frames) => {
       if (network.unreachable.has(to)) return false;
-      const mail = decodeMail(frames, identityOf(to), { recordBytes: 1 << 20 });
-      if (typeof mail === 'string') throw new Error(mail);
-      if (mail.kind !== 'Received') this.#mail.push({ to, mail });
+      const peerMessage = decodePeerMessage(frames, identityOf(to), { recordBytes: 1 << 20 });
+      if (typeof peerMessage === 'string') throw new Error(peerMessage);
+      if (peerMessage.kind !== 'Received') this.#received.push({ to, peerMessage });
       else {
-        story.push(`to ${to}: ${mail.message.kind}`);
-        this.#onMessage(to, mail.message);
+        trace.push(`to ${to}: ${peerMessage.message.kind}`);
+        this.#onMessage(to, peerMessage.message);
       }
       return true;
     };
   }
 
-  /** What was said to `to`, of one kind, since the last time. */
-  told<K extends Mail['kind']>(to: number, kind: K): readonly (Mail & { kind: K })[] {
-    const taken = this.#mail.filter((one) => one.to === to && one.mail.kind === kind);
-    for (const one of taken) this.#mail.splice(this.#mail.indexOf(one), 1);
-    return taken.map(({ mail }) => mail as Mail & { kind: K });
+  /** Returns the messages of one kind that were sent to `to` since the last call. */
+  drain<K extends PeerMessage['kind']>(
+    to: number,
+    kind: K,
+  ): readonly (PeerMessage & { kind: K })[] {
+    const matching = this.#received.filter(
+      (sent) => sent.to === to && sent.peerMessage.kind === kind,
+    );
+    for (const sent of matching) this.#received.splice(this.#received.indexOf(sent), 1);
+    return matching.map(({ peerMessage }) => peerMessage as PeerMessage & { kind: K });
   }
 
-  says(from: number, message: Message): void {
-    const frames = encodeMail({ from, to: 1, message }, identityOf(from));
+  send(from: number, message: Message): void {
+    const frames = encodeRaftMessage({ from, to: 1, message }, identityOf(from));
     this.#network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
   }
 
-  beat(): void {
-    if (!this.leads) return;
-    const { id, term } = this.leads;
-    this.says(id, { kind: 'Heartbeat', term, commit: { index: 0, term: 0 }, round: 1 });
+  sendHeartbeat(): void {
+    if (!this.leader) return;
+    const { id, term } = this.leader;
+    this.send(id, { kind: 'Heartbeat', term, commit: { index: 0, term: 0 }, round: 1 });
   }
 
-  #onBeat(topic: Uint8Array, body: Uint8Array): void {
-    const beat = decodeBeat(topic, body, identityOf(2));
-    if (typeof beat === 'string') throw new Error(beat);
-    if (!this.answer) return;
-    const { term, round } = beat.heartbeat;
+  #onHeartbeat(topic: Uint8Array, body: Uint8Array): void {
+    const decoded = decodeHeartbeat(topic, body, identityOf(2));
+    if (typeof decoded === 'string') throw new Error(decoded);
+    if (!this.isResponding) return;
+    const { term, round } = decoded.heartbeat;
     for (const { id } of this.#network.peers.filter((peer) => !this.silent.has(peer.id))) {
-      const last = this.#last.get(id) ?? { index: 0, term: 0 };
-      this.says(id, { kind: 'HeartbeatReply', term, round, last });
+      const last = this.#lastEntryByPeer.get(id) ?? { index: 0, term: 0 };
+      this.send(id, { kind: 'HeartbeatReply', term, round, last });
     }
   }
 
   #onMessage(from: number, message: Message): void {
-    if (!this.answer || this.silent.has(from)) return;
+    if (!this.isResponding || this.silent.has(from)) return;
     const { term } = message;
-    if (message.kind === 'PreVote') this.says(from, { kind: 'PreVoteReply', term, granted: true });
-    if (message.kind === 'RequestVote')
-      this.says(from, { kind: 'RequestVoteReply', term, granted: true });
+    if (message.kind === 'PreVote') this.send(from, { kind: 'PreVoteReply', term, granted: true });
+    if (message.kind === 'RequestVote') {
+      this.send(from, { kind: 'RequestVoteReply', term, granted: true });
+    }
     if (message.kind === 'Heartbeat') {
-      const last = this.#last.get(from) ?? { index: 0, term: 0 };
-      this.says(from, { kind: 'HeartbeatReply', term, round: message.round, last });
+      const last = this.#lastEntryByPeer.get(from) ?? { index: 0, term: 0 };
+      this.send(from, { kind: 'HeartbeatReply', term, round: message.round, last });
     }
     if (message.kind !== 'AppendEntries' || !this.isWriting) return;
     const { prev, entries } = message;
     const last = entries.at(-1) ?? prev;
-    this.#last.set(from, { index: last.index, term: last.term });
-    this.says(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: last.index });
+    this.#lastEntryByPeer.set(from, { index: last.index, term: last.term });
+    this.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: last.index });
   }
 }
 
-/** What a leader sends: `requests` as the entries after `prev`. */
+/** Creates an `AppendEntries` message with `requests` as the entries after `prev`. */
 export function append(
   term: number,
   prev: EntryId,

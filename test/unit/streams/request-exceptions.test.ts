@@ -7,10 +7,10 @@ import { decodeReplies, decodeReply, encodeRequest } from '../../../lib/protocol
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { encodeForward } from '../../../lib/protocol/peer/envelope.ts';
 import { startLocalNode } from '../../verification/fuzz/targets/network/local-node.ts';
-import { ALICE, get, identityOf, nodeWorld, put } from './node-fixture.ts';
+import { ALICE, createNodeFixture, get, identityOf, put } from './node-fixture.ts';
 
 const STATE_MACHINE = new URL('../../support/throwing-machine.js', import.meta.url);
-const FAILED = { code: 'INTERNAL_ERROR', outcome: 'rejected' };
+const INTERNAL_ERROR = { code: 'INTERNAL_ERROR', outcome: 'rejected' };
 
 async function start(t: ExecutionContext, runtime: Config['runtime']) {
   const node = await startLocalNode(runtime, STATE_MACHINE);
@@ -56,12 +56,12 @@ for (const runtime of ['async', 'threaded'] as const) {
       for (const rev of [1, 3]) {
         const expected = [
           { rev },
-          FAILED,
-          FAILED,
-          FAILED,
-          FAILED,
+          INTERNAL_ERROR,
+          INTERNAL_ERROR,
+          INTERNAL_ERROR,
+          INTERNAL_ERROR,
           ok,
-          FAILED,
+          INTERNAL_ERROR,
           ok,
           { rev: rev + 1 },
         ];
@@ -80,11 +80,11 @@ for (const runtime of ['async', 'threaded'] as const) {
     },
   );
 
-  for (const [what, request, reason] of [
+  for (const [description, request, reason] of [
     ['an exception in apply', put(1, { key: 'apply' }), /the node stopped: .*a bug in apply/],
     ['a storage error in a read', get(1, { key: 'storage', read: 'stale' }), /stopped: .*damaged/],
   ] as const) {
-    test.serial(`${what} stops the node (${runtime})`, async (t) => {
+    test.serial(`${description} stops the node (${runtime})`, async (t) => {
       const node = await start(t, runtime);
       const socket = new Dealer({ linger: 0 });
       t.teardown(() => socket.close());
@@ -97,23 +97,23 @@ for (const runtime of ['async', 'threaded'] as const) {
   }
 }
 
-async function leader(t: ExecutionContext): Promise<ReturnType<typeof nodeWorld>> {
-  const node = nodeWorld();
+async function createLeader(t: ExecutionContext): Promise<ReturnType<typeof createNodeFixture>> {
+  const node = createNodeFixture();
   t.teardown(() => node.running.stop());
-  await node.lead();
+  await node.becomeLeader();
   return node;
 }
 
-async function forward(node: ReturnType<typeof nodeWorld>, frames: readonly Buffer[]) {
-  const items = frames.map((frame, i) => ({ token: 100 + i, frame }));
-  for (const message of encodeForward(items, 1, identityOf(2))) await node.hear(message);
-  const answers = node.peers.told(2, 'Answer').flatMap((answer) => answer.items);
-  return answers.sort((a, b) => a.token - b.token).map(({ frame }) => decodeReply(frame));
+async function forward(node: ReturnType<typeof createNodeFixture>, frames: readonly Buffer[]) {
+  const items = frames.map((frame, i) => ({ internalId: 100 + i, frame }));
+  for (const message of encodeForward(items, 1, identityOf(2))) await node.receive(message);
+  const replies = node.peers.drain(2, 'Answer').flatMap((reply) => reply.items);
+  return replies.sort((a, b) => a.internalId - b.internalId).map(({ frame }) => decodeReply(frame));
 }
 
 test.serial('an exception in the request parser fails only its own request', async (t) => {
-  const node = await leader(t);
-  // No known input makes the parser throw, so this plants a bug in the reading of one number.
+  const node = await createLeader(t);
+  // No known input makes the parser throw, so this injects a bug into the reading of one number.
   const { readDoubleBE } = Buffer.prototype;
   t.teardown(() => Object.assign(Buffer.prototype, { readDoubleBE }));
   Buffer.prototype.readDoubleBE = function (this: Buffer, offset: number): number {
@@ -122,29 +122,32 @@ test.serial('an exception in the request parser fails only its own request', asy
     return value;
   };
   const requests = [put(1), pack({ id: 2, op: 'put', timeout: 0.123, key: 'k', value: 2 }), put(3)];
-  const replies = await node.ask(ALICE, Buffer.concat(requests));
+  const replies = await node.request(ALICE, Buffer.concat(requests));
   t.like(replies, [
-    { id: 2, ...FAILED },
+    { id: 2, ...INTERNAL_ERROR },
     { id: 1, rev: 1 },
     { id: 3, rev: 2 },
   ]);
-  const expected = [{ reply: { rev: 3 } }, { id: 2, reply: FAILED }, { reply: { rev: 4 } }];
+  const expected = [{ reply: { rev: 3 } }, { id: 2, reply: INTERNAL_ERROR }, { reply: { rev: 4 } }];
   t.like(await forward(node, requests), expected);
 });
 
 test.serial('a truncated forwarded request is not completed by the next one', async (t) => {
-  const node = await leader(t);
-  const both = Buffer.concat([put(1), put(2)]);
+  const node = await createLeader(t);
+  const twoRequests = Buffer.concat([put(1), put(2)]);
   const rejected = { reply: { code: 'BAD_REQUEST' } };
-  t.like(await forward(node, [both.subarray(0, 9), both.subarray(9)]), [rejected, rejected]);
-  t.is(node.machine.rev, 0);
+  t.like(await forward(node, [twoRequests.subarray(0, 9), twoRequests.subarray(9)]), [
+    rejected,
+    rejected,
+  ]);
+  t.is(node.stateMachine.rev, 0);
 });
 
 test.serial('a frame with too many requests gets one error and has no effect', async (t) => {
-  const node = await leader(t);
+  const node = await createLeader(t);
   const frame = Buffer.concat([put(1), Buffer.alloc(FRAME_REQUESTS_MAX, 0x80)]);
-  const replies = await node.ask(ALICE, frame);
+  const replies = await node.request(ALICE, frame);
   t.is(replies.length, 1);
   t.like(replies, [{ id: null, code: 'TOO_LARGE' }]);
-  t.is(node.machine.rev, 0);
+  t.is(node.stateMachine.rev, 0);
 });

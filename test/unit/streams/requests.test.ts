@@ -1,76 +1,86 @@
 import test, { type ExecutionContext } from 'ava';
 import { decodeReply, encodeReply, encodeRequest } from '../../../lib/protocol/client/request.ts';
-import { encodeAnswer, encodeForward, mailOf } from '../../../lib/protocol/peer/envelope.ts';
+import {
+  encodeForward,
+  encodeForwardReply,
+  encodePeerMessage,
+} from '../../../lib/protocol/peer/envelope.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import {
   ALICE,
   append,
   BOB,
+  createNodeFixture,
   get,
   identityOf,
   member,
-  nodeWorld,
   put,
   REQ,
 } from './node-fixture.ts';
 
-type Node = ReturnType<typeof nodeWorld>;
+type Node = ReturnType<typeof createNodeFixture>;
 
-/** What a node promises its clients, whether they are served in the thread of its loop or in another. */
-function promise(
+/**
+ * Declares a test for each runtime: with the client service in the Raft thread, and in a worker.
+ */
+function testBothRuntimes(
   title: string,
   body: (t: ExecutionContext, node: Node) => Promise<void>,
-  options: Parameters<typeof nodeWorld>[0] = {},
+  options: Parameters<typeof createNodeFixture>[0] = {},
 ): void {
   for (const isThreaded of [false, true]) {
     test(`${isThreaded ? 'two threads' : 'one thread'}: ${title}`, async (t) => {
-      const node = nodeWorld({ ...options, isThreaded });
-      await node.quiet();
+      const node = createNodeFixture({ ...options, isThreaded });
+      await node.settle();
       await body(t, node);
       node.running.stop();
     });
   }
 }
 
-const BEFORE = { index: 0, term: 0 };
-const FIRST = { index: 1, term: 1 };
+const LOG_START = { index: 0, term: 0 };
+const FIRST_ENTRY = { index: 1, term: 1 };
 
-/** Server 2 leads in term 1, and its first entry is committed. */
-async function follow({ peers, quiet }: Node): Promise<void> {
-  peers.says(2, append(1, BEFORE, [put(0)], 0));
-  await quiet();
-  peers.says(2, append(1, FIRST, [], 1));
-  peers.leads = { id: 2, term: 1 };
-  await quiet();
+/** Makes the node a follower of node 2 in term 1, with the first entry committed. */
+async function becomeFollower({ peers, settle }: Node): Promise<void> {
+  peers.send(2, append(1, LOG_START, [put(0)], 0));
+  await settle();
+  peers.send(2, append(1, FIRST_ENTRY, [], 1));
+  peers.leader = { id: 2, term: 1 };
+  await settle();
 }
 
-/** All that was said, and nothing else, is like that. */
-function said(t: ExecutionContext, all: readonly unknown[], expected: readonly object[]): void {
-  t.is(all.length, expected.length);
-  for (const [i, one] of expected.entries()) t.like(all[i], one);
+/** Asserts that the replies match `expected` one for one. */
+function assertReplies(
+  t: ExecutionContext,
+  actual: readonly unknown[],
+  expected: readonly object[],
+): void {
+  t.is(actual.length, expected.length);
+  for (const [i, reply] of expected.entries()) t.like(actual[i], reply);
 }
 
-/** What `ids` are told that had no effect, or may have had one. */
+/** `rejected` and `unknown` build the expected error replies for those outcomes. */
 const rejected = (code: string, ...ids: readonly (number | null)[]) =>
   ids.map((id) => ({ id, ok: false, code, outcome: 'rejected' }));
 const unknown = (code: string, ...ids: readonly number[]) =>
   ids.map((id) => ({ id, ok: false, code, outcome: 'unknown' }));
 
-promise(
-  'writes of one message are answered together, once a majority has them',
+testBothRuntimes(
+  'writes from one message are replied to in one message, once a majority has them',
   async (t, node) => {
-    const { lead, ask, peers, network, pass } = node;
-    await lead();
-    peers.answer = false;
-    t.deepEqual(await ask(ALICE, put(1), put(2)), []);
-    await ask(BOB, put(3));
-    peers.answer = true;
-    await pass(100);
+    const { becomeLeader, request, peers, network, advance } = node;
+    await becomeLeader();
+    peers.isResponding = false;
+    t.deepEqual(await request(ALICE, put(1), put(2)), []);
+    await request(BOB, put(3));
+    peers.isResponding = true;
+    await advance(100);
     t.deepEqual(
       network.replies.map(({ client, frames }) => `${client.route} ${frames.length}`),
       ['alice 2', 'bob 1'],
     );
-    said(t, network.takeReplies(), [
+    assertReplies(t, network.takeReplies(), [
       { id: 1, ok: true, rev: 1 },
       { id: 2, ok: true, rev: 2 },
       { id: 3, ok: true, rev: 3 },
@@ -78,15 +88,15 @@ promise(
   },
 );
 
-promise(
-  'a REQ gets one message for each it sent, when all its requests are answered',
+testBothRuntimes(
+  'a REQ client gets one reply message per request message, once all replies are ready',
   async (t, node) => {
-    const { lead, ask, peers, network, pass } = node;
-    await lead();
-    peers.answer = false;
-    t.deepEqual(await ask(REQ, put(1), get(2, { read: 'stale' })), []);
-    peers.answer = true;
-    await pass(100);
+    const { becomeLeader, request, peers, network, advance } = node;
+    await becomeLeader();
+    peers.isResponding = false;
+    t.deepEqual(await request(REQ, put(1), get(2, { read: 'stale' })), []);
+    peers.isResponding = true;
+    await advance(100);
     t.deepEqual(
       network.replies.map(({ frames }) => frames.length),
       [2],
@@ -94,12 +104,12 @@ promise(
   },
 );
 
-promise(
-  'what cannot be taken is refused, and a good request beside it is done',
+testBothRuntimes(
+  'invalid requests are rejected without affecting a valid request in the same message',
   async (t, node) => {
-    const { lead, ask } = node;
-    await lead();
-    const replies = await ask(
+    const { becomeLeader, request } = node;
+    await becomeLeader();
+    const replies = await request(
       ALICE,
       Buffer.from([0xc1]),
       encodeRequest(2, 'levitate', {}),
@@ -111,7 +121,10 @@ promise(
       put(8),
     );
     const byId = new Map(
-      (replies as { id: number | null; ok: boolean; code?: string }[]).map((one) => [one.id, one]),
+      (replies as { id: number | null; ok: boolean; code?: string }[]).map((reply) => [
+        reply.id,
+        reply,
+      ]),
     );
     t.deepEqual(
       [null, 2, 3, 4, 5, 6, 7, 8].map((id) => byId.get(id)?.code),
@@ -130,76 +143,81 @@ promise(
   },
 );
 
-promise('a write whose time is up is unknown, and its late result is not sent', async (t, node) => {
-  const { lead, ask, peers, pass, network } = node;
-  await lead();
-  peers.answer = false;
-  await ask(ALICE, put(1, { timeout: 100 }), put(2, { timeout: 5000 }));
-  await pass(150);
-  said(t, network.takeReplies(), unknown('TIMEOUT', 1));
-  peers.answer = true;
-  await pass(100);
-  said(t, network.takeReplies(), [{ id: 2, ok: true }]);
-});
-
-promise(
-  'who loses the lead does not know what becomes of writes, and never answers with what comes in their place',
+testBothRuntimes(
+  'a write that times out has the outcome unknown, and its late result is not sent',
   async (t, node) => {
-    const { lead, ask, peers, quiet, network, view } = node;
-    await lead();
-    peers.answer = false;
-    await ask(ALICE, put(1));
-    const { last, term } = view();
+    const { becomeLeader, request, peers, advance, network } = node;
+    await becomeLeader();
+    peers.isResponding = false;
+    await request(ALICE, put(1, { timeout: 100 }), put(2, { timeout: 5000 }));
+    await advance(150);
+    assertReplies(t, network.takeReplies(), unknown('TIMEOUT', 1));
+    peers.isResponding = true;
+    await advance(100);
+    assertReplies(t, network.takeReplies(), [{ id: 2, ok: true }]);
+  },
+);
+
+testBothRuntimes(
+  'a deposed leader fails uncommitted writes as unknown, and ignores the entries that replace them',
+  async (t, node) => {
+    const { becomeLeader, request, peers, settle, network, getStatus } = node;
+    await becomeLeader();
+    peers.isResponding = false;
+    await request(ALICE, put(1));
+    const { last, term } = getStatus();
     const before = { index: last - 1, term };
-    peers.says(2, append(term + 1, before, [put(9), put(9)], last - 1));
-    await quiet();
-    said(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 1));
-    peers.says(2, append(term + 1, { index: last + 1, term: term + 1 }, [], last + 1));
-    await quiet();
-    t.is(view().commit, last + 1);
+    peers.send(2, append(term + 1, before, [put(9), put(9)], last - 1));
+    await settle();
+    assertReplies(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 1));
+    peers.send(2, append(term + 1, { index: last + 1, term: term + 1 }, [], last + 1));
+    await settle();
+    t.is(getStatus().commit, last + 1);
     t.deepEqual(network.takeReplies(), []);
   },
 );
 
-promise(
-  'L07: a leader reads once a majority has confirmed that it leads; L11: a stale read waits for nobody',
+testBothRuntimes(
+  'a linearizable read waits for a majority to confirm the leader, and a stale read does not',
   async (t, node) => {
-    const { lead, ask, peers, pass, network } = node;
-    await lead();
-    await ask(ALICE, put(1));
-    peers.answer = false;
-    said(t, await ask(ALICE, get(2), get(3, { read: 'stale' })), [{ id: 3, value: 1 }]);
-    peers.answer = true;
-    await pass(100);
-    said(t, network.takeReplies(), [{ id: 2, value: 1 }]);
+    const { becomeLeader, request, peers, advance, network } = node;
+    await becomeLeader();
+    await request(ALICE, put(1));
+    peers.isResponding = false;
+    assertReplies(t, await request(ALICE, get(2), get(3, { read: 'stale' })), [
+      { id: 3, value: 1 },
+    ]);
+    peers.isResponding = true;
+    await advance(100);
+    assertReplies(t, network.takeReplies(), [{ id: 2, value: 1 }]);
   },
 );
 
-promise(
-  'of packed writes each hears what became of it, also when only some were committed or had room',
+testBothRuntimes(
+  'each write in a multi-request frame gets its own outcome when only some are admitted or committed',
   async (t, node) => {
-    const { lead, ask, peers, quiet, network, view, pass } = node;
-    await lead();
-    peers.answer = false;
-    const all = [1, 2, 3, 4].map((id) => put(id));
-    said(t, await ask(ALICE, Buffer.concat(all)), rejected('BUSY', 4));
-    const { last, term } = view();
+    const { becomeLeader, request, peers, settle, network, getStatus, advance } = node;
+    await becomeLeader();
+    peers.isResponding = false;
+    const writes = [1, 2, 3, 4].map((id) => put(id));
+    assertReplies(t, await request(ALICE, Buffer.concat(writes)), rejected('BUSY', 4));
+    const { last, term } = getStatus();
     const matched = {
       kind: 'AppendEntriesReply',
       term,
       result: 'matched',
       index: last - 2,
     } as const;
-    peers.says(2, matched);
-    await quiet();
-    said(t, network.takeReplies(), [{ id: 1, ok: true, rev: 1, index: last - 2 }]);
-    peers.says(2, append(term + 1, { index: last - 2, term }, [put(9)], last - 1));
-    await quiet();
-    said(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 2, 3));
-    peers.answer = true;
-    await pass(2000);
-    await lead();
-    said(t, await ask(ALICE, Buffer.concat([put(5), put(6)])), [
+    peers.send(2, matched);
+    await settle();
+    assertReplies(t, network.takeReplies(), [{ id: 1, ok: true, rev: 1, index: last - 2 }]);
+    peers.send(2, append(term + 1, { index: last - 2, term }, [put(9)], last - 1));
+    await settle();
+    assertReplies(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 2, 3));
+    peers.isResponding = true;
+    await advance(2000);
+    await becomeLeader();
+    assertReplies(t, await request(ALICE, Buffer.concat([put(5), put(6)])), [
       { id: 5, ok: true, rev: 3 },
       { id: 6, ok: true, rev: 4 },
     ]);
@@ -207,180 +225,187 @@ promise(
   { pendingRequests: 3 },
 );
 
-promise(
-  'packed writes of a session have an effect once, and a repetition hears of the first',
+testBothRuntimes(
+  'retried session writes in a multi-request frame take effect once and return the first result',
   async (t, node) => {
-    const { lead, ask } = node;
-    await lead();
-    const [{ session } = {}] = (await ask(ALICE, encodeRequest(1, 'session.open', {}))) as {
+    const { becomeLeader, request } = node;
+    await becomeLeader();
+    const [{ session } = {}] = (await request(ALICE, encodeRequest(1, 'session.open', {}))) as {
       session?: number;
     }[];
     const writes = (from: number) =>
       Buffer.concat([1, 2, 3].map((seq) => put(from + seq, { session, seq: from + seq })));
-    const first = (await ask(ALICE, writes(0))) as { rev: number; index: number }[];
+    const first = (await request(ALICE, writes(0))) as { rev: number; index: number }[];
     t.deepEqual(
       first.map(({ rev }) => rev),
       [1, 2, 3],
     );
-    const again = (await ask(ALICE, writes(1))) as typeof first;
-    t.deepEqual(again.slice(0, 2), first.slice(1));
-    t.is(again[2]?.rev, 4);
+    const retried = (await request(ALICE, writes(1))) as typeof first;
+    t.deepEqual(retried.slice(0, 2), first.slice(1));
+    t.is(retried[2]?.rev, 4);
   },
   { configuration: { version: 3, history: 7 } },
 );
 
-promise('packed reads find what is there, and what is not', async (t, node) => {
-  const { lead, ask } = node;
-  await lead();
-  await ask(ALICE, put(1));
-  const reads = [get(2), get(3, { key: 'none' }), get(4, { read: 'stale' }), get(5)];
-  const replies = (await ask(ALICE, Buffer.concat(reads))) as { id: number }[];
-  const found = { found: true, value: 1, rev: 1, created: 1, version: 1, at: 1 };
-  t.deepEqual(
-    replies.sort((a, b) => a.id - b.id),
-    [
-      { id: 2, ok: true, ...found },
-      { id: 3, ok: true, found: false, at: 1 },
-      { id: 4, ok: true, ...found },
-      { id: 5, ok: true, ...found },
-    ],
-  );
-});
+testBothRuntimes(
+  'reads in a multi-request frame report both existing and missing keys',
+  async (t, node) => {
+    const { becomeLeader, request } = node;
+    await becomeLeader();
+    await request(ALICE, put(1));
+    const reads = [get(2), get(3, { key: 'none' }), get(4, { read: 'stale' }), get(5)];
+    const replies = (await request(ALICE, Buffer.concat(reads))) as { id: number }[];
+    const found = { found: true, value: 1, rev: 1, created: 1, version: 1, at: 1 };
+    t.deepEqual(
+      replies.sort((a, b) => a.id - b.id),
+      [
+        { id: 2, ok: true, ...found },
+        { id: 3, ok: true, found: false, at: 1 },
+        { id: 4, ok: true, ...found },
+        { id: 5, ok: true, ...found },
+      ],
+    );
+  },
+);
 
-promise('large replies leave in several trips of the loop, and none is lost', async (t, node) => {
-  const { lead, ask, network, clock } = node;
-  await lead();
-  const value = 'x'.repeat(600_000);
-  await ask(ALICE, put(0, { value }));
-  const reads = [1, 2, 3, 4, 5].map((id) => get(id, id % 2 === 0 ? { read: 'stale' } : {}));
-  network.fromClients.push({ client: ALICE, frames: [Buffer.concat(reads)] });
-  const trips: number[] = [];
-  for (let trip = 0; trip < 20; trip += 1) {
-    await new Promise(setImmediate);
-    clock.runDeferred();
-    trips.push(network.takeReplies().length);
-  }
-  t.is(
-    trips.reduce((sum, replies) => sum + replies, 0),
-    reads.length,
-  );
-  t.is(Math.max(...trips), 2, 'one that fits, and the one that reaches 1 MiB');
-});
+testBothRuntimes(
+  'large replies are spread over several event loop iterations, and none is lost',
+  async (t, node) => {
+    const { becomeLeader, request, network, clock } = node;
+    await becomeLeader();
+    const value = 'x'.repeat(600_000);
+    await request(ALICE, put(0, { value }));
+    const reads = [1, 2, 3, 4, 5].map((id) => get(id, id % 2 === 0 ? { read: 'stale' } : {}));
+    network.fromClients.push({ client: ALICE, frames: [Buffer.concat(reads)] });
+    const perIteration: number[] = [];
+    for (let i = 0; i < 20; i += 1) {
+      await new Promise(setImmediate);
+      clock.runDeferred();
+      perIteration.push(network.takeReplies().length);
+    }
+    t.is(
+      perIteration.reduce((sum, replies) => sum + replies, 0),
+      reads.length,
+    );
+    t.is(Math.max(...perIteration), 2, 'an iteration ends with the reply that reaches 1 MiB');
+  },
+);
 
-promise('without a leader nothing is taken, and that is said', async (t, { ask }) => {
-  said(t, await ask(ALICE, put(1), get(2)), rejected('NO_LEADER', 1, 2));
-});
+testBothRuntimes(
+  'requests are rejected with NO_LEADER when no leader is known',
+  async (t, { request }) => {
+    assertReplies(t, await request(ALICE, put(1), get(2)), rejected('NO_LEADER', 1, 2));
+  },
+);
 
-promise('status and members are answered by whoever is asked', async (t, node) => {
-  await follow(node);
-  const replies = await node.ask(
+testBothRuntimes('a follower serves status and members itself', async (t, node) => {
+  await becomeFollower(node);
+  const replies = await node.request(
     ALICE,
     encodeRequest(1, 'status', {}),
     encodeRequest(2, 'members', {}),
   );
-  said(t, replies, [
+  assertReplies(t, replies, [
     { id: 1, ok: true, node: 1, cluster: 'test', leader: 2, term: 1, version: '1.2.3' },
     { id: 2, ok: true, joint: false, members: [{ id: 1, role: 'voter' }, { id: 2 }, { id: 3 }] },
   ]);
 });
 
-promise(
-  'a follower forwards writes in one message, and hands over what the leader answers, once',
+testBothRuntimes(
+  'a follower forwards writes in one message and relays each reply from the leader once',
   async (t, node) => {
-    await follow(node);
-    const { ask, peers, hear, network } = node;
-    t.deepEqual(await ask(ALICE, put(1), put(2)), []);
-    const [forward, ...others] = peers.told(2, 'Forward');
+    await becomeFollower(node);
+    const { request, peers, receive, network } = node;
+    t.deepEqual(await request(ALICE, put(1), put(2)), []);
+    const [forward, ...others] = peers.drain(2, 'Forward');
     t.deepEqual(
       forward?.items.map(({ frame }) => Buffer.from(frame)),
       [put(1), put(2)],
     );
     t.is(others.length, 0);
-    const answers = (forward?.items ?? []).map(({ token }) => {
-      return { token, frame: encodeReply(token, { ok: true, rev: 7 }) };
+    const replyItems = (forward?.items ?? []).map(({ internalId }) => {
+      return { internalId, frame: encodeReply(internalId, { ok: true, rev: 7 }) };
     });
-    for (const from of [3, 2, 2]) {
-      for (const frames of encodeAnswer(answers, 1, identityOf(from))) await hear(frames);
-      // of server 3 nobody has asked anything
-      const expected =
-        from === 3 || network.replies.length === 0
-          ? []
-          : [
-              { id: 1, rev: 7 },
-              { id: 2, rev: 7 },
-            ];
-      said(t, network.takeReplies(), expected);
+    const relayed = [1, 2].map((id) => ({ id, rev: 7 }));
+    for (const [from, expected] of [
+      [3, []], // Nothing was forwarded to node 3.
+      [2, relayed],
+      [2, []], // Duplicate replies are dropped.
+    ] as const) {
+      for (const frames of encodeForwardReply(replyItems, 1, identityOf(from)))
+        await receive(frames);
+      assertReplies(t, network.takeReplies(), expected);
     }
   },
 );
 
-promise(
-  'what cannot be forwarded never left: there is no leader, or it is busy',
+testBothRuntimes(
+  'a request that cannot be forwarded is rejected with NO_LEADER or BUSY',
   async (t, node) => {
-    await follow(node);
-    const { ask, network, quiet } = node;
+    await becomeFollower(node);
+    const { request, network, settle } = node;
     network.unreachable.add(2);
-    said(t, await ask(ALICE, put(1), get(2)), rejected('NO_LEADER', 1, 2));
+    assertReplies(t, await request(ALICE, put(1), get(2)), rejected('NO_LEADER', 1, 2));
     network.links.push({ peer: 2, up: true });
-    await quiet();
-    said(t, await ask(ALICE, put(3), get(4)), rejected('BUSY', 3, 4));
+    await settle();
+    assertReplies(t, await request(ALICE, put(3), get(4)), rejected('BUSY', 3, 4));
   },
 );
 
-promise(
-  'when contact with the leader is lost, forwarded writes are unknown and reads rejected',
+testBothRuntimes(
+  'when the link to the leader goes down, forwarded writes are unknown and reads are rejected',
   async (t, node) => {
-    await follow(node);
-    const { ask, network, quiet } = node;
-    await ask(ALICE, put(1), get(2));
+    await becomeFollower(node);
+    const { request, network, settle } = node;
+    await request(ALICE, put(1), get(2));
     network.links.push({ peer: 3, up: false });
-    await quiet();
+    await settle();
     t.deepEqual(network.takeReplies(), []);
     network.links.push({ peer: 2, up: false });
-    await quiet();
-    said(t, network.takeReplies(), [
+    await settle();
+    assertReplies(t, network.takeReplies(), [
       { id: 1, outcome: 'unknown' },
       { id: 2, outcome: 'rejected' },
     ]);
   },
 );
 
-promise(
-  'a leader answers what a peer forwards to that peer, if need be when it is reached again',
+testBothRuntimes(
+  'a leader replies to forwarded requests, and retries if the link is down or full',
   async (t, node) => {
-    const { lead, hear, pass, peers, network, quiet } = node;
-    await lead();
+    const { becomeLeader, receive, advance, peers, network, settle } = node;
+    await becomeLeader();
     const forward = encodeForward(
-      [put(1), put(2)].map((frame, i) => ({ token: 70 + i, frame })),
+      [put(1), put(2)].map((frame, i) => ({ internalId: 70 + i, frame })),
       1,
       identityOf(3),
     );
-    for (const frames of forward) await hear(frames);
-    const [answer, ...others] = peers.told(3, 'Answer');
-    t.deepEqual([answer?.items.map(({ token }) => token), others.length], [[70, 71], 0]);
+    for (const frames of forward) await receive(frames);
+    const [reply, ...others] = peers.drain(3, 'Answer');
+    t.deepEqual([reply?.items.map(({ internalId }) => internalId), others.length], [[70, 71], 0]);
 
     network.unreachable.add(3);
-    for (const frames of forward) await hear(frames);
+    for (const frames of forward) await receive(frames);
     network.unreachable.delete(3);
     network.links.push({ peer: 3, up: true });
-    await quiet();
-    t.is(peers.told(3, 'Answer').length, 1);
+    await settle();
+    t.is(peers.drain(3, 'Answer').length, 1);
 
-    // the link is there, and full for a moment
+    // The link is up but temporarily full.
     network.unreachable.add(3);
-    for (const frames of forward) await hear(frames);
-    await pass(100);
+    for (const frames of forward) await receive(frames);
+    await advance(100);
     network.unreachable.delete(3);
-    await pass(100);
-    t.is(peers.told(3, 'Answer').length, 1);
+    await advance(100);
+    t.is(peers.drain(3, 'Answer').length, 1);
   },
 );
 
-promise(
-  'what a peer forwards is answered under its token, whatever stands beside it',
+testBothRuntimes(
+  'each forwarded request is replied to under its own internal ID in a mixed batch',
   async (t, node) => {
-    const { lead, hear, peers, pass } = node;
-    await lead();
+    const { becomeLeader, receive, peers, advance } = node;
+    await becomeLeader();
     const frames = [
       put(1),
       put(2),
@@ -390,353 +415,393 @@ promise(
       get(6),
       get(7),
     ];
-    const items = frames.map((frame, i) => ({ token: i < 4 ? 70 + i : 90 + i, frame }));
-    for (const mail of encodeForward(items, 1, identityOf(3))) await hear(mail);
-    await pass(100);
-    const answers = peers.told(3, 'Answer').flatMap((answer) => answer.items);
-    const told = answers.map(({ token, frame }) => {
+    const items = frames.map((frame, i) => ({ internalId: i < 4 ? 70 + i : 90 + i, frame }));
+    for (const message of encodeForward(items, 1, identityOf(3))) await receive(message);
+    await advance(100);
+    const replyItems = peers.drain(3, 'Answer').flatMap((reply) => reply.items);
+    const replies = replyItems.map(({ internalId, frame }) => {
       const decoded = decodeReply(frame);
-      return { token, id: typeof decoded === 'string' ? decoded : decoded.id };
+      return { internalId, id: typeof decoded === 'string' ? decoded : decoded.id };
     });
     t.deepEqual(
-      told.sort((a, b) => a.token - b.token),
-      items.map(({ token }, i) => ({ token, id: i + 1 })),
+      replies.sort((a, b) => a.internalId - b.internalId),
+      items.map(({ internalId }, i) => ({ internalId, id: i + 1 })),
     );
   },
 );
 
-promise(
-  'a request is forwarded once only: whoever got it by mistake says who leads',
+testBothRuntimes(
+  'a follower rejects a forwarded request instead of forwarding it again',
   async (t, node) => {
-    await follow(node);
-    const { hear, peers } = node;
-    for (const frames of encodeForward([{ token: 70, frame: put(1) }], 1, identityOf(3))) {
-      await hear(frames);
+    await becomeFollower(node);
+    const { receive, peers } = node;
+    for (const frames of encodeForward([{ internalId: 70, frame: put(1) }], 1, identityOf(3))) {
+      await receive(frames);
     }
-    t.is(peers.told(2, 'Forward').length, 0);
-    t.is(peers.told(3, 'Answer').length, 1);
+    t.is(peers.drain(2, 'Forward').length, 0);
+    t.is(peers.drain(3, 'Answer').length, 1);
   },
 );
 
-promise(
-  'L01: a follower asks the leader how far to apply, once for all reads of a moment, and serves them itself',
+testBothRuntimes(
+  'a follower sends one ReadIndex per batch of reads and serves the reads itself',
   async (t, node) => {
-    await follow(node);
-    const { ask, peers, hear, network, quiet } = node;
-    t.deepEqual(await ask(ALICE, get(1), get(2), get(3, { read: 'lease' })), []);
-    const [round, lease, ...others] = peers.told(2, 'AskIndex');
+    await becomeFollower(node);
+    const { request, peers, receive, network, settle } = node;
+    t.deepEqual(await request(ALICE, get(1), get(2), get(3, { read: 'lease' })), []);
+    const [round, lease, ...others] = peers.drain(2, 'AskIndex');
     t.deepEqual([round?.byLease, lease?.byLease, others.length], [false, true, 0]);
-    const token = round?.token ?? 0;
-    await hear(mailOf('Index', { token, index: 1 }, 1, identityOf(3)));
-    t.deepEqual(network.takeReplies(), [], 'only from whom it was asked');
-    await hear(mailOf('Index', { token, index: 2 }, 1, identityOf(2)));
-    t.deepEqual(network.takeReplies(), [], 'not before it has applied that far');
-    peers.says(2, append(1, FIRST, [put(5)], 2));
-    await quiet();
-    said(t, network.takeReplies(), [
+    const internalId = round?.internalId ?? 0;
+    await receive(encodePeerMessage('Index', { internalId, index: 1 }, 1, identityOf(3)));
+    t.deepEqual(network.takeReplies(), [], 'a reply from another node is ignored');
+    await receive(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
+    t.deepEqual(network.takeReplies(), [], 'the reads wait until the index is applied');
+    peers.send(2, append(1, FIRST_ENTRY, [put(5)], 2));
+    await settle();
+    assertReplies(t, network.takeReplies(), [
       { id: 1, value: 5 },
       { id: 2, value: 5 },
     ]);
-    await hear(mailOf('Index', { token, index: 2 }, 1, identityOf(2)));
-    t.deepEqual(network.takeReplies(), [], 'L05: once');
-    await hear(mailOf('Index', { token: lease?.token ?? 0, index: null }, 1, identityOf(2)));
-    // it cannot confirm that it leads
-    said(t, network.takeReplies(), rejected('NO_LEADER', 3));
+    await receive(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
+    t.deepEqual(network.takeReplies(), [], 'a duplicate reply is ignored');
+    await receive(
+      encodePeerMessage(
+        'Index',
+        { internalId: lease?.internalId ?? 0, index: null },
+        1,
+        identityOf(2),
+      ),
+    );
+    // Node 2 cannot confirm its leadership.
+    assertReplies(t, network.takeReplies(), rejected('NO_LEADER', 3));
   },
 );
 
-promise(
-  'L03: when another leads, reads that asked the one before are rejected',
+testBothRuntimes(
+  'reads waiting for a ReadIndex reply are rejected when the leader changes',
   async (t, node) => {
-    await follow(node);
-    const { ask, peers, hear, network, quiet } = node;
-    await ask(ALICE, get(1));
-    const [asked] = peers.told(2, 'AskIndex');
-    peers.says(3, append(2, FIRST, [put(5)], 1));
-    await quiet();
-    said(t, network.takeReplies(), [{ id: 1, code: 'NOT_LEADER', leader: { id: 3 } }]);
-    await hear(mailOf('Index', { token: asked?.token ?? 0, index: 0 }, 1, identityOf(2)));
+    await becomeFollower(node);
+    const { request, peers, receive, network, settle } = node;
+    await request(ALICE, get(1));
+    const [sent] = peers.drain(2, 'AskIndex');
+    peers.send(3, append(2, FIRST_ENTRY, [put(5)], 1));
+    await settle();
+    assertReplies(t, network.takeReplies(), [{ id: 1, code: 'NOT_LEADER', leader: { id: 3 } }]);
+    await receive(
+      encodePeerMessage('Index', { internalId: sent?.internalId ?? 0, index: 0 }, 1, identityOf(2)),
+    );
     t.deepEqual(network.takeReplies(), []);
   },
 );
 
-promise(
-  'a read that waits for the own disk goes on to the leader; a stale one waits until its node is far enough',
+testBothRuntimes(
+  'a read delayed by the local disk is forwarded to the leader, while a stale read keeps waiting',
   async (t, node) => {
-    await follow(node);
-    const { ask, peers, hear, network, pass, quiet } = node;
-    await ask(ALICE, get(1), get(2, { read: 'stale', atLeast: 2 }), get(3, { timeout: 100 }));
-    const [asked] = peers.told(2, 'AskIndex');
-    await hear(mailOf('Index', { token: asked?.token ?? 0, index: 2 }, 1, identityOf(2)));
-    await pass(150);
-    said(t, network.takeReplies(), [{ id: 3, code: 'TIMEOUT' }]);
-    t.is(peers.told(2, 'Forward').length, 0);
-    await pass(150);
-    t.is(peers.told(2, 'Forward')[0]?.items.length, 1);
-    peers.says(2, append(1, FIRST, [put(5)], 2));
-    await quiet();
-    said(t, network.takeReplies(), [{ id: 2, value: 5 }]);
+    await becomeFollower(node);
+    const { request, peers, receive, network, advance, settle } = node;
+    await request(ALICE, get(1), get(2, { read: 'stale', atLeast: 2 }), get(3, { timeout: 100 }));
+    const [sent] = peers.drain(2, 'AskIndex');
+    await receive(
+      encodePeerMessage('Index', { internalId: sent?.internalId ?? 0, index: 2 }, 1, identityOf(2)),
+    );
+    await advance(150);
+    assertReplies(t, network.takeReplies(), [{ id: 3, code: 'TIMEOUT' }]);
+    t.is(peers.drain(2, 'Forward').length, 0);
+    await advance(150);
+    t.is(peers.drain(2, 'Forward')[0]?.items.length, 1);
+    peers.send(2, append(1, FIRST_ENTRY, [put(5)], 2));
+    await settle();
+    assertReplies(t, network.takeReplies(), [{ id: 2, value: 5 }]);
   },
 );
 
-promise(
-  'a leader names the index to those who ask, and who does not lead says so',
+testBothRuntimes(
+  'a node replies to ReadIndex with its commit index as leader, and with null otherwise',
   async (t, node) => {
-    const { lead, hear, peers, view, quiet } = node;
-    const question = {
+    const { becomeLeader, receive, peers, getStatus, settle } = node;
+    const readIndex = {
       kind: 'AskIndex',
       from: 2,
       incarnation: 22,
-      token: 70,
+      internalId: 70,
       byLease: false,
     } as const;
-    await hear(mailOf('AskIndex', question, 1, identityOf(2)));
-    t.like(peers.told(2, 'Index')[0], { token: 70, index: null });
-    await lead();
-    await hear(mailOf('AskIndex', { ...question, token: 71 }, 1, identityOf(2)));
-    await quiet();
-    t.like(peers.told(2, 'Index')[0], { token: 71, index: view().commit });
+    await receive(encodePeerMessage('AskIndex', readIndex, 1, identityOf(2)));
+    t.like(peers.drain(2, 'Index')[0], { internalId: 70, index: null });
+    await becomeLeader();
+    await receive(
+      encodePeerMessage('AskIndex', { ...readIndex, internalId: 71 }, 1, identityOf(2)),
+    );
+    await settle();
+    t.like(peers.drain(2, 'Index')[0], { internalId: 71, index: getStatus().commit });
   },
 );
 
-/** A peer gets the office that the node hands over. */
-async function succeeds(peer: number, { peers, view, quiet }: Node): Promise<void> {
-  const { term, last } = view();
-  const place = { index: last, term };
-  peers.says(peer, { kind: 'RequestVote', term: term + 1, last: place, isTransfer: true });
-  await quiet();
-  peers.says(peer, append(term + 1, place, [put(0)], last));
-  await quiet();
+/** Makes `peer` win the election that a leadership transfer starts. */
+async function completeTransfer(peer: number, { peers, getStatus, settle }: Node): Promise<void> {
+  const { term, last } = getStatus();
+  const lastEntry = { index: last, term };
+  peers.send(peer, { kind: 'RequestVote', term: term + 1, last: lastEntry, isTransfer: true });
+  await settle();
+  peers.send(peer, append(term + 1, lastEntry, [put(0)], last));
+  await settle();
 }
 
-promise(
-  'T01 T07: a transfer is answered when the other leads; what is asked meanwhile may be tried again',
+testBothRuntimes(
+  'a transfer is replied to once the target is the leader, and writes are rejected until then',
   async (t, node) => {
-    const { lead, ask, network, story } = node;
-    await lead();
-    said(t, await ask(ALICE, encodeRequest(1, 'transfer', { to: 2 })), []);
-    t.true(story.includes('to 2: TimeoutNow'));
-    said(t, await ask(ALICE, put(2)), rejected('TRANSFERRING', 2));
-    await succeeds(2, node);
-    said(t, network.takeReplies(), [{ id: 1, ok: true, leader: 2 }]);
+    const { becomeLeader, request, network, trace } = node;
+    await becomeLeader();
+    assertReplies(t, await request(ALICE, encodeRequest(1, 'transfer', { to: 2 })), []);
+    t.true(trace.includes('to 2: TimeoutNow'));
+    assertReplies(t, await request(ALICE, put(2)), rejected('TRANSFERRING', 2));
+    await completeTransfer(2, node);
+    assertReplies(t, network.takeReplies(), [{ id: 1, ok: true, leader: 2 }]);
   },
 );
 
-promise(
-  'a transfer to who is no voter, or cannot be reached, is refused; one that has begun may happen yet',
+testBothRuntimes(
+  'a transfer to a non-member or a lagging node is rejected, and a stalled one is unknown',
   async (t, node) => {
-    const { lead, ask, peers, pass, network } = node;
-    await lead();
-    said(t, await ask(ALICE, encodeRequest(1, 'transfer', { to: 9 })), rejected('NOT_A_MEMBER', 1));
-    await ask(ALICE, encodeRequest(2, 'transfer', {}));
-    await pass(1000);
-    said(t, network.takeReplies(), unknown('TIMEOUT', 2));
-    // one that does not get what is in the log
+    const { becomeLeader, request, peers, advance, network } = node;
+    await becomeLeader();
+    assertReplies(
+      t,
+      await request(ALICE, encodeRequest(1, 'transfer', { to: 9 })),
+      rejected('NOT_A_MEMBER', 1),
+    );
+    await request(ALICE, encodeRequest(2, 'transfer', {}));
+    await advance(1000);
+    assertReplies(t, network.takeReplies(), unknown('TIMEOUT', 2));
+    // Node 3 falls behind.
     peers.silent.add(3);
-    said(t, await ask(ALICE, put(3)), [{ id: 3, ok: true }]);
-    await ask(ALICE, encodeRequest(4, 'transfer', { to: 3 }));
-    await pass(1000);
-    said(t, network.takeReplies(), rejected('NOT_READY', 4));
+    assertReplies(t, await request(ALICE, put(3)), [{ id: 3, ok: true }]);
+    await request(ALICE, encodeRequest(4, 'transfer', { to: 3 }));
+    await advance(1000);
+    assertReplies(t, network.takeReplies(), rejected('NOT_READY', 4));
   },
 );
 
-promise(
-  'O07: a leader that leaves makes another lead first, takes nothing new and answers what it holds',
+testBothRuntimes(
+  'a leader that shuts down transfers leadership, rejects new requests and drains pending ones',
   async (t, node) => {
-    const { lead, ask, leave, peers, pass, network, ends, hear, story } = node;
-    await lead();
-    peers.answer = false;
-    await ask(ALICE, put(1));
-    leave();
-    await node.quiet();
-    said(t, await ask(ALICE, put(2)), rejected('SHUTTING_DOWN', 2));
-    // what others have forwarded to it is not sent away as from a node that stops
-    for (const frames of encodeForward([{ token: 7, frame: put(3) }], 1, identityOf(3))) {
-      await hear(frames);
+    const {
+      becomeLeader,
+      request,
+      shutdown,
+      peers,
+      advance,
+      network,
+      exitReasons,
+      receive,
+      trace,
+    } = node;
+    await becomeLeader();
+    peers.isResponding = false;
+    await request(ALICE, put(1));
+    shutdown();
+    await node.settle();
+    assertReplies(t, await request(ALICE, put(2)), rejected('SHUTTING_DOWN', 2));
+    // Forwarded requests do not get SHUTTING_DOWN during the transfer.
+    for (const frames of encodeForward([{ internalId: 7, frame: put(3) }], 1, identityOf(3))) {
+      await receive(frames);
     }
-    peers.answer = true;
-    await pass(100);
-    said(t, network.takeReplies(), [{ id: 1, ok: true }]);
-    t.true(story.some((line) => /to \d: TimeoutNow/.test(line)));
-    t.deepEqual(ends, []);
-    await succeeds(2, node);
-    await pass(500);
-    t.deepEqual(ends, ['complete']);
+    peers.isResponding = true;
+    await advance(100);
+    assertReplies(t, network.takeReplies(), [{ id: 1, ok: true }]);
+    t.true(trace.some((line) => /to \d: TimeoutNow/.test(line)));
+    t.deepEqual(exitReasons, []);
+    await completeTransfer(2, node);
+    await advance(500);
+    t.deepEqual(exitReasons, ['complete']);
   },
 );
 
-promise(
-  'a node that leaves goes when nobody waits for an answer, or after a while',
+testBothRuntimes(
+  'a node that shuts down fails its pending requests and stops after the drain timeout',
   async (t, node) => {
-    await follow(node);
-    const { ask, leave, pass, network, ends } = node;
-    await ask(ALICE, put(1), get(2));
-    leave();
-    await pass(1000);
-    t.deepEqual([network.takeReplies(), ends], [[], []]);
-    await pass(1500);
-    said(t, network.takeReplies(), [
+    await becomeFollower(node);
+    const { request, shutdown, advance, network, exitReasons } = node;
+    await request(ALICE, put(1), get(2));
+    shutdown();
+    await advance(1000);
+    t.deepEqual([network.takeReplies(), exitReasons], [[], []]);
+    await advance(1500);
+    assertReplies(t, network.takeReplies(), [
       { id: 1, outcome: 'unknown' },
       { id: 2, outcome: 'rejected' },
     ]);
-    t.deepEqual(ends, ['complete']);
+    t.deepEqual(exitReasons, ['complete']);
   },
 );
 
-const add = (id: number, more: object = {}): Buffer => {
+const addNode4 = (id: number, extraArgs: object = {}): Buffer => {
   const { incarnation: _, ...node } = member(4);
-  return encodeRequest(id, 'member.add', { node, ...more });
+  return encodeRequest(id, 'member.add', { node, ...extraArgs });
 };
 
-promise(
-  'a change of members is answered when it is complete; of two at a time one is refused',
+testBothRuntimes(
+  'a membership change is replied to when complete, and a concurrent one is rejected',
   async (t, node) => {
-    const { lead, ask, pass, network, peers } = node;
-    await lead();
-    await pass(100);
-    peers.answer = false;
-    said(
+    const { becomeLeader, request, advance, network, peers } = node;
+    await becomeLeader();
+    await advance(100);
+    peers.isResponding = false;
+    assertReplies(
       t,
-      await ask(ALICE, add(1, { learner: true }), encodeRequest(2, 'member.remove', { node: 3 })),
+      await request(
+        ALICE,
+        addNode4(1, { learner: true }),
+        encodeRequest(2, 'member.remove', { node: 3 }),
+      ),
       rejected('CONFIG_IN_PROGRESS', 2),
     );
-    peers.answer = true;
-    await pass(1000);
-    const [done, ...others] = network.takeReplies() as { members: { id: number }[] }[];
-    t.like(done, { id: 1, ok: true, joint: false });
-    t.deepEqual([done?.members.map(({ id }) => id), others], [[1, 2, 3, 4], []]);
-    said(
+    peers.isResponding = true;
+    await advance(1000);
+    const [changeReply, ...others] = network.takeReplies() as { members: { id: number }[] }[];
+    t.like(changeReply, { id: 1, ok: true, joint: false });
+    t.deepEqual([changeReply?.members.map(({ id }) => id), others], [[1, 2, 3, 4], []]);
+    assertReplies(
       t,
-      await ask(ALICE, encodeRequest(3, 'member.remove', { node: 9 })),
+      await request(ALICE, encodeRequest(3, 'member.remove', { node: 9 })),
       rejected('NOT_A_MEMBER', 3),
     );
   },
 );
 
-promise(
-  'a leader that is deposed cannot know what becomes of a change; a follower passes it on',
+testBothRuntimes(
+  'a deposed leader fails a membership change as unknown, and then forwards the next one',
   async (t, node) => {
-    const { lead, ask, network, peers, quiet, pass } = node;
-    await lead();
-    await pass(100);
-    peers.answer = false;
-    await ask(ALICE, add(1));
-    await succeeds(2, node);
-    await quiet();
-    said(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 1));
-    peers.told(2, 'Forward');
-    said(t, await ask(ALICE, add(2)), []);
-    t.is(peers.told(2, 'Forward').length, 1);
+    const { becomeLeader, request, network, peers, settle, advance } = node;
+    await becomeLeader();
+    await advance(100);
+    peers.isResponding = false;
+    await request(ALICE, addNode4(1));
+    await completeTransfer(2, node);
+    await settle();
+    assertReplies(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 1));
+    peers.drain(2, 'Forward');
+    assertReplies(t, await request(ALICE, addNode4(2)), []);
+    t.is(peers.drain(2, 'Forward').length, 1);
   },
 );
 
-const HISTORY = { configuration: { version: 3, history: 77 } };
+const WITH_CLUSTER_ID = { configuration: { version: 3, history: 77 } };
 
-promise(
-  'a request for another history is refused, by whoever gets it, and changes nothing',
+testBothRuntimes(
+  'a request with a different cluster ID is rejected and has no effect',
   async (t, node) => {
-    const { lead, ask } = node;
-    await lead();
-    const other = { history: 78 };
-    const replies = await ask(
+    const { becomeLeader, request } = node;
+    await becomeLeader();
+    const otherClusterId = { history: 78 };
+    const replies = await request(
       ALICE,
-      put(1, other),
-      get(2, other),
-      encodeRequest(3, 'status', other),
+      put(1, otherClusterId),
+      get(2, otherClusterId),
+      encodeRequest(3, 'status', otherClusterId),
       put(4, { history: 77 }),
     );
-    said(t, replies, [...rejected('OTHER_HISTORY', 1, 2, 3), { id: 4, ok: true, rev: 1 }]);
+    assertReplies(t, replies, [...rejected('OTHER_HISTORY', 1, 2, 3), { id: 4, ok: true, rev: 1 }]);
   },
-  HISTORY,
+  WITH_CLUSTER_ID,
 );
 
-promise(
-  'what the cluster has not switched on is refused, and who holds it back is named',
-  async (t, { lead, ask }) => {
-    await lead();
-    const [refusal] = await ask(ALICE, encodeRequest(1, 'digest', {}));
-    t.like(refusal, { id: 1, outcome: 'rejected' });
-    t.regex(JSON.stringify(refusal), /digest needs version 3 .*Node 2 speaks version 2/);
+testBothRuntimes(
+  'an operation that needs a newer cluster version is rejected with the outdated node named',
+  async (t, { becomeLeader, request }) => {
+    await becomeLeader();
+    const [error] = await request(ALICE, encodeRequest(1, 'digest', {}));
+    t.like(error, { id: 1, outcome: 'rejected' });
+    t.regex(
+      JSON.stringify(error),
+      /digest requires cluster version 3, .*Node 2 supports at most version 2/,
+    );
   },
   { configuration: { members: [member(1), { ...member(2), version: 2 }, member(3)] } },
 );
 
-promise(
-  'before a node knows the history of its cluster it takes nothing that rests on one',
+testBothRuntimes(
+  'requests that depend on the cluster ID are rejected until the node knows it',
   async (t, node) => {
-    await follow(node);
-    const ofHistory = { history: 77 };
-    const replies = await node.ask(
+    await becomeFollower(node);
+    const withClusterId = { history: 77 };
+    const replies = await node.request(
       ALICE,
-      put(1, ofHistory),
+      put(1, withClusterId),
       encodeRequest(2, 'session.open', {}),
       put(3, { session: 4, seq: 1 }),
-      encodeRequest(4, 'status', ofHistory),
+      encodeRequest(4, 'status', withClusterId),
     );
-    said(t, replies, [...rejected('NOT_READY', 1, 2, 3), { id: 4, ok: true }]);
+    assertReplies(t, replies, [...rejected('NOT_READY', 1, 2, 3), { id: 4, ok: true }]);
   },
   { configuration: { version: 3 } },
 );
 
-promise(
-  'nodes compare their databases now and then, and tell whose differs',
-  async (t, { lead, ask, peers, hear, pass }) => {
-    const write = () => ask(ALICE, ...[1, 2, 3, 4].map((id) => put(id)));
-    await lead();
+testBothRuntimes(
+  'nodes periodically compare digests and report the nodes whose database differs',
+  async (t, { becomeLeader, request, peers, receive, advance }) => {
+    const write = () => request(ALICE, ...[1, 2, 3, 4].map((id) => put(id)));
+    await becomeLeader();
     await write();
-    const [asked] = peers.told(2, 'Forward');
-    t.is(peers.told(3, 'Forward').length, 1);
+    const [sent] = peers.drain(2, 'Forward');
+    t.is(peers.drain(3, 'Forward').length, 1);
     await write();
-    t.is(peers.told(2, 'Forward').length, 0, 'it is too soon');
+    t.is(peers.drain(2, 'Forward').length, 0, 'the interval has not passed');
 
-    const { token } = asked?.items[0] ?? { token: 0 };
+    const { internalId } = sent?.items[0] ?? { internalId: 0 };
     const digests = [4, 8].map((index) => ({ index, sum: 5 }));
     const frame = encodeReply(1, { ok: true, digests });
     const status = encodeRequest(9, 'status', {});
     for (const [from, differing] of [
-      [3, []], // it was asked by another name
+      [3, []], // Node 3 was asked under a different ID.
       [2, [2]],
     ] as const) {
-      for (const frames of encodeAnswer([{ token, frame }], 1, identityOf(from)))
-        await hear(frames);
-      const [{ differing: told } = {}] = (await ask(ALICE, status)) as { differing?: unknown }[];
-      t.deepEqual(told, differing);
+      for (const frames of encodeForwardReply([{ internalId, frame }], 1, identityOf(from))) {
+        await receive(frames);
+      }
+      const [{ differing: reported } = {}] = (await request(ALICE, status)) as {
+        differing?: unknown;
+      }[];
+      t.deepEqual(reported, differing);
     }
-    await pass(10_000);
+    await advance(10_000);
     await write();
-    t.is(peers.told(2, 'Forward').length, 1);
+    t.is(peers.drain(2, 'Forward').length, 1);
   },
   { configuration: { version: 3 } },
 );
 
-promise(
-  'a database that fails ends the node, as the error it is',
-  async (t, { lead, ask, ends, machine }) => {
-    await lead();
-    machine.apply = () => {
+testBothRuntimes(
+  'a state machine error stops the node with that error',
+  async (t, { becomeLeader, request, exitReasons, stateMachine }) => {
+    await becomeLeader();
+    stateMachine.apply = () => {
       throw new StorageError('FULL', 'the disk is full');
     };
-    await ask(ALICE, put(1));
-    const [reason] = ends;
+    await request(ALICE, put(1));
+    const [reason] = exitReasons;
     t.true(reason instanceof StorageError);
     t.like(reason, { code: 'FULL', message: 'the disk is full' });
   },
 );
 
-promise(
-  'a node that nobody asks is woken by nothing but Raft itself',
-  async (t, { pass, clock, ask, lead }) => {
-    await lead();
-    await pass(1000);
-    const rungIn = async (ms: number): Promise<number> => {
-      const before = clock.rung();
-      await pass(ms);
-      return clock.rung() - before;
+testBothRuntimes(
+  'an idle node runs no timers other than those of Raft',
+  async (t, { advance, clock, request, becomeLeader }) => {
+    await becomeLeader();
+    await advance(1000);
+    const timersFiredIn = async (ms: number): Promise<number> => {
+      const before = clock.firedCount();
+      await advance(ms);
+      return clock.firedCount() - before;
     };
-    const idle = await rungIn(1000);
-    await ask(ALICE, get(1, { read: 'stale', atLeast: 99, timeout: 60_000 }));
-    t.true((await rungIn(1000)) >= idle + 15, 'somebody waits, and has a deadline');
-    await pass(60_000);
-    t.true((await rungIn(1000)) <= idle + 1);
+    const idle = await timersFiredIn(1000);
+    await request(ALICE, get(1, { read: 'stale', atLeast: 99, timeout: 60_000 }));
+    t.true(
+      (await timersFiredIn(1000)) >= idle + 15,
+      'a pending request keeps the deadline timer running',
+    );
+    await advance(60_000);
+    t.true((await timersFiredIn(1000)) <= idle + 1);
   },
 );

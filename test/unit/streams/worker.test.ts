@@ -4,10 +4,10 @@ import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { realClock } from '../../../lib/server/clock.ts';
-import { Line, PARCELS_MAX } from '../../../lib/server/worker/channel.ts';
-import { packEntries, packItems, withOwnBytes } from '../../../lib/server/worker/messages.ts';
-import { packFault, unpackFault } from '../../../lib/server/worker/rpc.ts';
-import { Pushed } from '../../../lib/transport/receive.ts';
+import { BATCHES_IN_FLIGHT_MAX, WorkerChannel } from '../../../lib/server/worker/channel.ts';
+import { packEntries, packItems, withCopiedBytes } from '../../../lib/server/worker/messages.ts';
+import { deserializeError, serializeError } from '../../../lib/server/worker/rpc.ts';
+import { AsyncQueue } from '../../../lib/transport/receive.ts';
 import {
   ConfigError,
   InvariantViolation,
@@ -16,59 +16,59 @@ import {
 } from '../../../lib/util/errors.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
-function channel(t: ExecutionContext): { near: MessagePort; far: MessagePort } {
-  const { port1: near, port2: far } = new MessageChannel();
-  t.teardown(() => near.close());
-  return { near, far };
+function createPorts(t: ExecutionContext): { localPort: MessagePort; remotePort: MessagePort } {
+  const { port1: localPort, port2: remotePort } = new MessageChannel();
+  t.teardown(() => localPort.close());
+  return { localPort, remotePort };
 }
 
-/** A line whose other end is only a port: a parcel is taken when the test says so. */
+/** Creates a channel whose other end is a bare port, so the test controls acknowledgements. */
 function setUp(t: ExecutionContext) {
-  const { near, far } = channel(t);
+  const { localPort, remotePort } = createPorts(t);
   const clock = manualClock();
-  const line = new Line<string>(near, clock, () => {});
-  const parcel = async (): Promise<{ letters: string[]; taken: number }> =>
-    (await once(far, 'message'))[0];
-  const acknowledge = async (taken: number): Promise<void> => {
-    const heard = once(near, 'message');
-    far.postMessage({ letters: [], taken });
-    await heard;
+  const channel = new WorkerChannel<string>(localPort, clock, () => {});
+  const nextBatch = async (): Promise<{ messages: string[]; acked: number }> =>
+    (await once(remotePort, 'message'))[0];
+  const acknowledge = async (acked: number): Promise<void> => {
+    const received = once(localPort, 'message');
+    remotePort.postMessage({ messages: [], acked });
+    await received;
   };
   const fill = (): void => {
-    for (let i = 0; i < PARCELS_MAX; i += 1) {
-      line.send(`${i}`);
-      line.flush();
+    for (let i = 0; i < BATCHES_IN_FLIGHT_MAX; i += 1) {
+      channel.send(`${i}`);
+      channel.flush();
     }
   };
-  return { line, clock, far, parcel, acknowledge, fill };
+  return { channel, clock, remotePort, nextBatch, acknowledge, fill };
 }
 
-test('no more than so many parcels are on their way: what is said meanwhile leaves as one', async (t) => {
-  const { line, clock, far, acknowledge, fill } = setUp(t);
+test('a full channel holds further messages and sends them as one batch after an acknowledgement', async (t) => {
+  const { channel, clock, remotePort, acknowledge, fill } = setUp(t);
   const arrived: string[][] = [];
-  far.on('message', ({ letters }: { letters: string[] }) => arrived.push(letters));
+  remotePort.on('message', ({ messages }: { messages: string[] }) => arrived.push(messages));
   fill();
-  t.true(line.isFull);
-  line.send('x');
-  line.send('y');
+  t.true(channel.isFull);
+  channel.send('x');
+  channel.send('y');
   clock.runDeferred();
-  line.flush();
-  while (arrived.length < PARCELS_MAX) await new Promise(setImmediate);
-  const hasRoom = line.room();
+  channel.flush();
+  while (arrived.length < BATCHES_IN_FLIGHT_MAX) await new Promise(setImmediate);
+  const hasCapacity = channel.waitForCapacity();
   await acknowledge(1);
-  await hasRoom;
-  t.is(arrived.length, PARCELS_MAX);
-  const last = once(far, 'message');
+  await hasCapacity;
+  t.is(arrived.length, BATCHES_IN_FLIGHT_MAX);
+  const last = once(remotePort, 'message');
   clock.runDeferred();
   await last;
   t.deepEqual(arrived.at(-1), ['x', 'y']);
-  t.true(line.isFull);
+  t.true(channel.isFull);
 });
 
-test('while the other side is too far behind nothing is taken from a socket', async (t) => {
-  const { line, acknowledge, fill } = setUp(t);
-  const socket = new Pushed<string>();
-  const iterator = line.heldBack(socket)[Symbol.asyncIterator]();
+test('withBackpressure stops reading a socket while the channel is full', async (t) => {
+  const { channel, acknowledge, fill } = setUp(t);
+  const socket = new AsyncQueue<string>();
+  const iterator = channel.withBackpressure(socket)[Symbol.asyncIterator]();
   socket.push('first');
   t.is((await iterator.next()).value, 'first');
   fill();
@@ -82,79 +82,85 @@ test('while the other side is too far behind nothing is taken from a socket', as
   t.deepEqual(received, ['second']);
 });
 
-test('both sides go on although each has more to say than may be on its way', async (t) => {
-  const { near, far } = channel(t);
-  let taken = 0;
+test('two channels that are both full do not deadlock', async (t) => {
+  const { localPort, remotePort } = createPorts(t);
+  let receivedCount = 0;
   const count = (): void => {
-    taken += 1;
+    receivedCount += 1;
   };
-  const lines = [near, far].map((port) => new Line<number>(port, realClock, count));
-  for (const line of lines) {
-    for (let i = 0; i <= PARCELS_MAX; i += 1) {
-      line.send(i);
-      line.flush();
+  const channels = [localPort, remotePort].map(
+    (port) => new WorkerChannel<number>(port, realClock, count),
+  );
+  for (const channel of channels) {
+    for (let i = 0; i <= BATCHES_IN_FLIGHT_MAX; i += 1) {
+      channel.send(i);
+      channel.flush();
     }
   }
   t.deepEqual(
-    lines.map(({ isFull }) => isFull),
+    channels.map(({ isFull }) => isFull),
     [true, true],
   );
-  for (let trips = 0; trips < 1000 && taken < 2 * (PARCELS_MAX + 1); trips += 1) {
+  for (
+    let iterations = 0;
+    iterations < 1000 && receivedCount < 2 * (BATCHES_IN_FLIGHT_MAX + 1);
+    iterations += 1
+  ) {
     await new Promise(setImmediate);
   }
-  t.is(taken, 2 * (PARCELS_MAX + 1));
+  t.is(receivedCount, 2 * (BATCHES_IN_FLIGHT_MAX + 1));
 });
 
-test('the last word leaves at once, however far behind the other side is', async (t) => {
-  const { line, far, fill } = setUp(t);
+test('sendLast posts immediately even if the channel is full', async (t) => {
+  const { channel, remotePort, fill } = setUp(t);
   const arrived: string[] = [];
-  far.on('message', ({ letters }: { letters: string[] }) => arrived.push(...letters));
+  remotePort.on('message', ({ messages }: { messages: string[] }) => arrived.push(...messages));
   fill();
-  line.send('before');
-  line.sendLast('last');
-  while (arrived.length < PARCELS_MAX + 2) await new Promise(setImmediate);
+  channel.send('before');
+  channel.sendLast('last');
+  while (arrived.length < BATCHES_IN_FLIGHT_MAX + 2) await new Promise(setImmediate);
   t.deepEqual(arrived.slice(-2), ['before', 'last']);
 });
 
-/** What arrives in another thread: a clone, of which the memory has moved. */
-function posted<T>(value: T, bytes?: Uint8Array<ArrayBuffer>): T {
+/** Simulates `postMessage`: clones the value and transfers the buffer of `bytes`. */
+function simulatePost<T>(value: T, bytes?: Uint8Array<ArrayBuffer>): T {
   return structuredClone(value, { transfer: bytes && bytes.length > 0 ? [bytes.buffer] : [] });
 }
 
-test('nothing is handed over but what was packed: others still read the memory it was in', (t) => {
+test('packing copies the bytes, so a transfer leaves the source buffer usable', (t) => {
   const batch = Buffer.allocUnsafeSlow(8192).fill(7);
   const frame = batch.subarray(100, 300);
-  const items = packItems([{ token: 1, frame }]);
-  posted(items, items.packed);
-  t.is(items.packed.length, 0, 'the packed memory is gone');
+  const items = packItems([{ internalId: 1, frame }]);
+  simulatePost(items, items.packed);
+  t.is(items.packed.length, 0, 'the packed buffer was transferred');
   t.is(frame[199], 7);
   const entry = makeEntry(1, 1, 'command', frame);
   const records = packEntries([entry]);
   t.is(records.buffer.byteLength, entry.record.length);
 });
 
-test('bytes anywhere in plain data get memory of their own, and the rest stays as it is', (t) => {
+test('withCopiedBytes gives nested byte arrays their own buffers and preserves other values', (t) => {
   const view = Buffer.alloc(8192).subarray(10, 13);
   const value = { kind: 'x', list: [{ at: 1, bytes: view }], numbers: [1, 2], nothing: null };
-  const own = withOwnBytes(value);
-  t.deepEqual(own, {
+  const copy = withCopiedBytes(value);
+  t.deepEqual(copy, {
     ...value,
     list: [{ at: 1, bytes: new Uint8Array(view) as Buffer }],
   });
-  t.is(own.list[0]?.bytes.buffer.byteLength, 3);
+  t.is(copy.list[0]?.bytes.buffer.byteLength, 3);
 });
 
 const ERRORS: readonly Error[] = [
   new StorageError('FULL', 'the disk is full', { cause: new Error('ENOSPC') }),
   new TransportError('cannot listen', { cause: new TransportError('deeper') }),
   new ConfigError(['one', 'two']),
-  new InvariantViolation('cannot be'),
-  new RangeError('of Node.js itself'),
+  new InvariantViolation('impossible state'),
+  new RangeError('a built-in error'),
 ];
 
 for (const error of ERRORS) {
-  test(`a ${error.name} is the same to whoever hears of it in another thread`, (t) => {
-    const arrived = unpackFault(structuredClone(packFault(error)));
+  test(`a serialized ${error.name} keeps its class, message, stack, cause and fields`, (t) => {
+    const arrived = deserializeError(structuredClone(serializeError(error)));
     t.is(arrived.constructor, error.constructor);
     t.is(arrived.message, error.message);
     t.is(arrived.stack, error.stack);
@@ -171,30 +177,30 @@ for (const error of ERRORS) {
   });
 }
 
-test('what was thrown and is no error is told as it is', (t) => {
-  t.is(unpackFault(packFault('a word')).message, 'a word');
+test('a thrown value that is not an Error is serialized as its message', (t) => {
+  t.is(deserializeError(serializeError('a string')).message, 'a string');
 });
 
-test('a letter that nobody waits for travels with the next one, or a little later', async (t) => {
-  const { line, clock, parcel } = setUp(t);
-  const first = parcel();
-  line.sendQuietly('a');
+test('a lazily sent message travels with the next batch or after a short delay', async (t) => {
+  const { channel, clock, nextBatch } = setUp(t);
+  const first = nextBatch();
+  channel.sendLazily('a');
   t.is(clock.runDeferred(), 0);
-  line.send('b');
+  channel.send('b');
   clock.runDeferred();
-  t.deepEqual((await first).letters, ['a', 'b']);
-  const second = parcel();
-  line.sendQuietly('c');
+  t.deepEqual((await first).messages, ['a', 'b']);
+  const second = nextBatch();
+  channel.sendLazily('c');
   clock.advance(20);
-  t.deepEqual((await second).letters, ['c']);
+  t.deepEqual((await second).messages, ['c']);
 });
 
-test('a letter may be taken back until it has left', (t) => {
-  const { line, clock } = setUp(t);
-  line.send('a');
-  t.true(line.takeBack('a'));
-  t.false(line.takeBack('a'));
-  line.send('b');
+test('a message can be retracted until it has been posted', (t) => {
+  const { channel, clock } = setUp(t);
+  channel.send('a');
+  t.true(channel.retract('a'));
+  t.false(channel.retract('a'));
+  channel.send('b');
   clock.runDeferred();
-  t.false(line.takeBack('b'));
+  t.false(channel.retract('b'));
 });

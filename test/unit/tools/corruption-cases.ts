@@ -10,33 +10,33 @@ import {
 import { join } from 'node:path';
 import { HEADER_BYTES } from '../../../lib/storage/wal/batch.ts';
 import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
-import type { Level } from '../../../lib/tools/doctor/finding.ts';
+import type { FindingLevel } from '../../../lib/tools/doctor/finding.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 import type { StorageCode } from '../../../lib/util/errors.ts';
 import {
   BYTES_FIELD,
   FIRST,
-  flipped,
-  forge,
+  fixBatchChecksum,
+  flipBit,
   SECOND,
   SEQUENCE_FIELD,
-  seal,
+  setHeaderField,
   THIRD,
 } from '../storage/wal-corruption.ts';
 import { changeLog, LAST } from './node-directory.ts';
 
-/** What a data directory may have been through, and what follows. */
-export type Damage = {
-  /** How the node ended before; in order, unless told. */
-  readonly how?: 'killed' | 'compacted';
+/** One way to corrupt a data directory, and the expected results. */
+export type CorruptionCase = {
+  /** The template directory to start from. Defaults to a clean shutdown. */
+  readonly template?: 'killed' | 'compacted';
   readonly damage: (root: string) => void;
-  /** What is said of it, besides that all else is well. */
-  readonly said: readonly Said[];
-  /** The last entry that is there after a start; all of them, unless told. */
+  /** The expected findings, other than those with level `ok`. */
+  readonly findings: readonly ExpectedFinding[];
+  /** The last entry that the node has after starting. Defaults to `LAST`. */
   readonly last?: number;
 };
-type Said = readonly [Level, part: string, says: string, StorageCode?];
-type Change = Damage['damage'];
+type ExpectedFinding = readonly [FindingLevel, part: string, message: string, StorageCode?];
+type Damage = CorruptionCase['damage'];
 
 export const SECOND_BATCH = 2 * SECTOR_BYTES;
 
@@ -46,16 +46,16 @@ export function changeFile(path: string, change: (bytes: Buffer) => void): void 
   writeFileSync(path, bytes);
 }
 
-/** Where the last batch of a segment begins. */
+/** Returns the offset of the last batch in a segment. */
 export function lastBatch(bytes: Buffer): number {
-  let at = 0;
-  for (let from = 0; from < bytes.length; from += SECTOR_BYTES) {
-    if (bytes.toString('latin1', from, from + 4) === 'RMQB') at = from;
+  let lastOffset = 0;
+  for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
+    if (bytes.toString('latin1', offset, offset + 4) === 'RMQB') lastOffset = offset;
   }
-  return at;
+  return lastOffset;
 }
 
-/** The last batch without its last sector, as a power cut may leave it. */
+/** Zeroes the last sector of the last batch, as a power failure might. */
 export function tearLast(root: string): void {
   changeFile(join(root, 'wal', THIRD), (bytes) => {
     const end = lastBatch(bytes) + 2 * SECTOR_BYTES;
@@ -63,285 +63,340 @@ export function tearLast(root: string): void {
   });
 }
 
-const inLog =
-  (name: string, change: (bytes: Buffer) => void): Change =>
+const editSegment =
+  (name: string, change: (bytes: Buffer) => void): Damage =>
   (root) =>
     changeFile(join(root, 'wal', name), change);
 
-const inJson =
-  (name: string, fields: object): Change =>
+const editJson =
+  (name: string, fields: object): Damage =>
   (root) => {
-    const found = JSON.parse(readFileSync(join(root, name), 'utf8')) as object;
-    writeFileSync(join(root, name), JSON.stringify({ ...found, ...fields }));
+    const original = JSON.parse(readFileSync(join(root, name), 'utf8')) as object;
+    writeFileSync(join(root, name), JSON.stringify({ ...original, ...fields }));
   };
 
-const put =
-  (name: string, text = 'of somebody'): Change =>
+const writeText =
+  (name: string, text = 'foreign content'): Damage =>
   (root) =>
     writeFileSync(join(root, name), text);
 
-const gone =
-  (...names: string[]): Change =>
+const remove =
+  (...names: string[]): Damage =>
   (root) => {
     for (const name of names) rmSync(join(root, name), { recursive: true });
   };
 
-function snapshotIn(root: string): string {
+function findSnapshot(root: string): string {
   return join('snapshots', readdirSync(join(root, 'snapshots'))[0] ?? '');
 }
 
-/** One byte of the snapshot rots, counted from its end if `at` is negative. */
-const inSnapshot =
-  (at: number): Change =>
+/** Flips a bit in byte `at` of the snapshot. A negative offset counts from the end. */
+const flipSnapshotBit =
+  (at: number): Damage =>
   (root) =>
-    changeFile(join(root, snapshotIn(root)), (bytes) => {
-      const place = (bytes.length + at) % bytes.length;
-      bytes[place] = (bytes[place] ?? 0) ^ 4;
+    changeFile(join(root, findSnapshot(root)), (bytes) => {
+      const offset = (bytes.length + at) % bytes.length;
+      bytes[offset] = (bytes[offset] ?? 0) ^ 4;
     });
 
-/** The node starts, and holds what it held. */
-const note = (part: string, says: string, damage: Change): Damage => {
-  return { damage, said: [['note', part, says]] };
+/** A case in which the node starts without losing data. */
+const noteCase = (part: string, message: string, damage: Damage): CorruptionCase => {
+  return { damage, findings: [['note', part, message]] };
 };
-const rebuilt = (says: string, damage: Change): Damage => note('database', says, damage);
+const rebuildCase = (message: string, damage: Damage): CorruptionCase =>
+  noteCase('database', message, damage);
 
-/** The node does not start, and this is why. */
-const refused = (part: string, code: StorageCode, says: string, damage: Change): Damage => {
-  return { damage, said: [['refuses', part, says, code]] };
+/** A case in which the node fails to start with the given error. */
+const fatalCase = (
+  part: string,
+  code: StorageCode,
+  message: string,
+  damage: Damage,
+): CorruptionCase => {
+  return { damage, findings: [['refuses', part, message, code]] };
 };
-const corrupt = (says: string, damage: Change) => refused('log', 'CORRUPT', says, damage);
-const lost = (says: string, damage: Change) => refused('identity', 'CORRUPT', says, damage);
+const corruptLogCase = (message: string, damage: Damage) =>
+  fatalCase('log', 'CORRUPT', message, damage);
+const corruptIdentityCase = (message: string, damage: Damage) =>
+  fatalCase('identity', 'CORRUPT', message, damage);
 
-const NEVER_USED: readonly Said[] = [
-  ['note', 'identity', 'nothing was ever stored here'],
-  ['note', 'database', 'there is none'],
+const NEVER_USED: readonly ExpectedFinding[] = [
+  ['note', 'identity', 'has never been used'],
+  ['note', 'database', 'there is no database'],
 ];
 
-/** A start, `raftmq doctor` and `raftmq log` say the same of each. */
-export const DAMAGES: Readonly<Record<string, Damage>> = {
-  nothing: { damage: () => {}, said: [] },
-  'kill -9': { how: 'killed', damage: () => {}, said: [] },
+/** For each case, a starting node, `raftmq doctor` and `raftmq log` must agree. */
+export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
+  nothing: { damage: () => {}, findings: [] },
+  'kill -9': { template: 'killed', damage: () => {}, findings: [] },
 
-  // the log
-  'a last batch without its end': {
-    how: 'killed',
+  // The log.
+  'a last batch without its footer': {
+    template: 'killed',
     damage: (root) => {
       tearLast(root);
-      gone('db')(root);
+      remove('db')(root);
     },
-    said: [
-      ['note', 'log', '1024 bytes of an unfinished batch (it has no end)'],
-      ['note', 'database', 'there is none'],
+    findings: [
+      ['note', 'log', '1024 bytes of an unfinished batch (it has no footer)'],
+      ['note', 'database', 'there is no database'],
     ],
     last: LAST - 1,
   },
-  'a segment made in advance': note('log', 'made in advance', put('wal/000000000004.wal')),
-  'a segment being made': note('files', 'was being made', put('wal/000000000009.wal.tmp')),
-  'a file of others in the log': note('files', 'not a file of this', put('wal/notes.txt')),
-  'a file of others': note('files', 'not a file of this program', put('README')),
-  'a batch in the middle that rots': corrupt(
+  'a preallocated segment': noteCase(
+    'log',
+    'unused preallocated segment',
+    writeText('wal/000000000004.wal'),
+  ),
+  'a temporary segment file': noteCase(
+    'files',
+    'unfinished segment',
+    writeText('wal/000000000009.wal.tmp'),
+  ),
+  'a foreign file in the WAL directory': noteCase(
+    'files',
+    'not a raftmq file',
+    writeText('wal/notes.txt'),
+  ),
+  'a foreign file': noteCase('files', 'not a raftmq file', writeText('README')),
+  'a corrupt batch in the middle of the log': corruptLogCase(
     `${FIRST} at offset 1024: no intact batch, although`,
-    (root) => changeLog(root, (files) => flipped(files, FIRST, (SECOND_BATCH + 300) * 8)),
+    (root) => changeLog(root, (files) => flipBit(files, FIRST, (SECOND_BATCH + 300) * 8)),
   ),
-  'a last batch that is complete and rots': {
-    ...corrupt(
+  'a complete but corrupt last batch': {
+    ...corruptLogCase(
       'complete but damaged',
-      inLog(THIRD, (bytes) => bytes.fill(7, lastBatch(bytes) + 200, lastBatch(bytes) + 201)),
+      editSegment(THIRD, (bytes) => bytes.fill(7, lastBatch(bytes) + 200, lastBatch(bytes) + 201)),
     ),
-    how: 'killed',
+    template: 'killed',
   },
-  'a first batch that rots': corrupt(
+  'a corrupt first batch': corruptLogCase(
     'the first batch of the log is damaged',
-    inLog(FIRST, (bytes) => bytes.fill(7, SECTOR_BYTES, SECOND_BATCH)),
+    editSegment(FIRST, (bytes) => bytes.fill(7, SECTOR_BYTES, SECOND_BATCH)),
   ),
-  'a batch that claims more than its segment': corrupt(
-    'at offset 1024: a batch claims',
-    inLog(FIRST, (bytes) => forge(bytes, SECOND_BATCH, BYTES_FIELD, 2 ** 47)),
+  'a batch that is larger than its segment': corruptLogCase(
+    'at offset 1024: a batch has an invalid size',
+    editSegment(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, BYTES_FIELD, 2 ** 47)),
   ),
-  'a batch that does not follow': corrupt(
+  'a batch with the wrong sequence number': corruptLogCase(
     'batch 9 does not follow batch 1',
-    inLog(FIRST, (bytes) => forge(bytes, SECOND_BATCH, SEQUENCE_FIELD, 9)),
+    editSegment(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, SEQUENCE_FIELD, 9)),
   ),
-  'a record that claims more than its batch': corrupt(
-    'at offset 1120: the records of a batch do not fit together',
-    inLog(FIRST, (bytes) => {
+  'a record that is larger than its batch': corruptLogCase(
+    'at offset 1120: a record in the batch has an invalid size, index or term',
+    editSegment(FIRST, (bytes) => {
       bytes.writeUInt32LE(0xffff_ffff, SECOND_BATCH + HEADER_BYTES);
-      seal(bytes, SECOND_BATCH, 2 * SECTOR_BYTES);
+      fixBatchChecksum(bytes, SECOND_BATCH, 2 * SECTOR_BYTES);
     }),
   ),
-  'the oldest segment missing': corrupt('the log begins after entry', gone(`wal/${FIRST}`)),
-  'a segment missing in the middle': corrupt(`${SECOND} at offset 0`, gone(`wal/${SECOND}`)),
-  'the last segment missing': corrupt('the file is missing', gone(`wal/${THIRD}`)),
-  'a segment cut short': corrupt('has 7000 bytes, it was made with 8192', (root) =>
+  'a missing first segment': corruptLogCase('the log starts after entry', remove(`wal/${FIRST}`)),
+  'a missing middle segment': corruptLogCase(`${SECOND} at offset 0`, remove(`wal/${SECOND}`)),
+  'a missing last segment': corruptLogCase('the file is missing', remove(`wal/${THIRD}`)),
+  'a truncated segment': corruptLogCase('has 7000 bytes, but was created with 8192', (root) =>
     truncateSync(join(root, 'wal', FIRST), 7000),
   ),
-  'a segment whose header rots': corrupt(
-    'the header of the segment is damaged',
-    inLog(SECOND, (bytes) => bytes.fill(0, 0, 8)),
+  'a corrupt segment header': corruptLogCase(
+    'the segment header is damaged',
+    editSegment(SECOND, (bytes) => bytes.fill(0, 0, 8)),
   ),
-  'a segment under the name of another': corrupt('its header says segment 3, its name 2', (root) =>
-    copyFileSync(join(root, 'wal', THIRD), join(root, 'wal', SECOND)),
+  'a segment with the wrong file name': corruptLogCase(
+    'the header has segment ID 3, but the file name has 2',
+    (root) => copyFileSync(join(root, 'wal', THIRD), join(root, 'wal', SECOND)),
   ),
-  'a segment of a newer format': refused(
+  'a segment in a newer format': fatalCase(
     'log',
     'TOO_NEW',
-    'has format 2, this program knows 1',
-    inLog(FIRST, (bytes) => {
+    'has format 2, but this version of raftmq supports at most 1',
+    editSegment(FIRST, (bytes) => {
       bytes.writeUInt32LE(2, 8);
       bytes.writeUInt32LE(checksum(bytes.subarray(8, SECTOR_BYTES)), 4);
     }),
   ),
-  'the log of an earlier life': refused(
+  'a log from another incarnation': fatalCase(
     'log',
     'FOREIGN',
     'belongs to the log of another node',
-    inJson('identity.json', { incarnation: 5 }),
+    editJson('identity.json', { incarnation: 5 }),
   ),
 
-  // the identity
-  'no identity and no log': {
-    damage: gone('identity.json', 'wal', 'db'),
-    said: NEVER_USED,
+  // The identity file.
+  'a directory without an identity or a log': {
+    damage: remove('identity.json', 'wal', 'db'),
+    findings: NEVER_USED,
     last: 0,
   },
-  'an identity that says there is no log yet': {
+  'an identity with hasLog false': {
     damage: (root) => {
-      inJson('identity.json', { hasLog: false })(root);
-      gone('db')(root);
+      editJson('identity.json', { hasLog: false })(root);
+      remove('db')(root);
     },
-    said: NEVER_USED,
+    findings: NEVER_USED,
     last: 0,
   },
-  'a lost log': lost('says that there is a log, but it is gone', gone('wal')),
-  'a lost identity': lost('there is a log, but no identity.json', gone('identity.json')),
+  'a lost log': corruptIdentityCase(
+    'the log is missing, although identity.json shows that it was created',
+    remove('wal'),
+  ),
+  'a lost identity': corruptIdentityCase(
+    'there is a log, but no identity.json',
+    remove('identity.json'),
+  ),
   'an identity that an editor saved in UTF-16': {
     damage: (root) => {
       const text = readFileSync(join(root, 'identity.json'), 'utf8');
       writeFileSync(join(root, 'identity.json'), `\ufeff${text}`, 'utf16le');
     },
-    said: [],
+    findings: [],
   },
-  'an empty identity': lost('cannot be read: it is not JSON: column 1', put('identity.json', '')),
-  'an identity that is none': lost('identity.json cannot be read', put('identity.json', '[1]')),
-  'an identity that is not whole': lost(
-    'what it says is not whole',
-    put('identity.json', '{"format":1,"cluster":"test"}'),
+  'an empty identity': corruptIdentityCase(
+    'cannot be read: it is not valid JSON: column 1',
+    writeText('identity.json', ''),
   ),
-  'an identity with a member that is none': lost(
+  'an identity that is a JSON array': corruptIdentityCase(
     'identity.json cannot be read',
-    inJson('identity.json', { members: [1] }),
+    writeText('identity.json', '[1]'),
   ),
-  'an identity of a newer format': refused(
+  'an identity with missing fields': corruptIdentityCase(
+    'it has missing or invalid fields',
+    writeText('identity.json', '{"format":1,"cluster":"test"}'),
+  ),
+  'an identity with an invalid member': corruptIdentityCase(
+    'identity.json cannot be read',
+    editJson('identity.json', { members: [1] }),
+  ),
+  'an identity in a newer format': fatalCase(
     'identity',
     'TOO_NEW',
     'has format 4',
-    inJson('identity.json', { format: 4 }),
+    editJson('identity.json', { format: 4 }),
   ),
-  'the identity of a node that was removed': refused(
+  'the identity of a removed node': fatalCase(
     'identity',
     'REMOVED',
     'was removed from its cluster (entry 7): start it with --join',
-    inJson('identity.json', { removed: 7 }),
+    editJson('identity.json', { removed: 7 }),
   ),
 
-  // the database, which a start makes anew from the newest snapshot and the log
-  'no database': rebuilt('there is none', gone('db')),
-  'a database without its file': rebuilt('data.mdb is missing', gone('db/data.mdb')),
-  'a database that is text': rebuilt('not start like', put('db/data.mdb', 'text\n'.repeat(9000))),
-  'a database that is zeros': rebuilt('not start like', put('db/data.mdb', '\0'.repeat(90_000))),
-  'a database that is cut': rebuilt('pages are missing at its end', (root) =>
+  // The database, which a starting node rebuilds from the newest snapshot and the log.
+  'a missing database': rebuildCase('there is no database', remove('db')),
+  'a database without its file': rebuildCase('data.mdb is missing', remove('db/data.mdb')),
+  'a database file that contains text': rebuildCase(
+    'not start like',
+    writeText('db/data.mdb', 'text\n'.repeat(9000)),
+  ),
+  'a database file that contains only zeros': rebuildCase(
+    'not start like',
+    writeText('db/data.mdb', '\0'.repeat(90_000)),
+  ),
+  'a truncated database file': rebuildCase('the file is truncated', (root) =>
     truncateSync(join(root, 'db/data.mdb'), 12_288),
   ),
-  'a database without its stamp': rebuilt('nothing says how it was left', gone('db/stamp.json')),
-  'a stamp that is garbage': rebuilt('stamp.json is damaged', put('db/stamp.json', '\0\u0001')),
-  'a stamp that is none': rebuilt('stamp.json is damaged', put('db/stamp.json', '{"format":"1"}')),
-  'a database that its process died of': rebuilt(
-    'died while it opened it',
-    inJson('db/stamp.json', { now: { format: 3, state: 'opening' } }),
+  'a database without its shutdown marker': rebuildCase(
+    'stamp.json is missing',
+    remove('db/stamp.json'),
   ),
-  'a database that a power cut may have torn': {
-    ...rebuilt('restarted before it was closed', inJson('db/stamp.json', { boot: 'before' })),
-    how: 'killed',
+  'a shutdown marker that is not JSON': rebuildCase(
+    'stamp.json is corrupt',
+    writeText('db/stamp.json', '\0\u0001'),
+  ),
+  'a shutdown marker with invalid fields': rebuildCase(
+    'stamp.json is corrupt',
+    writeText('db/stamp.json', '{"format":"1"}'),
+  ),
+  'a database that crashed the process that opened it': rebuildCase(
+    'died while opening it',
+    editJson('db/stamp.json', { now: { format: 3, state: 'opening' } }),
+  ),
+  'a database that a power failure may have torn': {
+    ...rebuildCase(
+      'not closed cleanly, and the host has rebooted',
+      editJson('db/stamp.json', { boot: 'before' }),
+    ),
+    template: 'killed',
   },
-  'a database that an earlier program was killed with': {
-    ...rebuilt('', inJson('db/stamp.json', { mount: undefined })),
-    how: 'killed',
+  'a database left by an older version that was killed': {
+    ...rebuildCase('', editJson('db/stamp.json', { mount: undefined })),
+    template: 'killed',
   },
-  'a database of an older format': rebuilt('', inJson('db/stamp.json', { format: 0 })),
-  'a database of a newer format': refused(
+  'a database in an older format': rebuildCase('', editJson('db/stamp.json', { format: 0 })),
+  'a database in a newer format': fatalCase(
     'database',
     'TOO_NEW',
     'has format 5',
-    inJson('db/stamp.json', { format: 5 }),
+    editJson('db/stamp.json', { format: 5 }),
   ),
-  'a database that was left without its log': {
-    damage: gone('identity.json', 'wal'),
-    said: [
-      ['note', 'identity', 'nothing was ever stored here'],
+  'a database without its log': {
+    damage: remove('identity.json', 'wal'),
+    findings: [
+      ['note', 'identity', 'has never been used'],
       ['refuses', 'database', 'has applied entry 16, but the log ends at 0', 'CORRUPT'],
     ],
   },
-  'a database ahead of its log, as a disk that lied about a sync leaves it': {
-    how: 'killed',
+  'a database that is ahead of its log after a lost sync': {
+    template: 'killed',
     damage: tearLast,
-    said: [
+    findings: [
       ['note', 'log', 'an unfinished batch'],
       ['refuses', 'database', 'has applied entry 16, but the log ends at 15', 'CORRUPT'],
     ],
   },
 
-  // snapshots
-  'a snapshot, and a log that begins late': { how: 'compacted', damage: () => {}, said: [] },
-  'a lost database that a snapshot stands for (rule 13)': {
-    how: 'compacted',
-    damage: gone('db'),
-    said: [['note', 'database', 'there is none']],
+  // Snapshots.
+  'a snapshot and a compacted log': {
+    template: 'compacted',
+    damage: () => {},
+    findings: [],
   },
-  'a snapshot whose content rots': {
-    how: 'compacted',
-    damage: inSnapshot(5000),
-    said: [['warning', 'snapshots', 'its content is damaged']],
+  'a missing database that a snapshot can rebuild': {
+    template: 'compacted',
+    damage: remove('db'),
+    findings: [['note', 'database', 'there is no database']],
   },
-  'a snapshot that rots, and no database': {
-    how: 'compacted',
+  'a snapshot with corrupt content': {
+    template: 'compacted',
+    damage: flipSnapshotBit(5000),
+    findings: [['warning', 'snapshots', 'its content is damaged']],
+  },
+  'a corrupt snapshot and no database': {
+    template: 'compacted',
     damage: (root) => {
-      inSnapshot(5000)(root);
-      gone('db')(root);
+      flipSnapshotBit(5000)(root);
+      remove('db')(root);
     },
-    said: [
+    findings: [
       ['warning', 'snapshots', 'its content is damaged'],
-      ['note', 'database', 'there is none'],
-      ['refuses', 'database', 'what lies between is nowhere on this disk', 'CORRUPT'],
+      ['note', 'database', 'there is no database'],
+      ['refuses', 'database', 'The entries in between are missing from this disk', 'CORRUPT'],
     ],
   },
-  'a snapshot that does not say what it is': {
-    how: 'compacted',
-    damage: inSnapshot(-40),
-    said: [
+  'a snapshot with corrupt metadata': {
+    template: 'compacted',
+    damage: flipSnapshotBit(-40),
+    findings: [
       ['warning', 'snapshots', ''],
-      ['refuses', 'log', 'no snapshot stands for', 'CORRUPT'],
+      ['refuses', 'log', 'no snapshot covers the earlier entries', 'CORRUPT'],
     ],
   },
-  'snapshots that were being taken and received': {
-    how: 'compacted',
+  'temporary and partially received snapshots': {
+    template: 'compacted',
     damage: (root) => {
-      put('snapshots/taking.tmp')(root);
-      put(`${snapshotIn(root)}.part`)(root);
+      writeText('snapshots/taking.tmp')(root);
+      writeText(`${findSnapshot(root)}.part`)(root);
     },
-    said: [
+    findings: [
       ['note', 'snapshots', ''],
       ['note', 'files', ''],
     ],
   },
 
-  'a recording that is garbage': {
+  'an invalid recording': {
     damage: (root) => {
       mkdirSync(join(root, 'flight'));
-      put('flight/0000000001.flight')(root);
-      put('flight/notes')(root);
+      writeText('flight/0000000001.flight')(root);
+      writeText('flight/notes')(root);
     },
-    said: [
-      ['note', 'files', 'notes: not a file of this program'],
+    findings: [
+      ['note', 'files', 'notes: ignored because it is not a raftmq file'],
       ['note', 'recordings', 'it is not a flight recording; it may be removed'],
     ],
   },

@@ -1,19 +1,19 @@
 import type { ExecutionContext } from 'ava';
 import { freePorts } from '../../../lib/cli/bench/ports.ts';
-import type { Addresses, Link, Network } from '../../../lib/transport/network.ts';
+import type { LinkEvent, Network, NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
 import type { Logger } from '../../../lib/util/logger.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 
 export const LIMITS = { peerFrameBytes: 1 << 20, clientFrameBytes: 1 << 20, peerMessages: 64 };
 
-/** Only a hang exceeds it, in ms. */
-const HANG_MS = 15_000;
+/** A timeout that only a hang can exceed. */
+const HANG_TIMEOUT_MS = 15_000;
 
-/** `count` nodes on free ports of loopback, numbered from 1. */
-export async function addresses(count: number): Promise<readonly Addresses[]> {
+/** Returns endpoints on free loopback ports for `count` nodes, numbered from 1. */
+export async function addresses(count: number): Promise<readonly NodeEndpoints[]> {
   const ports = await freePorts(count * 3);
-  const endpoint = (place: number): string => `tcp://127.0.0.1:${ports[place]}`;
+  const endpoint = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
   return Array.from({ length: count }, (_, i) => ({
     id: i + 1,
     peer: endpoint(i * 3),
@@ -22,85 +22,91 @@ export async function addresses(count: number): Promise<readonly Addresses[]> {
   }));
 }
 
-/** Opens the node `id` of `all`; the others are its peers. It is closed after the test. */
+/**
+ * Opens the network of node `id` with the other nodes as its peers, and closes it after the test.
+ */
 export async function open(
   t: ExecutionContext,
-  all: readonly Addresses[],
+  nodes: readonly NodeEndpoints[],
   id = 1,
   logger: Logger = SILENT,
 ): Promise<Network> {
-  const self = all.find((node) => node.id === id) as Addresses;
+  const self = nodes.find((node) => node.id === id) as NodeEndpoints;
   const network = await openNetwork({ self, limits: LIMITS, logger });
   t.teardown(() => network.close());
-  network.setPeers(all.filter((node) => node.id !== id));
+  network.setPeers(nodes.filter((node) => node.id !== id));
   return network;
 }
 
-/** Opens all nodes, and waits until the first one has its links. */
+/** Opens the networks of all nodes, and waits until the first node's links are up. */
 export async function openAll(
   t: ExecutionContext,
-  all: readonly Addresses[],
+  nodes: readonly NodeEndpoints[],
 ): Promise<readonly Network[]> {
-  const networks = await Promise.all(all.map(({ id }) => open(t, all, id)));
+  const networks = await Promise.all(nodes.map(({ id }) => open(t, nodes, id)));
   const [first] = networks;
-  if (first && all.length > 1) await linked(first, all.length - 1);
+  if (first && nodes.length > 1) await waitForLinks(first, nodes.length - 1);
   return networks;
 }
 
-/** Resolves when `count` links went up. Takes what the links tell until then. */
-export async function linked(network: Network, count = 1): Promise<void> {
+/** Consumes link events until `count` links have come up. */
+export async function waitForLinks(network: Network, count = 1): Promise<void> {
   const links = reader(network.links);
   for (let up = 0; up < count; ) if ((await links.next()).up) up++;
 }
 
 export type Reader<T> = {
-  /** The next one; throws if there is none within the time, or it has ended. */
+  /** Returns the next item. Throws on a timeout or at the end of the iteration. */
   next(): Promise<T>;
   take(count: number): Promise<T[]>;
 };
 
-/** Reads one at a time, and leaves the rest for later. */
+/** Wraps an async iterable so that a test can read items on demand. */
 export function reader<T>(source: AsyncIterable<T>): Reader<T> {
   const iterator = source[Symbol.asyncIterator]();
   const next = async (): Promise<T> => {
-    const result = await within(iterator.next(), 'nothing came');
-    if (result.done) throw new Error('it has ended');
+    const result = await withTimeout(iterator.next(), 'no item arrived');
+    if (result.done) throw new Error('the iterator has ended');
     return result.value;
   };
   const take = async (count: number): Promise<T[]> => {
-    const taken: T[] = [];
-    while (taken.length < count) taken.push(await next());
-    return taken;
+    const items: T[] = [];
+    while (items.length < count) items.push(await next());
+    return items;
   };
   return { next, take };
 }
 
+/** Decodes each frame as UTF-8. */
 export function text(frames: readonly Uint8Array[]): string[] {
   return frames.map((frame) => Buffer.from(frame).toString());
 }
 
-export function down(peer: number): Link {
+export function down(peer: number): LinkEvent {
   return { peer, up: false };
 }
 
-export function up(peer: number): Link {
+export function up(peer: number): LinkEvent {
   return { peer, up: true };
 }
 
-/** Rejects if `promise` takes so long that it must be hanging. */
-export async function within<T>(promise: Promise<T>, otherwise: string): Promise<T> {
+/** Rejects if `promise` does not settle within HANG_TIMEOUT_MS. */
+export async function withTimeout<T>(promise: Promise<T>, failure: string): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`${otherwise} within ${HANG_MS} ms`)), HANG_MS);
+  const expired = new Promise<never>((_, reject) => {
+    timer = setTimeout(
+      () => reject(new Error(`${failure} within ${HANG_TIMEOUT_MS} ms`)),
+      HANG_TIMEOUT_MS,
+    );
   });
-  return Promise.race([promise, late]).finally(() => clearTimeout(timer));
+  return Promise.race([promise, expired]).finally(() => clearTimeout(timer));
 }
 
-/** Resolves once `holds`; for what ZeroMQ does in its own thread and tells nobody. */
-export async function eventually(holds: () => boolean, otherwise: string): Promise<void> {
-  const deadline = performance.now() + HANG_MS;
-  while (!holds()) {
-    if (performance.now() > deadline) throw new Error(`${otherwise} within ${HANG_MS} ms`);
+/** Polls until `condition` holds, for changes that ZeroMQ's I/O thread does not report. */
+export async function eventually(condition: () => boolean, failure: string): Promise<void> {
+  const deadline = performance.now() + HANG_TIMEOUT_MS;
+  while (!condition()) {
+    if (performance.now() > deadline) throw new Error(`${failure} within ${HANG_TIMEOUT_MS} ms`);
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }

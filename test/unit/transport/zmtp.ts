@@ -2,14 +2,16 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import type { ExecutionContext } from 'ava';
 
-/** ZMTP 3.0 by hand (rfc 23), for what no library would send. */
-const MECHANISM = 12;
+/** A hand-written ZMTP 3.0 client (ZeroMQ RFC 23), for input that no library would send. */
 
-/** The greeting of version 3.0 with the mechanism NULL. */
+const MECHANISM_OFFSET = 12;
+
+/** The version 3.0 greeting with the NULL mechanism. */
 export const GREETING = Buffer.alloc(64);
 GREETING.set([0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 0]);
-GREETING.write('NULL', MECHANISM);
+GREETING.write('NULL', MECHANISM_OFFSET);
 
+/** Encodes the READY command, which completes the handshake. */
 export function ready(socketType: string): Buffer {
   const name = Buffer.from('Socket-Type');
   const value = Buffer.alloc(4 + socketType.length);
@@ -18,6 +20,7 @@ export function ready(socketType: string): Buffer {
   return command(Buffer.from([5]), Buffer.from('READY'), Buffer.from([name.length]), name, value);
 }
 
+/** Encodes a message frame. `more` indicates that another frame of the message follows. */
 export function frame(body: Uint8Array, more = false): Buffer {
   const flags = more ? 1 : 0;
   if (body.length < 256) return Buffer.concat([Buffer.from([flags, body.length]), body]);
@@ -32,66 +35,66 @@ function command(...parts: readonly Uint8Array[]): Buffer {
   return Buffer.concat([Buffer.from([4, body.length]), body]);
 }
 
-/** A bare TCP connection to `endpoint`, gone after the test. */
+/** Opens a raw TCP connection, which is destroyed after the test. */
 export async function dial(t: ExecutionContext, endpoint: string): Promise<Socket> {
   const { hostname, port } = new URL(endpoint.replace('tcp:', 'http:'));
   const socket = connect(Number(port), hostname);
-  // that the node hangs up on us is often the point
+  // Many tests expect the node to close the connection.
   socket.on('error', () => {});
   t.teardown(() => socket.destroy());
   await once(socket, 'connect');
   return socket;
 }
 
-/** A connection that has shaken hands; what comes back from now on is left unread. */
-export async function shakeHands(
+/** Opens a connection and completes the handshake. Later data is left unread. */
+export async function dialAndHandshake(
   t: ExecutionContext,
   endpoint: string,
   socketType: string,
 ): Promise<Socket> {
   const socket = await dial(t, endpoint);
   socket.write(Buffer.concat([GREETING, ready(socketType)]));
-  // a node that is sent more before it has said READY hangs up
-  let heard = '';
-  while (!heard.includes('READY')) heard += String((await once(socket, 'data'))[0]);
+  // The node closes a connection that sends data before the node has sent READY.
+  let received = '';
+  while (!received.includes('READY')) received += String((await once(socket, 'data'))[0]);
   socket.pause();
   return socket;
 }
 
-/** Something else that listens where a node should. */
-export type Impostor = {
-  /** Resolves when somebody has connected. */
-  readonly met: Promise<unknown>;
+/** A TCP server that occupies the address of a node. */
+export type FakePeer = {
+  /** Resolves on the first connection. */
+  readonly connected: Promise<unknown>;
   readonly sockets: ReadonlySet<Socket>;
-  /** Leaves the port to whoever comes next, and keeps its connections. */
+  /** Stops listening, but keeps the open connections. */
   close(): void;
-  /** Leaves the port, and hangs up. */
-  leave(): Promise<void>;
+  /** Stops listening and closes all connections. */
+  shutDown(): Promise<void>;
 };
 
-export async function impostor(
+export async function startFakePeer(
   t: ExecutionContext,
   endpoint: string,
-  says: (socket: Socket) => void,
-): Promise<Impostor> {
+  onConnection: (socket: Socket) => void,
+): Promise<FakePeer> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
     socket.on('error', () => {});
     socket.resume();
-    says(socket);
+    onConnection(socket);
   });
-  const hangUp = (): void => {
+  const destroySockets = (): void => {
     for (const socket of sockets) socket.destroy();
   };
-  t.teardown(hangUp);
+  t.teardown(destroySockets);
   t.teardown(() => server.close());
   const { hostname, port } = new URL(endpoint.replace('tcp:', 'http:'));
   server.listen(Number(port), hostname);
   await once(server, 'listening');
-  const leave = async (): Promise<void> => {
-    hangUp();
+  const shutDown = async (): Promise<void> => {
+    destroySockets();
     await once(server.close(), 'close');
   };
-  return { met: once(server, 'connection'), sockets, close: () => server.close(), leave };
+  return { connected: once(server, 'connection'), sockets, close: () => server.close(), shutDown };
 }

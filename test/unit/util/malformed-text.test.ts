@@ -1,11 +1,15 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import { isAdmitted, newTicket, ticketTaker } from '../../../lib/auth/dashboard-token.ts';
-import { makeClusterKeys } from '../../../lib/auth/edit-keys.ts';
+import {
+  createTicket,
+  createTicketRedeemer,
+  isSessionValid,
+} from '../../../lib/auth/dashboard-token.ts';
+import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyFile } from '../../../lib/auth/key-file.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
-import { meantBy, parseLine } from '../../../lib/cli/request-parser.ts';
+import { parseLine, suggestCommand } from '../../../lib/cli/request-parser.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { readJson } from '../../../lib/util/json.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -15,8 +19,8 @@ function nested(depth: number, inner: string): string {
   return `${'['.repeat(depth)}${inner}${']'.repeat(depth)}`;
 }
 
-test('readJson accepts 1,000 levels of nesting and rejects more, on both of its paths', (t) => {
-  const problem = 'column 1001: lists and maps are nested more than 1000 levels deep';
+test('readJson accepts 1,000 levels of nesting and rejects more, on the fast and the slow path', (t) => {
+  const problem = 'column 1001: arrays and objects are nested more than 1000 levels deep';
   for (const inner of ['1', '1e3']) {
     t.true('value' in readJson(nested(1000, inner)));
     for (const depth of [1001, 50_000]) t.deepEqual(readJson(nested(depth, inner)), { problem });
@@ -27,22 +31,22 @@ test('parseLine reads a 12 MB string, alone or inside JSON', (t) => {
   const long = 'x'.repeat(12_000_000);
   t.is(parseLine(`put "${long}" 1`).kind, 'Request');
   t.is(parseLine(`cas k ["${long}", 1e3] 1`).kind, 'Request');
-  t.is(parseLine(`put k ["${long}`).kind, 'Problem');
+  t.is(parseLine(`put k ["${long}`).kind, 'Invalid');
 });
 
 test('suggestions do not treat the properties of Object as known words', (t) => {
   t.deepEqual(readJson('constructor'), {
     problem: 'column 1: found constructor where a value is expected',
   });
-  t.is(meantBy('constructor', ['get']), null);
+  t.is(suggestCommand('constructor', ['get']), null);
 });
 
-test('linesOf detects UTF-16 when the first chunk has only one byte', async (t) => {
+test('readLines detects UTF-16 when the first chunk has only one byte', async (t) => {
   const bytes = Buffer.from('\ufeffget a\n', 'utf16le');
   t.deepEqual(await collectLines([bytes.subarray(0, 1), bytes.subarray(1)]), ['get a']);
 });
 
-test('linesOf splits 200,000 carriage returns that precede an invalid line', async (t) => {
+test('readLines splits 200,000 carriage returns that precede an invalid line', async (t) => {
   const lines = await collectLines([Buffer.from(`${'\r'.repeat(200_000)}\n\xff\n`, 'latin1')]);
   t.is(lines.length, 200_001);
 });
@@ -63,17 +67,17 @@ test('readKeyring throws a ConfigError when a file is in place of a directory', 
   t.throws(() => readKeyring(directory), { instanceOf: ConfigError, message: /keys is not a dir/ });
   rmSync(directory);
   mkdirSync(directory, { mode: 0o700 });
-  makeClusterKeys(directory, 'cluster');
+  createClusterKeys(directory, 'cluster');
   writeFileSync(join(directory, 'clients'), '');
   t.throws(() => readKeyring(directory), { instanceOf: ConfigError, message: /clients is not a/ });
 });
 
 test('a dashboard token is rejected when text follows its signature', (t) => {
   const secret = Buffer.alloc(32);
-  const redeem = ticketTaker(secret, 1);
-  const ticket = newTicket(secret, 1, null);
+  const redeem = createTicketRedeemer(secret, 1);
+  const ticket = createTicket(secret, 1, null);
   t.is(redeem(`${ticket}.x`, null), null);
   const session = redeem(ticket, null) ?? '';
-  t.true(isAdmitted(secret, session, null));
-  t.false(isAdmitted(secret, `${session}.x`, null));
+  t.true(isSessionValid(secret, session, null));
+  t.false(isSessionValid(secret, `${session}.x`, null));
 });

@@ -1,12 +1,17 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { distinct, nameOf, printable, strayIn } from '../../../lib/util/characters.ts';
-import { checksum, checksumOf } from '../../../lib/util/checksum.ts';
-import { decodeText, linesOf } from '../../../lib/util/decode.ts';
-import { endpointProblem, parseEndpoint } from '../../../lib/util/endpoint.ts';
+import {
+  describeCharacter,
+  findStrayCharacter,
+  printable,
+  unambiguous,
+} from '../../../lib/util/characters.ts';
+import { checksum, checksumRange } from '../../../lib/util/checksum.ts';
+import { decodeText, readLines } from '../../../lib/util/decode.ts';
+import { parseEndpoint, validateEndpoint } from '../../../lib/util/endpoint.ts';
 import { readJson } from '../../../lib/util/json.ts';
 import { type LogFields, type Logger, rateLimited, SILENT } from '../../../lib/util/logger.ts';
-import { uninterrupted } from '../../../lib/util/retry-eintr.ts';
+import { retryOnEintr } from '../../../lib/util/retry-eintr.ts';
 import { nearest } from '../../../lib/util/suggest.ts';
 
 const ENDPOINTS = {
@@ -16,38 +21,38 @@ const ENDPOINTS = {
   'tcp://[fe80::1%eth0]:7101': ['fe80::1%eth0', 7101],
 } as const;
 
-test('an endpoint is a host and a port', (t) => {
+test('parseEndpoint returns the host and port of a valid endpoint', (t) => {
   for (const [endpoint, [host, port]] of Object.entries(ENDPOINTS)) {
-    t.deepEqual([parseEndpoint(endpoint), endpointProblem(endpoint)], [{ host, port }, null]);
+    t.deepEqual([parseEndpoint(endpoint), validateEndpoint(endpoint)], [{ host, port }, null]);
   }
 });
 
-const NO_ENDPOINTS: readonly (readonly [says: RegExp, ...endpoints: string[]])[] = [
+const INVALID_ENDPOINTS: readonly (readonly [message: RegExp, ...endpoints: string[]])[] = [
   [/tcp:\/\/HOST:PORT/, '', '127.0.0.1:7101', 'http://127.0.0.1:7101', 'tcp://127.0.0.1'],
   [/tcp:\/\/HOST:PORT/, 'tcp://127.0.0.1:', 'tcp://h:7101/', ' tcp://h:7101', 'tcp://h:7101\n'],
   [/tcp:\/\/HOST:PORT/, 'tcp://::1:7101', 'tcp://127.0.0.1:*'],
   [
-    /neither an address nor the name/,
+    /not a valid IP address or host name/,
     'tcp://eth0;10.0.0.1:1',
     'tcp://127.0.0.256:1',
     'tcp://127.1:1',
   ],
-  [/neither an address nor the name/, 'tcp://[127.0.0.1]:1', 'tcp://-host:1', 'tcp://a..b:1'],
+  [/not a valid IP address or host name/, 'tcp://[127.0.0.1]:1', 'tcp://-host:1', 'tcp://a..b:1'],
   [/from 1 to 65535/, 'tcp://127.0.0.1:0', 'tcp://127.0.0.1:99999'],
-  [/nobody can connect/, 'tcp://*:7101', 'tcp://0.0.0.0:7101', 'tcp://[::]:7101'],
+  [/is a wildcard address/, 'tcp://*:7101', 'tcp://0.0.0.0:7101', 'tcp://[::]:7101'],
 ];
 
-test('what is no endpoint is shown, with what it should be', (t) => {
-  for (const [says, ...endpoints] of NO_ENDPOINTS) {
+test('validateEndpoint quotes an invalid endpoint and explains the error', (t) => {
+  for (const [message, ...endpoints] of INVALID_ENDPOINTS) {
     for (const endpoint of endpoints) {
-      const problem = endpointProblem(endpoint) ?? '';
-      t.regex(problem, says);
+      const problem = validateEndpoint(endpoint) ?? '';
+      t.regex(problem, message);
       t.true(problem.includes(JSON.stringify(endpoint)), problem);
     }
   }
 });
 
-test('a name that was mistyped is guessed, if it is near', (t) => {
+test('nearest suggests a name only if it is similar', (t) => {
   const names = ['start', 'node', 'client', 'raft.heartbeat', 'raft.election', 'data'];
   for (const [word, name] of [
     ['strat', 'start'],
@@ -62,8 +67,10 @@ test('a name that was mistyped is guessed, if it is near', (t) => {
   }
 });
 
-/** Which of these are logged, each at its moment, and for how many others each stands. */
-function limited(
+/**
+ * Logs the events through a rate limiter, and returns those that pass with their suppressed counts.
+ */
+function runRateLimited(
   options: Omit<Parameters<typeof rateLimited>[1], 'by' | 'now'>,
   events: readonly (readonly [now: number, peer: number])[],
 ): readonly string[] {
@@ -80,40 +87,44 @@ function limited(
   return lines;
 }
 
-test('one event of a kind passes in an interval, and the next one says how many did not', (t) => {
+test('rateLimited passes one event of a kind per interval and reports the suppressed count', (t) => {
   const events = [0, 5000, 9999, 10_000].map((at) => [at, 3] as const);
-  t.deepEqual(limited({}, [...events, [10_000, 4]]), ['0: 3', '10000: 3, and 2 more', '10000: 4']);
+  t.deepEqual(runRateLimited({}, [...events, [10_000, 4]]), [
+    '0: 3',
+    '10000: 3, and 2 more',
+    '10000: 4',
+  ]);
 });
 
-test('a burst passes, as many in each interval', (t) => {
+test('rateLimited passes a burst of events in each interval', (t) => {
   const events = [0, 1, 2, 3, 999, 1000, 1001, 1002, 1003].map((at) => [at, 3] as const);
   const passed = ['0: 3', '1: 3', '2: 3', '1000: 3, and 2 more', '1001: 3', '1002: 3'];
-  t.deepEqual(limited({ intervalMs: 1000, burst: 3 }, events), passed);
+  t.deepEqual(runRateLimited({ intervalMs: 1000, burst: 3 }, events), passed);
 });
 
-test('the table is bounded: past 1024 kinds the one whose interval began first is forgotten', (t) => {
+test('rateLimited evicts the oldest kind when it tracks more than 1024', (t) => {
   const events = Array.from({ length: 1025 }, (_, n) => [n, n] as const);
-  const lines = limited({ intervalMs: 1e9 }, [...events, [2000, 2], [2000, 0]]);
-  t.deepEqual(lines.slice(1025), ['2000: 0'], 'forgotten, so it passes as new');
+  const lines = runRateLimited({ intervalMs: 1e9 }, [...events, [2000, 2], [2000, 0]]);
+  t.deepEqual(lines.slice(1025), ['2000: 0'], 'an evicted kind passes as new');
 });
 
-test('levels are limited apart: a warning does not hide an error', (t) => {
-  const said: string[] = [];
+test('rateLimited limits each level separately, so a warning does not suppress an error', (t) => {
+  const logged: string[] = [];
   const logger: Logger = {
     ...SILENT,
-    warn: (e) => said.push(`warn ${e}`),
-    error: (e) => said.push(`error ${e}`),
+    warn: (event) => logged.push(`warn ${event}`),
+    error: (event) => logged.push(`error ${event}`),
   };
-  const both = rateLimited(logger, { by: [], now: () => 0 });
-  both.warn('disk');
-  both.error('disk');
-  both.error('disk');
-  t.deepEqual(said, ['warn disk', 'error disk']);
+  const limited = rateLimited(logger, { by: [], now: () => 0 });
+  limited.warn('disk');
+  limited.error('disk');
+  limited.error('disk');
+  t.deepEqual(logged, ['warn disk', 'error disk']);
 });
 
-test('a call that signals interrupt is made again until it is through', (t) => {
+test('retryOnEintr repeats a call until it is not interrupted', (t) => {
   let calls = 0;
-  const result = uninterrupted(() => {
+  const result = retryOnEintr(() => {
     calls += 1;
     if (calls < 3) throw Object.assign(new Error('Interrupted system call'), { code: 'EINTR' });
     return 'through';
@@ -122,17 +133,17 @@ test('a call that signals interrupt is made again until it is through', (t) => {
   t.is(calls, 3);
 });
 
-test('any other failure is the caller’s', (t) => {
+test('retryOnEintr rethrows other errors', (t) => {
   const failure = Object.assign(new Error('Address in use'), { code: 'EADDRINUSE' });
   const thrown = t.throws(() =>
-    uninterrupted(() => {
+    retryOnEintr(() => {
       throw failure;
     }),
   );
   t.is(thrown, failure);
 });
 
-test('what a terminal would obey is spelled, and what people write is left alone', (t) => {
+test('printable escapes control characters and leaves ordinary text unchanged', (t) => {
   t.is(
     printable('a\u009b31m\u202egpj\n\u200b\ufeff\u2028'),
     'a\\u009b31m\\u202egpj\\u000a\\u200b\\ufeff\\u2028',
@@ -142,196 +153,207 @@ test('what a terminal would obey is spelled, and what people write is left alone
     t.is(printable(text), text);
 });
 
-test('JSON means the same once it is printable', (t) => {
+test('printable and unambiguous preserve the value of JSON text', (t) => {
   const texts = fc.string({ unit: 'binary' });
   fc.assert(
     fc.property(texts, (text) => {
       const json = JSON.stringify(text);
       t.is(JSON.parse(printable(json)), text);
-      t.is(JSON.parse(distinct(json)), text);
+      t.is(JSON.parse(unambiguous(json)), text);
       t.notRegex(printable(json), /[\p{Cc}\u202a-\u202e\u2066-\u2069]/u);
     }),
   );
 });
 
-test('names that differ are shown differently', (t) => {
+test('unambiguous prints different names differently', (t) => {
   const names = ['café', 'cafe\u0301', 'caf\u00e9\u200d', 'a b', 'a\u00a0b', 'a\u200db'];
-  t.is(new Set(names.map(distinct)).size, names.length);
-  t.is(distinct('cafe\u0301'), 'cafe\\u0301');
-  t.is(distinct('café'), 'café');
+  t.is(new Set(names.map(unambiguous)).size, names.length);
+  t.is(unambiguous('cafe\u0301'), 'cafe\\u0301');
+  t.is(unambiguous('café'), 'café');
 });
 
-test('a character is named so that one finds it', (t) => {
-  t.is(nameOf('\u00a0'), 'a no-break space (U+00A0)');
-  t.is(nameOf('“'), '“ (U+201C)');
-  t.is(nameOf('\u202e'), 'U+202E');
+test('describeCharacter gives the name and code point of a character', (t) => {
+  t.is(describeCharacter('\u00a0'), 'a no-break space (U+00A0)');
+  t.is(describeCharacter('“'), '“ (U+201C)');
+  t.is(describeCharacter('\u202e'), 'U+202E');
 });
 
-test('what came along by accident is named', (t) => {
+test('findStrayCharacter describes accidental whitespace, quotes and invisible characters', (t) => {
   for (const [value, stray] of [
     ['data/kept', null],
     ["it's data", null],
     ['', null],
-    ['a ', 'ends with a blank'],
-    ['\u00a0a', 'begins with a no-break space (U+00A0)'],
-    ['a\u202eb', 'holds U+202E'],
-    ['donn\ufffdes', 'holds bytes that are not UTF-8, shown as \ufffd'],
-    ['“a”', 'begins with “ (U+201C)'],
-    ['"a"', 'is in quotes, which are taken as part of it: leave them out'],
+    ['a ', 'ends with a space'],
+    ['\u00a0a', 'starts with a no-break space (U+00A0)'],
+    ['a\u202eb', 'contains U+202E'],
+    ['donn\ufffdes', 'contains invalid UTF-8 (shown as \ufffd)'],
+    ['“a”', 'starts with “ (U+201C)'],
+    ['"a"', 'includes its surrounding quotes; remove them'],
   ] as const) {
-    t.is(strayIn(value), stray);
+    t.is(findStrayCharacter(value), stray);
   }
 });
 
 const bigEndian = (text: string): Buffer => Buffer.from(text, 'utf16le').swap16();
 
-test('UTF-8 and UTF-16 are read, with and without a byte-order mark', (t) => {
+test('decodeText reads UTF-8 and UTF-16 with and without a byte-order mark', (t) => {
   const text = '{ "a": "é€😀" }\r\n';
-  for (const mark of ['', '\ufeff']) {
-    t.deepEqual(decodeText(Buffer.from(mark + text)), { text });
-    t.deepEqual(decodeText(Buffer.from(mark + text, 'utf16le')), { text });
-    t.deepEqual(decodeText(bigEndian(mark + text)), { text });
+  for (const byteOrderMark of ['', '\ufeff']) {
+    t.deepEqual(decodeText(Buffer.from(byteOrderMark + text)), { text });
+    t.deepEqual(decodeText(Buffer.from(byteOrderMark + text, 'utf16le')), { text });
+    t.deepEqual(decodeText(bigEndian(byteOrderMark + text)), { text });
   }
 });
 
-const SAVE = 'save it as UTF-8';
+const SAVE_HINT = 'save it as UTF-8';
 
-test('what is in no encoding is told with its place', (t) => {
+test('decodeText reports the position or encoding of undecodable input', (t) => {
   const cut = Buffer.concat([Buffer.from('é\n😀é'), Buffer.from([0xe2, 0x82])]);
   for (const [bytes, problem] of [
-    [Buffer.from('put Müller 1', 'latin1'), 'line 1 is not UTF-8 (byte FC, column 6)'],
-    [cut, 'line 2 is not UTF-8 (byte E2, column 3)'],
-    [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), 'it begins as UTF-32, and cannot be read'],
-    [Buffer.from([0xff, 0xfe, 0, 0xd8, 0x61, 0]), 'it begins as UTF-16, and cannot be read'],
+    [Buffer.from('put Müller 1', 'latin1'), 'line 1 is not valid UTF-8 (byte FC, column 6)'],
+    [cut, 'line 2 is not valid UTF-8 (byte E2, column 3)'],
+    [
+      Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]),
+      'the text looks like UTF-32 but cannot be decoded',
+    ],
+    [
+      Buffer.from([0xff, 0xfe, 0, 0xd8, 0x61, 0]),
+      'the text looks like UTF-16 but cannot be decoded',
+    ],
   ] as const) {
-    t.deepEqual(decodeText(bytes), { problem: `${problem}: ${SAVE}` });
+    t.deepEqual(decodeText(bytes), { problem: `${problem}; ${SAVE_HINT}` });
   }
 });
 
-async function linesIn(bytes: Buffer, cuts: readonly number[] = []): Promise<unknown[]> {
-  const places = [...new Set([0, ...cuts, bytes.length])].sort((a, b) => a - b);
+async function readChunked(bytes: Buffer, cuts: readonly number[] = []): Promise<unknown[]> {
+  const offsets = [...new Set([0, ...cuts, bytes.length])].sort((a, b) => a - b);
   async function* chunks() {
-    for (const [i, from] of places.entries()) {
-      if (from < bytes.length) yield bytes.subarray(from, places[i + 1]);
+    for (const [i, from] of offsets.entries()) {
+      if (from < bytes.length) yield bytes.subarray(from, offsets[i + 1]);
     }
   }
   const lines: unknown[] = [];
-  for await (const line of linesOf(chunks())) lines.push(line);
+  for await (const line of readLines(chunks())) lines.push(line);
   return lines;
 }
 
-test('lines are the same however they arrive', async (t) => {
+test('readLines yields the same lines for any chunking of the input', async (t) => {
   const bytes = Buffer.from('\ufeffput é 1\r\n\nput b\u2028c 😀\rget a');
   const lines = ['put é 1', '', 'put b\u2028c 😀', 'get a'];
   await fc.assert(
     fc.asyncProperty(fc.array(fc.integer({ min: 2, max: bytes.length })), async (cuts) => {
-      t.deepEqual(await linesIn(bytes, cuts), lines);
+      t.deepEqual(await readChunked(bytes, cuts), lines);
     }),
   );
-  t.deepEqual(await linesIn(Buffer.from('\ufeffput é 1\r\nget a\r\n', 'utf16le'), [2, 5]), [
+  t.deepEqual(await readChunked(Buffer.from('\ufeffput é 1\r\nget a\r\n', 'utf16le'), [2, 5]), [
     'put é 1',
     'get a',
   ]);
-  t.deepEqual(await linesIn(Buffer.alloc(0)), []);
+  t.deepEqual(await readChunked(Buffer.alloc(0)), []);
 });
 
-test('a line that is not UTF-8 does not keep the others from being read', async (t) => {
+test('readLines continues after a line with invalid UTF-8', async (t) => {
   const bytes = Buffer.from('get a\nget ü\nget b', 'latin1');
-  const problem = `line 2 is not UTF-8 (byte FC, column 5): ${SAVE}`;
-  t.deepEqual(await linesIn(bytes), ['get a', { problem }, 'get b']);
-  t.deepEqual(await linesIn(bytes, [6]), ['get a', { problem }, 'get b']);
+  const problem = `line 2 is not valid UTF-8 (byte FC, column 5); ${SAVE_HINT}`;
+  t.deepEqual(await readChunked(bytes), ['get a', { problem }, 'get b']);
+  t.deepEqual(await readChunked(bytes, [6]), ['get a', { problem }, 'get b']);
 });
 
-const OR_END = 'where a name in double quotes or "}" is expected';
-const VALUE = 'where a value is expected';
+const EXPECTED_NAME = 'where a double-quoted name or "}" is expected';
+const EXPECTED_VALUE = 'where a value is expected';
 
-/** A text, where it is wrong, and what is said of it. */
-const FAULTS: readonly (readonly [text: string, place: string, says: string])[] = [
-  ['', '1:1', `found the end of the text ${VALUE}`],
-  ['{', '1:2', `found the end of the text ${OR_END}`],
+/** Invalid JSON texts, with the position and the message of the expected error. */
+const SYNTAX_ERRORS: readonly (readonly [text: string, position: string, message: string])[] = [
+  ['', '1:1', `found the end of the text ${EXPECTED_VALUE}`],
+  ['{', '1:2', `found the end of the text ${EXPECTED_NAME}`],
   ['{"a" 1}', '1:6', 'found 1 where ":" is expected'],
-  ['{"a": 01}', '1:7', `found 01 ${VALUE}`],
+  ['{"a": 01}', '1:7', `found 01 ${EXPECTED_VALUE}`],
   ['[1, 2', '1:6', 'found the end of the text where "," or "]" is expected'],
   ['[1]]', '1:4', 'found ] where the end of the text is expected'],
   ['{\n  "a": 1\n  "b": 2\n}', '3:3', 'found "b" where "," or "}" is expected'],
-  // habits of other notations
-  ['{"a":1,}', '1:8', 'leave out the comma before it'],
-  ['[1, ]', '1:5', `found ] ${VALUE}: leave out the comma before it`],
-  ['{"a":1},', '1:8', 'found , where the end of the text is expected: leave it out'],
-  ["{'a': 1}", '1:2', `found ' ${OR_END}: JSON has double quotes only`],
-  ['{a: 1}', '1:2', `found a ${OR_END}: write "a"`],
-  ['{"a": True}', '1:7', `found True ${VALUE}: write true`],
-  ['{\r\n\t"a": // why\r\n1}', '2:7', `found a comment ${VALUE}: JSON has none, leave it out`],
-  ['{\u201ca\u201d: 1}', '1:2', `found \u201c (U+201C) ${OR_END}: write "`],
+  // Syntax from other languages
+  ['{"a":1,}', '1:8', 'remove the trailing comma'],
+  ['[1, ]', '1:5', `found ] ${EXPECTED_VALUE}; remove the trailing comma`],
+  ['{"a":1},', '1:8', 'found , where the end of the text is expected; remove it'],
+  ["{'a': 1}", '1:2', `found ' ${EXPECTED_NAME}; JSON requires double quotes`],
+  ['{a: 1}', '1:2', `found a ${EXPECTED_NAME}; use "a"`],
+  ['{"a": True}', '1:7', `found True ${EXPECTED_VALUE}; use true`],
+  [
+    '{\r\n\t"a": // why\r\n1}',
+    '2:7',
+    `found a comment ${EXPECTED_VALUE}; JSON does not allow comments`,
+  ],
+  ['{\u201ca\u201d: 1}', '1:2', `found \u201c (U+201C) ${EXPECTED_NAME}; use "`],
   ['[\u00a01]', '1:2', 'found a no-break space (U+00A0)'],
-  // texts
-  ['["a\tb"]', '1:4', 'found a tab (U+0009) inside of quotes: write \\t'],
-  ['{"a": "C:\\x"}', '1:10', 'means nothing in JSON: write \\\\, or / in a path'],
-  ['["a\nb"]', '1:2', 'a double quote is not closed on its line'],
-  // what JSON.parse loses
-  ['{"a": {"b": 1},\n "c": 2, "a": 3}', '2:10', '"a" is there twice (lines 1 and 2)'],
-  ['[{"a": 1, "\\u0061": 1}]', '1:11', '"a" is there twice (columns 3 and 11)'],
-  ['123456789012345678901', '1:1', 'has more than 64 bits: write it in double quotes'],
-  ['[1e999]', '1:2', '1e999 is too large for a number: write it in double quotes'],
+  // Strings
+  ['["a\tb"]', '1:4', 'found a tab (U+0009) inside a string; use \\t'],
+  ['{"a": "C:\\x"}', '1:10', 'invalid escape: backslash before x; use \\\\, or / in a path'],
+  ['["a\nb"]', '1:2', 'unterminated string: the closing double quote is missing on this line'],
+  // Input that JSON.parse accepts but changes
+  ['{"a": {"b": 1},\n "c": 2, "a": 3}', '2:10', 'duplicate field "a" (lines 1 and 2)'],
+  ['[{"a": 1, "\\u0061": 1}]', '1:11', 'duplicate field "a" (columns 3 and 11)'],
+  ['123456789012345678901', '1:1', 'does not fit in 64 bits; quote it to use it as a string'],
+  ['[1e999]', '1:2', '1e999 is too large for a number; quote it to use it as a string'],
 ];
 
-test('what is wrong with a text is told with its place, and what to write instead', (t) => {
-  for (const [text, place, says] of FAULTS) {
-    const read = readJson(text);
-    if (!('problem' in read)) return t.fail(text);
-    const [line, column] = place.split(':');
-    const where = `${text.includes('\n') ? `line ${line}, ` : ''}column ${column}: `;
-    t.is(read.problem.slice(0, where.length), where, text);
-    t.true(read.problem.includes(says), read.problem);
+test('readJson reports the position of a syntax error and suggests a fix', (t) => {
+  for (const [text, position, message] of SYNTAX_ERRORS) {
+    const result = readJson(text);
+    if (!('problem' in result)) return t.fail(text);
+    const [line, column] = position.split(':');
+    const location = `${text.includes('\n') ? `line ${line}, ` : ''}column ${column}: `;
+    t.is(result.problem.slice(0, location.length), location, text);
+    t.true(result.problem.includes(message), result.problem);
   }
 });
 
-test('integers are read as they are written', (t) => {
+test('readJson parses large integers exactly', (t) => {
   const value = [9007199254740992, 9007199254740993n, -9007199254740993n, 18446744073709551615n];
   t.deepEqual(readJson(`[${value.join()}]`), { value });
   t.deepEqual(readJson('9007199254740993'), { value: 9007199254740993n });
   t.deepEqual(readJson('100000000000000000000'), { value: 1e20 });
 });
 
-test('a name cannot change what every object has', (t) => {
-  const read = readJson('{"__proto__": {"polluted": 1}}') as { value: object };
-  t.deepEqual(Object.keys(read.value), ['__proto__']);
-  t.false('polluted' in read.value);
+test('readJson does not let a __proto__ field set the prototype', (t) => {
+  const result = readJson('{"__proto__": {"polluted": 1}}') as { value: object };
+  t.deepEqual(Object.keys(result.value), ['__proto__']);
+  t.false('polluted' in result.value);
 });
 
-test('it takes what JSON.parse takes, and gives the same', (t) => {
-  const bits = ['{', '}', '[', ']', ',', ':', '"a"', '"\\u00e9"', '1', '-0.5e+3', '01', 'true'];
+test('readJson accepts the same texts as JSON.parse and returns the same values', (t) => {
+  const tokens = ['{', '}', '[', ']', ',', ':', '"a"', '"\\u00e9"', '1', '-0.5e+3', '01', 'true'];
   const garbage = ['null', ' ', '\n', '"', "'", '\\', '.', '-', 'nul', '\u0001', '\u0085', 'é'];
-  const pieces = fc.array(fc.constantFrom(...bits, ...garbage), { maxLength: 8 });
+  const pieces = fc.array(fc.constantFrom(...tokens, ...garbage), { maxLength: 8 });
   const texts = fc.oneof(
     pieces.map((parts) => parts.join('')),
     fc
       .json()
       .chain((text) =>
         fc
-          .tuple(fc.nat(text.length), fc.nat(2), fc.constantFrom('', ...bits, ...garbage))
+          .tuple(fc.nat(text.length), fc.nat(2), fc.constantFrom('', ...tokens, ...garbage))
           .map(([at, cut, insert]) => text.slice(0, at) + insert + text.slice(at + cut)),
       ),
     fc.json(),
   );
   fc.assert(
     fc.property(texts, (text) => {
-      const read = readJson(text);
-      if ('value' in read) t.is(rounded(read.value), JSON.stringify(JSON.parse(text)), text);
-      else if (!/is there twice|more than 64 bits|too large/.test(read.problem))
+      const result = readJson(text);
+      if ('value' in result)
+        t.is(stringifyRounded(result.value), JSON.stringify(JSON.parse(text)), text);
+      else if (!/duplicate field|does not fit in 64 bits|too large/.test(result.problem))
         t.throws(() => JSON.parse(text), undefined, text);
     }),
     { numRuns: 5000 },
   );
 });
 
-function rounded(value: unknown): string {
+function stringifyRounded(value: unknown): string {
   return JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? Number(part) : part));
 }
 
-test('short pieces and long ones have the checksum that zlib gives them', (t) => {
+test('checksumRange matches zlib for short and long ranges', (t) => {
   const bytes = Buffer.from(Array.from({ length: 700 }, (_, i) => (i * 167) ^ (i >> 3)));
-  for (const length of [0, 1, 7, 8, 9, 16, 23, 511, 512, 513, 690]) {
-    t.is(checksumOf(bytes, 3, 3 + length), checksum(bytes.subarray(3, 3 + length)), `${length}`);
+  for (const length of [0, 1, 7, 8, 9, 16, 23, 255, 256, 257, 511, 512, 513, 690]) {
+    t.is(checksumRange(bytes, 3, 3 + length), checksum(bytes.subarray(3, 3 + length)), `${length}`);
   }
 });

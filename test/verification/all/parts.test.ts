@@ -2,26 +2,30 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { coveredBy, PARTS, type Report } from './parts.ts';
+import { extractCoverage, STAGES, type StageReport } from './parts.ts';
 
 const PROJECT = fileURLToPath(new URL('../../../..', import.meta.url));
-/** Takes far longer than a moment; and the program of another part. */
-const LEFT_OUT = ['planted bugs', 'the same twice'];
+/**
+ * Mutation testing takes too long, and the determinism stage runs the same program as the
+ * simulation.
+ */
+const SKIPPED = ['mutation testing', 'determinism'];
 
-for (const { name, argv, covered } of PARTS.filter((part) => !LEFT_OUT.includes(part.name))) {
-  test.serial(`${name}: a moment of it holds, and reports what it has covered`, async (t) => {
+for (const { name, argv, covered } of STAGES.filter((stage) => !SKIPPED.includes(stage.name))) {
+  test.serial(`a short run of the ${name} stage passes and reports its coverage`, async (t) => {
     const run = promisify(execFile);
     const { stdout } = await run(process.execPath, argv(1), { cwd: PROJECT });
-    const report = JSON.parse(stdout) as Report;
-    for (const figure of covered) t.true(figure in report, figure);
+    const report = JSON.parse(stdout) as StageReport;
+    for (const field of covered) t.true(field in report, field);
   });
 }
 
-test('the shares of all parts are all the time there is', (t) => {
-  const all = PARTS.reduce((sum, { share }) => sum + share, 0);
-  t.true(Math.abs(all - 1) < 1e-9, `${all}`);
+test('the time shares of all stages add up to one', (t) => {
+  const total = STAGES.reduce((sum, { share }) => sum + share, 0);
+  t.true(Math.abs(total - 1) < 1e-9, `${total}`);
 });
 
-test('of a part that broke off its last words are told', (t) => {
-  for (const part of PARTS) t.deepEqual(coveredBy(part, { output: 'oh' }), { output: 'oh' });
+test('the raw output of a stage is reported if it is not JSON', (t) => {
+  for (const stage of STAGES)
+    t.deepEqual(extractCoverage(stage, { output: 'oh' }), { output: 'oh' });
 });

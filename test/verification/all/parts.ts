@@ -1,55 +1,60 @@
-/** One kind of proof, as a program that runs for a time and prints JSON. */
-export type Part = {
+/** One verification stage: a program that runs for a given time and prints a JSON report. */
+export type Stage = {
   readonly name: string;
-  readonly shows: string;
-  /** Share of all the time there is. */
+  readonly claim: string;
+  /** The fraction of the total time that the stage gets. */
   readonly share: number;
   readonly argv: (seconds: number) => readonly string[];
-  /** What its report says that it has covered. */
+  /** The fields of the report that describe its coverage. */
   readonly covered: readonly string[];
 };
 
-/** What a program printed. */
-export type Report = Readonly<Record<string, unknown>>;
+/** The JSON that a stage printed. */
+export type StageReport = Readonly<Record<string, unknown>>;
 
-const EXPLORE = ['dist/test/verification/model-check/main.js', '--json', '--states', '16000000'];
+const MODEL_CHECK = [
+  'dist/test/verification/model-check/main.js',
+  '--json',
+  '--states',
+  '16000000',
+];
 const SIMULATE = ['dist/lib/cli/main.js', 'simulate', '--json'];
-const SIMULATED = ['seeds', 'events', 'operations', 'leader_changes', 'simulated_hours'];
-const CRASHED = ['dist/test/verification/crash-states/main.js', '--json', '--operations', '4'];
+const SIMULATION_FIELDS = ['seeds', 'events', 'operations', 'leader_changes', 'simulated_hours'];
+const CRASH_STATES = ['dist/test/verification/crash-states/main.js', '--json', '--operations', '4'];
 
-/** Everything that is proved, the most telling first. */
-export const PARTS: readonly Part[] = [
+/** All stages, the most informative first. */
+export const STAGES: readonly Stage[] = [
   {
-    name: 'whole nodes',
-    shows: 'shipped nodes in simulated trouble and peace break no rule',
+    name: 'simulation',
+    claim: 'simulated clusters stay safe under faults and recover afterwards',
     share: 0.45,
     argv: (seconds) => [...SIMULATE, '--seed', '1', '--seconds', `${seconds}`],
-    covered: [...SIMULATED, 'idle_faults', 'missed_places'],
+    covered: [...SIMULATION_FIELDS, 'idle_faults', 'missed_places'],
   },
   {
-    name: 'the same twice',
-    shows: 'every seed plays the same run again',
+    name: 'determinism',
+    claim: 'each seed produces the same run twice',
     share: 0.05,
     argv: (seconds) => [...SIMULATE, '--twice', '--seed', '1000001', '--seconds', `${seconds}`],
-    covered: SIMULATED,
+    covered: SIMULATION_FIELDS,
   },
   {
-    name: 'exploration',
-    shows: 'no order of events within the bounds breaks a rule of the core',
+    name: 'model checking',
+    claim: 'no event order within the bounds violates an invariant of the Raft core',
     share: 0.15,
-    argv: (seconds) => [...EXPLORE, '--seconds', `${seconds}`],
+    argv: (seconds) => [...MODEL_CHECK, '--seconds', `${seconds}`],
     covered: ['bounds', 'states', 'transitions', 'depth', 'isExhausted'],
   },
   {
-    name: 'crash states of the log',
-    shows: 'whatever a crash at any step leaves of the log is recovered as it was promised',
+    name: 'crash states',
+    claim: 'the log recovers all acknowledged writes after a crash at any step',
     share: 0.1,
-    argv: (seconds) => [...CRASHED, '--seconds', `${seconds}`],
+    argv: (seconds) => [...CRASH_STATES, '--seconds', `${seconds}`],
     covered: ['sequences', 'states', 'distinct', 'exhaustiveTo'],
   },
   {
-    name: 'planted bugs',
-    shows: 'every planted bug is found',
+    name: 'mutation testing',
+    claim: 'every mutant is detected',
     share: 0.25,
     argv: (seconds) => [
       'dist/test/verification/mutation/main.js',
@@ -57,16 +62,18 @@ export const PARTS: readonly Part[] = [
       '--minutes',
       `${seconds / 60}`,
     ],
-    covered: ['planted', 'killed', 'survivors', 'unreached', 'left', 'kinds', 'hunters'],
+    covered: ['planted', 'killed', 'survivors', 'unreached', 'left', 'kinds', 'detectors'],
   },
 ];
 
-/** What tells of a rule that is broken: in a report only if there is one. */
-const BROKEN = ['failed', 'found', 'failure'];
+/** The report fields that describe a violation. They are present only if there is one. */
+const FAILURE_FIELDS = ['failed', 'found', 'failure'];
 
-/** A report that could not be read is given as it is. */
-export function coveredBy({ covered }: Part, report: Report): Report {
+/**
+ * Returns the coverage and failure fields of a report. Output that was not JSON is returned as is.
+ */
+export function extractCoverage({ covered }: Stage, report: StageReport): StageReport {
   if ('output' in report) return report;
-  const broken = BROKEN.filter((name) => report[name]);
-  return Object.fromEntries([...covered, ...broken].map((name) => [name, report[name] ?? null]));
+  const failures = FAILURE_FIELDS.filter((name) => report[name]);
+  return Object.fromEntries([...covered, ...failures].map((name) => [name, report[name] ?? null]));
 }

@@ -1,41 +1,54 @@
-import { changeNames, type MemoryDisk, type NameChange } from '../../../lib/sim/env/disk-memory.ts';
+import {
+  applyDirectoryChange,
+  type DirectoryChange,
+  type MemoryDisk,
+} from '../../../lib/sim/env/disk-memory.ts';
 import type { MemoryFile } from '../../../lib/sim/env/memory-file.ts';
 import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
 
-/** One of the things that a power cut may leave of a disk. */
-export type Remains = {
-  /** Equal if and only if the files are, but for a chance of about 2^-64. */
+/** One possible state of a disk after a power failure. */
+export type CrashState = {
+  /** A fingerprint of the files. States with equal keys are treated as identical. */
   readonly key: string;
   readonly files: readonly (readonly [string, Buffer])[];
-  /** Which changes and sectors arrived, in words. */
-  readonly told: () => string;
+  /** Describes which directory changes and sectors reached the disk. */
+  readonly describe: () => string;
 };
 
-/** Up to so many choices of the sectors of one file all are tried; of more, a systematic family. */
+/**
+ * The maximum number of combinations of a file's dirty sectors that are tried exhaustively. Above
+ * this, a systematic subset is tried.
+ */
 const CHOICES_MAX = 128;
-/** Up to so many combinations of what several files hold all are tried. */
+/** All combinations of file contents are tried if there are at most this many. */
 const COMBINATIONS_MAX = 512;
-/** Up to so many changes of names every subset is tried; of more, all beginnings and all but one. */
+/**
+ * All subsets of the unsynced directory changes are tried if there are at most this many changes.
+ * Otherwise, only prefixes and subsets that omit one change are tried.
+ */
 const CHANGES_MAX = 4;
-/** Where a sector is torn: twice in the header of a batch, after it, before its end and in it. */
-const CUTS = [8, 48, 96, 496, 504];
-/** So many sectors of a file are torn, from the front and from the back. */
-const TORN_MAX = 3;
+/**
+ * The offsets at which a sector is torn: two inside a batch header, one at its end, one at the
+ * start of the footer and one inside the footer.
+ */
+const TEAR_OFFSETS = [8, 48, 96, 496, 504];
+/** The number of dirty sectors at each end of a file that may be torn. */
+const TORN_SECTORS_MAX = 3;
 
 /**
- * Everything that may be on the disk when the power comes back now: each change of names that was
- * not synced did or did not happen, each sector that was not synced holds what it held at the last
- * sync or anything that was written to it since, and one may be torn.
+ * Enumerates the states that the disk could have if the power failed now. Each unsynced directory
+ * change may or may not have happened. Each dirty sector holds either its synced content or any
+ * version written since. One sector per file may be torn.
  */
-export function* remainsOf(disk: MemoryDisk): Generator<Remains> {
-  const { durable, changes } = disk.atStake;
+export function* enumerateCrashStates(disk: MemoryDisk): Generator<CrashState> {
+  const { durable, changes } = disk.directoryState;
   const contents = new Map<MemoryFile, readonly Content[]>();
-  for (const kept of subsetsOf(changes)) {
+  for (const kept of enumerateSubsets(changes)) {
     const names = new Map(durable);
-    for (const change of kept) changeNames(names, change);
+    for (const change of kept) applyDirectoryChange(names, change);
     const files = [...names].sort(([a], [b]) => (a < b ? -1 : 1));
     const lists = files.map(([, file]) => {
-      const list = contents.get(file) ?? contentsOf(file);
+      const list = contents.get(file) ?? enumerateContents(file);
       contents.set(file, list);
       return list;
     });
@@ -43,37 +56,42 @@ export function* remainsOf(disk: MemoryDisk): Generator<Remains> {
       yield {
         key: files.map(([name], i) => `${name}=${chosen[i]?.key}`).join(),
         files: files.map(([name], i) => [name, chosen[i]?.bytes as Buffer]),
-        told: () =>
+        describe: () =>
           [
-            ...changes.map((change) => told(change, kept.includes(change))),
-            ...files.map(([name], i) => `${name}: ${chosen[i]?.told()}`),
+            ...changes.map((change) => describeChange(change, kept.includes(change))),
+            ...files.map(([name], i) => `${name}: ${chosen[i]?.describe()}`),
           ].join('; '),
       };
     }
   }
 }
 
-/** Tells apart all that a process can see of a disk and all that a power cut can leave of it. */
+/**
+ * Returns a key that covers both what a process sees on the disk and what a power failure could
+ * leave.
+ */
 export function stateKey(disk: MemoryDisk): string {
-  const { names, durable, changes } = disk.atStake;
+  const { names, durable, changes } = disk.directoryState;
   const keys = [names, durable].map((files) =>
     [...files].map(([name, file]) => `${name}=${fileKey(file)}`).sort(),
   );
-  return [...keys, changes.map((change) => told(change, true))].join(' | ');
+  return [...keys, changes.map((change) => describeChange(change, true))].join(' | ');
 }
 
 function fileKey(file: MemoryFile): string {
   const unsynced = [...file.unsynced].map(([sector, versions]) =>
     versions.map(({ content }) => `${sector}:${fingerprint(content)}`),
   );
-  return `${fingerprint(file.seen)} ${fingerprint(file.platter)} ${unsynced}`;
+  return `${fingerprint(file.cached)} ${fingerprint(file.durable)} ${unsynced}`;
 }
 
-function told({ gone, added }: NameChange, happened: boolean): string {
-  return `${gone ?? 'nothing'} -> ${added ?? 'nothing'} ${happened ? 'kept' : 'lost'}`;
+function describeChange({ removed, added }: DirectoryChange, happened: boolean): string {
+  return `${removed ?? 'nothing'} -> ${added ?? 'nothing'} ${happened ? 'kept' : 'lost'}`;
 }
 
-function* subsetsOf(changes: readonly NameChange[]): Generator<readonly NameChange[]> {
+function* enumerateSubsets(
+  changes: readonly DirectoryChange[],
+): Generator<readonly DirectoryChange[]> {
   const { length } = changes;
   if (length <= CHANGES_MAX) {
     for (let subset = 0; subset < 2 ** length; subset += 1) {
@@ -85,101 +103,109 @@ function* subsetsOf(changes: readonly NameChange[]): Generator<readonly NameChan
   for (let i = 0; i < length; i += 1) yield changes.toSpliced(i, 1);
 }
 
-/** One content of a file after a power cut. */
-type Content = { readonly key: string; readonly bytes: Buffer; readonly told: () => string };
+/** One possible content of a file after a power failure. */
+type Content = { readonly key: string; readonly bytes: Buffer; readonly describe: () => string };
 
-/** A sector that differs from what is durable, and what it may hold. */
-type Loose = { readonly sector: number; readonly options: readonly Buffer[] };
+/** A sector with unsynced writes, and the versions that it may hold. */
+type DirtySector = { readonly sector: number; readonly options: readonly Buffer[] };
 
-/** What a file may hold; first nothing of what was not synced, then all of it. */
-function contentsOf(file: MemoryFile): readonly Content[] {
-  const loose: Loose[] = [];
+/**
+ * Returns the possible contents of a file. The first contains none of the unsynced writes, and the
+ * second contains all of them.
+ */
+function enumerateContents(file: MemoryFile): readonly Content[] {
+  const dirty: DirtySector[] = [];
   for (const [sector, versions] of [...file.unsynced].sort(([a], [b]) => a - b)) {
     const start = sector * SECTOR_BYTES;
-    const old = file.platter.subarray(start, start + SECTOR_BYTES);
+    const old = file.durable.subarray(start, start + SECTOR_BYTES);
     const options = versions.map(({ content }) => content).filter((bytes) => !bytes.equals(old));
-    if (options.length > 0) loose.push({ sector, options });
+    if (options.length > 0) dirty.push({ sector, options });
   }
-  const found = new Map<string, Content>();
-  for (const choice of [...choicesOf(loose), ...tornOf(file, loose)]) {
-    const bytes = patched(file, loose, choice);
+  const contentsByKey = new Map<string, Content>();
+  for (const choice of [...enumerateChoices(dirty), ...enumerateTornChoices(file, dirty)]) {
+    const bytes = applyChoice(file, dirty, choice);
     const key = fingerprint(bytes);
-    if (!found.has(key)) found.set(key, { key, bytes, told: () => toldChoice(loose, choice) });
+    if (!contentsByKey.has(key))
+      contentsByKey.set(key, { key, bytes, describe: () => describeChoice(dirty, choice) });
   }
-  return [...found.values()];
+  return [...contentsByKey.values()];
 }
 
-/** What each loose sector holds; null for what it held at the last sync. */
+/** The content of each dirty sector, or null for its content at the last sync. */
 type Choice = readonly (Buffer | null)[];
 
-function choicesOf(loose: readonly Loose[]): readonly Choice[] {
-  const newest: Choice = loose.map(({ options }) => options.at(-1) as Buffer);
-  const only = (isNew: (i: number) => boolean): Choice =>
+function enumerateChoices(dirty: readonly DirtySector[]): readonly Choice[] {
+  const newest: Choice = dirty.map(({ options }) => options.at(-1) as Buffer);
+  const chooseNew = (isNew: (i: number) => boolean): Choice =>
     newest.map((bytes, i) => (isNew(i) ? bytes : null));
-  const ends = [only(() => false), only(() => true)];
-  const count = loose.reduce((product, { options }) => product * (options.length + 1), 1);
+  const allOldAndAllNew = [chooseNew(() => false), chooseNew(() => true)];
+  const count = dirty.reduce((product, { options }) => product * (options.length + 1), 1);
   if (count <= CHOICES_MAX) {
-    let all: Choice[] = [[]];
-    for (const { options } of loose) {
-      all = all.flatMap((before) => [null, ...options].map((bytes) => [...before, bytes]));
+    let partials: Choice[] = [[]];
+    for (const { options } of dirty) {
+      partials = partials.flatMap((prefix) =>
+        [null, ...options].map((bytes) => [...prefix, bytes]),
+      );
     }
-    return [...ends, ...all];
+    return [...allOldAndAllNew, ...partials];
   }
-  const each = newest.map((_, at) => at);
+  const positions = newest.map((_, position) => position);
   return [
-    ...ends,
-    ...each.map((at) => only((i) => i !== at)),
-    ...each.map((at) => only((i) => i === at)),
-    ...each.map((at) => only((i) => i < at)),
-    ...each.map((at) => only((i) => i > at)),
-    only((i) => i % 2 === 0),
-    only((i) => i % 2 === 1),
+    ...allOldAndAllNew,
+    ...positions.map((position) => chooseNew((i) => i !== position)),
+    ...positions.map((position) => chooseNew((i) => i === position)),
+    ...positions.map((position) => chooseNew((i) => i < position)),
+    ...positions.map((position) => chooseNew((i) => i > position)),
+    chooseNew((i) => i % 2 === 0),
+    chooseNew((i) => i % 2 === 1),
   ];
 }
 
 /**
- * One sector is half new and half old, of the others all or none arrived. Not in a file that was
- * never synced: that it may be empty says enough about it.
+ * Returns choices in which one sector is torn, and the others are all old or all new. A file that
+ * was never synced is skipped, because the case in which it is empty already covers it.
  */
-function tornOf(file: MemoryFile, loose: readonly Loose[]): readonly Choice[] {
-  if (file.platter.length === 0) return [];
+function enumerateTornChoices(file: MemoryFile, dirty: readonly DirtySector[]): readonly Choice[] {
+  if (file.durable.length === 0) return [];
   const choices: Choice[] = [];
-  loose.forEach(({ sector, options }, at) => {
-    if (at >= TORN_MAX && at < loose.length - TORN_MAX) return;
+  dirty.forEach(({ sector, options }, position) => {
+    if (position >= TORN_SECTORS_MAX && position < dirty.length - TORN_SECTORS_MAX) return;
     const newer = options.at(-1) as Buffer;
     const start = sector * SECTOR_BYTES;
     const older = Buffer.alloc(newer.length);
-    older.set(file.platter.subarray(start, start + newer.length));
-    for (const cut of CUTS) {
+    older.set(file.durable.subarray(start, start + newer.length));
+    for (const cut of TEAR_OFFSETS) {
       for (const [front, back] of [
         [newer, older],
         [older, newer],
       ] as const) {
         const torn = Buffer.concat([front.subarray(0, cut), back.subarray(cut)]);
-        choices.push(loose.map((_, i) => (i === at ? torn : null)));
-        choices.push(loose.map((other, i) => (i === at ? torn : (other.options.at(-1) ?? null))));
+        choices.push(dirty.map((_, i) => (i === position ? torn : null)));
+        choices.push(
+          dirty.map((other, i) => (i === position ? torn : (other.options.at(-1) ?? null))),
+        );
       }
     }
   });
   return choices;
 }
 
-function patched(file: MemoryFile, loose: readonly Loose[], choice: Choice): Buffer {
-  let length = file.platter.length;
+function applyChoice(file: MemoryFile, dirty: readonly DirtySector[], choice: Choice): Buffer {
+  let length = file.durable.length;
   choice.forEach((bytes, i) => {
     if (bytes === null) return;
-    length = Math.max(length, (loose[i] as Loose).sector * SECTOR_BYTES + bytes.length);
+    length = Math.max(length, (dirty[i] as DirtySector).sector * SECTOR_BYTES + bytes.length);
   });
   const content = Buffer.alloc(length);
-  content.set(file.platter);
+  content.set(file.durable);
   choice.forEach((bytes, i) => {
-    if (bytes !== null) content.set(bytes, (loose[i] as Loose).sector * SECTOR_BYTES);
+    if (bytes !== null) content.set(bytes, (dirty[i] as DirtySector).sector * SECTOR_BYTES);
   });
   return content;
 }
 
-function toldChoice(loose: readonly Loose[], choice: Choice): string {
-  const sectors = loose.map(({ sector, options }, i) => {
+function describeChoice(dirty: readonly DirtySector[], choice: Choice): string {
+  const sectors = dirty.map(({ sector, options }, i) => {
     const version = options.indexOf(choice[i] as Buffer);
     if (choice[i] === null) return `${sector} old`;
     return version < 0 ? `${sector} torn` : `${sector} new`;
@@ -187,25 +213,29 @@ function toldChoice(loose: readonly Loose[], choice: Choice): string {
   return sectors.length > 0 ? `sectors ${sectors.join(', ')}` : 'as synced';
 }
 
-/** One of each list; if there are too many such, each list in turn with the others old or new. */
+/**
+ * Yields the Cartesian product of the lists. If that is too large, it varies one list at a time,
+ * with the others all old or all new.
+ */
 function* combinations<T>(lists: readonly (readonly T[])[]): Generator<readonly T[]> {
   const count = lists.reduce((product, { length }) => product * length, 1);
   if (count <= COMBINATIONS_MAX) {
-    let all: T[][] = [[]];
-    for (const list of lists) all = all.flatMap((before) => list.map((next) => [...before, next]));
-    yield* all;
+    let partials: T[][] = [[]];
+    for (const list of lists)
+      partials = partials.flatMap((prefix) => list.map((next) => [...prefix, next]));
+    yield* partials;
     return;
   }
-  for (const [at, list] of lists.entries()) {
+  for (const [position, list] of lists.entries()) {
     for (const next of list) {
       for (const others of [0, 1]) {
-        yield lists.map((other, i) => (i === at ? next : ((other[others] ?? other[0]) as T)));
+        yield lists.map((other, i) => (i === position ? next : ((other[others] ?? other[0]) as T)));
       }
     }
   }
 }
 
-/** 64 bits that tell contents apart; quick, because it is asked of every state. */
+/** Returns a 64-bit hash. It must be fast, because it is computed for every state. */
 function fingerprint(bytes: Uint8Array): string {
   const isAligned = bytes.byteOffset % 4 === 0 && bytes.length % 4 === 0;
   const { buffer, byteOffset, length } = isAligned ? bytes : Buffer.concat([bytes, PADDING]);

@@ -3,123 +3,141 @@ import {
   MemoryDisk,
   type MemoryDiskOptions,
 } from '../../../lib/sim/env/disk-memory.ts';
-import type { Chance } from '../../../lib/sim/env/memory-file.ts';
-import { Blank } from '../../../lib/storage/wal/fill-pattern.ts';
-import { ownerCheck, SECTOR_BYTES, segmentId } from '../../../lib/storage/wal/segment.ts';
+import type { RandomSource } from '../../../lib/sim/env/memory-file.ts';
+import { FillPattern } from '../../../lib/storage/wal/fill-pattern.ts';
+import { ownerChecksum, SECTOR_BYTES, segmentId } from '../../../lib/storage/wal/segment.ts';
 import { OWNER } from '../../unit/storage/wal-fixture.ts';
-import { type Remains, remainsOf, stateKey } from './disk-states.ts';
+import { type CrashState, enumerateCrashStates, stateKey } from './disk-states.ts';
 
-/** One way in which a process may end, and the disk that the next one finds. */
+/** One way in which a process may crash, and the disk that the next process finds. */
 export type Crash = {
-  /** Equal if the next process finds the same. */
+  /** Equal for crashes that leave the same disk state. */
   readonly key: string;
-  readonly told: () => string;
+  readonly describe: () => string;
   readonly start: (options: MemoryDiskOptions) => MemoryDisk;
 };
 
-/** Which sectors a sync that fails has written: none, or every other one. */
-const LIES: readonly (() => Chance)[] = [() => () => 1, () => everyOther(0), () => everyOther(1)];
+/** The sectors that a failed sync has written: none, or every other one. */
+const FAILED_SYNC_PATTERNS: readonly (() => RandomSource)[] = [
+  () => () => 1,
+  () => everyOther(0),
+  () => everyOther(1),
+];
 
-/** Everything that a power cut may leave of the disk as it is now. */
+/** Yields every state that a power failure could leave the disk in. */
 export function* powerCuts(disk: MemoryDisk): Generator<Crash> {
-  for (const { key, files, told } of remainsOf(disk)) {
+  for (const { key, files, describe } of enumerateCrashStates(disk)) {
     yield {
       key,
-      told: () => `power cut, ${told()}`,
-      start: (options) => MemoryDisk.holding(files, options),
+      describe: () => `power failure, ${describe()}`,
+      start: (options) => MemoryDisk.fromFiles(files, options),
     };
   }
 }
 
 /**
- * The process is killed: the next one finds all that it wrote, synced or not. If a sync is due, also:
- * it fails, which ends the process, and what the next one sees of the file may not be on the disk.
+ * Yields the crash in which the process is killed, so the next process sees all writes, synced or
+ * not. If `operation` is a sync, also yields the crashes in which that sync fails, so the next
+ * process may see data that is not on disk.
  */
 export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Generator<Crash> {
   const state = stateKey(disk);
   const copy = disk.fork();
   const start: Crash['start'] = (options) => copy.fork(options);
-  yield { key: `killed ${state}`, told: () => 'killed', start };
+  yield { key: `killed ${state}`, describe: () => 'killed', start };
   if (operation?.kind !== 'sync') return;
-  for (const [number, lie] of LIES.entries()) {
+  for (const [number, createRandom] of FAILED_SYNC_PATTERNS.entries()) {
     yield {
       key: `lie ${number} of ${operation.name} ${state}`,
-      told: () => `it fails and lies (${number})`,
+      describe: () => `the sync fails and loses data (pattern ${number})`,
       start: (options) => {
-        const dying = copy.fork();
-        dying.failSync(operation.name, lie());
-        return dying.restart(options);
+        const failingDisk = copy.fork();
+        failingDisk.failSync(operation.name, createRandom());
+        return failingDisk.restart(options);
       },
     };
   }
 }
 
-/** Chance that comes out low and high by turns. */
-function everyOther(first: number): Chance {
-  let turns = first;
+/** Returns a fake random source that alternates between 0 and 1. */
+function everyOther(first: number): RandomSource {
+  let calls = first;
   return () => {
-    turns += 1;
-    return turns % 2;
+    calls += 1;
+    return calls % 2;
   };
 }
 
-/** Bytes of a sector in which a bit rots: in a header, in the middle, in the end of a batch. */
-const ROTTEN = [20, 300, 498];
+/**
+ * The offsets in a sector at which a bit is flipped: in a batch's header, in its middle and in its
+ * footer.
+ */
+const FLIPPED_BYTES = [20, 300, 498];
 
-type Files = Remains['files'];
-/** The files of a log, of which one thing is not what it was. */
-export type Rotten = { readonly told: string; readonly files: Files };
+type Files = CrashState['files'];
+/** The files of a log with one injected fault. */
+export type CorruptedLog = { readonly describe: string; readonly files: Files };
 
-/** One bit that turned over, anywhere: even in a batch that no mark covers yet. */
-export function* bitsOf(files: Files): Generator<Rotten> {
-  yield* sectorsOf(files, (sector) =>
-    ROTTEN.map((byte) => [`bit ${byte * 8} turned over`, flipped(sector, byte)]),
+/** Yields logs with one flipped bit, which may be in a batch that no mark covers yet. */
+export function* bitFlips(files: Files): Generator<CorruptedLog> {
+  yield* corruptSectors(files, (sector) =>
+    FLIPPED_BYTES.map((byte) => [`bit ${byte * 8} flipped`, flipped(sector, byte)]),
   );
 }
 
-/** One sector that was lost or went astray, or one file that is gone, where a mark covers all. */
-export function* faultsOf(files: Files): Generator<Rotten> {
-  // An empty directory becomes a new log; that there was one is known from the identity.
+/**
+ * Yields logs with one lost or misdirected sector, or one missing file. A mark must cover the whole
+ * log.
+ */
+export function* sectorFaults(files: Files): Generator<CorruptedLog> {
+  // Never remove the only file: an empty directory is detected by the identity file, not by the
+  // WAL.
   if (files.length > 1) {
-    for (const [at, [name]] of files.entries()) {
-      yield { told: `${name} is gone`, files: files.toSpliced(at, 1) };
+    for (const [fileIndex, [name]] of files.entries()) {
+      yield { describe: `${name} is gone`, files: files.toSpliced(fileIndex, 1) };
     }
   }
-  yield* sectorsOf(files, (_, start, at) => {
-    const [name, bytes] = files[at] as Files[number];
-    const [, others] = files[(at + 1) % files.length] as Files[number];
-    const blank = new Blank(ownerCheck(OWNER), segmentId(name) ?? 0);
+  yield* corruptSectors(files, (_, start, fileIndex) => {
+    const [name, bytes] = files[fileIndex] as Files[number];
+    const [, otherFileBytes] = files[(fileIndex + 1) % files.length] as Files[number];
+    const pattern = new FillPattern(ownerChecksum(OWNER), segmentId(name) ?? 0);
     return [
       ['is full of zeros', Buffer.alloc(SECTOR_BYTES)],
-      ['is blank as it was', blank.bytes(start, SECTOR_BYTES)],
-      ['got the next one', bytes.subarray(start + SECTOR_BYTES, start + 2 * SECTOR_BYTES)],
-      ['got that of another file', others.subarray(start, start + SECTOR_BYTES)],
+      ['reverted to the fill pattern', pattern.bytes(start, SECTOR_BYTES)],
+      [
+        'overwritten by the next sector',
+        bytes.subarray(start + SECTOR_BYTES, start + 2 * SECTOR_BYTES),
+      ],
+      [
+        'overwritten by a sector of another file',
+        otherFileBytes.subarray(start, start + SECTOR_BYTES),
+      ],
     ];
   });
 }
 
-type Contents = readonly (readonly [how: string, content: Buffer])[];
+type Contents = readonly (readonly [description: string, content: Buffer])[];
 
-function* sectorsOf(
+function* corruptSectors(
   files: Files,
-  contentsOf: (sector: Buffer, start: number, at: number) => Contents,
-): Generator<Rotten> {
-  for (const [at, [name, bytes]] of files.entries()) {
+  listCorruptions: (sector: Buffer, start: number, fileIndex: number) => Contents,
+): Generator<CorruptedLog> {
+  for (const [fileIndex, [name, bytes]] of files.entries()) {
     for (let start = 0; start < bytes.length; start += SECTOR_BYTES) {
       const sector = bytes.subarray(start, start + SECTOR_BYTES);
-      for (const [how, content] of contentsOf(sector, start, at)) {
+      for (const [description, content] of listCorruptions(sector, start, fileIndex)) {
         if (content.length === 0 || content.equals(sector)) continue;
-        const rotten = Buffer.from(bytes);
-        rotten.set(content, start);
-        const told = `${name}: sector ${start / SECTOR_BYTES}: ${how}`;
-        yield { told, files: files.toSpliced(at, 1, [name, rotten]) };
+        const corrupted = Buffer.from(bytes);
+        corrupted.set(content, start);
+        const describe = `${name}: sector ${start / SECTOR_BYTES}: ${description}`;
+        yield { describe, files: files.toSpliced(fileIndex, 1, [name, corrupted]) };
       }
     }
   }
 }
 
 function flipped(sector: Buffer, byte: number): Buffer {
-  const rotten = Buffer.from(sector);
-  rotten[byte] = (rotten[byte] as number) ^ 4;
-  return rotten;
+  const corrupted = Buffer.from(sector);
+  corrupted[byte] = (corrupted[byte] as number) ^ 4;
+  return corrupted;
 }

@@ -1,4 +1,4 @@
-import type { Write } from '../../../lib/raft/output.ts';
+import type { LogWrite } from '../../../lib/raft/output.ts';
 import type { Term } from '../../../lib/raft/types.ts';
 import type {
   DiskFault,
@@ -6,27 +6,33 @@ import type {
   MemoryDisk,
   MemoryDiskOptions,
 } from '../../../lib/sim/env/disk-memory.ts';
-import type { Recovered } from '../../../lib/storage/log-store.ts';
+import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
 import { isTemporary } from '../../../lib/storage/wal/segment.ts';
 import { entries, hard, ManualTimer, openLog, write } from '../../unit/storage/wal-fixture.ts';
-import { after, imageOf, type LogImage } from '../../unit/storage/wal-model.ts';
+import { applyWrites, type LogModel, readModel } from '../../unit/storage/wal-model.ts';
 
-/** What a server may ask of its log. Short names, because they are typed to replay a failure. */
-export type Operation =
-  /** Appends one entry: a batch of one sector. */
+/**
+ * An operation that a node performs on its log. The names are short because they are typed on the
+ * command line to reproduce a failure.
+ */
+export type LogOperation =
+  /** Appends one entry, in a batch of one sector. */
   | 'small'
   /** Appends one entry that needs three sectors, most of them zeros. */
   | 'large'
-  /** Takes away up to two entries and puts one of a new term in their place. */
+  /** Replaces up to two entries with one entry of a new term. */
   | 'replace'
-  /** A vote in this term, or the next term if the vote is given; just when a mark is begun. */
+  /**
+   * Stores a vote, or a new term if the node has already voted. The write starts just as a mark is
+   * being written.
+   */
   | 'vote'
   /** Two writes in one commit; the second replaces what the first appended. */
   | 'two'
-  /** Nothing for a while, so that the log writes a mark. */
+  /** Stays idle until the log writes a mark. */
   | 'mark';
 
-export const OPERATIONS: readonly Operation[] = [
+export const OPERATIONS: readonly LogOperation[] = [
   'small',
   'large',
   'replace',
@@ -38,157 +44,175 @@ export const OPERATIONS: readonly Operation[] = [
 const LARGE_BYTES = 900;
 
 /**
- * What `operation` commits to a log that holds `image`; nothing for a mark.
+ * Returns the writes that `operation` commits to a log with the given contents. A mark has none.
  *
- * @param number of the operation, so that no two of them store the same.
+ * @param number the operation's position in the sequence, which makes its payload unique.
  */
-export function writesOf(operation: Operation, image: LogImage, number: number): readonly Write[] {
-  const { term, vote } = image.hard;
-  const length = image.entries.length;
+export function createWrites(
+  operation: LogOperation,
+  model: LogModel,
+  number: number,
+): readonly LogWrite[] {
+  const { term, vote } = model.hard;
+  const length = model.entries.length;
   const letter = String.fromCharCode(97 + number);
   switch (operation) {
     case 'small':
-      return [append(image, letter)];
+      return [append(model, letter)];
     case 'large':
-      return [append(image, letter + '\0'.repeat(LARGE_BYTES))];
+      return [append(model, letter + '\0'.repeat(LARGE_BYTES))];
     case 'replace':
       return [newLeader(Math.max(1, length - 1), term, letter)];
     case 'vote':
       return [write([], vote === null ? hard(Math.max(1, term), 2) : hard(term + 1))];
     case 'two':
-      return [append(image, letter), newLeader(length + 1, Math.max(1, term), letter, letter)];
+      return [append(model, letter), newLeader(length + 1, Math.max(1, term), letter, letter)];
     case 'mark':
       return [];
   }
 }
 
-function append({ hard: { term }, entries: { length } }: LogImage, payload: string): Write {
+function append({ hard: { term }, entries: { length } }: LogModel, payload: string): LogWrite {
   if (term > 0) return write(entries(length + 1, term, payload));
   return write(entries(length + 1, 1, payload), hard(1));
 }
 
-function newLeader(first: number, term: Term, ...payloads: string[]): Write {
+function newLeader(first: number, term: Term, ...payloads: string[]): LogWrite {
   return write(entries(first, term + 1, ...payloads), hard(term + 1));
 }
 
-/** Every sequence of `length` operations, in order. */
-export function* sequencesOf(length: number): Generator<readonly Operation[]> {
+/** Yields every sequence of `length` operations. */
+export function* enumerateSequences(length: number): Generator<readonly LogOperation[]> {
   if (length === 0) {
     yield [];
     return;
   }
-  for (const before of sequencesOf(length - 1)) {
+  for (const before of enumerateSequences(length - 1)) {
     for (const operation of OPERATIONS) yield [...before, operation];
   }
 }
 
-/** How a process runs. */
-export type Setting = {
+/** The WAL options and scheduling of a process. */
+export type ProcessSetting = {
   readonly segmentBytes: number;
-  /** 0: every sync is waited for; else small batches are synced in the thread. */
+  /**
+   * With 0, every sync is asynchronous. Otherwise small batches are synced in the calling thread.
+   */
   readonly inThreadBytes: number;
-  /** When the next segment is made: between operations, during the next one, when it is needed. */
+  /**
+   * When the next segment is preallocated: between operations, during the next one, or when it is
+   * needed.
+   */
   readonly spare: 'between' | 'during' | 'late';
 };
 
-/** What a log must hold after a power cut: this, or that and all of the commit under way. */
-export type Promised = { readonly acknowledged: LogImage; readonly attempted: LogImage };
+/**
+ * After a crash, the log must equal `acknowledged`, or `attempted`, which adds the commit in
+ * progress.
+ */
+export type ExpectedLog = { readonly acknowledged: LogModel; readonly attempted: LogModel };
 
 /**
- * Told before each disk operation, which may be made to fail, and with null when something was
- * promised or came to its end.
+ * Called before each disk operation, and may return a fault to inject. It is also called with null
+ * whenever the expected contents change or an operation ends.
  */
-export type Watch = (life: Life, operation: DiskOperation | null) => DiskFault | null;
+export type DiskObserver = (
+  logProcess: LogProcess,
+  operation: DiskOperation | null,
+) => DiskFault | null;
 
-/** Longer than it takes until a mark is written. */
-const QUIET_MS = 60;
+/** Longer than the idle time after which the log writes a mark. */
+const IDLE_MS = 60;
 
-type Held = { readonly isOfSpare: boolean; readonly end: () => void };
+type PendingSync = { readonly isPreallocation: boolean; readonly end: () => void };
 
-/** One process and its log. No sync ends before all else that could happen before it has happened. */
-export class Life {
+/** One process and its log. Each sync completes only after all other runnable work has run. */
+export class LogProcess {
   readonly disk: MemoryDisk;
-  promised: Promised;
-  readonly #setting: Setting;
-  readonly #watch: Watch;
+  expected: ExpectedLog;
+  readonly #setting: ProcessSetting;
+  readonly #observe: DiskObserver;
   readonly #timer = new ManualTimer();
-  #held: Held[] = [];
-  #asked: DiskOperation | null = null;
-  #log: Recovered | null = null;
+  #pendingSyncs: PendingSync[] = [];
+  #lastOperation: DiskOperation | null = null;
+  #log: RecoveredLog | null = null;
 
   constructor(
     disk: (options: MemoryDiskOptions) => MemoryDisk,
-    promised: Promised,
-    setting: Setting,
-    watch: Watch,
+    expected: ExpectedLog,
+    setting: ProcessSetting,
+    observe: DiskObserver,
   ) {
-    this.promised = promised;
+    this.expected = expected;
     this.#setting = setting;
-    this.#watch = watch;
+    this.#observe = observe;
     this.disk = disk({
       fault: (operation) => {
-        this.#asked = operation;
-        return watch(this, operation);
+        this.#lastOperation = operation;
+        return observe(this, operation);
       },
-      finish: (end) => {
-        const { kind, name } = this.#asked as DiskOperation;
-        const isOfSpare = kind === 'syncDirectory' || isTemporary(name);
-        this.#held.push({ isOfSpare, end });
+      scheduleSync: (end) => {
+        const { kind, name } = this.#lastOperation as DiskOperation;
+        const isPreallocation = kind === 'syncDirectory' || isTemporary(name);
+        this.#pendingSyncs.push({ isPreallocation, end });
       },
     });
   }
 
-  /** Opens the log, and from then on promises what is found in it. */
-  async recover(): Promise<LogImage> {
+  /** Opens the log. From then on, the recovered contents count as acknowledged. */
+  async recover(): Promise<LogModel> {
     const { segmentBytes, inThreadBytes } = this.#setting;
     const options = { segmentBytes, inThreadBytes, timer: this.#timer };
     this.#log = await this.#finish(openLog(this.disk, options));
-    const found = await imageOf(this.#log);
-    this.promised = { acknowledged: found, attempted: found };
-    this.#watch(this, null);
-    return found;
+    const recovered = await readModel(this.#log);
+    this.expected = { acknowledged: recovered, attempted: recovered };
+    this.#observe(this, null);
+    return recovered;
   }
 
   /**
-   * Does one operation, the whole of it unless the next segment may be made later.
+   * Runs one operation to completion. Depending on the setting, preallocation may remain pending.
    *
    * @throws {StorageError} if the disk fails, or has failed before.
    */
-  async do(operation: Operation, number: number): Promise<void> {
-    if (operation === 'vote') this.#timer.pass(QUIET_MS);
-    if (operation === 'mark') await this.#beQuiet();
-    else await this.#commit(writesOf(operation, this.promised.acknowledged, number));
-    this.#watch(this, null);
-    const isPrompt = this.#setting.spare === 'between';
-    await this.#settle(() => this.#held.find(({ isOfSpare }) => isPrompt || !isOfSpare));
-    this.#watch(this, null);
+  async do(operation: LogOperation, number: number): Promise<void> {
+    if (operation === 'vote') this.#timer.advance(IDLE_MS);
+    if (operation === 'mark') await this.#idle();
+    else await this.#commit(createWrites(operation, this.expected.acknowledged, number));
+    this.#observe(this, null);
+    const preallocatesNow = this.#setting.spare === 'between';
+    await this.#settle(() =>
+      this.#pendingSyncs.find(({ isPreallocation }) => preallocatesNow || !isPreallocation),
+    );
+    this.#observe(this, null);
   }
 
-  async #commit(writes: readonly Write[]): Promise<void> {
-    const before = this.promised;
+  async #commit(writes: readonly LogWrite[]): Promise<void> {
+    const before = this.expected;
     const { acknowledged } = before;
-    const attempted = after(acknowledged, writes);
-    this.promised = { acknowledged, attempted };
+    const attempted = applyWrites(acknowledged, writes);
+    this.expected = { acknowledged, attempted };
     try {
       const committing = this.#log?.store.commit(writes);
       if (committing !== undefined) await this.#finish(committing);
-    } catch (reason) {
-      // If the log had failed before, it took nothing now: what was under way then still is.
-      if (before.attempted !== acknowledged) this.promised = before;
-      throw reason;
+    } catch (error) {
+      // A log that had already failed accepted nothing, so the earlier commit is still the one in
+      // doubt.
+      if (before.attempted !== acknowledged) this.expected = before;
+      throw error;
     }
-    this.promised = { acknowledged: attempted, attempted };
+    this.expected = { acknowledged: attempted, attempted };
   }
 
-  /** Twice the idle time: the first may only find that there was a commit meanwhile. */
-  async #beQuiet(): Promise<void> {
+  /** Waits for two idle periods, because the first timer may only notice a recent commit. */
+  async #idle(): Promise<void> {
     for (let i = 0; i < 2; i += 1) {
-      this.#timer.pass(QUIET_MS);
-      await this.#settle(() => this.#held.find(({ isOfSpare }) => !isOfSpare));
+      this.#timer.advance(IDLE_MS);
+      await this.#settle(() => this.#pendingSyncs.find(({ isPreallocation }) => !isPreallocation));
     }
   }
 
-  /** Lets syncs end, one by one, until `work` is done. */
+  /** Completes pending syncs one at a time until `work` settles. */
   async #finish<T>(work: Promise<T>): Promise<T> {
     let isDone = false;
     const done = (): void => {
@@ -196,27 +220,30 @@ export class Life {
     };
     work.then(done, done);
     await this.#settle(() => (isDone ? undefined : this.#next()));
-    if (!isDone) throw new Error('the log waits for nothing');
+    if (!isDone) throw new Error('the log is stuck: no sync is pending');
     return work;
   }
 
-  #next(): Held | undefined {
-    const first = this.#setting.spare === 'during';
-    return this.#held.find(({ isOfSpare }) => isOfSpare === first) ?? this.#held[0];
+  #next(): PendingSync | undefined {
+    const prefersPreallocation = this.#setting.spare === 'during';
+    return (
+      this.#pendingSyncs.find(({ isPreallocation }) => isPreallocation === prefersPreallocation) ??
+      this.#pendingSyncs[0]
+    );
   }
 
-  async #settle(next: () => Held | undefined): Promise<void> {
+  async #settle(next: () => PendingSync | undefined): Promise<void> {
     for (;;) {
-      await turn();
-      const held = next();
-      if (held === undefined) return;
-      this.#held = this.#held.filter((other) => other !== held);
-      held.end();
+      await flushMicrotasks();
+      const pending = next();
+      if (pending === undefined) return;
+      this.#pendingSyncs = this.#pendingSyncs.filter((other) => other !== pending);
+      pending.end();
     }
   }
 }
 
-/** Until everything that waits for nothing else has run. */
-function turn(): Promise<void> {
+/** Resolves after all pending microtasks have run. */
+function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

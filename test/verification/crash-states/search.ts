@@ -1,94 +1,103 @@
-import { Exploration, type Failure } from './exploration.ts';
-import { type Operation, type Setting, sequencesOf } from './operations.ts';
+import { type CrashFailure, Exploration } from './exploration.ts';
+import { enumerateSequences, type LogOperation, type ProcessSetting } from './operations.ts';
 
-/** Two smallest segments, which go over into the next within two operations, and some more room. */
-export const SETTINGS: readonly Setting[] = [
+/**
+ * The first two settings use the smallest segment size, so that the log rotates within two
+ * operations. The third uses larger segments.
+ */
+export const SETTINGS: readonly ProcessSetting[] = [
   { segmentBytes: 2048, inThreadBytes: 0, spare: 'between' },
   { segmentBytes: 2048, inThreadBytes: 0, spare: 'during' },
   { segmentBytes: 4096, inThreadBytes: 4096, spare: 'late' },
 ];
 
-export type Hunt = {
-  /** Longest sequence; something is stored after the recoveries of all but the longest. */
+export type SearchOptions = {
+  /**
+   * The maximum sequence length. For sequences below this length, the search also writes to the log
+   * after each recovery.
+   */
   readonly operations: number;
-  /** Stops after so many of CPU time. */
+  /** The limit on CPU time. */
   readonly seconds: number;
-  /** Default: all. */
-  readonly settings?: readonly Setting[];
+  /** Defaults to all settings. */
+  readonly settings?: readonly ProcessSetting[];
 };
 
-export type Report = {
+export type SearchReport = {
   readonly sequences: number;
-  /** Crash states met, and those that were recovered because their like was not met before. */
+  /**
+   * The number of crash states that were generated, and the number of distinct ones that were
+   * recovered.
+   */
   readonly states: number;
   readonly distinct: number;
-  /** Logs that had rotted at one place, in addition. */
+  /** The number of logs with one injected fault that were also checked. */
   readonly rotten: number;
-  /** The longest sequences all of which were tried; -1 if time was over before. */
+  /** The greatest length for which all sequences were tried, or -1 if time ran out before that. */
   readonly exhaustiveTo: number;
   readonly cpuSeconds: number;
   readonly distinctPerCpuMinute: number;
-  readonly failure: Failure | null;
+  readonly failure: CrashFailure | null;
 };
 
-/** Tries all sequences, short ones first, until one fails or time is over. */
-export async function explore(hunt: Hunt): Promise<Report> {
-  const { operations, seconds, settings = SETTINGS } = hunt;
-  const before = process.cpuUsage();
-  const exploration = new Exploration(() => cpuSecondsSince(before) > seconds);
+/** Tries all sequences, shortest first, until one fails or time runs out. */
+export async function explore(options: SearchOptions): Promise<SearchReport> {
+  const { operations, seconds, settings = SETTINGS } = options;
+  const startUsage = process.cpuUsage();
+  const exploration = new Exploration(() => cpuSecondsSince(startUsage) > seconds);
   let exhaustiveTo = -1;
   for (let length = 0; length <= operations; length += 1) {
-    if (!(await playAll(exploration, settings, length, length < operations))) break;
+    if (!(await runAll(exploration, settings, length, length < operations))) break;
     exhaustiveTo = length;
   }
-  return reportOf(exploration, before, exhaustiveTo);
+  return createReport(exploration, startUsage, exhaustiveTo);
 }
 
 /**
- * Tries one sequence in one setting: replays what failed.
+ * Runs one sequence in one setting, to reproduce a failure.
  *
- * @param goesOn whether to store something after each recovery, too.
+ * @param writesAfterRecovery whether to also write to the log after each recovery.
  */
 export async function replay(
-  setting: Setting,
-  operations: readonly Operation[],
-  goesOn = true,
-): Promise<Report> {
-  const before = process.cpuUsage();
+  setting: ProcessSetting,
+  operations: readonly LogOperation[],
+  writesAfterRecovery = true,
+): Promise<SearchReport> {
+  const startUsage = process.cpuUsage();
   const exploration = new Exploration();
-  await exploration.play(setting, operations, goesOn);
-  return reportOf(exploration, before, -1);
+  await exploration.run(setting, operations, writesAfterRecovery);
+  return createReport(exploration, startUsage, -1);
 }
 
-/** For a search for planted bugs: what went wrong first, or null. */
-export async function huntCrashStates(
-  hunt: Hunt,
+/** The detector for mutation testing. Returns the first violation, or null. */
+export async function findCrashViolation(
+  options: SearchOptions,
 ): Promise<{ rule: string; kind: 'invariant'; story: string } | null> {
-  const { failure } = await explore(hunt);
+  const { failure } = await explore(options);
   if (failure === null) return null;
-  return { rule: failure.rule, kind: 'invariant', story: failure.story.join('\n') };
+  return { rule: failure.rule, kind: 'invariant', story: failure.trace.join('\n') };
 }
 
-async function playAll(
+async function runAll(
   exploration: Exploration,
-  settings: readonly Setting[],
+  settings: readonly ProcessSetting[],
   length: number,
-  goesOn: boolean,
+  writesAfterRecovery: boolean,
 ): Promise<boolean> {
   for (const setting of settings) {
-    for (const operations of sequencesOf(length)) {
-      if (!(await exploration.play(setting, operations, goesOn))) return false;
+    for (const operations of enumerateSequences(length)) {
+      if (!(await exploration.run(setting, operations, writesAfterRecovery))) return false;
     }
   }
   return true;
 }
 
-function reportOf(
+function createReport(
   { sequences, states, distinct, rotten, failure }: Exploration,
-  before: NodeJS.CpuUsage,
+  startUsage: NodeJS.CpuUsage,
   exhaustiveTo: number,
-): Report {
-  const cpuSeconds = cpuSecondsSince(before);
+): SearchReport {
+  const cpuSeconds = cpuSecondsSince(startUsage);
   const distinctPerCpuMinute = Math.round((distinct / cpuSeconds) * 60);
   return {
     sequences,
@@ -102,7 +111,7 @@ function reportOf(
   };
 }
 
-function cpuSecondsSince(before: NodeJS.CpuUsage): number {
-  const { user, system } = process.cpuUsage(before);
+function cpuSecondsSince(startUsage: NodeJS.CpuUsage): number {
+  const { user, system } = process.cpuUsage(startUsage);
   return (user + system) / 1e6;
 }

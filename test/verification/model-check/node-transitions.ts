@@ -1,116 +1,125 @@
-import { tellMessage } from '../../../lib/diagnostics/format.ts';
-import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
+import { formatFields } from '../../../lib/diagnostics/format.ts';
+import { checkStep, summarizeState } from '../../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
 import type { Envelope, Message } from '../../../lib/raft/message.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import { step } from '../../../lib/raft/step.ts';
 import type { Configuration, NodeId } from '../../../lib/raft/types.ts';
-import { rule } from '../../../lib/sim/violation.ts';
+import { invariant } from '../../../lib/sim/violation.ts';
 import { SETTINGS } from './bounds.ts';
 import {
-  age,
-  type Disk,
-  type Job,
-  type Oath,
+  applyWrite,
+  bootNode,
+  type DiskJob,
+  freeze,
+  type ModelDisk,
+  type NodeState,
+  type OutgoingMessage,
   ROUND,
-  rest,
-  type Still,
-  started,
+  rebaseEpoch,
   termAt,
-  wake,
-  written,
+  thaw,
 } from './node-state.ts';
 
-/** What can happen to one server. */
-export type Cause =
+/** An event on a single node. */
+export type NodeAction =
   | { readonly kind: 'receive'; readonly envelope: Envelope }
-  /** The election timeout falls, and everybody who was asked before would vote (see `campaign`). */
+  /** The election timeout expires, and all pre-votes are granted (see `#campaign`). */
   | { readonly kind: 'campaign' }
-  /** The oldest write of the disk is durable. */
+  /** The oldest pending write becomes durable. */
   | { readonly kind: 'sync' }
-  /** A leader has heard of no quorum for too long. */
-  | { readonly kind: 'resign' }
-  | { readonly kind: 'beat' }
+  /** A leader steps down because no quorum has replied. */
+  | { readonly kind: 'stepDown' }
+  | { readonly kind: 'heartbeat' }
   | { readonly kind: 'propose'; readonly value: number }
   | { readonly kind: 'lose'; readonly peer: NodeId }
-  /** Ends the process and starts it again; the first `survivors` writes had reached the disk. */
-  | { readonly kind: 'crash'; readonly survivors: number; readonly isApplied: boolean };
+  /** The node crashes and restarts. The first `durableJobs` pending writes reached the disk. */
+  | { readonly kind: 'crash'; readonly durableJobs: number; readonly isApplied: boolean };
 
-/** What came of it. */
-export type Done = { readonly still: Still; readonly mail: readonly Envelope[] };
+export type ActionResult = {
+  readonly nodeState: NodeState;
+  readonly envelopes: readonly Envelope[];
+};
 
 /**
- * Lets `cause` happen to the server of `still`: one turn of the shipped core, and what its disk and
- * the shell make of it. Every invariant of one server is checked.
+ * Applies an action to a node: runs the real core, then models how the runtime and the disk handle
+ * its output. All single-node invariants are checked.
  *
  * @throws {InvariantViolation}
  */
-export function act(still: Still, cause: Cause, configuration: Configuration): Done {
-  if (cause.kind === 'crash') return crash(still, cause.survivors, cause.isApplied);
-  const server = new Server(still, configuration);
-  server.take(cause);
-  return server.done();
+export function applyAction(
+  nodeState: NodeState,
+  action: NodeAction,
+  configuration: Configuration,
+): ActionResult {
+  if (action.kind === 'crash') return crash(nodeState, action.durableJobs, action.isApplied);
+  const node = new NodeRunner(nodeState, configuration);
+  node.apply(action);
+  return node.result();
 }
 
-/** The core may have told the database to apply what it released; whether it had is chance. */
-function crash(still: Still, survivors: number, isApplied: boolean): Done {
-  let { disk } = still;
-  for (const { write } of still.jobs.slice(0, survivors)) disk = written(disk, write);
-  const applied = isApplied ? still.released : 0;
-  return { still: started(still.id, disk, applied, still.crashes + 1), mail: [] };
+/**
+ * Crashes and restarts a node. `isApplied` selects whether its state machine kept the applied
+ * entries.
+ */
+function crash(nodeState: NodeState, durableJobs: number, isApplied: boolean): ActionResult {
+  let { disk } = nodeState;
+  for (const { write } of nodeState.jobs.slice(0, durableJobs)) disk = applyWrite(disk, write);
+  const applied = isApplied ? nodeState.applyingIndex : 0;
+  return { nodeState: bootNode(nodeState.id, disk, applied, nodeState.crashes + 1), envelopes: [] };
 }
 
-/** The time of a turn that comes at once. */
-const AT_ONCE = 0;
+/** A turn time that does not advance the clock. */
+const IMMEDIATELY = 0;
 
-/** One server for the time of one cause. */
-class Server {
-  readonly #before: Still;
+/** Runs one node for the duration of one action. */
+class NodeRunner {
+  readonly #before: NodeState;
   readonly #configuration: Configuration;
   readonly #state: RaftState;
-  readonly #mail: Envelope[] = [];
-  #jobs: Job[];
-  #disk: Disk;
-  /** Epochs of the log since the still. */
+  readonly #sent: Envelope[] = [];
+  #jobs: DiskJob[];
+  #disk: ModelDisk;
+  /** The log epoch that the jobs have been rebased to. */
   #epoch = 0;
 
-  constructor(still: Still, configuration: Configuration) {
-    this.#before = still;
+  constructor(nodeState: NodeState, configuration: Configuration) {
+    this.#before = nodeState;
     this.#configuration = configuration;
-    this.#state = wake(still, configuration);
-    this.#jobs = [...still.jobs];
-    this.#disk = still.disk;
+    this.#state = thaw(nodeState, configuration);
+    this.#jobs = [...nodeState.jobs];
+    this.#disk = nodeState.disk;
   }
 
-  take(cause: Exclude<Cause, { readonly kind: 'crash' }>): void {
+  apply(action: Exclude<NodeAction, { readonly kind: 'crash' }>): void {
     const state = this.#state;
     const { now } = state;
-    switch (cause.kind) {
+    switch (action.kind) {
       case 'receive': {
-        const { from, message } = cause.envelope;
-        return this.#turn(AT_ONCE, { kind: 'Received', from, message });
+        const { from, message } = action.envelope;
+        return this.#turn(IMMEDIATELY, { kind: 'Received', from, message });
       }
       case 'campaign':
         return this.#campaign();
       case 'sync':
         return this.#sync();
-      case 'resign':
+      case 'stepDown':
         return this.#turn(now + SETTINGS.electionMsMax, { kind: 'Tick' });
-      case 'beat':
+      case 'heartbeat':
         return this.#turn(now + SETTINGS.heartbeatMs, { kind: 'Tick' });
       case 'propose': {
-        const proposal = { token: cause.value, payload: new Uint8Array([cause.value]) };
-        return this.#turn(AT_ONCE, { kind: 'Proposed', proposals: [proposal] });
+        const proposal = { requestId: action.value, payload: new Uint8Array([action.value]) };
+        return this.#turn(IMMEDIATELY, { kind: 'Proposed', proposals: [proposal] });
       }
       case 'lose':
-        return this.#turn(AT_ONCE, { kind: 'Unreachable', peer: cause.peer });
+        return this.#turn(IMMEDIATELY, { kind: 'Unreachable', peer: action.peer });
     }
   }
 
   /**
-   * Pre-votes change nothing for anybody and keep nobody from what time and luck could bring, so
-   * they are taken as granted: more elections happen than could, none that could is left out.
+   * Starts an election with all pre-votes granted. Pre-votes change no state and can only prevent
+   * elections, so this covers every real execution, plus some that could not occur.
    */
   #campaign(): void {
     const state = this.#state;
@@ -120,7 +129,7 @@ class Server {
       if (from === state.id) continue;
       const term = state.hard.term + 1;
       const message: Message = { kind: 'PreVoteReply', term, granted: true };
-      this.#turn(AT_ONCE, { kind: 'Received', from, message });
+      this.#turn(IMMEDIATELY, { kind: 'Received', from, message });
     }
   }
 
@@ -128,21 +137,21 @@ class Server {
     const job = this.#jobs.shift();
     if (!job) return;
     this.#write(job);
-    for (const oath of job.oaths) this.#leaves(oath);
-    this.#turn(AT_ONCE, job.write.receipt);
+    for (const outgoing of job.deferred) this.#send(outgoing);
+    this.#turn(IMMEDIATELY, job.write.onPersisted);
   }
 
-  #write({ write }: Job): void {
+  #write({ write }: DiskJob): void {
     const before = this.#disk;
-    const after = written(before, write);
+    const after = applyWrite(before, write);
     const { hard } = after;
     const from = write.entries[0]?.index ?? 0;
-    rule(from <= before.log.length + 1, `n${this.#before.id} leaves a gap on its disk`);
-    rule(
+    invariant(from <= before.log.length + 1, `n${this.#before.id} leaves a gap on its disk`);
+    invariant(
       hard.term > before.hard.term ||
         (hard.term === before.hard.term &&
           (before.hard.vote === null || before.hard.vote === hard.vote)),
-      `n${this.#before.id} takes back a term or a vote on its disk`,
+      `n${this.#before.id} reverts a term or a vote on its disk`,
     );
     this.#disk = after;
   }
@@ -150,81 +159,94 @@ class Server {
   #turn(now: number, input: Input): void {
     const state = this.#state;
     const turn: Turn = { now, inputs: [input] };
-    const before = factsOf(state);
-    const outcome = step(state, turn);
-    checkStep(before, outcome);
-    rule(outcome.alarms.length === 0, `alarm: ${outcome.alarms.join()}`);
-    rule(outcome.loads.length === 0, 'everything is in memory');
-    this.#ages();
-    this.#carryOut(outcome);
+    const before = summarizeState(state);
+    const output = step(state, turn);
+    checkStep(before, output);
+    invariant(
+      output.protocolErrors.length === 0,
+      `protocol error: ${output.protocolErrors.join()}`,
+    );
+    invariant(output.loads.length === 0, 'all entries must be cached');
+    this.#rebaseEpochs();
+    this.#handleOutput(output);
   }
 
-  #ages(): void {
+  #rebaseEpochs(): void {
     const { epoch } = this.#state.log;
-    const epochs = epoch - this.#epoch;
-    if (epochs > 0) this.#jobs = this.#jobs.map((job) => age(job, epochs));
+    const epochIncrease = epoch - this.#epoch;
+    if (epochIncrease > 0) this.#jobs = this.#jobs.map((job) => rebaseEpoch(job, epochIncrease));
     this.#epoch = epoch;
   }
 
-  #carryOut({ free, sworn, beat, write }: Outcome): void {
-    const oaths = sworn.map((envelope) => this.#swear(envelope));
-    for (const envelope of free) this.#leaves(this.#swear(envelope));
-    if (beat) {
+  #handleOutput({ messages, messagesAfterSync, heartbeat, write }: Output): void {
+    const deferred = messagesAfterSync.map((envelope) => this.#withAckedTerm(envelope));
+    for (const envelope of messages) this.#send(this.#withAckedTerm(envelope));
+    if (heartbeat) {
       for (const to of this.#configuration.voters) {
         if (to !== this.#state.id)
-          this.#leaves({ envelope: { from: this.#state.id, to, message: beat }, proof: null });
+          this.#send({
+            envelope: { from: this.#state.id, to, message: heartbeat },
+            ackedTerm: null,
+          });
       }
     }
     if (write) {
-      this.#jobs.push(age({ write, oaths }, this.#epoch));
+      this.#jobs.push(rebaseEpoch({ write, deferred }, this.#epoch));
       return;
     }
-    const last = this.#jobs.pop();
-    if (last) this.#jobs.push({ write: last.write, oaths: [...last.oaths, ...oaths] });
-    else for (const oath of oaths) this.#leaves(oath);
+    const lastJob = this.#jobs.pop();
+    if (lastJob)
+      this.#jobs.push({ write: lastJob.write, deferred: [...lastJob.deferred, ...deferred] });
+    else for (const outgoing of deferred) this.#send(outgoing);
   }
 
-  /** An acknowledgement is of the log as it is now; one of a term that is over proves nothing. */
-  #swear(envelope: Envelope): Oath {
+  /**
+   * Attaches the term of the acknowledged entry, to be compared with the disk when the message is
+   * sent. Acknowledgements from an earlier term get null.
+   */
+  #withAckedTerm(envelope: Envelope): OutgoingMessage {
     const { message: m } = envelope;
     const { log, hard } = this.#state;
-    const isProof =
+    const isCurrentAck =
       m.kind === 'AppendEntriesReply' && m.result === 'matched' && m.term === hard.term;
-    return { envelope, proof: isProof ? log.termAt(m.index) : null };
+    return { envelope, ackedTerm: isCurrentAck ? log.termAt(m.index) : null };
   }
 
-  /** Votes, acknowledgements and the word of a leader rest on the disk of their sender. */
-  #leaves({ envelope, proof }: Oath): void {
+  /** Sends a message after checking that the term, vote or entries it relies on are durable. */
+  #send({ envelope, ackedTerm }: OutgoingMessage): void {
     const { from, to, message: m } = envelope;
     const { hard, log } = this.#disk;
     if (m.kind === 'PreVote' || m.kind === 'PreVoteReply') return;
     if (m.kind === 'Heartbeat' || m.kind === 'HeartbeatReply') {
-      this.#mail.push({ from, to, message: { ...m, round: ROUND } });
+      this.#sent.push({ from, to, message: { ...m, round: ROUND } });
       return;
     }
-    const isOver = hard.term > m.term;
-    rule(hard.term >= m.term, `n${from} speaks in term ${m.term}, its disk is in ${hard.term}`);
+    const isStaleTerm = hard.term > m.term;
+    invariant(
+      hard.term >= m.term,
+      `n${from} sends a message in term ${m.term}, but its disk has term ${hard.term}`,
+    );
     if (m.kind === 'RequestVote' || (m.kind === 'RequestVoteReply' && m.granted)) {
       const candidate = m.kind === 'RequestVote' ? from : to;
-      rule(
-        isOver || hard.vote === candidate,
+      invariant(
+        isStaleTerm || hard.vote === candidate,
         `n${from} votes for n${candidate} without the vote on its disk`,
       );
     }
     if (m.kind === 'AppendEntriesReply' && m.result === 'matched') {
-      const isOnDisk = isOver || termAt(log, m.index) === proof;
-      rule(isOnDisk, `n${from} acknowledges ${m.index}, which its disk lacks`);
+      const isOnDisk = isStaleTerm || termAt(log, m.index) === ackedTerm;
+      invariant(isOnDisk, `n${from} acknowledges ${m.index}, which its disk lacks`);
     }
     if (m.kind === 'AppendEntries') {
       const { role } = this.#state;
-      rule(role.name === 'leader', `n${from}, a ${role.name}, sends ${tellMessage(m)}`);
+      invariant(role.name === 'leader', `n${from}, a ${role.name}, sends ${formatFields(m)}`);
     }
-    this.#mail.push(envelope);
+    this.#sent.push(envelope);
   }
 
-  done(): Done {
+  result(): ActionResult {
     const { crashes } = this.#before;
-    const still = rest(this.#state, { disk: this.#disk, jobs: this.#jobs, crashes });
-    return { still, mail: this.#mail };
+    const nodeState = freeze(this.#state, { disk: this.#disk, jobs: this.#jobs, crashes });
+    return { nodeState, envelopes: this.#sent };
   }
 }

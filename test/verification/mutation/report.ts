@@ -1,63 +1,69 @@
 import { median } from '../../../lib/cli/bench/stats.ts';
-import type { Chased } from './evaluate.ts';
+import type { MutantResult } from './evaluate.ts';
 
 const RULE_CHARACTERS = 72;
 
-/** One line: what has come of a mutant. */
-export function tellChased({ mutant, hunters, finding, isReached, cpuMs }: Chased): string {
+/** Formats the result for one mutant as a line. */
+export function formatResult({
+  mutant,
+  detectors,
+  finding,
+  isReached,
+  cpuMs,
+}: MutantResult): string {
   const seconds = (cpuMs / 1000).toFixed(1).padStart(6);
   const head = `${mutant.name.padEnd(56)} ${seconds}`;
-  if (hunters.length === 0) return `${head} NOBODY HUNTS here`;
-  if (!isReached) return `${head} NOBODY COMES BY: ${hunters.join(', ')}`;
-  if (finding === null) return `${head} SURVIVES ${hunters.join(', ')}`;
-  const rule = ruleIn(finding.rule).slice(0, RULE_CHARACTERS);
-  return `${head} ${hunters.at(-1)} ${finding.kind}: ${rule}`;
+  if (detectors.length === 0) return `${head} NO DETECTOR`;
+  if (!isReached) return `${head} NOT REACHED by ${detectors.join(', ')}`;
+  if (finding === null) return `${head} SURVIVED ${detectors.join(', ')}`;
+  const rule = summarizeRule(finding.rule).slice(0, RULE_CHARACTERS);
+  return `${head} ${detectors.at(-1)} ${finding.kind}: ${rule}`;
 }
 
-/** A rule without the state that broke it. */
-function ruleIn(message: string): string {
+/** Returns the first line of a violation, without the error name and the state dump. */
+function summarizeRule(message: string): string {
   const [first = ''] = message.split('\n');
-  return first.replace(/^\w+(?:Violation|Error): /, '').replace(/; but .*$/, '');
+  return first.replace(/^\w+(?:Violation|Error): /, '').replace(/; state: .*$/, '');
 }
 
-export function scoreOf(all: readonly Chased[]) {
-  const killed = all.filter(({ finding }) => finding !== null);
-  const survivors = all.filter(({ finding }) => finding === null);
-  const names = (some: readonly Chased[]) => some.map(({ mutant }) => mutant.name);
+export function computeScore(results: readonly MutantResult[]) {
+  const killed = results.filter(({ finding }) => finding !== null);
+  const survivors = results.filter(({ finding }) => finding === null);
+  const names = (subset: readonly MutantResult[]) => subset.map(({ mutant }) => mutant.name);
   const seconds = killed.map(({ cpuMs }) => cpuMs / 1000);
   return {
-    planted: all.length,
+    planted: results.length,
     killed: killed.length,
     survivors: names(survivors),
-    /** Of the survivors those that no hunter came by: they say nothing of the hunters. */
+    /** The survivors whose mutated code no detector executed. */
     unreached: names(survivors.filter(({ isReached }) => !isReached)),
-    /** Processor time until a mutant was killed, of those that were. */
+    /** The CPU time to kill a mutant, over the killed ones. */
     medianCpuSeconds: killed.length > 0 ? median(seconds) : 0,
     maxCpuSeconds: Math.max(0, ...seconds),
-    /** How many each kind of finding has killed, and each hunter. */
+    /** The number of kills by violation kind and by detector. */
     kinds: count(killed.map(({ finding }) => finding?.kind ?? '')),
-    hunters: count(killed.map(({ hunters }) => hunters.at(-1) ?? '')),
+    detectors: count(killed.map(({ detectors }) => detectors.at(-1) ?? '')),
   };
 }
 
-function count(words: readonly string[]): Record<string, number> {
+function count(keys: readonly string[]): Record<string, number> {
   const counts: Record<string, number> = {};
-  for (const word of words) counts[word] = (counts[word] ?? 0) + 1;
+  for (const key of keys) counts[key] = (counts[key] ?? 0) + 1;
   return counts;
 }
 
-/** The score in a few lines. */
-export function tellScore(score: ReturnType<typeof scoreOf>): readonly string[] {
+/** Formats the mutation score as a few lines. */
+export function formatScore(score: ReturnType<typeof computeScore>): readonly string[] {
   const { planted, killed, survivors, unreached, medianCpuSeconds, maxCpuSeconds } = score;
-  const told = (counts: Readonly<Record<string, number>>): string =>
+  const formatCounts = (counts: Readonly<Record<string, number>>): string =>
     Object.entries(counts)
-      .map(([name, many]) => `${name} ${many}`)
+      .map(([name, total]) => `${name} ${total}`)
       .join(', ');
   const lines = [
-    `${killed} of ${planted} killed: ${told(score.kinds)}; by ${told(score.hunters)}`,
-    `processor time until killed: median ${medianCpuSeconds.toFixed(1)} s, at most ${maxCpuSeconds.toFixed(1)} s`,
+    `${killed} of ${planted} killed: ${formatCounts(score.kinds)}; by ${formatCounts(score.detectors)}`,
+    `CPU time to kill: median ${medianCpuSeconds.toFixed(1)} s, max ${maxCpuSeconds.toFixed(1)} s`,
   ];
-  if (survivors.length > 0) lines.push(`survive: ${survivors.join(', ')}`);
-  if (unreached.length > 0) lines.push(`nobody comes by: ${unreached.join(', ')}`);
+  if (survivors.length > 0) lines.push(`survived: ${survivors.join(', ')}`);
+  if (unreached.length > 0) lines.push(`not reached: ${unreached.join(', ')}`);
   return lines;
 }

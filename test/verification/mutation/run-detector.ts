@@ -1,21 +1,21 @@
 import { parseArgs } from 'node:util';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
-import { HUNTERS } from './detector.ts';
+import { DETECTORS } from './detector.ts';
 import type { Finding } from './finding.ts';
 import { isReached } from './registry.ts';
 
 /**
- * One hunter against the program as it is built here, usually with a bug in it:
+ * The result of this program, which runs one detector, usually with a mutation injected:
  *
  *     node dist/test/verification/mutation/run-detector.js sim --seconds 30 --first-seed 1
  *
- * Prints one line of JSON, a Caught, as the last thing before it ends.
+ * The result is printed as JSON on the last line of the output.
  */
-export type Caught = {
+export type DetectorResult = {
   readonly finding: Finding | null;
-  /** False if the hunt never came by what is planted. */
+  /** False if the detector never executed the mutated code. */
   readonly isReached: boolean;
-  /** Processor time of the whole process. */
+  /** The CPU time of the whole process. */
   readonly cpuMs: number;
 };
 
@@ -27,19 +27,20 @@ const { positionals, values } = parseArgs({
   },
 });
 const [name = ''] = positionals;
-const load = HUNTERS[name];
-if (!load) throw new Error(`no hunter is called ${name}: ${Object.keys(HUNTERS).join(', ')}`);
+const load = DETECTORS[name];
+if (!load)
+  throw new Error(`unknown detector ${name}; use one of ${Object.keys(DETECTORS).join(', ')}`);
 
-const finding = await found();
-const caught: Caught = { finding, isReached: isReached(), cpuMs: Math.round(cpuUsedMs()) };
-process.stdout.write(`${JSON.stringify(caught)}\n`, () => process.exit(0));
+const finding = await runDetector();
+const result: DetectorResult = { finding, isReached: isReached(), cpuMs: Math.round(cpuUsedMs()) };
+process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0));
 
-/** A mutant that throws where nobody expects it is found as well. */
-async function found(): Promise<Finding | null> {
+/** Runs the detector. An unexpected exception also kills the mutant. */
+async function runDetector(): Promise<Finding | null> {
   try {
-    const hunt = await load?.();
+    const detect = await load?.();
     const seconds = Number(values.seconds);
-    return (await hunt?.({ firstSeed: Number(values['first-seed']), seconds })) ?? null;
+    return (await detect?.({ firstSeed: Number(values['first-seed']), seconds })) ?? null;
   } catch (error) {
     return { kind: 'crash', rule: String(error) };
   }

@@ -1,22 +1,22 @@
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
-import type { SimServer } from '../../../lib/sim/env/node.ts';
+import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import type { Ask, Operation } from '../../../lib/sim/history/operation.ts';
-import { keyValues } from '../../../lib/sim/kv-system.ts';
-import { drawPlan, type Plan } from '../../../lib/sim/plan.ts';
+import type { KvRequest, Operation } from '../../../lib/sim/history/operation.ts';
+import { kvSystem } from '../../../lib/sim/kv-system.ts';
+import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
 import { Simulation } from '../../../lib/sim/simulation.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 
-/** Between two beats, in simulated ms. */
+/** The heartbeat interval, in simulated milliseconds. */
 export const HEARTBEAT_MS = 20;
-/** Shortest election timeout; the longest is twice as long. */
+/** The minimum election timeout. The maximum is twice as long. */
 export const ELECTION_MS = 200;
 export const ELECTION_MS_MAX = 2 * ELECTION_MS;
 
-const DRAWN = drawPlan(1, { keep: [], without: FAULT_NAMES });
+const BASE_PLAN = generatePlan(1, { keep: [], without: FAULT_NAMES });
 
-const QUIET: Omit<Plan, 'size'> = {
-  ...DRAWN,
+const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
+  ...BASE_PLAN,
   spares: [],
   troubleMs: 0,
   loopMs: 0.2,
@@ -35,7 +35,7 @@ const QUIET: Omit<Plan, 'size'> = {
     keepEntries: 10,
   },
   network: {
-    ...DRAWN.network,
+    ...BASE_PLAN.network,
     delayMs: 2,
     messagesMax: 1024,
     detectMs: ELECTION_MS,
@@ -66,72 +66,72 @@ const QUIET: Omit<Plan, 'size'> = {
   },
 };
 
-type Part = 'settings' | 'network' | 'disk' | 'snapshots' | 'clients';
+type Section = 'settings' | 'network' | 'disk' | 'snapshots' | 'clients';
 
-/** How a cluster differs from a quiet one. */
-export type Changes = Partial<Omit<Plan, 'size' | Part>> & {
-  readonly [P in Part]?: Partial<Plan[P]>;
+/** Overrides for the fault-free plan. */
+export type PlanOverrides = Partial<Omit<Plan, 'size' | Section>> & {
+  readonly [P in Section]?: Partial<Plan[P]>;
 };
 
-/** A cluster to which nothing happens but what a test says. */
-export function quietPlan(size: number, changes: Changes = {}): Plan {
+/** Returns a plan without faults, so that the test controls every fault. */
+export function quietPlan(size: number, changes: PlanOverrides = {}): Plan {
   return {
-    ...QUIET,
+    ...FAULT_FREE_PLAN,
     ...changes,
     size,
-    settings: { ...QUIET.settings, ...changes.settings },
-    network: { ...QUIET.network, ...changes.network },
-    disk: { ...QUIET.disk, ...changes.disk },
-    snapshots: { ...QUIET.snapshots, ...changes.snapshots },
-    clients: { ...QUIET.clients, ...changes.clients },
+    settings: { ...FAULT_FREE_PLAN.settings, ...changes.settings },
+    network: { ...FAULT_FREE_PLAN.network, ...changes.network },
+    disk: { ...FAULT_FREE_PLAN.disk, ...changes.disk },
+    snapshots: { ...FAULT_FREE_PLAN.snapshots, ...changes.snapshots },
+    clients: { ...FAULT_FREE_PLAN.clients, ...changes.clients },
   };
 }
 
-/** Simulated ms in which a leader has to be found. */
-const LEADER_MS = 20 * ELECTION_MS;
-/** Simulated ms in which servers have to agree on a value. */
-const AGREE_MS = 10_000;
-/** What is said to one key after another. */
+/** The deadline for electing a leader, in simulated milliseconds. */
+const LEADER_DEADLINE_MS = 20 * ELECTION_MS;
+/** The deadline for replicating a value, in simulated milliseconds. */
+const REPLICATION_DEADLINE_MS = 10_000;
+/** The number of keys that generated writes cycle through. */
 const KEYS = 3;
 
 /**
- * The steps of a test that plays a story on shipped nodes in a simulated world. All of them take simulated
- * time. The rules of each moment are the judge's (streams/simulator/oracle).
+ * A simulated cluster that a test drives step by step, in simulated time. The checkers in
+ * lib/sim/checkers verify the invariants throughout.
  */
-export class Cluster {
+export class ScriptedCluster {
   readonly sim: Simulation;
   readonly ids: readonly NodeId[];
-  #values = 0;
+  #writeCount = 0;
 
-  constructor(size: number, changes: Changes = {}) {
-    this.sim = new Simulation(quietPlan(size, changes), keyValues);
-    this.ids = this.sim.servers.map(({ id }) => id);
+  constructor(size: number, changes: PlanOverrides = {}) {
+    this.sim = new Simulation(quietPlan(size, changes), kvSystem);
+    this.ids = this.sim.nodes.map(({ id }) => id);
   }
 
   get now(): Millis {
-    return this.sim.agenda.now;
+    return this.sim.eventQueue.now;
   }
 
-  server(id: NodeId): SimServer {
-    return this.sim.server(id);
+  node(id: NodeId): SimNode {
+    return this.sim.node(id);
   }
 
   get running(): readonly NodeId[] {
-    return this.ids.filter((id) => this.server(id).isUp);
+    return this.ids.filter((id) => this.node(id).isUp);
   }
 
-  /** The servers that come after `id`, round the circle. */
-  after(id: NodeId, places = 1): NodeId {
-    return ((id - 1 + places) % this.ids.length) + 1;
+  /** Returns the node that is `steps` after `id`, wrapping around. */
+  after(id: NodeId, steps = 1): NodeId {
+    return ((id - 1 + steps) % this.ids.length) + 1;
   }
 
   start(...ids: readonly NodeId[]): void {
-    for (const id of ids) this.server(id).start();
+    for (const id of ids) this.node(id).start();
   }
 
-  /** The process ends at once; the page cache of its machine survives. */
+  /** Kills the processes. The page cache survives. */
   crash(...ids: readonly NodeId[]): void {
-    for (const id of ids) this.server(id).kill();
+    for (const id of ids) this.node(id).kill();
   }
 
   restart(...ids: readonly NodeId[]): void {
@@ -139,119 +139,148 @@ export class Cluster {
     this.start(...ids);
   }
 
-  /** The machines lose power, and with it everything that was not synced. */
+  /** Cuts the power to the hosts, which lose all unsynced data. */
   powerCut(...ids: readonly NodeId[]): void {
-    for (const id of ids) this.server(id).losePower({ kept: 0, torn: 0 });
+    for (const id of ids) this.node(id).losePower({ kept: 0, torn: 0 });
   }
 
   run(ms: Millis): Promise<void> {
     return this.sim.run(this.now + ms);
   }
 
-  async must(isTrue: () => boolean, what: string, ms: Millis = AGREE_MS): Promise<void> {
-    const from = this.now;
-    if (!isTrue()) await this.sim.run(this.now + ms, isTrue);
-    if (isTrue()) return;
-    throw new Violation('liveness', `${what}: not between ${from.toFixed(0)} and ${this.now} ms`);
+  async waitFor(
+    condition: () => boolean,
+    description: string,
+    ms: Millis = REPLICATION_DEADLINE_MS,
+  ): Promise<void> {
+    const startMs = this.now;
+    if (!condition()) await this.sim.run(this.now + ms, condition);
+    if (condition()) return;
+    throw new Violation(
+      'liveness',
+      `expected that ${description} between ${startMs.toFixed(0)} and ${this.now} ms`,
+    );
   }
 
-  /** The one leader of the highest term. */
+  /** Waits for a leader in the highest term, and returns its ID. */
   async leader(): Promise<NodeId> {
-    await this.must(() => this.#led() !== null, 'one server leads', LEADER_MS);
-    return this.#led() as NodeId;
+    await this.waitFor(
+      () => this.#findLeader() !== null,
+      'a leader is elected',
+      LEADER_DEADLINE_MS,
+    );
+    return this.#findLeader() as NodeId;
   }
 
-  #led(): NodeId | null {
-    const states = this.running.flatMap((id) => this.server(id).state ?? []);
+  #findLeader(): NodeId | null {
+    const states = this.running.flatMap((id) => this.node(id).state ?? []);
     const term = Math.max(...states.map(({ hard }) => hard.term));
     const leaders = states.filter(({ role, hard }) => role.name === 'leader' && hard.term === term);
     return leaders[0]?.id ?? null;
   }
 
-  /** A client asks a server. @returns the id of the request. */
-  begin(server: NodeId, ask: Ask, timeoutMs: Millis = ELECTION_MS_MAX): number {
-    return this.sim.clients.askOnce(server, ask, timeoutMs);
+  /** Sends a request to a node, and returns the request ID. */
+  send(node: NodeId, request: KvRequest, timeoutMs: Millis = ELECTION_MS_MAX): number {
+    return this.sim.clients.sendOnce(node, request, timeoutMs);
   }
 
-  /** Waits for the answer to a request, however it ends. */
-  async answerTo(id: number): Promise<Operation<Ask>['answer']> {
-    const found = () => this.sim.clients.operations.findLast((one) => one.id === id);
-    await this.must(() => found() !== undefined, `request ${id} ends`);
-    return found()?.answer ?? { kind: 'unknown' };
+  /** Waits for the result of a request, whether or not it succeeds. */
+  async waitForResult(id: number): Promise<Operation<KvRequest>['answer']> {
+    const findOperation = () =>
+      this.sim.clients.operations.findLast((operation) => operation.id === id);
+    await this.waitFor(() => findOperation() !== undefined, `request ${id} completes`);
+    return findOperation()?.answer ?? { kind: 'unknown' };
   }
 
-  ask(server: NodeId, ask: Ask, timeoutMs?: Millis): Promise<Operation<Ask>['answer']> {
-    return this.answerTo(this.begin(server, ask, timeoutMs));
+  request(
+    node: NodeId,
+    request: KvRequest,
+    timeoutMs?: Millis,
+  ): Promise<Operation<KvRequest>['answer']> {
+    return this.waitForResult(this.send(node, request, timeoutMs));
   }
 
-  /** A command that no other is the same as. */
-  command(): Ask {
-    this.#values += 1;
-    return { op: 'put', key: `k${1 + (this.#values % KEYS)}`, value: `value ${this.#values}` };
+  /** Returns a write with a unique value. */
+  command(): KvRequest {
+    this.#writeCount += 1;
+    return {
+      op: 'put',
+      key: `k${1 + (this.#writeCount % KEYS)}`,
+      value: `value ${this.#writeCount}`,
+    };
   }
 
   /**
-   * Asks one server after another until one does `ask`, and waits until `count` servers have applied
-   * it. @returns its index.
+   * Sends `request` to one node after another until it succeeds, and waits until `count` nodes have
+   * applied it. Returns its log index.
    */
-  async agree(count: number, ask: Ask = this.command(), timeoutMs?: Millis): Promise<number> {
-    const end = this.now + AGREE_MS;
+  async replicate(
+    count: number,
+    request: KvRequest = this.command(),
+    timeoutMs?: Millis,
+  ): Promise<number> {
+    const end = this.now + REPLICATION_DEADLINE_MS;
     while (this.now < end) {
-      for (const server of this.running) {
-        const id = this.begin(server, ask, timeoutMs);
-        if ((await this.answerTo(id)).kind !== 'ok') continue;
+      for (const node of this.running) {
+        const id = this.send(node, request, timeoutMs);
+        if ((await this.waitForResult(id)).kind !== 'ok') continue;
         const index = this.indexOf(id) as number;
-        await this.must(() => this.applied(index) >= count, `${count} servers apply ${index}`);
+        await this.waitFor(
+          () => this.countApplied(index) >= count,
+          `${count} nodes apply entry ${index}`,
+        );
         return index;
       }
       await this.run(ELECTION_MS / 4);
     }
-    throw new Violation('liveness', `no server takes ${JSON.stringify(ask)}`);
+    throw new Violation('liveness', `no node accepted ${JSON.stringify(request)}`);
   }
 
-  /** Where a request is in the log, or null. */
-  indexOf(request: number): number | null {
-    return this.sim.committed.findLast(({ id }) => id === request)?.index ?? null;
+  /** Returns the log index of a request, or null if it is not committed. */
+  indexOf(requestId: number): number | null {
+    return this.sim.committed.findLast(({ id }) => id === requestId)?.index ?? null;
   }
 
-  /** How many servers have applied an entry. */
-  applied(index: number): number {
-    return this.ids.filter((id) => (this.server(id).machine?.applied ?? 0) >= index).length;
+  /** Returns the number of nodes that have applied the entry at `index`. */
+  countApplied(index: number): number {
+    return this.ids.filter((id) => (this.node(id).stateMachine?.applied ?? 0) >= index).length;
   }
 
-  /** All that were named have applied the same, and all there is. */
-  async alike(...ids: readonly NodeId[]): Promise<void> {
-    const hasAll = (id: NodeId): boolean => {
-      const { machine, state } = this.server(id);
-      const { committed } = this.sim.judge.oracle;
-      return machine?.applied === committed && state?.log.last.index === committed;
+  /**
+   * Waits until the given nodes have applied all committed entries, and compares their databases.
+   */
+  async checkConverged(...ids: readonly NodeId[]): Promise<void> {
+    const isCaughtUp = (id: NodeId): boolean => {
+      const { stateMachine, state } = this.node(id);
+      const { committed } = this.sim.checker.oracle;
+      return stateMachine?.applied === committed && state?.log.last.index === committed;
     };
-    await this.must(() => ids.every(hasAll), `n${ids.join(', n')} have the same log`);
+    await this.waitFor(() => ids.every(isCaughtUp), `n${ids.join(', n')} have the same log`);
     const digests = new Set(
       ids.map((id) => {
-        const { machine } = this.server(id);
-        return machine === null ? null : this.sim.subject.digest(machine);
+        const { stateMachine } = this.node(id);
+        return stateMachine === null ? null : this.sim.system.digest(stateMachine);
       }),
     );
-    if (digests.size !== 1) throw new Violation('invariant', 'their databases differ');
-    for (const id of ids) this.sim.judge.remembers(id);
+    if (digests.size !== 1) throw new Violation('invariant', 'the databases differ');
+    for (const id of ids) this.sim.checker.checkHasCommitted(id);
   }
 
-  /** What lies in the directories of the logs. */
+  /** Lists the log files of all nodes, with their sizes. */
   files(): readonly string[] {
     return this.ids.flatMap((id) => {
-      const { disk } = this.server(id).storage;
+      const { disk } = this.node(id).storage;
       return disk.names.map((name) => `n${id} ${name}: ${disk.sizeOf(name)}`);
     });
   }
 
   term(id: NodeId): number {
-    return this.server(id).state?.hard.term ?? 0;
+    return this.node(id).state?.hard.term ?? 0;
   }
 
-  /** What is wrong with what clients saw, or null. */
-  wrongInHistory(): string | null {
-    const { clients, committed, plan, subject } = this.sim;
-    return subject.checkHistory({ operations: clients.operations, committed }, plan);
+  /** Checks the client history. Returns the violation, or null. */
+  checkHistory(): string | null {
+    const { clients, committed, plan, system } = this.sim;
+    return system.checkHistory({ operations: clients.operations, committed }, plan);
   }
 }

@@ -1,10 +1,10 @@
-import type { Change, Entries } from '../../../../lib/client/client.ts';
-import { prefixClaims } from '../../../../lib/client/watch/revision-range.ts';
-import type { Answer, Ask } from '../../../../lib/client/watch/watch-state.ts';
-import { batchTopic, markTopic } from '../../../../lib/protocol/events.ts';
-import { Marks } from '../../../../lib/server/events/watch-progress.ts';
+import type { Change, RangeResult } from '../../../../lib/client/client.ts';
+import { extractPrefixRanges } from '../../../../lib/client/watch/revision-range.ts';
+import type { WatchQuery, WatchQueryReply } from '../../../../lib/client/watch/watch-state.ts';
+import { batchTopic, progressTopic } from '../../../../lib/protocol/events.ts';
+import { WatchProgress } from '../../../../lib/server/events/watch-progress.ts';
 
-/** An event as it is published. */
+/** A published event. */
 export type Event = {
   readonly topic: string;
   readonly event: { readonly node: number; readonly at: number; readonly seq: number } & {
@@ -12,70 +12,74 @@ export type Event = {
   };
 };
 
-/** A node: how far it is, and what it publishes. */
+/** A model of a node's applied revision and the events that it publishes. */
 class ModelNode {
   rev = 0;
-  readonly #history: readonly Change[];
+  readonly #changeLog: readonly Change[];
   readonly #isBatching: boolean;
-  #marks = new Marks<Change>(0);
+  #marks = new WatchProgress<Change>(0);
   #marked: readonly string[] = [];
   #batched: readonly string[] = [];
 
-  /** @param isBatching false for one of an older version. */
-  constructor(history: readonly Change[], isBatching: boolean) {
-    this.#history = history;
+  /** @param isBatching False models an older node that publishes each change separately. */
+  constructor(changeLog: readonly Change[], isBatching: boolean) {
+    this.#changeLog = changeLog;
     this.#isBatching = isBatching;
   }
 
   subscribe(prefixes: readonly string[]): void {
-    this.#marked = prefixes.map(markTopic);
+    this.#marked = prefixes.map(progressTopic);
     this.#batched = prefixes.map(batchTopic);
   }
 
-  /** Applies up to `count` changes. @returns what it publishes of them. */
+  /** Applies up to `count` changes and returns the events for them. */
   apply(count: number): readonly Event[] {
-    this.#marks.watch(this.#marked, this.#batched);
-    const each = this.#history.slice(this.rev, this.rev + count).map((change) => {
+    this.#marks.setSubscriptions(this.#marked, this.#batched);
+    const each = this.#changeLog.slice(this.rev, this.rev + count).map((change) => {
       this.rev = change.rev;
-      const after = this.#marks.note(change);
-      return told(`kv.${change.key}`, after.length === 0 ? change : { ...change, after });
+      const after = this.#marks.record(change);
+      return createEvent(`kv.${change.key}`, after.length === 0 ? change : { ...change, after });
     });
-    const batches = this.#marks.takeBatches().map(({ prefix, after, changes }) => {
-      return told(batchTopic(prefix), { after, rev: changes.at(-1)?.rev, changes });
+    const batches = this.#marks.drainBatches().map(({ prefix, after, changes }) => {
+      return createEvent(batchTopic(prefix), { after, rev: changes.at(-1)?.rev, changes });
     });
     return this.#isBatching ? batches : each;
   }
 
-  /** Installs a snapshot of the newest state: its changes are published by nobody. */
+  /** Installs a snapshot of the latest state, which publishes no events for the skipped changes. */
   install(): void {
-    this.rev = this.#history.length;
+    this.rev = this.#changeLog.length;
   }
 
-  /** A new process, which has what the old one had. */
+  /** Restarts the node, which keeps its data but loses its progress tracking. */
   restart(): void {
-    this.#marks = new Marks(this.rev);
+    this.#marks = new WatchProgress(this.rev);
   }
 
   marks(): readonly Event[] {
-    this.#marks.watch(this.#marked, this.#batched);
+    this.#marks.setSubscriptions(this.#marked, this.#batched);
     this.#marks.skipTo(this.rev);
-    return this.#marks.due().map(({ prefix, ...fields }) => told(markTopic(prefix), fields));
+    return this.#marks
+      .nextNotifications()
+      .map(({ prefix, ...fields }) => createEvent(progressTopic(prefix), fields));
   }
 }
 
-function told(topic: string, fields: object): Event {
+function createEvent(topic: string, fields: object): Event {
   return { topic, event: { node: 1, at: 0, seq: 1, ...fields } };
 }
 
-/** A history that grows and is forgotten from behind, and nodes that have some of it. */
+/**
+ * A model of a cluster: a compactable change log, and nodes that have each applied a prefix of it.
+ */
 export class ModelCluster {
-  readonly history: Change[] = [];
+  readonly changeLog: Change[] = [];
   readonly nodes: readonly ModelNode[];
-  /** The smallest `since` that is answered. */
+  /** The smallest `since` that has not been compacted. */
   oldest = 0;
 
   constructor(count: number) {
-    this.nodes = Array.from({ length: count }, (_, i) => new ModelNode(this.history, i !== 1));
+    this.nodes = Array.from({ length: count }, (_, i) => new ModelNode(this.changeLog, i !== 1));
   }
 
   node(id: number): ModelNode {
@@ -83,19 +87,19 @@ export class ModelCluster {
   }
 
   write(key: string, isDeletion = false): void {
-    const rev = this.history.length + 1;
-    this.history.push(isDeletion ? { rev, key, deleted: true } : { rev, key, value: rev });
+    const rev = this.changeLog.length + 1;
+    this.changeLog.push(isDeletion ? { rev, key, deleted: true } : { rev, key, value: rev });
   }
 
   changes(prefix: string, since: number): readonly Change[] {
-    return this.history.slice(since).filter(({ key }) => key.startsWith(prefix));
+    return this.changeLog.slice(since).filter(({ key }) => key.startsWith(prefix));
   }
 
-  /** What node `id` says to `ask`, in pages of `limit`; it fails where it would have to wait. */
-  answer(id: number, ask: Ask, prefix: string, limit: number): Answer {
-    const { kind, args, atLeast } = ask;
-    // a linearizable read is one of the newest state
-    const at = atLeast === null ? this.history.length : this.node(id).rev;
+  /** Returns the reply of node `id` to `query`, or null if the node has not reached `atLeast`. */
+  reply(id: number, query: WatchQuery, prefix: string, limit: number): WatchQueryReply {
+    const { kind, args, atLeast } = query;
+    // A linearizable read sees the latest state.
+    const at = atLeast === null ? this.changeLog.length : this.node(id).rev;
     if (at < (atLeast ?? 0)) return null;
     if (kind === 'Keys') return this.#keys(args.from ?? '', prefix, at, limit);
     const { since = 0 } = args;
@@ -107,7 +111,7 @@ export class ModelCluster {
     return { changes: all.slice(0, limit), at, more: all.length > limit };
   }
 
-  #keys(from: string, prefix: string, at: number, limit: number): Entries {
+  #keys(from: string, prefix: string, at: number, limit: number): RangeResult {
     const last = new Map<string, Change>();
     for (const change of this.changes(prefix, 0))
       if (change.rev <= at) last.set(change.key, change);
@@ -120,9 +124,9 @@ export class ModelCluster {
   }
 }
 
-/** What an event claims about `prefix`, if anything. */
-export function claimsIn({ topic, event }: Event, prefix: string) {
-  return prefixClaims({ topic, event }, 10)
-    .filter((hearing) => hearing.prefix === prefix)
-    .map(({ claim }) => claim);
+/** Returns the revision ranges that an event establishes for `prefix`. */
+export function extractRanges({ topic, event }: Event, prefix: string) {
+  return extractPrefixRanges({ topic, event }, 10)
+    .filter((prefixRange) => prefixRange.prefix === prefix)
+    .map(({ range }) => range);
 }

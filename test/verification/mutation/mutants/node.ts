@@ -1,74 +1,86 @@
 import { concatMap, map, NEVER, of } from 'rxjs';
 import type { WaitOptions } from '../../../../lib/client/client.ts';
-import type { Claim } from '../../../../lib/client/watch/revision-range.ts';
-import { refuse } from '../../../../lib/protocol/client/request.ts';
+import type { RevisionRange } from '../../../../lib/client/watch/revision-range.ts';
+import { errorReply } from '../../../../lib/protocol/client/request.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
-import type { Pending } from '../../../../lib/server/requests/pending.ts';
-import { withOther } from '../../../../lib/sim/env/instrumented.ts';
-import type { Visitor } from '../../../../lib/transport/authenticator.ts';
+import type { PendingRequest } from '../../../../lib/server/requests/pending.ts';
+import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
+import type { Principal } from '../../../../lib/transport/authenticator.ts';
 import { patch, replace } from '../inject.ts';
 
-/** How a node carries out what its core decides, with one thread or two. */
+/** Bugs in how the runtime carries out the output of the Raft core, with one thread or two. */
 export const NODES = {
-  'commit-not-waited-for': replace(() => import('../../../../streams/persist.ts'), {
-    groupCommit: (real, log, world) =>
+  'log-write-not-awaited': replace(() => import('../../../../streams/persist.ts'), {
+    groupCommit: (real, log, context) =>
       real(
-        withOther(log, {
+        withOverrides(log, {
           commit: async (writes) => {
             void log.commit(writes);
           },
         }),
-        world,
+        context,
       ),
   }),
-  'last-word-of-a-batch-said-for-each': replace(() => import('../../../../streams/outbound.ts'), {
-    post: (real, world, feed, decided$, durable$) => {
-      const repeated$ = durable$.pipe(
-        map((outcomes) => {
-          const all = outcomes.flatMap(({ sworn }) => sworn);
-          const lastLike = ({ to, message: { kind } }: Envelope): Envelope =>
-            all.findLast((mail) => mail.to === to && mail.message.kind === kind) as Envelope;
-          return outcomes.map((one) => patch(one, { sworn: one.sworn.map(lastLike) }));
-        }),
-      );
-      return real(world, feed, decided$, repeated$);
-    },
-  }),
-  'older-program-starts-from-a-newer-directory': replace(
-    () => import('../../../../lib/storage/data-dir/identity.ts'),
+  'last-message-of-batch-replaces-earlier-ones': replace(
+    () => import('../../../../streams/outbound.ts'),
     {
-      refuseIfOutdated: () => {},
+      sendMessages: (real, context, publisher, decided$, durable$) => {
+        const repeated$ = durable$.pipe(
+          map((outputs) => {
+            const messages = outputs.flatMap(({ messagesAfterSync }) => messagesAfterSync);
+            const findLastOfKind = ({ to, message: { kind } }: Envelope): Envelope =>
+              messages.findLast(
+                (envelope) => envelope.to === to && envelope.message.kind === kind,
+              ) as Envelope;
+            return outputs.map((item) =>
+              patch(item, { messagesAfterSync: item.messagesAfterSync.map(findLastOfKind) }),
+            );
+          }),
+        );
+        return real(context, publisher, decided$, repeated$);
+      },
     },
   ),
-  'alarm-never-rings': replace(() => import('../../../../streams/timers.ts'), {
-    wakeUps: () => NEVER,
+  'older-binary-opens-newer-directory': replace(
+    () => import('../../../../lib/storage/data-dir/identity.ts'),
+    {
+      checkVersionSupported: () => {},
+    },
+  ),
+  'timers-never-fire': replace(() => import('../../../../streams/timers.ts'), {
+    scheduleTicks: () => NEVER,
   }),
   'changes-published-twice': replace(() => import('../../../../streams/events.ts'), {
-    publishEvents: (real, feed, decided$, applied$, ...others) =>
-      real(feed, decided$, applied$.pipe(concatMap((done) => of(done, done))), ...others),
+    publishEvents: (real, publisher, decided$, applied$, ...others) =>
+      real(
+        publisher,
+        decided$,
+        applied$.pipe(concatMap((results) => of(results, results))),
+        ...others,
+      ),
   }),
 };
 
-/** The log on disk: what is promised is there, whatever a crash leaves. */
+/** Bugs in the write-ahead log that lose acknowledged data in a crash. */
 export const DISK = {
   'batches-are-not-synced': replace(() => import('../../../../lib/storage/wal/segment-writer.ts'), {
-    Chain: (Chain) =>
-      class extends Chain {
+    SegmentWriter: (SegmentWriter) =>
+      class extends SegmentWriter {
         override get segment() {
           const segment = super.segment;
           return patch(segment, {
-            file: withOther(segment.file, { sync: async () => {}, syncNow: () => {} }),
+            file: withOverrides(segment.file, { sync: async () => {}, syncBlocking: () => {} }),
           });
         }
       },
   }),
   'vote-forgotten-at-recovery': replace(() => import('../../../../lib/storage/wal/batch.ts'), {
-    decodeHeader: (real, ...given) => {
-      const header = real(...given);
+    decodeHeader: (real, ...args) => {
+      const header = real(...args);
       return header && patch(header, { hard: { ...header.hard, vote: null } });
     },
   }),
-  'damaged-batches-are-taken-for-torn-ones': replace(
+  'corrupt-batch-treated-as-torn-tail': replace(
     () => import('../../../../lib/storage/wal/torn-tail.ts'),
     {
       findTornTail: async (real, scan, laterIds) => {
@@ -77,85 +89,86 @@ export const DISK = {
       },
     },
   ),
-  'batch-whose-sync-may-have-failed-is-trusted': replace(
+  'last-batch-not-rewritten-at-recovery': replace(
     () => import('../../../../lib/storage/wal/scan.ts'),
     {
-      scanLog: async (real, ...given) => {
-        const end = await real(...given);
+      scanLog: async (real, ...args) => {
+        const end = await real(...args);
         const { scan } = end;
         if (!scan?.lastBatch) return end;
-        const { segment, ...place } = scan.lastBatch;
-        const file = withOther(segment.file, { write: () => {} });
-        scan.lastBatch = { ...place, segment: withOther(segment, { file }) };
+        const { segment, ...location } = scan.lastBatch;
+        const file = withOverrides(segment.file, { write: () => {} });
+        scan.lastBatch = { ...location, segment: withOverrides(segment, { file }) };
         return end;
       },
     },
   ),
 };
 
-const WRITER: Visitor = { name: 'writer', role: 'write' };
+const WRITER: Principal = { name: 'writer', role: 'write' };
 
-type DeskWorld = ConstructorParameters<
-  typeof import('../../../../lib/server/requests/reads.ts').Reads
+type ReadContext = ConstructorParameters<
+  typeof import('../../../../lib/server/requests/reads.ts').ReadCoordinator
 >[0];
 
-/** Reads look at something else than the rest of the node. */
-function readsWith(other: (world: DeskWorld) => Partial<DeskWorld>) {
+/** Returns a mutation that gives the read handler a different context from the rest of the node. */
+function replaceReadContext(createOverrides: (context: ReadContext) => Partial<ReadContext>) {
   return replace(() => import('../../../../lib/server/requests/reads.ts'), {
-    Reads: (Reads) =>
-      class extends Reads {
-        constructor(world: DeskWorld, queue: ConstructorParameters<typeof Reads>[1]) {
-          super(withOther(world, other(world)), queue);
+    ReadCoordinator: (ReadCoordinator) =>
+      class extends ReadCoordinator {
+        constructor(context: ReadContext, queue: ConstructorParameters<typeof ReadCoordinator>[1]) {
+          super(withOverrides(context, createOverrides(context)), queue);
         }
       },
   });
 }
 
-/** What clients are told of their requests. */
+/** Bugs in request handling and in the replies to clients. */
 export const CLIENTS = {
-  'lost-leadership-told-as-rejected': replace(
+  'leadership-loss-reported-as-rejected': replace(
     () => import('../../../../lib/protocol/client/request.ts'),
     {
-      refuse: (real, code, message, leader) =>
+      errorReply: (real, code, message, leader) =>
         real(code === 'LEADERSHIP_LOST' ? 'NO_LEADER' : code, message, leader),
     },
   ),
-  'entries-of-others-answer-lost-requests': replace(
+  'uncommitted-writes-not-failed-on-step-down': replace(
     () => import('../../../../lib/server/requests/writes.ts'),
-    { loseWrites: () => {} },
+    { failUncommittedWrites: () => {} },
   ),
   'read-served-before-it-is-applied': replace(
     () => import('../../../../lib/server/requests/read-queue.ts'),
     {
       ReadQueue: (ReadQueue) =>
         class extends ReadQueue {
-          override add(pending: Pending): void {
+          override add(pending: PendingRequest): void {
             super.add(pending, 0);
           }
         },
     },
   ),
-  'rev-that-a-client-has-seen-not-waited-for': replace(
+  'read-ignores-minimum-rev': replace(
     () => import('../../../../lib/server/requests/read-queue.ts'),
     {
       ReadQueue: (ReadQueue) =>
         class extends ReadQueue {
-          override add(pending: Pending, index: number): void {
+          override add(pending: PendingRequest, index: number): void {
             super.add(pending, index, 0);
           }
         },
     },
   ),
-  'read-in-one-trip-with-less-than-a-quorum': readsWith((world) => ({
+  'quorum-read-without-quorum': replaceReadContext((context) => ({
     getStatus() {
-      const view = world.getStatus();
-      const voters = [world.identity.node];
+      const status = context.getStatus();
+      const voters = [context.identity.node];
       return (
-        view && patch(view, { configuration: { ...view.configuration, voters, outgoing: [] } })
+        status &&
+        patch(status, { configuration: { ...status.configuration, voters, outgoing: [] } })
       );
     },
   })),
-  'answers-to-an-earlier-run-taken-for-ones-to-this': replace(
+  'request-ids-reused-after-restart': replace(
     () => import('../../../../lib/server/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
@@ -166,25 +179,25 @@ export const CLIENTS = {
         },
     },
   ),
-  'lost-contact-told-as-rejected': replace(
+  'leader-disconnect-reported-as-rejected': replace(
     () => import('../../../../lib/server/requests/forward.ts'),
     {
-      loseContact: (_, { answers, pending }, node) => {
-        for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node))
-          answers.give(one, refuse('NO_LEADER', `server ${node} cannot be reached`));
+      failForwardedTo: (_, { responder, pending }, node) => {
+        for (const item of pending.filter(({ forwardedTo }) => forwardedTo === node))
+          responder.reply(item, errorReply('NO_LEADER', `node ${node} is unreachable`));
       },
     },
   ),
-  'nobody-asks-for-time': replace(() => import('../../../../streams/expiry.ts'), {
-    logTime: () => NEVER,
+  'expiry-never-scheduled': replace(() => import('../../../../streams/expiry.ts'), {
+    scheduleExpiry: () => NEVER,
   }),
-  'key-that-was-taken-away-still-opens': replace(
+  'revoked-key-still-authorized': replace(
     () => import('../../../../lib/server/requests/validate.ts'),
     {
-      Rights: (Rights) =>
-        class extends Rights {
-          override objection(visitor: Visitor, op: string) {
-            return super.objection(visitor.role === null ? WRITER : visitor, op);
+      Authorizer: (Authorizer) =>
+        class extends Authorizer {
+          override check(principal: Principal, op: string) {
+            return super.check(principal.role === null ? WRITER : principal, op);
           }
         },
     },
@@ -193,26 +206,26 @@ export const CLIENTS = {
 
 /** Bugs that show only just after a leader change. */
 export const FAILOVER = {
-  'read-in-one-trip-before-an-entry-of-the-term-is-committed': readsWith((world) => ({
+  'quorum-read-before-first-commit-of-term': replaceReadContext((context) => ({
     getStatus() {
-      const view = world.getStatus();
-      return view && patch(view, { hasCommitted: view.role === 'leader' });
+      const status = context.getStatus();
+      return status && patch(status, { hasCommitted: status.role === 'leader' });
     },
   })),
 };
 
-/** Bytes from outside: nothing is believed that was not checked. */
+/** Bugs in the validation of network input. */
 export const WIRE = {
   'checksums-are-not-compared': replace(() => import('../../../../lib/util/checksum.ts'), {
     checksum: () => 0,
-    checksumOf: () => 0,
+    checksumRange: () => 0,
   }),
-  'mail-of-who-is-no-member-taken': replace(
+  'message-from-non-member-accepted': replace(
     () => import('../../../../lib/server/peers/address-book.ts'),
     {
-      Peers: (Peers) =>
-        class extends Peers {
-          override objection(): null {
+      AddressBook: (AddressBook) =>
+        class extends AddressBook {
+          override checkSender(): null {
             return null;
           }
         },
@@ -220,7 +233,7 @@ export const WIRE = {
   ),
 };
 
-/** Keys, sessions and leases: the same everywhere, each entry once, and nothing ends before its time. */
+/** Bugs in keys, sessions and leases: nondeterminism, repeated writes and early expiry. */
 export const DATABASE = {
   'applied-index-one-entry-behind': replace(() => import('../../../../lib/kv/tables/meta.ts'), {
     writeMeta: (real, table, meta) => {
@@ -229,96 +242,98 @@ export const DATABASE = {
     },
   }),
   'wall-clock-in-the-database': replace(() => import('../../../../lib/kv/expiry.ts'), {
-    passTime: (real, expiring, ms) => real(expiring, ms + (Date.now() % 7)),
+    advanceLogTime: (real, expiring, ms) => real(expiring, ms + (Date.now() % 7)),
   }),
-  'writes-do-not-prolong-their-session': replace(() => import('../../../../lib/kv/expiry.ts'), {
-    prolong: () => {},
+  'writes-do-not-renew-session': replace(() => import('../../../../lib/kv/expiry.ts'), {
+    renewSession: () => {},
   }),
-  'time-that-others-wrote-down-counted-again': replace(
-    () => import('../../../../lib/raft/log-clock.ts'),
-    { followClock: () => {} },
-  ),
-  'replies-of-a-session-lost-with-the-batch': replace(
+  'log-time-counted-twice': replace(() => import('../../../../lib/raft/log-clock.ts'), {
+    trackLeaderClock: () => {},
+  }),
+  'cached-replies-lost-after-batch': replace(
     () => import('../../../../lib/kv/tables/reply-cache.ts'),
     {
-      ReplyWindow: (ReplyWindow) =>
-        class extends ReplyWindow {
+      ReplyCache: (ReplyCache) =>
+        class extends ReplyCache {
           constructor(floor: number, newest: number) {
             super(floor, newest, Buffer.alloc(0));
           }
         },
     },
   ),
-  'forgotten-writes-are-done-again': replace(
+  'acknowledged-writes-applied-again': replace(
     () => import('../../../../lib/kv/tables/reply-cache.ts'),
     {
-      ReplyWindow: (ReplyWindow) =>
-        class extends ReplyWindow {
+      ReplyCache: (ReplyCache) =>
+        class extends ReplyCache {
           override get floor(): number {
             return 0;
           }
         },
     },
   ),
-  'key-goes-with-a-lease-that-it-had-before': replace(
+  'key-deleted-with-its-previous-lease': replace(
     () => import('../../../../lib/kv/tables/leases.ts'),
     {
-      Leases: (Leases) =>
-        class extends Leases {
+      LeaseTable: (LeaseTable) =>
+        class extends LeaseTable {
           override detach(): void {}
         },
     },
   ),
 };
 
-/** No write is lost by these, and users suffer all the same. */
+/** Bugs that lose no data but hurt latency or availability. */
 export const SERVICE = {
-  'leader-that-one-server-answers-stays': replace(
+  'check-quorum-satisfied-by-one-follower': replace(
     () => import('../../../../lib/raft/leader-lease.ts'),
     {
-      lastContactAt: (real, state, leader) =>
+      lastQuorumContactAt: (real, state, leader) =>
         Math.max(
           real(state, leader),
-          ...[...leader.progress.values()].map(({ heardAt }) => heardAt),
+          ...[...leader.progress.values()].map(({ lastContactAt }) => lastContactAt),
         ),
     },
   ),
-  'nobody-is-loyal-to-a-leader': replace(() => import('../../../../lib/raft/election.ts'), {
+  'pre-vote-ignores-recent-leader': replace(() => import('../../../../lib/raft/election.ts'), {
     onPreVote: (real, state, from, m, out) =>
-      real({ ...state, role: { name: 'follower', leader: from, heardAt: 0 } }, from, m, out),
+      real({ ...state, role: { name: 'follower', leader: from, lastContactAt: 0 } }, from, m, out),
   }),
-  'requests-cut-off-with-a-leader-wait-for-their-deadline': replace(
+  'writes-at-deposed-leader-wait-for-timeout': replace(
     () => import('../../../../lib/server/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
         class extends PendingTable {
-          override filter(test: (pending: Pending) => boolean) {
+          override filter(test: (pending: PendingRequest) => boolean) {
             return super.filter((pending) => pending.index === 0 && test(pending));
           }
         },
     },
   ),
-  'waits-for-a-beat-after-a-loss': replace(() => import('../../../../lib/raft/state/progress.ts'), {
-    noteMatched: (real, progress, index, base) => {
-      const hasLost = progress.mode === 'probe' && progress.match > 0;
-      real(progress, index, base);
-      if (!hasLost) return;
-      progress.mode = 'probe';
-      progress.waiting = true;
+  'replication-waits-for-heartbeat-after-loss': replace(
+    () => import('../../../../lib/raft/state/progress.ts'),
+    {
+      recordMatch: (real, progress, index, base) => {
+        const hasLost = progress.mode === 'probe' && progress.match > 0;
+        real(progress, index, base);
+        if (!hasLost) return;
+        progress.mode = 'probe';
+        progress.probeSent = true;
+      },
     },
-  }),
+  ),
 };
 
-/** Programs that work one at a time, by a lock or an election. */
-export const TURNS = {
-  'office-ends-only-when-a-timer-runs': replace(
+/** Bugs in the lock and election recipes. */
+export const RECIPES = {
+  'lock-expiry-noticed-only-by-timer': replace(
     () => import('../../../../lib/client/recipes/lock.ts'),
     {
       Lock: (Lock) =>
         class extends Lock {
-          readonly #seen = super.signal;
+          readonly #cached = super.signal;
           override get signal(): AbortSignal {
-            return this.#seen;
+            return this.#cached;
           }
         },
     },
@@ -326,44 +341,46 @@ export const TURNS = {
   'every-holder-has-the-same-fence': replace(
     () => import('../../../../lib/client/recipes/wait-queue.ts'),
     {
-      Line: (Line) =>
-        class extends Line {
-          override async enter(value: unknown, options: WaitOptions) {
-            return Object.defineProperty(await super.enter(value, options), 'fence', { value: 1 });
+      WaitQueue: (WaitQueue) =>
+        class extends WaitQueue {
+          override async acquire(value: unknown, options: WaitOptions) {
+            return Object.defineProperty(await super.acquire(value, options), 'fence', {
+              value: 1,
+            });
           }
         },
     },
   ),
-  'dead-holders-waited-for-a-hundred-times-as-long': replace(
+  'lease-ttl-multiplied-by-100': replace(
     () => import('../../../../lib/client/recipes/keep-alive-lease.ts'),
     {
-      KeptLease: (KeptLease) =>
-        Object.create(KeptLease, {
+      KeepAliveLease: (KeepAliveLease) =>
+        Object.create(KeepAliveLease, {
           open: {
-            value: (client: never, ttlMs: number, ...given: [never, never]) =>
-              KeptLease.open(client, 100 * ttlMs, ...given),
+            value: (client: never, ttlMs: number, ...args: [never, never]) =>
+              KeepAliveLease.open(client, 100 * ttlMs, ...args),
           },
         }),
     },
   ),
 };
 
-/** Every committed change once and in order, for those who watch a part of the keys. */
+/** Bugs that make a watch miss or reorder changes. */
 export const WATCH = {
-  'a-gap-is-no-gap': replace(() => import('../../../../lib/client/watch/sequence.ts'), {
-    Sequence: (Sequence) =>
-      class extends Sequence {
-        override take(claim: Claim) {
-          return super.take({ ...claim, after: Math.min(claim.after, this.known) });
+  'watch-ignores-gaps': replace(() => import('../../../../lib/client/watch/sequence.ts'), {
+    ChangeSequencer: (ChangeSequencer) =>
+      class extends ChangeSequencer {
+        override accept(range: RevisionRange) {
+          return super.accept({ ...range, after: Math.min(range.after, this.deliveredRev) });
         }
       },
   }),
-  'a-change-vouches-for-all-before-it': replace(
+  'watch-range-starts-at-rev-0': replace(
     () => import('../../../../lib/client/watch/revision-range.ts'),
     {
-      prefixClaims: (real, event, bytes) =>
-        real(event, bytes).map(({ prefix, claim }) => {
-          return { prefix, claim: claim.changes.length > 0 ? patch(claim, { after: 0 }) : claim };
+      extractPrefixRanges: (real, event, bytes) =>
+        real(event, bytes).map(({ prefix, range }) => {
+          return { prefix, range: range.changes.length > 0 ? patch(range, { after: 0 }) : range };
         }),
     },
   ),

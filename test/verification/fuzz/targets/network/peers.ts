@@ -1,19 +1,23 @@
 import { deepStrictEqual, ok } from 'node:assert/strict';
-import { beatFields, decodeBeat, HEARTBEAT } from '../../../../../lib/protocol/events.ts';
+import {
+  createHeartbeatFields,
+  decodeHeartbeat,
+  HEARTBEAT_TOPIC,
+} from '../../../../../lib/protocol/events.ts';
 import { unpack, unpackAt } from '../../../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
 import {
-  decodeMail,
-  encodeAnswer,
+  decodePeerMessage,
   encodeForward,
-  encodeMail,
-  encodeRefused,
-  mailOf,
+  encodeForwardReply,
+  encodePeerMessage,
+  encodeRaftMessage,
+  encodeRejection,
   OPCODES,
 } from '../../../../../lib/protocol/peer/envelope.ts';
 import { decodeItems, encodeItems } from '../../../../../lib/protocol/peer/forwarded-batch.ts';
 import { makeEntry } from '../../../../../lib/raft/log/entry.ts';
-import { foundedBy } from '../../../../../lib/raft/membership/quorum.ts';
+import { bootstrapConfiguration } from '../../../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../../../lib/raft/message.ts';
 import { checksum } from '../../../../../lib/util/checksum.ts';
 import { identityOf, member } from '../../../../unit/streams/node-fixture.ts';
@@ -25,17 +29,17 @@ import { withHostileFields } from './replies.ts';
 const [SENDER, RECEIVER] = [identityOf(1), identityOf(2)];
 const LIMITS = { recordBytes: 1 << 20 };
 const CHECKSUM_BYTES = 4;
-const ITEMS = [1, 2].map((token) => ({ token, frame: Buffer.from('a request') }));
+const ITEMS = [1, 2].map((internalId) => ({ internalId, frame: Buffer.from('a request') }));
 const last = { index: 3, term: 1 };
-const BEAT = { kind: 'Heartbeat', term: 2, commit: last, round: 4 } as const;
+const HEARTBEAT = { kind: 'Heartbeat', term: 2, commit: last, round: 4 } as const;
 
 function raftMessages(): readonly Message[] {
   const entries = [4, 5].map((index) => makeEntry(index, 2, 'command', Buffer.from('payload')));
-  const configuration = foundedBy([1, 2].map(member));
+  const configuration = bootstrapConfiguration([1, 2].map(member));
   const snapshot = { ...last, configuration, configurationIndex: 1, rev: 2, bytes: 9, checksum: 7 };
   const progress = { index: 3, checksum: 7, offset: 4, granted: 9 };
   return [
-    BEAT,
+    HEARTBEAT,
     { kind: 'PreVote', term: 2, last },
     { kind: 'PreVoteReply', term: 2, granted: true },
     { kind: 'RequestVote', term: 2, last, isTransfer: true },
@@ -53,16 +57,21 @@ function raftMessages(): readonly Message[] {
 function sampleMessages(): readonly (readonly Uint8Array[])[] {
   const refused = { from: 2, cluster: SENDER.cluster, incarnation: 5 };
   return [
-    ...raftMessages().map((message) => encodeMail({ from: 1, to: 2, message }, SENDER)),
+    ...raftMessages().map((message) => encodeRaftMessage({ from: 1, to: 2, message }, SENDER)),
     ...encodeForward(ITEMS, 2, SENDER),
-    ...encodeAnswer(ITEMS, 2, SENDER),
-    mailOf('AskIndex', { token: 1, byLease: false }, 2, SENDER),
-    mailOf('Index', { token: 1, index: 3 }, 2, SENDER),
-    mailOf('Introduction', member(1), 2, SENDER),
-    mailOf('Speaks', { version: 3, run: 9 }, 2, SENDER),
-    mailOf('Belongs', { history: 7, origin: null, knows: 5, isLed: true }, 2, SENDER),
+    ...encodeForwardReply(ITEMS, 2, SENDER),
+    encodePeerMessage('AskIndex', { internalId: 1, byLease: false }, 2, SENDER),
+    encodePeerMessage('Index', { internalId: 1, index: 3 }, 2, SENDER),
+    encodePeerMessage('Introduction', member(1), 2, SENDER),
+    encodePeerMessage('Speaks', { version: 3, processId: 9 }, 2, SENDER),
+    encodePeerMessage(
+      'Belongs',
+      { clusterId: 7, origin: null, receiverIncarnation: 5, hasLeader: true },
+      2,
+      SENDER,
+    ),
     ...(['twin', 'outdated', 'wiped'] as const).map((reason) =>
-      encodeRefused(refused, reason, { index: 1, version: 3, run: 9 }, SENDER),
+      encodeRejection(refused, reason, { index: 1, version: 3, processId: 9 }, SENDER),
     ),
   ];
 }
@@ -84,7 +93,7 @@ export const peerMessages: FuzzTarget = {
     const messages = sampleMessages().map(([header, body]) => {
       return { header: Buffer.from(header as Uint8Array).subarray(0, -CHECKSUM_BYTES), body };
     });
-    const decode = (frames: readonly Uint8Array[]) => decodeMail(frames, RECEIVER, LIMITS);
+    const decode = (frames: readonly Uint8Array[]) => decodePeerMessage(frames, RECEIVER, LIMITS);
     for (const { header, body } of messages) {
       ok(typeof decode(withChecksum(header, body)) === 'object', 'a sample message is rejected');
     }
@@ -93,7 +102,7 @@ export const peerMessages: FuzzTarget = {
       samples: messages.map(({ header }) => header),
       generate(random) {
         const { value } = unpack(random.pick(messages).header) as { value: unknown[] };
-        return pack(value.with(random.whole(0, value.length - 1), hostileValue(random)));
+        return pack(value.with(random.integer(0, value.length - 1), hostileValue(random)));
       },
       check(input, random) {
         decode([input]);
@@ -121,14 +130,14 @@ export const forwardedBatches: FuzzTarget = {
 export const heartbeats: FuzzTarget = {
   name: 'peer-heartbeats',
   start() {
-    const event = { node: 1, at: 1, seq: 1, ...beatFields(BEAT, SENDER) };
+    const event = { node: 1, at: 1, seq: 1, ...createHeartbeatFields(HEARTBEAT, SENDER) };
     return {
       samples: [pack(event)],
       generate: (random) => withHostileFields(event, random),
       check(input) {
-        const beat = decodeBeat(Buffer.from(HEARTBEAT), input, RECEIVER);
+        const decoded = decodeHeartbeat(Buffer.from(HEARTBEAT_TOPIC), input, RECEIVER);
         // The checksum rejects any change to what the heartbeat says.
-        if (typeof beat !== 'string') deepStrictEqual(beat.heartbeat, BEAT);
+        if (typeof decoded !== 'string') deepStrictEqual(decoded.heartbeat, HEARTBEAT);
       },
     };
   },

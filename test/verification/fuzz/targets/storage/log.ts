@@ -1,27 +1,32 @@
 import { deepEqual, ok } from 'node:assert/strict';
-import { showCommand } from '../../../../../lib/cli/commands/log.ts';
+import { formatCommand } from '../../../../../lib/cli/commands/log.ts';
 import { encodeRequest } from '../../../../../lib/protocol/client/request.ts';
-import { makeEntry, readRun, recordBytes, recordsOf } from '../../../../../lib/raft/log/entry.ts';
 import {
+  concatRecords,
+  makeEntry,
+  readRecords,
+  recordBytes,
+} from '../../../../../lib/raft/log/entry.ts';
+import {
+  decodeConfiguration,
   encodeConfiguration,
-  readConfiguration,
 } from '../../../../../lib/raft/membership/codec.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
-import type { Chance } from '../../../../../lib/sim/prng.ts';
-import { END_BYTES, HEADER_BYTES } from '../../../../../lib/storage/wal/batch.ts';
-import { examineLog } from '../../../../../lib/storage/wal/recover.ts';
+import type { Prng } from '../../../../../lib/sim/prng.ts';
+import { FOOTER_BYTES, HEADER_BYTES } from '../../../../../lib/storage/wal/batch.ts';
+import { inspectWal } from '../../../../../lib/storage/wal/recover.ts';
 import { scanLog } from '../../../../../lib/storage/wal/scan.ts';
-import { ownerCheck, SECTOR_BYTES } from '../../../../../lib/storage/wal/segment.ts';
-import { entriesOf, SegmentFiles } from '../../../../../lib/storage/wal/segment-files.ts';
-import { keptOf } from '../../../../../lib/tools/doctor/read-log.ts';
+import { ownerChecksum, SECTOR_BYTES } from '../../../../../lib/storage/wal/segment.ts';
+import { readEntries, SegmentFiles } from '../../../../../lib/storage/wal/segment-files.ts';
+import { countLiveEntries } from '../../../../../lib/tools/doctor/read-log.ts';
 import { checksum } from '../../../../../lib/util/checksum.ts';
 import { StorageError } from '../../../../../lib/util/errors.ts';
 import {
-  filesOf,
   hard,
   OWNER,
   openLog,
   readAll,
+  readFiles,
   write,
 } from '../../../../unit/storage/wal-fixture.ts';
 import type { FuzzTarget } from '../../target.ts';
@@ -48,7 +53,7 @@ async function sampleLog(): Promise<readonly (readonly [string, Buffer])[]> {
     await store.commit([write(sampleEntries(first, i + 1), hard(i + 1, 1))]);
   }
   await store.close();
-  return Object.entries(await filesOf(disk));
+  return Object.entries(await readFiles(disk));
 }
 
 function batchOffsets(log: Buffer): readonly number[] {
@@ -63,17 +68,17 @@ function resealBatches(log: Buffer): void {
     if (at + HEADER_BYTES > log.length) return;
     log.writeUInt32LE(chain, at + 40);
     log.writeUInt32LE(checksum(log.subarray(at + 8, at + HEADER_BYTES)), at + 4);
-    const end = at + log.readUIntLE(at + 28, 6) - END_BYTES;
-    if (end < at + HEADER_BYTES || end + END_BYTES > log.length) continue;
+    const end = at + log.readUIntLE(at + 28, 6) - FOOTER_BYTES;
+    if (end < at + HEADER_BYTES || end + FOOTER_BYTES > log.length) continue;
     chain = checksum(log.subarray(at, end));
     log.writeUInt32LE(chain, end);
   }
 }
 
-function withChangedFields(log: Buffer, random: Chance): Buffer {
+function withChangedFields(log: Buffer, random: Prng): Buffer {
   const copy = Buffer.from(log);
   const batch = random.pick(batchOffsets(log));
-  for (let left = random.whole(1, 3); left > 0; left -= 1) {
+  for (let left = random.integer(1, 3); left > 0; left -= 1) {
     copy.writeUInt32LE(
       random.pick([0, 0, 1, 2, 3, 7, 512, 2 ** 32 - 1]),
       batch + random.pick(FIELDS),
@@ -84,15 +89,16 @@ function withChangedFields(log: Buffer, random: Chance): Buffer {
 
 /** Reads a log as `raftmq log --batches` and `raftmq log --entries` do. */
 async function inspectLog(disk: MemoryDisk): Promise<void> {
-  const files = new SegmentFiles(disk, ownerCheck(OWNER));
-  const { scan } = await examineLog(files, []);
+  const files = new SegmentFiles(disk, ownerChecksum(OWNER));
+  const { scan } = await inspectWal(files, []);
   const [first] = files.segments;
   if (scan === null || first === undefined) return;
   await scanLog(new SegmentFiles(disk, files.owner), first.id, async (batch) => {
-    return batch.header.sequence <= scan.sequence && keptOf(batch, scan) >= 0;
+    return batch.header.sequence <= scan.sequence && countLiveEntries(batch, scan) >= 0;
   });
-  const { base, last } = scan.positions;
-  for await (const entries of entriesOf(scan, base.index + 1, last.index)) entries.map(showCommand);
+  const { base, last } = scan.entryIndex;
+  for await (const entries of readEntries(scan, base.index + 1, last.index))
+    entries.map(formatCommand);
 }
 
 const wal: FuzzTarget = {
@@ -114,7 +120,7 @@ const wal: FuzzTarget = {
             input.subarray(at - length, i === files.length - 1 ? undefined : at),
           ] as const;
         });
-        const disk = MemoryDisk.holding(damaged.slice(random.happens(0.2) ? 1 : 0));
+        const disk = MemoryDisk.fromFiles(damaged.slice(random.happens(0.2) ? 1 : 0));
         await allowError(StorageError, '.wal', () => inspectLog(disk));
         await allowError(StorageError, '.wal', async () => {
           const recovered = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
@@ -134,13 +140,17 @@ function resealRecords(run: Buffer): void {
 const records: FuzzTarget = {
   name: 'log-records',
   start: () => ({
-    samples: [recordsOf(sampleEntries(1, 1)), ...sampleEntries(9, 2).map(({ record }) => record)],
+    samples: [
+      concatRecords(sampleEntries(1, 1)),
+      ...sampleEntries(9, 2).map(({ record }) => record),
+    ],
     check(input, random) {
       if (random.happens(0.8)) resealRecords(input);
-      const entries = readRun(input, 1 << 20);
+      const entries = readRecords(input, 1 << 20);
       if (typeof entries === 'string') return;
       ok(recordBytes(entries) === input.length, 'the records cover the input exactly');
-      for (const entry of entries) ok(!/\p{Cc}/u.test(showCommand(entry)), 'the line is printable');
+      for (const entry of entries)
+        ok(!/\p{Cc}/u.test(formatCommand(entry)), 'the line is printable');
     },
   }),
 };
@@ -151,8 +161,8 @@ const configuration: FuzzTarget = {
     samples: [encodeConfiguration(CONFIGURATION)],
     generate: (random) => jsonBytes(mutateValue(CONFIGURATION, random)),
     check(input) {
-      const read = readConfiguration(input);
-      if (typeof read !== 'string') deepEqual(readConfiguration(encodeConfiguration(read)), read);
+      const read = decodeConfiguration(input);
+      if (typeof read !== 'string') deepEqual(decodeConfiguration(encodeConfiguration(read)), read);
     },
   }),
 };

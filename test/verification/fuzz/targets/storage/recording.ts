@@ -1,29 +1,33 @@
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
-import { Summary, showRun, tellMoment } from '../../../../../lib/cli/format/replay-summary.ts';
 import {
-  RecordingFault,
+  formatRun,
+  RecordingSummary,
+  summarizeTurn,
+} from '../../../../../lib/cli/format/replay-summary.ts';
+import {
+  RecordingError,
   readSegment,
 } from '../../../../../lib/diagnostics/recorder/read-recording.ts';
 import { replay } from '../../../../../lib/diagnostics/recorder/replay.ts';
 import {
-  type Block,
   type BlockKind,
+  encodeBlock,
   MAGIC_BYTES,
-  makeBlock,
+  type RecordingBlock,
   readBlock,
 } from '../../../../../lib/diagnostics/recorder/segment.ts';
 import { unpackAt } from '../../../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
-import type { Chance } from '../../../../../lib/sim/prng.ts';
+import type { Prng } from '../../../../../lib/sim/prng.ts';
 import { mutate } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, mutateValue } from './support.ts';
 
 const BLOCKS_MAX = 60;
 
-function blocksOf(file: Buffer): readonly Block[] {
-  const blocks: Block[] = [];
+function blocksOf(file: Buffer): readonly RecordingBlock[] {
+  const blocks: RecordingBlock[] = [];
   let block = readBlock(file, MAGIC_BYTES);
   for (; block && blocks.length < BLOCKS_MAX; block = readBlock(file, block.end))
     blocks.push(block);
@@ -31,7 +35,7 @@ function blocksOf(file: Buffer): readonly Block[] {
 }
 
 /** Changes one msgpack value in a block, or the bytes of a binary field in it. */
-function mutateBody(body: Buffer, random: Chance): Buffer {
+function mutateBody(body: Buffer, random: Prng): Buffer {
   const values: unknown[] = [];
   for (let at = 0; at < body.length; ) {
     const unpacked = unpackAt(body, at);
@@ -39,7 +43,7 @@ function mutateBody(body: Buffer, random: Chance): Buffer {
     values.push(unpacked.value);
     at = unpacked.end;
   }
-  const chosen = random.whole(0, values.length - 1);
+  const chosen = random.integer(0, values.length - 1);
   const { state } = Object(values[chosen]) as { state?: unknown };
   if (state && random.happens(0.7))
     Object.assign(Object(values[chosen]), { state: mutateValue(state, random) });
@@ -48,12 +52,15 @@ function mutateBody(body: Buffer, random: Chance): Buffer {
 }
 
 /** Damages one block of a recording and gives it a correct checksum. */
-function withDamagedBlock(file: Buffer, random: Chance): Buffer {
+function withDamagedBlock(file: Buffer, random: Prng): Buffer {
   const blocks = blocksOf(file);
   const chosen = random.happens(0.4) ? blocks[0] : random.pick(blocks);
   const damage = random.pick([mutateBody, mutateBody, mutate]);
   const sealed = blocks.map((block) =>
-    makeBlock(block.kind as BlockKind, block === chosen ? damage(block.body, random) : block.body),
+    encodeBlock(
+      block.kind as BlockKind,
+      block === chosen ? damage(block.body, random) : block.body,
+    ),
   );
   const header = file.subarray(0, MAGIC_BYTES);
   return Buffer.concat([header, ...sealed]);
@@ -62,13 +69,13 @@ function withDamagedBlock(file: Buffer, random: Chance): Buffer {
 /** Replays and formats a recording as `raftmq replay` does. */
 function showRecording(file: Buffer): void {
   const segment = readSegment(file, 'fuzzed.flight');
-  const summary = new Summary();
-  summary.begin(segment);
+  const summary = new RecordingSummary();
+  summary.addSegment(segment);
   for (const moment of replay([segment])) {
-    summary.add(moment);
-    tellMoment(moment, 0);
+    summary.addTurn(moment);
+    summarizeTurn(moment, 0);
   }
-  for (const run of summary.runs) showRun(run, (_, text) => text);
+  for (const run of summary.runs) formatRun(run, (_, text) => text);
 }
 
 export const RECORDING_TARGET: FuzzTarget = {
@@ -83,7 +90,7 @@ export const RECORDING_TARGET: FuzzTarget = {
     return {
       samples,
       generate: (random) => withDamagedBlock(random.pick(samples), random),
-      check: (input) => allowError(RecordingFault, 'fuzzed.flight', () => showRecording(input)),
+      check: (input) => allowError(RecordingError, 'fuzzed.flight', () => showRecording(input)),
     };
   },
 };

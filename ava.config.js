@@ -1,11 +1,14 @@
 import { readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 
+/** `npm run test:slow` runs the `.slow.ts` files, which would take `npm test` over five minutes. */
+const suffix = process.env.npm_lifecycle_event === 'test:slow' ? '.slow.ts' : '.test.ts';
+
 /**
  * Test files are listed from their sources, so that stale output of a deleted test does not run.
  */
 const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
-  .filter((path) => path.endsWith('.test.ts'))
+  .filter((path) => path.endsWith(suffix))
   .map((path) => `dist/test/${path.replaceAll('\\', '/').replace(/\.ts$/, '.js')}`);
 
 /** The slowest files start first, so that none of them runs alone at the end. */

@@ -8,6 +8,7 @@ import {
   type RequestRouting,
   TIMEOUT_MS_DEFAULT,
 } from '../protocol/client/request.ts';
+import { onAbort } from './abort.ts';
 import { type Connection, RECONNECT_MS } from './connection.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
 import type { NodePool } from './nodes.ts';
@@ -222,9 +223,7 @@ export class Dispatcher {
   }
 
   #abortOnSignal(signal: AbortSignal, pending: ClientRequest): void {
-    const abort = (): void => this.#cancel(pending, 'ABORTED', ABORTED_MESSAGE);
-    signal.addEventListener('abort', abort, { once: true });
-    pending.cleanup = () => signal.removeEventListener('abort', abort);
+    pending.cleanup = onAbort(signal, () => this.#cancel(pending, 'ABORTED', ABORTED_MESSAGE));
   }
 
   get isBusy(): boolean {

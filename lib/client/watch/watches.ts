@@ -1,3 +1,4 @@
+import { onAbort } from '../abort.ts';
 import type { ClientAuth } from '../auth.ts';
 import { RaftmqError } from '../error.ts';
 import type { Change, MembersResult } from '../operations.ts';
@@ -55,9 +56,9 @@ export class WatchManager {
     if (this.#isClosed) watch.fail(clientError('watch', 'CLOSED', 'the client is closed'));
     else if (signal?.aborted) close();
     else {
-      signal?.addEventListener('abort', close);
+      const stopListening = signal && onAbort(signal, close);
       watch.onEnded = () => {
-        signal?.removeEventListener('abort', close);
+        stopListening?.();
         this.#remove(watch);
       };
       this.#add(watch);

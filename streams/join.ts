@@ -1,7 +1,8 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../config/schema.ts';
-import { type Client, RaftmqError } from '../lib/client/client.ts';
+import type { Client } from '../lib/client/client.ts';
+import { RaftmqError } from '../lib/client/error.ts';
 import { OLDEST_VERSION } from '../lib/raft/membership/cluster-version.ts';
 import { isVoter } from '../lib/raft/membership/quorum.ts';
 import type { NodeId } from '../lib/raft/types.ts';
@@ -16,7 +17,12 @@ import {
 import { readIdentity } from '../lib/storage/data-dir/data-directory.ts';
 import { ConfigError, IdentityError } from '../lib/util/errors.ts';
 import { type Logger, rateLimited } from '../lib/util/logger.ts';
-import { type RunningNode, runNode, withDeprecatedMembers } from './run-node.ts';
+import {
+  type OpenStateMachine,
+  type RunningNode,
+  runNode,
+  withDeprecatedMembers,
+} from './run-node.ts';
 
 /** The delay before the next attempt, after the cluster was unreachable or rejected a request. */
 const RETRY_DELAY_MS = 500;
@@ -26,45 +32,91 @@ const REQUEST_OPTIONS = { timeoutMs: 3_000 };
 /** An initial member starts anyway if it cannot reach the cluster within this time. */
 const INITIAL_MEMBER_WAIT_MS = 5_000;
 
-/** The parameters for joining a node to an existing cluster. */
-export type JoinContext = {
+/** The parameters of `runMember`. */
+export type MemberOptions = {
   readonly config: Config;
   readonly id: NodeId;
+  readonly logger: Logger;
+  /** A custom state machine, as for `runNode`. If omitted, the node runs the database. */
+  readonly openStateMachine?: OpenStateMachine | URL | null;
+  /** The node's own endpoints. If omitted, they come from the configuration or the cluster. */
+  readonly listens?: Endpoints | null;
+  /** The client endpoints of members of the cluster to join. If omitted, nothing is joined. */
+  readonly join?: readonly string[] | null;
+  /** Cancels the start. It has no effect once the node is returned; use `stop` then. */
+  readonly signal?: AbortSignal | undefined;
+};
+
+/** The parameters of a join that is in progress. */
+export type JoinContext = MemberOptions & {
   readonly client: Client;
   /** The endpoints to which `client` connects, for use in messages. */
   readonly endpoints: readonly string[];
-  /** The node's own endpoints, or null to take them from the configuration or the cluster. */
-  readonly listens: Endpoints | null;
-  readonly logger: Logger;
 };
 
 /**
- * Runs a node and asks the cluster to add it, unless it is already a member. If the cluster rejects
- * the node permanently, `closed` rejects with the reason. The client is closed when the join ends.
+ * Runs a node. With `join`, it first waits until a member is reachable, and then asks the cluster
+ * in the background to add the node, unless it is already a member. If the cluster rejects the node
+ * permanently, the node stops and `closed` rejects with the reason.
  *
- * @param stopped settles when the caller wants to stop, which also ends the search for the cluster.
- * @returns the node, or null if `stopped` settled before it was started.
+ * @throws the reason of `signal` if it aborts, and otherwise the errors of `runNode`. Nothing stays
+ * open after an error.
  */
-export async function runJoiningNode(
-  context: JoinContext,
-  stopped: Promise<unknown>,
-): Promise<RunningNode | null> {
-  const { config, id, logger, client } = context;
-  let isJoinInProgress = false;
+export async function runMember(options: MemberOptions): Promise<RunningNode> {
+  const { config, listens = null, join: endpoints, signal } = options;
+  signal?.throwIfAborted();
+  if (!endpoints) return await startNode(options, { ...INITIAL_MEMBER, listens });
+  // Most nodes never join, so they do not pay for loading the client library.
+  const { connect } = await import('../lib/client/client.ts');
+  const { keys, plain } = config.access;
+  const credentials = { keys: join(keys, 'cluster.key_secret'), plain: plain !== 'never' };
+  const client = connect({ endpoints, ...(keys !== '' && credentials) });
+  const context = { ...options, client, endpoints };
+  // Closing the client fails its pending request, which ends the search for the cluster.
+  const onAbort = (): void => void client.close();
+  signal?.addEventListener('abort', onAbort);
   try {
-    const joinOptions = await Promise.race([resolveJoinOptions(context), stopped.then(() => null)]);
-    if (joinOptions === null) return null;
-    const node = await runNode(config, id, logger, undefined, joinOptions);
-    if (!joinOptions.isJoining) return node;
-    isJoinInProgress = true;
-    const closedAfterJoin = becomeMember(context, node)
-      .finally(() => client.close())
-      .then(() => node.closed);
-    // Settle as soon as the node stops or the join fails.
-    return withDeprecatedMembers({ ...node, closed: Promise.race([node.closed, closedAfterJoin]) });
+    const joinOptions = await resolveJoinOptions(context);
+    if (!joinOptions.isJoining) await client.close();
+    const node = await startNode(options, joinOptions);
+    return joinOptions.isJoining ? joinInBackground(context, node) : node;
+  } catch (error) {
+    await client.close();
+    signal?.throwIfAborted();
+    throw error;
   } finally {
-    if (!isJoinInProgress) await client.close();
+    signal?.removeEventListener('abort', onAbort);
   }
+}
+
+/** Starts the node. Recovery cannot be interrupted, so an aborted node is stopped afterward. */
+async function startNode(options: MemberOptions, joinOptions: JoinOptions): Promise<RunningNode> {
+  const { config, id, logger, openStateMachine, signal } = options;
+  signal?.throwIfAborted();
+  const node = await runNode(config, id, logger, openStateMachine, joinOptions);
+  if (signal?.aborted) await node.stop();
+  signal?.throwIfAborted();
+  return node;
+}
+
+/** Returns the node with a `closed` that also covers the join and its client. */
+function joinInBackground(context: JoinContext, node: RunningNode): RunningNode {
+  let hasStopped = false;
+  const nodeClosed = node.closed.finally(() => {
+    hasStopped = true;
+    return context.client.close();
+  });
+  const joined = becomeMember(context, node)
+    .catch(async (error: unknown) => {
+      // A request fails when the client is closed, which is not the reason why the node stopped.
+      if (hasStopped) return;
+      await node.stop();
+      throw error;
+    })
+    .finally(() => context.client.close());
+  const closed = Promise.all([nodeClosed, joined]).then(() => {});
+  const stop = (): Promise<void> => Promise.all([node.stop(), closed]).then(() => {});
+  return withDeprecatedMembers({ ...node, closed, stop });
 }
 
 /**
@@ -130,7 +182,8 @@ async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
 }
 
 /** Returns the cluster's status and members, or null if no member is reachable in time. */
-async function queryCluster({ client, endpoints, logger }: JoinContext, timeoutMs: number) {
+async function queryCluster(context: JoinContext, timeoutMs: number) {
+  const { client, endpoints, logger, signal } = context;
   const deadline = performance.now() + timeoutMs;
   const retryLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: [] });
   for (;;) {
@@ -144,7 +197,7 @@ async function queryCluster({ client, endpoints, logger }: JoinContext, timeoutM
     }
     retryLogger.warn('join.waiting', { endpoints, reason });
     if (performance.now() > deadline) return null;
-    await sleep(RETRY_DELAY_MS);
+    await sleep(RETRY_DELAY_MS, undefined, { signal });
   }
 }
 
@@ -167,16 +220,15 @@ export async function becomeMember(context: JoinContext, node: RunningNode): Pro
     const status = node.status();
     return status !== null && isVoter(status.configuration, id);
   };
-  let hasStopped = false;
-  const onStopped = (): void => {
-    hasStopped = true;
-  };
+  const stopped = new AbortController();
+  const { signal } = stopped;
+  const onStopped = (): void => stopped.abort();
   node.closed.then(onStopped, onStopped);
   const wasVoter = isLocalVoter();
   let isMember = !node.isJoining;
   let wasAdded = false;
   if (!isMember) logger.info('join.asking', { id });
-  while (!hasStopped && !(isMember && isLocalVoter())) {
+  while (!signal.aborted && !(isMember && isLocalVoter())) {
     try {
       if (!isMember) await addToCluster(context, node);
       isMember = true;
@@ -195,9 +247,9 @@ export async function becomeMember(context: JoinContext, node: RunningNode): Pro
       }
       if (!isMember) rejectionLogger.warn('join.refused', { reason: reply.message });
     }
-    await sleep(RETRY_DELAY_MS);
+    await sleep(RETRY_DELAY_MS, undefined, { signal }).catch(() => {});
   }
-  if (!hasStopped && !wasVoter) logger.info('join.promoted');
+  if (!signal.aborted && !wasVoter) logger.info('join.promoted');
 }
 
 /**

@@ -12,7 +12,6 @@ import { throwConfigError } from '../../util/config-errors.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import { nodeCredentials } from '../connection-options.ts';
 import { printError, toErrorReport } from '../errors.ts';
 import { isPretty, openLogger } from '../format/log.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
@@ -44,13 +43,13 @@ export async function run(args: ParsedArgs): Promise<number> {
     setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
     preloadRxjsBundle();
     // The node's modules are slow to load, so import them only after the arguments are validated.
-    const { runNode } = await import('../../../streams/run-node.ts');
-    if (joinEndpoints === null) return await runNode(config, id, logger, undefined, { listens });
-    const { connect } = await import('../../client/client.ts');
-    const { runJoiningNode } = await import('../../../streams/join.ts');
-    const client = connect({ endpoints: joinEndpoints, ...nodeCredentials(config) });
-    const joining = { config, id, client, endpoints: joinEndpoints, listens, logger };
-    return await runJoiningNode(joining, signals.stopRequested);
+    const { runMember } = await import('../../../streams/join.ts');
+    const starting = new AbortController();
+    const { signal } = starting;
+    void signals.stopRequested.then(() => starting.abort());
+    return await runMember({ config, id, logger, listens, join: joinEndpoints, signal }).catch(
+      (error: unknown) => (error === signal.reason ? null : Promise.reject(error)),
+    );
   };
   return await serve(start, logger, signals, onError);
 }

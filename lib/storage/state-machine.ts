@@ -10,6 +10,14 @@ import type { EntryId, Index, NodeId } from '../raft/types.ts';
  */
 export interface StateMachine {
   /**
+   * Identifies a custom state machine. Nodes whose names differ cannot be members of one cluster,
+   * and a data directory opens only with the name that it was created with.
+   */
+  readonly machineName?: string | undefined;
+  /** The highest version of the machine's logic that this code implements. */
+  readonly machineVersion?: number | undefined;
+
+  /**
    * The index of the last applied entry. Store it in the same transaction as the entry's effects.
    */
   readonly applied: Index;
@@ -142,7 +150,7 @@ export interface DigestTracker {
 /** The part of a state machine that recovery and snapshots use. It may run in another thread. */
 export type RecoverableStateMachine = Pick<
   StateMachine,
-  'applied' | 'rev' | 'copy' | 'install' | 'close'
+  'machineName' | 'machineVersion' | 'applied' | 'rev' | 'copy' | 'install' | 'close'
 >;
 
 /** The position of a snapshot: its last applied entry and its revision. */

@@ -10,6 +10,7 @@ import {
   type ApplyProgress,
   deserializeOutput,
   deserializePeerMessage,
+  type OpenedStateMachine,
   type RaftMethods,
   type ServiceMethods,
   serializeInput,
@@ -99,9 +100,14 @@ export class ServiceHost {
     close: () => this.end(),
   };
 
-  attach(stateMachine: StateMachine): Awaited<ReturnType<ServiceMethods['open']>> {
+  attach(stateMachine: StateMachine): OpenedStateMachine {
     this.#stateMachine = stateMachine;
-    return { supportsSnapshots: supportsSnapshots(stateMachine), ...getProgress(stateMachine) };
+    return {
+      machineName: stateMachine.machineName,
+      machineVersion: stateMachine.machineVersion,
+      supportsSnapshots: supportsSnapshots(stateMachine),
+      ...getProgress(stateMachine),
+    };
   }
 
   /** @param startedAt the node's start time on this thread's clock. */

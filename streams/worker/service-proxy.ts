@@ -14,6 +14,7 @@ import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.
 import {
   type ApplyProgress,
   deserializeInput,
+  type OpenedStateMachine,
   packEntries,
   type RaftMethods,
   type ServiceMethods,
@@ -51,6 +52,8 @@ type ProxyContext = Pick<RaftContext, 'log' | 'network' | 'snapshots' | 'shutdow
  * It also stands in for the state machine, by mirroring its progress and relaying snapshot chunks.
  */
 export class ServiceProxy implements RecoverableStateMachine {
+  machineName: StateMachine['machineName'];
+  machineVersion: StateMachine['machineVersion'];
   applied = 0;
   rev = 0;
   digests: ApplyProgress['digests'] = { differing: [] };
@@ -96,8 +99,8 @@ export class ServiceProxy implements RecoverableStateMachine {
   };
 
   /** Records the result of opening the state machine in the service thread. */
-  onOpened({ supportsSnapshots, ...progress }: Awaited<ReturnType<ServiceMethods['open']>>): void {
-    Object.assign(this, progress);
+  onOpened({ supportsSnapshots, ...members }: OpenedStateMachine): void {
+    Object.assign(this, members);
     if (!supportsSnapshots) return;
     this.copy = (write) => this.channel.call('copy', write);
     this.install = async (content) => {

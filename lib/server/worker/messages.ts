@@ -31,7 +31,7 @@ import type { SerializedError } from './rpc.ts';
 
 /** The methods of the service thread, which the Raft thread calls. */
 export type ServiceMethods = {
-  open(): Promise<ApplyProgress & { readonly supportsSnapshots: boolean }>;
+  open(): Promise<OpenedStateMachine>;
   /** Opens the sockets and starts serving. Called once the log has been recovered. */
   serve(options: ServeOptions): Promise<void>;
   output(
@@ -105,6 +105,10 @@ export type ServeOptions = {
   readonly access: (Omit<AuthOptions, 'counts'> & { readonly counts: SharedArrayBuffer }) | null;
   readonly page: DashboardAuth | undefined;
 };
+
+/** What the Raft thread needs to know about the state machine that the service has opened. */
+export type OpenedStateMachine = ApplyProgress &
+  Pick<StateMachine, 'machineName' | 'machineVersion'> & { readonly supportsSnapshots: boolean };
 
 /** The state machine's progress, and the nodes whose database differs from this node's. */
 export type ApplyProgress = Pick<StateMachine, 'applied' | 'rev'> & {

@@ -79,6 +79,7 @@ export const ERROR_CODES = {
   NOT_READY: 'rejected',
   OTHER_HISTORY: 'rejected',
   INTERNAL_ERROR: 'rejected',
+  NO_SPACE: 'rejected',
   TIMEOUT: 'unknown',
   LEADERSHIP_LOST: 'unknown',
 } as const satisfies Record<string, RequestOutcome>;

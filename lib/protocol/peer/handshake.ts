@@ -10,6 +10,31 @@ const CLUSTER_NAME = is.string(CLUSTER_LENGTH_MAX);
 export const VERSION_MAX = 0xffff;
 const VERSION = is.integer(OLDEST_VERSION, VERSION_MAX);
 const OPTIONAL_NUMBER = is.nullAs(is.safeUint, 0);
+export const MACHINE_NAME_LENGTH_MAX = 256;
+
+/** The part of `ClusterInfo` that is sent only to peers that support cluster version 4. */
+const NODE_DETAILS = is.record({
+  isLogEmpty: is.boolean,
+  /** The machine ID (see lib/server/peers/machine-identity.ts): a name and a short prefix. */
+  machine: is.string(MACHINE_NAME_LENGTH_MAX + 16),
+  /** The highest machine version that the sender's code implements. */
+  machineVersion: is.safeUint,
+  /** The machine version in effect in the sender's state, or 0 if it has none. */
+  enabledMachineVersion: is.safeUint,
+});
+export type NodeDetails = Readonly<is.ValueOf<typeof NODE_DETAILS>>;
+
+type ClusterInfoFields = {
+  /** Null if the cluster has no ID yet, or if the sender has not learned it. */
+  clusterId: number | null;
+  /** How the sender's cluster started (see lib/server/peers/origin-check.ts), if it knows. */
+  origin: number | null;
+  /** The incarnation that the sender has recorded for the receiver, if any. */
+  receiverIncarnation: number | null;
+  /** Whether the sender is the leader or knows one. */
+  hasLeader: boolean;
+  details?: NodeDetails;
+};
 
 /**
  * The reasons for rejecting a node. They are encoded by position, so never reorder or remove one.
@@ -65,15 +90,12 @@ export const HANDSHAKE_CODECS = {
    */
   Speaks: is.record({ version: VERSION, processId: is.safeUint }),
   /** ClusterInfo: identifies the sender's cluster, because names and addresses can be reused. */
-  Belongs: is.record({
-    /** Null if the cluster has no ID yet, or if the sender has not learned it. */
+  Belongs: is.record<ClusterInfoFields>({
     clusterId: OPTIONAL_NUMBER,
-    /** The checksum of the snapshot from which the sender was restored or recovered, if any. */
     origin: OPTIONAL_NUMBER,
-    /** The incarnation that the sender has recorded for the receiver, if any. */
     receiverIncarnation: OPTIONAL_NUMBER,
-    /** Whether the sender is the leader or knows one. */
     hasLeader: is.boolean,
+    details: is.trailing(NODE_DETAILS),
   }),
   /**
    * PeerRejection. Only `twin` and `outdated` have an extra field, because version 1 nodes decode

@@ -21,8 +21,8 @@ import { createLog } from '../wal/segment-writer.ts';
  * empty log is durable. The directory is not used before that. So if `hasLog` is false, nothing was
  * ever stored, and if it is true, a missing log means data loss.
  *
- * After that, the file changes only when the node is removed or added again, or when the cluster
- * enables a new version or gets its cluster ID.
+ * After that, the file changes only when the state machine is recorded, when the node is removed or
+ * added again, or when the cluster enables a new version or gets its cluster ID.
  */
 export type Identity = LogOwner & {
   readonly format: number;
@@ -47,6 +47,11 @@ export type Identity = LogOwner & {
    * distinguishes clusters that were restored from different backups.
    */
   readonly origin: number | null;
+  /**
+   * The ID of the state machine that runs on this data (see lib/server/peers/machine-identity.ts).
+   * Absent until a node has started from the directory. Older releases keep the field but ignore it.
+   */
+  readonly machine?: string;
   /** True once the initial empty log is durable. */
   readonly hasLog: boolean;
 };
@@ -177,6 +182,7 @@ function validateIdentity(value: unknown): Identity | null {
     format >= 1 &&
     typeof cluster === 'string' &&
     typeof identity.hasLog === 'boolean' &&
+    (identity.machine === undefined || typeof identity.machine === 'string') &&
     (listens === null || isEndpoints(listens));
   if (!isValid || !Array.isArray(members) || !members.every(isStoredMember)) return null;
   return { ...identity, members };

@@ -82,6 +82,7 @@ export const ERROR_CODES = {
   NO_SPACE: 'rejected',
   TIMEOUT: 'unknown',
   LEADERSHIP_LOST: 'unknown',
+  FAILED: 'unknown',
 } as const satisfies Record<string, RequestOutcome>;
 
 export type ErrorCode = keyof typeof ERROR_CODES;

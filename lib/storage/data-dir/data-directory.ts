@@ -117,7 +117,10 @@ async function syncIfReadable(path: string): Promise<void> {
   }
 }
 
-type MutableFields = Pick<Identity, 'members' | 'listens' | 'removed' | 'version' | 'history'>;
+type MutableFields = Pick<
+  Identity,
+  'members' | 'listens' | 'removed' | 'version' | 'history' | 'machine'
+>;
 
 /** The identity file of an open data directory. Changes are written one at a time, in order. */
 export class IdentityFile {

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { chmodSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
@@ -20,6 +21,8 @@ import {
 } from './identity.ts';
 import { acquireLock, releaseLock } from './lock.ts';
 import { checkNotMisplaced } from './misplaced.ts';
+import { checkRestoreFinished } from './restore-marker.ts';
+import { DirectoryWatcher, TrackedWalDisk } from './watcher.ts';
 
 /** Returns the absolute paths of a node's data directory and its subdirectories. */
 export function nodePaths(directory: string) {
@@ -42,6 +45,10 @@ export type DataDirectory = Awaited<ReturnType<typeof openDataDirectory>>;
 /** The exclusive upper bound of a random incarnation. `randomInt` requires a range below 2^48. */
 const INCARNATION_MAX = 2 ** 48 - 1;
 
+export function createIncarnation(): number {
+  return randomInt(1, INCARNATION_MAX);
+}
+
 /**
  * Opens and locks a node's data directory, creating it if necessary.
  *
@@ -50,27 +57,36 @@ const INCARNATION_MAX = 2 ** 48 - 1;
  * - LOCKED: another process holds the lock.
  * - FOREIGN: the directory belongs to another node or cluster, or the node's data is misplaced.
  * - REMOVED: the cluster removed the node, and it is not joining again.
- * - CORRUPT: the log or the identity file is lost.
+ * - CORRUPT: the log or the identity file is lost, or a restore did not finish.
  * - TOO_NEW, FULL or IO.
  */
 export async function openDataDirectory(path: string, expected: ExpectedIdentity) {
   const paths = nodePaths(path);
   const { path: root, walPath, snapshotsPath } = paths;
+  checkRestoreFinished(root);
   checkNotMisplaced(root);
   await createDirectories(root, walPath);
-  const lock = acquireLock(root);
+  const lock = await acquireLock(root);
   try {
+    // A restore may have started, and been interrupted, since the first check.
+    checkRestoreFinished(root);
     const created = await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
     if (created !== undefined) await syncDirectory(root);
-    const incarnation = randomInt(1, INCARNATION_MAX);
+    const incarnation = createIncarnation();
     const disk = realDisk(root);
     const identity = await ensureIdentity(disk, realDisk(walPath), expected, incarnation);
+    for (const directory of Object.values(paths)) denyOtherUsers(directory);
+    const walDisk = new TrackedWalDisk(walPath);
     const identityFile = new IdentityFile(disk, identity);
     return {
       ...identity,
       ...paths,
       /** True if this call created the directory, so the node has never voted or stored entries. */
       isNew: identity.incarnation === incarnation,
+      /** The WAL directory. `watch` covers the segments that are opened through it. */
+      walDisk: walDisk.disk,
+      /** Starts checking that the directory stays in place. Close the watcher first. */
+      watch: () => new DirectoryWatcher(paths, lock, walDisk),
       change: (change: Partial<MutableFields>) => identityFile.change(change),
       /** Releases the lock. Close the log and the state machine first. */
       close: async () => {
@@ -87,9 +103,23 @@ export async function openDataDirectory(path: string, expected: ExpectedIdentity
 /**
  * Reads a node's identity without changing anything. Returns null if the directory was never used.
  */
-export function readIdentity(directory: string, expected: ExpectedIdentity | null = null) {
+export async function readIdentity(directory: string, expected: ExpectedIdentity | null = null) {
   const { path, walPath } = nodePaths(directory);
-  return findIdentity(readOnlyDisk(path), readOnlyDisk(walPath), expected);
+  checkRestoreFinished(path);
+  return await findIdentity(readOnlyDisk(path), readOnlyDisk(walPath), expected);
+}
+
+/**
+ * Closes a directory that an older release or an operator created to other users, which protects
+ * the files in it whatever their modes. Group permissions stay, since they may be deliberate.
+ */
+function denyOtherUsers(directory: string): void {
+  try {
+    const { mode } = statSync(directory);
+    if ((mode & 0o007) !== 0) chmodSync(directory, mode & 0o7770);
+  } catch {
+    // The directory does not exist yet, or belongs to another user, as a mount point may.
+  }
 }
 
 /**

@@ -1,8 +1,9 @@
 import { closeSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { StorageError } from '../../util/errors.ts';
-import { storageError } from '../fs/node-disk.ts';
+import { FILE_MODE, storageError } from '../fs/node-disk.ts';
 
 export const LOCK_FILE = 'lock';
 
@@ -45,35 +46,48 @@ function tryLock(fd: number, exclusive: boolean): boolean {
 
 let addon: Addon | undefined;
 
+/** How long `acquireLock` waits for inspection tools, which hold a shared lock for an instant. */
+const INSPECTION_WAIT_MS = 5000;
+const RETRY_DELAY_MS = 2;
+
 /**
  * Locks the data directory. The kernel releases the lock when the process exits for any reason.
  *
  * @returns the file descriptor that holds the lock.
  */
-export function acquireLock(root: string): number {
-  const path = join(root, LOCK_FILE);
+export async function acquireLock(root: string): Promise<number> {
+  const deadline = performance.now() + INSPECTION_WAIT_MS;
+  for (;;) {
+    const fd = tryAcquireLock(join(root, LOCK_FILE));
+    if (fd !== null) return fd;
+    const holder = lockHolder(root);
+    if (holder !== null || performance.now() > deadline) {
+      throw new StorageError(
+        'LOCKED',
+        `${root} is locked by another process${holder ? ` (pid ${holder})` : ''}: stop that ` +
+          'process, or give this node its own directory',
+      );
+    }
+    await setTimeout(RETRY_DELAY_MS);
+  }
+}
+
+function tryAcquireLock(path: string): number | null {
   try {
-    const fd = openSync(path, 'a+');
+    const fd = openSync(path, 'a+', FILE_MODE);
     let isAcquired = false;
     try {
-      if (tryLock(fd, true)) {
-        ftruncateSync(fd);
-        writeSync(fd, `${process.pid}\n`);
-        isAcquired = true;
-        return fd;
-      }
+      if (!tryLock(fd, true)) return null;
+      ftruncateSync(fd);
+      writeSync(fd, `${process.pid}\n`);
+      isAcquired = true;
+      return fd;
     } finally {
       if (!isAcquired) closeSync(fd);
     }
   } catch (error) {
     throw storageError('lock', path, error);
   }
-  const holder = readFileSync(path, 'utf8').trim();
-  throw new StorageError(
-    'LOCKED',
-    `${root} is locked by another process${holder && ` (pid ${holder})`}: stop that process, or ` +
-      'give this node its own directory',
-  );
 }
 
 export function releaseLock(fd: number): void {
@@ -90,8 +104,7 @@ export function releaseLock(fd: number): void {
 
 /**
  * Returns the pid of the process that holds the lock (possibly an empty string), or null if the
- * directory is not locked. This briefly takes a shared lock, so a node that starts at that instant
- * fails with LOCKED.
+ * directory is not locked. This briefly takes a shared lock, which `acquireLock` waits for.
  */
 export function lockHolder(root: string): string | null {
   const path = join(root, LOCK_FILE);

@@ -7,17 +7,50 @@ import { StorageError } from '../../util/errors.ts';
 import type { Disk, DiskFile } from './disk.ts';
 import { isDirectory } from './files.ts';
 
+/** Data is private to its owner. The umask can only remove permissions from these modes. */
+export const FILE_MODE = 0o600;
+export const DIRECTORY_MODE = 0o700;
+
+/** Returns a string that identifies a file or directory regardless of its path. */
+export function fileId({ dev, ino }: fs.BigIntStats): string {
+  return `${dev}:${ino}`;
+}
+
+function findFileId(path: string): string | undefined {
+  try {
+    return fileId(fs.statSync(path, { bigint: true }));
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Returns the directory at `path`. If that directory is replaced later, all changes fail, so that
+ * a process cannot damage the replacement with files that belong to the original.
+ */
 export function realDisk(path: string): Disk {
   reserveFds();
+  let originalId = findFileId(path);
+  const change = async <T>(work: () => Promise<T>): Promise<T> => {
+    // If the directory is missing, `work` reports that with the name of its file.
+    const id = findFileId(path);
+    originalId ??= id;
+    if (id === undefined || id === originalId) return work();
+    const message = `cannot write to ${path}: the directory was replaced while it was in use`;
+    throw new StorageError('IO', `${message}; stop a node before you replace its files`);
+  };
   const pathTo = (name: string): string => join(path, name);
   return {
     path,
     list: () => retryOnFdLimit('list', path, () => fs.promises.readdir(path)),
     open: (name) => openFile(pathTo(name), name, 'r+'),
-    create: (name) => openFile(pathTo(name), name, 'wx+'),
+    create: (name) => change(() => openFile(pathTo(name), name, 'wx+')),
     rename: (from, to) =>
-      withStorageError('rename', pathTo(from), fs.promises.rename(pathTo(from), pathTo(to))),
-    remove: (name) => withStorageError('remove', pathTo(name), fs.promises.unlink(pathTo(name))),
+      change(() =>
+        withStorageError('rename', pathTo(from), fs.promises.rename(pathTo(from), pathTo(to))),
+      ),
+    remove: (name) =>
+      change(() => withStorageError('remove', pathTo(name), fs.promises.unlink(pathTo(name)))),
     syncDirectory: () => syncDirectory(path),
   };
 }
@@ -94,10 +127,10 @@ async function retryOnFdLimit<T>(action: string, path: string, open: () => Promi
 const RETRY_DELAY_MS = 10;
 const ATTEMPTS_MAX = 500;
 
-const openFd = promisify<string, string, number>(fs.open);
+const openFd = promisify<string, string, number, number>(fs.open);
 
 async function openFile(path: string, name: string, flags: string): Promise<DiskFile> {
-  const fd = await retryOnFdLimit('open', path, () => openFd(path, flags));
+  const fd = await retryOnFdLimit('open', path, () => openFd(path, flags, FILE_MODE));
   const wrapErrors = <T>(action: string, work: () => T): T => {
     try {
       return work();
@@ -192,14 +225,14 @@ const REMEDIES: Record<string, string> = {
 };
 
 /**
- * Creates a directory and any missing ancestors. This avoids the `recursive` option of `mkdir`,
- * which loops forever under /proc.
+ * Creates a private directory and any missing ancestors. This avoids the `recursive` option of
+ * `mkdir`, which loops forever under /proc.
  *
  * @returns the topmost directory that was created, or undefined if `path` already existed.
  */
 export async function makeDirectory(path: string): Promise<string | undefined> {
   try {
-    await mkdir(path);
+    await mkdir(path, DIRECTORY_MODE);
     return path;
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
@@ -207,6 +240,9 @@ export async function makeDirectory(path: string): Promise<string | undefined> {
     if (code !== 'ENOENT' || dirname(path) === path) throw error;
   }
   const created = await makeDirectory(dirname(path));
-  await mkdir(path);
+  // Another node that shares the parent directory may have created it in the meantime.
+  await mkdir(path, DIRECTORY_MODE).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EEXIST' || !isDirectory(path)) throw error;
+  });
   return created ?? path;
 }

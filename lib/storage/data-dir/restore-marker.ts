@@ -1,0 +1,25 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { StorageError } from '../../util/errors.ts';
+
+/**
+ * The file that marks a directory which `restore` or `recover` is filling. It is created before any
+ * other file, and renamed to `RESTORE_RECORD` once all of them are durable.
+ */
+export const RESTORE_MARKER = 'restore.incomplete';
+/** Holds the `origin` of a restored directory, from which `doctor` can repair a lost identity. */
+export const RESTORE_RECORD = 'restore.json';
+
+export function hasRestoreMarker(root: string): boolean {
+  return existsSync(join(root, RESTORE_MARKER));
+}
+
+/** @throws {StorageError} CORRUPT if the directory holds an unfinished restore. */
+export function checkRestoreFinished(root: string): void {
+  if (!hasRestoreMarker(root)) return;
+  throw new StorageError(
+    'CORRUPT',
+    `${root} is incomplete: raftmq restore or raftmq recover was interrupted or is still running ` +
+      `(${RESTORE_MARKER} exists). Wait for that command, or run it again to complete the directory`,
+  );
+}

@@ -15,7 +15,7 @@ import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import type { SnapshotListener } from '../lib/server/snapshots/context.ts';
 import type { SnapshotEvent } from '../lib/server/snapshots/events.ts';
-import { SnapshotManager } from '../lib/server/snapshots/manager.ts';
+import { SnapshotManager, type SnapshotService } from '../lib/server/snapshots/manager.ts';
 import type { SnapshotChunk } from '../lib/server/snapshots/receiver.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import { compactLog } from './compaction.ts';
@@ -25,9 +25,7 @@ import { effect } from './operators/effect.ts';
  * The snapshot stage of the pipeline. Creating it and running it are separate steps, because the
  * apply stage needs `install`, and `run` needs the apply stage's output.
  */
-export type SnapshotStage = {
-  /** Takes a snapshot on request. Resolves to null if none can be taken. */
-  readonly take: () => Promise<Snapshot | null>;
+export type SnapshotStage = SnapshotService & {
   readonly install: (snapshot: Snapshot) => Promise<void>;
   readonly run: (
     output$: Observable<Output>,
@@ -66,7 +64,7 @@ export function createSnapshotStage(
     ).pipe(finalize(() => manager.stop()));
   };
   return {
-    take: () => snapshotter.take(),
+    ...manager.service,
     install: (snapshot) => snapshotter.install(snapshot),
     run,
   };

@@ -6,7 +6,6 @@ import {
   type Request,
 } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
-import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { RejectedRequests } from '../../raft/output.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { OutputSummary } from '../output-summary.ts';
@@ -18,7 +17,7 @@ import type { RequestContext } from './responder.ts';
 const SHUTDOWN_TRANSFER_ID = 0;
 
 /**
- * Handles administrative requests: leadership transfers, membership changes and snapshots.
+ * Handles administrative requests: leadership transfers and membership changes.
  *
  * Only one membership change runs at a time, and a second one from a client is rejected. A request
  * that is blocked only by the cluster's own brief work (promoting a learner, updating an address,
@@ -52,19 +51,6 @@ export class AdminRequests {
     if (changes === null || 'ok' in changes) return;
     this.#submittedChanges.add(requestId);
     this.#context.submit({ kind: 'ReconfigureRequested', requestId, changes });
-  }
-
-  /** Takes a snapshot of this node, whether or not it is the leader. */
-  takeSnapshot(pending: PendingRequest): void {
-    const { responder, replies, snapshotter } = this.#context;
-    const onTaken = (snapshot: Snapshot | null): void => {
-      const reply = snapshot && { ok: true as const, index: snapshot.index, bytes: snapshot.bytes };
-      responder.reply(pending, reply ?? NO_SNAPSHOT);
-      replies.flush();
-    };
-    // The snapshotter reports errors itself, and they stop the node.
-    if (snapshotter) snapshotter.take().then(onTaken, () => undefined);
-    else responder.reply(pending, SNAPSHOTS_UNSUPPORTED);
   }
 
   transferForShutdown(): void {
@@ -121,12 +107,4 @@ export class AdminRequests {
 const CHANGE_TIMED_OUT = errorReply(
   'CONFIG_IN_PROGRESS',
   'the membership change timed out waiting for other changes to finish; retry it',
-);
-const SNAPSHOTS_UNSUPPORTED = errorReply(
-  'BAD_REQUEST',
-  "cannot take a snapshot: this node's state machine does not support snapshots",
-);
-const NO_SNAPSHOT = errorReply(
-  'NOT_READY',
-  'cannot take a snapshot: no entry has been applied yet, or the disk is full; check the node log',
 );

@@ -1,11 +1,24 @@
+import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { peersOf } from '../../raft/membership/quorum.ts';
 import type { Output, SnapshotAction } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { SnapshotContext } from './context.ts';
+import { SnapshotDownloads, type SnapshotRange } from './downloads.ts';
 import { SnapshotReceiver } from './receiver.ts';
+import { RetentionWarning } from './retention-warning.ts';
 import { SnapshotSender } from './sender.ts';
 import { Snapshotter } from './snapshotter.ts';
+
+/** The snapshot operations that clients can request. */
+export type SnapshotService = {
+  /** Takes a snapshot of everything applied so far. Resolves to null if none can be taken. */
+  readonly take: () => Promise<Snapshot | null>;
+  /** Like `take`, but also pins the snapshot for `readDownload`. */
+  readonly openDownload: () => Promise<Snapshot | null>;
+  /** Resolves to null if the snapshot is gone or damaged. */
+  readonly readDownload: (range: SnapshotRange) => Promise<Uint8Array | null>;
+};
 
 /**
  * Owns the components that take, send and receive this node's snapshots. The Raft core decides
@@ -16,6 +29,8 @@ export class SnapshotManager {
   readonly receiver: SnapshotReceiver;
   readonly #context: SnapshotContext;
   readonly #senders = new Map<NodeId, SnapshotSender>();
+  readonly #downloads: SnapshotDownloads;
+  readonly #retentionWarning: RetentionWarning;
   #status: RaftStatus;
 
   constructor(context: Omit<SnapshotContext, 'getStatus'>, initialStatus: RaftStatus) {
@@ -23,21 +38,35 @@ export class SnapshotManager {
     this.#context = { ...context, getStatus: () => this.#status };
     this.snapshotter = new Snapshotter(this.#context);
     this.receiver = new SnapshotReceiver(this.#context);
+    this.#downloads = new SnapshotDownloads(this.#context);
+    this.#retentionWarning = new RetentionWarning(this.#context);
   }
 
+  readonly service: SnapshotService = {
+    take: () => this.snapshotter.takeCurrent(),
+    openDownload: async () => {
+      const snapshot = await this.snapshotter.takeCurrent();
+      if (snapshot) this.#downloads.open(snapshot);
+      return snapshot;
+    },
+    readDownload: (range) => this.#downloads.read(range),
+  };
+
   /** Starts and stops outgoing transfers, and passes followers' replies to them. */
-  onOutput({ snapshotActions: actions, status }: Output): void {
+  onOutput({ snapshotActions: actions, status, state }: Output): void {
     const previous = this.#status;
     this.#status = status;
     const isSameRole = status.role === previous.role && status.term === previous.term;
     if (!isSameRole || status.configuration !== previous.configuration) {
       this.#stopObsoleteSenders(status);
     }
-    for (const action of actions) this.#perform(action);
+    for (const action of actions) this.#perform(action, state);
+    if (status.role === 'leader') this.#retentionWarning.check(state);
   }
 
   stop(): void {
     this.snapshotter.stop();
+    this.#downloads.stop();
     for (const to of [...this.#senders.keys()]) this.#stopSender(to);
   }
 
@@ -49,11 +78,12 @@ export class SnapshotManager {
     }
   }
 
-  #perform(action: SnapshotAction): void {
+  #perform(action: SnapshotAction, state: Output['state']): void {
     if (action.kind === 'reply') this.#senders.get(action.from)?.onReply(action.message);
     if (action.kind !== 'send') return;
     this.#stopSender(action.to);
-    this.#senders.set(action.to, new SnapshotSender(action, this.#context));
+    const { electionMsMin } = state.settings;
+    this.#senders.set(action.to, new SnapshotSender(action, this.#context, electionMsMin));
   }
 
   #stopSender(to: NodeId): void {

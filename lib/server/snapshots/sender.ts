@@ -1,24 +1,45 @@
 import type { Message } from '../../raft/message.ts';
 import type { SnapshotAction } from '../../raft/output.ts';
+import type { Millis } from '../../raft/types.ts';
 import { Timer } from '../timer.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
+import { SendWindow } from './send-window.ts';
 import type { OutgoingSnapshot } from './transfers.ts';
 
-/** The sender probes again if the follower has not replied for this long. */
-const RETRY_MS = 500;
+/** The sender probes if the follower has not replied for this long, or longer on a slow link. */
+const PROBE_MS_MIN = 500;
+/** Chunks that the follower lacks get at least this long to arrive before they count as lost. */
+const RESEND_MS_MIN = 20;
+/** Both timeouts last this many round trips. */
+const TIMEOUT_ROUND_TRIPS = 2;
+/** Limits the exponential backoff of the resend timeout. */
+const BACKOFF_MAX = 8;
+/** The queueing delay is limited even with long election timeouts, since writes wait too. */
+const TARGET_DELAY_MS_MAX = 250;
 
 export type SendAction = SnapshotAction & { readonly kind: 'send' };
+
+type SentChunk = {
+  readonly end: number;
+  readonly chunkBytes: number;
+  readonly inflightBytes: number;
+  /** Null for a chunk that was sent before, because a reply could be to either copy. */
+  readonly sentAt: Millis | null;
+};
 
 /**
  * Sends one snapshot to one follower.
  *
- *     probe ─► reply (offset, credit) ─► chunks, up to the credit ─► reply (offset, credit) ─┐
- *       ▲                                  ▲                                                 │
- *       └── timeout                        └─────────────────────────────────────────────────┘
+ *     probe ─► reply (offset, credit) ─► chunks, up to the credit and the window ─► reply ─┐
+ *       ▲                                  ▲                                               │
+ *       └── timeout                        └───────────────────────────────────────────────┘
  *
- * Flow control is credit-based: each reply grants an offset up to which chunks may be sent. That
- * bounds memory on both sides, and keeps chunks from delaying other messages for long. After a gap,
- * the follower asks to resume. After a lost connection, the next probe finds the offset.
+ * Each reply grants an offset up to which chunks may be sent, which bounds the follower's memory.
+ * The `SendWindow` adapts the size and number of chunks in flight to the link.
+ *
+ * Silence never causes chunks to be sent again, because a slow link may still be delivering them.
+ * It causes a probe, which is an empty chunk. The sender goes back only if the follower asks to
+ * resume at an earlier offset and then makes no progress.
  */
 export class SnapshotSender {
   readonly action: SendAction;
@@ -26,22 +47,26 @@ export class SnapshotSender {
   readonly #unpinSnapshot: () => void;
   /** The progress that `status` reports. `done` is the offset acknowledged by the follower. */
   readonly #progress: OutgoingSnapshot;
+  readonly #window: SendWindow;
+  /** The unacknowledged chunks, oldest first. */
+  #inflight: SentChunk[] = [];
   #sentOffset = 0;
+  #highestSentOffset = 0;
   #grantedOffset = 0;
-  /**
-   * The last resume offset. The follower repeats it for every chunk after a gap, but the sender
-   * rewinds once.
-   */
-  #resumeOffset: number | null = null;
+  #backoff = 1;
   #isReading = false;
   #isStopped = false;
-  readonly #retryTimer: Timer;
+  readonly #probeTimer: Timer;
+  readonly #resendTimer: Timer;
 
-  constructor(action: SendAction, context: SnapshotContext) {
+  /** @param electionMs the minimum election timeout, of which the transfer may use a quarter. */
+  constructor(action: SendAction, context: SnapshotContext, electionMs: Millis) {
     const { to, attempt, snapshot } = action;
     this.action = action;
     this.#context = context;
-    this.#retryTimer = new Timer(context.clock, () => this.#probe());
+    this.#window = new SendWindow(Math.min(electionMs / 4, TARGET_DELAY_MS_MAX));
+    this.#probeTimer = new Timer(context.clock, () => this.#probe());
+    this.#resendTimer = new Timer(context.clock, () => this.#resend());
     this.#unpinSnapshot = context.store.pin(snapshot);
     this.#progress = { to, index: snapshot.index, bytes: snapshot.bytes, done: 0, attempt };
     context.traffic.outgoing.set(to, this.#progress);
@@ -51,7 +76,8 @@ export class SnapshotSender {
   stop(): void {
     if (this.#isStopped) return;
     this.#isStopped = true;
-    this.#retryTimer.stop();
+    this.#probeTimer.stop();
+    this.#resendTimer.stop();
     this.#unpinSnapshot();
     this.#context.traffic.outgoing.delete(this.action.to);
   }
@@ -60,38 +86,67 @@ export class SnapshotSender {
     const { snapshot } = this.action;
     if (this.#isStopped || index !== snapshot.index || checksum !== snapshot.checksum) return;
     if (result === 'complete') return this.#finish(true);
-    const hasAdvanced = offset > this.#progress.done;
-    if (result === 'resume' && offset !== this.#resumeOffset) {
-      this.#resumeOffset = offset;
-      this.#progress.done = offset;
-      this.#sentOffset = offset;
-    }
-    if (hasAdvanced) {
-      this.#progress.done = offset;
-      this.#sentOffset = Math.max(this.#sentOffset, offset);
+    if (offset > this.#progress.done) this.#acknowledge(offset, result === 'continue');
+    // The follower has discarded data, after a failed checksum or a restart.
+    else if (result === 'resume' && offset < this.#progress.done) this.#rewind(offset);
+    const isMissingChunks = result === 'resume' && offset < this.#sentOffset;
+    if (isMissingChunks && !this.#resendTimer.isPending) {
+      this.#resendTimer.start(this.#backoff * this.#timeoutMs(RESEND_MS_MIN));
     }
     this.#grantedOffset = granted;
-    this.#retryTimer.start(RETRY_MS);
+    this.#probeTimer.start(this.#timeoutMs(PROBE_MS_MIN));
     this.#sendNextChunk();
   }
 
-  /** Asks for the follower's offset with an empty chunk, and forgets unacknowledged chunks. */
+  /** @param isTimely false if the reply is to a probe, and so says nothing about the delay. */
+  #acknowledge(offset: number, isTimely: boolean): void {
+    this.#resendTimer.stop();
+    this.#progress.done = offset;
+    this.#sentOffset = Math.max(this.#sentOffset, offset);
+    const chunk = this.#inflight.find(({ end }) => end === offset);
+    this.#inflight = this.#inflight.filter(({ end }) => end > offset);
+    if (!isTimely || !chunk || chunk.sentAt === null) return;
+    this.#backoff = 1;
+    const roundTripMs = this.#context.clock.now() - chunk.sentAt;
+    this.#window.onAcknowledged({ ...chunk, roundTripMs });
+  }
+
+  #timeoutMs(minMs: Millis): Millis {
+    const { roundTripMs } = this.#window;
+    return roundTripMs === null ? PROBE_MS_MIN : Math.max(minMs, TIMEOUT_ROUND_TRIPS * roundTripMs);
+  }
+
+  /** Asks for the follower's offset. */
   #probe(): void {
-    this.#resumeOffset = null;
-    this.#grantedOffset = 0;
     this.#send(this.#progress.done, EMPTY_CHUNK);
-    this.#retryTimer.start(RETRY_MS);
+    this.#probeTimer.start(this.#timeoutMs(PROBE_MS_MIN));
+  }
+
+  #resend(): void {
+    this.#backoff = Math.min(2 * this.#backoff, BACKOFF_MAX);
+    this.#window.onLoss();
+    this.#rewind(this.#progress.done);
+    this.#sendNextChunk();
+  }
+
+  #rewind(offset: number): void {
+    this.#resendTimer.stop();
+    this.#progress.done = offset;
+    this.#sentOffset = offset;
+    this.#inflight = [];
   }
 
   #sendNextChunk(): void {
     const { snapshot } = this.action;
+    const { store, chunkBytes, onError } = this.#context;
     const offset = this.#sentOffset;
     const upTo = Math.min(this.#grantedOffset, snapshot.bytes);
-    if (this.#isReading || this.#isStopped || offset >= upTo) return;
+    const length = Math.min(chunkBytes, this.#window.chunkBytes, upTo - offset);
+    const isWindowFull = offset + length - this.#progress.done > this.#window.bytes;
+    if (this.#isReading || this.#isStopped || length <= 0 || isWindowFull) return;
     this.#isReading = true;
-    const { store, chunkBytes, onError } = this.#context;
     store
-      .read(snapshot, offset, Math.min(chunkBytes, upTo - offset))
+      .read(snapshot, offset, length)
       .then((chunk) => this.#onChunkRead(offset, chunk))
       .catch(onError);
   }
@@ -102,11 +157,19 @@ export class SnapshotSender {
     if (chunk === null) return this.#finish(false);
     // The follower may have asked for a different offset during the read.
     if (offset === this.#sentOffset) {
-      // If the chunk cannot be queued, the retry timer probes again.
+      // If the chunk cannot be queued, the reply to the next probe resumes the transfer.
       if (!this.#send(offset, chunk)) return;
-      this.#sentOffset = offset + chunk.length;
+      this.#recordSent(offset, chunk.length);
     }
     this.#sendNextChunk();
+  }
+
+  #recordSent(offset: number, chunkBytes: number): void {
+    const end = offset + chunkBytes;
+    const sentAt = offset < this.#highestSentOffset ? null : this.#context.clock.now();
+    this.#inflight.push({ end, chunkBytes, inflightBytes: end - this.#progress.done, sentAt });
+    this.#sentOffset = end;
+    this.#highestSentOffset = Math.max(this.#highestSentOffset, end);
   }
 
   #send(offset: number, chunk: Uint8Array): boolean {

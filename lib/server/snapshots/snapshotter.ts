@@ -95,6 +95,13 @@ export class Snapshotter {
     return this.#inProgress;
   }
 
+  /** Like `take`, but never settles for a snapshot that was started before the last entry. */
+  async takeCurrent(): Promise<Snapshot | null> {
+    const { applied } = this.#context.stateMachine;
+    const snapshot = await this.take();
+    return snapshot !== null && snapshot.index < applied ? this.take() : snapshot;
+  }
+
   async #createSnapshot(): Promise<Snapshot | null> {
     const { clock, stateMachine, log, store, keepBytes, getStatus, onEvent, onError } =
       this.#context;
@@ -114,8 +121,11 @@ export class Snapshotter {
     } catch (reason) {
       this.#failedAtIndex = stateMachine.applied;
       const isDiskFull = reason instanceof StorageError && reason.code === 'FULL';
-      if (isDiskFull) onEvent({ kind: 'failed', reason: reason.message, inputs: [] });
-      else onError(reason);
+      if (!isDiskFull) {
+        onError(reason);
+        throw reason;
+      }
+      onEvent({ kind: 'failed', reason: reason.message, inputs: [] });
       return null;
     }
   }

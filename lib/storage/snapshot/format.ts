@@ -77,7 +77,7 @@ function minimumFormat({ configurationIndex, configuration }: Omit<Snapshot, 'ch
   return configurationIndex === undefined ? 1 : 2;
 }
 
-function encodeDescription(cluster: string, snapshot: Omit<Snapshot, 'checksum'>): Buffer {
+export function encodeDescription(cluster: string, snapshot: Omit<Snapshot, 'checksum'>): Buffer {
   const { index, term, rev, bytes, configurationIndex } = snapshot;
   const configuration = JSON.parse(
     Buffer.from(encodeConfiguration(snapshot.configuration)).toString(),
@@ -117,7 +117,7 @@ export async function readMetadata(file: DiskFile): Promise<SnapshotMetadata | s
 }
 
 /** Validates the description. A matching checksum does not prove that this program wrote it. */
-function parseDescription(
+export function parseDescription(
   text: string,
   contentBytes: number,
 ): Pick<MetadataWithoutChecksum, 'cluster' | 'snapshot'> | string {

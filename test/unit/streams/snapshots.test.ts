@@ -46,16 +46,20 @@ function createSender(store: MemorySnapshots, snapshot: Snapshot) {
   const network = new FakeNetwork();
   const clock = manualClock();
   const sendResults: boolean[] = [];
-  const sender = new SnapshotSender({ kind: 'send', to: 2, term: TERM, snapshot, attempt: 1 }, {
-    network,
-    clock,
-    identity: identity(1),
-    store,
-    chunkBytes: CHUNK_BYTES,
-    traffic: new SnapshotTransfers(),
-    getStatus: () => STATUS,
-    onEvent: ({ kind }: SnapshotEvent) => sendResults.push(kind === 'sent'),
-  } as unknown as SnapshotContext);
+  const sender = new SnapshotSender(
+    { kind: 'send', to: 2, term: TERM, snapshot, attempt: 1 },
+    {
+      network,
+      clock,
+      identity: identity(1),
+      store,
+      chunkBytes: CHUNK_BYTES,
+      traffic: new SnapshotTransfers(),
+      getStatus: () => STATUS,
+      onEvent: ({ kind }: SnapshotEvent) => sendResults.push(kind === 'sent'),
+    } as unknown as SnapshotContext,
+    300,
+  );
   return {
     network,
     clock,

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import type { Observable } from 'rxjs';
+import { from, type Observable, takeUntil } from 'rxjs';
 import type { Config } from '../config/schema.ts';
 import type { FlightRecorder } from '../lib/diagnostics/recorder/recorder.ts';
 import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
@@ -167,7 +167,9 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     const dashboard = cleanup.add(createLazyDashboard(context, config, keyringWatcher));
     adminServer.attach(context, dashboard.routes);
   }
-  return supervise(run(initialState), context, shutdown, cleanup);
+  // `lost` never resolves. It rejects, which fails the node, if the directory disappears.
+  const node$ = run(initialState).pipe(takeUntil(from(cleanup.add(directory.watch()).lost)));
+  return supervise(node$, context, shutdown, cleanup);
 }
 
 /** Loads the keyring, and opens the data directory, which determines the node's identity. */

@@ -27,7 +27,7 @@ export type ClientService = (
 };
 
 /** The snapshot operations that the client service needs. */
-export type ServiceSnapshots = Pick<SnapshotStage, 'install' | 'take'>;
+export type ServiceSnapshots = Omit<SnapshotStage, 'run'>;
 
 /** Creates a client service that runs in the calling thread. */
 export function createLocalService(context: ServiceContext): ClientService {

@@ -7,7 +7,6 @@ import {
   formatOptions,
   hasValues,
   jsonOption,
-  KEYS,
   LOG,
   type OptionTable,
   RECORD,
@@ -190,15 +189,16 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     load: () => import('./commands/log.ts'),
   },
   backup: {
-    synopsis: 'DIR/N --out FILE',
-    summary: 'back up a running or stopped node to a single file',
+    synopsis: '[DIR/N] --out FILE',
+    summary: 'back up a running cluster, or the node in DIR/N, to a single file',
     options: {
       out: ['FILE', 'the backup file to create; it must not exist'],
       'as-is': [
         null,
-        'use the latest existing snapshot instead of requesting a new one from the node',
+        'copy the latest existing snapshot in DIR/N, even if it lacks acknowledged writes',
       ],
-      keys: KEYS,
+      ...CONNECTION_OPTIONS,
+      timeout: ['MS', 'how long a node may take to prove that it is up to date (default: 10000)'],
       json: jsonOption('the result'),
     },
     load: () => import('./commands/backup.ts'),

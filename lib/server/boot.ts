@@ -41,10 +41,10 @@ export type NodeSetup = {
 
 /** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */
 export async function recoverFiles(
-  { config, directory: { walPath, snapshotsPath }, identity: owner, logger }: NodeSetup,
+  { config, directory: { walDisk, snapshotsPath }, identity: owner, logger }: NodeSetup,
   openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
 ): Promise<RecoveredNode<RecoverableStateMachine>> {
-  const files = { wal: realDisk(walPath), snapshots: realDisk(snapshotsPath), openStateMachine };
+  const files = { wal: walDisk, snapshots: realDisk(snapshotsPath), openStateMachine };
   const recovered = await recoverNode(files, {
     owner,
     segmentBytes: config.wal.segmentBytes,

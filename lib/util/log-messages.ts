@@ -80,6 +80,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'snapshot.again':
     'node {to} is not catching up: sending it another snapshot ' +
     '(attempt {attempt}, entry {index}, {bytes} bytes)',
+  'snapshot.retaining':
+    'node {to} is catching up slowly: keeping {entries} more log entries ({bytes} bytes) for it ' +
+    'than snapshot.keepEntries and snapshot.keepBytes allow; watch the free disk space',
   'snapshot.sent': 'finished sending the snapshot at entry {index} to node {to}',
   'snapshot.lost':
     'the snapshot at entry {index} was deleted while being sent to node {to}; sending a newer one',

@@ -165,6 +165,8 @@ export class ServiceHost {
   readonly #snapshots: ServiceSnapshots = {
     install: (snapshot) => this.#channel.call('installSnapshot', snapshot),
     take: () => this.#channel.call('takeSnapshot'),
+    openDownload: () => this.#channel.call('openDownload'),
+    readDownload: (range) => this.#channel.call('readDownload', range),
   };
 
   #reportApplied(batch: readonly Applied[]): void {

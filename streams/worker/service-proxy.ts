@@ -92,6 +92,9 @@ export class ServiceProxy implements RecoverableStateMachine {
     failed: (error) => this.fail(deserializeError(error)),
     load: ({ from, bytesMax }) => this.#context.log.read(from, bytesMax).then(packEntries),
     takeSnapshot: async () => (await this.#snapshots?.take()) ?? null,
+    openDownload: async () => (await this.#snapshots?.openDownload()) ?? null,
+    readDownload: async (range) =>
+      withCopiedBytes((await this.#snapshots?.readDownload(range)) ?? null),
     installSnapshot: async (snapshot) => {
       assert(this.#snapshots !== null, 'installing a snapshot requires the snapshot stage');
       await this.#snapshots.install(snapshot);

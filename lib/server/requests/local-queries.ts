@@ -109,6 +109,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
     uptime: Math.round(clock.now() - context.startedAt),
     version,
     packed: true,
+    backups: true,
     ...(accessMetrics && { keys: accessMetrics.keyringDigest }),
   };
 }

@@ -33,7 +33,7 @@ type IncomingRequest = { readonly node: NodeId; readonly internalId: number };
  */
 export class ReadCoordinator {
   readonly #context: RequestContext;
-  readonly #queue: ReadQueue;
+  readonly #queue: Pick<ReadQueue, 'add'>;
   /** The reads to be sent to the leader at the end of this event loop iteration. */
   #readsToSend: PendingRequest[] = [];
   /** This node's outstanding requests for an index, by internal ID. */
@@ -41,7 +41,7 @@ export class ReadCoordinator {
   /** Other nodes' requests, by the internal ID under which they were submitted to the core. */
   readonly #incoming = new Map<number, IncomingRequest>();
 
-  constructor(context: RequestContext, queue: ReadQueue) {
+  constructor(context: RequestContext, queue: Pick<ReadQueue, 'add'>) {
     this.#context = context;
     this.#queue = queue;
   }

@@ -18,6 +18,7 @@ import { ReadCoordinator } from './reads.ts';
 import { ReplyBuffer } from './reply-buffer.ts';
 import { RequestExceptions } from './request-exceptions.ts';
 import { type RequestContext, Responder } from './responder.ts';
+import { SnapshotRequests } from './snapshot-requests.ts';
 import {
   assignLogIndexes,
   failUncommittedWrites,
@@ -36,6 +37,7 @@ const DELAYED_READ_MS = 250;
  *     message ─► Admission ─┬─ read ──────────────► ReadCoordinator ─► ReadQueue ─┐
  *                           ├─ write, on leader ──► writes.ts ────────────────────┤
  *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► Responder
+ *                           ├─ snapshot ──────────► SnapshotRequests ─────────────┤       │
  *                           ├─ on a follower ─────► forward.ts ───────────────────┘       │
  *                           └─ invalid, or a node-local query ───────────────────► ReplyBuffer
  *
@@ -52,6 +54,7 @@ export class RequestHandler {
   readonly #readQueue: ReadQueue;
   readonly #reads: ReadCoordinator;
   readonly #admin: AdminRequests;
+  readonly #snapshots: SnapshotRequests;
   readonly #consistencyCheck: ConsistencyCheck;
   #status: RaftStatus | null = null;
 
@@ -74,7 +77,13 @@ export class RequestHandler {
     };
     this.#context = context;
     this.#readQueue = new ReadQueue(context);
-    this.#reads = new ReadCoordinator(context, this.#readQueue);
+    this.#snapshots = new SnapshotRequests(context, (pending) => this.#reads.add([pending]));
+    this.#reads = new ReadCoordinator(context, {
+      add: (pending, index) => {
+        if (pending.kind === 'snapshot') this.#snapshots.onReadIndex(pending, index);
+        else this.#readQueue.add(pending, index);
+      },
+    });
     this.#admin = new AdminRequests(context);
     this.#admission = new Admission(context, this.#admin);
     this.#consistencyCheck = new ConsistencyCheck(context);
@@ -121,7 +130,7 @@ export class RequestHandler {
     const toForward: PendingRequest[] = [];
     for (const pending of admitted) {
       if (pending.kind === 'read') reads.push(pending);
-      else if (pending.kind === 'snapshot') this.#admin.takeSnapshot(pending);
+      else if (pending.kind === 'snapshot') this.#snapshots.handle(pending);
       else if (!isLeader) toForward.push(pending);
       else if (pending.kind === 'write') writes.push(pending);
       else this.#admin.submit(pending);
@@ -171,6 +180,7 @@ export class RequestHandler {
   onApplied(batch: readonly Applied[]): void {
     replyToWrites(this.#context, batch);
     this.#consistencyCheck.onApplied();
+    this.#snapshots.onApplied();
     this.#readQueue.serve();
   }
 

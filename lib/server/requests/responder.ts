@@ -8,7 +8,7 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { FastPath } from '../../storage/state-machine.ts';
 import type { ServiceContext } from '../context.ts';
-import type { Snapshotter } from '../snapshots/snapshotter.ts';
+import type { SnapshotService } from '../snapshots/manager.ts';
 import type { PendingRequest, PendingTable } from './pending.ts';
 import type { ReplyBuffer, Requester } from './reply-buffer.ts';
 import type { RequestExceptions } from './request-exceptions.ts';
@@ -23,7 +23,7 @@ export type RequestContext = ServiceContext & {
   /** Passes an input to the Raft core. */
   readonly submit: (input: Input) => void;
   /** Null if the state machine does not support snapshots. */
-  readonly snapshotter: Pick<Snapshotter, 'take'> | null;
+  readonly snapshotter: SnapshotService | null;
   /** Returns the latest Raft status, or null before the first turn. */
   readonly getStatus: () => RaftStatus | null;
 };

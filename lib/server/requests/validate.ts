@@ -21,7 +21,7 @@ export function classifyRequest(
 ): RequestKind | ErrorReply {
   const { op } = request;
   const kind = findOperation(op)?.kind;
-  // `snapshot` has no arguments. Extra ones are ignored, since clients may depend on that.
+  // `snapshot` parses its own arguments. It ignores unknown ones, since clients may depend on that.
   if (kind === 'snapshot') return kind;
   if (kind === 'transfer' || kind === 'change') {
     const error = checkVersion(status, (version) => {

@@ -25,6 +25,7 @@ import type { LogFields, LogLevel } from '../../util/logger.ts';
 import type { Endpoints } from '../context.ts';
 import type { DashboardAuth } from '../dashboard/auth.ts';
 import { type OutputSummary, withoutEntries } from '../output-summary.ts';
+import type { SnapshotRange } from '../snapshots/downloads.ts';
 import type { SnapshotTransfers } from '../snapshots/transfers.ts';
 import type { TransferableBytes } from './channel.ts';
 import type { SerializedError } from './rpc.ts';
@@ -65,9 +66,11 @@ export type RaftMethods = {
   failed(error: SerializedError): void;
   /** Reads log entries, like `LogStore.read`. */
   load(range: { readonly from: Index; readonly bytesMax: number }): Promise<TransferableBytes>;
-  /** `takeSnapshot` and `installSnapshot` call `take` and `install` of the `SnapshotStage`. */
+  /** The remaining methods call those of the `SnapshotStage`. */
   takeSnapshot(): Promise<Snapshot | null>;
   installSnapshot(snapshot: Snapshot): Promise<void>;
+  openDownload(): Promise<Snapshot | null>;
+  readDownload(range: SnapshotRange): Promise<Uint8Array | null>;
 };
 
 /** The `workerData` of the service thread. It holds only plain data and shared memory. */

@@ -18,11 +18,24 @@ import type { KvDatabase } from './expiry.ts';
 
 /** The key of the row in the table `meta` that holds the version as a u48. */
 const VERSION_KEY = Buffer.from('version');
+/** The key of the row that holds `KvState.version4Rev` as a u48. */
+const VERSION_4_REV_KEY = Buffer.from('version4Rev');
+
+const LAST_UNRECORDED_VERSION = 3;
 
 /** Records the version of a configuration entry that is being applied. */
 export function applyClusterVersion(database: KvDatabase, configuration: Configuration): void {
-  if (isFeatureEnabled(configuration, 'canonicalEquality'))
-    database.appliedVersion = enabledVersion(configuration);
+  if (!isFeatureEnabled(configuration, 'canonicalEquality')) return;
+  database.appliedVersion = enabledVersion(configuration);
+  database.state.version4Rev ??= database.state.rev;
+}
+
+/**
+ * Returns the version at which the next entry is parsed. If an entry needs a later one, an older
+ * release rejects it, so this release must do the same.
+ */
+export function parsingVersion({ appliedVersion }: KvDatabase): number {
+  return appliedVersion ?? LAST_UNRECORDED_VERSION;
 }
 
 /** Returns the rules by which the next entry compares values. */
@@ -32,13 +45,24 @@ export function equalityRules({ appliedVersion: version, clusterId }: KvDatabase
   return clusterId === 0 ? 'basic' : 'timestamps';
 }
 
-export function writeAppliedVersion(meta: Table, version: number | null): void {
-  if (version !== null) meta.put(VERSION_KEY, u48(version));
+export function writeAppliedVersion(meta: Table, { appliedVersion, state }: KvDatabase): void {
+  if (appliedVersion !== null) meta.put(VERSION_KEY, u48(appliedVersion));
+  if (state.version4Rev !== null) meta.put(VERSION_4_REV_KEY, u48(state.version4Rev));
 }
 
-/** @throws {StorageError} CORRUPT if the row has the wrong length. */
-export function readAppliedVersion(meta: Table): number | null {
-  const row = meta.get(VERSION_KEY);
+/** @throws {StorageError} CORRUPT if a row has the wrong length. */
+export function readAppliedVersion(meta: Table): {
+  readonly appliedVersion: number | null;
+  readonly version4Rev: number | null;
+} {
+  return {
+    appliedVersion: readRow(meta, VERSION_KEY),
+    version4Rev: readRow(meta, VERSION_4_REV_KEY),
+  };
+}
+
+function readRow(meta: Table, key: Buffer): number | null {
+  const row = meta.get(key);
   if (row === null) return null;
   if (row.length === U48_BYTES) return readU48(row, 0);
   throw new StorageError(

@@ -12,10 +12,10 @@ import { decodeClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied } from '../storage/state-machine.ts';
-import { applyClusterVersion } from './applied-version.ts';
+import { applyClusterVersion, parsingVersion } from './applied-version.ts';
 import { AppliedPuts, applyFastPut, READ_AHEAD_ENTRIES, readAhead } from './apply-fast-put.ts';
 import { advanceLogTime, type KvDatabase, renewSession } from './expiry.ts';
-import type { ResultFields } from './reads.ts';
+import { isErrorReply } from './reads.ts';
 import { applyClusterId, idForEntry } from './session-ids.ts';
 import { notAWrite, rewordForClient, sessionExpired } from './stored-errors.ts';
 import { cacheReply, findCachedReply } from './tables/sessions.ts';
@@ -51,7 +51,8 @@ export function applyEntries(database: KvDatabase, entries: readonly Entry[]): r
 function recordDigest(database: KvDatabase, index: Index): void {
   const { clusterId, digests, state, now, sessions } = database;
   if (clusterId === 0) return;
-  digests.record(index, [state.rev, now, sessions.count, state.leases.count]);
+  const counters = [state.rev, now, sessions.count, state.leases.count];
+  digests.record(index, state.isVersion4 ? [...counters, state.keyDeadlines.count] : counters);
 }
 
 function applyEntry(database: KvDatabase, entry: Entry): Applied {
@@ -114,13 +115,9 @@ function replyEvictedError(session: number, seq: number): ErrorReply {
 }
 
 function applyRequest(database: KvDatabase, request: Request, index: Index): Reply | ErrorReply {
-  const command = parseCommand(request);
+  const command = parseCommand(request, undefined, parsingVersion(database));
   if ('ok' in command) return command;
   if (!isWrite(command)) return notAWrite(command.op);
   const result = executeWrite(database, command, idForEntry(database.clusterId, index));
   return isErrorReply(result) ? result : { ok: true, ...result, index };
-}
-
-function isErrorReply(result: ResultFields | ErrorReply): result is ErrorReply {
-  return result['ok'] === false;
 }

@@ -1,3 +1,7 @@
+import { parseCommand } from '../protocol/client/command.ts';
+import { findOperation } from '../protocol/client/operations.ts';
+import type { Request } from '../protocol/client/request.ts';
+import { asBuffer } from '../protocol/msgpack/walk.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime } from '../storage/state-machine.ts';
 import type { Digests } from './digests.ts';
@@ -15,6 +19,8 @@ export type KvDatabase = LogTime & {
   now: number;
   /** The number of clock entries applied since the database was opened. */
   entries: number;
+  /** Returns the real time in ms since log time last advanced. Only reads may use it. */
+  lagMs: () => number;
   /** The cluster ID, or 0 before one is assigned. */
   clusterId: number;
   /**
@@ -32,20 +38,46 @@ export function expiryTime(now: number, ttlMs: number): number {
   return now + ttlMs + CLOCK_STEP_MS;
 }
 
+/**
+ * Returns how much of a TTL is left. An idle cluster advances log time as rarely as once a minute,
+ * so the time since then counts too. The margin of `expiryTime` does not.
+ */
+export function remainingMs({ now, lagMs }: KvDatabase, expiresAt: number): number {
+  return Math.max(0, Math.floor(expiresAt - CLOCK_STEP_MS - now - lagMs()));
+}
+
+/** Returns whether a write starts or renews a TTL, so that log time must be current before it. */
+export function isTimed(request: Request): boolean {
+  const { op, session, args, frame } = request;
+  if (session !== null || findOperation(op, true)?.renewsTtl || args.has('ttl')) return true;
+  // Searching the bytes first spares most transactions a second parse.
+  if (op !== 'txn' || !asBuffer(frame).includes('ttl')) return false;
+  const command = parseCommand(request);
+  if ('ok' in command || command.op !== 'txn') return false;
+  const steps = [...(command.then ?? []), ...(command.else ?? [])];
+  return steps.some((step) => 'ttl' in step && step.ttl !== null);
+}
+
+/** Returns the earliest log time at which something may expire, or null if nothing can. */
+export function nextExpiry(deadlines: ExpiryIndex, { keyDeadlines }: KvState): number | null {
+  const [first, second] = [deadlines.next, keyDeadlines.next];
+  return first === null || second === null ? (first ?? second) : Math.min(first, second);
+}
+
 /** Restarts the TTL of a session. */
 export function renewSession(session: KvSession, now: number): void {
   session.expiresAt = expiryTime(now, session.ttlMs);
 }
 
 /**
- * Limits the sessions, leases and leased keys that one clock entry expires. A lease is never split.
+ * Limits the sessions, leases and keys that one clock entry expires. A lease is never split.
  */
 const MAX_EXPIRED_PER_ENTRY = LEASE_KEYS_MAX;
 
 /**
- * Advances log time and expires the sessions and leases that are due. The work is limited, because
- * a mass expiry would block the event loop on every node. If any are left, the leader immediately
- * appends another clock entry.
+ * Advances log time and expires the sessions, leases and keys that are due. The work is limited,
+ * because a mass expiry would block the event loop on every node. If any are left, the leader
+ * immediately appends another clock entry.
  */
 export function advanceLogTime(database: KvDatabase, ms: number): void {
   database.now += ms;
@@ -58,6 +90,7 @@ export function advanceLogTime(database: KvDatabase, ms: number): void {
     if (kind === 'session') expireSession(sessions, id, now);
     else budget -= expireLease(state, id, now);
   }
+  if (budget > 0) state.deleteAll(state.keyDeadlines.due(now, budget));
 }
 
 function expireSession(sessions: SessionTable, id: number, now: number): void {

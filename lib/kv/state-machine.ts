@@ -5,7 +5,6 @@ import {
   isWrite,
   parseCommand,
 } from '../protocol/client/command.ts';
-import { findOperation } from '../protocol/client/operations.ts';
 import {
   type ErrorReply,
   errorReply,
@@ -29,14 +28,15 @@ import { checkStoredNumbers } from './check-numbers.ts';
 import { Digests } from './digests.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
-import type { KvDatabase } from './expiry.ts';
+import { isTimed, type KvDatabase, nextExpiry } from './expiry.ts';
 import { executeRead } from './reads.ts';
 import { KvState } from './state.ts';
 import { ChangeLog, type ChangeLogLimits } from './tables/change-log.ts';
 import { ExpiryIndex } from './tables/expiry-index.ts';
+import { KeyDeadlines } from './tables/key-deadlines.ts';
 import { KEY_DRAFT_MERGER, KeyTable } from './tables/keys.ts';
 import { LeaseTable } from './tables/leases.ts';
-import { readMeta, writeMeta } from './tables/meta.ts';
+import { readMeta, readTtlKeyCount, writeMeta, writeTtlKeyCount } from './tables/meta.ts';
 import { SessionTable } from './tables/sessions.ts';
 
 export type KvLimits = {
@@ -61,7 +61,7 @@ export type KvLimits = {
  * - `history`: recent changes (`ChangeLog`)
  * - `sessions`: client sessions and their cached replies (`SessionTable`)
  * - `leases` and `leased`: leases and their keys (`LeaseTable`)
- * - `deadlines`: expiry times (`ExpiryIndex`)
+ * - `deadlines`: expiry times (`ExpiryIndex` and `KeyDeadlines`)
  * - `meta`: the applied index and other counters (`writeMeta`)
  *
  * All tables change in one transaction per batch of entries, so they are always consistent.
@@ -73,7 +73,9 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
   const keys = tables.open('keys', KEY_DRAFT_MERGER);
   const meta = tables.open('meta');
   const { applied, rev, changeLogBytes, logTime, clusterId, digests } = readMeta(meta, keys);
-  const deadlines = new ExpiryIndex(tables.open('deadlines'));
+  const deadlineTable = tables.open('deadlines');
+  const deadlines = new ExpiryIndex(deadlineTable);
+  const keyDeadlines = new KeyDeadlines(deadlineTable, readTtlKeyCount(meta));
   const leases = new LeaseTable(tables.open('leases'), tables.open('leased'), deadlines);
   const sessions = new SessionTable(tables.open('sessions'), deadlines);
   const changeLog = new ChangeLog(
@@ -82,20 +84,23 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     changeLogBytes,
     digests.sum,
   );
-  const state = new KvState(new KeyTable(keys), changeLog, leases, rev);
+  const state = new KvState(new KeyTable(keys), changeLog, leases, keyDeadlines, rev);
+  const { appliedVersion, version4Rev } = readAppliedVersion(meta);
+  state.version4Rev = version4Rev;
   const database: KvDatabase = {
     deadlines,
     sessions,
     state,
     now: logTime,
     entries: 0,
+    lagMs: () => 0,
     clusterId,
-    appliedVersion: readAppliedVersion(meta),
+    appliedVersion,
     digests: new Digests(state, digests, limits.digestEvery),
     get next() {
-      return deadlines.next;
+      return nextExpiry(deadlines, state);
     },
-    isTimed: ({ op, session }) => session !== null || findOperation(op)?.renewsTtl === true,
+    isTimed,
   };
   return new KvStateMachine({ tables, meta, limits, applied, database });
 }
@@ -194,14 +199,15 @@ export class KvStateMachine implements StateMachine {
       changeLogBytes: changeLog.bytes,
       ...progress,
     });
-    writeAppliedVersion(this.context.meta, this.#database.appliedVersion);
+    writeAppliedVersion(this.context.meta, this.#database);
+    writeTtlKeyCount(this.context.meta, state.keyDeadlines.count);
   };
 
   read(request: Request): Reply | ErrorReply {
     const command = parseCommand(request);
     if ('ok' in command) return command;
     if (isWrite(command)) return errorReply('BAD_REQUEST', `${command.op} is not a read operation`);
-    return executeRead(this.#state, command);
+    return executeRead(this.#database, command);
   }
 
   /**

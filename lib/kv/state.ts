@@ -1,34 +1,55 @@
 import type { FastGetResult } from '../protocol/client/fast-reply.ts';
-import type { Key, LeaseOption } from '../protocol/client/operations.ts';
+import type { Key } from '../protocol/client/operations.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
 import type { Change, FastPath } from '../storage/state-machine.ts';
 import { ByteSlice } from './engine/byte-slice.ts';
 import type { ChangeLog } from './tables/change-log.ts';
+import type { KeyDeadlines } from './tables/key-deadlines.ts';
 import type { KeyTable, StoredKeyValue } from './tables/keys.ts';
 import type { Lease, LeaseTable } from './tables/leases.ts';
+import { expiryOf, type Lifetime, PERMANENT } from './tables/lifetime.ts';
 
 /**
- * Keeps the keys, the change log, the leases and the revision consistent. Each write increments the
- * revision and adds one change. A key is attached to the lease of its latest write. Writes must run
- * inside the state machine's transaction.
+ * Keeps the keys, the change log, the leases, the TTLs and the revision consistent. Each write
+ * increments the revision and adds one change. A key has the lease or TTL of its latest write.
+ * Writes must run inside the state machine's transaction.
  */
 export class KvState implements FastPath {
   readonly values: KeyTable;
   readonly changeLog: ChangeLog;
   readonly leases: LeaseTable;
+  readonly keyDeadlines: KeyDeadlines;
+  /** The revision at which cluster version 4 was enabled, or null before that. */
+  version4Rev: number | null = null;
   #rev: number;
+  /** The changes of the log entry that is being applied. */
   #changes: Change[] = [];
 
-  constructor(values: KeyTable, changeLog: ChangeLog, leases: LeaseTable, rev: number) {
+  constructor(
+    values: KeyTable,
+    changeLog: ChangeLog,
+    leases: LeaseTable,
+    keyDeadlines: KeyDeadlines,
+    rev: number,
+  ) {
     this.values = values;
     this.changeLog = changeLog;
     this.leases = leases;
+    this.keyDeadlines = keyDeadlines;
     this.#rev = rev;
   }
 
   /** The current revision, which is the number of writes since the database was empty. */
   get rev(): number {
     return this.#rev;
+  }
+
+  /**
+   * Whether the change log records lifetimes and log entry boundaries, and txn results name leases.
+   * Until cluster version 4, both must have the same bytes as on a node with an older release.
+   */
+  get isVersion4(): boolean {
+    return this.version4Rev !== null;
   }
 
   find(key: Uint8Array, found: FastGetResult): boolean {
@@ -39,55 +60,79 @@ export class KvState implements FastPath {
     return this.values.get(key.bytes);
   }
 
-  /** @param lease If it is an ID, the lease must exist. */
-  put(key: Key, value: Raw, lease: LeaseOption): void {
-    this.putSlice(new ByteSlice(key.bytes), new ByteSlice(value.bytes), lease);
+  /** @param lifetime If it is a lease ID, the lease must exist. */
+  put(key: Key, value: Raw, lifetime: Lifetime | 'keep'): void {
+    this.putSlice(new ByteSlice(key.bytes), new ByteSlice(value.bytes), lifetime);
     this.#changes.push({ rev: this.#rev, key: key.text, value: value.bytes });
   }
 
   /** Like `put`, but does not record the change for `drainChanges`. Returns the new revision. */
-  putSlice(key: ByteSlice, value: ByteSlice, lease: LeaseOption = null): number {
+  putSlice(key: ByteSlice, value: ByteSlice, lifetime: Lifetime | 'keep' = PERMANENT): number {
     this.#rev += 1;
-    const newLease = lease ?? 0;
-    const mayDraft = newLease === 0 && this.leases.count === 0;
-    const oldLease = this.values.put(key, value, this.#rev, newLease, mayDraft);
-    if (newLease !== 'keep' && oldLease !== newLease) this.#moveLease(key.view, oldLease, newLease);
-    this.changeLog.add(this.#rev, key, value);
+    // A blind write would not learn of a lease or TTL that it has to release.
+    const mayDraft =
+      lifetime === PERMANENT && this.leases.count === 0 && this.keyDeadlines.count === 0;
+    const previous = this.values.put(key, value, this.#rev, lifetime, mayDraft);
+    const current = lifetime === 'keep' ? previous : lifetime;
+    if (current !== previous) {
+      this.#release(key.view, previous);
+      this.#attach(key.view, current);
+    }
+    this.#logChange(key, value, current);
     return this.#rev;
   }
 
   /** Returns false, with no effect, if the key does not exist. */
   delete(key: Key): boolean {
-    const lease = this.values.leaseOf(key.bytes);
-    if (lease === null) return false;
-    if (lease !== 0) this.leases.detach(lease, key.bytes);
+    const lifetime = this.values.lifetimeOf(key.bytes);
+    if (lifetime === null) return false;
+    this.#release(key.bytes, lifetime);
     this.#remove(key);
     return true;
   }
 
-  /** Removes a lease and deletes its keys. Each deletion is a separate change. */
-  revokeLease(lease: Lease): void {
-    for (const bytes of this.leases.remove(lease)) {
-      this.#remove({ text: bytes.toString('utf8'), bytes });
-    }
+  /** Deletes the keys in order. Each deletion is a separate change. */
+  deleteAll(keys: readonly Buffer[]): void {
+    for (const bytes of keys) this.delete(toKey(bytes));
   }
 
-  /** Returns the changes since the previous call. */
+  /** Removes a lease and deletes its keys. Each deletion is a separate change. */
+  revokeLease(lease: Lease): void {
+    for (const bytes of this.leases.remove(lease)) this.#remove(toKey(bytes));
+  }
+
+  /** Returns the changes since the previous call. It must be called after each log entry. */
   drainChanges(): readonly Change[] {
     const changes = this.#changes;
     this.#changes = [];
     return changes;
   }
 
-  #moveLease(key: Uint8Array, oldLease: number, lease: number): void {
-    if (oldLease !== 0) this.leases.detach(oldLease, key);
-    if (lease !== 0) this.leases.attach(lease, key);
+  #attach(key: Uint8Array, lifetime: Lifetime): void {
+    const expiresAt = expiryOf(lifetime);
+    if (expiresAt !== null) this.keyDeadlines.add(expiresAt, key);
+    else if (lifetime !== PERMANENT) this.leases.attach(lifetime, key);
+  }
+
+  #release(key: Uint8Array, lifetime: Lifetime): void {
+    const expiresAt = expiryOf(lifetime);
+    if (expiresAt !== null) this.keyDeadlines.remove(expiresAt, key);
+    else if (lifetime !== PERMANENT) this.leases.detach(lifetime, key);
   }
 
   #remove({ text, bytes }: Key): void {
     this.#rev += 1;
     this.values.remove(bytes);
-    this.changeLog.add(this.#rev, new ByteSlice(bytes), null);
+    this.#logChange(new ByteSlice(bytes), null, PERMANENT);
     this.#changes.push({ rev: this.#rev, key: text, value: null });
   }
+
+  #logChange(key: ByteSlice, value: ByteSlice | null, lifetime: Lifetime): void {
+    if (!this.isVersion4) this.changeLog.add(this.#rev, key, value);
+    else this.changeLog.add(this.#rev, key, value, lifetime, this.#changes.length > 0);
+  }
+}
+
+function toKey(bytes: Buffer): Key {
+  return { text: bytes.toString('utf8'), bytes };
 }

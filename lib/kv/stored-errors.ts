@@ -26,6 +26,21 @@ export function txnReplyTooLarge(maxBytes: number): ErrorReply {
   return errorReply('TOO_LARGE', message);
 }
 
+export function notAnInteger(key: string): ErrorReply {
+  const message = `cannot increment ${JSON.stringify(key)}: its value is not an integer; put an integer or delete the key first`;
+  return errorReply('BAD_REQUEST', message);
+}
+
+export function counterOverflow(key: string, value: bigint, by: bigint): ErrorReply {
+  const message = `cannot increment ${JSON.stringify(key)}: ${value} + ${by} would overflow a signed 64-bit integer; reset the counter or use a smaller step`;
+  return errorReply('BAD_REQUEST', message);
+}
+
+export function rangeTooLarge(maxKeys: number): ErrorReply {
+  const message = `one write can delete or count at most ${maxKeys} keys by range, and this one covers more, so it had no effect; split it into smaller ranges`;
+  return errorReply('TOO_LARGE', message);
+}
+
 export function notAWrite(op: string): ErrorReply {
   return errorReply('BAD_REQUEST', `${op} is not a write`);
 }

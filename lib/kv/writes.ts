@@ -1,15 +1,29 @@
 import type { WriteCommand } from '../protocol/client/command.ts';
-import type { Expectation, ParsedOperation, TxnStep } from '../protocol/client/operations.ts';
+import type { ParsedOperation, TxnStep } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
-import { sameValue } from '../protocol/msgpack/equal.ts';
-import { unreachable } from '../util/assert.ts';
-import { equalityRules } from './applied-version.ts';
+import { Raw } from '../protocol/msgpack/raw.ts';
+import { conditionHolds } from './conditions.ts';
+import { incremented } from './counter.ts';
+import { findStepError } from './dry-run.ts';
 import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
-import { executeGet, executeRange, type ResultFields, STEP_REPLY_BYTES } from './reads.ts';
+import { listKeys, RANGE_KEYS_MAX } from './key-range.ts';
+import {
+  executeCount,
+  executeGet,
+  executeRange,
+  type ResultFields,
+  STEP_REPLY_BYTES,
+} from './reads.ts';
 import type { KvState } from './state.ts';
-import { leaseExpired, leaseFull, sessionExpired, txnReplyTooLarge } from './stored-errors.ts';
-import type { StoredKeyValue } from './tables/keys.ts';
+import {
+  leaseExpired,
+  leaseFull,
+  rangeTooLarge,
+  sessionExpired,
+  txnReplyTooLarge,
+} from './stored-errors.ts';
 import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
+import { expiringAt, type Lifetime, PERMANENT } from './tables/lifetime.ts';
 import type { KvSession } from './tables/sessions.ts';
 
 /**
@@ -18,32 +32,46 @@ import type { KvSession } from './tables/sessions.ts';
  *
  * @param id The ID for a session or lease that the write creates.
  * @returns The reply fields (docs/protocol.md) except `index`, or an error reply if the write had
- * no effect. Operations that can be txn steps never fail, because earlier steps cannot be undone.
+ * no effect. A txn step must not fail, because earlier steps cannot be undone, so `findStepError`
+ * has to predict every error of an operation that can be a step.
  */
 type WriteHandlers = {
   readonly [Name in WriteCommand['op']]: (
     database: KvDatabase,
     command: ParsedOperation<Name>,
     id: number,
-  ) => ResultFields | (Name extends TxnStep['op'] ? never : ErrorReply);
+  ) => ResultFields | ErrorReply;
 };
 
 const WRITE_HANDLERS: WriteHandlers = {
-  put({ state }, { key, value, lease }) {
-    state.put(key, value, lease);
+  put({ state, now }, command) {
+    state.put(command.key, command.value, requestedLifetime(command, now));
     return { rev: state.rev };
   },
   delete({ state }, { key }) {
     const deleted = state.delete(key);
     return { deleted, rev: state.rev };
   },
-  cas(database, { key, expect, value, lease }) {
-    const { state } = database;
+  cas(database, command) {
+    const { key, expect, value } = command;
+    const { state, now } = database;
     const found = state.get(key);
     const swapped = conditionHolds(database, found, expect);
     if (!swapped) return { swapped, current: found?.value, rev: state.rev };
-    state.put(key, value, lease);
+    state.put(key, value, requestedLifetime(command, now));
     return { swapped, rev: state.rev };
+  },
+  increment({ state }, command) {
+    const value = incremented(state.get(command.key)?.value, command);
+    if (!(value instanceof Raw)) return value;
+    state.put(command.key, value, 'keep');
+    return { value, rev: state.rev };
+  },
+  'delete.range'({ state }, range) {
+    const keys = listKeys(state, range, RANGE_KEYS_MAX);
+    if (keys === null) return rangeTooLarge(RANGE_KEYS_MAX);
+    state.deleteAll(keys);
+    return { deleted: keys.length, rev: state.rev };
   },
   txn,
   'session.open'({ sessions, now }, { ttl }, id) {
@@ -78,6 +106,13 @@ function dispatchWrite<Name extends WriteCommand['op']>(
   return WRITE_HANDLERS[command.op](database, command, id);
 }
 
+function requestedLifetime(
+  { lease, ttl }: Pick<ParsedOperation<'put'>, 'lease' | 'ttl'>,
+  now: number,
+): Lifetime | 'keep' {
+  return ttl === null ? (lease ?? PERMANENT) : expiringAt(expiryTime(now, ttl));
+}
+
 function withSession(change: (session: KvSession, database: KvDatabase) => void) {
   return (database: KvDatabase, { session: id }: { readonly session: number }) => {
     const session = database.sessions.find(id);
@@ -106,32 +141,17 @@ function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultField
   );
   const steps = (succeeded ? command.then : command.else) ?? [];
   if (isReplyTooLarge(state, steps)) return txnReplyTooLarge(TXN_REPLY_BYTES);
-  const error = checkLeases(state, steps);
+  const error = checkLeases(state, steps) ?? findStepError(database, steps);
   if (error) return error;
   return { succeeded, results: steps.map((step) => executeStep(database, step)), rev: state.rev };
 }
 
 function executeStep(database: KvDatabase, step: TxnStep): ResultFields {
-  if (step.op === 'get') return executeGet(database.state, step);
-  if (step.op === 'range') return executeRange(database.state, step, STEP_REPLY_BYTES);
-  return dispatchWrite(database, step, 0);
-}
-
-function conditionHolds(
-  database: KvDatabase,
-  found: StoredKeyValue | null,
-  expect: Expectation,
-): boolean {
-  switch (expect.kind) {
-    case 'absent':
-      return found === null;
-    case 'rev':
-      return found?.rev === expect.rev;
-    case 'value':
-      return found !== null && sameValue(found.value, expect.value, equalityRules(database));
-    default:
-      return unreachable(expect);
-  }
+  const { state } = database;
+  if (step.op === 'get') return executeGet(state, step, state.isVersion4);
+  if (step.op !== 'range') return dispatchWrite(database, step, 0);
+  if (step.countOnly) return executeCount(state, step);
+  return executeRange(state, step, STEP_REPLY_BYTES, state.isVersion4);
 }
 
 /**
@@ -152,7 +172,7 @@ function checkLeases(
     if (found === null) return leaseExpired(lease);
     const added = addedKeys.get(lease) ?? new Set();
     addedKeys.set(lease, added);
-    if (state.values.leaseOf(key.bytes) !== lease) added.add(key.text);
+    if (state.values.lifetimeOf(key.bytes) !== lease) added.add(key.text);
     if (found.keys + added.size > LEASE_KEYS_MAX) return leaseFull(lease, LEASE_KEYS_MAX);
   }
   return null;
@@ -172,7 +192,7 @@ const TXN_REPLY_BYTES = 1 << 20;
  * it.
  */
 function isReplyTooLarge(state: KvState, steps: readonly TxnStep[]): boolean {
-  const readSteps = steps.filter(({ op }) => op !== 'put' && op !== 'delete');
+  const readSteps = steps.filter(returnsStoredData);
   if (readSteps.length < 2) return false;
   const written = new Map<string, number>();
   let writtenBytes = 0;
@@ -193,9 +213,15 @@ function isReplyTooLarge(state: KvState, steps: readonly TxnStep[]): boolean {
   return false;
 }
 
+function returnsStoredData(
+  step: TxnStep,
+): step is Extract<TxnStep, { op: 'get' | 'cas' | 'range' }> {
+  return step.op === 'get' || step.op === 'cas' || (step.op === 'range' && !step.countOnly);
+}
+
 function rangeBytes(state: KvState, step: Extract<TxnStep, { op: 'range' }>): number {
-  const { entries } = executeRange(state, step, STEP_REPLY_BYTES);
+  const { entries } = executeRange(state, step, STEP_REPLY_BYTES, false);
   let bytes = 0;
-  for (const { key, value } of entries) bytes += key.length + value.bytes.length;
+  for (const { key, value } of entries) bytes += key.length + (value?.bytes.length ?? 0);
   return bytes;
 }

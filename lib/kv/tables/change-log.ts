@@ -1,7 +1,8 @@
 import { checksum } from '../../util/checksum.ts';
 import type { ByteSlice } from '../engine/byte-slice.ts';
 import type { Table } from '../engine/store.ts';
-import { readU48, u48 } from '../engine/u48.ts';
+import { readU48, U48_BYTES, u48, writeU48 } from '../engine/u48.ts';
+import { type Lifetime, PERMANENT } from './lifetime.ts';
 
 /** Retention limits. Beyond either one, each transaction drops some of the oldest changes. */
 export type ChangeLogLimits = {
@@ -17,6 +18,10 @@ export type RetainedChange = {
   readonly key: Buffer;
   /** Raw MessagePack, or null if the key was deleted. */
   readonly value: Buffer | null;
+  /** The lifetime of the key after a put. It is `PERMANENT` if it was not recorded. */
+  readonly lifetime: Lifetime;
+  /** Whether the change comes from the same log entry as the one that was yielded before it. */
+  readonly isSameEntry: boolean;
 };
 
 /**
@@ -24,7 +29,10 @@ export type RetainedChange = {
  * than one row each. The key of a block is its first revision (u48). Revisions are consecutive, so
  * the value is just a sequence of
  *
- *     u16 key length   u32 value length, or DELETED   key   value
+ *     u16 flags and key length   u32 value length, or DELETED   [u48 lifetime]   key   value
+ *
+ * The flags are `SAME_ENTRY` and `HAS_LIFETIME`. They are only set from cluster version 4 on,
+ * because older releases cannot read them and digests cover these bytes.
  */
 export class ChangeLog {
   readonly #table: Table;
@@ -39,6 +47,8 @@ export class ChangeLog {
   #sum: number;
   /** How much of the current block is included in `#sum`. */
   #checksummedBytes = 0;
+  /** The latest result of `oldest`, which never decreases. */
+  #oldestEntryRev = 0;
 
   /** `bytes` and `sum` are the values of those getters when the table was last written. */
   constructor(table: Table, limits: ChangeLogLimits, bytes: number, sum = 0) {
@@ -66,16 +76,27 @@ export class ChangeLog {
     this.#sum = sum;
   }
 
-  /** Appends the next change. It stays in memory until `flush` is called or the block is full. */
-  add(rev: number, key: ByteSlice, value: ByteSlice | null): void {
-    const needed = HEADER_BYTES + key.length + (value?.length ?? 0);
+  /**
+   * Appends the next change. It stays in memory until `flush` is called or the block is full.
+   * @param isSameEntry Whether the previous change came from the same log entry.
+   */
+  add(
+    rev: number,
+    key: ByteSlice,
+    value: ByteSlice | null,
+    lifetime = PERMANENT,
+    isSameEntry = false,
+  ): void {
+    const flags = (isSameEntry ? SAME_ENTRY : 0) | (lifetime === PERMANENT ? 0 : HAS_LIFETIME);
+    const needed = headerBytes(flags) + key.length + (value?.length ?? 0);
     if (this.#blockSize > 0 && this.#blockSize + needed > BLOCK_BYTES) this.#writeBlock();
     if (this.#blockSize === 0) this.#blockFirstRev = rev;
     if (needed > this.#block.length) this.#block = Buffer.allocUnsafeSlow(2 * needed);
     const at = this.#blockSize;
-    this.#block.writeUInt16BE(key.length, at);
+    this.#block.writeUInt16BE(flags | key.length, at);
     this.#block.writeUInt32BE(value === null ? DELETED : value.length, at + 2);
-    const valueAt = key.copy(this.#block, at + HEADER_BYTES);
+    if (lifetime !== PERMANENT) writeU48(this.#block, lifetime, at + HEADER_BYTES);
+    const valueAt = key.copy(this.#block, at + headerBytes(flags));
     value?.copy(this.#block, valueAt);
     this.#blockSize = at + needed;
   }
@@ -96,22 +117,42 @@ export class ChangeLog {
     this.#blockFirstRevs.splice(0, dropped);
   }
 
-  /** Returns the oldest revision that can be read when the current revision is `rev`. */
+  /**
+   * Returns the oldest revision that can be read when the current revision is `rev`. The remainder
+   * of a log entry whose first changes were dropped does not count, so no reader gets half of one.
+   */
   oldest(rev: number): number {
     const unwritten = this.#blockSize > 0 ? this.#blockFirstRev : rev + 1;
-    return Math.max(this.#oldestRevWithinLimit(rev), this.#blockFirstRevs[0] ?? unwritten);
+    const first = Math.max(this.#oldestRevWithinLimit(rev), this.#blockFirstRevs[0] ?? unwritten);
+    if (first > this.#oldestEntryRev) this.#oldestEntryRev = this.#findEntryStart(first) ?? rev + 1;
+    return this.#oldestEntryRev;
+  }
+
+  /** Returns the first revision from `first` on with which a log entry starts, or null. */
+  #findEntryStart(first: number): number | null {
+    for (const [block, blockFirst] of this.#blocksFrom(first)) {
+      for (let at = 0, rev = blockFirst; at < block.length; at = changeEnd(block, at), rev++) {
+        if (rev >= first && (block.readUInt16BE(at) & SAME_ENTRY) === 0) return rev;
+      }
+    }
+    return null;
   }
 
   /**
    * Yields the changes to keys with `prefix`, starting at revision `first`, which must be retained.
    */
   *changesFrom(first: number, prefix: Uint8Array): Iterable<RetainedChange> {
-    const start = this.#blockFirstRevs.findLast((block) => block <= first) ?? 0;
-    for (const { key, value } of this.#table.rows(u48(start), null)) {
-      yield* decodeBlock(value, firstRev(key), first, prefix);
+    const scan = { first, prefix, isSameEntry: false };
+    for (const [block, blockFirst] of this.#blocksFrom(first)) {
+      yield* decodeBlock(block, blockFirst, scan);
     }
-    const rest = Buffer.from(this.#block.subarray(0, this.#blockSize));
-    yield* decodeBlock(rest, this.#blockFirstRev, first, prefix);
+  }
+
+  /** Yields the block that holds revision `first` and all later ones. */
+  *#blocksFrom(first: number): Iterable<readonly [block: Buffer, firstRev: number]> {
+    const start = this.#blockFirstRevs.findLast((block) => block <= first) ?? 0;
+    for (const { key, value } of this.#table.rows(u48(start), null)) yield [value, firstRev(key)];
+    yield [Buffer.from(this.#block.subarray(0, this.#blockSize)), this.#blockFirstRev];
   }
 
   #oldestRevWithinLimit(rev: number): number {
@@ -134,23 +175,43 @@ export class ChangeLog {
   }
 }
 
-/** Yields the changes in a block that match `prefix`, starting at revision `first`. */
-function* decodeBlock(
-  block: Buffer,
-  blockFirst: number,
-  first: number,
-  prefix: Uint8Array,
-): Iterable<RetainedChange> {
-  let rev = blockFirst;
-  for (let at = 0; at < block.length; rev++) {
-    const keyAt = at + HEADER_BYTES;
-    const keyEnd = keyAt + block.readUInt16BE(at);
+type Scan = {
+  readonly first: number;
+  readonly prefix: Uint8Array;
+  /** Whether no log entry has started since the last change that was yielded. */
+  isSameEntry: boolean;
+};
+
+/** Yields the changes in a block that match the scan's prefix, from its first revision on. */
+function* decodeBlock(block: Buffer, blockFirst: number, scan: Scan): Iterable<RetainedChange> {
+  for (let at = 0, rev = blockFirst; at < block.length; at = changeEnd(block, at), rev++) {
+    if (rev < scan.first) continue;
+    const flags = block.readUInt16BE(at);
+    const keyAt = at + headerBytes(flags);
+    const keyEnd = keyAt + (flags & KEY_LENGTH_MASK);
+    if ((flags & SAME_ENTRY) === 0) scan.isSameEntry = false;
+    if (!startsWith(block, keyAt, keyEnd, scan.prefix)) continue;
     const bytes = block.readUInt32BE(at + 2);
-    at = keyEnd + (bytes === DELETED ? 0 : bytes);
-    if (rev < first || !startsWith(block, keyAt, keyEnd, prefix)) continue;
-    const value = bytes === DELETED ? null : block.subarray(keyEnd, at);
-    yield { rev, key: block.subarray(keyAt, keyEnd), value };
+    yield {
+      rev,
+      key: block.subarray(keyAt, keyEnd),
+      value: bytes === DELETED ? null : block.subarray(keyEnd, keyEnd + bytes),
+      lifetime: flags & HAS_LIFETIME ? readU48(block, at + HEADER_BYTES) : PERMANENT,
+      isSameEntry: scan.isSameEntry,
+    };
+    scan.isSameEntry = true;
   }
+}
+
+/** Returns the offset after the change that starts at `at`. */
+function changeEnd(block: Buffer, at: number): number {
+  const flags = block.readUInt16BE(at);
+  const bytes = block.readUInt32BE(at + 2);
+  return at + headerBytes(flags) + (flags & KEY_LENGTH_MASK) + (bytes === DELETED ? 0 : bytes);
+}
+
+function headerBytes(flags: number): number {
+  return flags & HAS_LIFETIME ? HEADER_BYTES + U48_BYTES : HEADER_BYTES;
 }
 
 function firstRev(block: Buffer): number {
@@ -169,6 +230,9 @@ function startsWith(block: Buffer, keyAt: number, keyEnd: number, prefix: Uint8A
  */
 const BLOCK_BYTES = 64 * 1024;
 const HEADER_BYTES = 6;
+const SAME_ENTRY = 0x8000;
+const HAS_LIFETIME = 0x4000;
+const KEY_LENGTH_MASK = 0x3fff;
 const DELETED = 0xffff_ffff;
 /**
  * Limits the blocks dropped per transaction, to keep it short. This is far more than one

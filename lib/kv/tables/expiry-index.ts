@@ -1,5 +1,6 @@
 import type { Row, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
+import { KEY_DEADLINES_START } from './key-deadlines.ts';
 
 export type ExpiringKind = 'session' | 'lease';
 /** A session or lease, and the log time in ms at which to check it for expiry. */
@@ -30,7 +31,7 @@ export class ExpiryIndex {
   /** The earliest deadline, or null if there is none. */
   get next(): number | null {
     if (this.#next === undefined) {
-      const [first] = this.#table.keys(null, null);
+      const [first] = this.#table.keys(null, KEY_DEADLINES_START);
       this.#next = first ? readU48(first, 0) : null;
     }
     return this.#next;
@@ -46,6 +47,7 @@ export class ExpiryIndex {
     this.#next = undefined;
   }
 
+  /** Returns all rows of the table, including those of `KeyDeadlines`. */
   rows(): Iterable<Row> {
     return this.#table.rows(null, null);
   }

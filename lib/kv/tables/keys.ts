@@ -1,8 +1,9 @@
 import type { FastGetResult } from '../../protocol/client/fast-reply.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { ByteSlice } from '../engine/byte-slice.ts';
-import type { DraftMerger, Row, RowUpdate, Table } from '../engine/store.ts';
+import type { DraftMerger, RangeBounds, Row, RowUpdate, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
+import { type Lifetime, leaseOf } from './lifetime.ts';
 
 /** The current value and metadata of a key. */
 export type StoredKeyValue = {
@@ -13,12 +14,13 @@ export type StoredKeyValue = {
   readonly created: number;
   /** The number of writes since the key was created, starting at 1. */
   readonly version: number;
+  readonly lifetime: Lifetime;
 };
 
 /**
  * The table of current keys. The row key is the client's key in UTF-8, and the row value is
  *
- *     offset  0  u48 rev    6  u48 created    12  u48 version    18  u48 lease, or 0
+ *     offset  0  u48 rev    6  u48 created    12  u48 version    18  u48 `Lifetime`
  *            24  the client's value, as raw MessagePack
  */
 export class KeyTable {
@@ -45,35 +47,36 @@ export class KeyTable {
     found.rev = readU48(row, 0);
     found.created = readU48(row, CREATED_AT);
     found.version = readU48(row, VERSION_AT);
+    found.lease = leaseOf(readU48(row, LIFETIME_AT));
     return true;
   }
 
-  /** Returns the lease ID of a key, 0 if it has no lease, or null if the key does not exist. */
-  leaseOf(key: Uint8Array): number | null {
+  /** Returns null if the key does not exist. */
+  lifetimeOf(key: Uint8Array): Lifetime | null {
     const row = this.#table.get(key);
-    return row && readU48(row, LEASE_AT);
+    return row && readU48(row, LIFETIME_AT);
   }
 
   /**
    * Writes `value` at revision `rev`.
    *
-   * @param lease A lease ID, 0 for no lease, or `keep` for the key's current lease.
-   * @param mayDraft Allows a blind write. No key may have a lease, including this one.
-   * @returns The key's previous lease ID, or 0.
+   * @param lifetime `keep` retains the key's current lease or TTL.
+   * @param mayDraft Allows a blind write. No key may have a lease or a TTL, including this one.
+   * @returns The key's previous lifetime.
    */
   put(
     key: ByteSlice,
     value: ByteSlice,
     rev: number,
-    lease: number | 'keep',
+    lifetime: Lifetime | 'keep',
     mayDraft = false,
-  ): number {
+  ): Lifetime {
     this.#update.mayDraft = mayDraft;
     this.#update.value = value;
     this.#update.rev = rev;
-    this.#update.lease = lease;
+    this.#update.lifetime = lifetime;
     this.#table.revise(key, VALUE_AT + value.length, this.#update);
-    return this.#update.previousLease;
+    return this.#update.previousLifetime;
   }
 
   /** See `Table.expect`. */
@@ -85,15 +88,14 @@ export class KeyTable {
     this.#table.remove(key);
   }
 
-  /**
-   * Yields the keys from `from` (inclusive) to `to` (exclusive) in byte order. Null means
-   * unbounded.
-   */
-  *between(
-    from: Uint8Array | null,
-    to: Uint8Array | null,
-  ): Iterable<StoredKeyValue & { readonly key: Buffer }> {
-    for (const { key, value } of this.#table.rows(from, to)) yield { key, ...readRow(value) };
+  /** Yields the keys within `bounds`, with their values. */
+  *between(...bounds: RangeBounds): Iterable<StoredKeyValue & { readonly key: Buffer }> {
+    for (const { key, value } of this.#table.rows(...bounds)) yield { key, ...readRow(value) };
+  }
+
+  /** Like `between`, but does not read the values. */
+  keys(...bounds: RangeBounds): Iterable<Buffer> {
+    return this.#table.keys(...bounds);
   }
 
   /** Returns all rows in their stored form. */
@@ -112,20 +114,20 @@ const ZERO_BYTE = Buffer.alloc(1);
 
 const CREATED_AT = U48_BYTES;
 const VERSION_AT = 2 * U48_BYTES;
-const LEASE_AT = 3 * U48_BYTES;
+const LIFETIME_AT = 3 * U48_BYTES;
 const VALUE_AT = 4 * U48_BYTES;
 
 /**
- * Marks a draft in the lease field, which drafts do not use. In a draft, `created` and `version`
+ * Marks a draft in the lifetime field, which drafts do not use. In a draft, `created` and `version`
  * cover only the writes since the draft was started.
  */
 const DRAFT = 2 ** 48 - 1;
 
 export const KEY_DRAFT_MERGER: DraftMerger = {
-  isDraft: (row, at) => row[at + LEASE_AT] === 0xff && readU48(row, at + LEASE_AT) === DRAFT,
+  isDraft: (row, at) => row[at + LIFETIME_AT] === 0xff && readU48(row, at + LIFETIME_AT) === DRAFT,
 
   finish(draft, previous) {
-    writeU48(draft, 0, LEASE_AT);
+    writeU48(draft, 0, LIFETIME_AT);
     if (!previous) return;
     const isAlreadyFlushed = readU48(previous, 0) === readU48(draft, 0);
     const draftWrites = isAlreadyFlushed ? 0 : readU48(draft, VERSION_AT);
@@ -138,10 +140,10 @@ export const KEY_DRAFT_MERGER: DraftMerger = {
 class KeyRowUpdate implements RowUpdate {
   value = new ByteSlice();
   rev = 0;
-  lease: number | 'keep' = 0;
+  lifetime: Lifetime | 'keep' = 0;
   mayDraft = false;
   /** Set by `revise`. */
-  previousLease = 0;
+  previousLifetime = 0;
 
   revise(
     previous: Buffer | null | undefined,
@@ -151,14 +153,14 @@ class KeyRowUpdate implements RowUpdate {
   ): void {
     const created = previous ? readU48(previous, previousAt + CREATED_AT) : this.rev;
     const version = previous ? readU48(previous, previousAt + VERSION_AT) + 1 : 1;
-    const previousLease = previous ? readU48(previous, previousAt + LEASE_AT) : 0;
-    const isDraft = previous === undefined || previousLease === DRAFT;
-    const lease = this.lease === 'keep' ? previousLease : this.lease;
-    this.previousLease = isDraft ? 0 : previousLease;
+    const previousLifetime = previous ? readU48(previous, previousAt + LIFETIME_AT) : 0;
+    const isDraft = previous === undefined || previousLifetime === DRAFT;
+    const lifetime = this.lifetime === 'keep' ? previousLifetime : this.lifetime;
+    this.previousLifetime = isDraft ? 0 : previousLifetime;
     writeU48(target, this.rev, at);
     writeU48(target, created, at + CREATED_AT);
     writeU48(target, version, at + VERSION_AT);
-    writeU48(target, isDraft ? DRAFT : lease, at + LEASE_AT);
+    writeU48(target, isDraft ? DRAFT : lifetime, at + LIFETIME_AT);
     this.value.copy(target, at + VALUE_AT);
   }
 }
@@ -169,5 +171,6 @@ function readRow(row: Buffer): StoredKeyValue {
     rev: readU48(row, 0),
     created: readU48(row, CREATED_AT),
     version: readU48(row, VERSION_AT),
+    lifetime: readU48(row, LIFETIME_AT),
   };
 }

@@ -1,3 +1,4 @@
+import { STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
 import type { Row, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
@@ -44,9 +45,20 @@ export class LeaseTable {
 
   find(id: number): Lease | null {
     const row = this.#table.get(u48(id));
-    if (row === null) return null;
-    const at = (i: number): number => readU48(row, i * U48_BYTES);
-    return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), keys: at(3) };
+    return row && readRow(id, row);
+  }
+
+  /** Yields the leases whose ID is at least `first`, in ascending order. */
+  *from(first: number): Iterable<Lease> {
+    if (first > STORED_NUMBER_MAX) return;
+    for (const { key, value } of this.#table.rows(u48(first), null)) {
+      yield readRow(readU48(key, 0), value);
+    }
+  }
+
+  /** Returns the keys of a lease in byte order. */
+  keysOf({ id }: Lease): readonly Buffer[] {
+    return Array.from(this.#leased.keys(u48(id), u48(id + 1)), (row) => row.subarray(U48_BYTES));
   }
 
   grant(id: number, ttlMs: number, expiresAt: number): void {
@@ -68,13 +80,14 @@ export class LeaseTable {
   }
 
   /** Removes a lease and returns its keys in byte order. The caller must delete those keys. */
-  remove({ id, checkAt }: Lease): readonly Buffer[] {
+  remove(lease: Lease): readonly Buffer[] {
+    const { id, checkAt } = lease;
     this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
     this.#table.remove(u48(id));
     this.#count -= 1;
-    const rows = [...this.#leased.keys(u48(id), u48(id + 1))];
-    for (const row of rows) this.#leased.remove(row);
-    return rows.map((row) => row.subarray(U48_BYTES));
+    const keys = this.keysOf(lease);
+    for (const key of keys) this.#leased.remove(leasedKey(id, key));
+    return keys;
   }
 
   /** Attaches a key to the lease `id`, which must exist. */
@@ -106,6 +119,11 @@ export class LeaseTable {
 
 /** A placeholder row value for the table `leased`. Only the row key carries information. */
 const PRESENT = Buffer.from([1]);
+
+function readRow(id: number, row: Buffer): Lease {
+  const at = (i: number): number => readU48(row, i * U48_BYTES);
+  return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), keys: at(3) };
+}
 
 function leasedKey(id: number, key: Uint8Array): Buffer {
   return Buffer.concat([u48(id), key]);

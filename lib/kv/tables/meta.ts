@@ -2,7 +2,7 @@ import { type EntryId, ORIGIN } from '../../raft/types.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type DigestState, NO_DIGESTS } from '../digests.ts';
 import type { Table } from '../engine/store.ts';
-import { readU48, U48_BYTES, u48s } from '../engine/u48.ts';
+import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 
 /** The applied position of the database and the counters that go with it. */
 export type Meta = {
@@ -71,6 +71,22 @@ function readClusterFields(row: Buffer): ClusterFields {
   const last = index ? { index, sum: lastSum ?? 0 } : null;
   const digests = { sum: sum ?? 0, last, cursor: Buffer.from(row.subarray(CURSOR_AT)) };
   return { clusterId: readU48(row, META_BYTES), digests };
+}
+
+/** The row that holds the number of keys with a TTL, as a u48. It exists only if there are any. */
+const TTL_KEYS_KEY = Buffer.from('ttlKeys');
+
+export function writeTtlKeyCount(meta: Table, count: number): void {
+  if (count > 0) meta.put(TTL_KEYS_KEY, u48(count));
+  else if (meta.get(TTL_KEYS_KEY) !== null) meta.remove(TTL_KEYS_KEY);
+}
+
+/** @throws {StorageError} CORRUPT if the row is malformed. */
+export function readTtlKeyCount(meta: Table): number {
+  const row = meta.get(TTL_KEYS_KEY);
+  if (row === null) return 0;
+  if (row.length === U48_BYTES) return readU48(row, 0);
+  throw corrupt(`has a count of keys with a TTL of invalid length (${row.length} bytes)`);
 }
 
 function corrupt(reason: string): StorageError {

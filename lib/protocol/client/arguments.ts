@@ -12,6 +12,7 @@ import {
 } from '../msgpack/scan.ts';
 import { asBuffer, stringStart } from '../msgpack/walk.ts';
 import { quote } from '../quote.ts';
+import { INT64_MAX, INT64_MIN, isInt64, readInteger } from './int64.ts';
 import {
   type Argument,
   type ArgumentTable,
@@ -104,6 +105,13 @@ const ARGUMENT_TYPES: {
     read: (raw) => (textBytes(raw).length > BOUND_BYTES_MAX ? null : readString(raw)),
   },
   uint: UINT,
+  int64: {
+    expected: `an integer from ${INT64_MIN} to ${INT64_MAX}`,
+    read(raw) {
+      const value = readInteger(raw);
+      return value !== null && isInt64(value) ? value : null;
+    },
+  },
   boolean: { expected: 'true or false', read: readBoolean },
   mode: {
     expected: `one of ${READ_MODES.join(', ')}`,
@@ -232,7 +240,7 @@ const ALL_OPERATIONS = Object.entries<OperationSpec>(OPERATIONS).map(([op, defin
 const TXN_OPERATIONS: OperationLookup = new Map(
   ALL_OPERATIONS.filter(({ isStep }) => isStep).map((operation) => {
     const stepArguments = Object.entries(operation.args).filter(
-      ([name]) => !Object.hasOwn(READ_OPTIONS, name),
+      ([name, { notInStep }]) => !Object.hasOwn(READ_OPTIONS, name) && !notInStep,
     );
     const args = Object.fromEntries(stepArguments.map(([name, arg]) => [name, arg.inStep ?? arg]));
     return [operation.op, { ...operation, args }];
@@ -313,7 +321,19 @@ export function parseArguments<Table extends ArgumentTable>(
   const parsed: Record<string, unknown> = op === undefined ? {} : { op };
   for (const definition of definitions)
     parsed[definition.name] = parseArgument(context, definition, input.get(definition.name));
-  return parsed as ParsedArguments<Table>;
+  const conflict = findConflict(parsed);
+  return conflict === null ? (parsed as ParsedArguments<Table>) : throwInvalid(context, conflict);
+}
+
+/** Returns the error message for arguments that are each valid, but not in this combination. */
+function findConflict(parsed: Readonly<Record<string, unknown>>): string | null {
+  const { op, ttl, lease, from, to, prefix, all } = parsed;
+  if (ttl && lease) return 'a key has either a ttl or a lease; omit one of the two';
+  if (op !== 'delete.range' || all) return null;
+  // An unset variable in a script must not delete the whole database.
+  if (prefix === '') return 'an empty prefix matches every key; set all: true if that is intended';
+  if (from || to || prefix) return null;
+  return 'the range has no bounds; give from, to or prefix, or set all: true to delete every key';
 }
 
 function rejectUnknownArguments(

@@ -24,7 +24,7 @@ export function isWrite(command: Command): command is WriteCommand {
 
 /** Returns whether `op` is a database write or read, or null if it is not a database operation. */
 export function classifyOperation(op: string): 'write' | 'read' | null {
-  const kind = findOperation(op)?.kind;
+  const kind = findOperation(op, true)?.kind;
   return kind === 'write' || kind === 'read' ? kind : null;
 }
 
@@ -32,7 +32,7 @@ type ParsableRequest = Pick<Request, 'id' | 'op' | 'args' | 'session' | 'seq'>;
 
 /**
  * Parses a database command. Keys and values are views of the request's frame. Log entries are
- * parsed without `limits` and `version`, so the result depends only on their bytes.
+ * parsed without `limits`, so the result does not depend on a node's settings.
  */
 export function parseCommand(
   request: ParsableRequest,
@@ -49,7 +49,7 @@ export function parseOperation<Name extends OperationName>(
   limits?: RequestLimits,
   version = Number.POSITIVE_INFINITY,
 ): ParsedOperation<Name> | ErrorReply {
-  const { op, args } = request;
+  const { op } = request;
   const operation: OperationSpec = OPERATIONS[op as Name];
   const valueBytesMax = limits?.valueBytes ?? Number.POSITIVE_INFINITY;
   const context = {
@@ -61,7 +61,7 @@ export function parseOperation<Name extends OperationName>(
   };
   try {
     requireVersion(context, operation.since, 'this operation');
-    const parsed = parseArguments(context, args, operation.args, op);
+    const parsed = parseArguments(context, ownArguments(request), operation.args, op);
     const sessionError =
       operation.kind === 'write' ? validateSessionFields(request, operation) : null;
     return sessionError === null
@@ -73,12 +73,18 @@ export function parseOperation<Name extends OperationName>(
   }
 }
 
+/** Drops `history`, which `decodeRequest` leaves in place if the operation could be a custom one. */
+function ownArguments({ op, args }: ParsableRequest): Request['args'] {
+  if (!args.has('history') || findOperation(op) !== undefined) return args;
+  return new Map([...args].filter(([name]) => name !== 'history'));
+}
+
 function validateSessionFields(
   { op, session, seq }: ParsableRequest,
   { args }: OperationSpec,
 ): string | null {
   if (session === null) return null;
-  if (takesSessionSeq(op)) return seq === null ? 'a write in a session requires seq' : null;
+  if (takesSessionSeq(op, true)) return seq === null ? 'a write in a session requires seq' : null;
   if (!args['session']) return 'cannot open a session inside another session; omit session';
   return seq === null
     ? null

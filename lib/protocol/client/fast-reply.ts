@@ -8,6 +8,8 @@ export class FastGetResult {
   rev = 0;
   created = 0;
   version = 0;
+  /** The ID of the key's lease, or 0. */
+  lease = 0;
 }
 
 const EMPTY = Buffer.alloc(0);
@@ -18,7 +20,7 @@ const EMPTY = Buffer.alloc(0);
  */
 const CHUNK_BYTES = 32 * 1024;
 /** The maximum size of a fast-path reply, excluding the value. */
-export const REPLY_BYTES_MAX = 96;
+export const REPLY_BYTES_MAX = 112;
 
 // The constant parts of the encoded replies. Those named `…_START` begin with the map header.
 const SHORT_REPLY_START = latin1('\x84\xa2id');
@@ -26,10 +28,12 @@ const CACHED_REPLY_START = latin1('\x83');
 const OK_AND_REV = latin1('\xa2ok\xc3\xa3rev');
 const INDEX = latin1('\xa5index');
 const FOUND_REPLY_START = latin1('\x88\xa2id');
+const LEASED_REPLY_START = latin1('\x89\xa2id');
 const FOUND_AND_VALUE = latin1('\xa2ok\xc3\xa5found\xc3\xa5value');
 const REV = latin1('\xa3rev');
 const CREATED = latin1('\xa7created');
 const VERSION = latin1('\xa7version');
+const LEASE = latin1('\xa5lease');
 const AT = latin1('\xa2at');
 const NOT_FOUND_AND_AT = latin1('\xa2ok\xc3\xa5found\xc2\xa2at');
 
@@ -53,16 +57,18 @@ export class FastReplyWriter {
   /** Appends the reply to a get. `storeRev` is the revision of the database that was read. */
   writeFound(
     id: number,
-    { bytes, valueStart, rev, created, version }: FastGetResult,
+    { bytes, valueStart, rev, created, version, lease }: FastGetResult,
     storeRev: number,
   ): void {
     const chunk = this.#reserve(bytes.length - valueStart);
-    let at = writeUint(chunk, writeBytes(chunk, this.#end, FOUND_REPLY_START), id);
+    const start = lease === 0 ? FOUND_REPLY_START : LEASED_REPLY_START;
+    let at = writeUint(chunk, writeBytes(chunk, this.#end, start), id);
     at = writeBytes(chunk, at, FOUND_AND_VALUE);
     at += bytes.copy(chunk, at, valueStart);
     at = writeUint(chunk, writeBytes(chunk, at, REV), rev);
     at = writeUint(chunk, writeBytes(chunk, at, CREATED), created);
     at = writeUint(chunk, writeBytes(chunk, at, VERSION), version);
+    if (lease !== 0) at = writeUint(chunk, writeBytes(chunk, at, LEASE), lease);
     this.#end = writeUint(chunk, writeBytes(chunk, at, AT), storeRev);
   }
 

@@ -60,6 +60,8 @@ export type Argument = {
   readonly max?: number;
   /** Replaces this definition inside a `txn` step. */
   readonly inStep?: Argument;
+  /** Set if a `txn` step cannot have this argument, because its result differs between nodes. */
+  readonly notInStep?: true;
   /** The nested arguments of an argument of type `node`. */
   readonly fields?: ArgumentTable;
 };
@@ -73,6 +75,10 @@ const BOUND = { type: 'bound', optional: true } as const;
 const UINT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
 const POSITIVE_UINT = { ...UINT, min: 1 } as const;
 const TTL = { type: 'uint', min: 1, max: TTL_MS_MAX } as const;
+const KEY_TTL = { ...TTL, optional: true, since: 4 } as const;
+const FLAG = { type: 'boolean', optional: true, defaultValue: false } as const;
+const V4_FLAG = { ...FLAG, since: 4 } as const;
+const KEY_RANGE = { from: BOUND, to: BOUND, prefix: BOUND } as const;
 export const MEMBER = { type: 'member', min: 1, max: NODE_MAX } as const;
 const ENDPOINT = { type: 'endpoint' } as const;
 /**
@@ -130,27 +136,52 @@ const LOCAL_QUERY = { ...READ, kind: 'local', touches: 'node', args: {} } as con
 export const OPERATIONS = {
   put: {
     ...WRITE_KEY,
-    args: { key: KEY, value: VALUE, lease: LEASE_OPTION },
+    args: { key: KEY, value: VALUE, lease: LEASE_OPTION, ttl: KEY_TTL },
     help: 'set KEY to VALUE, which is parsed as JSON or else stored as a string',
   },
   get: {
     ...READ,
     touches: 'key',
     isStep: true,
-    args: { key: KEY, ...READ_OPTIONS },
+    args: { key: KEY, withTtl: { ...V4_FLAG, notInStep: true }, ...READ_OPTIONS },
     help: 'read the value of KEY',
   },
   delete: { ...WRITE_KEY, args: { key: KEY }, help: 'delete KEY' },
   cas: {
     ...WRITE_KEY,
-    args: { key: KEY, expect: EXPECT, value: VALUE, lease: { ...LEASE_OPTION, since: 3 } },
+    args: {
+      key: KEY,
+      expect: EXPECT,
+      value: VALUE,
+      lease: { ...LEASE_OPTION, since: 3 },
+      ttl: KEY_TTL,
+    },
     help: 'set KEY to VALUE if KEY matches the expectation: absent, rev:N, or a value',
+  },
+  increment: {
+    ...WRITE_KEY,
+    since: 4,
+    args: { key: KEY, by: { type: 'int64', optional: true } },
   },
   range: {
     ...READ,
     touches: 'keys',
     isStep: true,
-    args: { from: BOUND, to: BOUND, prefix: BOUND, limit: LIMIT, ...READ_OPTIONS },
+    args: {
+      ...KEY_RANGE,
+      limit: LIMIT,
+      reverse: V4_FLAG,
+      keysOnly: V4_FLAG,
+      countOnly: V4_FLAG,
+      ...READ_OPTIONS,
+    },
+  },
+  'delete.range': {
+    ...WRITE,
+    since: 4,
+    touches: 'keys',
+    isStep: true,
+    args: { ...KEY_RANGE, all: FLAG },
   },
   txn: {
     ...WRITE,
@@ -165,7 +196,7 @@ export const OPERATIONS = {
   changes: {
     ...READ,
     touches: 'keys',
-    args: { since: UINT, prefix: BOUND, limit: LIMIT, ...READ_OPTIONS },
+    args: { since: UINT, prefix: BOUND, limit: LIMIT, withLeases: V4_FLAG, ...READ_OPTIONS },
     help: 'list the changes after revision SINCE',
   },
   'lease.grant': {
@@ -185,6 +216,22 @@ export const OPERATIONS = {
     ...LEASE,
     args: { lease: POSITIVE_UINT },
     help: 'revoke a lease and delete its keys',
+  },
+  'lease.get': {
+    ...READ,
+    since: 4,
+    touches: 'leases',
+    args: { lease: POSITIVE_UINT, ...READ_OPTIONS },
+  },
+  'lease.list': {
+    ...READ,
+    since: 4,
+    touches: 'leases',
+    args: {
+      from: { ...UINT, optional: true, defaultValue: 0 },
+      limit: { ...LIMIT, defaultValue: LIMIT.max },
+      ...READ_OPTIONS,
+    },
   },
   'session.open': {
     ...SESSION,
@@ -208,7 +255,7 @@ export const OPERATIONS = {
   },
   'member.add': {
     ...CHANGE,
-    args: { node: NEW_NODE, learner: { type: 'boolean', optional: true, defaultValue: false } },
+    args: { node: NEW_NODE, learner: FLAG },
   },
   'member.promote': { ...CHANGE, args: MEMBER_ARGS, help: 'promote learner ID to a voter' },
   'member.demote': { ...CHANGE, args: MEMBER_ARGS, help: 'demote voter ID to a learner' },
@@ -264,25 +311,38 @@ export function formatVersionError(feature: string, since: number, version: numb
   );
 }
 
-/** Returns undefined for an unknown operation, which a custom state machine may still support. */
-export function findOperation(op: string): OperationSpec | undefined {
-  return OPERATIONS_BY_NAME.get(op);
+/**
+ * The names of the operations up to this cluster version have their built-in meaning everywhere. A
+ * custom state machine may already have an operation of its own with any later name.
+ */
+const RESERVED_NAMES_VERSION = 3;
+
+/**
+ * Returns undefined for an unknown operation, which a custom state machine may still support.
+ *
+ * @param isBuiltIn Set it if the request is known to mean the built-in operation. Otherwise an
+ * operation whose name is not reserved counts as unknown, here and in the functions below.
+ */
+export function findOperation(op: string, isBuiltIn = false): OperationSpec | undefined {
+  const operation = OPERATIONS_BY_NAME.get(op);
+  if (operation === undefined) return undefined;
+  return isBuiltIn || operation.since <= RESERVED_NAMES_VERSION ? operation : undefined;
 }
 
 /** Returns whether `op` takes a `seq` in a session. All writes do, except `session.*`. */
-export function takesSessionSeq(op: string): boolean {
-  const operation = OPERATIONS_BY_NAME.get(op);
+export function takesSessionSeq(op: string, isBuiltIn = false): boolean {
+  const operation = findOperation(op, isBuiltIn);
   return operation?.kind === 'write' && operation.touches !== 'sessions';
 }
 
 /** Returns whether `op` may be retried when the outcome of an earlier attempt is unknown. */
-export function isIdempotentOperation(op: string): boolean {
-  return OPERATIONS_BY_NAME.get(op)?.isIdempotent ?? false;
+export function isIdempotentOperation(op: string, isBuiltIn = false): boolean {
+  return findOperation(op, isBuiltIn)?.isIdempotent ?? false;
 }
 
 /** Returns whether `op` changes no replicated state. An unknown operation counts as a write. */
-export function isReadOnly(op: string): boolean {
-  const kind = OPERATIONS_BY_NAME.get(op)?.kind;
+export function isReadOnly(op: string, isBuiltIn = false): boolean {
+  const kind = findOperation(op, isBuiltIn)?.kind;
   return kind === 'read' || kind === 'local' || kind === 'snapshot';
 }
 
@@ -299,6 +359,7 @@ export type ArgumentValues = {
   /** A range bound or a key prefix. Unlike a key, it may be empty. */
   readonly bound: string;
   readonly uint: number;
+  readonly int64: bigint;
   readonly boolean: boolean;
   readonly mode: string;
   readonly quorum: readonly number[];
@@ -313,7 +374,7 @@ export type ArgumentValues = {
 /** A key as a string, and as the UTF-8 bytes that determine its order (a view of the frame). */
 export type Key = { readonly text: string; readonly bytes: Uint8Array };
 
-/** The lease to attach to a key: a lease ID, `keep` for its current lease, or null for none. */
+/** The lease to attach to a key: an ID, `keep` for its current lease or TTL, or null for none. */
 export type LeaseOption = number | 'keep' | null;
 
 /** A condition on a key: it has this value (see `sameValue`), has this revision, or is absent. */
@@ -326,7 +387,7 @@ export type Expectation =
 export type TxnStep = {
   [Name in OperationsWith<{ isStep: true }>]: Omit<
     ParsedOperation<Name>,
-    keyof typeof READ_OPTIONS
+    keyof typeof READ_OPTIONS | 'withTtl'
   >;
 }[OperationsWith<{ isStep: true }>];
 

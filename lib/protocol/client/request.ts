@@ -120,8 +120,14 @@ export const STORED_NUMBER_MAX = 2 ** 48 - 1;
  * Decodes a request from a client or from the log. It never throws, and the result holds views of
  * `frame`. Omit `limits` for log entries, because applying an entry must not depend on a node's
  * settings.
+ *
+ * @param isBuiltIn Whether the request is for the key-value database (see `findOperation`).
  */
-export function decodeRequest(frame: Uint8Array, limits?: RequestLimits): Request | InvalidRequest {
+export function decodeRequest(
+  frame: Uint8Array,
+  limits?: RequestLimits,
+  isBuiltIn = false,
+): Request | InvalidRequest {
   const fields = scanMap(frame);
   if (typeof fields === 'string') {
     return { id: null, refusal: badRequest(`not a request: ${fields}; send msgpack maps`) };
@@ -148,7 +154,7 @@ export function decodeRequest(frame: Uint8Array, limits?: RequestLimits): Reques
     return { id, refusal: badRequest(`timeout must be an integer from 1 to ${TIMEOUT_MS_MAX} ms`) };
   }
   // A custom state machine may have its own argument named `history`.
-  const hasClusterId = isPresent(fields, 'history') && findOperation(name) !== undefined;
+  const hasClusterId = isPresent(fields, 'history') && findOperation(name, isBuiltIn) !== undefined;
   const history = hasClusterId ? readUintField(fields, 'history') : null;
   if (hasClusterId && !history) {
     return {

@@ -3,8 +3,17 @@ import { idForEntry } from '../../kv/session-ids.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type { Freshness, KvCondition, KvRequest, ReplayModel, ReplyFields } from './operation.ts';
 
-type StoredValue = { value: unknown; rev: number; created: number; version: number };
+/** What deletes a key: its lease, or its own TTL at the log time `expiresAt`. */
+type Lifetime = { readonly lease?: number | undefined; readonly expiresAt?: number | undefined };
+type StoredValue = Lifetime & {
+  readonly value: unknown;
+  readonly rev: number;
+  readonly created: number;
+  readonly version: number;
+};
 type Change = { readonly rev: number; readonly key: string; readonly [more: string]: unknown };
+/** What cluster version 4 records about a change. `entry` identifies its log entry. */
+type ChangeDetails = { readonly entry: number; readonly lease: number | undefined };
 /** A session or lease, with its expiry time and the time at which its expiry is next checked. */
 type Expiring = { readonly ttl: number; expiresAt: number; checkAt: number };
 type Session = Expiring & {
@@ -16,24 +25,31 @@ type Session = Expiring & {
 };
 
 const REPLIES_MAX = 1024;
+const READS: readonly string[] = ['get', 'range', 'changes', 'lease.get', 'lease.list'];
 
-/** A reference model of the database in docs/protocol.md, built from maps and a list of changes. */
+/**
+ * A reference model of the database in docs/protocol.md, built from maps and a list of changes. It
+ * has no size limits, and its counters are safe integers.
+ */
 export class DatabaseModel implements ReplayModel<KvRequest> {
   readonly keys = new Map<string, StoredValue>();
   readonly changes: Change[] = [];
+  /** By rev. Changes from before cluster version 4 have no details. */
+  readonly #details = new Map<number, ChangeDetails>();
   readonly #sessions = new Map<number, Session>();
   readonly #leases = new Map<number, Expiring>();
-  readonly #leaseByKey = new Map<string, number>();
   #now = 0;
   #clusterId = 0;
+  #isVersion4 = false;
+  /** The number of log entries so far. */
+  #entry = 0;
 
   get rev(): number {
     return this.changes.length;
   }
 
   freshness({ op, read, atLeast = 0 }: KvRequest): Freshness | null {
-    const isRead = op === 'get' || op === 'range' || op === 'changes';
-    return isRead ? { isStale: read === 'stale', atLeast } : null;
+    return READS.includes(op) ? { isStale: read === 'stale', atLeast } : null;
   }
 
   mayRepeat({ seq }: KvRequest): boolean {
@@ -46,8 +62,13 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     this.#clusterId = clusterId;
   }
 
+  enable(version: number): void {
+    if (version >= 4) this.#isVersion4 = true;
+  }
+
   pass(ms: number): void {
     this.#now += ms;
+    this.#entry += 1;
     // IDs are derived from log indexes, so a session and a lease never share one.
     const due = [...this.#sessions, ...this.#leases].filter(
       ([, item]) => item.checkAt <= this.#now,
@@ -57,10 +78,15 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       if (item.expiresAt > this.#now) continue;
       if (!this.#sessions.delete(id)) this.#revokeLease(id);
     }
+    const expired = [...this.keys]
+      .filter(([, { expiresAt = Number.POSITIVE_INFINITY }]) => expiresAt <= this.#now)
+      .sort(([a, x], [b, y]) => Number(x.expiresAt) - Number(y.expiresAt) || byteOrder(a, b));
+    for (const [key] of expired) this.#delete(key);
   }
 
   /** Applies the write at `index`, and returns its reply without the `ok` field. */
   apply(request: KvRequest, index: number): ReplyFields {
+    this.#entry += 1;
     const { session: id, seq, acked = 0 } = request;
     if (id === undefined || seq === undefined) return this.#apply(request, index);
     const session = this.#sessions.get(id);
@@ -76,23 +102,27 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   }
 
   #apply(request: KvRequest, index: number): ReplyFields {
-    const { op, session: id = 0, lease = 0 } = request;
+    const { op, session: id = 0 } = request;
     if (op === 'session.open' || op === 'lease.grant') return this.#open(request, index);
     if (op === 'session.close') {
       const session = this.#sessions.get(id);
       this.#sessions.delete(id);
       return session ? { session: id, ttl: session.ttl, index } : errorReply('SESSION_EXPIRED');
     }
-    const found = this.#leases.get(lease);
-    if (!found && request.lease !== undefined) return errorReply('LEASE_EXPIRED');
-    if (op === 'lease.keep' && found) found.expiresAt = this.#expiryTime(found.ttl);
-    if (op === 'lease.revoke') this.#revokeLease(lease);
-    if (op.startsWith('lease.')) return { lease, ttl: found?.ttl, rev: this.rev, index };
-    const { rev } = this;
-    const reply = { ...this.#write(request), index };
-    for (const { key } of this.changes.slice(rev)) this.#leaseByKey.delete(key);
-    if (found) this.#leaseByKey.set(request.key as string, lease);
-    return reply;
+    if (this.#namesExpiredLease(request)) return errorReply('LEASE_EXPIRED');
+    if (op === 'lease.keep' || op === 'lease.revoke') {
+      const lease = Number(request.lease);
+      const found = this.#leases.get(lease) as Expiring;
+      if (op === 'lease.keep') found.expiresAt = this.#expiryTime(found.ttl);
+      else this.#revokeLease(lease);
+      return { lease, ttl: found.ttl, rev: this.rev, index };
+    }
+    const reply = op === 'txn' ? this.#txn(request) : this.#write(request);
+    return reply['ok'] === false ? reply : { ...reply, index };
+  }
+
+  #namesExpiredLease({ lease }: KvRequest): boolean {
+    return typeof lease === 'number' && !this.#leases.has(lease);
   }
 
   #open({ op, ttl = 0 }: KvRequest, index: number): ReplyFields {
@@ -113,36 +143,64 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
 
   #revokeLease(lease: number): void {
     this.#leases.delete(lease);
-    const keys = [...this.#leaseByKey].filter(([, owner]) => owner === lease).map(([key]) => key);
-    for (const key of keys.sort(byteOrder)) {
-      this.#leaseByKey.delete(key);
-      this.#write({ op: 'delete', key });
-    }
+    for (const key of this.#keysOf(lease)) this.#delete(key);
+  }
+
+  #keysOf(lease: number): readonly string[] {
+    return this.#keysIn({}).filter((key) => this.keys.get(key)?.lease === lease);
+  }
+
+  #keysIn({ prefix = '', from, to }: Omit<KvRequest, 'op'>): string[] {
+    return [...this.keys.keys()]
+      .filter((key) => from === undefined || byteOrder(key, from) >= 0)
+      .filter((key) => to === undefined || byteOrder(key, to) < 0)
+      .filter((key) => key.startsWith(prefix))
+      .sort(byteOrder);
+  }
+
+  /** Runs the steps, and rolls all of them back if one fails. */
+  #txn(request: KvRequest): ReplyFields {
+    const succeeded = (request.if ?? []).every((condition) => this.#evaluate(condition));
+    const steps = (succeeded ? request.then : request.else) ?? [];
+    if (steps.some((step) => this.#namesExpiredLease(step))) return errorReply('LEASE_EXPIRED');
+    const [keysBefore, revBefore] = [[...this.keys], this.rev];
+    const results = steps.map((step) =>
+      this.freshness(step) ? this.#readKeys(step, this.#isVersion4) : this.#write(step),
+    );
+    const error = results.find((result) => result['ok'] === false);
+    if (!error) return { succeeded, results, rev: this.rev };
+    this.keys.clear();
+    for (const [key, stored] of keysBefore) this.keys.set(key, stored);
+    this.changes.length = revBefore;
+    return error;
   }
 
   #write(request: KvRequest): ReplyFields {
-    const { op, key = '', value } = request;
+    const { op, key = '', value, by = 1 } = request;
     const found = this.keys.get(key);
     if (op === 'put') {
-      this.#put(key, value);
+      this.#put(key, value, request);
       return { rev: this.rev };
     }
     if (op === 'delete') {
-      this.keys.delete(key);
-      if (found) this.changes.push({ rev: this.rev + 1, key, deleted: true });
+      if (found) this.#delete(key);
       return { deleted: found !== undefined, rev: this.rev };
     }
-    if (op === 'cas') {
-      const swapped = this.#evaluate(request as KvCondition);
-      if (swapped) this.#put(key, value);
-      const current = swapped || !found ? {} : { current: found.value };
-      return { swapped, ...current, rev: this.rev };
+    if (op === 'delete.range') {
+      const keys = this.#keysIn(request);
+      for (const name of keys) this.#delete(name);
+      return { deleted: keys.length, rev: this.rev };
     }
-    const succeeded = (request.if ?? []).every((condition) => this.#evaluate(condition));
-    const results = ((succeeded ? request.then : request.else) ?? []).map((step) =>
-      this.freshness(step) ? this.read(step) : this.#write(step),
-    );
-    return { succeeded, results, rev: this.rev };
+    if (op === 'increment') {
+      if (found && !Number.isInteger(found.value)) return errorReply('BAD_REQUEST');
+      const sum = Number(found?.value ?? 0) + by;
+      this.#put(key, sum, { lease: 'keep' });
+      return { value: sum, rev: this.rev };
+    }
+    const swapped = this.#evaluate(request as KvCondition);
+    if (swapped) this.#put(key, value, request);
+    const current = swapped || !found ? {} : { current: found.value };
+    return { swapped, ...current, rev: this.rev };
   }
 
   #evaluate({ key, expect }: KvCondition): boolean {
@@ -152,31 +210,103 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     return found !== undefined && isDeepStrictEqual(found.value, expect.value);
   }
 
-  #put(key: string, value: unknown): void {
+  #put(key: string, value: unknown, { lease, ttl }: Omit<KvRequest, 'op'>): void {
     const rev = this.rev + 1;
-    const { created, version } = this.keys.get(key) ?? { created: rev, version: 0 };
-    this.keys.set(key, { value, rev, created, version: version + 1 });
-    this.changes.push({ rev, key, value });
+    const found = this.keys.get(key);
+    const lifetime: Lifetime =
+      lease === 'keep'
+        ? { lease: found?.lease, expiresAt: found?.expiresAt }
+        : { lease, expiresAt: ttl === undefined ? undefined : this.#expiryTime(ttl) };
+    const { created, version } = found ?? { created: rev, version: 0 };
+    this.keys.set(key, { value, rev, created, version: version + 1, ...lifetime });
+    this.#addChange({ rev, key, value }, lifetime.lease);
   }
 
-  read({ op, key = '', since = 0, prefix = '', from, to, limit = 100 }: KvRequest): ReplyFields {
-    const at = this.rev;
-    if (op === 'get') {
-      const found = this.keys.get(key);
-      return { found: found !== undefined, ...found, at };
-    }
-    if (op === 'changes') {
-      const after = this.changes.slice(since).filter((change) => change.key.startsWith(prefix));
-      return { changes: after.slice(0, limit), at, more: after.length > limit };
-    }
-    const entries = [...this.keys]
-      .filter(([name]) => from === undefined || byteOrder(name, from) >= 0)
-      .filter(([name]) => to === undefined || byteOrder(name, to) < 0)
-      .filter(([name]) => name.startsWith(prefix))
-      .sort(([a], [b]) => byteOrder(a, b))
-      .map(([name, stored]) => ({ key: name, ...stored }));
-    return { entries: entries.slice(0, limit), more: entries.length > limit, at };
+  #delete(key: string): void {
+    this.keys.delete(key);
+    this.#addChange({ rev: this.rev + 1, key, deleted: true }, undefined);
   }
+
+  #addChange(change: Change, lease: number | undefined): void {
+    this.changes.push(change);
+    if (this.#isVersion4) this.#details.set(change.rev, { entry: this.#entry, lease });
+  }
+
+  /** Leases and log time change without a new rev, and a node subtracts real time from a TTL. */
+  matcher(request: KvRequest, { ok: _, ...reply }: ReplyFields): (() => boolean) | null {
+    if (!request.op.startsWith('lease.') && !request.withTtl) return null;
+    return () => isSameOrLater(reply, this.read(request));
+  }
+
+  read(request: KvRequest): ReplyFields {
+    const { op, key = '', limit = 10_000 } = request;
+    const at = this.rev;
+    if (op === 'changes') return this.#readChanges(request);
+    if (op === 'lease.get') {
+      const lease = Number(request.lease);
+      if (!this.#leases.has(lease)) return errorReply('LEASE_EXPIRED');
+      return { ...this.#describeLease(lease), keys: this.#keysOf(lease), at };
+    }
+    if (op === 'lease.list') {
+      const ids = [...this.#leases.keys()].sort((a, b) => a - b);
+      const leases = ids.slice(0, limit).map((id) => this.#describeLease(id));
+      return { leases, more: ids.length > limit, at };
+    }
+    const found = request.withTtl ? this.keys.get(key) : undefined;
+    const expiresAt = found?.expiresAt ?? this.#leases.get(found?.lease ?? 0)?.expiresAt;
+    const ttlFields = expiresAt === undefined ? {} : { remaining: this.#remaining(expiresAt) };
+    return { ...this.#readKeys(request, true), ...ttlFields };
+  }
+
+  #describeLease(lease: number): ReplyFields {
+    const { ttl, expiresAt } = this.#leases.get(lease) as Expiring;
+    return { lease, ttl, remaining: this.#remaining(expiresAt) };
+  }
+
+  #remaining(expiresAt: number): number {
+    return Math.max(0, expiresAt - CLOCK_STEP_MS - this.#now);
+  }
+
+  #readKeys(request: KvRequest, withLease: boolean): ReplyFields {
+    const { op, key = '', limit = 100, reverse, keysOnly, countOnly } = request;
+    const at = this.rev;
+    const describe = (name: string): ReplyFields => {
+      const { value, rev, created, version, lease } = this.keys.get(name) as StoredValue;
+      const leaseField = withLease && lease !== undefined && { lease };
+      return { ...(!keysOnly && { value }), rev, created, version, ...leaseField };
+    };
+    if (op === 'get')
+      return this.keys.has(key) ? { found: true, ...describe(key), at } : { found: false, at };
+    const keys = this.#keysIn(request);
+    if (countOnly) return { count: keys.length, at };
+    const page = (reverse ? keys.toReversed() : keys).slice(0, limit);
+    const entries = page.map((name) => ({ key: name, ...describe(name) }));
+    return { entries, more: keys.length > limit, at };
+  }
+
+  #readChanges({ since = 0, prefix = '', limit = 100, withLeases }: KvRequest): ReplyFields {
+    const after = this.changes.slice(since).filter((change) => change.key.startsWith(prefix));
+    const detailsAt = (i: number) => this.#details.get(after[i]?.rev ?? 0);
+    const changes = after.slice(0, limit).map((change, i) => {
+      const { entry, lease } = detailsAt(i) ?? {};
+      const continues = entry !== undefined && entry === detailsAt(i + 1)?.entry;
+      return { ...change, ...(withLeases && lease && { lease }), ...(continues && { continues }) };
+    });
+    const boundaries = detailsAt(0) && { boundaries: true };
+    return { changes, at: this.rev, more: after.length > limit, ...boundaries };
+  }
+}
+
+/** Compares a reply with the model's, except that any `remaining` in it may be lower. */
+function isSameOrLater(actual: unknown, expected: unknown, name = ''): boolean {
+  if (name === 'remaining') return Number(actual) >= 0 && Number(actual) <= Number(expected);
+  if (!isContainer(actual) || !isContainer(expected)) return actual === expected;
+  const names = Object.keys({ ...actual, ...expected });
+  return names.every((field) => isSameOrLater(actual[field], expected[field], field));
+}
+
+function isContainer(value: unknown): value is ReplyFields {
+  return typeof value === 'object' && value !== null;
 }
 
 function errorReply(code: string): ReplyFields {

@@ -6,7 +6,7 @@ export type KvExpectation = {
 export type KvCondition = { readonly key: string; readonly expect: KvExpectation };
 
 /**
- * A request to the key-value database. Each write in a run has a unique value that identifies it.
+ * A request to the key-value database. Each string that a run writes is unique and identifies its write.
  */
 export type KvRequest = {
   readonly op: string;
@@ -23,7 +23,14 @@ export type KvRequest = {
   readonly if?: readonly KvCondition[];
   readonly then?: readonly KvRequest[];
   readonly else?: readonly KvRequest[];
-  readonly lease?: number;
+  readonly by?: number;
+  readonly all?: boolean;
+  readonly reverse?: boolean;
+  readonly keysOnly?: boolean;
+  readonly countOnly?: boolean;
+  readonly withTtl?: boolean;
+  readonly withLeases?: boolean;
+  readonly lease?: number | 'keep';
   readonly ttl?: number;
   readonly session?: number;
   readonly seq?: number;
@@ -63,6 +70,8 @@ export type CommittedEntry<A = KvRequest> = {
   readonly clockMs?: number;
   /** For a configuration entry, the cluster ID from this entry on. */
   readonly history?: number;
+  /** For a configuration entry, the cluster version from this entry on. */
+  readonly version?: number;
   readonly index: number;
   readonly id: number | null;
   readonly ask: A | null;
@@ -106,6 +115,15 @@ export interface ReplayModel<A> {
 
   /** Sets the cluster ID from this entry on. */
   begin?(history: number): void;
+
+  /** Sets the cluster version from this entry on. */
+  enable?(version: number): void;
+
+  /**
+   * Returns a test for the reply to a read whose result can change while `rev` stays the same, or
+   * null for any other read. The test must hold after at least one entry with the rev that was read.
+   */
+  matcher?(request: A, reply: ReplyFields): (() => boolean) | null;
 
   /** Returns true if the request may be in the log more than once, as a retry in a session may. */
   mayRepeat?(request: A): boolean;

@@ -82,6 +82,9 @@ type ObservedRead<A> = {
  */
 type LogRange = { readonly first: number; last: number };
 
+/** A read whose position is narrowed down by testing it after each entry (`ReplayModel.matcher`). */
+type OpenRead<A> = ObservedRead<A> & { readonly matches: () => boolean };
+
 /** A log index that the reply to an operation has shown to be committed. */
 type ObservedIndex = { readonly index: number; readonly by: Operation<unknown> };
 
@@ -94,6 +97,7 @@ class Witness<A> {
   /** The reads, sorted by the rev that they saw. Those before `#nextRead` have been checked. */
   readonly #reads: readonly ObservedRead<A>[];
   #nextRead = 0;
+  readonly #openReads: OpenRead<A>[] = [];
   /** The range of entries over which the current state holds. All reads of that state share it. */
   #currentRange: LogRange = { first: 0, last: Number.POSITIVE_INFINITY };
 
@@ -119,16 +123,21 @@ class Witness<A> {
     const byId = new Map(this.#operations.map((operation) => [operation.id, operation]));
     let last = 0;
     this.#checkReadsAt(0);
+    this.#matchOpenReads(0);
     for (const entry of committed) {
       if (entry.index !== last + 1)
         this.#report('log', [], `entry ${entry.index} of the log follows entry ${last}`);
       last = entry.index;
       const { rev } = this.#replay;
       this.#apply(entry, byId);
-      if (this.#replay.rev === rev) continue;
-      this.#currentRange.last = last - 1;
-      this.#checkReadsAt(last);
+      if (this.#replay.rev !== rev) {
+        this.#currentRange.last = last - 1;
+        this.#closeReads();
+        this.#checkReadsAt(last);
+      }
+      this.#matchOpenReads(last);
     }
+    this.#closeReads();
     for (const { operation, at } of this.#reads.slice(this.#nextRead)) {
       this.#reportOperation(
         'reply',
@@ -149,11 +158,12 @@ class Witness<A> {
   }
 
   #apply(
-    { index, id, ask: request, clockMs, history }: CommittedEntry<A>,
+    { index, id, ask: request, clockMs, history, version }: CommittedEntry<A>,
     byId: ReadonlyMap<number, Operation<A>>,
   ): void {
     if (clockMs !== undefined) this.#replay.pass?.(clockMs);
     if (history !== undefined) this.#replay.begin?.(history);
+    if (version !== undefined) this.#replay.enable?.(version);
     if (id === null || request === null) return;
     const reply = this.#replay.apply(request, index);
     const operation = byId.get(id);
@@ -205,9 +215,31 @@ class Witness<A> {
         );
         continue;
       }
+      const matches = this.#replay.matcher?.(operation.ask, reply);
+      if (matches) {
+        this.#openReads.push({ operation, reply, at, matches });
+        continue;
+      }
       this.#ranges.set(operation.id, this.#currentRange);
       const expected = this.#replay.read(operation.ask);
       this.#compare(operation, reply, expected, `the state after entry ${index} has`);
+    }
+  }
+
+  #matchOpenReads(index: number): void {
+    for (const { operation, matches } of this.#openReads) {
+      if (!matches()) continue;
+      const first = this.#ranges.get(operation.id)?.first ?? index;
+      this.#ranges.set(operation.id, { first, last: index });
+    }
+  }
+
+  /** Reports the open reads that matched no state with their rev. */
+  #closeReads(): void {
+    for (const { operation, reply, at } of this.#openReads.splice(0)) {
+      if (this.#ranges.has(operation.id)) continue;
+      const problem = `returned ${JSON.stringify(reply)}, which matches no state at rev ${at}`;
+      this.#reportOperation('reply', operation, problem);
     }
   }
 

@@ -101,5 +101,5 @@ test('the database stores no version row before version 4', (t) => {
   machine.apply(VERSION_3);
   t.deepEqual(rows(), ['state']);
   machine.apply(LOG.slice(VERSION_3.length));
-  t.deepEqual(rows(), ['state', 'version']);
+  t.deepEqual(rows(), ['state', 'version', 'version4Rev']);
 });

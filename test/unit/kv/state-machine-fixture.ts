@@ -12,6 +12,8 @@ import {
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
+import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
+import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import {
   type Change,
@@ -28,6 +30,13 @@ export const LIMITS: KvLimits = {
 
 export function createMemoryStateMachine(limits = LIMITS): KvStateMachine {
   return openKvStateMachine(new MemoryTables(), limits);
+}
+
+/** Applies a configuration entry that enables cluster version 4, and returns the state machine. */
+export function enableVersion4<Machine extends StateMachine>(machine: Machine): Machine {
+  const configuration = { ...votersOnly([1]), version: 4 };
+  machine.apply([makeEntry(machine.applied + 1, 1, 'config', encodeConfiguration(configuration))]);
+  return machine;
 }
 
 /** The fields of a request, as a client would send them. */

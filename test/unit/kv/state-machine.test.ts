@@ -12,6 +12,7 @@ import { InvariantViolation, StorageError } from '../../../lib/util/errors.ts';
 import {
   apply,
   createMemoryStateMachine,
+  enableVersion4,
   entriesAfter,
   grantLease,
   LIMITS,
@@ -80,14 +81,41 @@ const EXAMPLES: readonly (readonly [fields: TestRequest, reply: object])[] = [
   ],
 ];
 
+/** The examples that need cluster version 4. They run after the others. */
+const VERSION_4_EXAMPLES: typeof EXAMPLES = [
+  [
+    { op: 'increment', key: 'b', by: 2 },
+    { value: 7, rev: 5, index: 13 },
+  ],
+  [
+    { op: 'delete.range', prefix: 'b' },
+    { deleted: 1, rev: 6, index: 14 },
+  ],
+  [
+    { op: 'lease.grant', ttl: 9 },
+    { lease: 15, ttl: 9, index: 15 },
+  ],
+  [
+    { ...put('c', 1), lease: 15 },
+    { rev: 7, index: 16 },
+  ],
+  [
+    { op: 'lease.get', lease: 15 },
+    { lease: 15, ttl: 9, remaining: 9, keys: ['c'], at: 7 },
+  ],
+  [{ op: 'lease.list' }, { leases: [{ lease: 15, ttl: 9, remaining: 9 }], more: false, at: 7 }],
+];
+
 test('every operation returns the reply in its example', (t) => {
   const machine = createMemoryStateMachine();
-  for (const [fields, reply] of EXAMPLES) {
+  const examples = [...EXAMPLES, ...VERSION_4_EXAMPLES];
+  for (const [i, [fields, reply]] of examples.entries()) {
+    if (i === EXAMPLES.length) enableVersion4(machine);
     const actual =
       machine.route(fields.op) === 'read' ? read(machine, fields) : apply(machine, fields)[0];
     t.deepEqual(actual, { ok: true, ...reply }, fields.op);
   }
-  const shown = new Set(EXAMPLES.map(([{ op }]) => op));
+  const shown = new Set(examples.map(([{ op }]) => op));
   const missing = Object.keys(OPERATIONS).filter((op) => machine.route(op) && !shown.has(op));
   t.deepEqual(missing, [], 'operations without an example');
 });

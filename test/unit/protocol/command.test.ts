@@ -33,6 +33,14 @@ const raw = (value: unknown): Raw => new Raw(pack(value));
 const KEY_A = key('a');
 const unbounded = { from: null, to: null, prefix: null };
 const readDefaults = { read: 'linearizable', atLeast: 0, quorum: null };
+/** The defaults of the arguments that cluster version 4 added. */
+const VERSION_4_DEFAULTS: Readonly<Record<string, object>> = {
+  put: { ttl: null },
+  cas: { ttl: null },
+  get: { withTtl: false },
+  range: { reverse: false, keysOnly: false, countOnly: false },
+  changes: { withLeases: false },
+};
 const CAS_ARGS = { key: 'a', value: 1 };
 const PARSED_CAS_ARGS = { key: KEY_A, value: raw(1), lease: null };
 
@@ -100,7 +108,7 @@ for (const [op, args, command] of [
   ],
 ] as const) {
   test(`${op} accepts ${JSON.stringify(args)}`, (t) => {
-    t.deepEqual(parse(op, args), { op, ...command } as never);
+    t.deepEqual(parse(op, args), { op, ...VERSION_4_DEFAULTS[op], ...command } as never);
   });
 }
 
@@ -117,8 +125,8 @@ test('parseCommand parses the conditions and steps of a txn', (t) => {
     if: [{ key: KEY_A, expect: { kind: 'rev', rev: 1 } }],
     // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
     then: [
-      { op: 'put', key: KEY_A, value: raw(1), lease: null },
-      { op: 'range', ...unbounded, prefix: 'c', limit: 100 },
+      { op: 'put', key: KEY_A, value: raw(1), lease: null, ttl: null },
+      { op: 'range', ...VERSION_4_DEFAULTS['range'], ...unbounded, prefix: 'c', limit: 100 },
     ],
     else: [{ op: 'delete', key: KEY_A }],
   } as never);
@@ -151,9 +159,18 @@ test(rejects, 'put', { key: 'é'.repeat(513), value: 1 }, 'not 1026');
 test(
   rejects,
   'put',
-  { key: 'a', value: 1, ttl: 5 },
-  'unknown argument "ttl"; valid arguments are key',
+  { key: 'a', value: 1, ttlMs: 5 },
+  'unknown argument "ttlMs"; valid arguments are key',
 );
+test(rejects, 'put', { key: 'a', value: 1, ttl: 0 }, 'ttl must be an integer from 1');
+for (const lease of [7, 'keep'])
+  test(rejects, 'put', { key: 'a', value: 1, ttl: 5, lease }, 'either a ttl or a lease');
+for (const by of [1.5, '1', new Raw(Buffer.from('cf8000000000000000', 'hex'))])
+  test(rejects, 'increment', { key: 'a', by }, 'by must be an integer from -9223372036854775808');
+for (const range of [{}, { prefix: '' }, { from: '' }, { from: 'a', prefix: '' }, { all: false }])
+  test(rejects, 'delete.range', range, 'set all: true');
+test(rejects, 'txn', { else: [{ op: 'delete.range' }] }, 'else[0]: the range has no bounds');
+test(rejects, 'txn', { else: [{ op: 'get', key: 'a', withTtl: true }] }, 'unknown argument');
 test(rejects, 'put', { key: 'a', value: 1, lease: 0 }, 'lease must be an integer from 1');
 test(rejects, 'put', { key: 'a', value: 1, lease: 'x' }, 'an integer from 1, or "keep"');
 test(rejects, 'put', { key: 'a', value: 1, session: 4 }, 'a write in a session requires seq');
@@ -403,7 +420,8 @@ const protocolDoc = readFileSync('docs/protocol.md', 'utf8');
 /** Maps each operation in the table of docs/protocol.md to its arguments cell. */
 function readOperationsTable(): ReadonlyMap<string, string> {
   const section = protocolDoc.split(/^## /m).find((part) => part.startsWith('Operations\n')) ?? '';
-  const rows = section.split('\n').filter((line) => line.startsWith('| `'));
+  const [table = ''] = section.split(/^### /m);
+  const rows = table.split('\n').filter((line) => line.startsWith('| `'));
   return new Map(
     rows.flatMap((row) => {
       const [, names = '', args = ''] = row.split(' | ').length > 1 ? row.split('|') : [];

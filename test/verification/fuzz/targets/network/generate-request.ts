@@ -55,7 +55,7 @@ const STEPS = NAMES.filter((name) => TABLE[name]?.isStep);
 
 function step(random: Prng): Fields {
   const op = random.pick(STEPS);
-  const { read, atLeast, quorum, ...args } = TABLE[op]?.args ?? {};
+  const { read, atLeast, quorum, withTtl, ...args } = TABLE[op]?.args ?? {};
   return { op, ...argumentsFor(args, random) };
 }
 
@@ -72,6 +72,7 @@ const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => 
   leaseOption: (random) => random.pick([LEASE, 'keep']),
   bound: (random) => random.pick(['', ...KEYS]),
   uint: (random, { min, max }) => random.pick([min, max, SESSION, LEASE]),
+  int64: (random) => random.pick([1, -1, 2 ** 53 - 1, 2n ** 63n - 1n, -(2n ** 63n)]),
   boolean: (random) => random.happens(0.5),
   mode: (random) => random.pick(['linearizable', 'lease', 'stale']),
   quorum: (random) => listOf(random, () => random.pick(NUMBERS)),

@@ -1,0 +1,46 @@
+import type { KvState } from './state.ts';
+
+/**
+ * The keys from `from` (inclusive) to `to` (exclusive) that start with `prefix`. Null means
+ * unbounded.
+ */
+export type KeyRange = {
+  readonly from: string | null;
+  readonly to: string | null;
+  readonly prefix: string | null;
+};
+
+/**
+ * Converts a range to byte bounds. The result may be empty, with the upper bound below the lower.
+ */
+export function toBounds({ from, to, prefix }: KeyRange): [Buffer | null, Buffer | null] {
+  const first = Buffer.from(prefix ?? '');
+  const prefixEnd = Buffer.from(first);
+  // UTF-8 never contains 0xff, so incrementing the last byte cannot overflow.
+  if (first.length > 0)
+    prefixEnd.writeUInt8(prefixEnd.readUInt8(first.length - 1) + 1, first.length - 1);
+  const sortedBounds = (bound: string | null, prefixBound: Buffer): Buffer[] => {
+    const bounds = bound === null ? [] : [Buffer.from(bound)];
+    return (first.length > 0 ? [...bounds, prefixBound] : bounds).sort(Buffer.compare);
+  };
+  return [sortedBounds(from, first).at(-1) ?? null, sortedBounds(to, prefixEnd)[0] ?? null];
+}
+
+/**
+ * The most keys that the ranges of one write may cover, when it deletes or counts them. It is
+ * limited because every node does that work in one step. Replicas must agree on it, so changing it
+ * requires a new cluster version.
+ */
+export const RANGE_KEYS_MAX = 10_000;
+
+/** Returns the keys in a range in byte order, or null if there are more than `max`. */
+export function listKeys(state: KvState, range: KeyRange, max: number): readonly Buffer[] | null {
+  const keys: Buffer[] = [];
+  for (const key of state.values.keys(...toBounds(range))) if (keys.push(key) > max) return null;
+  return keys;
+}
+
+export function isInRange(key: Uint8Array, range: KeyRange): boolean {
+  const [from, to] = toBounds(range);
+  return (from === null || from.compare(key) <= 0) && (to === null || to.compare(key) > 0);
+}

@@ -225,8 +225,9 @@ function decodeCommitted(entry: Entry): CommittedEntry<unknown> {
   if (kind === 'clock') return { ...none, clockMs: decodeClock(payloadOf(entry)) };
   if (kind === 'config') {
     const configuration = decodeConfiguration(payloadOf(entry));
-    const history = typeof configuration === 'string' ? undefined : configuration.history;
-    return history === undefined ? none : { ...none, history };
+    if (typeof configuration === 'string') return none;
+    const { history, version } = configuration;
+    return { ...none, ...(history && { history }), ...(version && { version }) };
   }
   if (kind !== 'command') return none;
   const fields = unpackMap(payloadOf(entry));

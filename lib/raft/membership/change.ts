@@ -1,10 +1,5 @@
 import type { Configuration, Member, NodeId } from '../types.ts';
-import {
-  enabledVersion,
-  maxCommonVersion,
-  NEWEST_VERSION,
-  OLDEST_VERSION,
-} from './cluster-version.ts';
+import { enabledVersion, maxCommonVersion, NEWEST_VERSION } from './cluster-version.ts';
 import { isMember } from './quorum.ts';
 
 /**
@@ -93,15 +88,7 @@ function validateChange(
     return validateVersion(current, change.member);
   }
   const { member } = change;
-  if (isNew) {
-    // A node that reports its incarnation also reports its version, unless it runs a version 1
-    // release.
-    const isUnversioned = member.version === undefined && member.incarnation !== null;
-    return validateVersion(
-      current,
-      isUnversioned ? { ...member, version: OLDEST_VERSION } : member,
-    );
-  }
+  if (isNew) return validateVersion(current, member);
   if (existing && !matchesMember(existing, member)) {
     return invalidChange(
       `node ${id} is already a member with a different address or incarnation; ` +

@@ -266,10 +266,10 @@ const VERSION_CHECKS: readonly [
   ],
   ['a new member supports only an older version', VERSION_2, addFourth({ version: 1 }), false],
   [
-    'a new member reports an incarnation but no version',
+    'an operator adds a member with its incarnation but no version',
     VERSION_2,
     addFourth({ incarnation: 7 }),
-    false,
+    true,
   ],
   ['an operator adds a member that has not reported anything yet', VERSION_2, addFourth({}), true],
   ['a new member supports the enabled version', VERSION_2, addFourth({ version: 2 }), true],

@@ -1,4 +1,5 @@
 import { recordHeartbeatSent } from './leader-lease.ts';
+import { findLinksToCheck } from './link-check.ts';
 import type { Message } from './message.ts';
 import type { OutputBuilder } from './output.ts';
 import { trustedMatch } from './state/progress.ts';
@@ -35,7 +36,9 @@ const REPLY_TIME_FRACTION = 0.5;
 export function sendHeartbeatIfDue(state: RaftState, leader: Leader, out: OutputBuilder): void {
   const { now, settings } = state;
   if (now < heartbeatDueAt(state, leader)) return;
-  const isRepeated = isIdle(state, leader) && hasFreshLease(state, leader);
+  // The round of a link check must not be published, so a new round always follows it.
+  const hasSentCheck = sendLinkChecks(state, leader, out);
+  const isRepeated = !hasSentCheck && isIdle(state, leader) && hasFreshLease(state, leader);
   if (!isRepeated) leader.round += 1;
   leader.lastHeartbeatAt = now;
   leader.nextHeartbeatAt = now + settings.heartbeatMs;
@@ -49,6 +52,17 @@ export function sendHeartbeatIfDue(state: RaftState, leader: Leader, out: Output
     if (!isRepeated) progress.missedHeartbeats += 1;
     if (progress.missedHeartbeats > MISSED_HEARTBEATS_MAX) out.send(id, heartbeat);
   }
+}
+
+/** Sends a round of link checks, and returns false if no follower needs one. */
+function sendLinkChecks(state: RaftState, leader: Leader, out: OutputBuilder): boolean {
+  const ids = findLinksToCheck(state, leader);
+  if (ids.length === 0) return false;
+  leader.round += 1;
+  leader.linkCheck = { round: leader.round, sentAt: state.now };
+  const heartbeat = createHeartbeat(state, leader);
+  for (const id of ids) out.send(id, heartbeat);
+  return true;
 }
 
 /** Creates the heartbeat message for the current round. */

@@ -15,9 +15,12 @@ export function isUrgent(state: RaftState, input: Input): boolean {
   if (input.kind === 'LogPersisted') return isWaitingForDisk(state);
   const { role, hard, transfer } = state;
   if (input.kind !== 'Received' || role.name !== 'leader') return true;
-  // During a transfer, a catch-up or a removal, any reply may trigger the next step.
+  // During a stall, a transfer, a catch-up or a removal, any reply may trigger the next step.
   const isSteadyState =
-    transfer === null && role.catchUps.length === 0 && role.departing.size === 0;
+    !state.status.isReplicationStalled &&
+    transfer === null &&
+    role.catchUps.length === 0 &&
+    role.departing.size === 0;
   return (
     !isSteadyState || input.message.term !== hard.term || isActionableReply(state, role, input)
   );

@@ -1,5 +1,6 @@
 import { advanceCommit } from './commit.ts';
 import { sendHeartbeatIfDue } from './heartbeat.ts';
+import { recordDelivery, recordLinkCheckReply } from './link-check.ts';
 import { advanceMembership, initFollowers } from './membership/reconfigure.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
 import { confirmReads, dropFromFastQuorum, startReadRound } from './read-index.ts';
@@ -13,6 +14,12 @@ import {
 } from './state/progress.ts';
 import type { Leader, RaftState } from './state/state.ts';
 import type { EntryId, NodeId } from './types.ts';
+
+/**
+ * While this much data is in transit, the leader does not infer from a heartbeat reply that it was
+ * lost. On a slow link the heartbeat overtakes the data, and resending would only add to the queue.
+ */
+const SLOW_TRANSFER_BYTES = 16 << 10;
 
 /**
  * Makes this node the leader and appends a no-op entry. A leader cannot commit entries of earlier
@@ -40,6 +47,7 @@ export function createLeaderState(state: RaftState): Leader {
     reads: { waiting: [], inflight: null, broadcastAt: Number.POSITIVE_INFINITY, fastQuorum: [] },
     lease: { electedAt: state.now, confirmedAt: Number.NEGATIVE_INFINITY, unconfirmed: [] },
     sentTimeoutNow: false,
+    linkCheck: { round: 0, sentAt: state.now },
   };
 }
 
@@ -61,13 +69,17 @@ export function advanceLeader(state: RaftState, leader: Leader, out: OutputBuild
 export const onAppendEntriesReply: MessageHandler<'AppendEntriesReply'> = (state, from, m, out) => {
   const progress = recordContact(state, from);
   if (!progress) return;
-  if (m.result === 'conflict') return recordConflict(progress, state.log, m.rejected, m.hint);
+  if (m.result === 'conflict') {
+    recordDelivery(state, progress, progress.bytesInTransit);
+    return recordConflict(progress, state.log, m.rejected, m.hint);
+  }
   if (m.index > state.log.last.index) {
     return out.reportProtocolError(
       `node ${from} acknowledged index ${m.index}, which was never sent`,
     );
   }
   recordMatch(progress, m.index, state.log);
+  recordDelivery(state, progress, progress.inflightBytes);
   if (m.index >= progress.ackedIndex) progress.regressedSince = Number.POSITIVE_INFINITY;
   if (progress.match >= state.commit) progress.snapshotAttempts = 0;
 };
@@ -76,7 +88,8 @@ export const onAppendEntriesReply: MessageHandler<'AppendEntriesReply'> = (state
  * Handles a heartbeat reply, which confirms a round and also reveals lost messages.
  *
  * If the heartbeat was sent after the last AppendEntries, and a full interval has passed since that
- * message, the follower should have received it. The leader then retries:
+ * message, the follower should have received it. For large messages, a link check must confirm that
+ * first. The leader then retries:
  *
  * - In probe mode, it sends another probe.
  * - If the follower's log is too short, entries were lost, so it returns to probe mode.
@@ -94,10 +107,12 @@ export const onHeartbeatReply: MessageHandler<'HeartbeatReply'> = (state, from, 
   }
   progress.round = Math.max(progress.round, m.round);
   progress.missedHeartbeats = 0;
+  recordLinkCheckReply(state, role, progress, m.round);
   if (m.round > progress.ackedAtRound) checkLogRegression(state, role, from, m.last, out);
   // On a high-latency link, replies to earlier heartbeats may still be arriving.
   if (m.round <= progress.sentAtRound) return;
   if (state.now - progress.sentAt < state.settings.heartbeatMs) return;
+  if (progress.bytesInTransit >= SLOW_TRANSFER_BYTES && !state.settings.usesLegacyRules) return;
   const lastSentIndex = progress.next - 1;
   if (progress.mode === 'snapshot') return;
   if (progress.mode === 'probe') progress.probeSent = false;
@@ -169,4 +184,6 @@ export function onUnreachable(state: RaftState, peer: NodeId): void {
   progress.sentAt = state.now;
   // Nothing is in flight, so a reply to any heartbeat round may resume replication.
   progress.sentAtRound = 0;
+  progress.bytesInTransit = 0;
+  progress.hasSendFailed = true;
 }

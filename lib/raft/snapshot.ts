@@ -1,5 +1,6 @@
 import { acceptLeader } from './follower.ts';
 import { recordContact } from './leader.ts';
+import { recordDelivery } from './link-check.ts';
 import { type Snapshot, snapshotConfiguration } from './log/snapshot.ts';
 import type { InputHandler, MessageHandler, OutputBuilder } from './output.ts';
 import { compactConfigurations, resetConfigurations } from './state/configurations.ts';
@@ -30,7 +31,10 @@ export const onInstallSnapshotReply: MessageHandler<'InstallSnapshotReply'> = (
   m,
   out,
 ) => {
-  if (recordContact(state, from)) out.snapshotActions.push({ kind: 'reply', from, message: m });
+  const progress = recordContact(state, from);
+  if (!progress) return;
+  recordDelivery(state, progress, 0);
+  out.snapshotActions.push({ kind: 'reply', from, message: m });
 };
 
 /**

@@ -29,6 +29,7 @@ import type { NodeId } from './types.ts';
  *     election.ts, timeouts.ts            leader election, pre-vote     §3.4, §9.6
  *     leader.ts, replication.ts,
  *     follower.ts, heartbeat.ts           log replication               §3.5
+ *     link-check.ts                       check-quorum for replication  §6.2
  *     commit.ts                           commit rule                   §3.6.2
  *     output.ts, message.ts               persistence                   §3.8
  *     transfer.ts                         leadership transfer           §3.10
@@ -104,8 +105,7 @@ function onReceived(
  * and a message with a lower term is dropped.
  *
  * Pre-votes and vote requests are exempt, because a node sometimes keeps its own term even if
- * theirs is higher.
- * Their handlers check the term themselves.
+ * theirs is higher. Their handlers check the term themselves.
  *
  * @returns true if the message should be passed to its handler.
  */

@@ -1,22 +1,26 @@
 import { becomeFollower, preCampaign } from './election.ts';
 import { heartbeatDueAt } from './heartbeat.ts';
 import { lastQuorumContactAt, renewLease } from './leader-lease.ts';
+import { replicationDeadline } from './link-check.ts';
 import type { OutputBuilder } from './output.ts';
 import { mayCampaign } from './state/configurations.ts';
 import { isElectable, type Leader, type RaftState, restartElectionTimer } from './state/state.ts';
 import type { Millis } from './types.ts';
 
 /**
- * Handles expired timeouts: a leader steps down if it has lost its quorum or its disk has stalled,
- * and any other node starts a pre-vote when its election timeout expires (thesis §3.4).
+ * A leader that could not replicate postpones its next campaign by this many maximum election
+ * timeouts. It usually has the longest log, so it could otherwise win again and again over links
+ * that carry votes but not entries.
+ */
+const CAMPAIGN_DELAY_TIMEOUTS = 3;
+
+/**
+ * Handles expired timeouts: a leader steps down if it can no longer commit, and any other node
+ * starts a pre-vote when its election timeout expires (thesis §3.4).
  */
 export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
   const { role, now } = state;
-  if (role.name === 'leader') {
-    renewLease(state, role);
-    if (now < stepDownDeadline(state, role)) return;
-    return becomeFollower(state, state.hard.term, null, out);
-  }
+  if (role.name === 'leader') return checkQuorum(state, role, out);
   if (now < state.electionDeadline) return;
   const canCampaign = mayCampaign(state) && now < diskStallDeadline(state);
   if (canCampaign && isElectable(state, state.log.last)) return preCampaign(state, out);
@@ -24,6 +28,14 @@ export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
   if (role.name === 'follower') becomeFollower(state, state.hard.term, null, out);
   restartElectionTimer(state);
   if (canCampaign) warnIfStuck(state, out);
+}
+
+function checkQuorum(state: RaftState, leader: Leader, out: OutputBuilder): void {
+  renewLease(state, leader);
+  if (state.now < stepDownDeadline(state, leader)) return;
+  const isStalled = state.now >= replicationDeadline(state, leader);
+  becomeFollower(state, state.hard.term, null, out);
+  if (isStalled) state.electionDeadline += CAMPAIGN_DELAY_TIMEOUTS * state.settings.electionMsMax;
 }
 
 /** After this many maximum election timeouts without a leader, the cluster needs an operator. */
@@ -56,12 +68,13 @@ export function nextDeadline(state: RaftState): Millis {
 
 /**
  * Returns the time at which the leader must step down: when no quorum has replied for the maximum
- * election timeout (check-quorum, thesis §6.2), or when its disk has stalled. In both cases it
- * would only keep clients waiting.
+ * election timeout (check-quorum, thesis §6.2), when its entries do not reach a quorum, or when its
+ * disk has stalled. In each case it would only keep clients waiting.
  */
 function stepDownDeadline(state: RaftState, leader: Leader): Millis {
   return Math.min(
     lastQuorumContactAt(state, leader) + state.settings.electionMsMax,
+    replicationDeadline(state, leader),
     diskStallDeadline(state),
   );
 }

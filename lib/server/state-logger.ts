@@ -98,16 +98,19 @@ export class StateLogger {
    * - `term`: another node started an election.
    * - `paused`: this process was paused.
    * - `disk`: this node was the leader and its disk stalled.
+   * - `replication`: this node was the leader and its entries did not reach a quorum.
    * - `gone`: the leader is disconnected or, if this node was the leader, a majority is.
    * - `silent`: the connections are up, but the peers did not respond.
    */
-  #explainLostLeader({ id, leader, term, configuration }: RaftStatus, output: Output): LogFields {
+  #explainLostLeader(previous: RaftStatus, output: Output): LogFields {
+    const { id, leader, term, configuration } = previous;
     if (output.status.term > term) return { why: 'term' };
     const pausedMs = this.#pauses.recentPauseMs(this.#context.clock.now());
     if (pausedMs > 0) return { why: 'paused', pausedMs };
     if (leader !== id) return { why: this.#connected.has(leader as NodeId) ? 'silent' : 'gone' };
     const { now, unpersistedSince, settings } = output.state;
     if (now - (unpersistedSince ?? now) >= settings.diskStallMs) return { why: 'disk' };
+    if (previous.isReplicationStalled) return { why: 'replication' };
     const { voters } = configuration;
     const reachable = voters.filter((voter) => voter === id || this.#connected.has(voter));
     return { why: reachable.length >= majority(voters.length) ? 'silent' : 'gone' };

@@ -15,6 +15,7 @@ export const COVERAGE_POINTS = {
   indirectCommit: 'entries of an earlier term are committed together with one of the current term',
   deposed: 'a leader steps down because it sees a higher term',
   resigned: 'a leader steps down because it lost its quorum or its disk stalled',
+  replicationStalled: 'a leader finds that its entries do not reach a quorum',
   splitVote: 'a candidate starts another election after a split vote',
   refusedPreVote: 'a voter with a recent leader rejects a pre-vote',
   staleLeader: 'a node with a higher term replies to a stale leader',
@@ -98,6 +99,7 @@ const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boole
     lostLeadership && state.hard.term > before.hard.term,
   resigned: ({ state, before, lostLeadership }) =>
     lostLeadership && state.hard.term === before.hard.term,
+  replicationStalled: ({ status }) => status.isReplicationStalled,
   splitVote: ({ state, before }) =>
     before.role === 'candidate' && state.role.name === 'precandidate',
   refusedPreVote: ({ messages, status }) =>

@@ -165,5 +165,8 @@ test('an election, ten commands and an idle second stay within their message bud
   t.is(commands.entries + settling.entries, 20, 'each command crosses each link once');
   t.true(commands.messages + settling.messages <= 42);
   runner.run('run 200');
-  t.true(cost('run 1000').messages <= 80, 'twenty heartbeats to two followers, and their replies');
+  t.true(
+    cost('run 1000').messages <= 88,
+    'twenty heartbeats and two link checks to two followers, and their replies',
+  );
 });

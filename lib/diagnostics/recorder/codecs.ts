@@ -38,6 +38,25 @@ const SNAPSHOT: is.Codec<Snapshot> = {
   },
 };
 
+/** The field lists that `encodeState` is filling in format 7. */
+const FORMAT_7_FIELDS = new WeakSet<unknown[]>();
+
+/** A field that was added in format 8. Older recordings yield `defaultValue`. */
+function sinceFormat8<T>(codec: is.Codec<T>, defaultValue: T): is.Codec<T> {
+  return {
+    ...is.since(8, codec, defaultValue),
+    encode: (fields, value) => void (FORMAT_7_FIELDS.has(fields) || codec.encode(fields, value)),
+  };
+}
+
+/** Encodes a state in recording format 7 or later. */
+export function encodeState(state: SavedState, format: number): readonly unknown[] {
+  const fields: unknown[] = [];
+  if (format < 8) FORMAT_7_FIELDS.add(fields);
+  STATE.encode(fields, state);
+  return fields;
+}
+
 const LEADER = is.record<Omit<Leader, 'name'>>({
   round: is.number,
   nextHeartbeatAt: is.number,
@@ -79,6 +98,9 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
       ackedAtRound: is.since(4, is.number, 0),
       regressedSince: is.since(4, is.number, Number.POSITIVE_INFINITY),
       inflight: is.list(is.record({ last: is.number, bytes: is.number })),
+      deliveredAt: sinceFormat8(is.number, 0),
+      bytesInTransit: sinceFormat8(is.number, 0),
+      hasSendFailed: sinceFormat8(is.boolean, false),
     }),
   ),
   change: is.orNull(is.record({ requestId: is.number, index: is.number })),
@@ -92,6 +114,10 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
     }),
   ),
   departing: is.map(is.number, is.millisOrNull),
+  linkCheck: sinceFormat8(is.record({ round: is.number, sentAt: is.number }), {
+    round: 0,
+    sentAt: 0,
+  }),
 });
 
 const CANDIDATE = is.record({ votes: is.map(is.number, is.boolean) });
@@ -114,6 +140,7 @@ export const STATE = is.record<SavedState>({
     windowBytesMax: is.number,
     uncommittedBytesMax: is.number,
     keepEntries: is.number,
+    usesLegacyRules: sinceFormat8(is.ifTrue, true),
   }),
   configurations: is.list(is.record({ index: is.number, configuration: CONFIGURATION })),
   wasMember: is.boolean,

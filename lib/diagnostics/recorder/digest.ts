@@ -31,7 +31,7 @@ const { imul } = Math;
  * with each turn, and a replay compares it to detect the first turn that differs.
  *
  * An object's hash is the weighted sum of its fields. The numbers in this file are the weights, and
- * they are part of recording format 7: keep them when you rename a field or a tag. Hashing a new
+ * they are part of the recording format: keep them when you rename a field or a tag. Hashing a new
  * field requires a new format. Settings, configurations and the status are omitted, because they
  * never change or are derived from the rest.
  */
@@ -158,9 +158,20 @@ function hashState(state: RaftState): number {
       mix(16, state.electionDeadline) +
       scalar(13, state.unpersistedSince) +
       mix(7, state.clockAt) +
-      object(8, state.transfer, hashTransfer)) |
+      object(8, state.transfer, hashTransfer) +
+      (state.settings.usesLegacyRules ? 0 : hashFormat8Fields(state))) |
     0
   );
+}
+
+/** Hashes the parts of the state that the digests of format 7 do not cover. */
+function hashFormat8Fields({ role }: RaftState): number {
+  if (role.name !== 'leader') return 0;
+  return (map(17, role.progress, hashDelivery) + object(19, role.linkCheck, hashSentHeartbeat)) | 0;
+}
+
+function hashDelivery({ deliveredAt, bytesInTransit, hasSendFailed }: Progress): number {
+  return (mix(11, deliveredAt) + mix(14, bytesInTransit) + scalar(13, hasSendFailed)) | 0;
 }
 
 function hashConfigurationAt(at: ConfigurationAt): number {

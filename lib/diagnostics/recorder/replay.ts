@@ -1,13 +1,13 @@
-import { encodeFields } from '../../protocol/codec.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
-import type { Turn } from '../../raft/input.ts';
+import type { Input, Turn } from '../../raft/input.ts';
+import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Output } from '../../raft/output.ts';
 import { restoreState } from '../../raft/state/init.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import { step } from '../../raft/step.ts';
 import { formatState } from '../format.ts';
 import { checkState, summarizeState } from '../invariants.ts';
-import { STATE } from './codecs.ts';
+import { encodeState } from './codecs.ts';
 import { compareDigest } from './digest.ts';
 import { type RecordedTurn, RecordingError, type RecordingSegment } from './read-recording.ts';
 
@@ -20,8 +20,8 @@ export type ReplayedTurn = ReturnType<typeof replayTurn>;
 /**
  * Replays every turn of a recording. Each output is compared with the recorded digest, and the
  * state at the end of a segment is compared byte for byte with the start of the next. A recording
- * in an older format is replayed but not verified, because the release that wrote it may have made
- * different decisions.
+ * in a format before 7 is replayed but not verified, because the release that wrote it may have
+ * made different decisions.
  * @throws {RecordingError} naming the first turn that differs.
  */
 export function* replay(segments: Iterable<RecordingSegment>): Generator<ReplayedTurn> {
@@ -81,7 +81,8 @@ function replayTurn(
   };
   let output: Output;
   try {
-    output = segment.isOlder ? stepLegacy(state, turn, segment.format) : step(state, turn);
+    const input = state.settings.usesLegacyRules ? assumeOldestVersion(state, turn) : turn;
+    output = segment.isOlder ? stepLegacy(state, input, segment.format) : step(state, input);
   } catch (error) {
     const wasCompleted = digest !== null && !segment.isOlder;
     if (wasCompleted) throw mismatchError(segment, number, `the replay throws ${error}`);
@@ -93,6 +94,24 @@ function replayTurn(
   if (comparison === 'mismatch')
     throw mismatchError(segment, number, `the replay results in ${formatState(state)}`);
   return { ...replayed, result: { outcome: output }, isVerified: comparison === 'match' };
+}
+
+/**
+ * Before format 8, a leader took a new member with an incarnation but no version for a version 1
+ * release, and rejected it if a later version was enabled.
+ */
+function assumeOldestVersion({ configuration }: RaftState, turn: Turn): Turn {
+  if (enabledVersion(configuration) === OLDEST_VERSION) return turn;
+  const inputs = turn.inputs.map((input): Input => {
+    if (input.kind !== 'ReconfigureRequested') return input;
+    const changes = input.changes.map((change) =>
+      change.kind === 'add' && change.member.incarnation !== null
+        ? { ...change, member: { version: OLDEST_VERSION, ...change.member } }
+        : change,
+    );
+    return { ...input, changes };
+  });
+  return { ...turn, inputs };
 }
 
 /**
@@ -127,7 +146,8 @@ function stepFormat3(state: RaftState, turn: Turn): Output {
 }
 
 function assertSameState(state: RaftState, next: RecordingSegment, number: number): void {
-  if (pack(encodeFields(STATE, state)).equals(pack(encodeFields(STATE, next.startState)))) return;
+  const { format, startState } = next;
+  if (pack(encodeState(state, format)).equals(pack(encodeState(startState, format)))) return;
   throw mismatchError(next, number, `the state after it is ${formatState(state)}`);
 }
 

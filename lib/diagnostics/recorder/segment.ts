@@ -5,12 +5,12 @@ import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
 import type { SavedState } from '../../raft/state/init.ts';
 import type { Millis } from '../../raft/types.ts';
 import { checksum } from '../../util/checksum.ts';
-import { STATE } from './codecs.ts';
+import { encodeState, STATE } from './codecs.ts';
 
 /**
  * The file format of a flight recording. Each segment is one file and can be replayed on its own.
  *
- *     16 bytes     "raftmq flight 7\n", where the number is the format
+ *     16 bytes     "raftmq flight 8\n", where the number is the format
  *     blocks       each: u32 body length, u32 CRC-32 of kind and body, u8 kind, body
  *
  *     'S'  start   one msgpack map: the node's identity, and the state before the first turn
@@ -21,12 +21,18 @@ import { STATE } from './codecs.ts';
  * Numbers outside msgpack are little-endian. Blocks are appended and never synced. A killed process
  * leaves complete blocks and no end block. A power failure may leave a partial block.
  */
-export const FORMAT = 7;
+export const FORMAT = 8;
+/**
+ * The oldest format whose digests a replay verifies. The core can still follow the rules of that
+ * format (`usesLegacyRules`).
+ */
+export const VERIFIED_FORMAT_MIN = 7;
 /**
  * The oldest readable format. The later formats differ as follows:
  * - Format 4 added fields to the state.
  * - Format 5 changed the fields that a digest covers.
  * - In format 7, a leader waits longer before it sends the heartbeat of a read round to all nodes.
+ * - Format 8 added link checks and fast failover.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';
@@ -108,10 +114,10 @@ export function readBlock(bytes: Buffer, offset: number): RecordingBlock | null 
   return { kind, body: bytes.subarray(offset + BLOCK_HEADER_BYTES, end), end };
 }
 
-export function encodeStart(start: SegmentStart, startState: SavedState): Buffer {
+export function encodeStart(start: SegmentStart, startState: SavedState, format = FORMAT): Buffer {
   const values = is.encodeFields(START, start);
   const stored = Object.fromEntries(START_KEYS.map((key, i) => [key, values[i]]));
-  return pack({ ...stored, state: is.encodeFields(STATE, startState) });
+  return pack({ ...stored, state: encodeState(startState, format) });
 }
 
 /** @throws {TypeError} if `body` is not a valid start block. */

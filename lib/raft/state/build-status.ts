@@ -1,3 +1,4 @@
+import { isReplicationStalled } from '../link-check.ts';
 import { isRemoved, latestConfiguration } from './configurations.ts';
 import type { CatchUp } from './progress.ts';
 import { hasCommitted, leaderOf, type RaftState } from './state.ts';
@@ -14,6 +15,7 @@ export function buildStatus(state: Omit<RaftState, 'status'>): RaftStatus {
     leader: leaderOf(state),
     commit,
     hasCommitted: role.name === 'leader' && hasCommitted(state),
+    isReplicationStalled: isReplicationStalled(state),
     first: log.first,
     last: log.last.index,
     snapshot: snapshot?.index ?? 0,
@@ -44,6 +46,7 @@ function isSameStatus(a: RaftStatus, b: RaftStatus): boolean {
     a.role === b.role &&
     a.term === b.term &&
     a.leader === b.leader &&
+    a.isReplicationStalled === b.isReplicationStalled &&
     a.first === b.first &&
     a.snapshot === b.snapshot &&
     a.configurations === b.configurations &&

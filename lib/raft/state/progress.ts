@@ -70,6 +70,12 @@ export function createProgress(next: Index, now: Millis) {
      * not. During a regression, `match` does not count toward a quorum.
      */
     regressedSince: Number.POSITIVE_INFINITY,
+    /** The time of the last proof that direct messages reach the follower (see link-check.ts). */
+    deliveredAt: now,
+    /** The size of the entries that may still be on their way to the follower, including probes. */
+    bytesInTransit: 0,
+    /** True if a send has failed since `deliveredAt`. */
+    hasSendFailed: false,
   };
 }
 
@@ -108,12 +114,13 @@ export function recordSent(
 ): void {
   progress.sentAt = now;
   progress.sentAtRound = round;
+  const bytes = recordBytes(entries);
+  progress.bytesInTransit += bytes;
   if (progress.mode === 'probe') {
     progress.probeSent = true;
     return;
   }
   if (entries.length === 0) return;
-  const bytes = recordBytes(entries);
   progress.next += entries.length;
   progress.inflight.push({ last: progress.next - 1, bytes });
   progress.inflightBytes += bytes;

@@ -119,6 +119,8 @@ export type Leader = {
   readonly lease: LeaderLease;
   /** True if TimeoutNow was sent in this term, so another node may be elected at any moment. */
   sentTimeoutNow: boolean;
+  /** The heartbeat round and the send time of the latest link check (see link-check.ts). */
+  linkCheck: { readonly round: number; readonly sentAt: Millis };
 };
 
 /**

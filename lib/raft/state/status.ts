@@ -15,6 +15,11 @@ export type RaftStatus = {
   readonly commit: Index;
   /** True on a leader that has committed an entry of its term, so `commit` covers earlier terms. */
   readonly hasCommitted: boolean;
+  /**
+   * True on a leader whose entries and replies have not reached a quorum for two maximum election
+   * timeouts, although its heartbeats may. Unless that changes, it steps down after a third.
+   */
+  readonly isReplicationStalled: boolean;
   /** The first log index that has not been compacted. */
   readonly first: Index;
   /** The index of the last log entry. */

@@ -5,6 +5,7 @@ import { derivePrng, type Prng } from '../prng.ts';
 import { Violation } from '../violation.ts';
 import type { HealedCluster } from './healed-cluster.ts';
 import { LATENCY_BOUNDS, type LatencyBound } from './latency-bounds.ts';
+import { blockLeaderConnections } from './link-failures.ts';
 
 const SCENARIO_PROBABILITY = 0.4;
 /** A leader must notice that it lost its quorum within this many maximum election timeouts. */
@@ -51,6 +52,7 @@ export async function checkAvailability(cluster: HealedCluster): Promise<void> {
           readAtStaleLeader,
           resetLeaderConnections,
           slowDownFollower,
+          blockLeaderConnections,
         ]
       : []),
   ]) {

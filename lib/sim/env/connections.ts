@@ -1,5 +1,6 @@
 import type { Millis } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';
+import type { BlockMode } from '../faults/firewall-rules.ts';
 import type { SimAddress } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 
@@ -30,6 +31,16 @@ export class SimConnection {
   #lastArrival: Millis = 0;
   /** The number of messages that were sent but that the receiver has not read yet. */
   unread = 0;
+  /** The bandwidth for peer messages. */
+  bytesPerMs = Number.POSITIVE_INFINITY;
+  /**
+   * A larger peer message stalls the connection until it breaks, as on a path that drops full-size
+   * packets. The connection can then be established again.
+   */
+  messageBytesMax = Number.POSITIVE_INFINITY;
+  /** The number of active blocks. */
+  #blocks = 0;
+  #isStalled = false;
 
   /** @param onStateChange notifies the sender when the connection is established or lost. */
   constructor(
@@ -52,7 +63,7 @@ export class SimConnection {
     this.#isConnecting = true;
     eventQueue.after(plan.network.reconnectMs, () => {
       this.#isConnecting = false;
-      if (this.isUp || !this.#connections.canConnect(this)) return;
+      if (this.isUp || this.#blocks > 0 || !this.#connections.canConnect(this)) return;
       this.isUp = true;
       this.#onStateChange(true);
     });
@@ -67,25 +78,54 @@ export class SimConnection {
     this.#arrived = 0;
     this.unread = 0;
     this.#lastArrival = 0;
+    this.#isStalled = false;
     this.#onStateChange(false);
   }
 
+  /** Blocks only this connection. Returns a function that lifts the block. */
+  block(mode: BlockMode): () => void {
+    const { eventQueue, plan } = this.#connections.sim;
+    let isActive = true;
+    this.#blocks += 1;
+    if (mode === 'reject') this.break();
+    if (mode === 'drop') eventQueue.after(plan.network.detectMs, () => isActive && this.break());
+    return () => {
+      isActive = false;
+      this.#blocks -= 1;
+      this.flush();
+      this.connect();
+    };
+  }
+
+  #stall(): void {
+    const { eventQueue, plan } = this.#connections.sim;
+    const { epoch } = this;
+    this.#isStalled = true;
+    eventQueue.after(plan.network.detectMs, () => {
+      if (this.epoch !== epoch) return;
+      this.break();
+      this.connect();
+    });
+  }
+
   /** Sends a message that arrives after `ms`, but never before an earlier message. */
-  send(ms: Millis, deliver: Deliver): void {
+  send(ms: Millis, deliver: Deliver, bytes = 0): void {
     const { eventQueue } = this.#connections.sim;
+    if (bytes > this.messageBytesMax) this.#stall();
     this.unread += 1;
     this.#inFlight.push(deliver);
-    this.#lastArrival = Math.max(this.#lastArrival, eventQueue.now + ms);
+    this.#lastArrival = Math.max(this.#lastArrival, eventQueue.now + ms) + bytes / this.bytesPerMs;
     const epoch = this.epoch;
     eventQueue.after(this.#lastArrival - eventQueue.now, () => {
       if (this.epoch !== epoch) return;
       this.#arrived += 1;
-      if (!this.#connections.isCut(this.from, this.to)) this.flush();
+      this.flush();
     });
   }
 
-  /** Delivers the messages that have arrived. */
+  /** Delivers the messages that have arrived, unless a fault holds them back. */
   flush(): void {
+    if (this.#blocks > 0 || this.#isStalled || this.#connections.isCut(this.from, this.to)) return;
     const epoch = this.epoch;
     const onRead = (): void => {
       if (this.epoch === epoch) this.unread -= 1;

@@ -160,8 +160,14 @@ export class SimNetwork {
       // A delayed message arrives even if its connection has broken in the meantime.
       const ms = prng.between(0.05, 1) * this.#plan.lateMs;
       this.#sim.eventQueue.after(ms, () => this.inject('fromPeers', from, to, frames));
-    } else
-      link.send(this.#delay(link), (onRead) => this.inject('fromPeers', from, to, frames, onRead));
+      return;
+    }
+    const bytes = frames.reduce((sum, { length }) => sum + length, 0);
+    link.send(
+      this.#delay(link),
+      (onRead) => this.inject('fromPeers', from, to, frames, onRead),
+      bytes,
+    );
   }
 
   /** Delivers frames to a node's peer or heartbeat socket, as if `from` had sent them. */

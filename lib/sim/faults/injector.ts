@@ -8,6 +8,7 @@ import type { SimNode } from '../env/node.ts';
 import { isSpare } from '../identity.ts';
 import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
+import { applyFirewallRule } from './firewall.ts';
 import { wipeDisk } from './identity-faults.ts';
 import type { Fault } from './kinds.ts';
 import { generateInvalidHeartbeat, generateInvalidMessage } from './malformed-messages.ts';
@@ -154,6 +155,14 @@ export class FaultInjector {
     },
     partial: (_, { links, ms }) =>
       this.#cut(ms, (a, b) => links.some((link) => link.includes(a) && link.includes(b))),
+    firewall: ({ id }, { except, ms, ...rule }) => {
+      const { nodes, network } = this.#sim;
+      const peers = nodes
+        .map((node) => node.id)
+        .filter((peer) => peer !== id && !except.includes(peer));
+      this.#endAfter(ms, applyFirewallRule(network.connections, id, peers, rule));
+      return peers.length > 0;
+    },
     clientCut: (node, { repliesOnly, ms }) => {
       const { clients, size } = this.#sim.plan;
       const addresses = Array.from({ length: clients.connections }, (_, i) => size + 1 + i);

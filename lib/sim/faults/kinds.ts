@@ -13,6 +13,7 @@ export const FAULTS = {
     'a leader is partitioned as it commits a write, before its followers learn of the commit',
   oneWay: 'the network is partitioned in one direction',
   partial: 'the network is partially partitioned: some links fail while others work',
+  firewall: 'only the connections that a node dials, or only those that it accepts, are blocked',
   clog: 'all links of a node become very slow',
   clientCut: 'clients cannot reach a node, or do not receive its replies',
   kill: 'a process is killed; the page cache survives',

@@ -2,6 +2,7 @@ import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-ve
 import type { NodeId } from '../../raft/types.ts';
 import { isSpare, SPARES } from '../identity.ts';
 import type { Prng } from '../prng.ts';
+import { generateFirewallRule } from './firewall-rules.ts';
 import type { Fault } from './kinds.ts';
 
 /**
@@ -56,6 +57,12 @@ const SCHEDULED_FAULTS = {
   partial: weighted(3, ({ prng, size, randomTimeouts }) => {
     return { links: generateLinks(prng, size), ms: randomTimeouts(0.5, 6) };
   }),
+  firewall: weighted(3, ({ prng, size, randomTimeouts }) => ({
+    ...generateFirewallRule(prng),
+    /** The peers that the rule does not apply to. */
+    except: prng.happens(0.6) ? [] : prng.some(idsUpTo(size), size / 2),
+    ms: randomTimeouts(0.5, 7),
+  })),
   clog: weighted(1, generateDuration),
   clientCut: weighted(1, ({ prng, randomTimeouts }) => {
     return { ms: randomTimeouts(0.5, 3), repliesOnly: prng.happens(0.5) };

@@ -96,7 +96,7 @@ test('the start block of a format 7 recording is decoded and encoded with its st
   for (const { bytes, segment } of readFixtures(t, 7)) {
     const stored = readBlock(bytes, MAGIC_BYTES)?.body as Buffer;
     t.deepEqual(
-      formatFields(encodeStart(segment.start, segment.startState)),
+      formatFields(encodeStart(segment.start, segment.startState, 7)),
       formatFields(stored),
       segment.name,
     );

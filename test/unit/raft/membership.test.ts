@@ -130,6 +130,7 @@ test('a learner that never catches up stays a learner, and the leader warns abou
   for (let round = 1; round <= CATCH_UP_ROUNDS_MAX; round += 1) {
     n1.propose(round);
     n1.sync();
+    n1.receiveAck(2);
     advance(n1, 300);
     ({ warnings } = n1.receiveAck(4, n1.status.catchingUp[0]?.target));
   }

@@ -1,0 +1,126 @@
+import type { NodeId } from '../../../lib/raft/types.ts';
+import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
+import { blockLeaderConnections } from '../../../lib/sim/checkers/link-failures.ts';
+import type { SimConnection } from '../../../lib/sim/env/connections.ts';
+import { applyFirewallRule } from '../../../lib/sim/faults/firewall.ts';
+import { FIREWALL_RULES } from '../../../lib/sim/faults/firewall-rules.ts';
+import { derivePrng } from '../../../lib/sim/prng.ts';
+import { Violation } from '../../../lib/sim/violation.ts';
+import { ELECTION_MS_MAX, type PlanOverrides, ScriptedCluster } from './cluster.ts';
+
+/** A scripted run that throws a `Violation` if the cluster does not behave as its title says. */
+export type Scenario = (seed: number) => Promise<void>;
+
+/** Starts a cluster and waits until it is idle with the newest cluster version enabled. */
+export async function startCluster(size: number, seed: number, changes: PlanOverrides = {}) {
+  // A long heartbeat interval makes simulated time cheap.
+  const settings = { heartbeatMs: 40, ...changes.settings };
+  const cluster = new ScriptedCluster(size, { ...changes, seed, settings });
+  const healed = new HealedCluster(cluster.sim, cluster.sim.nodes);
+  cluster.start(...cluster.ids);
+  await healed.waitUntilReady();
+  await cluster.replicate(size);
+  const leader = healed.leader.id;
+  return { cluster, healed, leader, followers: cluster.ids.filter((id) => id !== leader) };
+}
+
+export function expect(condition: boolean, expectation: string): void {
+  if (!condition) throw new Violation('service', `expected that ${expectation}`);
+}
+
+function linksFrom({ sim }: ScriptedCluster, from: NodeId, peers: readonly NodeId[]) {
+  return peers.map((to) => sim.network.connections.find('mail', from, to) as SimConnection);
+}
+
+/** Runs `action`, and checks that the leader keeps its role and its term. */
+async function checkLeaderStays(
+  cluster: ScriptedCluster,
+  leader: NodeId,
+  action: () => Promise<unknown>,
+): Promise<void> {
+  const term = cluster.term(leader);
+  await action();
+  const isSame = cluster.node(leader).isLeader && cluster.term(leader) === term;
+  expect(isSame, `n${leader} is still the leader of term ${term}`);
+}
+
+const LARGE_PUT = { op: 'put', key: 'k1', value: 'v'.repeat(60_000) } as const;
+/** At this bandwidth, `LARGE_PUT` takes longer than a leader waits for a small message. */
+const SLOW_BYTES_PER_MS = 30;
+const LONG_MS = 8 * ELECTION_MS_MAX;
+const RULES_PER_SEED = 6;
+
+/** Failures of single connections, and slow conditions that must not be mistaken for them. */
+export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  async 'a cluster keeps a working leader when a firewall blocks some of its connections'(seed) {
+    const { healed } = await startCluster(seed % 3 === 0 ? 5 : 3, seed);
+    const prng = derivePrng(seed, 'firewall');
+    const stride = FIREWALL_RULES.length / RULES_PER_SEED;
+    for (let i = 0; i < RULES_PER_SEED; i += 1) {
+      await blockLeaderConnections(
+        healed,
+        prng,
+        FIREWALL_RULES[i * stride + ((seed + i) % stride)],
+      );
+      await healed.waitUntilReady();
+    }
+  },
+
+  async 'an idle leader keeps its role, also when it cannot dial a minority'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    const rule = { direction: 'outgoing', port: 'both', mode: 'drop' } as const;
+    applyFirewallRule(cluster.sim.network.connections, leader, followers.slice(1), rule);
+    await checkLeaderStays(cluster, leader, () => cluster.run(LONG_MS));
+  },
+
+  async 'a leader keeps its role while the disks of all followers are stalled'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    for (const id of followers)
+      cluster.node(id).storage.injectFaults({ stalledUntil: cluster.now + LONG_MS });
+    await checkLeaderStays(cluster, leader, async () => {
+      const id = cluster.send(leader, cluster.command(), 2 * LONG_MS);
+      await cluster.run(ELECTION_MS_MAX);
+      for (const link of linksFrom(cluster, leader, followers)) link.block('reject')();
+      await cluster.waitForResult(id);
+    });
+  },
+
+  async 'a leader sends a large entry once and keeps its role on slow links'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    for (const link of linksFrom(cluster, leader, followers)) link.bytesPerMs = SLOW_BYTES_PER_MS;
+    await checkLeaderStays(cluster, leader, async () => {
+      const large = await cluster.request(leader, LARGE_PUT, LONG_MS);
+      expect(large.kind === 'ok', 'the large write succeeds');
+      const small = await cluster.request(leader, cluster.command());
+      expect(small.kind === 'ok', 'the next write does not queue behind copies of the large one');
+    });
+  },
+
+  async 'a leader keeps its role while its quorum waits for a snapshot on a slow link'(seed) {
+    const snapshots = { everyEntries: 5, chunkBytes: 1 << 16 };
+    const changes = { snapshots, settings: { keepEntries: 0 } };
+    const { cluster, leader, followers } = await startCluster(3, seed, changes);
+    const [lagging, other] = followers as [NodeId, NodeId];
+    cluster.crash(lagging);
+    await cluster.replicate(2, LARGE_PUT);
+    for (let i = 0; i < 10; i += 1) await cluster.replicate(2);
+    for (const link of linksFrom(cluster, leader, [lagging])) link.bytesPerMs = SLOW_BYTES_PER_MS;
+    cluster.start(lagging);
+    await cluster.run(ELECTION_MS_MAX);
+    cluster.crash(other);
+    await checkLeaderStays(cluster, leader, () => cluster.run(LONG_MS));
+  },
+
+  async 'a leader whose links break on large messages is replaced and does not win again'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed, {
+      network: { detectMs: 50 },
+    });
+    const term = cluster.term(leader);
+    for (const link of linksFrom(cluster, leader, followers)) link.messageBytesMax = 1500;
+    cluster.send(leader, LARGE_PUT);
+    const findCandidate = (): NodeId | undefined =>
+      cluster.ids.find((id) => cluster.term(id) > term);
+    await cluster.waitFor(() => findCandidate() !== undefined, 'an election starts', LONG_MS);
+    expect(findCandidate() !== leader, `another node than n${leader} starts the next election`);
+  },
+};

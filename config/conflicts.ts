@@ -1,3 +1,4 @@
+import { isLoopback, isWildcard } from '../lib/util/endpoint.ts';
 import { type Config, type SettingPath, valueAt } from './schema.ts';
 import type { NodeAddress } from './values.ts';
 
@@ -93,11 +94,22 @@ function* findSizeConflicts(config: Config): Iterable<Conflict> {
   }
 }
 
-/** Returns a node's listen addresses as lowercase `host:port`, so that they compare across schemes. */
-function listenAddresses({ peer, client, events, http = '' }: NodeAddress): readonly string[] {
-  return [peer, client, events, http]
-    .map((address) => address.replace(/^\w+:\/\/|\/$/g, '').toLowerCase())
-    .filter(Boolean);
+/**
+ * Returns a node's listen addresses as lowercase `host:port`, so that they compare across schemes.
+ * Every machine has its own loopback and wildcard addresses, so those are qualified with the host
+ * of the peer endpoint.
+ */
+function listenAddresses({ peer, client, events, http }: NodeAddress): readonly string[] {
+  const hostOf = (address: string): string => address.replace(/:\d+$/, '');
+  const addresses = [peer, client, events, ...(http === undefined ? [] : [http])].map((address) =>
+    address.replace(/^\w+:\/\/|\/$/g, '').toLowerCase(),
+  );
+  const machine = hostOf(addresses[0] as string);
+  if (isLoopback(machine)) return addresses;
+  return addresses.map((address) => {
+    const isLocal = isLoopback(hostOf(address)) || isWildcard(hostOf(address));
+    return isLocal ? `${address} on ${machine}` : address;
+  });
 }
 
 function findDuplicates<T>(values: readonly T[]): readonly T[] {

@@ -2,7 +2,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { findStrayCharacter, unambiguous } from '../lib/util/characters.ts';
-import { validateEndpoint } from '../lib/util/endpoint.ts';
+import { isListenHost, validateEndpoint } from '../lib/util/endpoint.ts';
 import { readJson } from '../lib/util/json.ts';
 import { suggestion } from '../lib/util/suggest.ts';
 
@@ -88,6 +88,11 @@ export const DIRECTORY: ValueType<string> = defineType('a directory path', (valu
   const error = findPathError(value);
   return error === null || containsNodeData(value) || `found ${formatValue(value)}, but ${error}`;
 });
+
+export const LISTEN_HOST: ValueType<string> = defineType(
+  'an IP address or host name without a port, such as 0.0.0.0, or * for all addresses',
+  (value) => typeof value === 'string' && isListenHost(value),
+);
 
 export function orEmpty(type: ValueType<string>): ValueType<string> {
   return {
@@ -177,7 +182,7 @@ function validateNode(node: unknown): readonly ValueError[] {
   return [...invalid, ...unknown];
 }
 
-function isHttpAddress(value: unknown): boolean {
+export function isHttpAddress(value: unknown): boolean {
   if (typeof value !== 'string' || !URL.canParse(value)) return false;
   const { protocol, port, pathname, search, hash, username } = new URL(value);
   // URL reports the default port 80 as ''.

@@ -1,9 +1,9 @@
-import { lookup } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
-import { isAddress } from '../util/endpoint.ts';
+import { isAddress, isLoopback, isWildcard } from '../util/endpoint.ts';
 import { TransportError } from '../util/errors.ts';
+import { lookUpAddresses } from '../util/hosts.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import { ListenError, type NamedEndpoint } from './listen.ts';
 
@@ -52,10 +52,10 @@ async function describeTransientError({ address, cause }: ListenError): Promise<
     const reason = `port ${port} has no listener, but an outgoing connection from this host is using it`;
     return isUsedByConnection ? `${reason}; ${formatReserveHint([port])}` : null;
   }
-  if (isAddress(host) || !NAME_ERROR_CODES.includes(code)) return null;
+  if (isAddress(host) || isWildcard(host) || !NAME_ERROR_CODES.includes(code)) return null;
   const remedy = 'correct the host name, or its entry in /etc/hosts or DNS';
   try {
-    return `${host} resolves to ${await resolveHost(host)}, which is not a local address; ${remedy}`;
+    return `${host} resolves to ${await resolveHost(host)}, which is not a local address; ${remedy}, or set listen.host if the address is forwarded to this host`;
   } catch (error) {
     const { code: lookupCode } = error as NodeJS.ErrnoException;
     return `cannot resolve the host name ${host} (${lookupCode}); ${remedy}`;
@@ -127,19 +127,19 @@ export async function warnAboutEndpoints(
     if (checkedHosts.has(host)) continue;
     checkedHosts.add(host);
     // The name resolved for the bind a moment ago. If it no longer does, skip the checks.
-    const address = isAddress(host) ? host : await resolveHost(host).catch(() => null);
-    if (address?.startsWith('127.') && !isAddress(host) && !/^(.*\.)?localhost\.?$/i.test(host)) {
-      logger.warn('listen.loopback', { host, address });
-    }
-    if (skipAuthWarning || address === null || address.startsWith('127.') || address === '[::1]')
-      continue;
+    const isLiteral = isAddress(host) || isWildcard(host);
+    const address = isLiteral ? host : await resolveHost(host).catch(() => null);
+    if (address === null) continue;
+    if (isLoopback(address) && !isLoopback(host)) logger.warn('listen.loopback', { host, address });
+    if (skipAuthWarning || isLoopback(address)) continue;
     logger.warn('access.open', { endpoint });
     skipAuthWarning = true;
   }
 }
 
 async function resolveHost(host: string): Promise<string> {
-  return (await lookup(host, { family: 4 })).address;
+  const [address] = await lookUpAddresses(host);
+  return address as string;
 }
 
 /** Returns the ports of `endpoints` that the kernel may assign to outgoing connections. */

@@ -1,6 +1,7 @@
 import type { Dealer, Event, EventType, Subscriber } from 'zeromq';
-import type { HostResolver } from '../util/hosts.ts';
+import { type HostResolver, parseHostName } from '../util/hosts.ts';
 import { retryOnEintr } from '../util/retry-eintr.ts';
+import { acceptsConnections } from './probe.ts';
 import { type MessageSource, receiveMessages } from './receive.ts';
 
 /** The time allowed from the TCP connection to the end of the ZMTP handshake. */
@@ -37,6 +38,8 @@ export type DialStrategy = {
 export type DialOptions<S> = {
   readonly endpoint: string;
   readonly hosts: HostResolver;
+  /** If set, `checkAddress` runs at this interval. Use it for a name that denotes a single node. */
+  readonly addressCheckMs?: number;
   /** Null if authentication is disabled. */
   readonly strategy: DialStrategy | null;
   /** Creates a configured socket that is not yet connected. */
@@ -70,9 +73,15 @@ export class Dial<S extends Dealer | Subscriber> {
   /** The time of the TCP connection, which precedes the handshake. */
   #connectedAtMs = 0;
   #isClosed = false;
+  readonly #addressTimer: NodeJS.Timeout | undefined;
+  #isCheckingAddress = false;
 
   constructor(options: DialOptions<S>) {
     this.#options = options;
+    const { addressCheckMs, endpoint } = options;
+    if (addressCheckMs !== undefined && parseHostName(endpoint) !== null) {
+      this.#addressTimer = setInterval(() => this.checkAddress(), addressCheckMs).unref();
+    }
     this.#open();
   }
 
@@ -83,6 +92,30 @@ export class Dial<S extends Dealer | Subscriber> {
     this.#setState(false);
     if (afterMs === 0) this.#open();
     else this.#timer = setTimeout(() => this.#open(), afterMs);
+  }
+
+  /**
+   * Reconnects if the host name has moved away from the address of this connection. A connection
+   * that is up proves little: the old address may belong to another node, or to a frozen process.
+   */
+  checkAddress(): void {
+    if (this.#isCheckingAddress) return;
+    this.#isCheckingAddress = true;
+    this.#followHostName()
+      .catch(this.#options.onError)
+      .finally(() => {
+        this.#isCheckingAddress = false;
+      });
+  }
+
+  async #followHostName(): Promise<void> {
+    const { socket } = this;
+    const { hosts, endpoint } = this.#options;
+    const address = socket && (await hosts.findNewAddress(socket, endpoint));
+    if (address === null || socket !== this.socket) return;
+    // DNS caches can return an outdated address, which must not replace a working connection.
+    if (this.up && !(await acceptsConnections(address, Number(new URL(endpoint).port)))) return;
+    if (socket === this.socket) this.redial();
   }
 
   /** Reconnects if the credentials of this connection are no longer valid. */
@@ -97,6 +130,7 @@ export class Dial<S extends Dealer | Subscriber> {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.up = false;
+    clearInterval(this.#addressTimer);
     this.#disconnect();
     await this.#released;
   }
@@ -153,7 +187,7 @@ export class Dial<S extends Dealer | Subscriber> {
   #onEvent(event: Event): void {
     clearTimeout(this.#timer);
     const timeoutMs = STALL_TIMEOUT_MS[event.type];
-    if (timeoutMs) this.#timer = setTimeout(() => this.redial(), timeoutMs);
+    if (timeoutMs) this.#timer = setTimeout(() => this.#onStalled(), timeoutMs);
     switch (event.type) {
       case 'connect':
         this.#connectedAtMs = performance.now();
@@ -178,6 +212,16 @@ export class Dial<S extends Dealer | Subscriber> {
     }
   }
 
+  #onStalled(): void {
+    this.#reportFailedAddress();
+    this.redial();
+  }
+
+  /** Makes later sockets prefer another address of the host name, if it has several. */
+  #reportFailedAddress(): void {
+    if (this.socket) void this.#options.hosts.hasMoved(this.socket, this.#options.endpoint);
+  }
+
   #setState(up: boolean): void {
     if (up === this.up) return;
     this.up = up;
@@ -196,6 +240,7 @@ export class Dial<S extends Dealer | Subscriber> {
   async #onHandshakeError(error: HandshakeError): Promise<void> {
     const { strategy, onConnectFailure } = this.#options;
     if (strategy === null) return;
+    this.#reportFailedAddress();
     // Left alone, ZeroMQ would reconnect with the same credentials.
     this.#disconnect();
     const delayMs = await strategy.onRejected(error, performance.now() - this.#connectedAtMs);

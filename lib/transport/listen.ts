@@ -1,5 +1,5 @@
 import type { Context, EventOfType, Observer, Socket } from 'zeromq';
-import { validateEndpoint } from '../util/endpoint.ts';
+import { isAddress, replaceHost, validateEndpoint } from '../util/endpoint.ts';
 import { TransportError } from '../util/errors.ts';
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import type { AuthFailureReason } from './auth-metrics.ts';
@@ -17,6 +17,15 @@ export function namedEndpoint<P extends Port>(
   port: P,
 ): NamedEndpoint {
   return { endpoint: node[port], setting: `${port} of node ${node.id}` };
+}
+
+/** Returns the address to bind for an advertised endpoint, given the setting `listen.host`. */
+export function toBindAddress(advertised: NamedEndpoint, listenHost = ''): NamedEndpoint {
+  if (listenHost === '') return advertised;
+  return {
+    endpoint: replaceHost(advertised.endpoint, listenHost),
+    setting: `listen.host and ${advertised.setting}`,
+  };
 }
 
 /** Thrown when the operating system rejects a bind to `address`. */
@@ -38,7 +47,7 @@ export function validateNamedEndpoint({ endpoint, setting }: NamedEndpoint): str
   return problem === null ? null : `${setting}: ${problem}`;
 }
 
-/** IPv6 is used only for literal addresses. Host names always resolve to IPv4. */
+/** Returns whether the host of an endpoint is a literal IPv6 address. */
 export function isIpv6(endpoint: string): boolean {
   return endpoint.startsWith('tcp://[');
 }
@@ -59,9 +68,10 @@ export function listenAt<S extends Socket>(
   port: Port,
   authenticator: Authenticator | null,
 ): readonly [socket: S, close: () => Promise<void>] {
-  const address = namedEndpoint(self, port);
-  const problem = validateNamedEndpoint(address);
+  const advertised = namedEndpoint(self, port);
+  const problem = validateNamedEndpoint(advertised);
   if (problem !== null) throw new TransportError(problem);
+  const address = toBindAddress(advertised, self.listenHost);
   // Both ZAP options are required. Without a domain, libzmq does not consult the ZAP handler.
   // Without `zapEnforceDomain`, it accepts every connection while no handler is running.
   const curveOptions = authenticator?.serverKeyPair && {
@@ -72,13 +82,11 @@ export function listenAt<S extends Socket>(
   };
   const socket = createSocket(Type, context, {
     ...LISTENER_OPTIONS,
-    ipv6: isIpv6(address.endpoint),
     ...options,
     ...curveOptions,
   });
   try {
-    // Bind synchronously, because every other call throws EBUSY while `bind` is pending.
-    socket.bindSync(address.endpoint);
+    bind(socket, address.endpoint);
     const eventsEnded = authenticator?.serverKeyPair
       ? reportFailedHandshakes(socket, port, authenticator)
       : undefined;
@@ -86,6 +94,23 @@ export function listenAt<S extends Socket>(
   } catch (cause) {
     socket.close();
     throw new ListenError(address, cause);
+  }
+}
+
+/**
+ * Binds synchronously, because every other call throws EBUSY while `bind` is pending. A host name
+ * is bound with IPv6 only if it has no IPv4 address, and `*` covers both families.
+ */
+function bind(socket: Socket, endpoint: string): void {
+  const { hostname } = new URL(endpoint);
+  socket.ipv6 = isIpv6(endpoint) || hostname === '*';
+  try {
+    socket.bindSync(endpoint);
+  } catch (error) {
+    const isUnresolved = (error as NodeJS.ErrnoException).code === 'ENODEV' && !isAddress(hostname);
+    if (!isUnresolved) throw error;
+    socket.ipv6 = !socket.ipv6;
+    socket.bindSync(endpoint);
   }
 }
 
@@ -122,7 +147,7 @@ function describeBindError(
       );
     case 'EADDRNOTAVAIL':
     case 'ENODEV': // libzmq reports this for an unresolvable name, and for unavailable IPv6.
-      return 'the address is not local; use an address of this host, or start the node on the host that has it';
+      return 'the address is not local; use an address of this host, or start the node on the host that has it. Behind NAT or a published port, set listen.host to a local address such as 0.0.0.0';
     case 'EACCES':
       return 'permission denied; give this node a port above 1023';
     default:

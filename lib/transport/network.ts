@@ -71,7 +71,11 @@ export interface Network {
 export type PeerEndpoints = { readonly id: number; readonly peer: string; readonly events: string };
 
 /** A node's ID and its three endpoints, each as `tcp://HOST:PORT`. */
-export type NodeEndpoints = PeerEndpoints & { readonly client: string };
+export type NodeEndpoints = PeerEndpoints & {
+  readonly client: string;
+  /** The host to bind instead of the hosts of the endpoints (`listen.host`). Empty means none. */
+  readonly listenHost?: string;
+};
 
 /** The return address of a client message. */
 export type ClientRoute = {

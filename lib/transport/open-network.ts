@@ -6,7 +6,7 @@ import { bindWithRetry, warnAboutEndpoints } from './bind-retry.ts';
 import { openClientPort } from './client-port.ts';
 import { ConnectionGate, readLowFileLimit } from './connection-gate.ts';
 import { EventPort } from './event-port.ts';
-import { listenAt, namedEndpoint } from './listen.ts';
+import { listenAt, namedEndpoint, toBindAddress } from './listen.ts';
 import type {
   KeyringTarget,
   Network,
@@ -102,7 +102,8 @@ function open<T>(options: NetworkOptions, create: (attempt: OpenAttempt) => T): 
 
 async function openAndWarn<T>(options: NetworkOptions, create: (attempt: OpenAttempt) => T) {
   const network = await open(options, create);
-  const endpoints = PORTS.map((port) => namedEndpoint(options.self, port));
+  const { self } = options;
+  const endpoints = PORTS.map((port) => toBindAddress(namedEndpoint(self, port), self.listenHost));
   void warnAboutEndpoints(endpoints, options.access !== undefined, options.logger);
   return network;
 }

@@ -15,6 +15,12 @@ import {
 /** Resolves one name at a time, which leaves the rest of libuv's thread pool for disk I/O. */
 const HOST_RESOLVER = new HostResolver(1);
 
+/**
+ * How often the names of peers are resolved again. A peer link receives no replies, so it cannot
+ * detect by itself that the wrong node is at the other end.
+ */
+const ADDRESS_CHECK_MS = 2000;
+
 type PeerConnections = {
   readonly peer: PeerEndpoints;
   readonly messages: Dial<Dealer>;
@@ -135,6 +141,7 @@ export class PeerLinks {
       endpoint,
       strategy,
       hosts: HOST_RESOLVER,
+      addressCheckMs: ADDRESS_CHECK_MS,
       onError: this.fail,
       createSocket: () =>
         createSocket({ context, ipv6, credentials: strategy?.credentials ?? null }),

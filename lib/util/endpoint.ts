@@ -41,6 +41,39 @@ export function validateEndpoint(endpoint: string): string | null {
   return typeof parsed === 'string' ? parsed : null;
 }
 
+/** Returns whether `host` can be bound: an IP address, a host name, or `*` for all addresses. */
+export function isListenHost(host: string): boolean {
+  return host === '*' || isIPv6(withoutBrackets(host)) || isHost(host);
+}
+
+export function withoutBrackets(host: string): string {
+  return host.replace(/^\[(.*)\]$/, '$1');
+}
+
+/** Returns whether `host` stands for every address of the machine. */
+export function isWildcard(host: string): boolean {
+  return WILDCARD_HOSTS.includes(withoutBrackets(host));
+}
+
+/** Returns whether `host` is a loopback address or a name that is reserved for one. */
+export function isLoopback(host: string): boolean {
+  return /^(?:127(?:\.\d+){3}|::1|(?:.*\.)?localhost\.?)$/i.test(withoutBrackets(host));
+}
+
+/** Replaces the host of `SCHEME://HOST:PORT`. An empty `host` leaves the endpoint unchanged. */
+export function replaceHost(endpoint: string, host: string): string {
+  if (host === '') return endpoint;
+  return endpoint.replace(/\/\/[^/]*:/, `//${isIPv6(host) ? `[${host}]` : host}:`);
+}
+
+/**
+ * Returns the endpoint at which a node reaches its own port. Behind NAT, the advertised endpoint
+ * may not be reachable from the inside.
+ */
+export function toLocalEndpoint(endpoint: string, listenHost: string): string {
+  return replaceHost(endpoint, isWildcard(listenHost) ? '127.0.0.1' : listenHost);
+}
+
 function isHost(host: string): boolean {
   // Host names never end in a numeric label, so such a host must be a valid IPv4 address.
   if (/(?:^|\.)\d+\.?$/.test(host)) return isIPv4(host);

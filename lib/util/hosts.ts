@@ -1,12 +1,13 @@
 import { lookup } from 'node:dns/promises';
+import { isIPv6 } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
-import { isAddress } from './endpoint.ts';
+import { isAddress, replaceHost } from './endpoint.ts';
 import { retryOnEintr } from './retry-eintr.ts';
 
 /** The minimum time between two lookups of the same name. */
 const LOOKUP_INTERVAL_MS = 1000;
 
-type Connectable = { readonly closed: boolean; connect(endpoint: string): void };
+type Connectable = { readonly closed: boolean; ipv6: boolean; connect(endpoint: string): void };
 /** Resolves a host name to at least one address. */
 type Lookup = (name: string) => Promise<readonly string[]>;
 
@@ -81,8 +82,22 @@ export class HostResolver {
     return host.addresses[0] !== dialed;
   }
 
+  /**
+   * Looks up the host of a connected socket again. Returns the address that a new socket would
+   * dial, or null if the name still has the socket's address or cannot be resolved.
+   */
+  async findNewAddress(socket: Connectable, endpoint: string): Promise<string | null> {
+    const name = parseHostName(endpoint);
+    const host = name === null ? undefined : this.#hosts.get(name);
+    const dialed = this.#dialedAddresses.get(socket);
+    if (name === null || host === undefined || dialed === undefined) return null;
+    if (host.addresses.includes(dialed)) await this.#refresh(name, host);
+    return host.addresses.includes(dialed) ? null : (host.addresses[0] ?? null);
+  }
+
   #dial(socket: Connectable, endpoint: string, address: string): void {
-    retryOnEintr(() => socket.connect(endpoint.replace(HOST_PATTERN, `//${address}:`)));
+    socket.ipv6 = isIPv6(address);
+    retryOnEintr(() => socket.connect(replaceHost(endpoint, address)));
     this.#dialedAddresses.set(socket, address);
   }
 
@@ -131,7 +146,8 @@ export class HostResolver {
 
 const HOST_PATTERN = /\/\/[^/]*:/;
 
-function parseHostName(endpoint: string): string | null {
+/** Returns the host name of an endpoint, or null if its host is an IP address. */
+export function parseHostName(endpoint: string): string | null {
   const host = HOST_PATTERN.exec(endpoint)?.[0].slice(2, -1) ?? '';
   return isAddress(host) ? null : host;
 }
@@ -154,8 +170,14 @@ function rankAddresses(found: readonly string[], host: Host): readonly string[] 
   return [...found].sort((a, b) => rank(a) - rank(b));
 }
 
-/** Resolves to IPv4 only, as ZeroMQ does by default. */
-async function lookUpAddresses(name: string): Promise<readonly string[]> {
-  const found = await lookup(name, { family: 4, all: true });
+/**
+ * Returns the IPv4 addresses of a name, or its IPv6 addresses if it has none. A node that binds to
+ * a name follows the same rule, so it does not listen on the IPv6 address of a name that has both.
+ */
+export async function lookUpAddresses(name: string): Promise<readonly string[]> {
+  const found = await lookup(name, { family: 4, all: true }).catch((error: unknown) => {
+    // Without a name server, a name that /etc/hosts lists only for IPv6 fails with EAI_AGAIN.
+    return lookup(name, { family: 6, all: true }).catch(() => Promise.reject(error));
+  });
   return found.map(({ address }) => address);
 }

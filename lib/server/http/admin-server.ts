@@ -1,5 +1,6 @@
 import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
 import type { CleanupStack } from '../../util/cleanup-stack.ts';
+import { replaceHost } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
 import { labelBy, type MetricValues } from '../../util/metrics.ts';
 import { realClock } from '../clock.ts';
@@ -44,9 +45,12 @@ export class AdminServer {
   #readDiskMetrics: ReturnType<typeof createDiskMetricsReader> | null = null;
   #context: RaftContext | null = null;
 
-  /** @param address `http://HOST:PORT` */
-  constructor(address: string, recentEvents: RecentEvents) {
-    this.#address = address;
+  /**
+   * @param address `http://HOST:PORT`
+   * @param listenHost the host to bind instead of HOST, unless it is empty.
+   */
+  constructor(address: string, recentEvents: RecentEvents, listenHost = '') {
+    this.#address = replaceHost(address, listenHost);
     this.#recentEvents = recentEvents;
   }
 

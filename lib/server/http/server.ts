@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { bindWithRetry } from '../../transport/bind-retry.ts';
 import { ListenError } from '../../transport/listen.ts';
+import { withoutBrackets } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
 
 /** Handles one request. It may respond asynchronously. */
@@ -47,8 +48,9 @@ async function listen(address: string, routes: Routes, timeoutMs: number) {
   server.timeout = timeoutMs;
   server.maxConnections = MAX_CONNECTIONS;
   const { hostname, port } = new URL(address);
-  server.listen(Number(port || 80), hostname.replace(/^\[(.*)\]$/, '$1'));
   try {
+    // Without a host, Node.js listens on all IPv4 and IPv6 addresses.
+    server.listen(Number(port || 80), hostname === '*' ? undefined : withoutBrackets(hostname));
     await once(server, 'listening');
   } catch (cause) {
     throw new ListenError({ endpoint: address, setting: '`http` of this node' }, cause);
@@ -58,7 +60,10 @@ async function listen(address: string, routes: Routes, timeoutMs: number) {
 }
 
 function dispatch(request: IncomingMessage, response: ServerResponse, routes: Routes): void {
-  const { method = '', url = '' } = request;
+  // A proxy that strips the prefix /raftmq from /raftmq/live and prepends / asks for //live.
+  const url = (request.url ?? '').replace(/^\/+/, '/');
+  request.url = url;
+  const { method = '' } = request;
   const path = url.split('?')[0] as string;
   const isGet = method === 'GET' || method === 'HEAD';
   const routeKey = isGet ? path : `${method} ${path}`;

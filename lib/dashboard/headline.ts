@@ -60,9 +60,12 @@ export function renderNotice(model: DashboardModel) {
       `connected to ${reachableText}. The other nodes may still have a leader.`
     : `Showing the last data received from node ${hello.node}. The dashboard will reconnect ` +
       'automatically.';
-  const links = others.map(({ id, report }) =>
-    report?.http ? html`<a href="${report.http}/">node ${id}</a> ` : nothing,
-  );
+  // Nodes that each listen on their own loopback address all report the same URL.
+  const ownUrl = model.memberNodes.find(({ id }) => id === hello.node)?.report?.http;
+  const links = others
+    .filter(({ report }) => report?.http && report.http !== ownUrl)
+    .map(({ id, report }) => html`<a href="${report?.http}/">node ${id}</a> `);
+  if (links.length === 0) return html`<p>${notice}</p>`;
   return html`<p>${notice}</p><p>Try another node: ${links}</p>`;
 }
 

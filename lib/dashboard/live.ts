@@ -1,4 +1,5 @@
 import type { DashboardMessage, KeyListing, KeyQuery } from '../protocol/dashboard-events.ts';
+import { TOKEN_HEADER } from '../protocol/dashboard-token-header.ts';
 import type { DashboardModel } from './model.ts';
 
 /** The node sends data at least once per second, so a connection that is idle this long is dead. */
@@ -9,12 +10,13 @@ const RECONNECT_DELAY_MS = 700;
  * per origin.
  */
 const HIDDEN_TIMEOUT_MS = 60_000;
-const SESSION_STORAGE_KEY = 'raftmq session';
+/** A proxy may serve several nodes or clusters from one origin, each under its own path. */
+const SESSION_STORAGE_KEY = `raftmq session${location.pathname === '/' ? '' : ` ${location.pathname}`}`;
 
 /**
  * Streams server-sent events from the node into the model, and reconnects after a failure.
  *
- * It uses `fetch` because an EventSource cannot send an Authorization header, and a cookie would be
+ * It uses `fetch` because an EventSource cannot send a token in a header, and a cookie would be
  * sent to every service on the same host.
  */
 export class LiveConnection {
@@ -36,6 +38,8 @@ export class LiveConnection {
   }
 
   async open(): Promise<void> {
+    // The page is about to reload with a trailing slash, and needs the login ticket afterward.
+    if (!location.pathname.endsWith('/')) return;
     // Opening a login link in a tab that already shows the dashboard changes only the URL fragment.
     window.addEventListener('hashchange', async () => {
       await this.#redeemTicket();
@@ -49,9 +53,11 @@ export class LiveConnection {
   async #redeemTicket(): Promise<void> {
     const ticket = location.hash.slice(1);
     if (!ticket.includes('.')) return;
-    history.replaceState(null, '', location.pathname + location.search);
-    const response = await fetch('session', { method: 'POST', headers: bearerHeader(ticket) });
-    const { session, error } = (await response.json()) as { session?: string; error?: string };
+    history.replaceState(null, '', document.URL.split('#')[0]);
+    const { session, error } = await request('session', { method: 'POST' }, ticket).then(
+      readReply,
+      (): Reply => ({ error: 'the login request failed; open the login link again' }),
+    );
     if (session) localStorage.setItem(SESSION_STORAGE_KEY, session);
     else this.#updateModel({ error: { message: error ?? '', needsLogin: true } });
   }
@@ -60,7 +66,7 @@ export class LiveConnection {
   async queryKeys({ prefix, key }: KeyQuery): Promise<KeyListing | null> {
     const params = new URLSearchParams({ prefix, ...(key !== null && { key }) });
     try {
-      const response = await fetch(`look?${params}`, { method: 'POST', headers: sessionHeader() });
+      const response = await request(`look?${params}`, { method: 'POST' });
       return response.ok ? ((await response.json()) as KeyListing) : null;
     } catch {
       return null;
@@ -85,7 +91,7 @@ export class LiveConnection {
 
   async #readStream(signal: AbortSignal): Promise<void> {
     this.#resetIdleTimer();
-    const response = await fetch('live', { headers: sessionHeader(), signal });
+    const response = await request('live', { signal });
     if (!response.ok) {
       const { error } = (await response.json()) as { error: string };
       return this.#updateModel({ error: { message: error, needsLogin: response.status === 401 } });
@@ -121,11 +127,20 @@ export class LiveConnection {
   }
 }
 
-function sessionHeader(): Record<string, string> {
-  const token = localStorage.getItem(SESSION_STORAGE_KEY);
-  return token === null ? {} : bearerHeader(token);
+type Reply = { readonly session?: string; readonly error?: string };
+
+/** Reads a JSON reply of the node. Any other reply is the error page of a proxy. */
+function readReply(response: Response): Promise<Reply> {
+  const error = `a proxy rejected the login with HTTP status ${response.status}`;
+  return response.json().catch(() => ({ error }));
 }
 
-function bearerHeader(token: string): Record<string, string> {
-  return { authorization: `Bearer ${token}` };
+function request(
+  path: string,
+  init: RequestInit,
+  token = localStorage.getItem(SESSION_STORAGE_KEY),
+): Promise<Response> {
+  // The page's own URL may contain a proxy's user name and password, which `fetch` rejects.
+  const url = new URL(path, location.origin + location.pathname);
+  return fetch(url, { ...init, headers: token === null ? {} : { [TOKEN_HEADER]: token } });
 }

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { posix } from 'node:path';
 import { type HttpHandler, type Routes, sendJson } from '../http/server.ts';
 import type { DashboardServer } from './server.ts';
 
@@ -26,11 +27,19 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
 };
 
 /**
+ * A script that is inserted into the page. Behind a proxy, the page may be opened as
+ * /raftmq instead of /raftmq/, where its relative URLs would point outside the prefix. Only the
+ * browser knows that path, so the server cannot redirect.
+ */
+const ADD_TRAILING_SLASH =
+  "if (!location.pathname.endsWith('/')) { const url = new URL(location.href); url.pathname += '/'; location.replace(url); }";
+const INLINE_SCRIPT_HASH = createHash('sha256').update(ADD_TRAILING_SLASH).digest('base64');
+
+/**
  * Security headers. The dashboard may contact only its own origin, and never executes user data.
  */
 const SECURITY_HEADERS = {
-  'content-security-policy':
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+  'content-security-policy': `default-src 'none'; script-src 'self' 'sha256-${INLINE_SCRIPT_HASH}'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'`,
   'x-content-type-options': 'nosniff',
   'referrer-policy': 'no-referrer',
   'cross-origin-opener-policy': 'same-origin',
@@ -98,16 +107,19 @@ export function createLazyDashboard(...args: ConstructorParameters<typeof Dashbo
 function loadAssets(): ReadonlyMap<string, Asset> {
   const root = new URL('./', import.meta.resolve('raftmq/package.json'));
   // tsc does not copy static files, so they are read from the source folder.
-  const loadStatic = (name: string): Asset => loadAsset(new URL(SOURCE_FOLDER + name, root));
+  const loadStatic = (name: string, transform?: (text: string) => string): Asset =>
+    loadAsset(new URL(SOURCE_FOLDER + name, root), transform);
+  const addScript = (html: string): string =>
+    html.replace('</title>', `</title>\n<script>${ADD_TRAILING_SLASH}</script>`);
   const loaded = new Map([
-    ['/', loadStatic('index.html')],
+    ['/', loadStatic('index.html', addScript)],
     [`${DASHBOARD_URL}page.css`, loadStatic('page.css')],
     [`${DASHBOARD_URL}icon.svg`, loadStatic('icon.svg')],
   ]);
   const queue = [`${DASHBOARD_URL}main.js`];
   for (const path of queue) {
     if (loaded.has(path)) continue;
-    const asset = loadAsset(locateModule(path, root));
+    const asset = loadAsset(locateModule(path, root), (text) => rewriteLitImports(text, path));
     loaded.set(path, asset);
     for (const [, specifier = ''] of asset.body.toString().matchAll(IMPORT_PATTERN)) {
       queue.push(new URL(specifier, `http://node${path}`).pathname);
@@ -126,13 +138,16 @@ function locateModule(path: string, root: URL): URL {
   return new URL(`dist${path.replace(DASHBOARD_URL, `/${SOURCE_FOLDER}`)}`, root);
 }
 
-function loadAsset(url: URL): Asset {
-  const text = readFileSync(url, 'utf8');
-  const body = Buffer.from(
-    text.replace(/'lit-html(?=['/])(\/?)/g, (_, slash) => {
-      return `'${LIT_URL}${slash ? '' : 'lit-html.js'}`;
-    }),
-  );
+/** Points the imports of the module at `path` to relative URLs, which work under any prefix. */
+function rewriteLitImports(text: string, path: string): string {
+  const folder = posix.relative(posix.dirname(path), LIT_URL);
+  return text.replace(/'lit-html(?=['/])(\/?)/g, (_, slash) => {
+    return `'./${folder}/${slash ? '' : 'lit-html.js'}`;
+  });
+}
+
+function loadAsset(url: URL, transform = (text: string): string => text): Asset {
+  const body = Buffer.from(transform(readFileSync(url, 'utf8')));
   const type = CONTENT_TYPES[url.pathname.split('.').at(-1) ?? ''] ?? 'application/octet-stream';
   return { type, etag: `"${createHash('sha256').update(body).digest('base64url')}"`, body };
 }

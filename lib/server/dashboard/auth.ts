@@ -1,13 +1,16 @@
-import type { IncomingMessage } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { createTokenSecret, isSessionValid } from '../../auth/dashboard-token.ts';
 import type { Keyring } from '../../auth/keyring.ts';
+import { TOKEN_HEADER } from '../../protocol/dashboard-token-header.ts';
 import type { Member } from '../../raft/types.ts';
 import type { KeyringWatcher } from '../keyring-watcher.ts';
 
 /** What a browser may see: nothing, the cluster status, or the status plus keys and values. */
 export type AccessLevel = 'none' | 'cluster' | 'keys';
+
+const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'via'];
 
 export type DashboardAuth = { readonly http: string; readonly secret: Uint8Array };
 
@@ -27,6 +30,12 @@ export function createDashboardAuth(
   return { http: `http://${host}:${port || 80}`, secret: createTokenSecret(keys?.keyring ?? null) };
 }
 
+/** Returns the ticket or session token of a request. Scripts may send it as a bearer token. */
+export function readToken(headers: IncomingHttpHeaders): string {
+  const token = headers[TOKEN_HEADER] ?? headers.authorization?.split(' ')[1];
+  return typeof token === 'string' ? token : '';
+}
+
 /**
  * Decides what a request may see. With authentication enabled, everything requires a session token.
  *
@@ -40,12 +49,11 @@ export function resolveAccessLevel(
 ): AccessLevel {
   // Reject requests that other websites make from the user's browser.
   if (/^(?:cross|same)-site$/.test(`${headers['sec-fetch-site']}`)) return 'none';
-  const [scheme, session = ''] = (headers.authorization ?? '').split(' ');
-  if (scheme === 'Bearer' && isSessionValid(secret, session, keyring)) return 'keys';
+  if (isSessionValid(secret, readToken(headers), keyring)) return 'keys';
   if (keyring !== null) return 'none';
   if (!/^(?:::ffff:)?127\.|^::1$/.test(socket.remoteAddress ?? '')) return 'cluster';
   // Behind a local proxy, every request comes from the loopback address.
-  if (['forwarded', 'x-forwarded-for', 'via'].some((name) => name in headers)) return 'cluster';
+  if (PROXY_HEADERS.some((name) => name in headers)) return 'cluster';
   // With DNS rebinding, another site points its own name at this host. The Host header reveals
   // that.
   const name = (headers.host ?? '').replace(/:\d+$/, '').toLowerCase();

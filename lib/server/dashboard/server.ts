@@ -15,7 +15,7 @@ import { assert } from '../../util/assert.ts';
 import type { RaftContext } from '../context.ts';
 import { sendJson } from '../http/server.ts';
 import type { KeyringWatcher } from '../keyring-watcher.ts';
-import { type AccessLevel, resolveAccessLevel } from './auth.ts';
+import { type AccessLevel, readToken, resolveAccessLevel } from './auth.ts';
 import { ReportCollector } from './collector.ts';
 import { KeyReader } from './key-reader.ts';
 import type { Reporter } from './reporter.ts';
@@ -82,8 +82,7 @@ export class DashboardServer {
   handle(request: IncomingMessage, response: ServerResponse): void | Promise<void> {
     if (request.url?.startsWith('/live')) return this.#openStream(request, response);
     if (request.url?.startsWith('/look')) return this.#queryKeys(request, response);
-    const ticket = request.headers.authorization?.split(' ')[1] ?? '';
-    const session = this.#redeemTicket(ticket);
+    const session = this.#redeemTicket(readToken(request.headers));
     if (session !== null) return sendJson(response, 200, { session });
     const error = `this login link was already used or has expired; create a new one with \`raftmq page\``;
     sendJson(response, 401, { error });

@@ -41,8 +41,16 @@ export type MemberOptions = {
   readonly openStateMachine?: OpenStateMachine | URL | null;
   /** The node's own endpoints. If omitted, they come from the configuration or the cluster. */
   readonly listens?: Endpoints | null;
+  /** The address of the node's HTTP server. If omitted, it comes from the configuration. */
+  readonly http?: string | undefined;
   /** The client endpoints of members of the cluster to join. If omitted, nothing is joined. */
   readonly join?: readonly string[] | null;
+  /**
+   * Lets every node start with the same options. A node in `config.nodes` bootstraps the cluster
+   * unless it finds one, and any other node joins. `join` defaults to the other configured nodes.
+   * A removed node is not added again, because a supervisor's restart would undo the removal.
+   */
+  readonly autoJoin?: boolean;
   /** Cancels the start. It has no effect once the node is returned; use `stop` then. */
   readonly signal?: AbortSignal | undefined;
 };
@@ -63,8 +71,9 @@ export type JoinContext = MemberOptions & {
  * open after an error.
  */
 export async function runMember(options: MemberOptions): Promise<RunningNode> {
-  const { config, listens = null, join: endpoints, signal } = options;
+  const { config, listens = null, signal } = options;
   signal?.throwIfAborted();
+  const endpoints = options.autoJoin ? await planAutoJoin(options) : options.join;
   if (!endpoints) return await startNode(options, { ...INITIAL_MEMBER, listens });
   // Most nodes never join, so they do not pay for loading the client library.
   const { connect } = await import('../lib/client/client.ts');
@@ -89,11 +98,32 @@ export async function runMember(options: MemberOptions): Promise<RunningNode> {
   }
 }
 
+/**
+ * Returns the endpoints at which to look for the cluster, or null if the node starts by itself.
+ *
+ * @throws {IdentityError} if the node was removed.
+ */
+async function planAutoJoin(options: MemberOptions): Promise<readonly string[] | null> {
+  const { config, id } = options;
+  const path = join(config.data, `${id}`);
+  const stored = await readIdentity(path);
+  if (stored !== null && stored.removed !== null) {
+    throw new IdentityError(
+      `node ${id} was removed from the cluster, and --auto-join does not add it again; ` +
+        `to add it as a new member, delete ${path} and restart the node`,
+    );
+  }
+  // A cluster ID proves that this initial member has been part of a running cluster.
+  if (stored !== null && stored.members.length > 0 && stored.history !== null) return null;
+  const others = config.nodes.filter((node) => node.id !== id).map(({ client }) => client);
+  return options.join ?? (others.length > 0 ? others : null);
+}
+
 /** Starts the node. Recovery cannot be interrupted, so an aborted node is stopped afterward. */
 async function startNode(options: MemberOptions, joinOptions: JoinOptions): Promise<RunningNode> {
-  const { config, id, logger, openStateMachine, signal } = options;
+  const { config, id, logger, openStateMachine, http, signal } = options;
   signal?.throwIfAborted();
-  const node = await runNode(config, id, logger, openStateMachine, joinOptions);
+  const node = await runNode(config, id, logger, openStateMachine, { ...joinOptions, http });
   if (signal?.aborted) await node.stop();
   signal?.throwIfAborted();
   return node;
@@ -137,10 +167,7 @@ async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
   if (hasLocalData && stored.members.length === 0) {
     return { listens, isJoining: true, isKnown: true, wasRemoved: false };
   }
-  const clusterStatus = await queryCluster(
-    context,
-    hasLocalData ? INITIAL_MEMBER_WAIT_MS : Number.POSITIVE_INFINITY,
-  );
+  const clusterStatus = await findCluster(context, hasLocalData);
   if (clusterStatus === null) return { ...INITIAL_MEMBER, listens };
   const {
     cluster,
@@ -181,6 +208,18 @@ async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
   return { listens: { peer, client, events }, isJoining: true, isKnown, wasRemoved };
 }
 
+/** Returns the cluster to join, or null if the node must start as an initial member. */
+async function findCluster(context: JoinContext, hasLocalData: boolean) {
+  const { config, id, autoJoin } = context;
+  if (!autoJoin || !config.nodes.some((node) => node.id === id)) {
+    return await queryCluster(context, hasLocalData ? INITIAL_MEMBER_WAIT_MS : Infinity);
+  }
+  // One attempt is enough. If it misses a cluster, that cluster rejects the node in the handshake,
+  // and the next start tries again. A node with an empty log is itself waiting to bootstrap.
+  const found = await queryCluster(context, 0);
+  return found !== null && found.last > 0 ? found : null;
+}
+
 /** Returns the cluster's status and members, or null if no member is reachable in time. */
 async function queryCluster(context: JoinContext, timeoutMs: number) {
   const { client, endpoints, logger, signal } = context;
@@ -195,8 +234,8 @@ async function queryCluster(context: JoinContext, timeoutMs: number) {
     } catch (error) {
       reason = expectRequestError(error).reply.message;
     }
-    retryLogger.warn('join.waiting', { endpoints, reason });
-    if (performance.now() > deadline) return null;
+    if (timeoutMs > 0) retryLogger.warn('join.waiting', { endpoints, reason });
+    if (performance.now() >= deadline) return null;
     await sleep(RETRY_DELAY_MS, undefined, { signal });
   }
 }

@@ -1,5 +1,9 @@
 #!/usr/bin/env node
-import { runCommand } from './run-command.ts';
+import { interceptSignals } from './signals.ts';
+
+interceptSignals(process.argv[2] ?? '');
+// A static import would be loaded before the call above.
+const { runCommand } = await import('./run-command.ts');
 
 let exitCode: number | undefined;
 // It is not an error if the reader, such as head, closes the pipe early.

@@ -14,6 +14,8 @@ export type StopSignals = {
    * Resolves after a second signal or the shutdown timeout. The process must then exit immediately.
    */
   readonly exitForced: Promise<string>;
+  /** Requests a shutdown as a first stop signal does. Further calls have no effect. */
+  requestStop(reason: string): void;
   close(): void;
 };
 
@@ -78,6 +80,7 @@ export function listenForStop(
   return {
     stopRequested,
     exitForced,
+    requestStop,
     close: () => {
       clearTimeout(timer);
       for (const [name, listener] of listeners) source.off(name, listener);

@@ -4,6 +4,8 @@ import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import type { Config } from '../../../config/schema.ts';
+import { isHttpAddress } from '../../../config/values.ts';
+import type { MemberOptions } from '../../../streams/join.ts';
 import type { RunningNode } from '../../../streams/run-node.ts';
 import { checkEndpoints } from '../../client/options.ts';
 import { NODE_MAX } from '../../protocol/codec.ts';
@@ -15,6 +17,7 @@ import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { printError, toErrorReport } from '../errors.ts';
 import { isPretty, openLogger } from '../format/log.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
+import { handleSignals } from '../signals.ts';
 
 /** A graceful shutdown normally takes far less time, so a node that exceeds this is stuck. */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
@@ -23,7 +26,7 @@ const SHUTDOWN_TIMEOUT_MS = 10_000;
 export async function run(args: ParsedArgs): Promise<number> {
   const config = resolveConfig(args);
   const id = parseNodeId(args, config);
-  const { join: joinEndpoints, listens } = parseEndpointOptions(args);
+  const endpointOptions = parseEndpointOptions(args);
   const logger = openLogger(config.log, id);
   const onError = (error: unknown): void => {
     const report = toErrorReport(error);
@@ -39,6 +42,10 @@ export async function run(args: ParsedArgs): Promise<number> {
     process.exit(1);
   });
   const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
+  handleSignals({
+    stop: signals.requestStop,
+    onIgnored: (signal) => logger.info('signal.ignored', { signal }),
+  });
   const start = async () => {
     setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
     preloadRxjsBundle();
@@ -47,7 +54,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     const starting = new AbortController();
     const { signal } = starting;
     void signals.stopRequested.then(() => starting.abort());
-    return await runMember({ config, id, logger, listens, join: joinEndpoints, signal }).catch(
+    return await runMember({ config, id, logger, signal, ...endpointOptions }).catch(
       (error: unknown) => (error === signal.reason ? null : Promise.reject(error)),
     );
   };
@@ -74,7 +81,7 @@ function preloadRxjsBundle(): void {
 }
 
 function parseNodeId({ options }: ParsedArgs, config: Config): number {
-  const { id, join: joinOption } = options;
+  const { id, join: joinOption, 'auto-join': autoJoin } = options;
   const nodeId = Number(id);
   const ids = config.nodes.map((node) => node.id);
   if (id === undefined)
@@ -84,15 +91,17 @@ function parseNodeId({ options }: ParsedArgs, config: Config): number {
   }
   // A node that joined later is not in the configuration, but its data directory identifies it.
   const isKnown = ids.includes(nodeId) || existsSync(join(config.data, id, 'identity.json'));
-  if (isKnown || joinOption !== undefined) return nodeId;
+  if (isKnown || joinOption !== undefined || autoJoin !== undefined) return nodeId;
   return throwConfigError(
     `--id ${id}: unknown node; the configured nodes are ${ids.join(', ')}. ` +
       'To add a node to a running cluster, use --join with the client endpoint of a member',
   );
 }
 
-function parseEndpointOptions({ options }: ParsedArgs) {
-  const { join: joinOption, peer, client, events } = options;
+type EndpointOptions = Pick<MemberOptions, 'join' | 'autoJoin' | 'listens' | 'http'>;
+
+function parseEndpointOptions({ options }: ParsedArgs): EndpointOptions {
+  const { join: joinOption, peer, client, events, http } = options;
   const ports = { peer, client, events };
   const problems: string[] = [];
   for (const [name, endpoint] of Object.entries(ports)) {
@@ -104,10 +113,15 @@ function parseEndpointOptions({ options }: ParsedArgs) {
     const names = missing.map(([name]) => `--${name}`).join(' and ');
     problems.push(`missing ${names}; --peer, --client and --events must be specified together`);
   }
+  if (http !== undefined && !isHttpAddress(http)) {
+    problems.push(`--http ${http}: expected an address such as http://127.0.0.1:7401`);
+  }
   if (problems.length > 0) throwConfigError(...problems);
   const join = joinOption?.split(',').map((endpoint) => endpoint.trim());
   return {
     join: join ? checkEndpoints(join) : null,
+    autoJoin: options['auto-join'] !== undefined,
+    http,
     listens: missing.length === 0 ? (ports as Endpoints) : null,
   };
 }

@@ -10,8 +10,9 @@ import {
   toClientArgv,
 } from '../arguments.ts';
 import { parseLogRecord } from '../format/log.ts';
-import { type ExitStatus, listenForStop, spawnNode } from '../processes.ts';
+import { type ExitStatus, listenForStop, type StopSignals, spawnNode } from '../processes.ts';
 import { formatInvocation } from '../program.ts';
+import { handleSignals } from '../signals.ts';
 import { formatBanner, formatUsageHints } from '../start/banner.ts';
 import { openConsole, type StartConsole } from '../start/console.ts';
 import { checkPermissions, checkPorts, planStart, type StartPlan } from '../start/plan.ts';
@@ -83,13 +84,22 @@ type StartContext = {
   readonly progress: ReturnType<typeof trackProgress>;
 };
 
+function listenForSignals(output: StartConsole): StopSignals {
+  const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
+  handleSignals({
+    stop: signals.requestStop,
+    onIgnored: (signal) => output.print(`ignoring ${signal}; press Ctrl-C to stop the nodes`),
+  });
+  return signals;
+}
+
 /** Runs the nodes until all have exited, and stops them on a signal. */
 async function runNodes(
   { starting, running: alreadyRunning }: StartPlan,
   nodeArgv: (id: number) => readonly string[],
   { args, output, progress }: StartContext,
 ): Promise<number> {
-  const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
+  const signals = listenForSignals(output);
   const present = new Set([...starting, ...alreadyRunning.keys()]);
   const removed = new Set<number>();
   let runningCount = starting.length;

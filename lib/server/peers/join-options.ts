@@ -12,6 +12,8 @@ import type { Endpoints, RaftContext } from '../context.ts';
 export type JoinOptions = {
   /** The node's endpoints, or null to take them from the configuration or the data directory. */
   readonly listens: Endpoints | null;
+  /** The address of the HTTP server. If omitted, it comes from the configuration. */
+  readonly http?: string | undefined;
   /** True if the node joins an existing cluster instead of bootstrapping a new one. */
   readonly isJoining: boolean;
   /** True if the cluster to be joined already knows the node's data directory. */

@@ -1,0 +1,54 @@
+/**
+ * Handles the signals, other than SIGINT and SIGTERM, whose default action would kill a node
+ * without a log message or open the inspector. This module imports nothing, so that the entry point
+ * can install the handlers before it loads the rest of the program.
+ */
+
+/** The commands that run nodes. Other commands keep the default actions, as other tools do. */
+const SERVER_COMMANDS: readonly string[] = ['node', 'start'];
+
+/** SIGXCPU warns that SIGKILL will follow, so the node uses the time to shut down. */
+const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGQUIT', 'SIGXCPU'];
+
+/** Node.js itself ignores SIGPIPE and SIGXFSZ, and its CPU profiler needs SIGPROF. */
+const IGNORED_SIGNALS: readonly NodeJS.Signals[] = [
+  'SIGHUP',
+  'SIGUSR1',
+  'SIGUSR2',
+  'SIGALRM',
+  'SIGVTALRM',
+  'SIGIO',
+  'SIGPWR',
+  'SIGSTKFLT',
+];
+
+export type SignalHandlers = {
+  stop(signal: string): void;
+  onIgnored(signal: string): void;
+};
+
+/** The signals that arrived before the command was ready for them. */
+const earlySignals = new Set<NodeJS.Signals>();
+let onSignal = (signal: NodeJS.Signals): void => void earlySignals.add(signal);
+
+/** Replaces the default actions for the rest of the life of the process. */
+export function interceptSignals(command: string): void {
+  // The inspector lets any local user run code, and every command may hold a secret key.
+  process.on('SIGUSR1', () => {});
+  if (!SERVER_COMMANDS.includes(command)) return;
+  for (const signal of [...STOP_SIGNALS, ...IGNORED_SIGNALS]) {
+    process.on(signal, () => onSignal(signal));
+  }
+}
+
+/** Passes the intercepted signals to `handlers`, starting with those that have already arrived. */
+export function handleSignals({ stop, onIgnored }: SignalHandlers): void {
+  // On a terminal, SIGHUP means that the user has left. Elsewhere it comes from log rotation.
+  const isOnTerminal = process.stdout.isTTY || process.stderr.isTTY;
+  onSignal = (signal) => {
+    if (STOP_SIGNALS.includes(signal) || (signal === 'SIGHUP' && isOnTerminal)) stop(signal);
+    else onIgnored(signal);
+  };
+  for (const signal of earlySignals) onSignal(signal);
+  earlySignals.clear();
+}

@@ -22,6 +22,7 @@ export async function bindWithRetry<T>(
   open: () => Promise<T>,
   logger: Logger,
   timeoutMs = BIND_TIMEOUT_MS,
+  lookUp = lookUpAddresses,
 ): Promise<T> {
   const rateLimitedLogger = rateLimited(logger, { by: ['endpoint'] });
   const deadline = performance.now() + timeoutMs;
@@ -30,7 +31,7 @@ export async function bindWithRetry<T>(
       return await open();
     } catch (error) {
       if (!(error instanceof ListenError)) throw error;
-      const reason = await describeTransientError(error);
+      const reason = await describeTransientError(error, lookUp);
       if (reason === null) throw error;
       const { endpoint, setting } = error.address;
       if (performance.now() >= deadline) {
@@ -44,7 +45,10 @@ export async function bindWithRetry<T>(
 }
 
 /** Returns the cause of a bind error and its remedy, or null if retrying cannot help. */
-async function describeTransientError({ address, cause }: ListenError): Promise<string | null> {
+async function describeTransientError(
+  { address, cause }: ListenError,
+  lookUp: typeof lookUpAddresses,
+): Promise<string | null> {
   const { hostname: host, port } = new URL(address.endpoint);
   const { code = '' } = cause as NodeJS.ErrnoException;
   if (code === 'EADDRINUSE') {
@@ -55,7 +59,7 @@ async function describeTransientError({ address, cause }: ListenError): Promise<
   if (isAddress(host) || isWildcard(host) || !NAME_ERROR_CODES.includes(code)) return null;
   const remedy = 'correct the host name, or its entry in /etc/hosts or DNS';
   try {
-    return `${host} resolves to ${await resolveHost(host)}, which is not a local address; ${remedy}, or set listen.host if the address is forwarded to this host`;
+    return `${host} resolves to ${(await lookUp(host))[0]}, which is not a local address; ${remedy}, or set listen.host if the address is forwarded to this host`;
   } catch (error) {
     const { code: lookupCode } = error as NodeJS.ErrnoException;
     return `cannot resolve the host name ${host} (${lookupCode}); ${remedy}`;
@@ -128,18 +132,13 @@ export async function warnAboutEndpoints(
     checkedHosts.add(host);
     // The name resolved for the bind a moment ago. If it no longer does, skip the checks.
     const isLiteral = isAddress(host) || isWildcard(host);
-    const address = isLiteral ? host : await resolveHost(host).catch(() => null);
-    if (address === null) continue;
+    const [address] = isLiteral ? [host] : await lookUpAddresses(host).catch(() => []);
+    if (address === undefined) continue;
     if (isLoopback(address) && !isLoopback(host)) logger.warn('listen.loopback', { host, address });
     if (skipAuthWarning || isLoopback(address)) continue;
     logger.warn('access.open', { endpoint });
     skipAuthWarning = true;
   }
-}
-
-async function resolveHost(host: string): Promise<string> {
-  const [address] = await lookUpAddresses(host);
-  return address as string;
 }
 
 /** Returns the ports of `endpoints` that the kernel may assign to outgoing connections. */

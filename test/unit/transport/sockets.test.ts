@@ -5,8 +5,9 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import fc from 'fast-check';
 import { Context, Dealer, Router, XPublisher } from 'zeromq';
+import { bindWithRetry } from '../../../lib/transport/bind-retry.ts';
 import { ConnectionGate } from '../../../lib/transport/connection-gate.ts';
-import { listenAt } from '../../../lib/transport/listen.ts';
+import { ListenError, listenAt } from '../../../lib/transport/listen.ts';
 import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
 import { PORTS } from '../../../lib/transport/ports.ts';
@@ -200,17 +201,27 @@ const failsToListen = test.macro({
   title: (_, endpoint) => `openNetwork explains why it cannot listen on ${endpoint}`,
 });
 
-// 192.0.2.0/24 is reserved for documentation.
+// A failed bind sends no packet. 192.0.2.0/24 is reserved for documentation, so it is not local.
 test(
   failsToListen,
   'tcp://192.0.2.1:7101',
   /the address is not local; use an address of this host/,
 );
-test(
-  failsToListen,
-  'tcp://no-such-host.invalid:7101',
-  /cannot resolve the host name no-such-host.invalid/,
-);
+
+test('bindWithRetry explains a host name that does not resolve or is not local', async (t) => {
+  const address = { endpoint: 'tcp://db.invalid:7101', setting: 'peer of node 1' };
+  const bind = () => Promise.reject(new ListenError(address, { code: 'ENODEV' }));
+  // The lookups are fakes, because a real one would query the name server of the host.
+  await t.throwsAsync(
+    bindWithRetry(bind, SILENT, 0, () => Promise.reject({ code: 'ENOTFOUND' })),
+    { message: /peer of node 1\): cannot resolve the host name db.invalid \(ENOTFOUND\)/ },
+  );
+  await t.throwsAsync(
+    bindWithRetry(bind, SILENT, 0, async () => ['192.0.2.1']),
+    { message: /resolves to 192.0.2.1, which is not a local address; .* set listen.host/ },
+  );
+});
+
 test(failsToListen, 'tcp://127.0.0.1:99999', /from 1 to 65535/);
 test(failsToListen, 'udp://127.0.0.1:7101', /tcp:\/\/HOST:PORT/);
 

@@ -89,7 +89,13 @@ function recordingLogger() {
 }
 
 function fakeSignals(promises: Partial<StopSignals>): StopSignals {
-  return { stopRequested: NEVER, exitForced: NEVER, close: () => {}, ...promises };
+  return {
+    stopRequested: NEVER,
+    exitForced: NEVER,
+    requestStop: () => {},
+    close: () => {},
+    ...promises,
+  };
 }
 
 test('a stop request during startup is logged immediately, and the node stops after it has started', async (t) => {

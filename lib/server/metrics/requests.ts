@@ -51,7 +51,7 @@ class RequestMetrics {
    */
   read(kind: 'write' | 'read'): HistogramData {
     return Histogram.read(
-      this.#durations.filter((_, i) => findOperation(OPS[i] as string)?.kind === kind),
+      this.#durations.filter((_, i) => findOperation(OPS[i] as string, true)?.kind === kind),
     );
   }
 

@@ -21,6 +21,7 @@ import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
 import type { Watch, WatchObserver } from './watch/watch.ts';
 
 export type * from './deprecated.ts';
+export type { ItemStream } from './item-stream.ts';
 export type * from './operations.ts';
 export type { Election, ElectionLeader } from './recipes/election.ts';
 export type {
@@ -280,7 +281,7 @@ export class Client {
 
   /**
    * Returns a local `Map` of the keys under `prefix` that is kept up to date. Resolves once all
-   * current keys are loaded.
+   * current keys are loaded. `signal` limits only that wait.
    * @example
    * const settings = await client.mirror('settings/');
    * const colour = settings.get('settings/colour') ?? 'blue';

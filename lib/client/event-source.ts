@@ -51,21 +51,39 @@ export class EventSource {
         },
       },
       // Subscribe before connecting, so that the first events are not missed.
-      (socket) => socket.subscribe(...this.#topics),
+      (socket) => {
+        removeSendLimit(socket);
+        for (const topic of this.#topics) socket.subscribe(topic);
+      },
     );
   }
 
   subscribe(topics: readonly string[]): void {
-    for (const topic of topics) this.#topics.add(topic);
-    this.#dial.socket?.subscribe(...topics);
+    for (const topic of topics) {
+      this.#topics.add(topic);
+      this.#dial.socket?.subscribe(topic);
+    }
   }
 
   unsubscribe(topics: readonly string[]): void {
-    for (const topic of topics) this.#topics.delete(topic);
-    this.#dial.socket?.unsubscribe(...topics);
+    for (const topic of topics) {
+      this.#topics.delete(topic);
+      this.#dial.socket?.unsubscribe(topic);
+    }
   }
 
   close(): Promise<void> {
     return this.#dial.close();
   }
+}
+
+const ZMQ_SNDHWM = 23;
+
+/**
+ * Subscriptions are messages too, and ZeroMQ silently drops those beyond the send high-water mark.
+ * The `zeromq` package has no property for that option on a SUB socket.
+ */
+function removeSendLimit(socket: Subscriber): void {
+  type RawOptions = { setInt32Option(option: number, value: number): void };
+  (socket as unknown as RawOptions).setInt32Option(ZMQ_SNDHWM, 0);
 }

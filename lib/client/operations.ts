@@ -140,7 +140,15 @@ export type TxnResult = PutResult & {
   readonly results: readonly { readonly [field: string]: unknown }[];
 };
 
-export type Change<Value = unknown> = { readonly rev: number; readonly key: string } & (
+export type Change<Value = unknown> = {
+  readonly rev: number;
+  readonly key: string;
+  /**
+   * In the result of `changes`: the same log entry made a later change that matches the prefix.
+   * Watches omit it; use `watch.batches()` instead.
+   */
+  readonly continues?: true;
+} & (
   | { readonly value: Value; readonly deleted?: never }
   | { readonly value?: undefined; readonly deleted: true }
 );
@@ -151,6 +159,8 @@ export type ChangesResult<Value = unknown> = {
   readonly changes: readonly Change<Value>[];
   readonly at: number;
   readonly more: boolean;
+  /** Set if every change without `continues` is known to be the last one of its log entry. */
+  readonly boundaries?: true;
 };
 
 /** The status of one node, and of the cluster as that node sees it. */

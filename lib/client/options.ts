@@ -10,6 +10,11 @@ export type ClientOptions = {
   /** The client endpoints of some nodes, or preferably all, in the form `tcp://HOST:PORT`. */
   readonly endpoints: readonly string[];
   /**
+   * The event endpoints that watches and `events` subscribe to instead of the advertised ones, such
+   * as a forwarded port. Watches that cannot reach any event port poll for changes.
+   */
+  readonly eventEndpoints?: readonly string[] | undefined;
+  /**
    * The expected cluster name. If omitted, the client adopts that of the first node that replies.
    */
   readonly cluster?: string | undefined;
@@ -120,6 +125,8 @@ type ResolvedOptions<Rules extends OptionRules> = {
 const isBoolean = (value: unknown): boolean => typeof value === 'boolean';
 const isNonEmptyString = (value: unknown): boolean => typeof value === 'string' && value !== '';
 const isPositiveInteger = (value: unknown): boolean => isUint(value) && value >= 1;
+const isEndpoint = (value: unknown): boolean =>
+  typeof value === 'string' && validateEndpoint(value) === null;
 const isKey = (value: unknown): boolean =>
   typeof value === 'string' && value.isWellFormed() && Buffer.byteLength(value) <= KEY_BYTES_MAX;
 
@@ -137,6 +144,10 @@ const optional = <Value>(isValid: OptionRule['isValid'], requirement: string) =>
 };
 
 const CLIENT_RULES = {
+  eventEndpoints: optional<readonly string[]>(
+    (list) => Array.isArray(list) && list.length > 0 && list.every(isEndpoint),
+    'be a non-empty array of endpoints of the form tcp://HOST:PORT',
+  ),
   cluster: optional<string>(
     isNonEmptyString,
     'be a non-empty cluster name (omit it to accept the first cluster that replies)',

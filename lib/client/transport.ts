@@ -72,7 +72,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
       (op, args) => this.#dispatcher.submit(op, args, {}),
       () => this.#nodes.cluster.clusterId,
       auth,
-      settings.rawValues,
+      settings,
     );
     this.#schedulePoll(settings.silenceMs);
   }

@@ -32,6 +32,7 @@ export type EventFields = {
   readonly 'peer.down': { readonly peer: NodeId };
   readonly 'node.start': { readonly version: string };
   readonly 'node.stop': { readonly version: string };
+  readonly 'watch.progress': NodeProgressFields;
   readonly 'page.report': NodeReport;
   readonly 'page.news': TimelineUpdate;
   readonly [backlog: BacklogTopic]: TimelineUpdate;
@@ -59,6 +60,8 @@ export type KeyChange = {
   readonly rev: number;
   readonly key: string;
   readonly after?: PreviousRevs;
+  /** Set if the log entry made a later change. In a batch, only changes under its prefix count. */
+  readonly continues?: true;
 } & ({ readonly value: Raw } | { readonly deleted: true });
 
 /**
@@ -72,6 +75,8 @@ export type BatchFields = {
   readonly after: number;
   readonly rev: number;
   readonly changes: readonly KeyChange[];
+  /** Indicates that a change without `continues` ends its log entry. Older nodes omit it. */
+  readonly boundaries: true;
 };
 
 /** A progress notification: no key with the prefix changed after revision `last`, up to `rev`. */
@@ -86,6 +91,11 @@ export type ProgressFields = {
   readonly history?: number;
 };
 
+/** The progress of the node as a whole. `every` is that of its notifications for each prefix. */
+export type NodeProgressFields = Omit<ProgressFields, 'last'>;
+
+/** Published at a fixed interval, however many prefixes are watched. Older nodes lack it. */
+export const NODE_PROGRESS_TOPIC = 'watch.progress';
 export const PROGRESS_TOPIC_PREFIX = 'mark.';
 export const KEY_TOPIC_PREFIX = 'kv.';
 export const BATCH_TOPIC_PREFIX = 'batch.';

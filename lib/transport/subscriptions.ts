@@ -2,14 +2,16 @@ import { isUtf8 } from 'node:buffer';
 
 /** The longest topic is `kv.` followed by a key, so a prefix above this size cannot match. */
 const PREFIX_BYTES_MAX = 1100;
-/** The most prefixes to track. Beyond this, every topic is assumed to have a subscriber. */
-export const PREFIXES_MAX = 10_000;
+/**
+ * The most prefixes to track, and their total size. Beyond either limit, every topic is assumed to
+ * have a subscriber. A watch takes two prefixes.
+ */
+export const PREFIXES_MAX = 100_000;
+const TOTAL_BYTES_MAX = 32 << 20;
 
 const SUBSCRIBE = 1;
 const UNSUBSCRIBE = 0;
 const NON_ASCII = /[^\0-\x7f]/;
-
-type PrefixMatches = { readonly hasAny: boolean; readonly utf8Prefixes: readonly string[] };
 
 /**
  * Tracks the subscriptions of an XPUB socket, so that the node can skip building events that have
@@ -24,61 +26,119 @@ type PrefixMatches = { readonly hasAny: boolean; readonly utf8Prefixes: readonly
  */
 export class Subscriptions {
   readonly #prefixes = new Set<string>();
-  /** The distinct lengths of the prefixes, of which there are few. Null after a change. */
-  #lengths: readonly number[] | null = null;
-  /** The number of subscriptions that are not tracked because PREFIXES_MAX was reached. */
+  #totalBytes = 0;
+  /** The number of prefixes of each length. There are few distinct lengths. */
+  readonly #lengthCounts = new Map<number, number>();
+  /** The number of subscriptions that are not tracked because a limit was reached. */
   #overflowCount = 0;
-  /** The results of `#find` since the last change. */
-  readonly #matchCache = new Map<string, PrefixMatches>();
+  /** The groups that callers have asked for, by their common start. There are only a few. */
+  readonly #groups = new Map<string, PrefixGroup>();
 
   /** Applies a subscribe or unsubscribe message from the XPUB, and ignores any other message. */
   handleMessage(message: Buffer): void {
     const [kind] = message;
     if (message.length > 1 + PREFIX_BYTES_MAX) return;
     const prefix = message.toString('latin1', 1);
-    if (kind === SUBSCRIBE && !this.#prefixes.has(prefix)) {
-      if (this.#prefixes.size < PREFIXES_MAX) this.#prefixes.add(prefix);
+    const isKnown = this.#prefixes.has(prefix);
+    if (kind === SUBSCRIBE && !isKnown) {
+      const hasRoom = this.#prefixes.size < PREFIXES_MAX && this.#totalBytes < TOTAL_BYTES_MAX;
+      if (hasRoom) this.#update(prefix, 1);
       else this.#overflowCount += 1;
-    } else if (kind === UNSUBSCRIBE && !this.#prefixes.delete(prefix) && this.#overflowCount > 0) {
-      this.#overflowCount -= 1;
+    } else if (kind === UNSUBSCRIBE) {
+      if (isKnown) this.#update(prefix, -1);
+      else if (this.#overflowCount > 0) this.#overflowCount -= 1;
     }
-    this.#matchCache.clear();
-    this.#lengths = null;
+  }
+
+  #update(prefix: string, delta: 1 | -1): void {
+    const { length } = prefix;
+    if (delta > 0) this.#prefixes.add(prefix);
+    else this.#prefixes.delete(prefix);
+    this.#totalBytes += delta * length;
+    const count = (this.#lengthCounts.get(length) ?? 0) + delta;
+    if (count > 0) this.#lengthCounts.set(length, count);
+    else this.#lengthCounts.delete(length);
+    for (const group of this.#groups.values()) group.update(prefix, delta);
   }
 
   /** Returns whether a subscription may match `topic`. */
   hasSubscriber(topic: string): boolean {
     if (this.#overflowCount > 0) return true;
-    this.#lengths ??= [...new Set([...this.#prefixes].map(({ length }) => length))];
     const bytes = toByteString(topic);
-    return this.#lengths.some((length) => this.#prefixes.has(bytes.slice(0, length)));
+    for (const length of this.#lengthCounts.keys()) {
+      if (length <= bytes.length && this.#prefixes.has(bytes.slice(0, length))) return true;
+    }
+    return false;
   }
 
   /**
    * Returns whether a subscription may match any topic that begins with `start`, which is ASCII.
    */
   hasSubscriberUnder(start: string): boolean {
-    return this.#find(start).hasAny || this.hasSubscriber(start);
+    return this.#group(start).size > 0 || this.hasSubscriber(start);
   }
 
   /**
-   * Returns the subscribed prefixes that begin with `start`, in byte order, omitting those that are
-   * not valid UTF-8. The same array is returned until the subscriptions change.
+   * Returns the subscribed prefixes that begin with `start`, sorted, omitting those that are not
+   * valid UTF-8. The same array is returned until those prefixes change.
    */
   startingWith(start: string): readonly string[] {
-    return this.#find(start).utf8Prefixes;
+    return this.#group(start).list;
   }
 
-  #find(start: string): PrefixMatches {
-    const cached = this.#matchCache.get(start);
-    if (cached) return cached;
-    const bytes = toByteString(start);
-    const prefixes = [...this.#prefixes].filter((prefix) => prefix.startsWith(bytes)).sort();
-    const valid = prefixes.map((prefix) => Buffer.from(prefix, 'latin1')).filter(isUtf8);
-    const matches = { hasAny: prefixes.length > 0, utf8Prefixes: valid.map(String) };
-    this.#matchCache.set(start, matches);
-    return matches;
+  #group(start: string): PrefixGroup {
+    const known = this.#groups.get(start);
+    if (known) return known;
+    const group = new PrefixGroup(toByteString(start));
+    for (const prefix of this.#prefixes) group.update(prefix, 1);
+    this.#groups.set(start, group);
+    return group;
   }
+}
+
+/**
+ * The subscribed prefixes that begin with one string. The list is updated in place, because
+ * rebuilding it for each subscription would stall a node that has thousands of watches.
+ */
+class PrefixGroup {
+  /** The number of prefixes, including those that are not valid UTF-8. */
+  size = 0;
+  readonly #start: string;
+  readonly #sorted: string[] = [];
+  #copy: readonly string[] | null = null;
+
+  constructor(start: string) {
+    this.#start = start;
+  }
+
+  get list(): readonly string[] {
+    this.#copy ??= this.#sorted.slice();
+    return this.#copy;
+  }
+
+  /** Adds a prefix that is absent or removes one that is present, if it belongs to this group. */
+  update(prefix: string, delta: 1 | -1): void {
+    if (!prefix.startsWith(this.#start)) return;
+    this.size += delta;
+    const bytes = Buffer.from(prefix, 'latin1');
+    if (!isUtf8(bytes)) return;
+    const text = bytes.toString();
+    const index = findInsertionIndex(this.#sorted, text);
+    if (delta > 0) this.#sorted.splice(index, 0, text);
+    else this.#sorted.splice(index, 1);
+    this.#copy = null;
+  }
+}
+
+/** Returns the index of the first item that is not less than `text`. */
+function findInsertionIndex(sorted: readonly string[], text: string): number {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((sorted[middle] as string) < text) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 function toByteString(text: string): string {

@@ -1,49 +1,60 @@
-import type { RaftmqError } from '../error.ts';
-import { checkOptionNames } from '../options.ts';
+import { abortable } from '../abort.ts';
+import { RaftmqError } from '../error.ts';
+import type { ItemStream } from '../item-stream.ts';
+import { checkOptionNames, type WatchOptions } from '../options.ts';
 import { clientError } from '../request.ts';
 import type { AnyItem } from '../watch/items.ts';
 import type { Watch } from '../watch/watch.ts';
-import type { RecipeClient } from './recipe-client.ts';
 
 /**
  * A local `Map` of the keys under a prefix, kept up to date by a watch. Reading it sends no
- * requests. The writes of one `txn` may become visible one at a time.
+ * requests, and always shows the keys exactly as they were at one revision. If the mirror stops
+ * because of an error, reading it throws that error.
  */
 export type Mirror<Value = unknown> = ReadonlyMap<string, Value> &
   Omit<MirrorMap<Value>, keyof Map<string, Value>>;
 
+/** The method of `Client` that a mirror is built on. */
+type MirrorClient = {
+  watch<Value>(
+    options: WatchOptions & { readonly initial: true; readonly onCompacted: 'reread' },
+  ): Watch<AnyItem<Value>>;
+};
+
 export class MirrorMap<Value> extends Map<string, Value> {
-  readonly #watch: Watch<AnyItem<Value>>;
+  readonly #batches: ItemStream<AnyItem<Value>[]>;
   readonly #closed = new AbortController();
-  /** Collects the keys during a reread. They replace the contents once the reread is complete. */
-  #rereadKeys: Map<string, Value> | null = null;
+  /** The error that stopped the mirror. Null if it is running or was closed on purpose. */
+  #failure: { readonly reason: unknown } | null = null;
   #rev = 0;
   #waiters: (() => void)[] = [];
 
-  /** Opens a mirror and resolves once all current keys are loaded. */
+  /** Opens a mirror and resolves once all current keys are loaded. `signal` limits only that wait. */
   static async open<Value>(
-    client: RecipeClient,
+    client: MirrorClient,
     prefix: string,
     options: { readonly signal?: AbortSignal | undefined },
   ): Promise<Mirror<Value>> {
     checkOptionNames('mirror', options, ['signal']);
     const { signal } = options;
     signal?.throwIfAborted();
-    const watch = client.watch<Value>({ prefix, initial: true, onCompacted: 'reread', signal });
-    const map = new MirrorMap<Value>(watch);
-    for (let isReady = false; !isReady; ) {
-      const { done, value } = await watch.next();
-      if (done) throw signal?.reason ?? closedError();
+    const batches = client.watch<Value>({ prefix, initial: true, onCompacted: 'reread' }).batches();
+    const map = new MirrorMap<Value>(batches);
+    try {
+      const { done, value } = await abortable(batches.next(), signal);
+      if (done) throw closedError();
       map.#apply(value);
-      isReady = 'ready' in value;
+    } catch (reason) {
+      batches.close();
+      throw reason;
     }
     void map.#applyChanges();
     return map;
   }
 
-  private constructor(watch: Watch<AnyItem<Value>>) {
+  private constructor(batches: ItemStream<AnyItem<Value>[]>) {
     super();
-    this.#watch = watch;
+    this.#batches = batches;
   }
 
   /** Aborts when the mirror stops updating. The signal's `reason` gives the cause. */
@@ -71,56 +82,91 @@ export class MirrorMap<Value> extends Map<string, Value> {
   async *updates(): AsyncGenerator<number, void, undefined> {
     let lastYieldedRev = -1;
     for (;;) {
+      this.#throwIfFailed();
       if (this.#rev !== lastYieldedRev) {
         lastYieldedRev = this.#rev;
         yield lastYieldedRev;
-      } else if (!this.signal.aborted) await new Promise<void>((done) => this.#waiters.push(done));
-      else if ((this.signal.reason as RaftmqError).code === 'CLOSED') return;
-      else throw this.signal.reason;
+      } else if (this.signal.aborted) return;
+      else await new Promise<void>((done) => this.#waiters.push(done));
     }
   }
 
-  /** Stops updating the mirror. It is safe to call more than once. */
+  /** Stops updating the mirror, which keeps its contents. It is safe to call more than once. */
   close(): void {
-    this.#watch.close();
-    this.#abort(closedError());
+    this.#batches.close();
+    this.#stop(closedError());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.close();
   }
 
+  override get size(): number {
+    this.#throwIfFailed();
+    return super.size;
+  }
+
+  override get(key: string): Value | undefined {
+    this.#throwIfFailed();
+    return super.get(key);
+  }
+
+  override has(key: string): boolean {
+    this.#throwIfFailed();
+    return super.has(key);
+  }
+
+  override keys(): ReturnType<Map<string, Value>['keys']> {
+    this.#throwIfFailed();
+    return super.keys();
+  }
+
+  override values(): ReturnType<Map<string, Value>['values']> {
+    this.#throwIfFailed();
+    return super.values();
+  }
+
+  override entries(): ReturnType<Map<string, Value>['entries']> {
+    this.#throwIfFailed();
+    return super.entries();
+  }
+
+  override [Symbol.iterator](): ReturnType<Map<string, Value>['entries']> {
+    return this.entries();
+  }
+
+  override forEach(...args: Parameters<Map<string, Value>['forEach']>): void {
+    this.#throwIfFailed();
+    super.forEach(...args);
+  }
+
+  #throwIfFailed(): void {
+    if (this.#failure !== null) throw this.#failure.reason;
+  }
+
   async #applyChanges(): Promise<void> {
     try {
-      for await (const item of this.#watch) {
-        this.#apply(item);
-        if (this.#rereadKeys === null) this.#wake();
-      }
-      this.#abort(closedError());
+      for await (const batch of this.#batches) this.#apply(batch);
+      this.#stop(closedError());
     } catch (reason) {
-      this.#abort(reason);
+      const isClosed = reason instanceof RaftmqError && reason.code === 'CLOSED';
+      if (!isClosed && !this.signal.aborted) this.#failure = { reason };
+      this.#stop(reason);
     }
   }
 
-  #apply(item: AnyItem<Value>): void {
-    const keys = this.#rereadKeys ?? this;
-    if ('reread' in item) {
-      if (item.reread === 'begin') {
-        this.#rereadKeys = new Map();
-        return;
-      }
-      this.clear();
-      for (const [key, value] of keys) this.set(key, value);
-      this.#rereadKeys = null;
-    } else if (!('ready' in item)) {
-      if (item.deleted) keys.delete(item.key);
-      else keys.set(item.key, item.value);
-      if (this.#rereadKeys !== null) return;
+  /** Applies a batch synchronously, so that no reader sees a part of it. */
+  #apply(batch: readonly AnyItem<Value>[]): void {
+    for (const item of batch) {
+      if ('reread' in item && item.reread === 'begin') this.clear();
+      else if ('key' in item && item.deleted) this.delete(item.key);
+      else if ('key' in item) this.set(item.key, item.value as Value);
+      this.#rev = item.rev;
     }
-    this.#rev = item.rev;
+    this.#wake();
   }
 
-  #abort(reason: unknown): void {
+  #stop(reason: unknown): void {
     this.#closed.abort(reason);
     this.#wake();
   }

@@ -17,6 +17,11 @@ export type RevisionRange = {
   readonly after: number;
   readonly upTo: number;
   readonly changes: readonly Change[];
+  /**
+   * The revisions in the range at which a log entry is known to end, in ascending order. No entry
+   * has changes under the prefix on both sides of such a revision. Older nodes reveal only some.
+   */
+  readonly ends: readonly number[];
   /** The size of the event that carried the range. */
   readonly bytes: number;
 };
@@ -28,20 +33,41 @@ export function extractPrefixRanges(
   { topic, event }: DecodedEvent,
   bytes: number,
 ): readonly PrefixRange[] {
-  const { after, rev, last, key, value, deleted, changes } = event;
-  if (topic.startsWith(PROGRESS_TOPIC_PREFIX))
-    return createPrefixRange(topic.slice(PROGRESS_TOPIC_PREFIX.length), last, rev, [], bytes);
+  const { after, rev, last, key, value, deleted, changes, boundaries } = event;
+  if (topic.startsWith(PROGRESS_TOPIC_PREFIX)) {
+    const prefix = topic.slice(PROGRESS_TOPIC_PREFIX.length);
+    return createPrefixRange(prefix, last, rev, { changes: [], ends: [rev as number], bytes });
+  }
   if (topic.startsWith(BATCH_TOPIC_PREFIX)) {
-    const isValid = Array.isArray(changes) && changes.every(isChange);
-    return isValid ? createPrefixRange(parseBatchTopic(topic), after, rev, changes, bytes) : [];
+    if (!Array.isArray(changes) || !changes.every(isChange)) return [];
+    const content = { ...extractEntryEnds(changes, boundaries === true), bytes };
+    return createPrefixRange(parseBatchTopic(topic), after, rev, content);
   }
   if (!topic.startsWith(KEY_TOPIC_PREFIX) || !Array.isArray(after) || typeof key !== 'string')
     return [];
   const change = (deleted === true ? { rev, key, deleted } : { rev, key, value }) as Change;
+  const content = { changes: [change], ends: [], bytes };
   return after.flatMap((pair: unknown) => {
     const [prefixBytes, afterRev] = Array.isArray(pair) ? pair : [];
-    return createPrefixRange(bytePrefix(key, prefixBytes), afterRev, rev, [change], bytes);
+    return createPrefixRange(bytePrefix(key, prefixBytes), afterRev, rev, content);
   });
+}
+
+/**
+ * Removes the `continues` field from changes, and returns the ends of log entries that it implies.
+ * @param hasBoundaries Whether the node guarantees that it has set the field wherever it applies.
+ */
+export function extractEntryEnds(marked: readonly Change[], hasBoundaries: boolean) {
+  const ends: number[] = [];
+  const changes = marked.map((change): Change => {
+    if (change.continues === undefined) {
+      if (hasBoundaries) ends.push(change.rev);
+      return change;
+    }
+    const { continues, ...plain } = change;
+    return plain;
+  });
+  return { changes, ends };
 }
 
 function isChange(change: Partial<Change> | null): boolean {
@@ -52,11 +78,10 @@ function createPrefixRange(
   prefix: string | null,
   after: unknown,
   upTo: unknown,
-  changes: readonly Change[],
-  bytes: number,
+  content: Omit<RevisionRange, 'after' | 'upTo'>,
 ): readonly PrefixRange[] {
   if (prefix === null || !isUint(after) || !isUint(upTo) || after > upTo) return [];
-  return [{ prefix, range: { after, upTo, changes, bytes } }];
+  return [{ prefix, range: { after, upTo, ...content } }];
 }
 
 /** Returns the first `bytes` bytes of a key, or null if `bytes` is not a valid length. */

@@ -1,8 +1,8 @@
-import type { Change } from '../operations.ts';
 import type { RevisionRange } from './revision-range.ts';
 
-const NO_CHANGES: readonly Change[] = [];
-const RANGE_OVERHEAD_BYTES = 100;
+const NO_RANGES: readonly RevisionRange[] = [];
+/** The estimated memory overhead of a buffered range. */
+export const RANGE_OVERHEAD_BYTES = 100;
 
 /**
  * Turns revision ranges that may be reordered, duplicated or lost into a gapless, ordered sequence
@@ -43,23 +43,36 @@ export class ChangeSequencer {
     this.#latestRev = Math.max(this.#latestRev, rev);
   }
 
-  accept(range: RevisionRange): readonly Change[] {
-    const { after, upTo, changes } = range;
+  /** Returns the ranges to deliver next, without the parts that were delivered before. */
+  accept(range: RevisionRange): readonly RevisionRange[] {
+    this.observeRev(range.upTo);
+    const previousRev = this.#deliveredRev;
+    const next = this.#acceptOne(range);
+    if (next === null) return NO_RANGES;
+    if (this.#buffered.length === 0 || this.#deliveredRev === previousRev) return [next];
+    // This range may have closed a gap, so retry the buffered ones.
+    const buffered = this.#drainBuffer().toSorted((a, b) => a.after - b.after);
+    return [next, ...buffered.flatMap((later) => this.#acceptOne(later) ?? [])];
+  }
+
+  #acceptOne(range: RevisionRange): RevisionRange | null {
+    const { after, upTo, changes, ends } = range;
     const deliveredRev = this.#deliveredRev;
-    this.observeRev(upTo);
-    if (upTo <= deliveredRev) return NO_CHANGES;
+    // A range that ends at `deliveredRev` has no new change, but may reveal the end of an entry.
+    if (upTo < deliveredRev) return null;
     if (after > deliveredRev) {
       this.#bufferedBytes += range.bytes + RANGE_OVERHEAD_BYTES;
       if (this.#bufferedBytes > this.#bufferBytesMax) this.#drainBuffer();
       else this.#buffered.push(range);
-      return NO_CHANGES;
+      return null;
     }
     this.#deliveredRev = upTo;
-    const isNew = (changes[0]?.rev ?? upTo) > deliveredRev;
-    const next = isNew ? changes : changes.filter(({ rev }) => rev > deliveredRev);
-    if (this.#buffered.length === 0) return next;
-    // This range may have closed a gap, so retry the buffered ones.
-    return [...next, ...this.#drainBuffer().flatMap((buffered) => this.accept(buffered))];
+    if ((changes[0]?.rev ?? Number.POSITIVE_INFINITY) > deliveredRev) return range;
+    return {
+      ...range,
+      changes: changes.filter(({ rev }) => rev > deliveredRev),
+      ends: ends.filter((rev) => rev >= deliveredRev),
+    };
   }
 
   /**

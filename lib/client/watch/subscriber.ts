@@ -3,6 +3,7 @@ import {
   batchTopic,
   decodeEvent,
   keyTopic,
+  NODE_PROGRESS_TOPIC,
   PROGRESS_TOPIC_PREFIX,
   progressTopic,
 } from '../../protocol/events.ts';
@@ -11,6 +12,7 @@ import type { ClientAuth } from '../auth.ts';
 import { EventSource } from '../event-source.ts';
 import { warn } from '../warning.ts';
 import { extractPrefixRanges, type PrefixRange } from './revision-range.ts';
+import { DEFAULT_FEED, type FeedStatus } from './watch-state.ts';
 
 export type PublisherAddress = { readonly id: number; readonly events: string };
 
@@ -21,6 +23,8 @@ export type EventSubscriberOptions = {
   /** Resolves to the nodes' event endpoints, or to an empty list if the cluster is unreachable. */
   readonly publishers: () => Promise<readonly PublisherAddress[]>;
   readonly onRange: (prefixRange: PrefixRange) => void;
+  /** Called when the subscriber leaves a node, after which events may be missed. */
+  readonly onDisconnected?: () => void;
   /** Returns the ID of the watched cluster. If it is null, events from any cluster are accepted. */
   readonly clusterId: () => number | null;
 };
@@ -35,6 +39,13 @@ const CONNECT_TIMEOUT_MS = 2000;
 const LAG_TIMEOUT_MS = 1000;
 /** The minimum interval between connection attempts. */
 const REDIAL_MS = 250;
+/** After this many failed attempts in a row, the interval doubles up to `REDIAL_MS_MAX`. */
+const QUICK_DIALS_MAX = 5;
+const REDIAL_MS_MAX = 4000;
+/** A longer time between two checks means that this process was busy or paused. */
+const CHECK_GAP_MS_MAX = 400;
+/** The interval of `NODE_PROGRESS_TOPIC`. */
+const NODE_PROGRESS_MS = 100;
 /** The maximum number of unread messages. Watches fetch any changes that the node drops. */
 const RECEIVE_QUEUE_MAX = 1000;
 
@@ -47,10 +58,16 @@ export class EventSubscriber {
   readonly #prefixes = new Set<string>();
   #source: EventSource | null = null;
   publisher: PublisherAddress | null = null;
+  feed: FeedStatus = DEFAULT_FEED;
   /** Whether the node has confirmed the cluster ID. Until it has, its events are ignored. */
   #isSameCluster = false;
   /** Whether the node runs an older version that publishes each change as a separate event. */
   #isUnbatched = false;
+  /** Whether the node publishes its own progress, independently of the watched prefixes. */
+  #hasNodeProgress = false;
+  /** The number of connection attempts since the last progress notification. */
+  #dialCount = 0;
+  #checkedAtMs = Number.POSITIVE_INFINITY;
   #closing: Promise<void> = Promise.resolve();
   #isDialling = false;
   #dialledAtMs = Number.NEGATIVE_INFINITY;
@@ -84,11 +101,16 @@ export class EventSubscriber {
 
   /** Switches to another node if this one is unresponsive or lagging. Call it periodically. */
   checkPublisher(nowMs: number): void {
-    if (this.#prefixes.size === 0 || this.#isDialling) return;
+    // After a pause of this process, the overdue events may be waiting to be read.
+    const wasPaused = nowMs - this.#checkedAtMs > CHECK_GAP_MS_MAX && this.#source !== null;
+    this.#checkedAtMs = nowMs;
+    if (this.#prefixes.size === 0 || this.#isDialling || wasPaused) return;
     if (this.#behind && this.#behind.rev <= this.#publisherRev) this.#behind = null;
     const isBehind = this.#behind !== null && nowMs - this.#behind.atMs >= LAG_TIMEOUT_MS;
     const shouldSwitch = this.#source === null || nowMs >= this.#deadlineMs || isBehind;
-    if (shouldSwitch && nowMs - this.#dialledAtMs >= REDIAL_MS) this.#dial(nowMs).catch(warn);
+    const doublings = Math.max(0, this.#dialCount - QUICK_DIALS_MAX);
+    const intervalMs = Math.min(REDIAL_MS * 2 ** doublings, REDIAL_MS_MAX);
+    if (shouldSwitch && nowMs - this.#dialledAtMs >= intervalMs) this.#dial(nowMs).catch(warn);
   }
 
   async close(): Promise<void> {
@@ -103,29 +125,35 @@ export class EventSubscriber {
     this.publisher = null;
     this.#isSameCluster = false;
     this.#isUnbatched = false;
+    this.#hasNodeProgress = false;
+    this.#options.onDisconnected?.();
   }
 
   async #dial(nowMs: number): Promise<void> {
     this.#isDialling = true;
     this.#dialledAtMs = nowMs;
+    this.feed = { everyMs: 0, isUnreachable: this.#dialCount > 0 };
     const previous = this.publisher;
     this.#disconnect();
     const next = pickNextPublisher(await this.#options.publishers(), previous);
     this.#isDialling = false;
     if (next === null || this.#prefixes.size === 0) return;
     this.publisher = next;
+    this.#dialCount += 1;
     this.#behind = null;
     this.#publisherRev = 0;
     this.#deadlineMs = performance.now() + CONNECT_TIMEOUT_MS;
+    const prefixTopics = [...this.#prefixes].flatMap((prefix) => this.#topicsFor(prefix));
     this.#source = new EventSource({
       endpoint: next.events,
-      topics: [...this.#prefixes].flatMap((prefix) => this.#topicsFor(prefix)),
+      topics: [NODE_PROGRESS_TOPIC, ...prefixTopics],
       auth: this.#options.auth,
       receiveQueueMax: RECEIVE_QUEUE_MAX,
       onMessage: ([topic, body]) => topic && body && this.#onEvent(topic, body),
       // Do not rely on a reconnect, because another cluster may be listening there by then.
       onDisconnected: () => {
         this.#deadlineMs = 0;
+        this.#isSameCluster = false;
       },
     });
   }
@@ -133,7 +161,10 @@ export class EventSubscriber {
   #onEvent(topic: Buffer, body: Buffer): void {
     const decoded = decodeEvent(topic, body);
     if (typeof decoded === 'string') return; // Ignore malformed events.
-    if (decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) this.#onProgress(decoded.event);
+    const isNodeProgress = decoded.topic === NODE_PROGRESS_TOPIC;
+    this.#hasNodeProgress ||= isNodeProgress;
+    if (isNodeProgress || decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX))
+      this.#onProgress(decoded.event);
     if (!this.#isSameCluster) return;
     if (this.#options.rawValues) restoreValues(decoded.event, body);
     for (const prefixRange of extractPrefixRanges(decoded, body.length)) {
@@ -145,7 +176,7 @@ export class EventSubscriber {
    * Returns the topics for a prefix. They also match progress notifications for longer prefixes.
    */
   #topicsFor(prefix: string): readonly string[] {
-    const topics = [progressTopic(prefix), batchTopic(prefix)];
+    const topics = [batchTopic(prefix), progressTopic(prefix)];
     return this.#isUnbatched ? [...topics, keyTopic(prefix)] : topics;
   }
 
@@ -162,7 +193,10 @@ export class EventSubscriber {
       this.#source?.subscribe([...this.#prefixes].map(keyTopic));
     }
     const everyMs = typeof every === 'number' && every >= 0 ? every : 0;
-    this.#deadlineMs = performance.now() + 3 * everyMs + PROGRESS_TIMEOUT_MS;
+    this.#dialCount = 0;
+    this.feed = { everyMs, isUnreachable: false };
+    const intervalMs = this.#hasNodeProgress ? NODE_PROGRESS_MS : everyMs;
+    this.#deadlineMs = performance.now() + 3 * intervalMs + PROGRESS_TIMEOUT_MS;
   }
 }
 

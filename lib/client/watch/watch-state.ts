@@ -2,27 +2,46 @@ import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import type { Change, ChangesResult, RangeResult } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
 import type { Arguments } from '../request.ts';
+import { estimateChangeBytes } from './estimate-bytes.ts';
 import type { AnyItem } from './items.ts';
-import type { RevisionRange } from './revision-range.ts';
-import { ChangeSequencer } from './sequence.ts';
+import { extractEntryEnds, type RevisionRange } from './revision-range.ts';
+import { ChangeSequencer, RANGE_OVERHEAD_BYTES } from './sequence.ts';
 
 /** A request that a watch needs to send to the cluster. */
 export type WatchQuery = {
   /**
    * `CurrentRev` fetches the latest revision, which covers every acknowledged write. `Changes`
-   * fetches the changes after `since`. `Keys` fetches a page of the current keys.
+   * fetches the changes after `since`. `Keys` fetches a page of the current keys. `Key` fetches the
+   * watched key, to see whether the compacted changes affected it.
    */
-  readonly kind: 'CurrentRev' | 'Changes' | 'Keys';
+  readonly kind: 'CurrentRev' | 'Changes' | 'Keys' | 'Key';
   readonly op: 'changes' | 'range';
-  readonly args: Arguments & { readonly since?: number; readonly from?: string | undefined };
+  readonly args: Arguments & {
+    readonly prefix: string;
+    readonly since?: number;
+    readonly from?: string | undefined;
+  };
   /** Any node that has reached this revision may reply. Null requires a linearizable read. */
   readonly atLeast: number | null;
 };
 
+/** A page of changes. If `more` is set, it covers the revisions up to `upTo` or its last change. */
+type ChangesPage = ChangesResult & { readonly upTo?: number | undefined };
+
+/** The state of the event subscription that a client's watches share. */
+export type FeedStatus = {
+  /** The time between two progress notifications for one prefix. */
+  readonly everyMs: number;
+  /** Whether connecting to the event ports keeps failing, as it does through a forwarded port. */
+  readonly isUnreachable: boolean;
+};
+
+export const DEFAULT_FEED: FeedStatus = { everyMs: 0, isUnreachable: false };
+
 /** The result of a query, its error reply, or null if no reply arrived. */
 export type WatchQueryReply =
   | Pick<ChangesResult, 'at'>
-  | ChangesResult
+  | ChangesPage
   | RangeResult
   | ClientErrorReply
   | null;
@@ -44,12 +63,19 @@ export type WatchStateOptions = Omit<WatchSettings, 'prefix' | 'signal'> & {
    */
   readonly prefix: string;
   readonly deliver: (item: AnyItem, bytes: number) => void;
+  /**
+   * Called when the items so far describe the keys at one revision, which means that they end
+   * neither inside a log entry nor inside a key scan. It may be called again without a new item.
+   */
+  readonly onBoundary?: () => void;
   /** Called when the watch ends because its changes are unavailable or a fatal error occurred. */
   readonly onFailure: (errorReply: ClientErrorReply) => void;
 };
 
 /** A watch that receives no events for this long queries for changes. */
 export const IDLE_POLL_MS = 1000;
+/** The polling interval while no event port can be reached. */
+const UNREACHABLE_POLL_MS = 200;
 /** The time to wait for the events of a known revision before querying for them. */
 const EVENT_GRACE_MS = 500;
 const RETRY_DELAY_MS = 200;
@@ -65,7 +91,19 @@ type KeyScan = {
   readonly oldest: number | null;
   /** The highest revision at which a page was read. */
   at: number;
+  /** The ranges received during the scan. Their changes could be compacted before it ends. */
+  readonly ranges: RevisionRange[];
+  rangeBytes: number;
 };
+
+function createScan(oldest: number | null): KeyScan {
+  return { rev: null, oldest, at: 0, ranges: [], rangeBytes: 0 };
+}
+
+/** Committed changes are the same on every node, so a stale read at `atLeast` is sufficient. */
+export function readOptions(atLeast: number | null): Arguments {
+  return atLeast === null ? { read: 'linearizable' } : { read: 'stale', atLeast };
+}
 
 /**
  * The state machine of one watch, without sockets or timers. It consumes revision ranges, delivers
@@ -83,8 +121,13 @@ export class WatchState {
   readonly #options: WatchStateOptions;
   #sequencer: ChangeSequencer | null;
   #scan: KeyScan | null = null;
-  /** The revision that must be delivered before the initial keys are complete. */
-  #readyAtRev: number | null = null;
+  /** The revision of the last page of the last scan. Until it is delivered, keys may be missing. */
+  #scanEndRev = 0;
+  #isReadyPending: boolean;
+  /** The `oldest` of a compaction that may not have affected the watched key. */
+  #compactedTo: number | null = null;
+  /** Whether an event for this prefix has arrived on the current connection. */
+  #isSubscribed = false;
   #isQueryInFlight = false;
   #hasFailed = false;
   #bufferedBytes = 0;
@@ -99,7 +142,8 @@ export class WatchState {
   constructor(options: WatchStateOptions) {
     this.#options = options;
     this.#sequencer = options.since === null ? null : this.#createSequencer(options.since);
-    if (options.initial) this.#scan = { rev: null, oldest: null, at: 0 };
+    this.#isReadyPending = options.initial;
+    if (options.initial) this.#scan = createScan(null);
   }
 
   get deliveredRev(): number | null {
@@ -112,9 +156,20 @@ export class WatchState {
 
   onRange(range: RevisionRange, nowMs: number): void {
     this.#lastContactAtMs = nowMs;
-    if (!this.#sequencer || this.#hasFailed) return;
-    if (this.#isFull || this.#scan) this.#sequencer.observeRev(range.upTo);
+    this.#isSubscribed = true;
+    const scan = this.#scan;
+    if (this.#hasFailed) return;
+    if (scan && scan.rangeBytes < this.#options.bufferBytes) {
+      scan.rangeBytes += range.bytes + RANGE_OVERHEAD_BYTES;
+      scan.ranges.push(range);
+    }
+    if (this.#isFull || scan) this.#sequencer?.observeRev(range.upTo);
     else this.#accept(range);
+  }
+
+  /** Records that the connection for events has closed. */
+  onFeedLost(): void {
+    this.#isSubscribed = false;
   }
 
   /**
@@ -133,21 +188,25 @@ export class WatchState {
   }
 
   /** Returns the next query to send, if any. The caller must pass its result to `onQueryReply`. */
-  nextQuery(nowMs: number): WatchQuery | null {
+  nextQuery(nowMs: number, feed = DEFAULT_FEED): WatchQuery | null {
     if (this.#hasFailed || this.#isQueryInFlight || this.#isFull || nowMs < this.#pausedUntilMs)
       return null;
-    const query = this.#chooseQuery(nowMs);
+    const query = this.#chooseQuery(nowMs, feed);
     this.#isQueryInFlight = query !== null;
     return query;
   }
 
-  #chooseQuery(nowMs: number): WatchQuery | null {
+  #chooseQuery(nowMs: number, feed: FeedStatus): WatchQuery | null {
     if (this.#scan) return this.#createQuery('Keys', { from: this.#scan.from }, this.#scan.rev);
     if (!this.#sequencer)
       return this.#createQuery('CurrentRev', { since: Number.MAX_SAFE_INTEGER }, null);
     const { deliveredRev: since, latestRev } = this.#sequencer;
+    if (this.#compactedTo !== null)
+      return this.#createQuery('Key', { limit: 1 }, this.#compactedTo);
+    // A node with many watched prefixes notifies each of them less often.
+    const silenceMs = this.#isSubscribed ? 2 * feed.everyMs : 0;
     if (this.#behind && this.#behind.rev <= since) this.#behind = null;
-    if (this.#behind && nowMs - this.#behind.atMs >= EVENT_GRACE_MS)
+    if (this.#behind && nowMs - this.#behind.atMs >= Math.max(EVENT_GRACE_MS, silenceMs))
       this.#sequencer.observeRev(this.#behind.rev);
     if (latestRev > since)
       return this.#createQuery(
@@ -155,20 +214,16 @@ export class WatchState {
         { since },
         this.#needsLinearizableRead ? null : latestRev,
       );
-    if (nowMs - this.#lastContactAtMs < IDLE_POLL_MS) return null;
+    const pollMs = feed.isUnreachable ? UNREACHABLE_POLL_MS : Math.max(IDLE_POLL_MS, silenceMs);
+    if (nowMs - this.#lastContactAtMs < pollMs) return null;
     this.#lastContactAtMs = nowMs;
     return this.#createQuery('Changes', { since }, null);
   }
 
-  /** Committed changes are the same on every node, so a stale read at `atLeast` is sufficient. */
-  #createQuery(
-    kind: WatchQuery['kind'],
-    extraArgs: WatchQuery['args'],
-    atLeast: number | null,
-  ): WatchQuery {
-    const read = atLeast === null ? { read: 'linearizable' } : { read: 'stale', atLeast };
-    const args = { ...extraArgs, prefix: this.#options.prefix, limit: PAGE_MAX, ...read };
-    return { kind, op: kind === 'Keys' ? 'range' : 'changes', args, atLeast };
+  #createQuery(kind: WatchQuery['kind'], extra: Arguments, atLeast: number | null): WatchQuery {
+    const { prefix } = this.#options;
+    const args = { prefix, limit: PAGE_MAX, ...extra, ...readOptions(atLeast) };
+    return { kind, op: kind === 'Keys' || kind === 'Key' ? 'range' : 'changes', args, atLeast };
   }
 
   onQueryReply(query: WatchQuery, reply: WatchQueryReply, nowMs: number): void {
@@ -190,20 +245,24 @@ export class WatchState {
   ): void {
     const { since = 0 } = args;
     if (kind === 'Keys') this.#onKeys(this.#scan as KeyScan, reply as RangeResult);
+    else if (kind === 'Key') this.#onKey(reply as RangeResult);
     else if (kind === 'CurrentRev') {
       this.#sequencer = this.#createSequencer(reply.at);
       this.#lastContactAtMs = nowMs;
     }
     // A linearizable read sees the latest revision. If `since` is higher, it came from another cluster.
     else if (atLeast === null && reply.at < since) this.#onFutureRev(since, reply.at);
-    else this.#onChanges(since, reply as ChangesResult);
+    else this.#onChanges(since, reply as ChangesPage);
   }
 
-  #onChanges(since: number, { changes, at, more }: ChangesResult): void {
-    const last = changes.at(-1);
+  #onChanges(since: number, page: ChangesPage): void {
+    const { at, more } = page;
+    const { changes, ends } = extractEntryEnds(page.changes, page.boundaries === true);
     // A lagging node covers only the revisions up to its own.
-    const upTo = more ? (last?.rev ?? since) : at;
-    this.#accept({ after: since, upTo, changes, bytes: 0 });
+    const upTo = more ? (page.upTo ?? changes.at(-1)?.rev ?? since) : at;
+    // A node serves reads only between log entries.
+    if (!more) ends.push(at);
+    this.#accept({ after: since, upTo, changes, ends, bytes: 0 });
     // A linearizable read has returned everything, so discard any revisions announced beyond it.
     if (this.#needsLinearizableRead && !more) this.#sequencer?.discardBuffered();
     this.#needsLinearizableRead = false;
@@ -211,7 +270,22 @@ export class WatchState {
 
   #onCompacted(oldest: number): void {
     // Ignore the error if events filled the gap while the query was in flight.
-    if (!this.#scan && (this.deliveredRev ?? 0) >= oldest) return;
+    if (this.deliveredRev === null || this.deliveredRev >= oldest) return;
+    if (this.#options.key === null) this.#onChangesLost(oldest);
+    else this.#compactedTo = oldest;
+  }
+
+  /** Skips the compacted changes if the watched key is older than all of them. */
+  #onKey({ entries: [entry], at }: RangeResult): void {
+    const oldest = this.#compactedTo ?? 0;
+    const after = this.deliveredRev ?? 0;
+    this.#compactedTo = null;
+    if (after >= oldest) return;
+    if (entry?.key !== this.#options.key || entry.rev > after) this.#onChangesLost(oldest);
+    else this.#accept({ after, upTo: at, changes: [], ends: [at], bytes: 0 });
+  }
+
+  #onChangesLost(oldest: number): void {
     const message =
       `the next changes under prefix ${JSON.stringify(this.#options.prefix)} have been compacted; ` +
       'read the current keys and watch from that revision';
@@ -231,7 +305,7 @@ export class WatchState {
 
   #reread(oldest: number, errorReply: ClientErrorReply): void {
     if (this.#options.onCompacted === 'fail') return this.#fail(errorReply);
-    this.#scan = { rev: null, oldest, at: 0 };
+    this.#scan = createScan(oldest);
   }
 
   #fail(errorReply: ClientErrorReply): void {
@@ -261,22 +335,29 @@ export class WatchState {
     const latestRev = this.#sequencer?.latestRev ?? rev;
     this.#sequencer = this.#createSequencer(rev);
     this.#sequencer.observeRev(Math.max(latestRev, scan.at));
-    if (oldest === null) this.#readyAtRev = scan.at;
-    else this.#deliver({ reread: 'end', rev, oldest }, 0);
-    this.#deliverReadyIfDue();
+    this.#scanEndRev = scan.at;
+    if (oldest !== null) this.#deliver({ reread: 'end', rev, oldest }, 0);
+    this.#onEntryEnd(rev);
+    for (const range of scan.ranges) this.#accept(range);
   }
 
-  #deliverReadyIfDue(): void {
-    const { deliveredRev } = this;
-    if (this.#readyAtRev === null || deliveredRev === null || deliveredRev < this.#readyAtRev)
-      return;
-    this.#readyAtRev = null;
-    this.#deliver({ ready: true, rev: deliveredRev }, 0);
+  #accept(received: RevisionRange): void {
+    for (const { changes, ends } of this.#sequencer?.accept(received) ?? []) {
+      let delivered = 0;
+      for (const end of ends) {
+        while ((changes[delivered]?.rev ?? Number.POSITIVE_INFINITY) <= end)
+          this.#deliverChange(changes[delivered++] as Change);
+        this.#onEntryEnd(end);
+      }
+      while (delivered < changes.length) this.#deliverChange(changes[delivered++] as Change);
+    }
   }
 
-  #accept(range: RevisionRange): void {
-    for (const change of this.#sequencer?.accept(range) ?? []) this.#deliverChange(change);
-    this.#deliverReadyIfDue();
+  #onEntryEnd(rev: number): void {
+    if (rev < this.#scanEndRev) return;
+    if (this.#isReadyPending) this.#deliver({ ready: true, rev }, 0);
+    this.#isReadyPending = false;
+    this.#options.onBoundary?.();
   }
 
   #deliverChange(change: Change): void {
@@ -289,24 +370,4 @@ export class WatchState {
     if (this.#bufferedBytes >= this.#options.bufferBytes) this.#isFull = true;
     this.#options.deliver(item, bytes);
   }
-}
-
-/** The estimated memory overhead of one object. */
-const OBJECT_BYTES = 64;
-
-function estimateChangeBytes(change: { readonly key: string; readonly value?: unknown }): number {
-  return OBJECT_BYTES + change.key.length + estimateBytes(change.value);
-}
-
-function estimateBytes(value: unknown): number {
-  if (typeof value === 'string') return value.length;
-  if (typeof value !== 'object' || value === null) return 8;
-  if (value instanceof Uint8Array) return OBJECT_BYTES + value.length;
-  if (Array.isArray(value))
-    return value.reduce((sum, item) => sum + estimateBytes(item), OBJECT_BYTES);
-  const fields = value instanceof Map ? [...value] : Object.entries(value);
-  return fields.reduce(
-    (sum, [name, item]) => sum + estimateBytes(name) + estimateBytes(item),
-    OBJECT_BYTES,
-  );
 }

@@ -1,27 +1,25 @@
 import { RaftmqError } from '../error.ts';
+import { DONE, type ItemStream, PullStream, type StreamObserver } from '../item-stream.ts';
 import type { Change } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
 import { clientError } from '../request.ts';
 import type { AnyItem } from './items.ts';
 import { WatchState } from './watch-state.ts';
 
-export type WatchObserver<T> = {
-  readonly next?: (item: T) => void;
-  readonly error?: (reason: unknown) => void;
-  readonly complete?: () => void;
-};
+export type WatchObserver<T> = StreamObserver<T>;
 
 /**
  * A stream of changes in revision order, without gaps or duplicates, even across node and
  * connection failures. It supports a single consumer, in one of these forms:
  *
  *     for await (const { rev, key, value } of watch) { … }      // leaving the loop closes it
+ *     for await (const changes of watch.batches()) { … }
  *     watch.subscribe({ next: ({ rev, key, value }) => { … } })
  *     from(watch)                                                // RxJS
  *
  * The watch pauses while the consumer is slow or the cluster has no quorum.
  */
-export interface Watch<T extends AnyItem = Change> {
+export interface Watch<T extends AnyItem = Change> extends ItemStream<T> {
   /**
    * Resolves with the revision after which the watch starts. Every later write will be delivered.
    */
@@ -33,20 +31,24 @@ export interface Watch<T extends AnyItem = Change> {
   readonly rev: number | null;
   /** True while no items are buffered. */
   readonly isIdle: boolean;
-  next(): Promise<IteratorResult<T, undefined>>;
-  /** Closes the watch and discards buffered items. It is safe to call more than once. */
-  close(): void;
-  return(): Promise<IteratorResult<T, undefined>>;
-  /** Passes each item to the observer. Unsubscribing closes the watch. */
-  subscribe(observer: WatchObserver<T> | ((item: T) => void)): { unsubscribe(): void };
-  [Symbol.asyncIterator](): this;
-  [Symbol.asyncDispose](): Promise<void>;
+  /**
+   * Returns the same items as arrays, which never split a transaction, a range delete or the expiry
+   * of a lease. The initial keys and a reread each arrive as one array. After each array, the items
+   * so far describe the keys exactly as they were at one revision. Closing the result closes the
+   * watch.
+   */
+  batches(): ItemStream<T[]>;
 }
 
-const DONE = { done: true, value: undefined } as const;
+type BufferedItem = {
+  readonly item: AnyItem;
+  readonly bytes: number;
+  /** Whether a batch ends with this item. That may become known only after it is buffered. */
+  endsBatch: boolean;
+};
 
 /** Implements `Watch`. It buffers items for the consumer and tracks the revision to resume from. */
-export class ActiveWatch implements Watch<AnyItem> {
+export class ActiveWatch extends PullStream<AnyItem> implements Watch<AnyItem> {
   readonly prefix: string;
   readonly state: WatchState;
   readonly ready: Promise<number>;
@@ -54,22 +56,30 @@ export class ActiveWatch implements Watch<AnyItem> {
   readonly #onConsumed: () => void;
   #resolveReady: (rev: number) => void = () => {};
   #rejectReady: (reason: RaftmqError) => void = () => {};
-  #items: [item: AnyItem, bytes: number][] = [];
+  #items: BufferedItem[] = [];
   /** The number of items at the start of `#items` that have been consumed. */
   #consumedCount = 0;
-  #waiters: (() => void)[] = [];
   /** How the watch ended: with an error or normally. Null while it is open. */
   #end: { readonly reason: unknown } | 'done' | null = null;
   /** The last consumed revision. It does not advance during a key scan. */
   #rev: number | null;
   #isScanning: boolean;
   #isClosed = false;
+  #batches: BatchStream | null = null;
+  /**
+   * The batch being collected, and the revision before it. Its items have left the buffer, so a
+   * batch can be larger than `bufferBytes`.
+   */
+  #batch: { items: AnyItem[]; readonly afterRev: number | null } | null = null;
+  /** Whether a batch ends with the last item that left the buffer. */
+  #isBatchComplete = false;
   onEnded = (): void => {};
 
   /**
    * @param onConsumed Called after an item is consumed, because the buffer may have capacity again.
    */
   constructor(settings: WatchSettings, onConsumed: () => void) {
+    super();
     this.prefix = settings.key ?? settings.prefix ?? '';
     this.#since = settings.since;
     this.#onConsumed = onConsumed;
@@ -80,9 +90,10 @@ export class ActiveWatch implements Watch<AnyItem> {
       prefix: this.prefix,
       deliver: (item, bytes) => {
         if (this.hasEnded) return;
-        this.#items.push([item, bytes]);
-        this.#wake();
+        this.#items.push({ item, bytes, endsBatch: false });
+        this.wake();
       },
+      onBoundary: () => this.#onBoundary(),
       onFailure: (errorReply) => this.fail(new RaftmqError('watch', errorReply)),
     });
     this.ready = new Promise((resolve, reject) => {
@@ -90,9 +101,6 @@ export class ActiveWatch implements Watch<AnyItem> {
       this.#rejectReady = reject;
     });
     this.ready.catch(() => {}); // The consumer also receives the error.
-    // RxJS prefers the Observable protocol to an async iterator, which cannot be unsubscribed from
-    // while it waits.
-    for (const name of observableNames()) Object.defineProperty(this, name, { value: () => this });
   }
 
   get isIdle(): boolean {
@@ -104,18 +112,21 @@ export class ActiveWatch implements Watch<AnyItem> {
   }
 
   get rev(): number | null {
+    if (this.#batch !== null) return this.#batch.afterRev;
     const isUpToDate = this.isIdle && !this.#isScanning && !this.#isClosed;
     return isUpToDate ? (this.state.deliveredRev ?? this.#rev) : this.#rev;
   }
 
   resolveReadyIfKnown(): void {
-    if (this.state.deliveredRev !== null)
-      this.#resolveReady(this.#since ?? this.state.deliveredRev);
+    const { deliveredRev } = this.state;
+    if (deliveredRev === null) return;
+    if (this.isIdle && !this.#isScanning && !this.#isClosed) this.#rev ??= deliveredRev;
+    this.#resolveReady(this.#since ?? deliveredRev);
   }
 
-  async next(): Promise<IteratorResult<AnyItem, undefined>> {
-    while (this.isIdle && !this.hasEnded) await this.#waitForItem();
-    return this.#dequeue();
+  batches(): ItemStream<AnyItem[]> {
+    this.#batches ??= new BatchStream(this);
+    return this.#batches;
   }
 
   close(): void {
@@ -124,6 +135,7 @@ export class ActiveWatch implements Watch<AnyItem> {
     const end = this.isIdle ? this.#end : null;
     this.#items = [];
     this.#consumedCount = 0;
+    this.#batch = null;
     this.#finish(
       end ?? 'done',
       clientError('watch', 'CLOSED', 'the watch was closed before it was ready'),
@@ -135,82 +147,38 @@ export class ActiveWatch implements Watch<AnyItem> {
     if (!this.hasEnded) this.#finish({ reason }, reason);
   }
 
-  async return(): Promise<IteratorResult<AnyItem, undefined>> {
-    this.close();
-    return DONE;
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this;
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.close();
-  }
-
-  subscribe(observer: WatchObserver<AnyItem> | ((item: AnyItem) => void)) {
-    const target = typeof observer === 'function' ? { next: observer } : observer;
-    let isOpen = true;
-    const forward = async (): Promise<void> => {
-      try {
-        for (;;) {
-          while (this.isIdle && !this.hasEnded) await this.#waitForItem();
-          // Dequeue and deliver synchronously, so that `rev` never passes an item that an
-          // unsubscribed observer missed.
-          const { done, value } = this.#dequeue();
-          if (done) return;
-          target.next?.(value);
-        }
-      } finally {
-        this.close();
-      }
-    };
-    forward().then(
-      () => isOpen && target.complete?.(),
-      (reason: unknown) => {
-        if (!isOpen) return;
-        if (!target.error) throw reason; // Otherwise the error would be lost.
-        target.error(reason);
-      },
-    );
-    return {
-      unsubscribe: () => {
-        isOpen = false;
-        this.close();
-      },
-    };
+  override wake(): void {
+    super.wake();
+    this.#batches?.wake();
   }
 
   #finish(end: 'done' | { readonly reason: unknown }, reason: RaftmqError): void {
     this.#end = end;
     this.#rejectReady(reason);
-    this.#wake();
+    this.wake();
     this.onEnded();
   }
 
-  #waitForItem(): Promise<void> {
-    return new Promise((wake) => this.#waiters.push(wake));
-  }
-
-  #wake(): void {
-    for (const wake of this.#waiters.splice(0)) wake();
-  }
-
-  /** Returns the next item or the end of the watch. An error is thrown only once. */
-  #dequeue(): IteratorResult<AnyItem, undefined> {
-    const next = this.#items[this.#consumedCount];
-    if (next === undefined) {
-      const end = this.#end;
-      this.#end = 'done';
-      if (end === null || end === 'done') return DONE;
-      throw end.reason;
+  #onBoundary(): void {
+    if (this.hasEnded) return;
+    const last = this.#items.at(-1);
+    if (last) last.endsBatch = true;
+    else if (this.#batch !== null) {
+      this.#isBatchComplete = true;
+      this.wake();
     }
+  }
+
+  protected take(): IteratorResult<AnyItem, undefined> | null {
+    const next = this.#items[this.#consumedCount];
+    if (next === undefined) return this.#takeEnd();
     this.#consumedCount += 1;
     if (this.#consumedCount * 2 >= this.#items.length) {
       this.#items.splice(0, this.#consumedCount);
       this.#consumedCount = 0;
     }
-    const [value, bytes] = next;
+    const { item: value, bytes } = next;
+    this.#isBatchComplete = next.endsBatch;
     if ('reread' in value) this.#isScanning = value.reread === 'begin';
     if ('ready' in value) this.#isScanning = false;
     // A partial key scan is not a valid point to resume from.
@@ -219,13 +187,46 @@ export class ActiveWatch implements Watch<AnyItem> {
     this.#onConsumed();
     return { done: false, value };
   }
+
+  #takeEnd(): typeof DONE | null {
+    const end = this.#end;
+    if (end === null) return null;
+    this.#end = 'done';
+    if (end === 'done') return DONE;
+    throw end.reason;
+  }
+
+  /** Like `take`, but for `batches`. An incomplete batch is never returned. */
+  takeBatch(): IteratorResult<AnyItem[], undefined> | null {
+    while (this.#batch === null || !this.#isBatchComplete) {
+      const afterRev = this.#rev;
+      const next = this.take();
+      if (next === null || next.done) return next;
+      const item = next.value;
+      this.#batch ??= { items: [], afterRev };
+      // A reread supersedes the first part of an entry whose remainder was compacted.
+      if ('reread' in item && item.reread === 'begin') this.#batch.items = [];
+      this.#batch.items.push(item);
+    }
+    const { items } = this.#batch;
+    this.#batch = null;
+    return { done: false, value: items };
+  }
 }
 
-/**
- * Returns the property keys that identify an Observable. `Symbol.observable` exists only with a
- * polyfill.
- */
-function observableNames(): readonly (string | symbol)[] {
-  const { observable } = Symbol as { readonly observable?: symbol };
-  return observable === undefined ? ['@@observable'] : ['@@observable', observable];
+class BatchStream extends PullStream<AnyItem[]> {
+  readonly #watch: ActiveWatch;
+
+  constructor(watch: ActiveWatch) {
+    super();
+    this.#watch = watch;
+  }
+
+  protected take(): IteratorResult<AnyItem[], undefined> | null {
+    return this.#watch.takeBatch();
+  }
+
+  close(): void {
+    this.#watch.close();
+  }
 }

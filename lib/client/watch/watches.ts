@@ -2,14 +2,15 @@ import { onAbort } from '../abort.ts';
 import type { ClientAuth } from '../auth.ts';
 import { RaftmqError } from '../error.ts';
 import type { Change, MembersResult } from '../operations.ts';
-import { resolveWatchOptions, type WatchOptions } from '../options.ts';
+import { type ClientSettings, resolveWatchOptions, type WatchOptions } from '../options.ts';
 import { type Arguments, clientError, type Result } from '../request.ts';
-import { runOrWarn, warn } from '../warning.ts';
+import { runOrWarn } from '../warning.ts';
 import type { AnyItem } from './items.ts';
+import { QueryScheduler } from './query-scheduler.ts';
 import type { PrefixRange } from './revision-range.ts';
 import { EventSubscriber, type PublisherAddress } from './subscriber.ts';
 import { ActiveWatch, type Watch } from './watch.ts';
-import type { WatchQuery, WatchQueryReply } from './watch-state.ts';
+import type { WatchQueryReply } from './watch-state.ts';
 
 export type SubmitRequest = (op: string, args: Arguments) => Promise<Result>;
 
@@ -25,9 +26,13 @@ const TICK_MS = 100;
  */
 export class WatchManager {
   readonly #submit: SubmitRequest;
+  readonly #eventEndpoints: readonly string[] | null;
   readonly #subscriber: EventSubscriber;
-  /** The open watches, grouped by prefix. */
+  readonly #queries: QueryScheduler;
+  readonly #watches = new Set<ActiveWatch>();
   readonly #byPrefix = new Map<string, Set<ActiveWatch>>();
+  /** The highest revision that a node has reported in its status since the last tick. */
+  #clusterRev = 0;
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
@@ -35,15 +40,22 @@ export class WatchManager {
     submit: SubmitRequest,
     clusterId: () => number | null,
     auth: ClientAuth,
-    rawValues = false,
+    settings: Partial<Pick<ClientSettings, 'rawValues' | 'eventEndpoints'>> = {},
   ) {
     this.#submit = submit;
+    this.#eventEndpoints = settings.eventEndpoints ?? null;
+    this.#queries = new QueryScheduler(
+      (op, args) => this.#request(op, args) as Promise<WatchQueryReply>,
+    );
     this.#subscriber = new EventSubscriber({
       auth,
       clusterId,
-      rawValues,
-      publishers: () => this.#fetchPublishers(),
+      rawValues: settings.rawValues ?? false,
+      publishers: () => this.fetchPublishers(),
       onRange: (prefixRange) => this.#onRange(prefixRange),
+      onDisconnected: () => {
+        for (const { state } of this.#watches) state.onFeedLost();
+      },
     });
   }
 
@@ -67,76 +79,88 @@ export class WatchManager {
   }
 
   get isAnyOpen(): boolean {
-    return this.#byPrefix.size > 0;
+    return this.#watches.size > 0;
   }
 
   /** Records a revision that a node reported in its status. */
   observeClusterRev(rev: number): void {
-    const now = performance.now();
-    this.#subscriber.observeClusterRev(rev, now);
-    for (const { state } of this.#all()) state.observeClusterRev(rev, now);
+    if (!this.isAnyOpen) return;
+    this.#subscriber.observeClusterRev(rev, performance.now());
+    if (rev > this.#clusterRev) this.#clusterRev = rev;
+  }
+
+  /** Resolves to the nodes' event endpoints, or to an empty list if the cluster is unreachable. */
+  async fetchPublishers(): Promise<readonly PublisherAddress[]> {
+    // The request also establishes the cluster ID, against which events are checked.
+    const reply = await this.#request('members', {});
+    if (!('members' in reply)) return [];
+    const configured = this.#eventEndpoints?.map((events, id) => ({ id, events }));
+    return configured ?? (reply as MembersResult).members;
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const watch of this.#all()) watch.close();
-    await this.#subscriber.close();
+    // Disconnecting first avoids cancelling each subscription separately.
+    const closed = this.#subscriber.close();
+    for (const watch of this.#watches) watch.close();
+    await closed;
   }
 
   #add(watch: ActiveWatch): void {
     const { prefix } = watch;
-    const watches = this.#byPrefix.get(prefix) ?? new Set();
-    this.#byPrefix.set(prefix, watches.add(watch));
+    this.#watches.add(watch);
+    this.#byPrefix.set(prefix, (this.#byPrefix.get(prefix) ?? new Set()).add(watch));
     this.#subscriber.subscribe(prefix);
     watch.resolveReadyIfKnown();
-    this.#timer ??= setInterval(() => runOrWarn(() => this.#tick()), TICK_MS);
-    this.#tick();
+    if (this.#timer === null) {
+      this.#timer = setInterval(() => runOrWarn(() => this.#tick()), TICK_MS);
+      this.#subscriber.checkPublisher(performance.now());
+    }
+    this.#sendNextQuery(watch);
   }
 
   #remove(watch: ActiveWatch): void {
     const { prefix } = watch;
     const watches = this.#byPrefix.get(prefix);
+    this.#watches.delete(watch);
     if (!watches?.delete(watch) || watches.size > 0) return;
     this.#byPrefix.delete(prefix);
     this.#subscriber.unsubscribe(prefix);
-    if (this.#byPrefix.size > 0 || this.#timer === null) return;
+    if (this.isAnyOpen || this.#timer === null) return;
     clearInterval(this.#timer);
     this.#timer = null;
   }
 
-  #all(): readonly ActiveWatch[] {
-    return [...this.#byPrefix.values()].flatMap((watches) => [...watches]);
-  }
-
   #tick(): void {
-    this.#subscriber.checkPublisher(performance.now());
-    for (const watch of this.#all()) this.#sendNextQuery(watch);
+    const now = performance.now();
+    this.#subscriber.checkPublisher(now);
+    for (const watch of this.#watches) {
+      watch.state.observeClusterRev(this.#clusterRev, now);
+      this.#sendNextQuery(watch, now);
+    }
+    this.#clusterRev = 0;
   }
 
   #onRange({ prefix, range }: PrefixRange): void {
     const now = performance.now();
     for (const watch of this.#byPrefix.get(prefix) ?? []) {
       watch.state.onRange(range, now);
-      this.#sendNextQuery(watch);
+      this.#sendNextQuery(watch, now);
     }
   }
 
-  #sendNextQuery(watch: ActiveWatch): void {
-    const query = watch.hasEnded ? null : watch.state.nextQuery(performance.now());
-    if (query !== null) this.#runQuery(watch, query).catch(warn);
-  }
-
-  async #runQuery(watch: ActiveWatch, query: WatchQuery): Promise<void> {
-    const reply = (await this.#request(query.op, query.args)) as WatchQueryReply;
-    watch.state.onQueryReply(query, reply, performance.now());
-    watch.resolveReadyIfKnown();
-    this.#sendNextQuery(watch);
-  }
-
-  async #fetchPublishers(): Promise<readonly PublisherAddress[]> {
-    const reply = await this.#request('members', {});
-    // If the request failed, the subscriber tries again on a later tick.
-    return 'members' in reply ? (reply as MembersResult).members : [];
+  #sendNextQuery(watch: ActiveWatch, now = performance.now()): void {
+    const query = watch.hasEnded ? null : watch.state.nextQuery(now, this.#subscriber.feed);
+    if (query === null) return;
+    this.#queries.schedule({
+      query,
+      isCancelled: () => watch.hasEnded,
+      onReply: (reply) => {
+        watch.state.onQueryReply(query, reply, performance.now());
+        watch.resolveReadyIfKnown();
+        this.#sendNextQuery(watch);
+      },
+    });
   }
 
   /** Resolves with the result or the error reply. */

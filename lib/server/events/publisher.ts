@@ -10,6 +10,7 @@ import {
   KEY_TOPIC_PREFIX,
   type KeyChange,
   keyTopic,
+  NODE_PROGRESS_TOPIC,
   PROGRESS_TOPIC_PREFIX,
   type PreviousRevs,
   progressTopic,
@@ -36,6 +37,9 @@ const ANNOUNCE_START_TIMEOUT_MS = 5000;
 /** The maximum size of the keys and values in one batch event. */
 const BATCH_BYTES_MAX = 64 << 10;
 
+/** A change, with the rev of the last change that its log entry made. */
+type EntryChange = Change & { readonly entryEndRev: number };
+
 /**
  * Publishes this node's events to its subscribers (see docs/events.md). The leader's heartbeat is
  * one of these events, and peers subscribe to it in the same way as clients.
@@ -50,7 +54,7 @@ export class EventPublisher {
   #publishedCommit = 0;
   #commitPublishedAt = Number.NEGATIVE_INFINITY;
   #pendingSnapshot: Snapshot | null = null;
-  readonly #progress: WatchProgress<Change>;
+  readonly #progress: WatchProgress<EntryChange>;
   #progressPublishedAt = Number.NEGATIVE_INFINITY;
 
   constructor(context: RaftContext) {
@@ -116,6 +120,11 @@ export class EventPublisher {
     this.#progress.skipTo(stateMachine.rev);
     const clusterId = this.#lastStatus && committedClusterId(this.#lastStatus);
     const clusterIdField = clusterId === null ? {} : { history: clusterId };
+    // Only an exact subscription counts, so that subscribers of all topics are not flooded.
+    if (network.listSubscriptions(NODE_PROGRESS_TOPIC).length > 0) {
+      const fields = { rev: stateMachine.rev, every: this.#progress.everyMs };
+      this.publish(NODE_PROGRESS_TOPIC, { ...fields, batches: true, ...clusterIdField });
+    }
     for (const { prefix, ...fields } of this.#progress.nextNotifications()) {
       this.publish(progressTopic(prefix), { ...fields, ...clusterIdField });
     }
@@ -161,8 +170,11 @@ export class EventPublisher {
     const hasKeySubscribers = network.hasSubscriberUnder(KEY_TOPIC_PREFIX);
     // Usually no client is watching, so the changes need no processing.
     if (progressTopics.length === 0 && batchTopics.length === 0 && !hasKeySubscribers) return;
-    for (const { changes } of batch) {
-      for (const change of changes) {
+    for (const { changes, count = 1 } of batch) {
+      for (const { rev, key, value } of changes) {
+        // A result that covers several entries has one change for each of them.
+        const entryEndRev = count > 1 ? rev : (changes.at(-1) as Change).rev;
+        const change = { rev, key, value, entryEndRev };
         const after = this.#progress.record(change);
         if (hasKeySubscribers) this.#publishChange(change, after);
       }
@@ -172,21 +184,24 @@ export class EventPublisher {
     }
   }
 
-  #publishChange(change: Change, after: PreviousRevs): void {
+  #publishChange(change: EntryChange, after: PreviousRevs): void {
     const topic = keyTopic(change.key);
     if (!this.#context.network.hasSubscriber(topic)) return;
-    this.publish(
-      topic,
-      after.length === 0 ? toKeyChange(change) : { ...toKeyChange(change), after },
-    );
+    const fields = toKeyChange(change, change.rev < change.entryEndRev);
+    this.publish(topic, after.length === 0 ? fields : { ...fields, after });
   }
 
-  #publishBatch(topic: BatchTopic, since: number, changes: readonly Change[]): void {
+  #publishBatch(topic: BatchTopic, since: number, all: readonly EntryChange[]): void {
     let after = since;
+    let nextIndex = 0;
     const bytesOf = ({ key, value }: Change): number => key.length + (value?.length ?? 0);
-    for (const part of partitionBySize(changes, BATCH_BYTES_MAX, bytesOf)) {
+    for (const part of partitionBySize(all, BATCH_BYTES_MAX, bytesOf)) {
       const { rev } = part.at(-1) as Change;
-      this.publish(topic, { after, rev, changes: part.map(toKeyChange) });
+      const changes = part.map((change) => {
+        nextIndex += 1;
+        return toKeyChange(change, all[nextIndex]?.entryEndRev === change.entryEndRev);
+      });
+      this.publish(topic, { after, rev, changes, boundaries: true });
       after = rev;
     }
   }
@@ -198,6 +213,8 @@ export class EventPublisher {
   }
 }
 
-function toKeyChange({ rev, key, value }: Change): KeyChange {
-  return value === null ? { rev, key, deleted: true } : { rev, key, value: new Raw(value) };
+function toKeyChange({ rev, key, value }: Change, continues: boolean): KeyChange {
+  const change: KeyChange =
+    value === null ? { rev, key, deleted: true } : { rev, key, value: new Raw(value) };
+  return continues ? { ...change, continues } : change;
 }

@@ -6,6 +6,8 @@ import { invariant } from '../violation.ts';
 /** The sequence of committed key changes, collected from the nodes that apply them. */
 export class CommittedChanges {
   readonly #changes: Change[] = [];
+  /** The revs of the changes that are not the first of their log entry. */
+  readonly #continuedRevs = new Set<number>();
 
   get rev(): number {
     return this.#changes.length;
@@ -18,6 +20,15 @@ export class CommittedChanges {
         key,
         ...(value === null ? { deleted: true } : { value: decodeValue(value) }),
       });
+    for (const { changes, count = 1 } of results) {
+      if (count === 1) for (const { rev } of changes.slice(1)) this.#continuedRevs.add(rev);
+    }
+  }
+
+  /** Returns whether the changes at `first` and at the later rev `last` belong to one log entry. */
+  isSameEntry(first: number, last: number): boolean {
+    for (let rev = last; rev > first; rev -= 1) if (!this.#continuedRevs.has(rev)) return false;
+    return true;
   }
 
   /**
@@ -73,6 +84,11 @@ export class WatchChecker {
   /** The reread in progress: its rev and the keys that it has delivered so far. */
   #reread: { readonly rev: number; readonly keys: Map<string, Change> } | null = null;
 
+  /** The rev of the last change outside a reread, or null if none has followed the last reread. */
+  #lastChangeRev: number | null = null;
+  /** The keys that the last reread skipped, and that no change has provided since. */
+  readonly #skippedKeys = new Set<string>();
+
   constructor(changes: CommittedChanges, prefix: string, name: string, since: number | null) {
     this.#changes = changes;
     this.#prefix = prefix;
@@ -96,11 +112,26 @@ export class WatchChecker {
     else this.#checkChange(item);
   }
 
+  /** Checks that the items so far end neither inside a log entry nor with keys missing. */
+  checkBoundary(): void {
+    const [skipped] = this.#skippedKeys;
+    invariant(this.#reread === null, `${this.#name} ended a batch inside a reread`);
+    invariant(skipped === undefined, `${this.#name} ended a batch without the key ${skipped}`);
+    const rev = this.#lastChangeRev;
+    const next = rev === null ? null : this.#changes.next(rev, this.#prefix);
+    invariant(
+      rev === null || next === null || !this.#changes.isSameEntry(rev, next.rev),
+      `${this.#name} split a log entry between revs ${rev} and ${next?.rev}`,
+    );
+  }
+
   #checkChange(change: Change): void {
     const expected = this.#changes.next(this.#deliveredRev ?? 0, this.#prefix);
     const prefix = `${this.#name} delivered rev ${change.rev} after rev ${this.#deliveredRev}`;
     invariant(isSame(expected, change), `${prefix}, expected rev ${expected?.rev}`);
     this.#deliveredRev = change.rev;
+    this.#lastChangeRev = change.rev;
+    this.#skippedKeys.delete(change.key);
   }
 
   #checkRereadKey(rev: number, change: Change): void {
@@ -120,6 +151,8 @@ export class WatchChecker {
     const { keys = new Map<string, Change>() } = this.#reread ?? {};
     this.#reread = null;
     this.#deliveredRev = rev;
+    this.#lastChangeRev = null;
+    this.#skippedKeys.clear();
     const stateAt = this.#changes.stateAt(rev, this.#prefix);
     for (const [key, change] of keys) {
       invariant(
@@ -130,6 +163,7 @@ export class WatchChecker {
     for (const [key, { rev: written }] of stateAt) {
       const isRead = keys.has(key) || this.#changes.isWrittenAfter(rev, key);
       invariant(isRead, `${this.#name} did not read ${key}, which was written at rev ${written}`);
+      if (!keys.has(key)) this.#skippedKeys.add(key);
     }
   }
 

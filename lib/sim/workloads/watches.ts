@@ -20,7 +20,10 @@ type WatchContext = SimContext & { readonly network: SimNetwork; readonly client
 /** The size of a subscriber's queue. Further events are dropped, as by a PUB socket. */
 const SUBSCRIBER_QUEUE_MAX = 12;
 
-/** A workload that watches key prefixes. Each watch must deliver every change once and in order. */
+/**
+ * A workload that watches key prefixes. Each watch must deliver every change once and in
+ * order, and must not end a batch inside a log entry.
+ */
 export class WatchWorkload {
   readonly changes = new CommittedChanges();
   readonly #sim: WatchContext;
@@ -83,7 +86,7 @@ class SimWatch {
   readonly #prefix: string;
   readonly #prng: Prng;
   readonly #state: WatchState;
-  readonly #waiting: { readonly item: WatchItem; readonly bytes: number }[] = [];
+  readonly #waiting: { readonly item: WatchItem; readonly bytes: number; endsBatch?: true }[] = [];
   /** The node whose events the watch receives, or null for all nodes. */
   #listensTo: NodeId | null;
   #lastEventMs = 0;
@@ -108,6 +111,11 @@ class SimWatch {
       onCompacted: 'reread',
       bufferBytes: this.#prng.pick([1, 500, 1 << 20]),
       deliver: (item, bytes) => this.#waiting.push({ item: item as WatchItem, bytes }),
+      onBoundary: () => {
+        const last = this.#waiting.at(-1);
+        if (last) last.endsBatch = true;
+        else sim.observe(() => this.checker.checkBoundary());
+      },
       onFailure: (failure) =>
         sim.fail(new Error(`a watch failed permanently: ${JSON.stringify(failure)}`)),
     });
@@ -135,8 +143,9 @@ class SimWatch {
   #read(): void {
     const { eventQueue, plan } = this.#sim;
     this.#sim.observe(() => {
-      for (const { item, bytes } of this.#waiting.splice(0, this.#prng.integer(0, 8))) {
+      for (const { item, bytes, endsBatch } of this.#waiting.splice(0, this.#prng.integer(0, 8))) {
         this.checker.checkItem(item);
+        if (endsBatch) this.checker.checkBoundary();
         this.#state.onConsumed(bytes);
       }
     });

@@ -46,7 +46,15 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
         stateMachine.rev += 1;
         return { rev: stateMachine.rev, key, value: key === 'gone' ? null : pack(1) };
       });
-      publisher.onApplied([{ index: 1, reply: null, changes } satisfies Applied]);
+      const count = changes.length;
+      publisher.onApplied([{ index: 1, reply: null, changes, count } satisfies Applied]);
+    },
+    /** Applies one log entry for each list of keys. */
+    applyEntries: (...entries: readonly (readonly string[])[]) => {
+      const toChange = (key: string) => ({ rev: ++stateMachine.rev, key, value: pack(1) });
+      publisher.onApplied(
+        entries.map((keys) => ({ index: 1, reply: null, changes: keys.map(toChange) })),
+      );
     },
     published: (topicPrefix: string) =>
       network.published.splice(0).flatMap(({ topic, body }) => {
@@ -94,11 +102,44 @@ test('a batch subscriber receives the changes that were applied together in one 
       after: 7,
       rev: 10,
       changes: [b, a, { rev: 10, key: 'gone', deleted: true }],
+      boundaries: true,
     },
-    { topic: 'batch.1.a', after: 7, rev: 9, changes: [a] },
+    { topic: 'batch.1.a', after: 7, rev: 9, changes: [a], boundaries: true },
   ]);
   apply('a2');
   t.like(published('batch.1'), [{ after: 9, rev: 11 }]);
+});
+
+test('events mark the changes that a later change of the same log entry follows', (t) => {
+  const { applyEntries, published, network } = setUp(0, 'batch.1.a');
+  applyEntries(['a1', 'b', 'a2', 'b'], ['a3'], ['a4'.padEnd(40_000), 'a5'.padEnd(40_000)]);
+  const marks = published('batch.').map((fields) =>
+    (fields as unknown as BatchFields).changes.map(({ rev, continues }) => [rev, continues]),
+  );
+  t.deepEqual(marks, [
+    [
+      [1, true],
+      [3, undefined],
+      [5, undefined],
+      [6, true],
+    ],
+    [[7, undefined]],
+  ]);
+  network.subscriptions = ['kv.'];
+  applyEntries(['a', 'b']);
+  t.deepEqual(published('kv.'), [
+    { topic: 'kv.a', rev: 8, key: 'a', value: 1, continues: true },
+    { topic: 'kv.b', rev: 9, key: 'b', value: 1 },
+  ]);
+});
+
+test('the progress of the node is published only to subscribers of its exact topic', (t) => {
+  const { turn, published, network } = setUp(4, '');
+  turn();
+  t.deepEqual(published('watch.'), []);
+  network.subscriptions = ['watch.progress'];
+  turn();
+  t.like(published('watch.'), [{ rev: 4, every: PROGRESS_INTERVAL_MS }]);
 });
 
 test('a batch event ends at a gap in the revs', (t) => {
@@ -170,6 +211,7 @@ function createProgress(rev: number, ...prefixes: readonly string[]) {
 test('progress notifications rotate through many prefixes and report the longer interval', (t) => {
   const prefixes = Array.from({ length: 250 }, (_, i) => `p${i}/`);
   const progress = createProgress(0, ...prefixes);
+  t.is(progress.nextNotifications().length, 250, 'new prefixes do not wait for their turn');
   const rounds = [
     progress.nextNotifications(),
     progress.nextNotifications(),
@@ -181,6 +223,18 @@ test('progress notifications rotate through many prefixes and report the longer 
   );
   t.is(new Set(rounds.flat().map(({ prefix }) => prefix)).size, 250);
   t.is(rounds[0]?.[0]?.every, 3 * PROGRESS_INTERVAL_MS);
+});
+
+test('a changed prefix is notified out of turn, and a cancelled one never again', (t) => {
+  const prefixes = Array.from({ length: 900 }, (_, i) => `p${i}/`);
+  const progress = createProgress(0, ...prefixes);
+  progress.nextNotifications();
+  progress.record({ rev: 1, key: 'p800/a' });
+  t.like(progress.nextNotifications()[0], { prefix: 'p800/', last: 1 });
+  progress.setSubscriptions(['mark.p800/', 'mark.new'], []);
+  progress.record({ rev: 2, key: 'other' });
+  const lastRevs = progress.nextNotifications().map(({ prefix, last }) => [prefix, last]);
+  t.deepEqual(Object.fromEntries(lastRevs), { new: 1, 'p800/': 1 });
 });
 
 test('prefix lengths are reported in UTF-8 bytes, and a longer prefix does not match a key', (t) => {

@@ -100,6 +100,28 @@ test('a watch with onCompacted: reread converges to the contents of the cluster'
   t.true(rereads > 50);
 });
 
+test('each batch of a watch ends with the keys as they were between two log entries', (t) => {
+  let batches = 0;
+  fc.assert(
+    fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
+      const runner = new ScenarioRunner(prefix, 0, bufferBytes, true);
+      for (const it of steps) runner.run(it as ScenarioStep);
+      runner.settle();
+      const { cluster, consumed, boundaries } = runner;
+      const format = (items: readonly WatchItem[]): string => [...applyItems(items)].sort().join();
+      for (const count of boundaries) {
+        const end = cluster.entryEnd(consumed[count - 1]?.rev ?? 0);
+        const expected = cluster.changes(prefix, 0).filter(({ rev }) => rev <= end);
+        t.is(format(consumed.slice(0, count)), format(expected));
+      }
+      t.true(boundaries.has(consumed.length), 'the last batch must end');
+      batches += boundaries.size;
+    }),
+    { numRuns: 500, seed: 1 },
+  );
+  t.true(batches > 1000);
+});
+
 test('a watch with a stalled consumer buffers at most bufferBytes plus one reply', (t) => {
   const bufferBytes = 1000;
   const pageBytes = 10 * 80;

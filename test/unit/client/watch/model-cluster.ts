@@ -15,16 +15,17 @@ export type Event = {
 /** A model of a node's applied revision and the events that it publishes. */
 class ModelNode {
   rev = 0;
-  readonly #changeLog: readonly Change[];
-  readonly #isBatching: boolean;
+  readonly #cluster: ModelCluster;
+  readonly isBatching: boolean;
   #marks = new WatchProgress<Change>(0);
   #marked: readonly string[] = [];
   #batched: readonly string[] = [];
 
-  /** @param isBatching False models an older node that publishes each change separately. */
-  constructor(changeLog: readonly Change[], isBatching: boolean) {
-    this.#changeLog = changeLog;
-    this.#isBatching = isBatching;
+  /** @param isBatching False models an older node that publishes each change separately, and
+   * does not mark the end of a log entry. */
+  constructor(cluster: ModelCluster, isBatching: boolean) {
+    this.#cluster = cluster;
+    this.isBatching = isBatching;
   }
 
   subscribe(prefixes: readonly string[]): void {
@@ -32,23 +33,33 @@ class ModelNode {
     this.#batched = prefixes.map(batchTopic);
   }
 
-  /** Applies up to `count` changes and returns the events for them. */
+  /** Applies about `count` changes, as whole log entries, and returns the events for them. */
   apply(count: number): readonly Event[] {
     this.#marks.setSubscriptions(this.#marked, this.#batched);
-    const each = this.#changeLog.slice(this.rev, this.rev + count).map((change) => {
+    const end = this.#cluster.entryEnd(this.rev + count);
+    const each = this.#cluster.changeLog.slice(this.rev, end).map((change) => {
       this.rev = change.rev;
       const after = this.#marks.record(change);
       return createEvent(`kv.${change.key}`, after.length === 0 ? change : { ...change, after });
     });
-    const batches = this.#marks.drainBatches().map(({ prefix, after, changes }) => {
-      return createEvent(batchTopic(prefix), { after, rev: changes.at(-1)?.rev, changes });
+    // Each batch is split after its first change, as a large one would be.
+    const batches = this.#marks.drainBatches().flatMap(({ prefix, after, changes }) => {
+      const [first, ...rest] = this.#cluster.markEntries(changes) as [Change, ...Change[]];
+      const part = (after: number, changes: readonly Change[]): Event =>
+        createEvent(batchTopic(prefix), {
+          after,
+          rev: changes.at(-1)?.rev,
+          changes,
+          boundaries: true,
+        });
+      return [part(after, [first]), ...(rest.length > 0 ? [part(first.rev, rest)] : [])];
     });
-    return this.#isBatching ? batches : each;
+    return this.isBatching ? batches : each;
   }
 
   /** Installs a snapshot of the latest state, which publishes no events for the skipped changes. */
   install(): void {
-    this.rev = this.#changeLog.length;
+    this.rev = this.#cluster.changeLog.length;
   }
 
   /** Restarts the node, which keeps its data but loses its progress tracking. */
@@ -77,9 +88,11 @@ export class ModelCluster {
   readonly nodes: readonly ModelNode[];
   /** The smallest `since` that has not been compacted. */
   oldest = 0;
+  /** The revisions that are not the last of their log entry. */
+  readonly #continued = new Set<number>();
 
   constructor(count: number) {
-    this.nodes = Array.from({ length: count }, (_, i) => new ModelNode(this.changeLog, i !== 1));
+    this.nodes = Array.from({ length: count }, (_, i) => new ModelNode(this, i !== 1));
   }
 
   node(id: number): ModelNode {
@@ -89,6 +102,26 @@ export class ModelCluster {
   write(key: string, isDeletion = false): void {
     const rev = this.changeLog.length + 1;
     this.changeLog.push(isDeletion ? { rev, key, deleted: true } : { rev, key, value: rev });
+  }
+
+  /** Writes several keys in one log entry. */
+  transact(keys: readonly string[]): void {
+    for (const [i, key] of keys.entries()) {
+      if (i > 0) this.#continued.add(this.changeLog.length);
+      this.write(key, this.changeLog.length % 5 === 4);
+    }
+  }
+
+  /** Returns the last revision of the log entry that contains `rev`. */
+  entryEnd(rev: number): number {
+    return this.#continued.has(rev) ? this.entryEnd(rev + 1) : rev;
+  }
+
+  markEntries(changes: readonly Change[]): readonly Change[] {
+    return changes.map((change, i) => {
+      const continues = (changes[i + 1]?.rev ?? Infinity) <= this.entryEnd(change.rev);
+      return continues ? { ...change, continues } : change;
+    });
   }
 
   changes(prefix: string, since: number): readonly Change[] {
@@ -101,14 +134,16 @@ export class ModelCluster {
     // A linearizable read sees the latest state.
     const at = atLeast === null ? this.changeLog.length : this.node(id).rev;
     if (at < (atLeast ?? 0)) return null;
-    if (kind === 'Keys') return this.#keys(args.from ?? '', prefix, at, limit);
+    if (kind === 'Keys' || kind === 'Key') return this.#keys(args.from ?? '', prefix, at, limit);
     const { since = 0 } = args;
     if (since < this.oldest) {
       const { oldest } = this;
       return { ok: false, code: 'COMPACTED', outcome: 'rejected', message: 'gone', oldest };
     }
     const all = this.changes(prefix, since).filter(({ rev }) => rev <= at);
-    return { changes: all.slice(0, limit), at, more: all.length > limit };
+    const more = all.length > limit;
+    if (!this.node(id).isBatching) return { changes: all.slice(0, limit), at, more };
+    return { changes: this.markEntries(all).slice(0, limit), at, more, boundaries: true };
   }
 
   #keys(from: string, prefix: string, at: number, limit: number): RangeResult {

@@ -9,6 +9,7 @@ import { type Event, extractRanges, ModelCluster } from './model-cluster.ts';
 /** One step of a scenario. Omitted fields take their smallest value. */
 export type ScenarioStep = { readonly do: string } & Partial<{
   key: string;
+  keys: readonly string[];
   node: number;
   count: number;
   limit: number;
@@ -25,6 +26,8 @@ type Item = { readonly item: WatchItem; readonly bytes: number };
 export class ScenarioRunner {
   readonly cluster = new ModelCluster(3);
   readonly consumed: WatchItem[] = [];
+  /** The number of items that had been delivered at each batch boundary. */
+  readonly boundaries = new Set<number>();
   readonly state: WatchState;
   lostAt: number | null = null;
   waitingBytes = 0;
@@ -53,6 +56,7 @@ export class ScenarioRunner {
         this.waitingBytes += bytes;
         this.peakBytes = Math.max(this.peakBytes, this.waitingBytes);
       },
+      onBoundary: () => this.boundaries.add(this.consumed.length + this.#waiting.length),
       onFailure: ({ oldest }) => {
         this.lostAt = oldest ?? 0;
       },
@@ -66,6 +70,8 @@ export class ScenarioRunner {
     switch (step.do) {
       case 'write':
         return this.cluster.write(step.key ?? '', this.cluster.changeLog.length % 5 === 4);
+      case 'transact':
+        return this.cluster.transact(step.keys ?? []);
       case 'apply':
         return this.#publish(id, node.apply(count));
       case 'mark':

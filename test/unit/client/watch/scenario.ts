@@ -6,6 +6,13 @@ const PREFIXES = ['', 'a', 'ab', 'ä', 'c'];
 const node = fc.nat(2);
 const step = fc.oneof(
   { weight: 6, arbitrary: fc.record({ do: fc.constant('write'), key: fc.constantFrom(...KEYS) }) },
+  {
+    weight: 3,
+    arbitrary: fc.record({
+      do: fc.constant('transact'),
+      keys: fc.array(fc.constantFrom(...KEYS), { minLength: 2, maxLength: 5 }),
+    }),
+  },
   { weight: 6, arbitrary: fc.record({ do: fc.constant('apply'), node, count: fc.nat(4) }) },
   { weight: 3, arbitrary: fc.record({ do: fc.constant('mark'), node }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('install'), node }) },

@@ -170,15 +170,21 @@ export class ServiceHost {
   };
 
   #reportApplied(batch: readonly Applied[]): void {
-    const changes = this.#isWatched ? batch.flatMap((applied) => applied.changes) : [];
-    const payload = { ...getProgress(this.#stateMachine), changes: changes.map(withCopiedBytes) };
+    const results = this.#isWatched ? batch.flatMap(copyChanges) : [];
+    const payload = { ...getProgress(this.#stateMachine), results };
     const message = { name: 'applied', payload } as const;
-    if (changes.length > 0) return this.#channel.send(message);
+    if (results.length > 0) return this.#channel.send(message);
     // A report without changes replaces the previous such report, if that has not been sent yet.
     if (this.#lastProgress) this.#channel.retract(this.#lastProgress);
     this.#lastProgress = message;
     this.#channel.sendLazily(message);
   }
+}
+
+/** Copies the changes of a result. Results stay separate, because events mark the end of an entry. */
+function copyChanges({ index, count = 1, changes }: Applied): readonly Applied[] {
+  if (changes.length === 0) return [];
+  return [{ index, count, reply: null, changes: changes.map(withCopiedBytes) }];
 }
 
 /** Returns true if the state machine has both methods that snapshots require. */

@@ -83,9 +83,9 @@ export class ServiceProxy implements RecoverableStateMachine {
 
   readonly #methods: RaftMethods = {
     input: (input) => this.#input$.next(deserializeInput(input)),
-    applied: ({ changes, ...progress }) => {
+    applied: ({ results, ...progress }) => {
       Object.assign(this, progress);
-      this.#applied$.next([{ index: progress.applied, reply: null, changes }]);
+      this.#applied$.next([...results, { index: progress.applied, reply: null, changes: [] }]);
     },
     log: ({ level, event, fields }) => this.#logger[level](event, fields),
     drained: () => this.#input$.complete(),

@@ -13,7 +13,7 @@ import { copyRecords, decodeEntry, type Entry, recordBytes } from '../../raft/lo
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
 import type {
-  Change,
+  Applied,
   DigestTracker,
   SnapshotPoint,
   StateMachine,
@@ -59,7 +59,7 @@ export type ServiceMethods = {
 /** The methods of the Raft thread, which the service thread calls. */
 export type RaftMethods = {
   input(input: Serialized<Input>): void;
-  applied(applied: ApplyProgress & { readonly changes: readonly Change[] }): void;
+  applied(applied: ApplyProgress & { readonly results: readonly Applied[] }): void;
   log(line: { readonly level: LogLevel; readonly event: string; readonly fields: LogFields }): void;
   /** Reports that no request is pending any more, after `shutdown`. */
   drained(): void;

@@ -6,6 +6,8 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   cluster:
     'The name of the cluster. A node rejects peers and data from a cluster with another name.',
   nodes: 'The nodes and the endpoints they listen on. A list replaces the default list entirely.',
+  'listen.host':
+    'The host to bind for the peer, client, events and HTTP ports, if it differs from the advertised one, as behind NAT or in a container. If empty, each port binds the host of its own endpoint.',
   data: 'The data directory. Node N stores its files in DATA/N.',
   runtime:
     'The threading model. async runs a node on one thread; threaded moves client requests and the database to a second thread.',

@@ -4,6 +4,7 @@ import {
   DIRECTORY,
   integer,
   isPlainObject,
+  LISTEN_HOST,
   matching,
   NODES,
   orEmpty,
@@ -26,6 +27,7 @@ export const MESSAGE_BYTES_MAX = 256 * MIB;
 const SCHEMA = {
   cluster: matching('1 to 64 letters, digits, ".", "_" or "-"', /^[\w.-]{1,64}$/),
   nodes: NODES,
+  listen: { host: orEmpty(LISTEN_HOST) },
   data: DIRECTORY,
   runtime: choice(['async', 'threaded']),
   clusterVersion: integer(OLDEST_VERSION, NEWEST_VERSION),

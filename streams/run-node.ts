@@ -124,8 +124,9 @@ type NodeOptions = Pick<NodeSetup, 'config' | 'logger' | 'customStateMachine'> &
 async function start(options: NodeOptions, cleanup: CleanupStack): Promise<RunningNode> {
   const { config, id, joinOptions } = options;
   const recentEvents = new RecentEvents();
-  const http = config.nodes.find((node) => node.id === id)?.http;
-  const adminServer = http === undefined ? null : new AdminServer(http, recentEvents);
+  const http = joinOptions.http ?? config.nodes.find((node) => node.id === id)?.http;
+  const adminServer =
+    http === undefined ? null : new AdminServer(http, recentEvents, config.listen.host);
   const logger = recentEvents.wrapLogger(options.logger);
   const setup = await openSetup({ ...options, logger }, cleanup);
   const { directory, identity, keyringWatcher } = setup;

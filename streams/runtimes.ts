@@ -113,6 +113,6 @@ function createNetworkOptions(
   { config, identity, logger, keyringWatcher }: NodeSetup,
   { endpoints }: BaseContext,
 ) {
-  const self = { id: identity.node, ...endpoints };
+  const self = { id: identity.node, ...endpoints, listenHost: config.listen.host };
   return { self, limits: computeLimits(config), logger, access: keyringWatcher?.access };
 }

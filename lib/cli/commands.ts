@@ -93,6 +93,10 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     options: {
       id: ['N', 'the ID of this node: a configured ID, or a new one with --join'],
       join: ['LIST', 'join a running cluster through these client endpoints: tcp://HOST:PORT,…'],
+      'auto-join': [
+        null,
+        'bootstrap, restart or join as needed, so that all nodes use one command',
+      ],
       peer: [
         'ENDPOINT',
         'the endpoint to listen on for other nodes (default: from the configuration)',
@@ -102,6 +106,7 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
         'the endpoint to listen on for clients (default: from the configuration)',
       ],
       events: ['ENDPOINT', 'the endpoint to publish events on (default: from the configuration)'],
+      http: ['URL', 'the address of the HTTP server (default: from the configuration)'],
       record: RECORD,
     },
     load: () => import('./commands/node.ts'),

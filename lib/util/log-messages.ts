@@ -25,6 +25,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'starting with an empty data directory, but found other data for this node in {path}; ' +
     'to use that data, stop all nodes and set --data to its parent directory',
   stopping: 'stopping ({reason})',
+  'signal.ignored': 'ignoring {signal}; send SIGTERM to stop the node',
   ended: 'exiting immediately ({reason}); all acknowledged votes and entries are on disk',
   stopped: 'stopped',
   fatal: 'fatal error: {reason}',

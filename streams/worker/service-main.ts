@@ -47,7 +47,7 @@ async function serve(options: ServeOptions): Promise<void> {
   const { config, identity } = workerOptions;
   const { endpoints, page, access: sharedAccess } = options;
   const limits = computeLimits(config);
-  const self = { id: identity.node, ...endpoints };
+  const self = { id: identity.node, ...endpoints, listenHost: config.listen.host };
   const access = sharedAccess
     ? { ...sharedAccess, counts: new AuthMetrics(sharedAccess.counts) }
     : undefined;

@@ -8,6 +8,8 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   nodes: 'The nodes and the endpoints they listen on. A list replaces the default list entirely.',
   'listen.host':
     'The host to bind for the peer, client, events and HTTP ports, if it differs from the advertised one, as behind NAT or in a container. If empty, each port binds the host of its own endpoint.',
+  bootstrap:
+    'How many of the listed nodes must be running, with empty data directories, to create a new cluster. Use all in production, so that a changed node list cannot create a second cluster. It has no effect once the cluster exists.',
   data: 'The data directory. Node N stores its files in DATA/N.',
   runtime:
     'The threading model. async runs a node on one thread; threaded moves client requests and the database to a second thread.',

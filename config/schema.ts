@@ -28,6 +28,7 @@ const SCHEMA = {
   cluster: matching('1 to 64 letters, digits, ".", "_" or "-"', /^[\w.-]{1,64}$/),
   nodes: NODES,
   listen: { host: orEmpty(LISTEN_HOST) },
+  bootstrap: choice(['majority', 'all']),
   data: DIRECTORY,
   runtime: choice(['async', 'threaded']),
   clusterVersion: integer(OLDEST_VERSION, NEWEST_VERSION),

@@ -34,6 +34,8 @@ import {
   resolveInitialMembers,
   unknownNodeError,
 } from '../lib/server/peers/join-options.ts';
+import { withMachineCheck } from '../lib/server/peers/machine-identity.ts';
+import { PeerStatus } from '../lib/server/peers/peer-status.ts';
 import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
 import { checkVersionSupported, toInitialMembers } from '../lib/storage/data-dir/identity.ts';
@@ -134,7 +136,12 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
   await adminServer?.open(directory, logger, cleanup);
 
   const runtime = createRuntime(setup);
-  const { recovered, initialState } = await recover(setup, runtime, joinOptions, cleanup);
+  const { recovered, initialState, peerOptions } = await recover(
+    setup,
+    runtime,
+    joinOptions,
+    cleanup,
+  );
   const { members } = initialState.configuration;
   const endpoints = resolveEndpoints(options, members, directory);
   logMemberDifference(config.nodes, members, logger);
@@ -152,6 +159,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     identity,
     endpoints,
     configuredNodes: config.nodes,
+    ...peerOptions,
     limits: computeLimits(config),
     accessMetrics: keyringWatcher?.access.counts,
     ...adminServer?.metrics,
@@ -205,7 +213,7 @@ async function recover(
   cleanup: CleanupStack,
 ) {
   const { config, directory, identity } = setup;
-  const recovered = await recoverFiles(setup, runtime.openStateMachine);
+  const recovered = await recoverFiles(setup, withMachineCheck(setup, runtime.openStateMachine));
   cleanup.add(recovered.log.store);
   cleanup.add(recovered.stateMachine);
   const lastIndex = recovered.log.last.index;
@@ -216,7 +224,13 @@ async function recover(
   );
   const clusterVersion = enabledVersion(initialState.configuration);
   checkVersionSupported(directory.path, clusterVersion, config.clusterVersion);
-  return { recovered, initialState };
+  const peerOptions = {
+    initialMembers,
+    bootstrap: config.bootstrap,
+    isBuiltInMachine: setup.customStateMachine === null,
+    peerStatus: new PeerStatus(),
+  };
+  return { recovered, initialState, peerOptions };
 }
 
 /** Takes the endpoints from the join options, the configuration, the log or the data directory. */

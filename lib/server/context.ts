@@ -12,6 +12,7 @@ import type { DashboardAuth } from './dashboard/auth.ts';
 import type { Reporter } from './dashboard/reporter.ts';
 import type { RaftMetrics } from './metrics/raft.ts';
 import type { ServiceMetrics } from './metrics/requests.ts';
+import type { PeerStatus } from './peers/peer-status.ts';
 import type { ShutdownSource } from './shutdown-signal.ts';
 import type { SnapshotTransfers } from './snapshots/transfers.ts';
 import type { TurnRecorder } from './turn-recorder.ts';
@@ -28,7 +29,10 @@ export type RaftContext = CommonContext & {
   readonly log: LogStore;
   /** The state machine's progress, its snapshot methods, and the nodes whose state differs. */
   readonly stateMachine: Pick<StateMachine, 'applied' | 'rev' | 'copy' | 'install'> &
+    Pick<StateMachine, 'machineName' | 'machineVersion' | 'enabledMachineVersion'> &
     DigestMismatches;
+  /** True if the state machine is the built-in key-value database. */
+  readonly isBuiltInMachine?: boolean;
   /** Omitted if the state machine does not support snapshots; the log is then never compacted. */
   readonly snapshots?: SnapshotOptions;
   /** Omitted if the node does not serve metrics. */
@@ -44,6 +48,10 @@ export type RaftContext = CommonContext & {
    * log, in case a node has moved.
    */
   readonly configuredNodes: readonly (Endpoints & { readonly id: NodeId })[];
+  /** The members with which the data directory was created. A node that joined has none. */
+  readonly initialMembers?: readonly { readonly id: NodeId }[];
+  /** The nodes that must be present to create a cluster. The default is `majority`. */
+  readonly bootstrap?: Config['bootstrap'];
   /** True if the node has asked to join a cluster, so it expects not to be a member yet. */
   readonly isJoining: boolean;
   /**
@@ -91,6 +99,8 @@ type CommonContext = {
   readonly logger: Logger;
   readonly identity: NodeIdentity;
   readonly limits: NodeLimits;
+  /** Receives the findings of the peer handshake, if present. */
+  readonly peerStatus?: PeerStatus | undefined;
   /** Omitted if the node does not serve metrics. */
   readonly serviceMetrics?: ServiceMetrics | undefined;
   /** Counts authentication and authorization failures. Omitted if authentication is disabled. */

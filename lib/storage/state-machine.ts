@@ -16,6 +16,11 @@ export interface StateMachine {
   readonly machineName?: string | undefined;
   /** The highest version of the machine's logic that this code implements. */
   readonly machineVersion?: number | undefined;
+  /**
+   * The version in effect at the last applied entry, as a non-negative integer. A node with a lower
+   * `machineVersion` is rejected.
+   */
+  readonly enabledMachineVersion?: number | undefined;
 
   /**
    * The index of the last applied entry. Store it in the same transaction as the entry's effects.

@@ -189,9 +189,10 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
       'rejected node {id} at {peer}: duplicate process. Two processes are running with the same ' +
       'data, and the rejected one started later. Stop one of them permanently',
     history:
-      'rejected node {id} at {peer}: cluster ID mismatch. Its data predates a re-creation, restore ' +
-      'or recovery of the cluster, or comes from a different backup. Restart it with an empty ' +
-      'data directory',
+      'rejected node {id} at {peer}: cluster ID mismatch. Its data and the data of this node are ' +
+      'from different clusters with the same name. A node that is outnumbered exits and explains ' +
+      'what to do; if none does, run raftmq health',
+    machine: 'rejected node {id} at {peer}: {problem}',
     namesake: 'rejected the node at {peer}: it has the same ID as this node ({id})',
     otherwise: 'rejected node {id} at {peer}',
   },
@@ -202,6 +203,10 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'cluster ID mismatch: node {id} belongs to a different cluster with the same name, and rejects ' +
     'this node. One of the two clusters was re-created, restored or recovered; give it a ' +
     'different name or different addresses, or stop it',
+  'bootstrap.waiting':
+    'waiting for node {nodes} before creating the cluster: with bootstrap = all, every listed ' +
+    'node must be running with an empty data directory. If the cluster already exists, start ' +
+    'its nodes, and add this one with --join',
   'peer.unusable': 'cannot connect to a member: {problem}',
   'members.differ':
     'the configuration lists nodes {configured}, but the cluster members are {members}; ' +

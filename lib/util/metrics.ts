@@ -23,6 +23,8 @@ export const METRICS = {
   raftmq_is_leader: 'Whether this node is the leader (1) or not (0).',
   raftmq_databases_differing:
     'Number of nodes whose database was found to differ from the database of this node.',
+  raftmq_conflicting_nodes:
+    'Number of peers that belong to another cluster or run another state machine, by reason.',
   raftmq_snapshot_attempts:
     'Highest number of consecutive snapshots sent to a follower that is still receiving one.',
   raftmq_node_info:

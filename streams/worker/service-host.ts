@@ -3,6 +3,7 @@ import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Millis } from '../../lib/raft/types.ts';
 import type { ServiceContext } from '../../lib/server/context.ts';
 import type { OutputSummary } from '../../lib/server/output-summary.ts';
+import { PeerStatus } from '../../lib/server/peers/peer-status.ts';
 import { ShutdownSignal } from '../../lib/server/shutdown-signal.ts';
 import { SnapshotTransfers } from '../../lib/server/snapshots/transfers.ts';
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
@@ -43,6 +44,7 @@ export class ServiceHost {
   readonly #peerMessage$ = new Subject<PeerMessage>();
   readonly #output$ = new Subject<OutputSummary>();
   readonly #shutdown = new ShutdownSignal();
+  readonly #peerStatus = new PeerStatus();
   readonly #traffic = new SnapshotTransfers();
   /** Set by `attach`, before any other method is called. */
   #stateMachine!: StateMachine;
@@ -79,6 +81,7 @@ export class ServiceHost {
       // apply another entry.
       if (message.value.kind === 'Answer') this.#reportApplied([]);
     },
+    peerStatus: (findings) => this.#peerStatus.update(findings),
     copy: (write) => {
       const stateMachine = this.#stateMachine;
       assert(
@@ -130,6 +133,7 @@ export class ServiceHost {
       logger: this.logger,
       stateMachine,
       snapshots: { traffic: this.#traffic },
+      peerStatus: this.#peerStatus,
       startedAt,
       shutdown: this.#shutdown,
     };
@@ -192,8 +196,13 @@ function supportsSnapshots({ copy, install }: StateMachine): boolean {
   return copy !== undefined && install !== undefined;
 }
 
-function getProgress({ applied, rev, digests }: StateMachine): ApplyProgress {
-  return { applied, rev, digests: { differing: digests?.differing ?? [] } };
+function getProgress({
+  applied,
+  rev,
+  enabledMachineVersion,
+  digests,
+}: StateMachine): ApplyProgress {
+  return { applied, rev, enabledMachineVersion, digests: { differing: digests?.differing ?? [] } };
 }
 
 async function* readChunks(next: () => Promise<Uint8Array | null>): AsyncGenerator<Uint8Array> {

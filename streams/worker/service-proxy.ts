@@ -45,7 +45,7 @@ const REQUEST_KINDS: ReadonlySet<PeerMessage['kind']> = new Set([
   'Index',
 ]);
 
-type ProxyContext = Pick<RaftContext, 'log' | 'network' | 'snapshots' | 'shutdown'>;
+type ProxyContext = Pick<RaftContext, 'log' | 'network' | 'snapshots' | 'shutdown' | 'peerStatus'>;
 
 /**
  * Represents the service thread in the Raft thread; `ServiceHost` is the other end of the channel.
@@ -54,6 +54,7 @@ type ProxyContext = Pick<RaftContext, 'log' | 'network' | 'snapshots' | 'shutdow
 export class ServiceProxy implements RecoverableStateMachine {
   machineName: StateMachine['machineName'];
   machineVersion: StateMachine['machineVersion'];
+  enabledMachineVersion: StateMachine['enabledMachineVersion'];
   applied = 0;
   rev = 0;
   digests: ApplyProgress['digests'] = { differing: [] };
@@ -118,6 +119,7 @@ export class ServiceProxy implements RecoverableStateMachine {
 
   service(context: ProxyContext): ClientService {
     this.#context = context;
+    context.peerStatus?.subscribe((payload) => this.channel.send({ name: 'peerStatus', payload }));
     return (peerMessage$, _, output$, snapshots) => {
       this.#snapshots = snapshots;
       const toWorker$ = merge(

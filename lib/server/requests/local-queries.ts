@@ -86,6 +86,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
   const { role, term, leader, commit, last, first, snapshot } = status;
   const { configuration, configurationIndex } = status;
   const { outgoing, incoming } = context.snapshots?.traffic ?? new SnapshotTransfers();
+  const { conflicts = [], awaited = [] } = context.peerStatus?.current ?? {};
   const clusterId = committedClusterId(status) ?? identity.clusterId ?? null;
   return {
     node: identity.node,
@@ -106,6 +107,8 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
     voter: isVoter(configuration, identity.node),
     clusterVersion: committedVersion(status),
     differing: stateMachine.digests?.differing ?? [],
+    ...(conflicts.length > 0 && { conflicts }),
+    ...(awaited.length > 0 && { awaited }),
     uptime: Math.round(clock.now() - context.startedAt),
     version,
     packed: true,

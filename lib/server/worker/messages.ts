@@ -25,6 +25,7 @@ import type { LogFields, LogLevel } from '../../util/logger.ts';
 import type { Endpoints } from '../context.ts';
 import type { DashboardAuth } from '../dashboard/auth.ts';
 import { type OutputSummary, withoutEntries } from '../output-summary.ts';
+import type { PeerFindings } from '../peers/peer-status.ts';
 import type { SnapshotRange } from '../snapshots/downloads.ts';
 import type { SnapshotTransfers } from '../snapshots/transfers.ts';
 import type { TransferableBytes } from './channel.ts';
@@ -44,6 +45,7 @@ export type ServiceMethods = {
     },
   ): void;
   peerMessage(peerMessage: Serialized<PeerMessage>): void;
+  peerStatus(findings: PeerFindings): void;
   setPeers(peers: readonly PeerEndpoints[]): void;
   setKeyring(keyring: Keyring): void;
   /**
@@ -114,7 +116,7 @@ export type OpenedStateMachine = ApplyProgress &
   Pick<StateMachine, 'machineName' | 'machineVersion'> & { readonly supportsSnapshots: boolean };
 
 /** The state machine's progress, and the nodes whose database differs from this node's. */
-export type ApplyProgress = Pick<StateMachine, 'applied' | 'rev'> & {
+export type ApplyProgress = Pick<StateMachine, 'applied' | 'rev' | 'enabledMachineVersion'> & {
   readonly digests: Pick<DigestTracker, 'differing'>;
 };
 

@@ -1,6 +1,8 @@
+import { INT64_MAX, INT64_MIN, isInt64 } from '../protocol/client/int64.ts';
 import type { ArgumentValues } from '../protocol/client/operations.ts';
 import {
   type ArgumentTable,
+  findOperation,
   OPERATIONS,
   type OperationName,
   type OperationSpec,
@@ -25,6 +27,8 @@ type Request = {
   readonly op: string;
   readonly args: RequestArgs;
   readonly id?: number;
+  /** Set by a command whose operation name a custom state machine may also use (`findOperation`). */
+  readonly isBuiltIn?: true;
 };
 
 type RequestArgs = { readonly [name: string]: unknown };
@@ -60,6 +64,14 @@ const integer: Reader = (words, name) => {
     `${name} must be a non-negative integer, found ${JSON.stringify(digits)}`,
   );
 };
+const int64: Reader = (words, name) => {
+  const digits = words.next()?.text;
+  if (digits === undefined) return undefined;
+  if (/^-?\d+$/.test(digits) && isInt64(BigInt(digits))) return BigInt(digits);
+  return throwConfigError(
+    `${name} must be an integer from ${INT64_MIN} to ${INT64_MAX}, found ${JSON.stringify(digits)}`,
+  );
+};
 const withWord = (word: Word | null, read: (word: Word) => unknown): unknown => {
   return word === null ? undefined : read(word);
 };
@@ -72,6 +84,7 @@ const READERS = {
   bound: text,
   endpoint: text,
   uint: integer,
+  int64,
   member: integer,
   expect: (words, _, isTyped) =>
     withWord(words.next(), isTyped ? parseTypedExpectation : parseExpectation),
@@ -123,6 +136,55 @@ const CUSTOM_COMMANDS: readonly LineCommand[] = [
     args: (prefix) => ({ prefix }),
   },
   {
+    op: 'range',
+    name: 'count',
+    parameters: toParameters({ P: 'key' }, true),
+    help: 'count the keys that start with P, or all keys',
+    args: (prefix) => ({ prefix, countOnly: true }),
+  },
+  {
+    op: 'increment',
+    name: 'increment',
+    parameters: [...toParameters({ KEY: 'key' }), ...toParameters({ BY: 'int64' }, true)],
+    help: 'add BY (default: 1) to the integer in KEY, and print the sum',
+    args: (key, by) => ({ key, by }),
+  },
+  {
+    op: 'delete.range',
+    name: 'delete-range',
+    parameters: toParameters({ FROM: 'key', TO: 'bound' }),
+    help: 'delete the keys from FROM up to but excluding TO atomically; "" means unbounded',
+    args: (from, to) => ({ from: from || undefined, to: to || undefined }),
+  },
+  {
+    op: 'delete.range',
+    name: 'delete-prefix',
+    parameters: toParameters({ P: 'key' }),
+    help: 'delete the keys that start with P atomically',
+    args: (prefix) => ({ prefix }),
+  },
+  {
+    op: 'get',
+    name: 'ttl',
+    parameters: toParameters({ KEY: 'key' }),
+    help: 'show the time until KEY expires',
+    args: (key) => ({ key, withTtl: true }),
+  },
+  {
+    op: 'lease.get',
+    name: 'lease-info',
+    parameters: toParameters({ LEASE: 'uint' }),
+    help: 'show the remaining time and the keys of a lease',
+    args: (lease) => ({ lease }),
+  },
+  {
+    op: 'lease.list',
+    name: 'leases',
+    parameters: [],
+    help: 'list the leases and their remaining times',
+    args: () => ({}),
+  },
+  {
     op: WATCH,
     name: 'watch',
     parameters: toParameters({ PREFIX: 'key', SINCE: 'uint' }, true),
@@ -161,6 +223,7 @@ function toParameters(types: Readonly<Record<string, Parameter['type']>>, option
 const LISTED_AFTER: Readonly<Record<string, OperationName>> = {
   watch: 'changes',
   lease: 'lease.grant',
+  ttl: 'increment',
 };
 
 export const LINE_COMMANDS: readonly LineCommand[] = Object.entries(
@@ -238,7 +301,10 @@ function readArguments(command: LineCommand, words: WordSource, isTyped: boolean
       const extra = JSON.stringify(words.rest()?.text);
       throwConfigError(`unexpected argument ${extra} (quote arguments that contain whitespace)`);
     }
-    return { kind: 'Request', op: command.op, args: command.args(...values) };
+    const { op } = command;
+    const isNameShared = findOperation(op) !== findOperation(op, true);
+    const args = command.args(...values);
+    return { kind: 'Request', op, args, ...(isNameShared && { isBuiltIn: true }) };
   } catch (reason) {
     if (!(reason instanceof ConfigError)) throw reason;
     return throwConfigError(`${command.name}: ${reason.message}; usage: ${usage(command)}`);
@@ -274,6 +340,8 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   read: 'get',
   del: 'delete',
   rm: 'delete',
+  incr: 'increment',
+  incrby: 'increment',
   keys: 'prefix',
   ls: 'prefix',
   list: 'prefix',

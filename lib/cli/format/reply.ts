@@ -16,13 +16,21 @@ export type FormattedReply = { readonly head: string; readonly items: readonly s
 
 type Reply = { readonly [field: string]: unknown };
 type Formatter = (reply: Reply, paint: Paint) => FormattedReply;
+/** The parts of a request that decide how its reply is shown. */
+type FormattedRequest = { readonly args?: Reply; readonly isBuiltIn?: boolean | undefined };
 
 export function toSingleLine({ head, items }: FormattedReply): string {
   return items.length === 0 ? head : `${head}: ${items.join(', ')}`;
 }
 
-export function formatReply(op: string, reply: Reply, paint: Paint): FormattedReply {
-  const kind = findOperation(op)?.kind;
+export function formatReply(
+  op: string,
+  reply: Reply,
+  paint: Paint,
+  { args, isBuiltIn }: FormattedRequest = {},
+): FormattedReply {
+  if (op === 'get' && args?.['withTtl'] === true) return formatTtl(reply, paint);
+  const kind = findOperation(op, isBuiltIn)?.kind;
   if (kind === 'change') return formatMembership(reply, paint);
   const formatter = kind === undefined ? undefined : FORMATTERS[op as OperationName];
   return (formatter ?? formatFields)(reply, paint);
@@ -54,11 +62,17 @@ const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
     const current = 'current' in reply ? toText(reply['current']) : 'absent';
     return singleLineReply(`not swapped, it is ${current}`);
   },
+  increment: ({ value, rev }, paint) =>
+    singleLineReply(`${toText(value)}  ${paint('dim', `rev ${rev}`)}`),
+  'delete.range': ({ deleted, rev }, paint) =>
+    singleLineReply(`deleted ${plural(Number(deleted), 'key')}  ${paint('dim', `rev ${rev}`)}`),
   range: (reply, paint) => {
+    if ('count' in reply) return singleLineReply(plural(Number(reply['count']), 'key'));
     const { entries, more } = reply as Partial<Op.RangeResult>;
     const items = asArray(entries).map((entry) => {
       const { key, value, rev } = entry as Op.KeyValue;
-      return `${formatKey(key)} = ${toText(value)}  ${paint('dim', `rev ${rev}`)}`;
+      const shown = 'value' in (entry as object) ? ` = ${toText(value)}` : '';
+      return `${formatKey(key)}${shown}  ${paint('dim', `rev ${rev}`)}`;
     });
     return listReply(items, 'key', more);
   },
@@ -71,6 +85,14 @@ const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
   'lease.keep': formatLease,
   'lease.revoke': ({ lease, rev }, paint) =>
     singleLineReply(`revoked lease ${lease}  ${paint('dim', `rev ${rev}`)}`),
+  'lease.get': (reply, paint) => {
+    const items = asArray(reply['keys'] as unknown[]).map((key) => formatKey(String(key)));
+    return { head: `${formatLeaseInfo(reply, paint)}, ${plural(items.length, 'key')}`, items };
+  },
+  'lease.list': ({ leases, more }, paint) => {
+    const items = asArray(leases as unknown[]).map((item) => formatLeaseInfo(item as Reply, paint));
+    return listReply(items, 'lease', more);
+  },
   status: (reply, paint) => {
     const { node, cluster, role, term, leader, commit, applied, uptime } = reply;
     const { version, clusterVersion = OLDEST_VERSION } = reply;
@@ -119,6 +141,18 @@ function formatLease({ lease, ttl }: Reply, paint: Paint): FormattedReply {
   );
 }
 
+function formatLeaseInfo({ lease, ttl, remaining }: Reply, paint: Paint): string {
+  const times = `${formatSeconds(remaining)} of ${formatSeconds(ttl)} left`;
+  return `lease ${lease}  ${paint('dim', times)}`;
+}
+
+function formatTtl({ found, lease, remaining }: Reply, paint: Paint): FormattedReply {
+  if (found !== true) return singleLineReply('absent');
+  if (remaining === undefined) return singleLineReply('does not expire');
+  const cause = lease === undefined ? '' : `  ${paint('dim', `lease ${lease}`)}`;
+  return singleLineReply(`expires in ${formatSeconds(remaining)}${cause}`);
+}
+
 function singleLineReply(head: string): FormattedReply {
   return { head, items: [] };
 }
@@ -146,7 +180,8 @@ export function formatWatchItem(item: WatchItem, paint: Paint): string {
 
 function formatChange(change: Change, paint: Paint): string {
   const effect = change.deleted ? 'deleted' : `= ${toText(change.value)}`;
-  return `${formatKey(change.key)} ${effect}  ${paint('dim', `rev ${change.rev}`)}`;
+  const lease = 'lease' in change ? `, lease ${change.lease}` : '';
+  return `${formatKey(change.key)} ${effect}  ${paint('dim', `rev ${change.rev}${lease}`)}`;
 }
 
 /**

@@ -24,18 +24,26 @@ import { executeWrite } from './writes.ts';
 /**
  * Applies consecutive log entries. An invalid command has no effect and produces the same error
  * reply on every node.
+ *
+ * @param maxChanges Once this many changes are made, the remaining entries may be left unapplied.
  */
-export function applyEntries(database: KvDatabase, entries: readonly Entry[]): readonly Applied[] {
+export function applyEntries(
+  database: KvDatabase,
+  entries: readonly Entry[],
+  maxChanges = Number.POSITIVE_INFINITY,
+): readonly Applied[] {
   const { state } = database;
   const applied: Applied[] = [];
+  const endRev = state.rev + maxChanges;
   let first = 0;
-  /** Reports the fast-path puts before the entry at `i` as a single result. */
-  const flushPuts = (i: number): void => {
-    const count = i - first;
+  /** Reports the fast-path puts before the entry at `end` as a single result. */
+  const flushPuts = (end: number): void => {
+    const count = end - first;
     if (count > 0) applied.push(new AppliedPuts(entries, first, count, state.rev - count + 1));
-    first = i + 1;
+    first = end + 1;
   };
-  for (let i = 0; i < entries.length; i += 1) {
+  let i = 0;
+  for (; i < entries.length && state.rev < endRev; i += 1) {
     const entry = entries[i] as Entry;
     if (i % READ_AHEAD_ENTRIES === 0) readAhead(database, entries, i);
     if (!applyFastPut(database, entry, i % READ_AHEAD_ENTRIES)) {
@@ -44,7 +52,7 @@ export function applyEntries(database: KvDatabase, entries: readonly Entry[]): r
     }
     if (database.digests.isDue(entry.index)) recordDigest(database, entry.index);
   }
-  flushPuts(entries.length);
+  flushPuts(i);
   return applied;
 }
 

@@ -1,6 +1,7 @@
 import { parseCommand } from '../protocol/client/command.ts';
 import { findOperation } from '../protocol/client/operations.ts';
 import type { Request } from '../protocol/client/request.ts';
+import { readString } from '../protocol/msgpack/scan.ts';
 import { asBuffer } from '../protocol/msgpack/walk.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime } from '../storage/state-machine.ts';
@@ -56,6 +57,13 @@ export function isTimed(request: Request): boolean {
   if ('ok' in command || command.op !== 'txn') return false;
   const steps = [...(command.then ?? []), ...(command.else ?? [])];
   return steps.some((step) => 'ttl' in step && step.ttl !== null);
+}
+
+/** Returns whether a read reports `remaining` and may wait for the leader. */
+export function readsClock({ op, args }: Request): boolean {
+  if (op !== 'lease.get' && op !== 'lease.list' && !args.has('withTtl')) return false;
+  const mode = args.get('read');
+  return mode === undefined || readString(mode) !== 'stale';
 }
 
 /** Returns the earliest log time at which something may expire, or null if nothing can. */

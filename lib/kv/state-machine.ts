@@ -28,7 +28,7 @@ import { checkStoredNumbers } from './check-numbers.ts';
 import { Digests } from './digests.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
-import { isTimed, type KvDatabase, nextExpiry } from './expiry.ts';
+import { isTimed, type KvDatabase, nextExpiry, readsClock } from './expiry.ts';
 import { executeRead } from './reads.ts';
 import { KvState } from './state.ts';
 import { ChangeLog, type ChangeLogLimits } from './tables/change-log.ts';
@@ -101,6 +101,10 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
       return nextExpiry(deadlines, state);
     },
     isTimed,
+    readsClock,
+    setLagSource(lagMs) {
+      database.lagMs = lagMs;
+    },
   };
   return new KvStateMachine({ tables, meta, limits, applied, database });
 }
@@ -169,7 +173,7 @@ export class KvStateMachine implements StateMachine {
     return checkStoredNumbers(request, command) ?? this.#checkCapacity(command);
   }
 
-  apply(entries: readonly Entry[]): readonly Applied[] {
+  apply(entries: readonly Entry[], maxChanges?: number): readonly Applied[] {
     let last = this.context.applied;
     for (const entry of entries) {
       if (entry.index !== last.index + 1) {
@@ -179,8 +183,10 @@ export class KvStateMachine implements StateMachine {
     }
     let results: readonly Applied[] = [];
     this.context.tables.transaction(() => {
-      results = applyEntries(this.#database, entries);
-      this.context.applied = { index: last.index, term: last.term };
+      results = applyEntries(this.#database, entries, maxChanges);
+      const count = results.reduce((sum, result) => sum + (result.count ?? 1), 0);
+      const { index, term } = entries[count - 1] ?? last;
+      this.context.applied = { index, term };
       this.#database.sessions.flushIfLarge();
     }, this.#flush);
     return results;

@@ -29,8 +29,11 @@ export class ExpiryScheduler {
   #leaderTerm: Term | null = null;
   /** The number of clock entries applied so far. */
   #clockEntryCount: number;
-  /** The time at which the latest clock entry was applied. */
+  /** The time from which the next clock entry is scheduled. */
   #lastEntryAt: Millis;
+  /** The time at which the latest clock entry was applied. */
+  #advancedAt: Millis;
+  readonly #lagMs = (): Millis => this.#context.clock.now() - this.#advancedAt;
   /** True from the request for a clock entry until one is applied. */
   #isRequested = false;
   #dueAt: Millis = Number.POSITIVE_INFINITY;
@@ -38,7 +41,8 @@ export class ExpiryScheduler {
   constructor(context: ExpiryContext, requestClockEntry: () => void) {
     this.#context = context;
     this.#clockEntryCount = this.#logTime.entries;
-    this.#lastEntryAt = context.clock.now();
+    this.#lastEntryAt = this.#advancedAt = context.clock.now();
+    this.#logTime.setLagSource?.(this.#lagMs);
     this.#timer = new Timer(context.clock, () => {
       this.#dueAt = Number.POSITIVE_INFINITY;
       this.#isRequested = true;
@@ -58,10 +62,13 @@ export class ExpiryScheduler {
   }
 
   onApplied(): void {
-    const { entries } = this.#logTime;
+    const logTime = this.#logTime;
+    const { entries } = logTime;
+    // A snapshot may have replaced the object that had the source.
+    logTime.setLagSource?.(this.#lagMs);
     if (entries !== this.#clockEntryCount) {
       this.#clockEntryCount = entries;
-      this.#lastEntryAt = this.#context.clock.now();
+      this.#lastEntryAt = this.#advancedAt = this.#context.clock.now();
       this.#isRequested = false;
     }
     this.#reschedule();

@@ -9,6 +9,7 @@ import {
 } from '../../config/values.ts';
 import { findOperation } from '../protocol/client/operations.ts';
 import { throwConfigError } from '../util/config-errors.ts';
+import { flagOptions } from './request-flags.ts';
 import { type LineCommand, takesValue } from './request-parser.ts';
 import { formatListing } from './terminal.ts';
 
@@ -231,6 +232,7 @@ export function formatOptions(commandOptions: OptionTable, common: OptionTable):
 
 /** Returns whether a command reads or prints the values of keys. */
 export function hasValues(command: LineCommand): boolean {
+  if (command.name === 'count' || command.name === 'ttl') return false;
   return takesValue(command) || ['get', 'range', 'changes'].includes(command.op);
 }
 
@@ -239,7 +241,7 @@ export function requestOptionsFor(command: LineCommand): OptionTable {
   const { name, op } = command;
   return {
     ...REQUEST_OPTIONS,
-    ...(findOperation(op)?.kind === 'read' && {
+    ...(findOperation(op, true)?.kind === 'read' && {
       stale: [
         null,
         "read the node's local state, even without a quorum; the result may be out of date",
@@ -252,6 +254,7 @@ export function requestOptionsFor(command: LineCommand): OptionTable {
       bytes: [null, 'with - as VALUE, store standard input as raw bytes'],
     }),
     ...(hasValues(command) && { typed: TYPED }),
-    ...(name === 'put' && { ttl: TTL }),
+    ...((name === 'put' || name === 'cas') && { ttl: TTL }),
+    ...flagOptions(command),
   };
 }

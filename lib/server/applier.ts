@@ -18,6 +18,11 @@ const BATCH_ENTRIES_MAX = 1024;
  * The maximum size of one batch. Applying a batch holds several copies of its changes in memory.
  */
 const BATCH_BYTES_MAX = 1 << 20;
+/**
+ * The number of changes after which a batch ends early. One small entry, such as a range delete or
+ * a clock entry, can change thousands of keys.
+ */
+const BATCH_CHANGES_MAX = 8192;
 /** The size of one read from the log while a restarted node catches up. */
 const READ_BYTES = 1 << 20;
 /** The memory limit for queued entries, since the state machine may lag the log indefinitely. */
@@ -134,15 +139,17 @@ export class Applier {
       ({ bytes }) => bytes,
       BATCH_BYTES_MAX,
     );
-    const batch = queued.splice(0, count);
-    if (queued.length === 0) this.#queue.shift();
-    this.#queuedBytes -= recordBytes(batch);
+    const batch = queued.slice(0, count);
     assert(
       (batch[0] as Entry).index === nextIndex,
       'entries must be applied in order and exactly once',
     );
     const startedAt = clock.now();
-    const applied = stateMachine.apply(batch);
+    const applied = stateMachine.apply(batch, BATCH_CHANGES_MAX);
+    const appliedCount = stateMachine.applied - nextIndex + 1;
+    assert(appliedCount > 0, 'the state machine must advance `applied` when it applies entries');
+    this.#queuedBytes -= recordBytes(queued.splice(0, appliedCount));
+    if (queued.length === 0) this.#queue.shift();
     serviceMetrics?.recordApply(stateMachine, clock.now() - startedAt);
     this.#listener.next(applied);
     if (stateMachine.applied < this.#targetIndex) clock.defer(this.#advance);

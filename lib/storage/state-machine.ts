@@ -50,8 +50,11 @@ export interface StateMachine {
    * an entry that is not a command only advances `applied`.
    * This must not throw for any payload that a leader accepted. A command that fails returns an
    * error reply, which must be the same on every node.
+   *
+   * @param maxChanges if given, the state machine may stop after any entry once it has made this
+   * many changes. The caller then passes the remaining entries again.
    */
-  apply(entries: readonly Entry[]): readonly Applied[];
+  apply(entries: readonly Entry[], maxChanges?: number): readonly Applied[];
 
   /** The replicated clock that drives TTLs. Omit it if nothing in the state machine expires. */
   readonly logTime?: LogTime | undefined;
@@ -135,6 +138,13 @@ export type LogTime = {
   readonly next: number | null;
   /** Returns whether a write starts or renews a TTL. */
   isTimed(request: Request): boolean;
+  /**
+   * Returns whether a read reports the time that is left of a TTL. The leader serves such a read,
+   * because a node that has just restarted does not know when log time last advanced.
+   */
+  readsClock?(request: Request): boolean;
+  /** Receives a function that returns the real time since log time last advanced, for such reads. */
+  setLagSource?(lagMs: () => number): void;
 };
 
 /** The checksum (`sum`) of the state after the entry at `index` was applied. */

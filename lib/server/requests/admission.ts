@@ -11,6 +11,7 @@ import type { Forward } from '../../protocol/peer/envelope.ts';
 import type { ReceivedForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { ClientMessage, ClientRoute } from '../../transport/network.ts';
 import type { AdminRequests } from './admin.ts';
+import { isBuiltIn, metricName } from './built-in.ts';
 import { handleLocalQuery } from './local-queries.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
@@ -111,7 +112,8 @@ export class Admission {
   #admit(frame: Uint8Array, requester: Requester, admitted: PendingRequest[]): void {
     let op: string | null = null;
     try {
-      const request = decodeRequest(frame, this.#context.limits);
+      const { limits, stateMachine } = this.#context;
+      const request = decodeRequest(frame, limits, isBuiltIn(stateMachine));
       if ('refusal' in request) return this.#reply(requester, request.id, '', request.refusal);
       op = request.op;
       const result = this.#check(request, requester);
@@ -133,7 +135,11 @@ export class Admission {
   #reply(requester: Requester, id: RequestId | null, op: string, reply: Reply | ErrorReply): void {
     this.#context.replies.reply(requester, id, reply);
     if (requester.kind === 'client') {
-      this.#context.serviceMetrics?.requests.recordReply(op, reply, 0);
+      this.#context.serviceMetrics?.requests.recordReply(
+        metricName(this.#context.stateMachine, op),
+        reply,
+        0,
+      );
     }
   }
 

@@ -9,6 +9,7 @@ import type { ServiceContext } from '../context.ts';
 import type { OutputSummary } from '../output-summary.ts';
 import { AdminRequests } from './admin.ts';
 import { Admission } from './admission.ts';
+import { readsClock } from './built-in.ts';
 import { ConsistencyCheck } from './consistency-check.ts';
 import { toErrorReply } from './errors.ts';
 import { deadlineExceeded, failForwardedTo, forward, shortenForwardDeadlines } from './forward.ts';
@@ -129,7 +130,8 @@ export class RequestHandler {
     const reads: PendingRequest[] = [];
     const toForward: PendingRequest[] = [];
     for (const pending of admitted) {
-      if (pending.kind === 'read') reads.push(pending);
+      if (pending.kind === 'read' && (isLeader || !readsClock(this.#context.stateMachine, pending)))
+        reads.push(pending);
       else if (pending.kind === 'snapshot') this.#snapshots.handle(pending);
       else if (!isLeader) toForward.push(pending);
       else if (pending.kind === 'write') writes.push(pending);

@@ -9,6 +9,7 @@ import type { NodeId } from '../../raft/types.ts';
 import type { FastPath } from '../../storage/state-machine.ts';
 import type { ServiceContext } from '../context.ts';
 import type { SnapshotService } from '../snapshots/manager.ts';
+import { metricName } from './built-in.ts';
 import type { PendingRequest, PendingTable } from './pending.ts';
 import type { ReplyBuffer, Requester } from './reply-buffer.ts';
 import type { RequestExceptions } from './request-exceptions.ts';
@@ -34,7 +35,10 @@ const FLUSH_THRESHOLD_BYTES = MULTI_FRAME_BYTES_MAX / 2;
 
 /** Replies to pending requests, each at most once. The first reply to a request wins. */
 export class Responder {
-  readonly #context: Pick<RequestContext, 'clock' | 'serviceMetrics' | 'exceptions'>;
+  readonly #context: Pick<
+    RequestContext,
+    'clock' | 'serviceMetrics' | 'stateMachine' | 'exceptions'
+  >;
   // `#pending` and `#replies` are used for every request, and reading them through the context is
   // measurably slower.
   readonly #pending: PendingTable;
@@ -47,7 +51,7 @@ export class Responder {
   constructor(
     context: Pick<
       RequestContext,
-      'clock' | 'serviceMetrics' | 'exceptions' | 'pending' | 'replies'
+      'clock' | 'serviceMetrics' | 'stateMachine' | 'exceptions' | 'pending' | 'replies'
     >,
   ) {
     this.#context = context;
@@ -165,7 +169,8 @@ export class Responder {
     count: number,
   ): void {
     if (requester.kind !== 'client' || count === 0) return;
-    const { serviceMetrics, clock } = this.#context;
-    serviceMetrics?.requests.recordReply(request.op, reply, clock.now() - receivedAt, count);
+    const { serviceMetrics, clock, stateMachine } = this.#context;
+    const op = metricName(stateMachine, request.op);
+    serviceMetrics?.requests.recordReply(op, reply, clock.now() - receivedAt, count);
   }
 }

@@ -17,12 +17,31 @@ export function sanitize(text: string): string {
 // biome-ignore lint/suspicious/noControlCharactersInRegex: color codes start with ESC
 const ALLOWED_CONTROLS = /(\n|\u001b\[\d{1,2}m)/;
 
+/** Moves the cursor to the start of the line, and erases the line. */
+const ERASE_LINE = '\r\u001b[K';
+let hasStatusLine = false;
+
+/** Shows a temporary line on standard error, which must be a terminal. Other output erases it. */
+export function showStatusLine(text: string): void {
+  // A line that wraps could not be erased.
+  const width = (process.stderr.columns || 80) - 1;
+  process.stderr.write(`${ERASE_LINE}${printable(text).slice(0, width)}`);
+  hasStatusLine = true;
+}
+
+export function clearStatusLine(): void {
+  if (hasStatusLine) process.stderr.write(ERASE_LINE);
+  hasStatusLine = false;
+}
+
 export function printLine(text: string): void {
+  clearStatusLine();
   process.stdout.write(`${sanitize(text)}\n`);
 }
 
 /** Prints a message to standard error, so that it does not mix with output that scripts parse. */
 export function warn(text: string): void {
+  clearStatusLine();
   process.stderr.write(`${sanitize(text)}\n`);
 }
 
@@ -44,6 +63,7 @@ export class BufferedOutput {
   async flush(): Promise<void> {
     const block = this.#block;
     this.#block = '';
+    clearStatusLine();
     // If the reader closes the pipe, main.ts exits the process, so this cannot wait forever.
     if (block !== '' && !process.stdout.write(block)) await once(process.stdout, 'drain');
   }

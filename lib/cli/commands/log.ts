@@ -3,11 +3,13 @@ import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { type Entry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
 import { decodeClock } from '../../raft/log-clock.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
+import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import type { LogScan, ReplayedBatch } from '../../storage/wal/scan.ts';
 import { segmentId } from '../../storage/wal/segment.ts';
 import { readEntries } from '../../storage/wal/segment-files.ts';
 import { describeMembership } from '../../tools/doctor/check-snapshots.ts';
 import { countLiveEntries, type ReadableLog, readLog } from '../../tools/doctor/read-log.ts';
+import { countReads } from '../../tools/progress.ts';
 import { printable } from '../../util/characters.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -16,6 +18,7 @@ import type { ParsedArgs } from '../arguments.ts';
 import { formatKey } from '../format/reply.ts';
 import { listDirectory, resolveNodeDirectories, singlePositional } from '../node-paths.ts';
 import { LOG, parseOptionValues } from '../options.ts';
+import { withProgress } from '../progress.ts';
 import { BufferedOutput, type Paint, paintFor, warn } from '../terminal.ts';
 
 type LogOptions = ReturnType<typeof parseOptions>;
@@ -43,7 +46,10 @@ export async function run(args: ParsedArgs): Promise<number> {
 /** Prints one log. Returns the reason why it could not be read to the end, or null. */
 async function printLog(path: string, options: LogOptions): Promise<string | null> {
   const { json, listing } = options;
-  const log = await readLog(path);
+  const log = await withProgress((progress) => {
+    progress.start(`reading ${path}`);
+    return readLog(path, countReads(readOnlyDisk(path), progress));
+  });
   if (log === null) return `no log found in ${path}`;
   const { scan } = log;
   const out = new BufferedOutput();

@@ -5,6 +5,7 @@ import {
   readRecording,
 } from '../../diagnostics/recorder/read-recording.ts';
 import { type ReplayedTurn, replay } from '../../diagnostics/recorder/replay.ts';
+import type { Progress } from '../../tools/progress.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
@@ -19,12 +20,18 @@ import {
 } from '../format/replay-summary.ts';
 import { singlePositional } from '../node-paths.ts';
 import { type OptionValues, parseOptionValues, REPLAY } from '../options.ts';
+import { withProgress } from '../progress.ts';
 import { BufferedOutput, paintFor, warn } from '../terminal.ts';
 
 /** Prints the requested part of a recording and returns the exit code. */
 type Query = (context: QueryContext) => Promise<number>;
 /** The recording to query, and how to print the result. */
-type QueryContext = { readonly path: string; readonly json: boolean; readonly out: BufferedOutput };
+type QueryContext = {
+  readonly path: string;
+  readonly json: boolean;
+  readonly out: BufferedOutput;
+  readonly progress: Progress;
+};
 
 /**
  * `raftmq replay`: replays a flight recording and prints a summary or the selected turns.
@@ -37,7 +44,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const { path, query, json } = parseOptions(args);
   const out = new BufferedOutput();
   try {
-    return await query({ path, json, out });
+    return await withProgress((progress) => query({ path, json, out, progress }));
   } catch (reason) {
     if (!(reason instanceof RecordingError)) throw reason;
     return fail(reason.message);
@@ -46,11 +53,14 @@ export async function run(args: ParsedArgs): Promise<number> {
   }
 }
 
-async function printSummary({ path, json, out }: QueryContext): Promise<number> {
+async function printSummary({ path, json, out, progress }: QueryContext): Promise<number> {
   const paint = paintFor(process.stdout);
   const summary = new RecordingSummary();
-  for (const replayed of replay(addSegmentsTo(summary, readRecording(path))))
+  progress.start('replaying', 0, 'turns');
+  for (const replayed of replay(addSegmentsTo(summary, readRecording(path)))) {
     summary.addTurn(replayed);
+    progress.advance(1);
+  }
   if (summary.runs.length === 0) return fail(`${path} is empty`);
   for (const run of summary.runs)
     await out.line(json ? JSON.stringify(run) : formatRun(run, paint));
@@ -67,9 +77,12 @@ function* addSegmentsTo(
   }
 }
 
-async function printTurn({ path, json, out }: QueryContext, turn: number): Promise<number> {
+async function printTurn(
+  { path, json, out, progress }: QueryContext,
+  turn: number,
+): Promise<number> {
   let lastTurn = 0;
-  for (const { replayed, startTime } of replayWithStartTime(path)) {
+  for (const { replayed, startTime } of replayWithStartTime(path, progress)) {
     lastTurn = replayed.number;
     if (lastTurn !== turn) continue;
     const summary = summarizeTurn(replayed, startTime);
@@ -95,13 +108,13 @@ function findTurnAt(path: string, ms: number, isWallTime: boolean): number {
 }
 
 async function printTurns(
-  { path, json, out }: QueryContext,
+  { path, json, out, progress }: QueryContext,
   from: number,
   to: number,
   text: string,
 ) {
   let printed = 0;
-  for (const { replayed, startTime } of replayWithStartTime(path)) {
+  for (const { replayed, startTime } of replayWithStartTime(path, progress)) {
     if (replayed.number > to) break;
     if (replayed.number < from) continue;
     const summary = summarizeTurn(replayed, startTime);
@@ -120,9 +133,12 @@ async function printTurns(
 
 function* replayWithStartTime(
   path: string,
+  progress: Progress,
 ): Generator<{ replayed: ReplayedTurn; startTime: number }> {
   let startTime: number | null = null;
+  progress.start('replaying', 0, 'turns');
   for (const replayed of replay(readRecording(path))) {
+    progress.advance(1);
     startTime ??= toWallTime(replayed.segment, replayed.turn.now);
     yield { replayed, startTime };
   }

@@ -2,8 +2,10 @@ import { loadConfig } from '../../../config/load.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import { checkDirectory } from '../../tools/doctor/check-directory.ts';
 import type { Finding, FindingLevel } from '../../tools/doctor/finding.ts';
+import type { Progress } from '../../tools/progress.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { resolveNodeDirectories, singlePositional } from '../node-paths.ts';
+import { withProgress } from '../progress.ts';
 import { BufferedOutput, type Paint, paintFor, type Style } from '../terminal.ts';
 
 /**
@@ -11,15 +13,21 @@ import { BufferedOutput, type Paint, paintFor, type Style } from '../terminal.ts
  *
  * @returns 1 if any finding needs the operator's attention.
  */
-export async function run(args: ParsedArgs): Promise<number> {
-  const { paths, expected, json } = parseOptions(args);
+export function run(args: ParsedArgs): Promise<number> {
+  return withProgress((progress) => checkAll(parseOptions(args), progress));
+}
+
+async function checkAll(
+  { paths, expected, json }: ReturnType<typeof parseOptions>,
+  progress: Progress,
+): Promise<number> {
   const out = new BufferedOutput();
   const paint = paintFor(process.stdout);
   let exitCode = 0;
   for (const path of paths) {
     const levels: FindingLevel[] = [];
     if (!json) await out.line(paint('bold', path));
-    for await (const finding of checkDirectory(path, expected)) {
+    for await (const finding of checkDirectory(path, expected, progress)) {
       levels.push(finding.level);
       await out.line(
         json ? JSON.stringify({ directory: path, ...finding }) : formatFinding(finding, paint),

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { StorageError } from '../../util/errors.ts';
 
@@ -12,6 +12,16 @@ export const RESTORE_RECORD = 'restore.json';
 
 export function hasRestoreMarker(root: string): boolean {
   return existsSync(join(root, RESTORE_MARKER));
+}
+
+/** Returns the origin that a restore recorded, or null if there is no readable record. */
+export function readRestoreOrigin(root: string): number | null {
+  try {
+    const { origin } = JSON.parse(readFileSync(join(root, RESTORE_RECORD), 'utf8'));
+    return Number.isSafeInteger(origin) ? origin : null;
+  } catch {
+    return null;
+  }
 }
 
 /** @throws {StorageError} CORRUPT if the directory holds an unfinished restore. */

@@ -5,10 +5,13 @@ import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.t
 import { checkVersionSupported, type Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
+import { hasRestoreMarker } from '../../storage/data-dir/restore-marker.ts';
+import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import { checkGap } from '../../storage/recover-node.ts';
 import type { SnapshotFile } from '../../storage/snapshot/content.ts';
 import type { LogScan } from '../../storage/wal/scan.ts';
 import { segmentName } from '../../storage/wal/segment.ts';
+import { countReads, NO_PROGRESS, type Progress } from '../progress.ts';
 import { checkDatabase } from './check-database.ts';
 import { checkFileNames, checkPermissions, checkRecordings, checkSpace } from './check-files.ts';
 import { checkSnapshots } from './check-snapshots.ts';
@@ -30,19 +33,23 @@ export type DoctorOptions = {
 export async function* checkDirectory(
   path: string,
   options: DoctorOptions,
+  progress: Progress = NO_PROGRESS,
 ): AsyncGenerator<Finding> {
   const root = resolve(path);
   yield* runCheck('rights', checkPermissions(root));
   yield* runCheck('lock', checkLock(root));
   const found = yield* runCheck('identity', checkIdentity(root));
+  // The other files of an unfinished restore are incomplete, and the next restore replaces them.
+  if (hasRestoreMarker(root)) return;
   const identity = found === NEVER_USED ? null : found;
   if (identity) yield* runCheck('identity', checkAgainstConfig(root, identity, options));
   if (found === null) yield* runCheck('identity', checkLostIdentity(root, options));
   const snapshots =
-    identity && (yield* runCheck('snapshots', checkSnapshots(root, identity.cluster)));
-  const log = identity && (yield* runCheck('log', checkLog(root)));
+    identity && (yield* runCheck('snapshots', checkSnapshots(root, identity.cluster, progress)));
+  const log = identity && (yield* runCheck('log', checkLog(root, progress)));
   yield* runCheck('space', checkSpace(root, log, options.segmentBytes));
   yield* runCheck('files', checkFileNames(root));
+  progress.start('checking the recordings and the database');
   yield* runCheck('recordings', checkRecordings(root));
   // Check the database last, so that all other findings are reported even if LMDB crashes.
   const last = found === NEVER_USED ? 0 : (log?.last ?? null);
@@ -113,14 +120,21 @@ async function* checkLostIdentity(
 ): AsyncGenerator<CheckResult> {
   const text = await findLostIdentity(root, cluster === null ? [] : [cluster.name]);
   if (text === null) return;
-  const message = `according to the log and the snapshots, identity.json should contain: ${text}`;
-  yield note(message);
+  // A directory that an older release restored has no record of its origin.
+  const originHint =
+    'origin' in JSON.parse(text)
+      ? ''
+      : ' (add the "origin" field of another member, if it has one)';
+  yield note(
+    `according to the log and the snapshots${originHint}, identity.json should contain: ${text}`,
+  );
 }
 
 /** Reports what recovery would do with the log. Returns null if recovery would fail. */
-async function* checkLog(root: string) {
+async function* checkLog(root: string, progress: Progress) {
   const { walPath } = nodePaths(root);
-  const log = await readLog(walPath);
+  progress.start('checking the log');
+  const log = await readLog(walPath, countReads(readOnlyDisk(walPath), progress));
   await log?.close();
   if (log?.error) yield fatal(log.error);
   const active = log?.segments.at(-1);

@@ -1,33 +1,45 @@
 import { accessSync, constants, type Stats, type StatsFs, statfsSync, statSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { RecordingError, readRecording } from '../../diagnostics/recorder/read-recording.ts';
+import { MARKER_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import { RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isTemporary, nextSegmentBytes } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
+import { findWriteError } from './check-writes.ts';
 import { type CheckResult, fatal, note, ok, warning } from './finding.ts';
 import { isKnownFile, listNames, SUBDIRECTORIES } from './layout.ts';
 
 /**
  * Checks that the current user can read and write the node's files, and that they have one owner.
  */
-export function* checkPermissions(root: string, access = accessSync): Generator<CheckResult> {
-  const rootError = findAccessError(root, statSync(root), access);
-  if (rootError?.code === 'EROFS') {
+export function* checkPermissions(
+  root: string,
+  access = accessSync,
+  tryWriting = findWriteError,
+): Generator<CheckResult> {
+  const rootError = findAccessError(root, access, requiredAccess('', statSync(root)));
+  const writeError = rootError ?? tryWriting(root);
+  if (writeError?.code === 'EROFS') {
     // Report this once instead of for every file.
     const message =
       `${root}: the file system is mounted read-only, so the node cannot start. The kernel does ` +
       'this to a failing disk: check the kernel log and the disk, then remount it for writing ' +
-      '(mount -o remount,rw)';
+      '(mount -o remount,rw), or unmount it and run fsck';
     yield fatal(new StorageError('IO', message));
     return;
+  }
+  // `checkSpace` explains a full disk better, but it cannot see a quota.
+  if (rootError === null && writeError !== null && writeError.code !== 'ENOSPC') {
+    yield fatal(storageError('write to', root, writeError));
   }
   const owner = statSync(root).uid;
   const foreignOwned: string[] = [];
   const files = listNodeFiles(root);
   for (const path of files) {
     const stats = statSync(path, { throwIfNoEntry: false });
-    const error = findAccessError(path, stats, access);
+    const error = findAccessError(path, access, requiredAccess(relative(root, path), stats));
     if (error !== null) {
       const finding = fatal(storageError('open', path, error));
       // A node starts even if it cannot write recordings.
@@ -55,11 +67,19 @@ function listNodeFiles(root: string): readonly string[] {
   return [root, ...files];
 }
 
+/** Returns the permissions that a starting node needs for a path within its directory. */
+function requiredAccess(path: string, stats: Stats | undefined): number {
+  const { F_OK, R_OK, W_OK, X_OK } = constants;
+  if (stats?.isDirectory()) return R_OK | W_OK | X_OK;
+  // A node removes temporary files without opening them, and replaces the marker by renaming.
+  if (path.endsWith('.tmp') || path === RESTORE_RECORD) return F_OK;
+  return path === join('db', MARKER_NAME) ? R_OK : R_OK | W_OK;
+}
+
 /** Returns null if the file is accessible, or if a running node has removed it in the meantime. */
-function findAccessError(path: string, stats: Stats | undefined, access: typeof accessSync) {
-  const { R_OK, W_OK, X_OK } = constants;
+function findAccessError(path: string, access: typeof accessSync, mode: number) {
   try {
-    access(path, stats?.isDirectory() ? R_OK | W_OK | X_OK : R_OK | W_OK);
+    access(path, mode);
     return null;
   } catch (error) {
     const systemError = error as NodeJS.ErrnoException;

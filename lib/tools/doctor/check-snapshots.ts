@@ -6,17 +6,20 @@ import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import type { SnapshotFile } from '../../storage/snapshot/content.ts';
 import { listSnapshots, type SnapshotListing } from '../../storage/snapshot/store.ts';
+import { countReads, NO_PROGRESS, type Progress } from '../progress.ts';
 import { type CheckResult, note, ok, warning } from './finding.ts';
 
 /** Verifies every snapshot of a node, and returns those with readable metadata, newest first. */
 export async function* checkSnapshots(
   root: string,
   cluster: string,
+  progress: Progress,
 ): AsyncGenerator<CheckResult, readonly SnapshotFile[]> {
-  const { snapshotFiles, unusable, parts } = await listNodeSnapshots(root, cluster);
+  const { snapshotFiles, unusable, parts } = await listNodeSnapshots(root, cluster, progress);
   for (const message of unusable.values()) yield warning(message);
   const present: SnapshotFile[] = [];
   for (const file of snapshotFiles) {
+    progress.start('verifying a snapshot', file.metadata.snapshot.bytes);
     const isIntact = await verifyIfPresent(file);
     if (isIntact === null) continue;
     present.push(file);
@@ -29,8 +32,12 @@ export async function* checkSnapshots(
   return present;
 }
 
-export function listNodeSnapshots(root: string, cluster: string | null): Promise<SnapshotListing> {
-  return listSnapshots(readOnlyDisk(nodePaths(root).snapshotsPath), cluster);
+export function listNodeSnapshots(
+  root: string,
+  cluster: string | null,
+  progress: Progress = NO_PROGRESS,
+): Promise<SnapshotListing> {
+  return listSnapshots(countReads(readOnlyDisk(nodePaths(root).snapshotsPath), progress), cluster);
 }
 
 /** Returns null if a running node has removed the file in the meantime. */

@@ -5,15 +5,26 @@ import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { MARKER_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
+import { RESTORE_MARKER, RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isTemporary, segmentId } from '../../storage/wal/segment.ts';
 
 /** The directories of a node, relative to its root. The empty string is the root itself. */
 export const SUBDIRECTORIES = ['', 'wal', 'snapshots', 'db', 'flight'] as const;
-const NODE_MARKERS = [IDENTITY_FILE, LOCK_FILE, 'wal'];
+const NODE_MARKERS = [IDENTITY_FILE, LOCK_FILE, RESTORE_MARKER, 'wal'];
 const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
-  '': [IDENTITY_FILE, IDENTITY_TEMP_FILE, LOCK_FILE, 'wal', 'snapshots', 'db', 'flight'],
+  '': [
+    IDENTITY_FILE,
+    IDENTITY_TEMP_FILE,
+    LOCK_FILE,
+    RESTORE_MARKER,
+    RESTORE_RECORD,
+    'wal',
+    'snapshots',
+    'db',
+    'flight',
+  ],
   db: [FILE_NAME, `${FILE_NAME}-lock`, MARKER_NAME, TEMPORARY_NAME],
 };
 

@@ -4,6 +4,7 @@ import type { Configuration, Index } from '../../raft/types.ts';
 import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.ts';
 import { toStoredIdentity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
+import { readRestoreOrigin } from '../../storage/data-dir/restore-marker.ts';
 import type { Disk } from '../../storage/fs/disk.ts';
 import { withFile } from '../../storage/fs/files.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
@@ -162,7 +163,7 @@ export async function findLostIdentity(
     .filter(({ id }) => first.voters.includes(id))
     .map(({ id, peer, client, events }) => ({ id, peer, client, events, incarnation: null }));
   const version = enabledVersion(last);
-  const cluster = { version, history: last.history ?? null, origin: null };
+  const cluster = { version, history: last.history ?? null, origin: readRestoreOrigin(root) };
   const identity = { ...owner, members, listens: null, removed: null, ...cluster, hasLog: true };
   return JSON.stringify(toStoredIdentity(identity));
 }

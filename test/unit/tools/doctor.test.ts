@@ -153,6 +153,18 @@ test('doctor reports a read-only file system as fatal', (t) => {
   t.regex(found?.says ?? '', /mounted read-only.*remount,rw/);
 });
 
+test('doctor reports a file system as fatal if writes fail although its files look writable', (t) => {
+  for (const [code, expected] of [
+    ['EROFS', 'IO'],
+    ['EIO', 'IO'],
+    ['EDQUOT', 'FULL'],
+  ]) {
+    const failWrite = () => Object.assign(new Error(code), { code });
+    const [found] = checkPermissions(temporaryDirectory(t), () => {}, failWrite);
+    t.like(found, { level: 'refuses', code: expected });
+  }
+});
+
 test('doctor skips the database if the node starts during the check', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const parts: string[] = [];

@@ -5,18 +5,22 @@ import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { bootstrapConfiguration, votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
 import type { Output } from '../../../lib/raft/output.ts';
+import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { RaftContext } from '../../../lib/server/context.ts';
 import type { SnapshotContext } from '../../../lib/server/snapshots/context.ts';
+import { DOWNLOAD_IDLE_MS, SnapshotDownloads } from '../../../lib/server/snapshots/downloads.ts';
 import type { SnapshotEvent } from '../../../lib/server/snapshots/events.ts';
 import { SnapshotReceiver } from '../../../lib/server/snapshots/receiver.ts';
 import { computeRetentionIndex } from '../../../lib/server/snapshots/retention.ts';
+import { RetentionWarning } from '../../../lib/server/snapshots/retention-warning.ts';
 import { SnapshotSender } from '../../../lib/server/snapshots/sender.ts';
 import { Snapshotter } from '../../../lib/server/snapshots/snapshotter.ts';
 import { SnapshotTransfers } from '../../../lib/server/snapshots/transfers.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { SnapshotStore } from '../../../lib/storage/snapshot/store.ts';
 import type { Applied } from '../../../lib/storage/state-machine.ts';
+import { createLogger } from '../../../lib/util/logger.ts';
 import { compactLog } from '../../../streams/compaction.ts';
 import { createSnapshotStage } from '../../../streams/snapshots.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
@@ -42,7 +46,7 @@ function drainSent<M extends Message>(network: FakeNetwork, to: number): M[] {
 const STATUS = { commit: 0, configurations: [{ index: 0, configuration: votersOnly([1, 2]) }] };
 
 /** Starts sending `snapshot` from the leader, node 1, to node 2. */
-function createSender(store: MemorySnapshots, snapshot: Snapshot) {
+function createSender(store: MemorySnapshots, snapshot: Snapshot, chunkBytes = CHUNK_BYTES) {
   const network = new FakeNetwork();
   const clock = manualClock();
   const sendResults: boolean[] = [];
@@ -53,7 +57,7 @@ function createSender(store: MemorySnapshots, snapshot: Snapshot) {
       clock,
       identity: identity(1),
       store,
-      chunkBytes: CHUNK_BYTES,
+      chunkBytes,
       traffic: new SnapshotTransfers(),
       getStatus: () => STATUS,
       onEvent: ({ kind }: SnapshotEvent) => sendResults.push(kind === 'sent'),
@@ -70,7 +74,7 @@ function createSender(store: MemorySnapshots, snapshot: Snapshot) {
 }
 
 /** Creates the snapshot receiver of node 2. */
-function createReceiver(store = new MemorySnapshots(), commit = 0) {
+function createReceiver(store = new MemorySnapshots(), commit = 0, chunkBytes = CHUNK_BYTES) {
   const network = new FakeNetwork();
   const traffic = new SnapshotTransfers();
   const configurations = [{ index: 0, configuration: bootstrapConfiguration([]) }];
@@ -79,7 +83,7 @@ function createReceiver(store = new MemorySnapshots(), commit = 0) {
     network,
     identity: identity(2),
     store,
-    chunkBytes: CHUNK_BYTES,
+    chunkBytes,
     traffic,
     getStatus: () => status,
   } as unknown as SnapshotContext);
@@ -221,6 +225,137 @@ test('a snapshot transfer fails and unpins the snapshot when the file is gone', 
   t.is(store.pinCount, 0);
 });
 
+type Link = {
+  readonly kbitPerSecond: number;
+  readonly roundTripMs: number;
+  /** Returns the extra delay of a message, or null if it is lost. */
+  readonly disturb?: (now: number, i: number) => number | null;
+};
+
+/** Transfers a snapshot through a FIFO link with an unlimited buffer, in simulated time. */
+async function transferOver(
+  { kbitPerSecond, roundTripMs, disturb = () => 0 }: Link,
+  bytes: number,
+) {
+  const [source, chunkBytes, headerBytes] = [new MemorySnapshots(), 256 * 1024, 500];
+  const snapshot = { ...createSnapshotFile(9, 0).snapshot, bytes };
+  const from = createSender(
+    source,
+    source.add({ snapshot, content: Buffer.alloc(bytes) }),
+    chunkBytes,
+  );
+  const target = new MemorySnapshots();
+  const download = { offset: 0, finish: async () => 'complete' as const, suspend: async () => {} };
+  const write = async ({ length }: Uint8Array) => {
+    download.offset += length;
+  };
+  target.receive = async () => Object.assign(download, { write });
+  const to = createReceiver(target, 0, chunkBytes);
+  const inTransit: { readonly at: number; readonly message: Message<'InstallSnapshot'> }[] = [];
+  const { clock } = from;
+  let [busyUntil, sentBytes, queuedMsMax, count] = [0, 0, 0, 0];
+  while (from.sendResults.length === 0 && clock.now() < 600_000) {
+    await nextTick();
+    for (const message of from.sent()) {
+      sentBytes += message.chunk.length;
+      const wireMs = (8 * (message.chunk.length + headerBytes)) / kbitPerSecond;
+      busyUntil = Math.max(busyUntil, clock.now()) + wireMs;
+      queuedMsMax = Math.max(queuedMsMax, busyUntil - clock.now());
+      const extraMs = disturb(clock.now(), count++);
+      if (extraMs !== null) inTransit.push({ at: busyUntil + roundTripMs + extraMs, message });
+    }
+    const waitMs = Math.max(0, (inTransit[0]?.at ?? Infinity) - clock.now());
+    clock.advance(Math.min(waitMs, 100));
+    const arrived = waitMs <= 100 ? inTransit.shift() : undefined;
+    for (const reply of arrived ? (await to.receive(arrived.message)).replies : []) {
+      from.sender.onReply(reply);
+    }
+  }
+  return { seconds: clock.now() / 1000, sentShare: sentBytes / bytes, queuedMsMax };
+}
+
+/** Each case has a link, a snapshot size, and limits on the simulated duration and queueing delay. */
+const LINK_CASES: Readonly<Record<string, readonly [Link, number, number, number]>> = {
+  '3 Mbit/s': [{ kbitPerSecond: 3000, roundTripMs: 1 }, 3e6, 10, 150],
+  '256 kbit/s': [{ kbitPerSecond: 256, roundTripMs: 40 }, 3e5, 15, 250],
+  '16 kbit/s': [{ kbitPerSecond: 16, roundTripMs: 40 }, 5e4, 45, 4000],
+  'a long round trip': [{ kbitPerSecond: 50_000, roundTripMs: 1200 }, 8e6, 30, 150],
+  'a stall of five seconds': [
+    { kbitPerSecond: 3000, roundTripMs: 10, disturb: (_, i) => (i === 50 ? 5000 : 0) },
+    1e6,
+    10,
+    150,
+  ],
+  'a lasting delay from other traffic': [
+    { kbitPerSecond: 10_000, roundTripMs: 1, disturb: (now) => (now > 500 ? 200 : 0) },
+    4e6,
+    12,
+    150,
+  ],
+};
+
+for (const [name, [link, bytes, secondsMax, queuedMsMax]] of Object.entries(LINK_CASES)) {
+  test(`a snapshot is sent once, without a long queue, over a link with ${name}`, async (t) => {
+    const result = await transferOver(link, bytes);
+    t.true(result.sentShare < 1.05, JSON.stringify(result));
+    t.true(result.seconds < secondsMax, JSON.stringify(result));
+    t.true(result.queuedMsMax < queuedMsMax, JSON.stringify(result));
+  });
+}
+
+test('a snapshot sender repeats only the window after a lost chunk', async (t) => {
+  const disturb = (_: number, i: number) => (i % 60 === 30 ? null : 0);
+  const result = await transferOver({ kbitPerSecond: 3000, roundTripMs: 10, disturb }, 1e6);
+  t.true(result.sentShare > 1 && result.sentShare < 1.4, JSON.stringify(result));
+  t.true(result.seconds < 10, JSON.stringify(result));
+});
+
+test('a download pins its snapshot until every client has finished or gone idle', async (t) => {
+  const [store, clock] = [new MemorySnapshots(), manualClock()];
+  const downloads = new SnapshotDownloads({ store, clock, onError: () => t.fail() });
+  const snapshot = store.add(createSnapshotFile(9, 25));
+  downloads.open(snapshot);
+  downloads.open(snapshot);
+  const newer = store.add(createSnapshotFile(20, 25));
+  const read = (from: Snapshot, offset: number) => downloads.read({ ...from, offset, length: 10 });
+  t.is((await read(snapshot, 20))?.length, 5);
+  clock.advance(DOWNLOAD_IDLE_MS - 1);
+  t.is((await read(snapshot, 0))?.length, 10);
+  clock.advance(DOWNLOAD_IDLE_MS - 1);
+  t.is(store.pinCount, 1);
+  clock.advance(1);
+  t.deepEqual([store.pinCount, await read(snapshot, 10)], [0, null]);
+  await read(newer, 0);
+  t.is(store.pinCount, 1, 'a download continues after a restart');
+  await read(newer, 20);
+  t.is(store.pinCount, 0);
+});
+
+test('a leader warns once a minute while a follower makes it keep more log than configured', (t) => {
+  const lines: unknown[] = [];
+  const logger = createLogger((_level, _event, fields) => lines.push(fields));
+  const log = { bytesAfter: (index: number) => 10 * (1000 - index) };
+  const warning = new RetentionWarning({ logger, log } as unknown as SnapshotContext);
+  const progress = new Map([
+    [2, { pendingSnapshot: 0, match: 1000 }],
+    [3, { pendingSnapshot: 100, match: 0 }],
+  ]);
+  const check = (now: number, index: number): void =>
+    warning.check({
+      role: { name: 'leader', progress },
+      snapshot: { index },
+      log: { base: { index: 100 } },
+      settings: { keepEntries: 50 },
+      retentionIndex: 0,
+      applyingIndex: 1000,
+      now,
+    } as unknown as RaftState);
+  check(0, 150);
+  t.deepEqual(lines, []);
+  for (const now of [1, 59_000, 61_000]) check(now, 900);
+  t.deepEqual(lines, Array(2).fill({ to: 3, entries: 750, bytes: 7500 }));
+});
+
 function probe(snapshot: Snapshot): Message<'InstallSnapshot'> {
   return { kind: 'InstallSnapshot', term: TERM, snapshot, offset: 0, chunk: Buffer.alloc(0) };
 }
@@ -312,6 +447,24 @@ test('a stopped snapshotter does not take the snapshot that was waiting for the 
   context.clock.advance(100 * SNAPSHOT_MS);
   await nextTick();
   t.deepEqual(taken, [700]);
+});
+
+test('a requested snapshot does not settle for one that was started before the last entry', async (t) => {
+  const { context, snapshotter } = createSnapshotter(0, 10);
+  const { store, stateMachine } = context;
+  store.create = async () => {
+    const index = stateMachine.applied;
+    await nextTick();
+    store.newest = { index, bytes: 0 };
+    return store.newest;
+  };
+  Object.assign(context, { keepBytes: 0 });
+  stateMachine.applied = 1001;
+  const first = snapshotter.take();
+  await Promise.resolve();
+  stateMachine.applied = 1002;
+  const second = snapshotter.takeCurrent();
+  t.deepEqual([(await first)?.index, (await second)?.index], [1001, 1002]);
 });
 
 test('no snapshot is taken while the state machine is behind a received snapshot', async (t) => {

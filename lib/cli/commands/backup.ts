@@ -1,31 +1,37 @@
-import { connect, RaftmqError } from '../../client/client.ts';
-import { lockHolder } from '../../storage/data-dir/lock.ts';
-import { checkNotExists, createBackup, requireIdentity } from '../../tools/backup/backup.ts';
+import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
+import { BackupFile } from '../../tools/backup/backup-file.ts';
+import { copyNewestSnapshot } from '../../tools/backup/from-directory.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import { resolveCredentials } from '../connection-options.ts';
+import { downloadBackup } from '../backup/download.ts';
+import { backUpLocalNode } from '../backup/local-node.ts';
+import type { BackupContext } from '../backup/node-client.ts';
+import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
 import { findNodeDirectory } from '../node-paths.ts';
-import { printLine } from '../terminal.ts';
+import { withProgress } from '../progress.ts';
+import { clearStatusLine, printLine } from '../terminal.ts';
+
+const TIMEOUT_MS_DEFAULT = 10_000;
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
- * `raftmq backup`: writes a node's latest snapshot to a file. A running node is asked to take a new
- * snapshot first, so that the backup is up to date.
+ * `raftmq backup`: writes a file with every write that was acknowledged before the command started,
+ * or fails. The data comes from a running cluster, or from the node in a data directory.
  */
 export async function run(args: ParsedArgs): Promise<number> {
-  const missingMessage =
-    'no node specified; pass the data directory of the node to back up, such as data/1';
-  const { out, root } = parseAll({
+  const { out, root, timeoutMs } = parseAll({
     out: () =>
       args.options['out'] ??
       throwConfigError('--out is required; specify the backup file to create'),
-    root: () =>
-      findNodeDirectory(args.positionals, missingMessage, 'specify a single node, such as data/1'),
+    root: () => parseDirectory(args),
+    timeoutMs: () => parseTimeout(args).timeoutMs ?? TIMEOUT_MS_DEFAULT,
   });
-
-  checkNotExists(out);
-  const asIs = args.options['as-is'] !== undefined;
-  if (!asIs && lockHolder(root) !== null) await requestSnapshot(root, args);
-  const { cluster, snapshot } = await createBackup(root, out);
+  using file = await BackupFile.create(out);
+  using _signals = disposeOnSignal(file);
+  const { cluster, snapshot } = await withProgress((progress) =>
+    writeBackup(args, root, { file, progress, timeoutMs }),
+  );
+  await file.publish();
   const { index, term, rev, bytes } = snapshot;
   const result = { file: out, cluster, index, term, rev, bytes };
   const text =
@@ -35,37 +41,43 @@ export async function run(args: ParsedArgs): Promise<number> {
   return 0;
 }
 
-async function requestSnapshot(root: string, args: ParsedArgs): Promise<void> {
-  const { node, cluster } = await requireIdentity(root);
-  const config = resolveConfig(args);
-  const endpoint = config.nodes.find(({ id }) => id === node)?.client;
-  const fail: (problem: string) => never = (problem) =>
-    throwConfigError(
-      `cannot request a snapshot from the running node ${node} of cluster ` +
-        `${JSON.stringify(cluster)}: ${problem}. Pass the node's configuration with --config, ` +
-        'or use --as-is to back up its latest existing snapshot',
-    );
-  if (endpoint === undefined) fail('the configuration does not list this node');
-  if (config.cluster !== cluster) {
-    fail(`the configuration is for cluster ${JSON.stringify(config.cluster)}`);
-  }
-  await using client = connect({
-    endpoints: [endpoint],
-    follow: false,
-    ...resolveCredentials(args),
-  });
-  const status = await client.status({ timeoutMs: STATUS_TIMEOUT_MS }).catch((reason: unknown) => {
-    if (reason instanceof RaftmqError && reason.code === 'UNREACHABLE') {
-      return fail(`the node is not listening on ${endpoint}`);
-    }
-    throw reason;
-  });
-  if (status.node !== node || status.cluster !== cluster) {
-    fail(`${endpoint} belongs to node ${status.node} of cluster ${JSON.stringify(status.cluster)}`);
-  }
-  await client.snapshot({ timeoutMs: SNAPSHOT_TIMEOUT_MS });
+/** Returns the node's data directory, or null for a backup over the network. */
+function parseDirectory({ positionals, options }: ParsedArgs): string | null {
+  if (positionals.length === 0 && options['as-is'] === undefined) return null;
+  const missingMessage =
+    'no node specified; pass the data directory of the node to back up, such as data/1';
+  return findNodeDirectory(positionals, missingMessage, 'specify a single node, such as data/1');
 }
 
-const STATUS_TIMEOUT_MS = 10_000;
-/** A snapshot of a large database can take minutes. */
-const SNAPSHOT_TIMEOUT_MS = 600_000;
+function writeBackup(
+  args: ParsedArgs,
+  root: string | null,
+  base: Omit<BackupContext, 'connection'>,
+): Promise<SnapshotMetadata> {
+  if (root !== null && args.options['as-is'] !== undefined) {
+    return copyNewestSnapshot(root, 0, base.file, base.progress);
+  }
+  const context = { ...base, connection: resolveCredentials(args) };
+  if (root === null) return downloadBackup(resolveEndpoints(args, 'client'), context);
+  const endpoints =
+    args.options['endpoints'] === undefined ? null : resolveEndpoints(args, 'client');
+  return backUpLocalNode({ root, config: resolveConfig(args), endpoints }, context);
+}
+
+/** Removes the temporary files when the command is interrupted, and then ends it by that signal. */
+function disposeOnSignal(file: Disposable): Disposable {
+  const removeListeners = (): void => {
+    for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
+  };
+  const onSignal = (signal: NodeJS.Signals): void => {
+    removeListeners();
+    clearStatusLine();
+    try {
+      file[Symbol.dispose]();
+    } finally {
+      process.kill(process.pid, signal);
+    }
+  };
+  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
+  return { [Symbol.dispose]: removeListeners };
+}

@@ -1,16 +1,13 @@
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { computeDatabaseLimits } from '../../server/limits.ts';
-import { checkVersionSupported, toInitialMembers } from '../../storage/data-dir/identity.ts';
-import { checkEmpty, checkNewClusterName } from '../../tools/backup/backup.ts';
-import {
-  forceNewCluster,
-  inspectRecoverySource,
-  type RecoverySource,
-} from '../../tools/backup/force-new-cluster.ts';
+import { toInitialMembers } from '../../storage/data-dir/identity.ts';
+import { checkRecoverable, forceNewCluster } from '../../tools/backup/force-new-cluster.ts';
+import { inspectStoppedNode, type StoppedNode } from '../../tools/backup/stopped-node.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { findNodeDirectory } from '../node-paths.ts';
+import { withProgress } from '../progress.ts';
 import { printLine } from '../terminal.ts';
 
 /**
@@ -24,7 +21,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const advice = 'specify the node with the most up-to-date log (compare them with raftmq log)';
   const root = findNodeDirectory(args.positionals, missingMessage, advice);
 
-  const source = await inspectRecoverySource(root);
+  const source = await withProgress((progress) => inspectStoppedNode(root, progress));
   const survivorAddresses = config.nodes.filter(({ id }) => id === source.node);
   if (survivorAddresses.length === 0) {
     throwConfigError(
@@ -32,24 +29,24 @@ export async function run(args: ParsedArgs): Promise<number> {
     );
   }
   const target = join(config.data, `${source.node}`);
-  checkNewClusterName(root, source, config.cluster);
-  checkEmpty(target);
-  checkVersionSupported(root, source.version, config.clusterVersion);
+  const { cluster, clusterVersion: maxSupportedVersion } = config;
+  const newCluster = { cluster, members: toInitialMembers(survivorAddresses), maxSupportedVersion };
+  checkRecoverable(source, target, newCluster);
   printLine(formatPlan(source, config, target));
   if (args.options['yes'] === undefined) {
     printLine('Nothing was changed. Run the command again with --yes to recover.');
     return 0;
   }
-  const { cluster, clusterVersion: maxSupportedVersion } = config;
-  const newCluster = { cluster, members: toInitialMembers(survivorAddresses), maxSupportedVersion };
   const limits = computeDatabaseLimits(config);
-  const { snapshot } = await forceNewCluster(source, config.data, newCluster, limits);
+  const snapshot = await withProgress((progress) =>
+    forceNewCluster(source, config.data, newCluster, limits, progress),
+  );
   printLine(`Recovered: ${target} starts at entry ${snapshot.index}, rev ${snapshot.rev}.`);
   return 0;
 }
 
 function formatPlan(
-  { root, cluster, node, snapshot, last }: RecoverySource,
+  { root, cluster, node, snapshot, last }: StoppedNode,
   config: Config,
   target: string,
 ) {

@@ -1,8 +1,9 @@
 import { join } from 'node:path';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
-import { restoreNodes } from '../../tools/backup/backup.ts';
+import { restoreNodes } from '../../tools/backup/restore.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
+import { withProgress } from '../progress.ts';
 import { printLine } from '../terminal.ts';
 
 /** `raftmq restore`: creates the data directories of a new cluster from a backup file. */
@@ -24,14 +25,11 @@ export async function run(args: ParsedArgs): Promise<number> {
 
   const { cluster, data, nodes, clusterVersion: maxSupportedVersion } = config;
   const members = toInitialMembers(nodes);
-  const restored = await restoreNodes(file, data, nodeIds, {
-    cluster,
-    members,
-    maxSupportedVersion,
-  });
-  for (const [i, { snapshot }] of restored.entries()) {
-    const node = nodeIds[i] as number;
-    const { index, term, rev } = snapshot;
+  const newCluster = { cluster, members, maxSupportedVersion };
+  const { index, term, rev } = await withProgress((progress) =>
+    restoreNodes(file, data, nodeIds, newCluster, progress),
+  );
+  for (const node of nodeIds) {
     const result = { directory: join(data, `${node}`), node, cluster, index, term, rev };
     const text =
       `${result.directory}: restored node ${node} of cluster ${JSON.stringify(cluster)} ` +

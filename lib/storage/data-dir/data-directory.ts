@@ -126,7 +126,7 @@ function denyOtherUsers(directory: string): void {
  * Creates the WAL directory and its ancestors, and makes each durable by syncing its parent. The
  * two levels above `root` are always synced, because an interrupted start may have created them.
  */
-async function createDirectories(root: string, walPath: string): Promise<void> {
+export async function createDirectories(root: string, walPath: string): Promise<void> {
   const created = await withStorageError('create', walPath, makeDirectory(walPath));
   const grandparent = dirname(dirname(root));
   const parentOfCreated = created === undefined ? grandparent : dirname(created);

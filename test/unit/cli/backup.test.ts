@@ -1,15 +1,19 @@
 import { randomBytes } from 'node:crypto';
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { formatProgress } from '../../../lib/cli/progress.ts';
 import { SnapshottableKvStateMachine } from '../../../lib/kv/snapshot-support.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -18,9 +22,11 @@ import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
 import { toInitialMembers } from '../../../lib/storage/data-dir/identity.ts';
+import { BackupFile } from '../../../lib/tools/backup/backup-file.ts';
 import { CleanupStack } from '../../../lib/util/cleanup-stack.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
 import { createMemoryStateMachine } from '../kv/state-machine-fixture.ts';
@@ -29,6 +35,12 @@ import { recoverDirectory } from '../tools/node-directory.ts';
 import { command } from './command.ts';
 import { raftmqWithFileLimit } from './process.ts';
 
+/** A backup of a stopped node probes the other members, so nothing may listen on their ports. */
+const PORTS = Array.from({ length: 24 }, () => createServer().listen(0)).map((server) => {
+  const { port } = server.address() as AddressInfo;
+  server.close();
+  return port;
+});
 const OLD_NODE = { cluster: 'old', node: 1, members: initialMembers([1, 2, 3]) };
 /** The index of the entry that enabled cluster version 2 in the old cluster. */
 const VERSION_ENTRY_INDEX = 17;
@@ -41,7 +53,8 @@ function initialMembers(ids: readonly number[]) {
 }
 
 function addressOf(id: number) {
-  return { id, peer: `tcp://h:${id}1`, client: `tcp://h:${id}2`, events: `tcp://h:${id}3` };
+  const endpoint = (offset: number): string => `tcp://127.0.0.1:${PORTS[3 * id + offset]}`;
+  return { id, peer: endpoint(0), client: endpoint(1), events: endpoint(2) };
 }
 
 /** A request with an incompressible value. */
@@ -123,7 +136,7 @@ function expectedState(last: number, voters: readonly number[]) {
 
 async function backUp(t: ExecutionContext, root: string): Promise<string> {
   const out = join(temporaryDirectory(t), 'backup');
-  const { code, stdout, stderr } = await command('backup', root, '--out', out).finish();
+  const { code, stdout, stderr } = await command('backup', root, '--out', out, '--as-is').finish();
   t.deepEqual([code, stderr], [0, '']);
   t.regex(stdout, /backup: cluster "old" as of entry 60 of term 1, rev \d+, \d+ bytes/);
   return out;
@@ -282,11 +295,9 @@ test('recover rejects a running node, and backup needs its configuration or --as
   const recover = ['recover', root, '--yes', '--config', newCluster(t, [1]).file];
   const [otherNode] = (await fakeCluster(1)) as [FakeNode];
   t.teardown(() => otherNode.close());
-  const wrongConfig = join(temporaryDirectory(t), 'config.json');
-  const nodes = [{ ...addressOf(1), client: otherNode.endpoint }];
-  writeFileSync(wrongConfig, JSON.stringify({ cluster: 'old', nodes }));
 
-  const backup = ['backup', root, '--out', join(temporaryDirectory(t), 'backup')];
+  const out = join(temporaryDirectory(t), 'backup');
+  const backup = ['backup', root, '--out', out, '--timeout', '50'];
   for (const [argv, code, message] of [
     [recover, 1, /a node is running in/],
     [
@@ -295,7 +306,11 @@ test('recover rejects a running node, and backup needs its configuration or --as
       /cannot request a snapshot .* or use --as-is/,
     ],
     [[...backup, '--config', newCluster(t, [1]).file], 2, /the configuration is for cluster "new"/],
-    [[...backup, '--config', wrongConfig], 2, /belongs to node 1 of cluster "fake"/],
+    [
+      [...backup.slice(0, -2), '--endpoints', otherNode.endpoint],
+      2,
+      /belongs to node 1 of cluster "fake"/,
+    ],
     [[...backup, '--as-is'], 0, /^$/],
   ] as const) {
     const result = await command(...argv).finish();
@@ -322,4 +337,188 @@ test('backup, restore and recover fail and clean up when the disk is full', asyn
     t.notRegex(stderr, /a bug in raftmq/, argv.join(' '));
     t.deepEqual(folders.map(fingerprint), before, argv.join(' '));
   }
+});
+
+for (const [condition, takesSnapshot] of [
+  ['an older snapshot', true],
+  ['no snapshot', false],
+] as const) {
+  test(`a backup of a stopped node with ${condition} contains its whole log`, async (t) => {
+    const root = await createOldNode(t, takesSnapshot);
+    const before = fingerprint(root);
+    const out = join(temporaryDirectory(t), 'backup');
+    const { code, stderr } = await command('backup', root, '--out', out).finish();
+    t.is(code, 0, stderr);
+    t.regex(stderr, /warning: no member of the cluster is running/);
+    t.is(fingerprint(root), before);
+    t.deepEqual(readdirSync(dirname(out)), ['backup']);
+    t.is(statSync(out).mode & 0o777, 0o600);
+    const { file, data } = newCluster(t, [1]);
+    await command('restore', '--in', out, '--config', file).finish();
+    t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST_INDEX, [1]));
+  });
+}
+
+for (const [condition, change, message] of [
+  ['was removed', { removed: 90 }, /was removed from its cluster at entry 90/],
+  ['has writes for a custom state machine', { machine: 'custom' }, /only the node can apply/],
+] as const) {
+  test(`a backup of a stopped node that ${condition} needs --as-is`, async (t) => {
+    const root = await createOldNode(t);
+    const directory = await openDataDirectory(root, OLD_NODE);
+    await directory.change(change);
+    await directory.close();
+    const out = join(temporaryDirectory(t), 'backup');
+    const { code, stderr } = await command('backup', root, '--out', out).finish();
+    t.deepEqual([code, readdirSync(dirname(out))], [1, []]);
+    t.regex(stderr, message);
+    await backUp(t, root);
+  });
+}
+
+test('a backup removes the work of killed runs, but not that of a running one', async (t) => {
+  const folder = temporaryDirectory(t);
+  using running = await BackupFile.create(join(folder, 'monday'));
+  const killed = join(folder, '.raftmq-backup-killed');
+  cpSync(running.workDirectory, killed, { recursive: true });
+  using _next = await BackupFile.create(join(folder, 'monday'));
+  t.deepEqual([existsSync(killed), existsSync(running.workDirectory)], [false, true]);
+});
+
+test('a backup does not replace a file that was created while it ran', async (t) => {
+  const out = join(temporaryDirectory(t), 'backup');
+  using file = await BackupFile.create(out);
+  const snapshot = { index: 1, term: 1, rev: 0, configuration: CONFIGURATION };
+  await file.write(async () => ({ cluster: 'old', snapshot, isReceived: false }));
+  writeFileSync(out, 'good');
+  await t.throwsAsync(file.publish(), { message: /already exists/ });
+  t.is(readFileSync(out, 'utf8'), 'good');
+  t.throws(() => file.checkSpace(2 ** 60), { code: 'FULL' });
+});
+
+test('a backup over the network is current, and fails when the cluster has no quorum', async (t) => {
+  const cluster = await startInProcessCluster(t, 3);
+  const { nodes, data } = cluster.config;
+  const client = cluster.client();
+  await client.put('large', randomBytes(300_000));
+  await cluster.stop(3);
+  const { rev } = await client.put('day', 'Friday');
+  const folder = temporaryDirectory(t);
+  const backUpTo = (name: string, ...argv: string[]) =>
+    command('backup', '--out', join(folder, name), '--json', ...argv).finish();
+  const all = ['--endpoints', nodes.map((node) => node.client).join(',')];
+  for (const [i, argv] of [all, [join(data, '1')], [join(data, '3')]].entries()) {
+    const { code, stdout, stderr } = await backUpTo(`${i}`, ...argv);
+    t.is(code, 0, stderr);
+    t.like(JSON.parse(stdout), { rev });
+  }
+  const restore = ['restore', '--in', join(folder, '0'), '--config', newCluster(t, [1]).file];
+  t.like(JSON.parse((await command(...restore, '--json').finish()).stdout), { rev });
+
+  await cluster.stop(2);
+  for (const argv of [all, [join(data, '3')]]) {
+    const { code, stderr } = await backUpTo('stale', ...argv, '--timeout', '300');
+    t.is(code, 1);
+    t.regex(stderr, /cannot download a backup/);
+  }
+  t.deepEqual(readdirSync(folder).sort(), ['0', '1', '2']);
+});
+
+test('a backup over the network says that an older node cannot serve it', async (t) => {
+  const [node] = (await fakeCluster(1)) as [FakeNode];
+  t.teardown(() => node.close());
+  const out = join(temporaryDirectory(t), 'backup');
+  const { code, stderr } = await command(
+    'backup',
+    '--out',
+    out,
+    '--endpoints',
+    node.endpoint,
+  ).finish();
+  t.is(code, 1);
+  t.regex(stderr, /node 1 runs an older release that cannot send backups over the network/);
+});
+
+/** Returns a copy of each distinct set of files that `data` passes through while `work` runs. */
+async function recordStates(t: ExecutionContext, data: string, work: Promise<unknown>) {
+  const copies = new Map<string, string>();
+  let isDone = false;
+  const finished = work.finally(() => {
+    isDone = true;
+  });
+  for (; !isDone; await new Promise(setImmediate)) {
+    try {
+      const names = readdirSync(data, { recursive: true }).sort().join();
+      if (names === '' || copies.has(names)) continue;
+      const copy = temporaryDirectory(t);
+      cpSync(data, copy, { recursive: true });
+      copies.set(names, copy);
+    } catch (error) {
+      // The directory does not exist yet, or the thread pool has just renamed a file.
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    }
+  }
+  await finished;
+  return [...copies.values()];
+}
+
+for (const name of ['restore', 'recover'] as const) {
+  test(`${name}, interrupted at any step, leaves directories that it completes and nodes refuse`, async (t) => {
+    const source = await createOldNode(t);
+    const ids = name === 'restore' ? [1, 2] : [1];
+    const { file, data } = newCluster(t, ids);
+    const input = name === 'restore' ? ['--in', await backUp(t, source)] : [source, '--yes'];
+    const argv = [name, ...input, '--config', file];
+    const states = await recordStates(t, data, command(...argv).finish());
+    const unfinished = states.filter((state) => !existsSync(join(state, '1', 'restore.json')));
+    t.true(unfinished.length >= 5, `${unfinished.length} states`);
+    const expected = expectedState(name === 'restore' ? SNAPSHOT_INDEX : LAST_INDEX, ids);
+    for (const [i, state] of unfinished.entries()) {
+      for (const node of ids) {
+        const identity = { cluster: 'new', node, members: initialMembers(ids) };
+        const start = openDataDirectory(join(state, `${node}`), identity);
+        await t.throwsAsync(start, { code: 'CORRUPT', message: /was interrupted/ });
+      }
+      // Completing a directory is slow, so only the first, the last and some others are completed.
+      if (i % 6 !== 0 && i !== unfinished.length - 1) continue;
+      t.regex((await command('doctor', state).finish()).stdout, /refuses .* was interrupted/);
+      t.like(await command(...argv, '--data', state).finish(), { code: 0, stderr: '' });
+      t.deepEqual(await recoverNode(state, ids.length, ids), expected);
+    }
+  });
+}
+
+test('restore completes the last directory of a run, but never replaces one that a node has used', async (t) => {
+  const { file, data } = newCluster(t, [1, 2]);
+  const argv = ['restore', '--in', await backUp(t, await createOldNode(t)), '--config', file];
+  await command(...argv).finish();
+  t.regex((await command(...argv).finish()).stderr, /not empty \(it contains a completed restore/);
+  await recoverNode(data, 1, [1, 2]);
+  const used = fingerprint(join(data, '1'));
+  rmSync(join(data, '2', 'restore.json'));
+  writeFileSync(join(data, '2', 'restore.incomplete'), '');
+  t.is((await command(...argv).finish()).code, 0);
+  t.is(fingerprint(join(data, '1')), used);
+  t.deepEqual(await recoverNode(data, 2, [1, 2]), expectedState(SNAPSHOT_INDEX, [1, 2]));
+});
+
+test('the identity that doctor suggests for a restored node includes its origin', async (t) => {
+  const root = await createOldNode(t);
+  const identity = join(root, 'identity.json');
+  const { incarnation } = JSON.parse(readFileSync(identity, 'utf8'));
+  const directory = await openDataDirectory(root, OLD_NODE);
+  const { log, stateMachine } = await recoverDirectory(directory, { ...OLD_NODE, incarnation });
+  const members = CONFIGURATION.members.map((member) => ({ ...member, incarnation }));
+  const payload = encodeConfiguration({ ...CONFIGURATION, members });
+  await log.store.commit([write([makeEntry(LAST_INDEX + 1, 1, 'config', payload)])]);
+  for (const resource of [stateMachine, log.store, directory]) await resource.close();
+  rmSync(identity);
+  writeFileSync(join(root, 'restore.json'), '{"origin":1234}');
+  t.regex((await command('doctor', root).finish()).stdout, /should contain: .*"origin":1234/);
+});
+
+test('a progress line shows a percentage only if the total is known', (t) => {
+  const stage = { label: 'copying', total: 4 << 20, unit: 'bytes', done: 1 << 20 };
+  t.is(formatProgress(stage, 3500), 'copying: 25% (1.0 MiB of 4.0 MiB), 3 s');
+  t.is(formatProgress({ ...stage, total: 0, unit: 'turns', done: 7 }, 0), 'copying: 7 turns, 0 s');
 });

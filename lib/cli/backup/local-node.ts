@@ -1,0 +1,172 @@
+import type { Config } from '../../../config/schema.ts';
+import { RaftmqError } from '../../client/client.ts';
+import type { Status } from '../../client/operations.ts';
+import { diagnoseEndpoint } from '../../client/probe.ts';
+import { isVoter } from '../../raft/membership/quorum.ts';
+import { computeDatabaseLimits } from '../../server/limits.ts';
+import { nodePaths } from '../../storage/data-dir/data-directory.ts';
+import type { Identity } from '../../storage/data-dir/identity.ts';
+import { lockHolder } from '../../storage/data-dir/lock.ts';
+import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
+import { requireIdentity } from '../../tools/backup/backup.ts';
+import { backUpStoppedNode } from '../../tools/backup/from-directory.ts';
+import { findLatestConfiguration, inspectStoppedNode } from '../../tools/backup/stopped-node.ts';
+import { readLog } from '../../tools/doctor/read-log.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { StorageError, TransportError } from '../../util/errors.ts';
+import { warn } from '../terminal.ts';
+import { DownloadError, downloadBackup } from './download.ts';
+import { type BackupContext, connectToNode, servesBackups } from './node-client.ts';
+import { backUpOlderNode } from './older-node.ts';
+
+/** A node's data directory, and what the command line says about where the nodes listen. */
+export type LocalNode = {
+  readonly root: string;
+  readonly config: Config;
+  /** The value of `--endpoints`, or null. */
+  readonly endpoints: readonly string[] | null;
+};
+
+const AS_IS_ADVICE = 'use --as-is to copy its latest snapshot, which may lack acknowledged writes';
+
+/** Backs up the node in a data directory, whether it is running or stopped (docs/backup.md). */
+export async function backUpLocalNode(
+  local: LocalNode,
+  context: BackupContext,
+): Promise<SnapshotMetadata> {
+  const { root } = local;
+  const identity = await requireIdentity(root);
+  const { node, cluster, history, removed } = identity;
+  if (removed !== null) {
+    throw new StorageError(
+      'REMOVED',
+      `cannot back up ${root}: node ${node} was removed from its cluster at entry ${removed}, so ` +
+        `its data is out of date. Back up a current member, or ${AS_IS_ADVICE}`,
+    );
+  }
+  const connection = { ...context.connection, cluster, history: history ?? undefined };
+  const inCluster = { ...context, connection };
+  if (lockHolder(root) === null) return backUpStopped(local, inCluster);
+  context.progress.start(`connecting to node ${node}`);
+  const { endpoint, status } = await findRunningNode(local, identity, context);
+  return servesBackups(status)
+    ? downloadBackup([endpoint], inCluster)
+    : backUpOlderNode(root, endpoint, inCluster);
+}
+
+/**
+ * A stopped node misses the writes of a cluster that runs without it. Its files are therefore used
+ * only if no other voter can be running.
+ */
+async function backUpStopped(
+  { root, config, endpoints }: LocalNode,
+  context: BackupContext,
+): Promise<SnapshotMetadata> {
+  const source = await inspectStoppedNode(root, context.progress);
+  const { node, cluster, membership } = source;
+  const { configuration } = membership;
+  const voters = configuration.members.filter(
+    ({ id }) => id !== node && isVoter(configuration, id),
+  );
+  // Members may have moved, or joined, since this node stopped.
+  const configured = config.cluster === cluster ? config.nodes.filter(({ id }) => id !== node) : [];
+  const others = endpoints ?? [...voters, ...configured].map(({ client }) => client);
+  const running = voters.length === 0 ? [] : await selectPossiblyRunning(others);
+  if (running.length > 0) {
+    try {
+      const metadata = await downloadBackup(running, context);
+      warn(`raftmq: node ${node} is stopped, so the backup was downloaded from a running member`);
+      return metadata;
+    } catch (error) {
+      if (!(error instanceof DownloadError)) throw error;
+      if (!error.isOtherCluster) {
+        throw new TransportError(
+          `node ${node} is stopped, but other members may be running and have newer writes. ` +
+            `Start the node, or ${AS_IS_ADVICE}; ${error.message}`,
+        );
+      }
+    }
+  }
+  const limits = computeDatabaseLimits(config);
+  const metadata = await backUpStoppedNode(source, limits, context.file, context.progress);
+  if (voters.length > 0) {
+    warn(
+      `raftmq: warning: no member of the cluster is running. The backup has every write that ` +
+        `node ${node} stored, but none that other members acknowledged without it`,
+    );
+  }
+  return metadata;
+}
+
+/** Drops the endpoints at which certainly no node is listening. */
+async function selectPossiblyRunning(endpoints: readonly string[]): Promise<readonly string[]> {
+  const distinct = [...new Set(endpoints)].filter((endpoint) => endpoint !== '');
+  const diagnoses = await Promise.all(distinct.map((endpoint) => diagnoseEndpoint(endpoint)));
+  return distinct.filter((_, i) => !diagnoses[i]?.isCertain);
+}
+
+/** Finds the client endpoint of the running node. A node that joined may not be in any file. */
+async function findRunningNode(
+  { root, config, endpoints }: LocalNode,
+  identity: Identity,
+  context: BackupContext,
+): Promise<{ readonly endpoint: string; readonly status: Status }> {
+  const { node, cluster } = identity;
+  const isSameCluster = config.cluster === cluster;
+  const configured = isSameCluster ? config.nodes.find(({ id }) => id === node) : undefined;
+  const stored = [identity.listens, identity.members.find(({ id }) => id === node)];
+  const known = endpoints ?? [configured, ...stored].flatMap((source) => source?.client || []);
+  const problems: string[] = [];
+  let found = await findEndpoint(known, identity, context, problems);
+  if (found === null && endpoints === null) {
+    const logged = (await readLoggedEndpoints(root, node)).filter((each) => !known.includes(each));
+    found = await findEndpoint(logged, identity, context, problems);
+  }
+  if (found !== null) return found;
+  if (!isSameCluster) {
+    problems.push(`the configuration is for cluster ${JSON.stringify(config.cluster)}`);
+  }
+  return throwConfigError(
+    `cannot request a snapshot from the running node ${node} of cluster ` +
+      `${JSON.stringify(cluster)}: ${problems.join('; ')}. Pass the node's configuration with ` +
+      `--config or its client endpoint with --endpoints, or ${AS_IS_ADVICE}`,
+  );
+}
+
+/** Returns the endpoint at which the node replies, or adds the reasons to `problems`. */
+async function findEndpoint(
+  endpoints: readonly string[],
+  { node, cluster }: Identity,
+  context: BackupContext,
+  problems: string[],
+) {
+  const clients = [...new Set(endpoints)].map((endpoint) => {
+    return { endpoint, client: connectToNode(endpoint, context) };
+  });
+  const attempts = clients.map(async ({ endpoint, client }) => {
+    const status = await client.status({ timeoutMs: context.timeoutMs });
+    if (status.node === node && status.cluster === cluster) return { endpoint, status };
+    const owner = `node ${status.node} of cluster ${JSON.stringify(status.cluster)}`;
+    throw new TransportError(`${endpoint} belongs to ${owner}`);
+  });
+  try {
+    return await Promise.any(attempts);
+  } catch (aggregate) {
+    for (const error of (aggregate as AggregateError).errors as Error[]) {
+      const isUnreachable = error instanceof RaftmqError && error.code === 'UNREACHABLE';
+      if (!isUnreachable && !(error instanceof TransportError)) throw error;
+      problems.push(error.message);
+    }
+    return null;
+  } finally {
+    await Promise.all(clients.map(({ client }) => client.close()));
+  }
+}
+
+/** Returns the node's client endpoint according to its log, which is slow to read. */
+async function readLoggedEndpoints(root: string, node: number): Promise<readonly string[]> {
+  const log = await readLog(nodePaths(root).walPath);
+  await log?.close();
+  const members = (log && findLatestConfiguration(log))?.configuration.members ?? [];
+  return members.filter(({ id }) => id === node).flatMap(({ client }) => client || []);
+}

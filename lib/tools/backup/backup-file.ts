@@ -1,0 +1,135 @@
+import {
+  existsSync,
+  linkSync,
+  lstatSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  statSync,
+} from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { acquireLock, LOCK_FILE, lockHolder, releaseLock } from '../../storage/data-dir/lock.ts';
+import { realDisk, storageError, syncDirectory } from '../../storage/fs/node-disk.ts';
+import { type SnapshotSource, writeSnapshot } from '../../storage/snapshot/content.ts';
+import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
+import { StorageError } from '../../util/errors.ts';
+
+const WORK_PREFIX = '.raftmq-backup-';
+const WORK_PATTERN = /^\.raftmq-backup-[0-9A-Za-z]{6}$/;
+const SNAPSHOT_NAME = 'snapshot';
+/** A work directory that was never locked counts as abandoned at this age. */
+const UNLOCKED_MS_MAX = 60_000;
+
+/**
+ * A backup file that is being created. Its data is written in a private work directory next to it,
+ * and it gets its name only when it is complete and durable. The directory has a unique name, so it
+ * blocks no other run, and it is locked, so a later run can tell that it was abandoned.
+ */
+export class BackupFile implements Disposable {
+  readonly workDirectory: string;
+  readonly #path: string;
+  #lock: number | null = null;
+
+  private constructor(path: string) {
+    this.#path = path;
+    try {
+      this.workDirectory = mkdtempSync(join(dirname(path), WORK_PREFIX));
+    } catch (error) {
+      throw storageError('create', path, error);
+    }
+  }
+
+  /** @throws {StorageError} if the file exists or its directory is not writable. */
+  static async create(out: string): Promise<BackupFile> {
+    const path = resolve(out);
+    checkNotExists(path);
+    removeAbandonedWork(dirname(path));
+    const file = new BackupFile(path);
+    try {
+      file.#lock = await acquireLock(file.workDirectory);
+    } catch (error) {
+      // Backups often go to network file systems, some of which have no locks.
+      if (error instanceof StorageError && error.code !== 'FULL') return file;
+      file[Symbol.dispose]();
+      throw error;
+    }
+    return file;
+  }
+
+  /** Fails before anything is written if the disk cannot hold `bytes`. */
+  checkSpace(bytes: number): void {
+    const { bavail, bfree, bsize, blocks } = statfsSync(this.workDirectory);
+    const free = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
+    // Some FUSE file systems report no size at all.
+    if (blocks === 0 || free >= bytes) return;
+    throw new StorageError(
+      'FULL',
+      `cannot create ${this.#path}: the backup needs ${bytes} bytes, but the disk has ${free} ` +
+        'bytes of free space; free up space, or specify a path on another disk',
+    );
+  }
+
+  /** Writes the data, replacing that of an earlier call. The file does not exist until `publish`. */
+  write(source: SnapshotSource): Promise<SnapshotMetadata> {
+    return writeSnapshot(realDisk(this.workDirectory), SNAPSHOT_NAME, source);
+  }
+
+  /** Gives the file its name. A link, unlike a rename, fails if the name was taken meanwhile. */
+  async publish(): Promise<void> {
+    const written = join(this.workDirectory, SNAPSHOT_NAME);
+    try {
+      linkSync(written, this.#path);
+    } catch {
+      checkNotExists(this.#path);
+      // The file system has no hard links.
+      try {
+        renameSync(written, this.#path);
+      } catch (error) {
+        throw storageError('create', this.#path, error);
+      }
+    }
+    await syncDirectory(dirname(this.#path));
+  }
+
+  [Symbol.dispose](): void {
+    if (this.#lock !== null) releaseLock(this.#lock);
+    this.#lock = null;
+    rmSync(this.workDirectory, { recursive: true, force: true, maxRetries: 3 });
+  }
+}
+
+function checkNotExists(path: string): void {
+  try {
+    lstatSync(path);
+  } catch {
+    return; // If the path is unusable, creating the file reports that.
+  }
+  throw new StorageError('IO', `${path} already exists: specify another path, or move it away`);
+}
+
+/** Frees the space of runs that were killed. Failures are ignored, since this is only a cleanup. */
+function removeAbandonedWork(parent: string): void {
+  const ignoreErrors = (work: () => void): void => {
+    try {
+      work();
+    } catch {
+      // The directory belongs to another user, or another run has just removed it.
+    }
+  };
+  ignoreErrors(() => {
+    for (const name of readdirSync(parent).filter((name) => WORK_PATTERN.test(name))) {
+      const path = join(parent, name);
+      ignoreErrors(() => isAbandoned(path) && rmSync(path, { recursive: true }));
+    }
+  });
+}
+
+function isAbandoned(directory: string): boolean {
+  const lock = join(directory, LOCK_FILE);
+  // A run writes its pid only once it holds the lock.
+  const wasLocked = existsSync(lock) && statSync(lock).size > 0;
+  const isOld = Date.now() - statSync(directory).mtimeMs > UNLOCKED_MS_MAX;
+  return (wasLocked || isOld) && lockHolder(directory) === null;
+}

@@ -1,0 +1,164 @@
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
+import { acquireLock, LOCK_FILE, releaseLock } from '../../storage/data-dir/lock.ts';
+import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
+import {
+  hasRestoreMarker,
+  RESTORE_MARKER,
+  RESTORE_RECORD,
+} from '../../storage/data-dir/restore-marker.ts';
+import { withFile } from '../../storage/fs/files.ts';
+import {
+  DIRECTORY_MODE,
+  FILE_MODE,
+  makeDirectory,
+  realDisk,
+  storageError,
+  syncDirectory,
+  withStorageError,
+} from '../../storage/fs/node-disk.ts';
+import { StorageError } from '../../util/errors.ts';
+
+/** The subdirectory in which `recover` rebuilds the database. */
+export const REBUILD_DIRECTORY = 'rebuild';
+/** The files that a restore creates, apart from the marker and the lock. */
+const CONTENTS = [IDENTITY_FILE, IDENTITY_TEMP_FILE, 'wal', 'snapshots', REBUILD_DIRECTORY];
+/** A new volume has this directory at its root. */
+const LOST_AND_FOUND = 'lost+found';
+
+/**
+ * Runs `fill` to create the contents of new data directories. Each directory holds a marker until
+ * all of them are complete. If the process is killed, nodes therefore refuse the directories, and
+ * the next call starts them over. If `fill` fails, the directories return to their earlier state.
+ *
+ * @param fill resolves to an object with the `origin` of the new cluster.
+ */
+export async function fillDirectories<T extends { readonly origin: number }>(
+  directories: readonly string[],
+  fill: () => Promise<T>,
+): Promise<T> {
+  const roots = directories.map((directory) => resolve(directory));
+  for (const root of roots) checkRestorable(root);
+  const undo = await markDirectories(roots);
+  const locks: number[] = [];
+  let isOwner = false;
+  try {
+    for (const root of roots) locks.push(await acquireLock(root));
+    // A node or another restore may have used a directory before this process locked it.
+    for (const root of roots) checkRestorable(root);
+    isOwner = true;
+    for (const root of roots) await prepare(root);
+    const result = await fill();
+    await removeMarkers(roots, result.origin);
+    return result;
+  } catch (error) {
+    if (isOwner || (error instanceof StorageError && error.code === 'FULL')) {
+      if (isOwner) for (const root of roots) remove(root, CONTENTS);
+      undo();
+    }
+    throw error;
+  } finally {
+    for (const lock of locks) releaseLock(lock);
+  }
+}
+
+/** @throws {StorageError} unless the directory is missing, empty or an unfinished restore. */
+export function checkRestorable(root: string): void {
+  const allowed = hasRestoreMarker(root) ? [RESTORE_MARKER, LOCK_FILE, ...CONTENTS] : [];
+  const other = listExisting(root).find((name) => ![LOST_AND_FOUND, ...allowed].includes(name));
+  if (other === undefined) return checkNotMisplaced(resolve(root));
+  const contents = existsSync(join(root, RESTORE_RECORD)) ? 'a completed restore' : other;
+  throw new StorageError(
+    'IO',
+    `${root} is not empty (it contains ${contents}): specify an empty directory, or move its ` +
+      'contents away',
+  );
+}
+
+function listExisting(root: string): readonly string[] {
+  if (!existsSync(root)) return [];
+  if (!statSync(root).isDirectory()) throw new StorageError('IO', `${root} is not a directory`);
+  return attempt('list', root, () => readdirSync(root));
+}
+
+/** Creates the directories and their markers. Returns a function that removes what it created. */
+async function markDirectories(roots: readonly string[]): Promise<() => void> {
+  const steps: (() => void)[] = [];
+  const undo = (): void => {
+    for (const step of steps.reverse()) step();
+  };
+  try {
+    for (const parent of new Set(roots.map(dirname))) {
+      const topmost = await withStorageError('create', parent, makeDirectory(parent));
+      if (topmost !== undefined) steps.push(() => removeEmptyDirectories(parent, topmost));
+    }
+    // These calls are synchronous, so that no directory stays unmarked for more than an instant.
+    for (const root of roots.filter((root) => !hasRestoreMarker(root))) {
+      if (!existsSync(root)) {
+        attempt('create', root, () => mkdirSync(root, DIRECTORY_MODE));
+        steps.push(() => removeEmptyDirectories(root, root));
+      }
+      const marker = join(root, RESTORE_MARKER);
+      attempt('create', marker, () => closeSync(openSync(marker, 'wx', FILE_MODE)));
+      steps.push(() => remove(root, [LOCK_FILE, RESTORE_MARKER]));
+    }
+  } catch (error) {
+    undo();
+    throw error;
+  }
+  return undo;
+}
+
+/** Makes the marker durable, and removes the files of an interrupted run. */
+async function prepare(root: string): Promise<void> {
+  remove(root, CONTENTS);
+  await syncDirectory(root);
+}
+
+async function removeMarkers(roots: readonly string[], origin: number): Promise<void> {
+  for (const root of roots) {
+    await withFile(realDisk(root), RESTORE_MARKER, async (file) => {
+      // The padding covers a longer number that an interrupted run may have written.
+      file.write(0, [Buffer.from(`${JSON.stringify({ origin }).padEnd(31)}\n`)]);
+      await file.sync();
+    });
+    await syncDirectory(root);
+  }
+  for (const root of roots) {
+    const marker = join(root, RESTORE_MARKER);
+    attempt('rename', marker, () => renameSync(marker, join(root, RESTORE_RECORD)));
+  }
+  for (const root of roots) await syncDirectory(root);
+}
+
+function remove(root: string, names: readonly string[]): void {
+  for (const path of names.map((name) => join(root, name))) {
+    attempt('remove', path, () => rmSync(path, { recursive: true, force: true }));
+  }
+}
+
+/** Removes `path` and its ancestors up to `topmost`, unless another process has used them. */
+function removeEmptyDirectories(path: string, topmost: string): void {
+  for (; path.length >= topmost.length && readdirSync(path).length === 0; path = dirname(path)) {
+    rmdirSync(path);
+  }
+}
+
+function attempt<T>(action: string, path: string, work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throw storageError(action, path, error);
+  }
+}

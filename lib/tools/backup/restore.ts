@@ -1,0 +1,109 @@
+import { basename, dirname, join, resolve } from 'node:path';
+import type { Snapshot } from '../../raft/log/snapshot.ts';
+import { enabledVersion } from '../../raft/membership/cluster-version.ts';
+import type { NodeId } from '../../raft/types.ts';
+import {
+  createDirectories,
+  createIncarnation,
+  IdentityFile,
+  nodePaths,
+  readIdentity,
+} from '../../storage/data-dir/data-directory.ts';
+import { checkVersionSupported, ensureIdentity } from '../../storage/data-dir/identity.ts';
+import { hasRestoreMarker } from '../../storage/data-dir/restore-marker.ts';
+import { withFile } from '../../storage/fs/files.ts';
+import {
+  makeDirectory,
+  readOnlyDisk,
+  realDisk,
+  withStorageError,
+} from '../../storage/fs/node-disk.ts';
+import {
+  SnapshotFile,
+  type SnapshotSource,
+  writeSnapshot,
+} from '../../storage/snapshot/content.ts';
+import { readMetadata } from '../../storage/snapshot/format.ts';
+import { StorageError } from '../../util/errors.ts';
+import { countWrites, NO_PROGRESS, type Progress } from '../progress.ts';
+import { checkNewClusterName, initialSnapshotInfo, type NewCluster } from './backup.ts';
+import { fillDirectories } from './restore-directories.ts';
+
+/**
+ * Creates the data directories of several nodes from a backup: either all of them or none. The
+ * backup is stored as a received snapshot, which each node installs when it starts.
+ *
+ * @returns the snapshot in the backup.
+ */
+export async function restoreNodes(
+  file: string,
+  data: string,
+  nodes: readonly NodeId[],
+  newCluster: NewCluster,
+  progress: Progress = NO_PROGRESS,
+): Promise<Snapshot> {
+  const backup = await openBackup(resolve(file), newCluster);
+  const { snapshot } = backup.metadata;
+  const origin = snapshot.checksum;
+  const source = countWrites(backup.source(initialSnapshotInfo(newCluster, snapshot)), progress);
+  const targets = nodes.map((node) => ({ node, root: join(data, `${node}`) }));
+  // A run that was killed while it removed the markers has completed some of the directories.
+  const isResuming = targets.some(({ root }) => hasRestoreMarker(root));
+  const remaining: typeof targets = [];
+  for (const target of targets) {
+    const identity = isResuming ? await readIdentity(target.root).catch(() => null) : null;
+    const isComplete =
+      identity?.origin === origin &&
+      identity.cluster === newCluster.cluster &&
+      identity.node === target.node;
+    if (!isComplete) remaining.push(target);
+  }
+  const roots = remaining.map(({ root }) => root);
+  await fillDirectories(roots, async () => {
+    for (const { node, root } of remaining) {
+      progress.start(`restoring node ${node}`, snapshot.bytes);
+      await writeNodeFiles(root, node, newCluster, source, origin);
+    }
+    return { origin };
+  });
+  return snapshot;
+}
+
+async function openBackup(path: string, newCluster: NewCluster): Promise<SnapshotFile> {
+  const [disk, name] = [readOnlyDisk(dirname(path)), basename(path)];
+  const metadata = await withFile(disk, name, readMetadata);
+  if (typeof metadata === 'string') {
+    const remedy = 'specify a file that raftmq backup wrote, or use another copy of it';
+    throw new StorageError('CORRUPT', `${path} is not a valid backup: ${metadata}; ${remedy}`);
+  }
+  checkNewClusterName(path, metadata, newCluster.cluster);
+  const version = enabledVersion(metadata.snapshot.configuration);
+  checkVersionSupported(path, version, newCluster.maxSupportedVersion);
+  return new SnapshotFile(disk, metadata, name);
+}
+
+/**
+ * Writes the snapshot, identity and log of a node that starts a new cluster. Call it within
+ * `fillDirectories`, which locks and marks the directory.
+ *
+ * @param backupChecksum becomes `Identity.origin`. Defaults to the checksum of the new snapshot.
+ */
+export async function writeNodeFiles(
+  root: string,
+  node: NodeId,
+  { cluster, members }: NewCluster,
+  source: SnapshotSource,
+  backupChecksum?: number,
+): Promise<{ readonly snapshot: Snapshot; readonly origin: number }> {
+  const { path, walPath, snapshotsPath } = nodePaths(root);
+  await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
+  const { snapshot } = await writeSnapshot(realDisk(snapshotsPath), null, source);
+  await createDirectories(path, walPath);
+  const origin = backupChecksum ?? snapshot.checksum;
+  const disk = realDisk(path);
+  const expected = { cluster, node, members, origin };
+  const identity = await ensureIdentity(disk, realDisk(walPath), expected, createIncarnation());
+  const version = enabledVersion(snapshot.configuration);
+  await new IdentityFile(disk, identity).change({ version });
+  return { snapshot, origin };
+}

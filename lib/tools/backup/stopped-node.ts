@@ -1,0 +1,156 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { MARKER_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import { openDatabase } from '../../kv/open.ts';
+import type { SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
+import type { KvLimits } from '../../kv/state-machine.ts';
+import { snapshotConfiguration } from '../../raft/log/snapshot.ts';
+import { enabledVersion } from '../../raft/membership/cluster-version.ts';
+import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
+import { type ConfigurationAt, ORIGIN } from '../../raft/types.ts';
+import { nodePaths } from '../../storage/data-dir/data-directory.ts';
+import { lockHolder } from '../../storage/data-dir/lock.ts';
+import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
+import { findNewestIntact } from '../../storage/recover-node.ts';
+import type { SnapshotFile } from '../../storage/snapshot/content.ts';
+import { readEntries } from '../../storage/wal/segment-files.ts';
+import { StorageError } from '../../util/errors.ts';
+import { type ReadableLog, readLog } from '../doctor/read-log.ts';
+import { countReads, NO_PROGRESS, type Progress } from '../progress.ts';
+import { requireIdentity } from './backup.ts';
+
+/** The data of a stopped node, from which a backup or a new cluster can be created. */
+export type StoppedNode = Awaited<ReturnType<typeof inspectStoppedNode>>;
+
+/** Inspects the log and snapshots of a stopped node, without changing anything. */
+export async function inspectStoppedNode(root: string, progress: Progress = NO_PROGRESS) {
+  checkNotRunning(root);
+  const identity = await requireIdentity(root);
+  const log = await openIntactLog(root, progress);
+  try {
+    progress.start('verifying the snapshot');
+    const snapshot = await findUsableSnapshot(root, log);
+    const entryIndex = log.scan?.entryIndex;
+    // A snapshot whose last entry is not in the log replaces the log, including any later entries.
+    const replacesLog = snapshot !== null && !entryIndex?.contains(snapshot.position);
+    const { index, term } = replacesLog ? snapshot.position : (entryIndex?.last ?? ORIGIN);
+    const initial = { index: 0, configuration: bootstrapConfiguration(identity.members) };
+    const membership = findLatestConfiguration(log) ?? initial;
+    // The highest cluster version that this node knows to be enabled.
+    const version = Math.max(identity.version, enabledVersion(membership.configuration));
+    const { cluster, node, machine } = identity;
+    return { root, cluster, node, machine, snapshot, last: { index, term }, membership, version };
+  } finally {
+    await log.close();
+  }
+}
+
+/** Returns true if the node is known to run the built-in database, whose log tools can apply. */
+export function runsDatabase({ root, machine }: StoppedNode): boolean {
+  if (machine !== undefined) return machine === 'kv';
+  return existsSync(join(nodePaths(root).dbPath, MARKER_NAME));
+}
+
+/** Returns true if the log has commands that the node's snapshot lacks. */
+export async function hasCommandsAfterSnapshot({ root, snapshot, last }: StoppedNode) {
+  const log = await openIntactLog(root, NO_PROGRESS);
+  try {
+    if (log.scan === null) return false;
+    const first = (snapshot?.position.index ?? 0) + 1;
+    for await (const entries of readEntries(log.scan, first, last.index)) {
+      if (entries.some(({ kind }) => kind === 'command')) return true;
+    }
+    return false;
+  } finally {
+    await log.close();
+  }
+}
+
+/**
+ * Builds a database in `directory` from every entry that the node has, whether committed or not,
+ * and passes it to `work`. The caller removes the directory.
+ */
+export async function withRebuiltDatabase<T>(
+  source: StoppedNode,
+  { directory, limits }: { readonly directory: string; readonly limits: KvLimits },
+  progress: Progress,
+  work: (database: SnapshottableKvStateMachine) => Promise<T>,
+): Promise<T> {
+  const { machine } = await openDatabase({ directory, lastLogIndex: source.last.index, limits });
+  try {
+    await rebuild(machine, source, progress);
+    return await work(machine);
+  } finally {
+    await machine.close();
+  }
+}
+
+async function rebuild(
+  database: SnapshottableKvStateMachine,
+  { root, snapshot, last }: StoppedNode,
+  progress: Progress,
+): Promise<void> {
+  if (snapshot !== null) {
+    progress.start('loading the snapshot');
+    await database.install(snapshot.content());
+  }
+  const log = await openIntactLog(root, progress);
+  try {
+    if (log.scan === null) return;
+    progress.start('applying the log', last.index - database.applied, 'entries');
+    for await (const entries of readEntries(log.scan, database.applied + 1, last.index)) {
+      database.apply(entries);
+      progress.advance(entries.length);
+    }
+  } finally {
+    await log.close();
+  }
+}
+
+/** Returns the snapshot to rebuild from, or null if the log alone is enough. */
+async function findUsableSnapshot(
+  root: string,
+  { snapshotFiles, scan, snapshot, isReplaced }: ReadableLog,
+): Promise<SnapshotFile | null> {
+  const candidates = snapshotFiles.filter(({ position }) => {
+    return (
+      (isReplaced && position.index === snapshot?.index) || scan?.entryIndex.contains(position)
+    );
+  });
+  const { index } = scan?.entryIndex.base ?? ORIGIN;
+  const found = await findNewestIntact(candidates, index);
+  if (found !== null || index === 0) return found;
+  throw new StorageError(
+    'CORRUPT',
+    `${nodePaths(root).snapshotsPath} contains no intact snapshot at or after entry ${index}, ` +
+      'where the log starts: recover another node, or restore a backup',
+  );
+}
+
+export function findLatestConfiguration(log: ReadableLog): ConfigurationAt | null {
+  const { scan, isReplaced, snapshotFiles, snapshot } = log;
+  const inLog = isReplaced ? undefined : scan?.configurations.at(-1);
+  if (inLog !== undefined) return inLog;
+  // The metadata is valid even if the content is damaged.
+  const file = snapshotFiles.find(({ position }) => position.index === snapshot?.index);
+  return file ? snapshotConfiguration(file.metadata.snapshot) : null;
+}
+
+async function openIntactLog(root: string, progress: Progress): Promise<ReadableLog> {
+  const { walPath } = nodePaths(root);
+  progress.start('reading the log');
+  const log = await readLog(walPath, countReads(readOnlyDisk(walPath), progress));
+  if (log === null) throw new StorageError('CORRUPT', `${root} has no log`);
+  if (log.error === null) return log;
+  await log.close();
+  throw log.error;
+}
+
+export function checkNotRunning(root: string): void {
+  const holder = lockHolder(root);
+  if (holder === null) return;
+  throw new StorageError(
+    'LOCKED',
+    `a node is running in ${root} (pid ${holder || 'unknown'}): stop it first`,
+  );
+}

@@ -106,6 +106,8 @@ const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
     );
   },
   page: ({ link }) => singleLineReply(String(link)),
+  defrag: ({ before, after }) =>
+    singleLineReply(`defragmented the database from ${before} to ${after} bytes`),
   snapshot: ({ index, bytes }, paint) =>
     singleLineReply(`snapshot up to entry ${index}  ${paint('dim', `${bytes} bytes`)}`),
   members: formatMembership,

@@ -32,6 +32,8 @@ export type OperationSpec = {
   readonly role: Role;
   /** The cluster version that introduced the operation (lib/raft/membership/cluster-version.ts). */
   readonly since: number;
+  /** Set for a later operation that needs no cluster version, so that its name is not reserved. */
+  readonly sharesName?: true;
   /** Set if the operation may be a step of a `txn`. */
   readonly isStep?: true;
   readonly args: ArgumentTable;
@@ -278,6 +280,14 @@ export const OPERATIONS = {
     role: 'admin',
     help: "take a snapshot of one node's database now",
   },
+  defrag: {
+    ...LOCAL_QUERY,
+    kind: 'snapshot',
+    role: 'admin',
+    sharesName: true,
+    args: { dropHistory: { type: 'boolean', optional: true, defaultValue: false } },
+    help: "return the unused space in one node's files to the file system",
+  },
 } as const satisfies Record<string, OperationSpec>;
 
 type OperationTable = typeof OPERATIONS;
@@ -326,7 +336,8 @@ const RESERVED_NAMES_VERSION = 3;
 export function findOperation(op: string, isBuiltIn = false): OperationSpec | undefined {
   const operation = OPERATIONS_BY_NAME.get(op);
   if (operation === undefined) return undefined;
-  return isBuiltIn || operation.since <= RESERVED_NAMES_VERSION ? operation : undefined;
+  const isReserved = operation.since <= RESERVED_NAMES_VERSION && !operation.sharesName;
+  return isBuiltIn || isReserved ? operation : undefined;
 }
 
 /** Returns whether `op` takes a `seq` in a session. All writes do, except `session.*`. */

@@ -469,7 +469,9 @@ test('the table of operations in docs/protocol.md matches OPERATIONS', (t) => {
 
 test('only the original operations have version 1, so replicas do not diverge during an upgrade', (t) => {
   const version1Operations = Object.entries(OPERATIONS as Readonly<Record<string, OperationSpec>>)
-    .filter(([, { since }]) => since === 1)
+    .filter(
+      ([, { since, kind, sharesName }]) => since === 1 && !(kind === 'snapshot' && sharesName),
+    )
     .map(([name]) => name.replace(/^(lease|session|member)\..*/, '$1'));
   const expectedNames =
     'put get delete cas range txn changes lease session status members member transfer snapshot';

@@ -13,6 +13,7 @@ import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { DatabaseModel } from '../../../lib/sim/history/database-model.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
+import { generateVersion4Request } from '../../../lib/sim/workloads/version-4-requests.ts';
 import { type Applied, expandApplied } from '../../../lib/storage/state-machine.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -20,6 +21,7 @@ import {
   advanceTime,
   apply,
   createMemoryStateMachine,
+  enableVersion4,
   entriesAfter,
   LIMITS,
   put,
@@ -143,6 +145,49 @@ test('sessions, leases and expiry match the reference model across restarts', (t
     }
   }
   t.deepEqual([...codes].sort(), ['LEASE_EXPIRED', 'SESSION_EXPIRED', 'TIMEOUT', undefined]);
+});
+
+/** Generates any request, including those of cluster version 4, on the same few keys. */
+function generateAnyRequest(chance: Prng, leases: readonly number[], rev: number): KvRequest {
+  const key = chance.pick(['k1', 'k2', 'k3']);
+  const [lease] = leases;
+  const roll = chance.whole(0, 19);
+  if (roll === 0) return { op: 'lease.grant', ttl: chance.whole(1, 900) };
+  if (roll === 1) return { op: 'delete', key };
+  if (roll < 5) return { op: 'put', key, value: chance.pick([rev, 'text']) };
+  if (roll < 7 && lease) return { op: 'put', key, value: rev, lease };
+  return generateVersion4Request(chance, { key, value: 'text', ttlMs: 600, lease, rev });
+}
+
+test('the operations of version 4 match the reference model across restarts', (t) => {
+  const codes = new Set<unknown>();
+  for (let seed = 1; seed <= 30; seed += 1) {
+    const chance = new Prng(seed);
+    const tables = new MemoryTables();
+    const model = new DatabaseModel();
+    const leases: number[] = [];
+    enableVersion4(openKvStateMachine(tables, LIMITS));
+    model.enable(4);
+    for (let round = 0; round < 20; round += 1) {
+      const machine = openKvStateMachine(tables, LIMITS);
+      for (let i = 0; i < 6; i += 1) {
+        const fields = generateAnyRequest(chance, leases, model.rev);
+        const isRead = model.freshness(fields) !== null;
+        const expected = isRead ? model.read(fields) : model.apply(fields, machine.applied + 1);
+        const found = isRead ? read(machine, fields) : apply(machine, fields)[0];
+        const { ok, code, ...reply } = found as ResultFields;
+        assertEqual(ok ? reply : { ok, code }, expected);
+        codes.add(code);
+        if (fields.op === 'lease.grant') leases.unshift(machine.applied);
+      }
+      const ms = chance.whole(0, 300);
+      advanceTime(machine, ms);
+      model.pass(ms);
+      const withTtl = [...model.keys.values()].filter(({ expiresAt }) => expiresAt !== undefined);
+      assertEqual(machine.context.database.state.keyDeadlines.count, withTtl.length);
+    }
+  }
+  t.deepEqual([...codes].sort(), ['BAD_REQUEST', 'LEASE_EXPIRED', undefined]);
 });
 
 test('results do not depend on the store, the batch size or restarts', async (t) => {

@@ -16,7 +16,7 @@ import {
 import { makeEntries } from '../../../../../lib/raft/log/entry.ts';
 import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
 import { type Applied, expandApplied } from '../../../../../lib/storage/state-machine.ts';
-import { LIMITS } from '../../../../unit/kv/state-machine-fixture.ts';
+import { enableVersion4, LIMITS } from '../../../../unit/kv/state-machine-fixture.ts';
 import { mutate, randomBytes } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { generateFrame, generateRequest, nested, sampleFrames } from './generate-request.ts';
@@ -119,13 +119,14 @@ function withoutFastPath(payload: Uint8Array): Uint8Array {
 }
 
 /** Applies batches of commands to a new database, which is reopened between batches. */
-function applyBatches(batches: readonly (readonly Uint8Array[])[]): object {
+function applyBatches(batches: readonly (readonly Uint8Array[])[], isVersion4: boolean): object {
   const tables = new MemoryTables();
   const applied: Applied[] = [];
-  for (const batch of batches) {
+  for (const batch of [SETUP, ...batches]) {
     const machine = openKvStateMachine(tables, LIMITS);
     const payloads = batch.map((payload) => ({ payload }));
     applied.push(...machine.apply(makeEntries(machine.applied + 1, 1, 'command', payloads)));
+    if (batch === SETUP && isVersion4) enableVersion4(machine);
   }
   const results = expandApplied(applied).map(({ index, reply, changes }) => {
     return { index, reply: reply && encodeReply(1, reply), changes };
@@ -150,9 +151,10 @@ export const logEntries: FuzzTarget = {
       const commands = splitMaps(input).slice(0, 8);
       const other = generateRequest(random);
       // Each command is in the log twice, as it is after a retry.
-      const log = [...SETUP, ...commands, other, ...commands, mutate(other, random)];
+      const log = [...commands, other, ...commands, mutate(other, random)];
       const oneByOne = log.map((payload) => [withoutFastPath(payload)]);
-      deepStrictEqual(applyBatches([log]), applyBatches(oneByOne));
+      const isVersion4 = random.happens(0.8);
+      deepStrictEqual(applyBatches([log], isVersion4), applyBatches(oneByOne, isVersion4));
     },
   }),
 };

@@ -1,0 +1,90 @@
+import { findOperation } from '../../protocol/client/operations.ts';
+import type { KvRequest } from '../history/operation.ts';
+import type { Prng } from '../prng.ts';
+
+/** What the key-value workload contributes to a generated request. */
+export type RequestParts = {
+  /** One of the workload's keys, which hold strings. */
+  readonly key: string;
+  /** A value that no other request writes. */
+  readonly value: string;
+  readonly ttlMs: number;
+  /** A recently granted lease, if there is one. */
+  readonly lease: number | undefined;
+  /** A recent revision. */
+  readonly rev: number;
+};
+
+/** These keys hold integers. Like the workload's other keys, they start with `k`. */
+const COUNTERS = ['kn1', 'kn2'];
+
+/** Generates a request that needs cluster version 4. A cluster below that version rejects it. */
+export function generateVersion4Request(prng: Prng, parts: RequestParts): KvRequest {
+  const roll = prng.between(0, 1);
+  if (roll < 0.35) return generateRead(prng, parts);
+  if (roll < 0.75) return generateWrite(prng, parts);
+  const steps = Array.from({ length: prng.integer(2, 4) }, (_, i) =>
+    prng.happens(0.25)
+      ? generateRange(prng)
+      : generateWrite(prng, { ...parts, value: `${parts.value}${i}` }),
+  );
+  // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
+  return { op: 'txn', then: steps };
+}
+
+/**
+ * Returns the codes with which a healthy cluster may reject one of these requests.
+ * @param version The lowest cluster version that any node had enabled before the request.
+ */
+export function expectedErrors(request: unknown, version: number): readonly string[] {
+  const fields = (request ?? {}) as KvRequest;
+  const parts = Array.isArray(fields.then) ? fields.then : [fields];
+  if (version < 4 && parts.some(needsNewVersion)) return ['NOT_READY', 'BAD_REQUEST'];
+  const mayFindString = parts.some(
+    ({ op, key = '' }) => op === 'increment' && !COUNTERS.includes(key),
+  );
+  return mayFindString ? ['BAD_REQUEST'] : [];
+}
+
+function needsNewVersion(request: KvRequest): boolean {
+  const { since = 0, args = {} } = findOperation(request.op, true) ?? {};
+  const hasNewArgument = Object.keys(request).some((name) => args[name]?.since !== undefined);
+  return since >= 4 || hasNewArgument || request.lease === 'keep';
+}
+
+function generateWrite(prng: Prng, { key, value, ttlMs }: RequestParts): KvRequest {
+  const counter = prng.pick(COUNTERS);
+  const ttl = Math.ceil(ttlMs * prng.between(0.01, 1));
+  return prng.pick<KvRequest>([
+    { op: 'increment', key: counter },
+    { op: 'increment', key: counter, by: prng.integer(-5, 5) },
+    // This one fails unless the key is absent.
+    { op: 'increment', key },
+    { op: 'put', key: counter, value: 0, ttl },
+    { op: 'put', key, value, ttl },
+    { op: 'put', key, value, lease: 'keep' },
+    { op: 'cas', key, expect: { absent: true }, value, ttl },
+    prng.happens(0.5)
+      ? { op: 'delete.range', prefix: 'k' }
+      : { op: 'delete.range', from: 'k', to: key },
+  ]);
+}
+
+function generateRange(prng: Prng): KvRequest {
+  return prng.pick<KvRequest>([
+    { op: 'range', prefix: 'k', reverse: true, limit: prng.integer(1, 3) },
+    { op: 'range', prefix: 'k', keysOnly: true },
+    { op: 'range', prefix: 'k', countOnly: true },
+  ]);
+}
+
+function generateRead(prng: Prng, { key, lease, rev }: RequestParts): KvRequest {
+  const since = Math.max(0, rev - 8);
+  return prng.pick<KvRequest>([
+    generateRange(prng),
+    { op: 'get', key: prng.pick([key, ...COUNTERS]), withTtl: true },
+    { op: 'changes', since, prefix: 'k', limit: prng.integer(1, 8), withLeases: true },
+    lease === undefined ? { op: 'lease.list' } : { op: 'lease.get', lease },
+    { op: 'lease.list', limit: 3 },
+  ]);
+}

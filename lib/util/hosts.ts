@@ -91,7 +91,7 @@ export class HostResolver {
     const host = name === null ? undefined : this.#hosts.get(name);
     const dialed = this.#dialedAddresses.get(socket);
     if (name === null || host === undefined || dialed === undefined) return null;
-    if (host.addresses.includes(dialed)) await this.#refresh(name, host);
+    await this.#refresh(name, host);
     return host.addresses.includes(dialed) ? null : (host.addresses[0] ?? null);
   }
 

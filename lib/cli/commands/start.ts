@@ -34,7 +34,8 @@ export async function run(parsed: ParsedArgs): Promise<number> {
   await checkPermissions(config);
   const plan = await planStart(config, args.settings['nodes'] === undefined);
   if (plan.starting.length === 0) throw nothingToStartError(config, args, plan);
-  await checkPorts(config.nodes.filter(({ id }) => plan.starting.includes(id)));
+  const startingNodes = config.nodes.filter(({ id }) => plan.starting.includes(id));
+  await checkPorts(startingNodes, config.listen.host);
 
   const isVerbose =
     args.options['verbose'] !== undefined || args.settings['log.level'] !== undefined;

@@ -11,7 +11,8 @@ import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { makeDirectory, storageError } from '../../storage/fs/node-disk.ts';
 import { listNames } from '../../tools/doctor/layout.ts';
 import { isUsedByConnectionsOnly } from '../../transport/bind-retry.ts';
-import { ListenError } from '../../transport/listen.ts';
+import { ListenError, toBindAddress } from '../../transport/listen.ts';
+import { withoutBrackets } from '../../util/endpoint.ts';
 import { StorageError } from '../../util/errors.ts';
 
 export type StartPlan = {
@@ -123,14 +124,15 @@ const PORTS = ['peer', 'client', 'events', 'http'] as const;
  *
  * @throws {ListenError} for permanent errors only, because the nodes retry transient ones.
  */
-export async function checkPorts(nodes: readonly NodeAddress[]): Promise<void> {
+export async function checkPorts(nodes: readonly NodeAddress[], listenHost: string): Promise<void> {
   const listeners = nodes.flatMap((node) =>
     PORTS.map((port) => ({ endpoint: node[port] ?? '', setting: `${port} of node ${node.id}` })),
   );
-  for (const listener of listeners.filter(({ endpoint }) => endpoint !== '')) {
+  for (const advertised of listeners.filter(({ endpoint }) => endpoint !== '')) {
+    const listener = toBindAddress(advertised, listenHost);
     const { protocol, hostname, port: portText } = new URL(listener.endpoint);
     const port = Number(portText || (protocol === 'http:' ? 80 : 0));
-    const host = hostname.replace(/^\[(.*)\]$/, '$1');
+    const host = hostname === '*' ? undefined : withoutBrackets(hostname);
     const server = createServer().listen({ port, host, exclusive: true });
     try {
       await once(server, 'listening');

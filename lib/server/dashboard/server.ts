@@ -12,6 +12,7 @@ import type {
 import type { DecodedEvent } from '../../protocol/events.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { assert } from '../../util/assert.ts';
+import { toLocalEndpoint } from '../../util/endpoint.ts';
 import type { RaftContext } from '../context.ts';
 import { sendJson } from '../http/server.ts';
 import type { KeyringWatcher } from '../keyring-watcher.ts';
@@ -46,6 +47,7 @@ export class DashboardServer {
   readonly #redeemTicket: (ticket: string) => string | null;
   /** The endpoint and credentials for reading keys and subscribing to other nodes. */
   readonly #clientOptions: ClientOptions;
+  readonly #ownEvents: string;
   /** The open event streams and their access levels. */
   readonly #browsers = new Map<ServerResponse, AccessLevel>();
   /** Events that are waiting to be sent to all browsers. */
@@ -57,7 +59,7 @@ export class DashboardServer {
     readonly timer: NodeJS.Timeout;
   } | null = null;
 
-  constructor(context: RaftContext, { access }: Config, keys: KeyringWatcher | null) {
+  constructor(context: RaftContext, { access, listen }: Config, keys: KeyringWatcher | null) {
     const { identity, endpoints, page, reporter } = context;
     assert(
       page !== undefined && reporter !== undefined,
@@ -65,12 +67,13 @@ export class DashboardServer {
     );
     this.#context = context;
     this.#reporter = reporter;
+    this.#ownEvents = toLocalEndpoint(endpoints.events, listen.host);
     const redeem = createTicketRedeemer(page.secret, identity.node);
     this.#redeemTicket = (ticket) => redeem(ticket, keys?.keyring ?? null);
     this.#accessLevel = (request) => resolveAccessLevel(request, page, keys?.keyring ?? null);
     const file = join(access.keys, 'cluster.key_secret');
     this.#clientOptions = {
-      endpoints: [endpoints.client],
+      endpoints: [toLocalEndpoint(endpoints.client, listen.host)],
       cluster: identity.cluster,
       ...(keys && { keys: file, plain: access.plain !== 'never' }),
     };
@@ -161,9 +164,9 @@ export class DashboardServer {
 
   /** Subscribes to all members, and to this node even if it has been removed. */
   #updateMembers(collector: ReportCollector): void {
-    const { identity, endpoints } = this.#context;
+    const { identity } = this.#context;
     const others = this.#reporter.members.filter(({ id }) => id !== identity.node);
-    collector.setMembers([{ id: identity.node, events: endpoints.events }, ...others]);
+    collector.setMembers([{ id: identity.node, events: this.#ownEvents }, ...others]);
   }
 
   async #stop(): Promise<void> {

@@ -5,6 +5,7 @@ import type { AxeResults } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { TestCluster } from '../cluster.ts';
 import { findBrowser, openBrowser } from './browser.ts';
+import { PROXY_CREDENTIALS, startProxy } from './proxy.ts';
 
 /** A timeout that only a hang exceeds. */
 const WAIT = { timeout: 60_000 };
@@ -78,6 +79,21 @@ test.serial('renders user data as text and contacts only its own node', browserT
   t.deepEqual([...new Set(origins)], [http]);
   t.deepEqual(errors, []);
 });
+
+test.serial(
+  'logs in behind a proxy with a password and a path prefix without a trailing slash',
+  browserTest,
+  async (t) => {
+    const link = new URL(String((await cluster.client().request('page'))['link']));
+    const origin = await startProxy(t, '/ops/raftmq', link.origin);
+    const page = await browser.newPage({ httpCredentials: PROXY_CREDENTIALS });
+    t.teardown(() => page.close());
+    await page.goto(`${origin}/ops/raftmq${link.hash}`, { waitUntil: 'commit' });
+    // Behind a proxy, keys are visible only after a login.
+    await page.waitForSelector('.keys button', WAIT);
+    t.is(page.url(), `${origin}/ops/raftmq/`);
+  },
+);
 
 test.serial(
   'passes accessibility checks in light and dark mode, and works by keyboard',

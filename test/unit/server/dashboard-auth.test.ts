@@ -49,6 +49,8 @@ test('without authentication, only local or logged-in browsers can read keys', a
     // A client behind a proxy.
     [{ 'x-forwarded-for': '192.0.2.7' }, false],
     [{ authorization: 'Bearer e30.made-up' }, true],
+    // A proxy's credentials are not a login.
+    [{ authorization: 'Basic YTpi', host: `elsewhere.example:${port}` }, false],
   ];
   for (const [headers, seesKeys] of cases) {
     t.like(await hello(t, page, headers), { node: 1, seesKeys }, JSON.stringify(headers));
@@ -79,6 +81,8 @@ test('with authentication, the dashboard needs a single-use link and a valid cli
   const authorization = `Bearer ${session}`;
   const { response, seesKeys } = await hello(t, page, { authorization });
   t.true(seesKeys);
+  const proxied = { authorization: 'Bearer of-the-proxy', 'x-raftmq-token': `${session}` };
+  t.like(await hello(t, page, proxied), { seesKeys: true });
   removeKeys(keys, 'alice');
   await once(response, 'end', { signal: AbortSignal.timeout(30_000) });
   t.is(await hello(t, page, { authorization }), 401);

@@ -5,12 +5,15 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import fc from 'fast-check';
 import { Context, Dealer, Router, XPublisher } from 'zeromq';
-import { bindWithRetry } from '../../../lib/transport/bind-retry.ts';
+import { findConflicts } from '../../../config/conflicts.ts';
+import { loadConfig } from '../../../config/load.ts';
+import { bindWithRetry, warnAboutEndpoints } from '../../../lib/transport/bind-retry.ts';
 import { ConnectionGate } from '../../../lib/transport/connection-gate.ts';
-import { ListenError, listenAt } from '../../../lib/transport/listen.ts';
+import { ListenError, listenAt, toBindAddress } from '../../../lib/transport/listen.ts';
 import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
-import { PORTS } from '../../../lib/transport/ports.ts';
+import { PORTS, type Port } from '../../../lib/transport/ports.ts';
+import { acceptsConnections } from '../../../lib/transport/probe.ts';
 import { receiveMessages } from '../../../lib/transport/receive.ts';
 import {
   clientPortOptions,
@@ -293,4 +296,38 @@ test('a process exits by itself after its network is closed', async (t) => {
   const [code, signal] = await withTimeout(once(child, 'exit'), 'the process did not exit');
   t.is(signal, null);
   t.is(code, 0);
+});
+
+test('listenHost replaces the host of every port, and a wildcard counts as exposed', async (t) => {
+  const [node] = (await addresses(1)) as [NodeEndpoints];
+  const advertise = (port: Port): string => node[port].replace('127.0.0.1', 'nat.invalid');
+  const advertised = Object.fromEntries(PORTS.map((port) => [port, advertise(port)]));
+  const network = await openWithoutRetry({ ...node, ...advertised, listenHost: '127.0.0.1' });
+  t.teardown(() => network.close());
+  for (const port of PORTS) {
+    t.true(await acceptsConnections('127.0.0.1', Number(new URL(node[port]).port)), port);
+  }
+  for (const host of ['*', '0.0.0.0', '::', '::1']) {
+    const warnings: string[] = [];
+    const logger = { ...SILENT, warn: (event: string) => void warnings.push(event) };
+    const address = toBindAddress({ endpoint: 'tcp://nat.invalid:7201', setting: 'client' }, host);
+    await warnAboutEndpoints([address], false, logger);
+    t.deepEqual(warnings, host === '::1' ? [] : ['access.open'], host);
+  }
+});
+
+test('nodes may share a loopback HTTP address only if they are on different hosts', (t) => {
+  const findMessages = (hosts: readonly string[], http: string): readonly string[] => {
+    const nodes = hosts.map((host, i) => {
+      const at = (port: number): string => `tcp://${host}:${port + i}`;
+      return { id: i + 1, peer: at(7101), client: at(7201), events: at(7301), http };
+    });
+    return [...findConflicts({ ...loadConfig({}), nodes })].map(({ message }) => message);
+  };
+  for (const http of ['http://127.0.0.1:7401', 'http://0.0.0.0:7401', 'http://[::1]:7401']) {
+    t.deepEqual(findMessages(['a', 'b'], http), []);
+    t.regex(`${findMessages(['a', 'a'], http)}`, /duplicate address .*:7401 on a/);
+    t.regex(`${findMessages(['127.0.0.1', 'localhost'], http)}`, /duplicate address/);
+  }
+  t.regex(`${findMessages(['a', 'b'], 'http://a:7401')}`, /duplicate address a:7401/);
 });

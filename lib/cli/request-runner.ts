@@ -8,15 +8,20 @@ import { type FormattedReply, formatFailure, formatReply } from './format/reply.
 import { type ParsedLine, parseLine, WATCH } from './request-parser.ts';
 import type { Paint } from './terminal.ts';
 
-export type CliRequest = { readonly op: string; readonly args: Arguments };
+export type CliRequest = {
+  readonly op: string;
+  readonly args: Arguments;
+  readonly isBuiltIn?: true;
+};
 export type CliResult = CliRequest & { readonly reply: Result | ClientErrorReply };
 
-export async function sendRequest({ op, args }: CliRequest, client: Client): Promise<CliResult> {
+export async function sendRequest(request: CliRequest, client: Client): Promise<CliResult> {
+  const { op, args } = request;
   try {
-    return { op, args, reply: await client.request(op, args) };
+    return { ...request, reply: await client.request(op, args) };
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
-    return { op, args, reply: reason.reply };
+    return { ...request, reply: reason.reply };
   }
 }
 
@@ -26,9 +31,10 @@ export async function sendRequest({ op, args }: CliRequest, client: Client): Pro
  */
 const TRAILING_OPTION_OR_COMMENT = /\s(?:--[a-z]|#\s)/;
 
-export function formatResult({ op, args, reply }: CliResult, paint: Paint): FormattedReply {
+export function formatResult(result: CliResult, paint: Paint): FormattedReply {
+  const { op, args, reply } = result;
   if (reply['ok'] === false) return formatFailure(reply as ClientErrorReply, paint);
-  const { head, items } = formatReply(op, reply, paint);
+  const { head, items } = formatReply(op, reply, paint, result);
   const { key, value } = args;
   const isStored = op === 'put' || ('swapped' in reply && reply['swapped'] === true);
   if (isStored && typeof value === 'string' && TRAILING_OPTION_OR_COMMENT.test(value)) {
@@ -97,7 +103,7 @@ async function runLine(
       'watch is not supported here because it never ends; use raftmq watch or raftmq shell',
     );
   const result = await queue.run(op, args, () => sendRequest(command, client));
-  return { id, ...result };
+  return { ...result, id };
 }
 
 function badRequest(id: number, op: string, message: string): LineResult {

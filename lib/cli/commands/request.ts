@@ -1,6 +1,6 @@
 import { buffer } from 'node:stream/consumers';
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
-import type { ChangesResult, Member, RangeResult, Status } from '../../client/operations.ts';
+import type { Member, Status } from '../../client/operations.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
@@ -12,7 +12,9 @@ import type { ParsedArgs } from '../arguments.ts';
 import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
 import { formatFailure, formatReply } from '../format/reply.ts';
 import { parseOptionValues, TTL } from '../options.ts';
+import { listField, nextPageArguments } from '../paging.ts';
 import { formatInvocation } from '../program.ts';
+import { flagArguments } from '../request-flags.ts';
 import { type LineCommand, parseRaw, parseWords, takesValue } from '../request-parser.ts';
 import { type CliRequest, formatKeyEscapes } from '../request-runner.ts';
 import { formatTable, paintFor, warn } from '../terminal.ts';
@@ -30,7 +32,12 @@ export async function runRequest(
   cliArgs: ParsedArgs,
 ): Promise<number> {
   const { ttl } = parseOptionValues(cliArgs.options, { ttl: TTL });
-  const request = await readRequest(command, cliArgs);
+  const parsed = await readRequest(command, cliArgs);
+  const flags = typeof command === 'string' ? {} : flagArguments(command, cliArgs.options);
+  const request: CliRequest = {
+    ...parsed,
+    args: { ...parsed.args, ...flags, ...(ttl && { ttl }) },
+  };
   const { op, args } = request;
   const endpoints = resolveEndpoints(cliArgs, 'client');
   const connection = { ...resolveCredentials(cliArgs), ...parseTimeout(cliArgs) };
@@ -42,13 +49,14 @@ export async function runRequest(
       print(await formatMemberTable(client, connection));
       return 0;
     }
-    const reply: Result = ttl
-      ? await client.put(String(args['key']), args['value'], { ttlMs: ttl })
-      : await client.request(op, args);
+    const reply: Result =
+      ttl && op === 'put'
+        ? await client.put(String(args['key']), args['value'], { ttlMs: ttl })
+        : await client.request(op, args);
     // A raw request is sent exactly as written, so it returns a single page.
     const pages = typeof command === 'string' ? [reply] : fetchPages(client, request, reply);
     if (isJson) print(toJson({ id: 1, ...(await mergePages(op, pages)) }));
-    else if (typeof command !== 'string' && 'more' in reply) await printItems(op, pages);
+    else if (typeof command !== 'string' && 'more' in reply) await printItems(request, pages);
     else printReply(request, reply, cliArgs.options['bytes'] !== undefined);
     return isSuccess(reply) ? 0 : 1;
   } catch (reason) {
@@ -61,7 +69,7 @@ export async function runRequest(
 
 function printFailure(
   { reply, code }: RaftmqError,
-  { op, args }: CliRequest,
+  { op, args, isBuiltIn }: CliRequest,
   { options }: ParsedArgs,
 ): void {
   const { head } = formatFailure(reply, paintFor(process.stderr));
@@ -70,7 +78,7 @@ function printFailure(
   let advice = '';
   if (code === 'UNREACHABLE' && !hasEndpoints)
     advice = `. To start a cluster, run: ${formatInvocation('start')}`;
-  else if (code === 'NO_LEADER' && findOperation(op)?.kind === 'read' && !isStale) {
+  else if (code === 'NO_LEADER' && findOperation(op, isBuiltIn)?.kind === 'read' && !isStale) {
     advice = '. Use --stale to read from a node without a leader; the result may be out of date';
   }
   warn(`${head}${advice}`);
@@ -88,7 +96,7 @@ async function readRequest(
     ? parseRaw(command, isTyped)
     : await parseArguments(command, positionals, isTyped);
   if (options['stale'] !== undefined)
-    return { op: request.op, args: { ...request.args, read: 'stale' } };
+    return { ...request, args: { ...request.args, read: 'stale' } };
   if (isRaw || isTyped || !takesValue(command)) return request;
   if (positionals.at(-1) === '-') {
     return { op: request.op, args: { ...request.args, value: await readValue(isBytes) } };
@@ -132,17 +140,21 @@ function isSuccess({ found, swapped }: Result): boolean {
   return found !== false && swapped !== false;
 }
 
-function printReply({ op, args }: CliRequest, reply: Result, isBytes: boolean): void {
-  if (op === 'get' && reply['found']) {
+function printReply(request: CliRequest, reply: Result, isBytes: boolean): void {
+  const { op, args, isBuiltIn } = request;
+  const isGet = op === 'get' && args['withTtl'] !== true;
+  // Scripts read these commands' output, so it is the bare value or number.
+  if (op === 'range' && 'count' in reply) return print(toText(reply['count']));
+  if ((isGet && reply['found']) || (op === 'increment' && isBuiltIn)) {
     const { value } = reply;
     const isPlain = typeof value === 'string' || value instanceof Uint8Array;
     if (isBytes && isPlain) process.stdout.write(value);
     else print(formatValue(value));
     return;
   }
-  const { head, items } = formatReply(op, reply, paintFor(process.stdout));
+  const { head, items } = formatReply(op, reply, paintFor(process.stdout), request);
   const keyHint = head === 'absent' ? formatKeyEscapes(args['key']) : '';
-  if (op !== 'get') print([`${head}${keyHint}`, ...items].join('\n'));
+  if (!isGet) print([`${head}${keyHint}`, ...items].join('\n'));
   else if (keyHint !== '') warn(`${head}${keyHint}`);
 }
 
@@ -161,10 +173,9 @@ function formatValue(value: unknown): string {
 async function* fetchPages(client: Client, { op, args }: CliRequest, first: Result) {
   for (let page = first; ; ) {
     yield page;
-    const { more, entries, changes } = page as Partial<RangeResult & ChangesResult>;
-    if (more !== true) return;
-    const cursor = entries ? { from: `${entries.at(-1)?.key}\0` } : { since: changes?.at(-1)?.rev };
-    page = await client.request(op, { ...args, ...cursor });
+    const next = nextPageArguments(op, args, page);
+    if (next === null) return;
+    page = await client.request(op, next);
   }
 }
 
@@ -177,18 +188,18 @@ async function mergePages(op: string, pages: AsyncIterable<Result> | readonly Re
   for await (const page of pages) replies.push(page);
   const [first = {}, last = first] = [replies[0], replies.at(-1)];
   if (replies.length < 2) return first;
-  const listField = op === 'range' ? 'entries' : 'changes';
+  const field = listField(op);
   return {
     ...(op === 'range' ? first : last),
     more: false,
-    [listField]: replies.flatMap((page) => page[listField]),
+    [field]: replies.flatMap((page) => page[field]),
   };
 }
 
-async function printItems(op: string, pages: AsyncIterable<Result> | Iterable<Result>) {
+async function printItems(request: CliRequest, pages: AsyncIterable<Result> | Iterable<Result>) {
   const paint = paintFor(process.stdout);
   for await (const page of pages) {
-    const { items } = formatReply(op, page, paint);
+    const { items } = formatReply(request.op, page, paint, request);
     if (items.length > 0) print(items.join('\n'));
   }
 }

@@ -42,7 +42,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
     'The number of entries before a snapshot that stay in the log, so that a lagging follower can catch up without the snapshot.',
   'snapshot.keepBytes': 'The maximum total size of the entries that snapshot.keepEntries retains.',
   'snapshot.chunkBytes':
-    'The size of the chunks in which the leader sends a snapshot. Up to eight chunks are in flight.',
+    'The maximum size of the chunks in which the leader sends a snapshot. Up to eight chunks are in flight.',
   'client.valueBytes':
     'The maximum size of a value: the length of a string or binary value, or the msgpack size of any other value.',
   'client.pendingRequests':

@@ -1,8 +1,10 @@
 import type { Hello, PeerRejectionReason } from '../../protocol/peer/handshake.ts';
 import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
+import type { Message } from '../../raft/message.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, Millis, NodeId } from '../../raft/types.ts';
 import type { Endpoints, RaftContext } from '../context.ts';
+import { BootstrapGate } from './bootstrap-gate.ts';
 
 /** A removed member stays connected for this long, so that it can learn of its removal. */
 const REMOVED_MEMBER_TTL_MS = 10_000;
@@ -15,7 +17,7 @@ const AUXILIARY_LINK_BASE = 2 ** 31;
 
 type AddressBookContext = Pick<
   RaftContext,
-  'network' | 'identity' | 'configuredNodes' | 'clock' | 'logger'
+  'network' | 'identity' | 'configuredNodes' | 'clock' | 'logger' | 'bootstrap'
 >;
 
 /** A node that has sent a hello but is not a member, as far as this node knows. */
@@ -70,6 +72,13 @@ export class AddressBook {
    * backups can look alike, so an unchecked node could win a vote. Null at all other times.
    */
   #sameBackupNodes: Map<NodeId, number> | null;
+  /** The nodes whose state machine does not match this node's, by node ID. */
+  readonly #otherMachineNodes = new Map<NodeId, { incarnation: number; problem: string }>();
+  /** The hellos that are waiting for their sender's cluster ID report, by node ID. */
+  readonly #deferredHellos = new Map<NodeId, Hello>();
+  /** The members whose hello was accepted since their link last went down. */
+  readonly #accepted = new Set<NodeId>();
+  readonly #bootstrapGate: BootstrapGate;
   #auxiliaryLinkCount = 0;
   /** The last list passed to `setPeers`, as JSON, so that an unchanged list is skipped. */
   #dialedPeers = '';
@@ -77,6 +86,7 @@ export class AddressBook {
   constructor(context: AddressBookContext, initialStatus: RaftStatus) {
     this.#context = context;
     this.status = initialStatus;
+    this.#bootstrapGate = new BootstrapGate(context);
     const { origin = null, clusterId = null } = context.identity;
     const isRestored =
       origin !== null &&
@@ -91,6 +101,16 @@ export class AddressBook {
   /** True while this node knows no members, because it is waiting to be added to a cluster. */
   get hasNoMembers(): boolean {
     return this.#members.size === 0;
+  }
+
+  /** True while this node is restored, has no cluster ID, and trusts only checked nodes. */
+  get isCheckingOrigins(): boolean {
+    return this.#sameBackupNodes !== null;
+  }
+
+  /** The nodes for which `bootstrap: all` is waiting. */
+  get awaitedNodes(): readonly NodeId[] {
+    return this.#bootstrapGate.findAwaited(this.status);
   }
 
   get nonMembers(): readonly NonMemberPeer[] {
@@ -191,6 +211,50 @@ export class AddressBook {
     if (removeFrom?.get(from) === incarnation) removeFrom.delete(from);
   }
 
+  /** Records why a node's state machine does not match, or null if it does. */
+  recordMachineCheck(from: NodeId, incarnation: number, problem: string | null): void {
+    if (problem !== null) this.#otherMachineNodes.set(from, { incarnation, problem });
+    else if (this.#otherMachineNodes.get(from)?.incarnation === incarnation) {
+      this.#otherMachineNodes.delete(from);
+    }
+  }
+
+  /** Keeps a hello until `takeDeferredHello` is called for its sender. */
+  deferHello(hello: Hello): void {
+    this.#deferredHellos.set(hello.from, hello);
+  }
+
+  takeDeferredHello(from: NodeId): Hello | null {
+    const hello = this.#deferredHellos.get(from) ?? null;
+    this.#deferredHellos.delete(from);
+    return hello;
+  }
+
+  onDisconnected(id: NodeId): void {
+    this.#accepted.delete(id);
+    this.#bootstrapGate.onDisconnected(id);
+  }
+
+  /**
+   * Returns false if a Raft message that has passed `checkSender` is too early: its sender may be
+   * from another cluster and has not completed the handshake, or `bootstrap: all` is waiting for a
+   * node. Neither is an error, and Raft sends the message again.
+   */
+  admit(from: NodeId, message: Message): boolean {
+    if (this.#deferredHellos.has(from) && !this.#members.has(from)) return false;
+    // Heartbeats are published, so they can overtake the handshake. One from another cluster would
+    // make this node wait for a commit index that its own cluster never reaches.
+    if (message.kind === 'Heartbeat' && this.#isUnverifiedMember(from)) return false;
+    return this.#bootstrapGate.admit(from, message, this.status);
+  }
+
+  /** True if the cluster has recorded this node, but nothing yet identifies the member `id`. */
+  #isUnverifiedMember(id: NodeId): boolean {
+    if (this.#members.get(id)?.incarnation !== null || this.#accepted.has(id)) return false;
+    const { node, incarnation } = this.#context.identity;
+    return this.#members.get(node)?.incarnation === incarnation;
+  }
+
   /** Stops checking backup origins, because the cluster ID now identifies the cluster. */
   onClusterIdCommitted(): void {
     this.#sameBackupNodes = null;
@@ -204,6 +268,8 @@ export class AddressBook {
         'recovered separately from this one'
       );
     }
+    const otherMachine = this.#otherMachineNodes.get(from);
+    if (otherMachine?.incarnation === incarnation) return otherMachine.problem;
     if (this.#sameBackupNodes !== null && this.#sameBackupNodes.get(from) !== incarnation) {
       return `node ${from} has not yet reported which backup it was restored from`;
     }
@@ -231,6 +297,7 @@ export class AddressBook {
   recordMemberHello(hello: Hello): void {
     const { from } = hello;
     const member = this.#members.get(from);
+    this.#accepted.add(from);
     this.#configFileHints.delete(from);
     if (member && isSameEndpoints(member, hello)) this.#moved.delete(from);
     else if (member) this.#moved.set(from, hello);

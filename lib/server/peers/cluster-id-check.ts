@@ -1,9 +1,15 @@
 import type { ClusterInfo } from '../../protocol/peer/handshake.ts';
 import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
-import type { NodeId } from '../../raft/types.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
 import type { RaftContext } from '../context.ts';
 import type { AddressBook } from './address-book.ts';
+import { OriginCheck } from './origin-check.ts';
+
+/** A peer repeats its report every two seconds, so an older one than this is out of date. */
+const REPORT_TTL_MS = 5000;
+
+type CheckContext = Pick<RaftContext, 'clock' | 'identity' | 'initialMembers' | 'persistIdentity'>;
 
 /** The sender of a message: a node ID and the incarnation of its data directory. */
 type Sender = Pick<ClusterInfo, 'from' | 'incarnation'>;
@@ -14,26 +20,30 @@ type Sender = Pick<ClusterInfo, 'from' | 'incarnation'>;
  * therefore exchange cluster ID reports (`ClusterInfo` messages).
  */
 export class ClusterIdCheck {
-  readonly #context: Pick<RaftContext, 'identity' | 'persistIdentity'>;
+  readonly #context: CheckContext;
   readonly #addressBook: AddressBook;
+  readonly #origins: OriginCheck;
   /** The latest report received under each node ID. */
-  readonly #reports = new Map<NodeId, ClusterInfo>();
+  readonly #reports = new Map<NodeId, ClusterInfo & { readonly receivedAt: Millis }>();
   /** For each node ID, the incarnation that rejected this node for a cluster ID mismatch. */
   readonly #rejectedBy = new Map<NodeId, number>();
   #clusterId: number | null;
 
-  constructor(
-    context: Pick<RaftContext, 'identity' | 'persistIdentity'>,
-    addressBook: AddressBook,
-  ) {
+  constructor(context: CheckContext, addressBook: AddressBook) {
     this.#context = context;
     this.#addressBook = addressBook;
+    this.#origins = new OriginCheck(context, addressBook);
     this.#clusterId = context.identity.clusterId ?? null;
   }
 
   /** The committed cluster ID, or null if the cluster has none or this node has not seen it yet. */
   get clusterId(): number | null {
     return this.#clusterId;
+  }
+
+  /** How this node's cluster started (see origin-check.ts). */
+  get origin(): number | null {
+    return this.#origins.origin;
   }
 
   /** Adopts and persists a newly committed cluster ID. */
@@ -49,15 +59,15 @@ export class ClusterIdCheck {
   createReport(to: NodeId): Omit<ClusterInfo, 'kind' | keyof Sender> {
     return {
       clusterId: this.#clusterId,
-      origin: this.#context.identity.origin ?? null,
+      origin: this.origin,
       receiverIncarnation: this.#addressBook.member(to)?.incarnation ?? null,
       hasLeader: this.#addressBook.status.leader !== null,
     };
   }
 
   onReport(report: ClusterInfo): void {
-    this.#reports.set(report.from, report);
-    this.checkMismatch(report);
+    this.#reports.set(report.from, { ...report, receivedAt: this.#context.clock.now() });
+    if (!this.checkMismatch(report)) this.#origins.onAccepted(report, this.#clusterId);
   }
 
   /**
@@ -69,7 +79,7 @@ export class ClusterIdCheck {
   }
 
   hasReported(sender: Sender): boolean {
-    return this.#findReport(sender) !== null;
+    return this.findReport(sender) !== null;
   }
 
   /**
@@ -77,7 +87,7 @@ export class ClusterIdCheck {
    * address book, which drops Raft messages from such a sender.
    */
   checkMismatch(sender: Sender): boolean {
-    const report = this.#findReport(sender);
+    const report = this.findReport(sender);
     if (report === null) return false;
     const isMismatch = this.#isMismatch(report);
     this.#addressBook.recordClusterCheck(sender.from, sender.incarnation, isMismatch);
@@ -86,7 +96,7 @@ export class ClusterIdCheck {
 
   /** True if the sender has a different incarnation on record for this node's ID. */
   expectsOtherIncarnation(sender: Sender): boolean {
-    const expected = this.#findReport(sender)?.receiverIncarnation ?? null;
+    const expected = this.findReport(sender)?.receiverIncarnation ?? null;
     return expected !== null && expected !== this.#context.identity.incarnation;
   }
 
@@ -101,27 +111,27 @@ export class ClusterIdCheck {
     return this.#clusterId === null || report.clusterId !== this.#clusterId;
   }
 
-  #findReport({ from, incarnation }: Sender): ClusterInfo | null {
+  /** Returns the latest report under a node ID, unless the node has stopped sending reports. */
+  findRecentReport(id: NodeId): ClusterInfo | null {
+    const report = this.#reports.get(id);
+    return report && this.#context.clock.now() - report.receivedAt < REPORT_TTL_MS ? report : null;
+  }
+
+  findReport({ from, incarnation }: Sender): ClusterInfo | null {
     const report = this.#reports.get(from);
     return report?.incarnation === incarnation ? report : null;
   }
 
-  #isMismatch({
-    from,
-    incarnation,
-    clusterId: peerClusterId,
-    origin: peerOrigin,
-  }: ClusterInfo): boolean {
-    if (this.#rejectedBy.get(from) === incarnation) return true;
+  #isMismatch(report: ClusterInfo): boolean {
+    const { from, incarnation, clusterId: peerClusterId } = report;
     const { role, configuration } = this.#addressBook.status;
     const isLeader = role === 'leader';
     // A leader's log holds every committed entry, even before the leader knows its commit index.
     const clusterId = this.#clusterId ?? (isLeader ? configuration.history : null) ?? null;
     if (peerClusterId !== null && clusterId !== null) return peerClusterId !== clusterId;
-    // A lagging node may lack the cluster ID, but it knows which backup it was restored from.
-    const origin = this.#context.identity.origin ?? null;
-    if (peerOrigin !== null && origin !== null && peerOrigin !== origin) return true;
+    if (this.#rejectedBy.get(from) === incarnation) return true;
     // If the leader has no cluster ID, no node of its cluster can have one.
-    return peerClusterId !== null && isLeader;
+    if (peerClusterId !== null && isLeader) return true;
+    return this.#origins.isMismatch(report, clusterId);
   }
 }

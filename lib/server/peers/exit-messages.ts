@@ -1,6 +1,8 @@
 import type { PeerRejection } from '../../protocol/peer/handshake.ts';
 import { upgradeAdvice } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
+import type { MachineMismatch } from './machine-check.ts';
+import { isBackup } from './origin-check.ts';
 
 /** Explains to the operator why a peer rejected node `self`, and what to do about it. */
 export function describeRejection(
@@ -21,14 +23,43 @@ export function describeRejection(
     case 'twin':
       return `duplicate process: node ${from} reports that an older process is running as node ${self} with the same data. A data directory and its copy must never run at the same time: both vote and acknowledge entries as one node, so writes acknowledged in the meantime may be lost. Stop one of the two permanently.`;
     case 'history':
-      return `cluster ID mismatch: node ${from} belongs to a different cluster with the same name. Either this node's data predates a re-creation, restore or recovery, or the two nodes were restored from different backups. If node ${from} is in the correct cluster, move the data directory of node ${self} aside and restart with an empty one. When restoring, use the same backup on every node.`;
+      return describeClusterIdMismatch(self, from);
     case 'foreign':
       return `cluster name mismatch: node ${from} belongs to the cluster ${JSON.stringify(cluster)}. Correct the "cluster" setting or the node addresses.`;
   }
 }
 
+/**
+ * Explains to the operator why node `self` has a different origin than the cluster of `peer`, or
+ * returns null if the origins do not explain the mismatch. Only this node is known to be wrong, so
+ * the advice never discards the data of another.
+ */
+export function describeOriginMismatch(
+  self: { readonly id: NodeId; readonly origin: number | null },
+  peer: { readonly id: NodeId; readonly origin: number | null },
+): string | null {
+  if (self.origin === peer.origin) return null;
+  const join = `move the data directory of node ${self.id} aside and start it with --join`;
+  if (isBackup(self.origin)) {
+    const other = isBackup(peer.origin) ? 'a different one' : 'no backup';
+    const remedy = isBackup(peer.origin) ? `, or restore their backup on node ${self.id}` : '';
+    return `origin mismatch: node ${self.id} was restored from a backup, but the cluster of node ${peer.id} started from ${other}. The data of node ${self.id} is unchanged. To join the other nodes, ${join}${remedy}. To use this node's backup instead, restore it on every node into new data directories, and keep the current ones: they may hold acknowledged writes.`;
+  }
+  if (!isBackup(peer.origin)) return null;
+  return `origin mismatch: the cluster of node ${peer.id} was restored or recovered, but node ${self.id} started with an empty data directory. To add it to that cluster, ${join}, or restore the same backup on it.`;
+}
+
+export function describeClusterIdMismatch(self: NodeId, peer: NodeId): string {
+  return `cluster ID mismatch: node ${peer} belongs to a different cluster with the same name. Either this node's data predates a re-creation, restore or recovery, or the two clusters were created separately. If node ${peer} is in the correct cluster, move the data directory of node ${self} aside and start it with --join.`;
+}
+
+export function describeMachineMismatch(self: NodeId, { kind, problem }: MachineMismatch): string {
+  if (kind === 'selfOutdated') return `${problem}. Upgrade the application on node ${self}.`;
+  return `${problem}. Start node ${self} with the same program as the other nodes. If it was added by mistake, remove it (raftmq remove ${self}).`;
+}
+
 export function describeReplacedQuorum(self: NodeId): string {
-  return `stale data directory: a majority of the members are running with different data than node ${self} has on record, so this node's data predates a re-creation, restore or recovery of the cluster. If the running cluster is the correct one, move the data directory of node ${self} aside and restart with an empty one. If the running cluster lacks data that this node has, recover it first (raftmq recover).`;
+  return `stale data directory: a majority of the members are running with different data than node ${self} has on record, so this node's data predates a re-creation, restore or recovery of the cluster. If the running cluster is the correct one, move the data directory of node ${self} aside and start it with --join. If the running cluster lacks data that this node has, recover it first (raftmq recover).`;
 }
 
 export function describeUnsupportedVersion(version: number, maxSupported: number): string {

@@ -1,4 +1,4 @@
-import type { PeerRejection } from '../../protocol/peer/handshake.ts';
+import type { ClusterInfo, PeerRejection } from '../../protocol/peer/handshake.ts';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { isQuorum } from '../../raft/membership/quorum.ts';
 import { committedConfiguration } from '../../raft/state/configurations.ts';
@@ -10,10 +10,15 @@ import { type AddressBook, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
 import type { DuplicateCheck } from './duplicate-check.ts';
 import {
+  describeClusterIdMismatch,
+  describeMachineMismatch,
+  describeOriginMismatch,
   describeRejection,
   describeReplacedQuorum,
   describeUnsupportedVersion,
 } from './exit-messages.ts';
+import type { MachineMismatch } from './machine-check.ts';
+import { isSameSource } from './origin-check.ts';
 import type { VersionNegotiation } from './version-negotiation.ts';
 
 /** After this long without a leader, a node accepts evidence that its own data is stale. */
@@ -89,12 +94,66 @@ export class ExitPolicy {
     throw new IdentityError(describeReplacedQuorum(identity.node));
   }
 
+  /**
+   * Handles the report of a node from another cluster. Nodes without a leader send no rejections,
+   * so a node must notice by itself that it is in the minority.
+   *
+   * @throws {IdentityError} if a quorum of the members agrees on a different origin.
+   */
+  onOtherCluster(report: ClusterInfo): void {
+    const { clusterIds } = this.#context;
+    if (clusterIds.clusterId !== null) return;
+    const agrees = (other: ClusterInfo): boolean =>
+      isSameSource(other.origin, report.origin) && clusterIds.checkMismatch(other);
+    if (this.#isOutnumbered(report, agrees)) throw this.#createOtherClusterError(report);
+  }
+
+  /** @throws {IdentityError} if it is this node, and not the peer, that runs the wrong machine. */
+  onMachineMismatch(report: ClusterInfo, mismatch: MachineMismatch): void {
+    const { identity, addressBook } = this.#context;
+    if (mismatch.kind === 'peerOutdated') return;
+    // A non-member may be a stray node, unless this node is waiting for an unknown leader.
+    const isTrusted = addressBook.hasNoMembers || addressBook.member(report.from) !== null;
+    const isNewcomer = addressBook.status.last === 0 && report.hasLeader;
+    const agrees = (other: ClusterInfo): boolean =>
+      other.details?.machine === report.details?.machine;
+    const isWrong =
+      mismatch.kind === 'selfOutdated' ||
+      (isTrusted && isNewcomer) ||
+      this.#isOutnumbered(report, agrees);
+    if (isWrong) throw new IdentityError(describeMachineMismatch(identity.node, mismatch));
+  }
+
+  /** True if this node has long had no leader, and a quorum of members agrees with the sender. */
+  #isOutnumbered({ from }: ClusterInfo, agrees: (other: ClusterInfo) => boolean): boolean {
+    const { clusterIds, addressBook } = this.#context;
+    if (addressBook.member(from) === null) return false;
+    if (!this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS)) return false;
+    return isQuorum(addressBook.status.configuration, (id) => {
+      const other = clusterIds.findRecentReport(id);
+      return other !== null && agrees(other);
+    });
+  }
+
+  #createOtherClusterError(sender: ClusterInfo | PeerRejection): IdentityError {
+    const { clusterIds, identity } = this.#context;
+    const self = { id: identity.node, origin: clusterIds.origin };
+    const report = clusterIds.findReport(sender);
+    // Once this node has a cluster ID, that is the evidence, and the peer's origin may be unknown.
+    const message =
+      report && clusterIds.clusterId === null
+        ? describeOriginMismatch(self, { id: sender.from, origin: report.origin })
+        : null;
+    return new IdentityError(message ?? describeClusterIdMismatch(self.id, sender.from));
+  }
+
   /** @throws {IdentityError} if the rejection shows that this node cannot continue. */
   onRejection(rejection: PeerRejection): void {
     const { identity, versions } = this.#context;
     // A rejection of another incarnation is meant for a different process with this node's ID.
     if (rejection.rejectedIncarnation !== identity.incarnation || this.#isRemoved) return;
     if (!this.#handleRejection(rejection)) return;
+    if (rejection.reason === 'history') throw this.#createOtherClusterError(rejection);
     throw new IdentityError(describeRejection(rejection, identity.node, versions.maxSupported));
   }
 
@@ -131,8 +190,13 @@ export class ExitPolicy {
   #handleClusterIdMismatch(rejection: PeerRejection): boolean {
     const { clusterIds, logger } = this.#context;
     clusterIds.onRejectedBy(rejection);
-    this.#rejectingNodes.add(rejection.from);
-    if (this.#isQuorumUnreachable(rejection.from)) return true;
+    // An older release also rejects while it has neither a cluster ID nor a leader. Such a sender
+    // is just as likely to be the wrong one.
+    const report = clusterIds.findReport(rejection);
+    if (report === null || report.hasLeader || report.clusterId !== null) {
+      this.#rejectingNodes.add(rejection.from);
+      if (this.#isQuorumUnreachable(rejection.from)) return true;
+    }
     logger.error('peer.history', { id: rejection.from });
     return false;
   }

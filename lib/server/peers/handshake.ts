@@ -6,6 +6,7 @@ import {
 import type {
   ClusterInfo,
   Hello,
+  PeerRejection,
   PeerRejectionReason,
   VersionInfo,
 } from '../../protocol/peer/handshake.ts';
@@ -22,6 +23,8 @@ import { type AddressBook, matchesIncarnation, type NonMemberPeer } from './addr
 import { ClusterIdCheck } from './cluster-id-check.ts';
 import { DuplicateCheck } from './duplicate-check.ts';
 import { ExitPolicy } from './exit-policy.ts';
+import { FindingsTracker } from './findings-tracker.ts';
+import { MachineCheck } from './machine-check.ts';
 import { MemberInfoUpdater } from './member-info-updater.ts';
 import { VersionNegotiation } from './version-negotiation.ts';
 
@@ -29,7 +32,8 @@ import { VersionNegotiation } from './version-negotiation.ts';
  * The peer handshake. A node sends three messages over each link, in this order:
  *
  * 1. a version advertisement (`VersionInfo`), for `VersionNegotiation` and `DuplicateCheck`;
- * 2. a cluster ID report (`ClusterInfo`), for `ClusterIdCheck`, if the peer understands it;
+ * 2. a cluster ID report (`ClusterInfo`), for `ClusterIdCheck` and `MachineCheck`, if the peer
+ *    understands it;
  * 3. a `Hello` with its addresses.
  *
  * The receiver accepts or rejects the sender when the hello arrives. It replies only to reject
@@ -41,13 +45,14 @@ export class Handshake {
   readonly #logger: Logger;
   readonly #versions: VersionNegotiation;
   readonly #clusterIds: ClusterIdCheck;
+  readonly #machines: MachineCheck;
   readonly #duplicates: DuplicateCheck;
+  readonly #findings: FindingsTracker;
   readonly #exitPolicy: ExitPolicy;
   readonly #memberUpdater: MemberInfoUpdater;
   readonly #openLinks = new Set<number>();
-  /** Hellos that are waiting for their sender's cluster ID report. */
-  readonly #deferredHellos = new Map<NodeId, Hello>();
   #previousStatus: RaftStatus;
+  #isFirstInterval = true;
 
   /** @param submit passes an input to the Raft core. */
   constructor(context: RaftContext, addressBook: AddressBook, submit: (input: Input) => void) {
@@ -60,7 +65,9 @@ export class Handshake {
     this.#logger = logger;
     this.#versions = versions;
     this.#clusterIds = clusterIds;
+    this.#machines = new MachineCheck(context, addressBook);
     this.#duplicates = duplicates;
+    this.#findings = new FindingsTracker(context, addressBook);
     this.#exitPolicy = new ExitPolicy({
       ...context,
       logger,
@@ -85,6 +92,7 @@ export class Handshake {
       this.#onConfigurationChanged(status);
     }
     this.#exitPolicy.onStatus(status);
+    this.#findings.onLeader(status.leader);
     this.#memberUpdater.onOutput(output);
     for (const regression of output.logRegressions) this.#sendLogRegression(regression);
   }
@@ -94,6 +102,8 @@ export class Handshake {
       this.#openLinks.delete(link);
       this.#versions.onDisconnected(link);
       this.#duplicates.onDisconnected(link);
+      this.#addressBook.onDisconnected(link);
+      this.#findings.recordMachineVersion(link, null);
       return;
     }
     this.#openLinks.add(link);
@@ -107,13 +117,31 @@ export class Handshake {
   onInterval(): void {
     this.#addressBook.removeExpired();
     for (const link of this.#openLinks) this.#sendHandshake(link);
+    this.#findings.onInterval();
+    const nodes = this.#addressBook.awaitedNodes;
+    if (nodes.length > 0 && !this.#isFirstInterval)
+      this.#logger.warn('bootstrap.waiting', { nodes });
+    this.#isFirstInterval = false;
   }
 
   onMessage(message: PeerMessage): void {
+    this.#findings.onMessage(message.from);
     if (message.kind === 'Speaks') this.#onAdvertisement(message);
     if (message.kind === 'Belongs') this.#onClusterIdReport(message);
     if (message.kind === 'Introduction') this.#onHello(message);
-    if (message.kind === 'Refused') this.#exitPolicy.onRejection(message);
+    if (message.kind === 'Refused') this.#onRejection(message);
+  }
+
+  #onRejection(rejection: PeerRejection): void {
+    const isForSelf = rejection.rejectedIncarnation === this.#context.identity.incarnation;
+    if (isForSelf && rejection.reason === 'history') this.#recordOtherCluster(rejection);
+    this.#exitPolicy.onRejection(rejection);
+  }
+
+  #recordOtherCluster(sender: Hello | PeerRejection): void {
+    // Without a report the sender is known only by its rejection, which implies a leader.
+    const hasLeader = this.#clusterIds.findReport(sender)?.hasLeader ?? true;
+    this.#findings.recordConflict(sender.from, hasLeader ? 'cluster' : 'data');
   }
 
   #onConfigurationChanged(status: RaftStatus): void {
@@ -135,21 +163,38 @@ export class Handshake {
   }
 
   #onClusterIdReport(report: ClusterInfo): void {
-    const hello = this.#deferredHellos.get(report.from);
-    this.#deferredHellos.delete(report.from);
+    const hello = this.#addressBook.takeDeferredHello(report.from);
     this.#clusterIds.onReport(report);
+    if (this.#clusterIds.checkMismatch(report)) this.#exitPolicy.onOtherCluster(report);
+    else this.#checkMachine(report);
     if (hello?.incarnation === report.incarnation) this.#onHello(hello);
+  }
+
+  #checkMachine(report: ClusterInfo): void {
+    const { from, incarnation, details } = report;
+    const mismatch = this.#machines.findMismatch(report);
+    this.#addressBook.recordMachineCheck(from, incarnation, mismatch?.problem ?? null);
+    const member = this.#addressBook.member(from);
+    // A process that merely has a member's ID speaks neither for that member nor for the cluster.
+    if (member && !matchesIncarnation(member, incarnation)) return;
+    const version = mismatch ? null : (details?.machineVersion ?? null);
+    this.#findings.recordMachineVersion(from, version);
+    if (mismatch) this.#exitPolicy.onMachineMismatch(report, mismatch);
   }
 
   #onHello(hello: Hello): void {
     if (!this.#checkClusterAndNodeId(hello)) return;
     const member = this.#addressBook.member(hello.from);
-    // Accepting a member for the first time records (pins) its incarnation in the configuration, so
-    // its cluster ID must be checked first.
-    if (member?.incarnation === null && this.#expectsClusterIdReport(hello)) {
-      this.#deferredHellos.set(hello.from, hello);
+    // Accepting a member for the first time records (pins) its incarnation in the configuration, and
+    // accepting a non-member lets it act as a leader, so the sender's report must be checked first.
+    if ((member?.incarnation ?? null) === null && this.#expectsClusterIdReport(hello)) {
+      this.#addressBook.deferHello(hello);
+      // A non-member sends its report only after this node has dialed it.
+      if (!member) this.#trackNonMember(hello, null);
       return;
     }
+    if (!member) this.#addressBook.takeDeferredHello(hello.from);
+    if (this.#rejectOtherMachine(hello)) return;
     const version = this.#versions.consumeAdvertisement(hello);
     if (this.#isTooOld(version)) {
       this.#logRejection(hello, 'outdated', { version, switched: this.#versions.clusterVersion });
@@ -174,13 +219,27 @@ export class Handshake {
       return false;
     }
     if (this.#clusterIds.checkMismatch(hello)) {
-      // If two nodes with different cluster IDs both lack a leader, neither knows which is stale.
-      const canNotify =
-        this.#clusterIds.clusterId === null || this.#addressBook.status.leader !== null;
+      // A node without a leader cannot know that the sender is the one that does not belong.
+      const canNotify = this.#addressBook.status.leader !== null;
       this.#logRejection(hello, 'history');
+      this.#recordOtherCluster(hello);
       this.#trackNonMember(hello, canNotify ? 'history' : null);
       return false;
     }
+    return true;
+  }
+
+  /**
+   * Returns true if the sender's state machine does not match. No rejection is sent, because the
+   * sender reaches the same result from this node's report.
+   */
+  #rejectOtherMachine(hello: Hello): boolean {
+    const report = this.#clusterIds.findReport(hello);
+    const mismatch = report && this.#machines.findMismatch(report);
+    if (!mismatch) return false;
+    this.#logRejection(hello, 'machine', { problem: mismatch.problem });
+    this.#findings.recordConflict(hello.from, 'machine');
+    if (!this.#addressBook.member(hello.from)) this.#trackNonMember(hello, null);
     return true;
   }
 
@@ -229,7 +288,11 @@ export class Handshake {
     return version < this.#versions.clusterVersion;
   }
 
-  #logRejection(hello: Hello, reason: PeerRejectionReason | 'namesake', details?: LogFields): void {
+  #logRejection(
+    hello: Hello,
+    reason: PeerRejectionReason | 'namesake' | 'machine',
+    details?: LogFields,
+  ): void {
     this.#logger.warn('node.refused', { id: hello.from, reason, ...details, peer: hello.peer });
   }
 
@@ -256,10 +319,11 @@ export class Handshake {
   #sendClusterIdIfSupported(link: number, to: NodeId): void {
     if (!this.#versions.peerSupportsClusterId(to)) return;
     const { network, identity } = this.#context;
-    network.toPeer(
-      link,
-      encodePeerMessage('Belongs', this.#clusterIds.createReport(to), to, identity),
-    );
+    const report = {
+      ...this.#clusterIds.createReport(to),
+      ...(this.#versions.peerSupportsDetails(to) && { details: this.#machines.details }),
+    };
+    network.toPeer(link, encodePeerMessage('Belongs', report, to, identity));
   }
 
   /** Does nothing while the link is down; `onLink` retries for non-members when it comes up. */

@@ -7,6 +7,8 @@ import type { RaftContext } from '../context.ts';
 
 /** The first cluster version whose nodes send and understand cluster ID reports. */
 const CLUSTER_ID_VERSION = 3;
+/** The first cluster version whose nodes understand the `details` of a cluster ID report. */
+const DETAILS_VERSION = 4;
 /** A `VersionInfo` stays valid for this many hellos, because the next one may be lost. */
 const HELLOS_PER_ADVERTISEMENT = 3;
 
@@ -22,7 +24,8 @@ export class VersionNegotiation {
   readonly maxSupported: number;
   readonly #context: Pick<RaftContext, 'persistIdentity'>;
   readonly #advertisements = new Map<NodeId, Advertisement>();
-  readonly #peersWithClusterId = new Set<NodeId>();
+  /** The version that the connected process behind each node ID has advertised. */
+  readonly #peerVersions = new Map<NodeId, number>();
   #clusterVersion = OLDEST_VERSION;
 
   constructor(context: Pick<RaftContext, 'identity' | 'persistIdentity'>) {
@@ -49,13 +52,16 @@ export class VersionNegotiation {
   }
 
   peerSupportsClusterId(id: NodeId): boolean {
-    return this.#peersWithClusterId.has(id);
+    return (this.#peerVersions.get(id) ?? OLDEST_VERSION) >= CLUSTER_ID_VERSION;
+  }
+
+  peerSupportsDetails(id: NodeId): boolean {
+    return (this.#peerVersions.get(id) ?? OLDEST_VERSION) >= DETAILS_VERSION;
   }
 
   /** Records which handshake messages the process behind a node ID understands. */
   recordCapabilities({ from, version }: VersionInfo): void {
-    if (version >= CLUSTER_ID_VERSION) this.#peersWithClusterId.add(from);
-    else this.#peersWithClusterId.delete(from);
+    this.#peerVersions.set(from, version);
   }
 
   /** Records the version to assume for the sender's next hellos. */
@@ -79,6 +85,6 @@ export class VersionNegotiation {
   /** Forgets the peer's version, because the peer may come back with a different binary. */
   onDisconnected(id: NodeId): void {
     this.#advertisements.delete(id);
-    this.#peersWithClusterId.delete(id);
+    this.#peerVersions.delete(id);
   }
 }

@@ -13,6 +13,7 @@ import type { Member } from '../../../lib/raft/types.ts';
 import type { NodeContext } from '../../../lib/server/context.ts';
 import { AddressBook } from '../../../lib/server/peers/address-book.ts';
 import { MEMBER_UPDATE_ID } from '../../../lib/server/peers/member-info-updater.ts';
+import { PeerStatus } from '../../../lib/server/peers/peer-status.ts';
 import type { LinkEvent } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { runHandshake } from '../../../streams/handshake.ts';
@@ -73,9 +74,12 @@ export function setUp({
   enabledVersion = 1,
   identity = {} as Pick<NodeIdentity, 'clusterId' | 'origin'>,
   logger = SILENT,
+  options = {} as Partial<NodeContext>,
+  initialStatus = {} as Partial<RaftStatus>,
 } = {}) {
   const network = new FakeNetwork();
   const clock = manualClock(0);
+  const peerStatus = new PeerStatus();
   const removed: number[] = [];
   const persistedVersions: number[] = [];
   const context = {
@@ -91,11 +95,14 @@ export function setUp({
     },
     logger,
     limits: { recordBytes: 1000 },
+    stateMachine: {},
+    peerStatus,
+    ...options,
   } as unknown as NodeContext;
   let status = { role: 'follower', term: 1, leader: 2, commit: 5, last: 5 } as RaftStatus;
   const configuration = bootstrapConfiguration(members, enabledVersion);
   const configurations = [{ index: 3, configuration }];
-  status = { ...status, configuration, configurationIndex: 3, configurations };
+  status = { ...status, configuration, configurationIndex: 3, configurations, ...initialStatus };
   const addressBook = new AddressBook(context, status);
   const [peerMessage$, link$, output$] = [
     new Subject<PeerMessage>(),
@@ -146,6 +153,7 @@ export function setUp({
     network,
     clock,
     addressBook,
+    peerStatus,
     peerMessage$,
     link$,
     emitOutput,

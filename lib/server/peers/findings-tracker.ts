@@ -1,0 +1,86 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Millis, NodeId } from '../../raft/types.ts';
+import type { RaftContext } from '../context.ts';
+import type { AddressBook } from './address-book.ts';
+import type { PeerConflict } from './peer-status.ts';
+
+/** A conflict is forgotten once the peer has stopped repeating its handshake for this long. */
+const CONFLICT_TTL_MS = 10_000;
+/** The maximum number of conflicts to track. A new one evicts the oldest. */
+const CONFLICTS_MAX = 32;
+/**
+ * The leader sends a handshake in every interval, so it is silent after this many intervals without
+ * a message. Counting intervals instead of time ignores a pause of this process.
+ */
+const SILENT_INTERVALS = 3;
+
+type TrackerContext = Pick<RaftContext, 'clock' | 'identity' | 'peerStatus'>;
+
+/** Collects the findings of the handshake, and publishes them to `PeerStatus` when they change. */
+export class FindingsTracker {
+  readonly #context: TrackerContext;
+  readonly #addressBook: AddressBook;
+  readonly #conflicts = new Map<NodeId, PeerConflict & { readonly until: Millis }>();
+  readonly #machineVersions = new Map<NodeId, number>();
+  #leader: NodeId | null = null;
+  #silentIntervals = 0;
+
+  constructor(context: TrackerContext, addressBook: AddressBook) {
+    this.#context = context;
+    this.#addressBook = addressBook;
+  }
+
+  recordConflict(node: NodeId, reason: PeerConflict['reason']): void {
+    this.#conflicts.delete(node);
+    const [oldest] = this.#conflicts.keys();
+    if (oldest !== undefined && this.#conflicts.size >= CONFLICTS_MAX)
+      this.#conflicts.delete(oldest);
+    this.#conflicts.set(node, { node, reason, until: this.#context.clock.now() + CONFLICT_TTL_MS });
+    this.#publish();
+  }
+
+  /** @param version null if it is not known, because the peer is gone or does not report it. */
+  recordMachineVersion(node: NodeId, version: number | null): void {
+    if (version === null) this.#machineVersions.delete(node);
+    else this.#machineVersions.set(node, version);
+    this.#publish();
+  }
+
+  onMessage(from: NodeId): void {
+    if (from === this.#leader) this.#resetSilence();
+  }
+
+  onLeader(leader: NodeId | null): void {
+    const other = leader === this.#context.identity.node ? null : leader;
+    if (other === this.#leader) return;
+    this.#leader = other;
+    this.#silentIntervals = 0;
+    this.#publish();
+  }
+
+  onInterval(): void {
+    const now = this.#context.clock.now();
+    for (const [node, { until }] of this.#conflicts) if (until <= now) this.#conflicts.delete(node);
+    if (this.#leader !== null) this.#silentIntervals += 1;
+    this.#publish();
+  }
+
+  #resetSilence(): void {
+    const wasSilent = this.#silentIntervals >= SILENT_INTERVALS;
+    this.#silentIntervals = 0;
+    if (wasSilent) this.#publish();
+  }
+
+  #publish(): void {
+    const { peerStatus } = this.#context;
+    if (!peerStatus) return;
+    const conflicts = [...this.#conflicts.values()].map(({ node, reason }) => ({ node, reason }));
+    const findings = {
+      conflicts: conflicts.sort((a, b) => a.node - b.node),
+      awaited: this.#addressBook.awaitedNodes,
+      isLeaderSilent: this.#silentIntervals >= SILENT_INTERVALS,
+      machineVersions: new Map(this.#machineVersions),
+    };
+    if (!isDeepStrictEqual(findings, peerStatus.current)) peerStatus.update(findings);
+  }
+}

@@ -1,0 +1,78 @@
+import type { ClusterInfo, NodeDetails } from '../../protocol/peer/handshake.ts';
+import type { RaftContext } from '../context.ts';
+import type { AddressBook } from './address-book.ts';
+import { describeMachine, isNewlyNamed, toMachineId } from './machine-identity.ts';
+
+/** The version of a state machine that does not declare one. */
+const DEFAULT_MACHINE_VERSION = 1;
+
+type MachineContext = Pick<RaftContext, 'identity' | 'stateMachine' | 'isBuiltInMachine'>;
+
+export type MachineMismatch = {
+  /** Either the machines differ, or one node's code is older than the enabled machine version. */
+  readonly kind: 'different' | 'peerOutdated' | 'selfOutdated';
+  readonly problem: string;
+};
+
+/**
+ * Compares a peer's state machine with this node's. Nodes that run different machines would compute
+ * different states from one log, so they must not vote for or follow each other.
+ */
+export class MachineCheck {
+  readonly #context: MachineContext;
+  readonly #addressBook: Pick<AddressBook, 'status'>;
+
+  constructor(context: MachineContext, addressBook: Pick<AddressBook, 'status'>) {
+    this.#context = context;
+    this.#addressBook = addressBook;
+  }
+
+  /** The details that this node reports about itself. */
+  get details(): NodeDetails {
+    const { stateMachine, isBuiltInMachine = false } = this.#context;
+    return {
+      isLogEmpty: this.#addressBook.status.last === 0,
+      machine: toMachineId(isBuiltInMachine, stateMachine.machineName),
+      machineVersion: stateMachine.machineVersion ?? DEFAULT_MACHINE_VERSION,
+      enabledMachineVersion: stateMachine.enabledMachineVersion ?? 0,
+    };
+  }
+
+  /** Returns null if the machines match, or if the peer is too old to report its machine. */
+  findMismatch({ from, details: peer }: ClusterInfo): MachineMismatch | null {
+    if (peer === undefined) return null;
+    const own = this.details;
+    const self = this.#context.identity.node;
+    if (!isSameMachine(own, peer)) {
+      const problem =
+        `state machine mismatch: node ${from} runs ${describeMachine(peer.machine)}, but node ` +
+        `${self} runs ${describeMachine(own.machine)}`;
+      return { kind: 'different', problem };
+    }
+    if (own.machineVersion < peer.enabledMachineVersion) {
+      return { kind: 'selfOutdated', problem: describeOutdated(self, own, peer) };
+    }
+    if (peer.machineVersion < own.enabledMachineVersion) {
+      return { kind: 'peerOutdated', problem: describeOutdated(from, peer, own) };
+    }
+    return null;
+  }
+}
+
+/**
+ * An application can give its machine a name in a rolling restart, so a named machine matches an
+ * unnamed one if both nodes have data. A new node must match exactly.
+ */
+function isSameMachine(a: NodeDetails, b: NodeDetails): boolean {
+  if (a.machine === b.machine) return true;
+  if (a.isLogEmpty || b.isLogEmpty) return false;
+  return isNewlyNamed(a.machine, b.machine) || isNewlyNamed(b.machine, a.machine);
+}
+
+function describeOutdated(id: number, outdated: NodeDetails, other: NodeDetails): string {
+  return (
+    `unsupported machine version: the cluster has enabled version ${other.enabledMachineVersion} ` +
+    `of ${describeMachine(other.machine)}, but node ${id} supports at most version ` +
+    `${outdated.machineVersion}`
+  );
+}

@@ -1,0 +1,292 @@
+import test from 'ava';
+import { decodePeerMessage } from '../../../lib/protocol/peer/envelope.ts';
+import type { ClusterInfo, NodeDetails } from '../../../lib/protocol/peer/handshake.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
+import type { Message } from '../../../lib/raft/message.ts';
+import { withMachineCheck } from '../../../lib/server/peers/machine-identity.ts';
+import { STARTED_EMPTY } from '../../../lib/server/peers/origin-check.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
+import { clusterInfo, hello, member, rejection, setUp, versionInfo } from './handshake-fixture.ts';
+
+type Fixture = ReturnType<typeof setUp>;
+type Options = NonNullable<Parameters<typeof setUp>[0]>;
+
+const [BACKUP, OTHER_BACKUP] = [7, 8];
+const MEMBERS = [member(1), member(2), member(3)];
+const PRISTINE = { leader: null, first: 1, last: 0, commit: 0 };
+const EMPTY: Options = {
+  version: 4,
+  options: { initialMembers: MEMBERS },
+  initialStatus: PRISTINE,
+};
+const RESTORED: Options = {
+  version: 4,
+  enabledVersion: 4,
+  identity: { origin: BACKUP },
+  initialStatus: { leader: null },
+};
+const JOINING: Options = { version: 4, members: [], initialStatus: PRISTINE };
+
+function details(overrides: Partial<NodeDetails> = {}): { details: NodeDetails } {
+  const defaults = {
+    isLogEmpty: false,
+    machine: 'custom',
+    machineVersion: 1,
+    enabledMachineVersion: 0,
+  };
+  return { details: { ...defaults, ...overrides } };
+}
+
+/** Receives a peer's handshake, and returns whether its messages are then accepted. */
+function greet({ peerMessage$, addressBook }: Fixture, id: number, report: Partial<ClusterInfo>) {
+  peerMessage$.next(versionInfo(id, 4));
+  peerMessage$.next(clusterInfo(id, report));
+  peerMessage$.next(hello(id));
+  return addressBook.checkSender(id, id * 11) === null;
+}
+
+const ORIGIN_CASES: readonly [string, Options, Partial<ClusterInfo>, boolean][] = [
+  ['an empty node rejects a restored one', EMPTY, { origin: BACKUP }, false],
+  ['an empty node accepts another', EMPTY, { origin: STARTED_EMPTY }, true],
+  ['an empty node accepts an older release', EMPTY, {}, true],
+  [
+    'an empty node follows a restored cluster that has added it',
+    EMPTY,
+    { origin: BACKUP, clusterId: 5, receiverIncarnation: 11 },
+    true,
+  ],
+  [
+    'a node with entries of its own does not follow a restored cluster that has added it',
+    { ...EMPTY, initialStatus: { first: 1, last: 3 } },
+    { origin: BACKUP, clusterId: 5, receiverIncarnation: 11 },
+    false,
+  ],
+  ['a restored node rejects an empty one', RESTORED, { origin: STARTED_EMPTY }, false],
+  [
+    'a restored node rejects an empty cluster of an older release',
+    RESTORED,
+    { clusterId: 5, receiverIncarnation: 11 },
+    false,
+  ],
+  ['a restored node accepts a joining one', RESTORED, details({ isLogEmpty: true }), true],
+  ['a joining node accepts a restored cluster', JOINING, { origin: BACKUP, clusterId: 5 }, true],
+  [
+    'an empty initial member that an older release admitted stays in its restored cluster',
+    { ...EMPTY, identity: { clusterId: 5 } },
+    { origin: BACKUP, clusterId: 5 },
+    true,
+  ],
+  [
+    'a node that joined a cluster rejects a restored node that the cluster does not know',
+    { version: 4, identity: { clusterId: 5 } },
+    { origin: BACKUP },
+    false,
+  ],
+];
+
+for (const [title, options, report, isAccepted] of ORIGIN_CASES) {
+  test(title, (t) => t.is(greet(setUp(options), 3, report), isAccepted));
+}
+
+test('a restored leader accepts an empty node as a learner, but not as an initial voter', (t) => {
+  const fixture = setUp({ ...RESTORED, identity: { origin: BACKUP, clusterId: 5 } });
+  const configuration = { ...bootstrapConfiguration(MEMBERS, 4), voters: [1, 2], learners: [3] };
+  fixture.emitOutput({ role: 'leader', leader: 1, configuration });
+  const results = [2, 3].map((id) => greet(fixture, id, { origin: STARTED_EMPTY }));
+  t.deepEqual(results, [false, true]);
+});
+
+test('a restored node that starts late accepts the nodes that have joined its cluster', (t) => {
+  const fixture = setUp(RESTORED);
+  t.false(greet(fixture, 4, { clusterId: 5 }));
+  greet(fixture, 2, { clusterId: 5, origin: BACKUP });
+  t.true(greet(fixture, 4, { clusterId: 5 }));
+});
+
+test('a node that joined a restored cluster checks late members against its backup', (t) => {
+  const fixture = setUp({ version: 4, identity: { clusterId: 5 } });
+  greet(fixture, 2, { clusterId: 5, origin: BACKUP });
+  const origins = [OTHER_BACKUP, STARTED_EMPTY, BACKUP];
+  t.deepEqual(
+    origins.map((origin) => greet(fixture, 3, { origin })),
+    [false, false, true],
+  );
+});
+
+for (const [title, options, origin, message] of [
+  [
+    'a restored node beside empty ones',
+    RESTORED,
+    STARTED_EMPTY,
+    /node 1 was restored .* no backup\. The data of node 1 is unchanged/,
+  ],
+  ['a node with another backup', RESTORED, OTHER_BACKUP, /started from a different one/],
+  [
+    'an empty node beside restored ones',
+    EMPTY,
+    BACKUP,
+    /node 1 started with an empty data directory/,
+  ],
+] as const) {
+  test(`${title} exits only once it is outnumbered, and advises moving only its own data`, (t) => {
+    const fixture = setUp(options);
+    fixture.clock.advance(60_000);
+    greet(fixture, 2, { origin, hasLeader: false });
+    // An older release rejects even without a leader.
+    fixture.peerMessage$.next(rejection('history'));
+    t.deepEqual(fixture.errors, []);
+    greet(fixture, 3, { origin, hasLeader: false });
+    t.regex(String(fixture.errors[0]), message);
+    t.deepEqual(String(fixture.errors[0]).match(/directory of node \d/g), ['directory of node 1']);
+  });
+}
+
+test('no node exits when all three have different origins', (t) => {
+  const fixture = setUp(RESTORED);
+  fixture.clock.advance(60_000);
+  greet(fixture, 2, { origin: OTHER_BACKUP, hasLeader: false });
+  greet(fixture, 3, { origin: STARTED_EMPTY, hasLeader: false });
+  t.deepEqual(fixture.errors, []);
+  t.deepEqual(
+    fixture.peerStatus.current.conflicts.map(({ reason }) => reason),
+    ['data', 'data'],
+  );
+});
+
+test('a second cluster is reported until it has been gone for ten seconds', (t) => {
+  const fixture = setUp({ version: 4, identity: { clusterId: 5 } });
+  greet(fixture, 3, { clusterId: 6 });
+  t.deepEqual(fixture.peerStatus.current.conflicts, [{ node: 3, reason: 'cluster' }]);
+  for (let i = 0; i < 6; i += 1) fixture.clock.advance(2000);
+  t.deepEqual(fixture.peerStatus.current.conflicts, []);
+});
+
+test('a leader is reported as silent while it sends no direct messages', (t) => {
+  const { clock, peerMessage$, peerStatus } = setUp();
+  for (let i = 0; i < 3; i += 1) clock.advance(2000);
+  peerMessage$.next(hello(3));
+  t.true(peerStatus.current.isLeaderSilent);
+  peerMessage$.next(hello(2));
+  t.false(peerStatus.current.isLeaderSilent);
+});
+
+const HEARTBEAT = { kind: 'Heartbeat' } as Message;
+const preVote = (index: number): Message => ({
+  kind: 'PreVote',
+  term: 1,
+  last: { index, term: index },
+});
+
+test('heartbeats of a peer that is not on record are held until its handshake has passed', (t) => {
+  const fixture = setUp({ version: 4, members: [member(1, 11), member(2, 22), member(3)] });
+  const { peerMessage$, addressBook } = fixture;
+  for (const id of [3, 4]) {
+    peerMessage$.next(versionInfo(id, 4));
+    peerMessage$.next(hello(id));
+    t.false(addressBook.admit(id, HEARTBEAT));
+    peerMessage$.next(clusterInfo(id));
+    t.true(addressBook.admit(id, HEARTBEAT));
+  }
+});
+
+test('with bootstrap = all, an election for an empty log needs every node at the same time', (t) => {
+  const { addressBook, link$ } = setUp({ ...EMPTY, options: { bootstrap: 'all' } });
+  t.false(addressBook.admit(2, preVote(0)));
+  t.false(addressBook.admit(2, { kind: 'PreVoteReply', term: 1, granted: true }));
+  t.true(addressBook.admit(3, preVote(1)), 'a candidate with entries is of an existing cluster');
+  t.true(addressBook.admit(3, HEARTBEAT));
+  t.deepEqual(addressBook.awaitedNodes, [3]);
+  link$.next({ peer: 2, up: false });
+  t.false(addressBook.admit(3, preVote(0)));
+  t.true(addressBook.admit(2, preVote(0)));
+});
+
+function withMachine(base: Options, stateMachine: object, isBuiltInMachine = false): Fixture {
+  return setUp({ ...base, options: { stateMachine, isBuiltInMachine } as never });
+}
+
+for (const [own, machine, isLogEmpty, isAccepted] of [
+  ['built-in', 'kv', true, true],
+  ['built-in', 'custom', false, false],
+  ['built-in', 'custom:kv', false, false],
+  ['bank', 'custom:bank', true, true],
+  ['bank', 'custom:queue', false, false],
+  ['bank', 'custom', false, true],
+  ['bank', 'custom', true, false],
+] as const) {
+  const peer = `${isLogEmpty ? 'a new' : 'an existing'} node with the machine ${machine}`;
+  test(`a node with the ${own} machine ${isAccepted ? 'accepts' : 'rejects'} ${peer}`, (t) => {
+    const fixture = withMachine({ version: 4 }, { machineName: own }, own === 'built-in');
+    t.is(greet(fixture, 3, details({ machine, isLogEmpty })), isAccepted);
+    t.deepEqual(fixture.errors, []);
+  });
+}
+
+test('a joining node exits if the cluster runs another machine or a newer version of it', (t) => {
+  for (const [peer, message] of [
+    [
+      { machine: 'kv' },
+      /node 2 runs the built-in key-value database, but node 1 runs the state machine "bank"/,
+    ],
+    [
+      { machine: 'custom:bank', machineVersion: 3, enabledMachineVersion: 3 },
+      /enabled version 3 .* at most version 2/,
+    ],
+  ] as const) {
+    const fixture = withMachine(JOINING, { machineName: 'bank', machineVersion: 2 });
+    t.false(greet(fixture, 2, details(peer)));
+    t.regex(String(fixture.errors[0]), message);
+  }
+});
+
+test('a node knows the machine versions of its connected peers, and rejects outdated ones', (t) => {
+  const fixture = withMachine({ version: 4 }, { machineVersion: 3, enabledMachineVersion: 2 });
+  t.true(greet(fixture, 2, details({ machineVersion: 4 })));
+  t.false(greet(fixture, 3, details({ machineVersion: 1 })));
+  t.deepEqual([...fixture.peerStatus.current.machineVersions], [[2, 4]]);
+  fixture.link$.next({ peer: 2, up: false });
+  t.is(fixture.peerStatus.current.machineVersions.size, 0);
+});
+
+test('a node reports its machine only to peers that can decode it', (t) => {
+  for (const version of [3, 4]) {
+    const { peerMessage$, link$, network } = setUp({ version: 4 });
+    link$.next({ peer: 2, up: true });
+    peerMessage$.next(versionInfo(2, version));
+    const receiver = { cluster: 'test', node: 2, incarnation: 22 };
+    const report = decodePeerMessage(network.peerMessages.at(-1)?.frames ?? [], receiver, {
+      recordBytes: 0,
+    });
+    t.is(Object.hasOwn(report as object, 'details'), version === 4);
+  }
+});
+
+/** Opens a machine on a fake directory. Returns the ID that is then recorded, or the error. */
+async function openOn(stored: string | undefined, machineName: unknown, logLast = 5) {
+  const directory = {
+    path: 'data/1',
+    machine: stored,
+    change: async (change: object) => void Object.assign(directory, change),
+  };
+  const setup = { directory, customStateMachine: machineName === null ? null : {}, logger: SILENT };
+  const machine = { machineName: machineName ?? undefined, close: async () => {} };
+  const open = withMachineCheck(setup, async () => machine as never);
+  return open(logLast).then(() => `${directory.machine}`, String);
+}
+
+test('a data directory records its state machine, and refuses another once it has entries', async (t) => {
+  t.is(await openOn(undefined, null), 'kv');
+  t.is(await openOn(undefined, undefined), 'custom');
+  t.is(await openOn('custom', 'bank'), 'custom:bank');
+  t.is(await openOn('kv', 'bank', 0), 'custom:bank');
+  for (const [stored, name] of [
+    ['kv', 'kv'],
+    ['kv', undefined],
+    ['custom', null],
+    ['custom:bank', 'queue'],
+    ['custom:bank', undefined],
+  ] as const) {
+    t.regex(await openOn(stored, name), /^StorageError: state machine mismatch: data\/1 holds/);
+  }
+  t.regex(await openOn(undefined, 5), /^ConfigError: machineName must be a string/);
+});

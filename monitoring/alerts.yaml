@@ -97,8 +97,9 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is running but cut off from {{ $labels.job }} (check: {{ $labels.check }})'
           runbook: >-
-            The cluster has a leader, but this node does not know it, cannot reach it, or was never added. /readyz
-            on the node shows which. Look for peer.down, node.refused and mail.refused in its log. Typical causes
+            The cluster has a leader, but this node does not know it, cannot reach it, was never added, or is a
+            leader that cannot commit. /readyz on the node shows which.
+            Look for peer.down, node.refused and mail.refused in its log. Typical causes
             are a firewall, a changed address, an outdated key or a different cluster. If the failing check is
             thread, the thread that serves clients is stuck: save the log for a bug report and restart the node.
 
@@ -137,6 +138,29 @@ groups:
             rate until the follower has caught up. The event snapshot.again in the leader's log names the follower.
 
       # Data
+
+      - alert: RaftmqSplitCluster
+        expr: max by (job) (raftmq_conflicting_nodes{reason="cluster"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Two clusters are running as {{ $labels.job }}, and each accepts writes that the other lacks'
+          runbook: >-
+            A second cluster was created, usually because the node list grew while the existing nodes were down.
+            Run raftmq health against each node to see the two sides. Stop the wrong side, and keep its data
+            directories, because they may hold acknowledged writes. Then start its nodes with --join and empty
+            directories, and set bootstrap to all.
+
+      - alert: RaftmqNodeRejected
+        expr: max by (job, reason) (max_over_time(raftmq_conflicting_nodes{reason!="cluster"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.job }} rejects a node whose {{ $labels.reason }} does not match'
+          runbook: >-
+            raftmq health and node.refused in the logs name the node. With the reason data, it was restored from a
+            different backup, or has the data of another cluster. With machine, it runs a different state machine
+            or an outdated one. The last error in its own log says what to do. Leave the other nodes as they are.
 
       - alert: RaftmqDatabasesDiffer
         expr: raftmq_databases_differing > 0

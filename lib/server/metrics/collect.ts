@@ -2,6 +2,7 @@ import { BATCH_TOPIC_PREFIX, KEY_TOPIC_PREFIX, parseBatchTopic } from '../../pro
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { MetricValues } from '../../util/metrics.ts';
 import type { RaftContext } from '../context.ts';
+import { CONFLICT_REASONS } from '../peers/peer-status.ts';
 import type { buildStatusReply } from '../requests/local-queries.ts';
 import { collectRaftMetrics } from './raft.ts';
 import type { ServiceMetrics } from './requests.ts';
@@ -42,6 +43,9 @@ function statusMetrics(status: PartialStatus): MetricValues {
     raftmq_is_voter: status.voter ? 1 : 0,
     raftmq_is_leader: status.role === 'leader' ? 1 : 0,
     raftmq_databases_differing: status.differing?.length ?? 0,
+    raftmq_conflicting_nodes: CONFLICT_REASONS.map((reason) => {
+      return [{ reason }, status.conflicts?.filter((item) => item.reason === reason).length ?? 0];
+    }),
   };
 }
 

@@ -7,12 +7,24 @@ import type { HealthCheck } from '../http/routes.ts';
 /** How far the database may lag behind the commit index. Under load it always lags a little. */
 const MAX_STALENESS_MS = 3000;
 
+/** How long a leader may wait for its next commit, unless elections are configured to be slower. */
+const MAX_COMMIT_WAIT_MS = 3000;
+
 /** How long the client service thread, if there is one, may be blocked. */
 const MAX_STALL_SECONDS = 3;
 
+/** The readiness checks that `/health` also reports. */
+const HEALTH_CHECKS: ReadonlySet<string> = new Set(['start', 'stop', 'leader', 'cluster']);
+
 type HealthContext = Pick<
   RaftContext,
-  'clock' | 'identity' | 'stateMachine' | 'raftMetrics' | 'serviceMetrics' | 'shutdown'
+  | 'clock'
+  | 'identity'
+  | 'stateMachine'
+  | 'raftMetrics'
+  | 'serviceMetrics'
+  | 'shutdown'
+  | 'peerStatus'
 >;
 
 /**
@@ -36,6 +48,11 @@ export class NodeHealth {
     node.shutdown.subscribe(() => {
       this.#isShuttingDown = true;
     });
+  }
+
+  /** The result of `/health`: the node is running, and is in one cluster with a working leader. */
+  get isHealthy(): boolean {
+    return this.ready().every(({ name, failure }) => failure === null || !HEALTH_CHECKS.has(name));
   }
 
   get isShuttingDown(): boolean {
@@ -79,7 +96,13 @@ const READINESS_CHECKS: Readonly<Record<string, ReadinessCheck>> = {
       ? null
       : 'this node is not a cluster member and is waiting to be added',
 
-  leader: ({ status: { leader } }, { identity, raftMetrics }, now) => {
+  leader: (state, { identity, raftMetrics, peerStatus }, now) => {
+    const { leader } = state.status;
+    if (leader === identity.node) return findCommitFailure(state, raftMetrics, now);
+    const { awaited = [], isLeaderSilent = false } = peerStatus?.current ?? {};
+    if (leader === null && awaited.length > 0) {
+      return `waiting for node ${awaited.join(', ')} before creating the cluster (bootstrap = all)`;
+    }
     if (leader === null) {
       const elapsed = formatSeconds(now - (raftMetrics?.leaderlessSince ?? now));
       return (
@@ -87,8 +110,17 @@ const READINESS_CHECKS: Readonly<Record<string, ReadinessCheck>> = {
         'cannot reach each other'
       );
     }
-    if (leader === identity.node || raftMetrics?.links.get(leader)?.up !== false) return null;
-    return `not connected to the leader (node ${leader})`;
+    // A link that has never been up has no record.
+    if (!raftMetrics?.links.get(leader)?.up) return `not connected to the leader (node ${leader})`;
+    if (!isLeaderSilent) return null;
+    return `only heartbeats arrive from the leader (node ${leader}): it cannot connect to this node's peer port`;
+  },
+
+  cluster: (_, { peerStatus }) => {
+    const conflicts = peerStatus?.current.conflicts ?? [];
+    const nodes = conflicts.filter(({ reason }) => reason === 'cluster').map(({ node }) => node);
+    if (nodes.length === 0) return null;
+    return `node ${nodes.join(', ')} belongs to another running cluster with the same name`;
   },
 
   database: ({ commit, leaderCommit, log }, { stateMachine, raftMetrics }, now) => {
@@ -114,6 +146,20 @@ const READINESS_CHECKS: Readonly<Record<string, ReadinessCheck>> = {
     return `a log write has been waiting for the disk for ${formatSeconds(waitedMs)}`;
   },
 };
+
+/** Returns the reason why this node, which is the leader, cannot commit, or null if it can. */
+function findCommitFailure(
+  { status, settings }: RaftState,
+  raftMetrics: HealthContext['raftMetrics'],
+  now: Millis,
+): string | null {
+  if (status.isReplicationStalled) {
+    return 'this node is the leader, but its entries do not reach a majority of the voters';
+  }
+  const waitedMs = now - (raftMetrics?.commitPendingSince ?? now);
+  if (waitedMs < Math.max(MAX_COMMIT_WAIT_MS, 2 * settings.electionMsMax)) return null;
+  return `this node is the leader, but has committed none of its pending entries for ${formatSeconds(waitedMs)}`;
+}
 
 function formatSeconds(ms: Millis): string {
   return `${(ms / 1000).toFixed(1)} s`;

@@ -35,6 +35,8 @@ export class RaftMetrics {
   state: RaftState | null = null;
   /** When the node lost its leader, or null while it has one. */
   leaderlessSince: Millis | null = null;
+  /** On a leader with uncommitted entries, when it began to wait for the next commit. */
+  commitPendingSince: Millis | null = null;
   /**
    * The database has applied everything that was known to be committed at this time. It is
    * -Infinity until the entries that were in the log at startup have been applied.
@@ -60,6 +62,9 @@ export class RaftMetrics {
       this.#lastKnownLeader = status.leader;
     }
     if (status.role === 'candidate' && status.term !== previous?.term) this.elections += 1;
+    const isPending = status.role === 'leader' && status.last > status.commit;
+    if (!isPending || status.commit !== previous?.commit) this.commitPendingSince = null;
+    if (isPending) this.commitPendingSince ??= state.now;
     if (status.role === 'leader') this.#timeCommits(status, previous, state.now);
     else this.#uncommitted.length = 0;
   }

@@ -39,6 +39,9 @@ tests:
 
       - { series: 'raftmq_ready_check{job="NodeBehind", check="database"}', values: '0x60' }
       - { series: 'raftmq_snapshot_attempts{job="SnapshotsRepeated"}', values: '3x60' }
+      - { series: 'raftmq_conflicting_nodes{job="SplitCluster", reason="cluster"}', values: '1x60' }
+      - { series: 'raftmq_conflicting_nodes{job="SplitCluster", reason="data"}', values: '0x60' }
+      - { series: 'raftmq_conflicting_nodes{job="NodeRejected", reason="machine"}', values: '1x60' }
       - { series: 'raftmq_databases_differing{job="DatabasesDiffer"}', values: '1x60' }
       - { series: 'raftmq_snapshots_total{job="SnapshotsFail", event="failed"}', values: '0x30 1x30' }
       - { series: 'raftmq_ready_check{job="DiskStalled", check="disk"}', values: '0x60' }
@@ -83,6 +86,8 @@ tests:
           - { labels: '{alertname="RaftmqLinkDown", job="LinkDown"}', value: 1 }
           - { labels: '{alertname="RaftmqNodeBehind", job="NodeBehind"}', value: 1 }
           - { labels: '{alertname="RaftmqSnapshotsRepeated", job="SnapshotsRepeated"}', value: 1 }
+          - { labels: '{alertname="RaftmqSplitCluster", job="SplitCluster"}', value: 1 }
+          - { labels: '{alertname="RaftmqNodeRejected", job="NodeRejected"}', value: 1 }
           - { labels: '{alertname="RaftmqDatabasesDiffer", job="DatabasesDiffer"}', value: 1 }
           - { labels: '{alertname="RaftmqSnapshotsFail", job="SnapshotsFail"}', value: 1 }
           - { labels: '{alertname="RaftmqDiskStalled", job="DiskStalled"}', value: 1 }

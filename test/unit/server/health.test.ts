@@ -1,8 +1,10 @@
 import test from 'ava';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Clock } from '../../../lib/server/context.ts';
 import { NodeHealth } from '../../../lib/server/metrics/health.ts';
 import { RaftMetrics } from '../../../lib/server/metrics/raft.ts';
+import { PeerStatus } from '../../../lib/server/peers/peer-status.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 
@@ -17,11 +19,17 @@ function createFixture() {
   const health = new NodeHealth(clock);
   const { state, status } = idleOutput({ leader: 2 });
   const configuration = { ...state.configuration, members: MEMBERS };
-  const turn = (change: Partial<RaftState>, leader: number | null = 2): void => {
-    const changed = { ...state, configuration, ...change, status: { ...status, leader } };
+  const turn = (
+    change: Partial<RaftState>,
+    leader: number | null = 2,
+    more: Partial<RaftStatus> = {},
+  ): void => {
+    const changed = { ...state, configuration, ...change, status: { ...status, leader, ...more } };
     raftMetrics.onTurn({ state: changed, status: changed.status });
     raftMetrics.updateFreshness(changed.now, stateMachine.applied);
   };
+  raftMetrics.onLink({ peer: 2, up: true });
+  const peerStatus = new PeerStatus();
   const service = { stalledSeconds: 0 };
   const serviceMetrics = { loops: { service } };
   const attach = () =>
@@ -30,6 +38,7 @@ function createFixture() {
       serviceMetrics,
       raftMetrics,
       shutdown,
+      peerStatus,
       stateMachine,
       identity: { node: 1 },
     } as never);
@@ -37,7 +46,7 @@ function createFixture() {
     health
       .ready()
       .flatMap(({ name, failure }) => (failure === null ? [] : [`${name}: ${failure}`]));
-  return { service, raftMetrics, shutdown, turn, attach, failures };
+  return { health, peerStatus, service, raftMetrics, shutdown, turn, attach, failures };
 }
 
 const COMMITTED = { leaderCommit: { index: 9, term: 1 } };
@@ -71,4 +80,55 @@ test('a node is not ready when its database lags behind the commit index for too
   attach();
   for (const now of [4000, 5000, 5050, 9950]) turn({ now, ...(now > 4000 && COMMITTED) });
   t.deepEqual(failures(), ['database: 6.0 s behind: applied 0 of 9 committed entries']);
+});
+
+test('a leader is unhealthy while its entries do not reach a quorum or stay uncommitted', (t) => {
+  const { health, turn, attach, failures } = createFixture();
+  attach();
+  turn({ now: 9900 }, 1, { role: 'leader', isReplicationStalled: true });
+  t.regex(failures().join(), /^leader: .* entries do not reach a majority/);
+  t.false(health.isHealthy);
+  turn({ now: 5000 }, 1, { role: 'leader', commit: 4, last: 5 });
+  turn({ now: 9900 }, 1, { role: 'leader', commit: 4, last: 6 });
+  t.regex(failures().join(), /leader: .* committed none of its pending entries for 5\.0 s/);
+  turn({ now: 9950 }, 1, { role: 'leader', commit: 5, last: 7 });
+  t.true(health.isHealthy, 'a leader under load always has pending entries');
+});
+
+test('a follower is unhealthy unless its connections to and from the leader both work', (t) => {
+  const { health, peerStatus, turn, attach, failures } = createFixture();
+  attach();
+  turn({ now: 9900 }, 3);
+  t.deepEqual(failures(), ['leader: not connected to the leader (node 3)']);
+  t.false(health.isHealthy);
+  turn({ now: 9900 });
+  t.true(health.isHealthy);
+  peerStatus.update({ ...peerStatus.current, isLeaderSilent: true });
+  t.regex(failures().join(), /^leader: only heartbeats arrive from the leader \(node 2\)/);
+  t.false(health.isHealthy);
+});
+
+test('a second cluster makes a node unhealthy, but a single stray node does not', (t) => {
+  const { health, peerStatus, turn, attach, failures } = createFixture();
+  attach();
+  turn({ now: 9900 });
+  const strays = [
+    { node: 3, reason: 'data' },
+    { node: 4, reason: 'machine' },
+  ] as const;
+  peerStatus.update({ ...peerStatus.current, conflicts: strays });
+  t.deepEqual(failures(), []);
+  peerStatus.update({ ...peerStatus.current, conflicts: [{ node: 5, reason: 'cluster' }] });
+  t.deepEqual(failures(), [
+    'cluster: node 5 belongs to another running cluster with the same name',
+  ]);
+  t.false(health.isHealthy);
+});
+
+test('a node that waits to bootstrap names the missing nodes', (t) => {
+  const { peerStatus, turn, attach, failures } = createFixture();
+  attach();
+  turn({ now: 9900 }, null);
+  peerStatus.update({ ...peerStatus.current, awaited: [2, 3] });
+  t.regex(failures().join(), /^leader: waiting for node 2, 3 before creating the cluster/);
 });

@@ -1,0 +1,88 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
+import { printable } from '../../util/characters.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { type ProbeMethod, probeCommit } from '../health/probe.ts';
+import {
+  describeMembers,
+  findClusterProblem,
+  listReached,
+  type MemberHealth,
+} from '../health/report.ts';
+import { compareKnowledge, isReached, Surveyor } from '../health/survey.ts';
+import { formatTable, printLine, warn } from '../terminal.ts';
+
+/** A node gets this share of the time limit to report its status, up to `NODE_TIMEOUT_MS_MAX`. */
+const NODE_TIMEOUT_SHARE = 0.25;
+const NODE_TIMEOUT_MS_MAX = 3000;
+const RETRY_DELAY_MS = 200;
+
+/** The output of `raftmq health --json`. */
+type ClusterHealth = {
+  readonly healthy: boolean;
+  /** Why the cluster is not healthy, or null. */
+  readonly reason: string | null;
+  /** How the ability to commit was tested, or null if the statuses made a test pointless. */
+  readonly probe: ProbeMethod | null;
+  readonly members: readonly MemberHealth[];
+};
+
+/**
+ * `raftmq health`: prints one line per member. It retries until the time limit, so an election does
+ * not count as a failure.
+ *
+ * @returns 0 if the cluster can commit a write, and otherwise 1.
+ */
+export async function run(args: ParsedArgs): Promise<number> {
+  const endpoints = resolveEndpoints(args, 'client');
+  const { timeoutMs = TIMEOUT_MS_DEFAULT } = parseTimeout(args);
+  const deadline = performance.now() + timeoutMs;
+  const nodeTimeoutMs = Math.ceil(Math.min(timeoutMs * NODE_TIMEOUT_SHARE, NODE_TIMEOUT_MS_MAX));
+  await using surveyor = new Surveyor(resolveCredentials(args));
+  let health = await checkHealth(surveyor, endpoints, nodeTimeoutMs, deadline);
+  // A survey can take two node timeouts.
+  while (!health.healthy && performance.now() + RETRY_DELAY_MS + 2 * nodeTimeoutMs < deadline) {
+    await sleep(RETRY_DELAY_MS);
+    health = await checkHealth(surveyor, endpoints, nodeTimeoutMs, deadline);
+  }
+  if (args.options['json'] === undefined) printHealth(health);
+  else printLine(JSON.stringify(health));
+  return health.healthy ? 0 : 1;
+}
+
+async function checkHealth(
+  surveyor: Surveyor,
+  endpoints: readonly string[],
+  nodeTimeoutMs: number,
+  deadline: number,
+): Promise<ClusterHealth> {
+  const survey = await surveyor.survey(endpoints, nodeTimeoutMs);
+  const members = describeMembers(survey);
+  const reason = findClusterProblem(survey);
+  const [best] = [...listReached(survey), ...survey.seeds.filter(isReached)].sort(compareKnowledge);
+  if (reason !== null || !best) return { healthy: false, reason, probe: null, members };
+  const timeoutMs = Math.min(deadline - performance.now(), 2 * nodeTimeoutMs);
+  const { method, error } = await probeCommit(surveyor.client(best.endpoint), timeoutMs);
+  return { healthy: error === null, reason: error, probe: method, members };
+}
+
+/** Prints the members to standard output, and the verdict to standard error. */
+function printHealth({ healthy, reason, members }: ClusterHealth): void {
+  const rows = members.map((member) => {
+    const { id, role, state, endpoint } = member;
+    return [`node ${id}`, state, role, printable(endpoint), printable(describeDetails(member))];
+  });
+  for (const line of formatTable(rows)) printLine(line);
+  warn(
+    healthy
+      ? 'the cluster can commit writes'
+      : `raftmq: the cluster is unhealthy: ${printable(`${reason}`)}`,
+  );
+}
+
+function describeDetails({ id, state, leader, problems }: MemberHealth): string {
+  if (state === 'unreachable') return `no reply to this host: ${problems.join('; ')}`;
+  if (leader === null) return problems.join('; ');
+  return [leader === id ? 'leader' : `follows node ${leader}`, ...problems].join('; ');
+}

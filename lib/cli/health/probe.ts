@@ -1,0 +1,63 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, RaftmqError } from '../../client/client.ts';
+
+/**
+ * The strongest test that the client's role and the state machine allow:
+ * - `write`: an empty transaction, which is committed but changes no key and no revision.
+ * - `read`: a linearizable read, and a commit index that reaches the end of the log.
+ * - `status`: a lasting leader, and a commit index that reaches the end of the log.
+ */
+export type ProbeMethod = 'write' | 'read' | 'status';
+export type ProbeResult = { readonly method: ProbeMethod; readonly error: string | null };
+
+/** The errors with which a custom state machine rejects the key-value operations. */
+const UNSUPPORTED: ReadonlySet<string> = new Set(['UNKNOWN_OP', 'BAD_REQUEST']);
+const PROBE_KEY = 'raftmq-health';
+const POLL_MS = 100;
+/** Without a request to confirm it, a leader must last this long, as it may have lost its quorum. */
+const LEADER_LASTS_MS = 500;
+
+/** Tests whether the cluster can commit a write, through the single node that `client` uses. */
+export async function probeCommit(client: Client, timeoutMs: number): Promise<ProbeResult> {
+  const deadline = performance.now() + timeoutMs;
+  const remaining = () => ({ timeoutMs: Math.max(1, Math.ceil(deadline - performance.now())) });
+  let method: ProbeMethod = 'read';
+  try {
+    // The read comes first, so that no write is sent to a machine that gives it another meaning.
+    const read = await unless(UNSUPPORTED, client.request('get', { key: PROBE_KEY }, remaining()));
+    if (typeof read?.['found'] === 'boolean') {
+      method = 'write';
+      const skipped = new Set([...UNSUPPORTED, 'UNAUTHORIZED']);
+      if (await unless(skipped, client.request('txn', {}, remaining())))
+        return { method, error: null };
+    }
+    method = read === null ? 'status' : 'read';
+    const notBefore = performance.now() + (read === null ? LEADER_LASTS_MS : 0);
+    const { last } = await client.status(remaining());
+    for (;;) {
+      const { leader, commit } = await client.status(remaining());
+      const now = performance.now();
+      if (leader === null) return { method, error: 'there is no leader' };
+      const isLate = now + 2 * POLL_MS > deadline;
+      if (commit >= last && (now >= notBefore || isLate)) return { method, error: null };
+      if (isLate) return { method, error: `entry ${last} was not committed in time` };
+      await sleep(POLL_MS);
+    }
+  } catch (reason) {
+    if (!(reason instanceof RaftmqError)) throw reason;
+    return {
+      method,
+      error: `the test ${method === 'write' ? 'write' : 'read'} failed: ${reason.reply.message}`,
+    };
+  }
+}
+
+/** Returns the reply, or null if the request fails with one of `codes`. */
+async function unless<T>(codes: ReadonlySet<string>, request: Promise<T>): Promise<T | null> {
+  try {
+    return await request;
+  } catch (reason) {
+    if (reason instanceof RaftmqError && codes.has(reason.code)) return null;
+    throw reason;
+  }
+}

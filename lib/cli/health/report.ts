@@ -1,0 +1,95 @@
+import type { Member } from '../../client/operations.ts';
+import type { PeerConflict } from '../../server/peers/peer-status.ts';
+import {
+  isOtherCluster,
+  isReached,
+  type NodeStatus,
+  type Reached,
+  type Survey,
+  type Unreached,
+} from './survey.ts';
+
+/** One member in the output of `raftmq health --json`. */
+export type MemberHealth = {
+  readonly id: number;
+  readonly role: Member['role'];
+  /** The endpoint at which the member replied, or else its advertised one. */
+  readonly endpoint: string;
+  /** `unreachable` describes the path from this host, and not necessarily the member. */
+  readonly state: 'healthy' | 'unhealthy' | 'unreachable';
+  /** The leader that the member knows. Null if it knows none or did not reply. */
+  readonly leader: number | null;
+  readonly problems: readonly string[];
+};
+
+export function describeMembers({ members }: Survey): readonly MemberHealth[] {
+  return members.map(({ member: { id, role }, contact }) => {
+    const { endpoint } = contact;
+    if (!isReached(contact)) {
+      return { id, role, endpoint, state: 'unreachable', leader: null, problems: [contact.error] };
+    }
+    const problems = findNodeProblems(contact.status);
+    const state = problems.length === 0 ? 'healthy' : 'unhealthy';
+    return { id, role, endpoint, state, leader: contact.status.leader, problems };
+  });
+}
+
+const CONFLICTS: Readonly<Record<PeerConflict['reason'], string>> = {
+  cluster: 'belongs to another running cluster with the same name',
+  data: 'has data from another cluster',
+  machine: 'runs a different or outdated state machine',
+};
+
+function findNodeProblems(status: NodeStatus): readonly string[] {
+  const { leader, awaited = [], differing = [], conflicts = [] } = status;
+  return [
+    leader === null ? 'knows no leader' : null,
+    awaited.length > 0 ? `waits for node ${awaited.join(', ')} to create the cluster` : null,
+    differing.length > 0 ? `its database differs from node ${differing.join(', ')}` : null,
+    status.space?.node === status.node ? describeSpace(status) : null,
+    ...conflicts.map(({ node, reason }) => `node ${node} ${CONFLICTS[reason] ?? 'is rejected'}`),
+  ].filter((problem) => problem !== null);
+}
+
+function describeSpace({ space }: NodeStatus): string | null {
+  if (!space?.limit) return null;
+  if (space.limit === 'quota') return 'no space: the data has reached db.quotaBytes';
+  return `no space: the disk of node ${space.node} is full`;
+}
+
+/** Returns the nodes of the surveyed cluster that have replied. */
+export function listReached({ members }: Survey): readonly Reached[] {
+  return members.map(({ contact }) => contact).filter(isReached);
+}
+
+/** Returns a reason why a write cannot be trusted to commit, if the statuses alone show one. */
+export function findClusterProblem(survey: Survey): string | null {
+  const seeds = survey.seeds.filter(isReached);
+  if (seeds.length === 0) {
+    const errors = (survey.seeds as readonly Unreached[]).map(({ error }) => error);
+    return `no node replies: ${[...new Set(errors)].join('; ')}`;
+  }
+  if (survey.members.length === 0) return 'the contacted nodes have not joined a cluster yet';
+  const members = listReached(survey);
+  const split = findSplit([...seeds, ...members].filter(({ status }) => status.leader !== null));
+  if (split !== null) return split;
+  if ([...seeds, ...members].every(({ status }) => status.leader === null))
+    return 'there is no leader';
+  return members.map(({ status }) => describeSpace(status)).find(Boolean) ?? null;
+}
+
+/** @param nodes the nodes that know a leader. */
+function findSplit(nodes: readonly Reached[]): string | null {
+  for (const { status, endpoint } of nodes) {
+    const conflict = status.conflicts?.find(({ reason }) => reason === 'cluster');
+    if (conflict) {
+      return (
+        `two clusters named ${JSON.stringify(status.cluster)} are running: node ${status.node} ` +
+        `and node ${conflict.node} accept writes separately. Stop the wrong one, and keep its data`
+      );
+    }
+    const other = nodes.find((node) => isOtherCluster(node.status, status));
+    if (other) return `the nodes at ${endpoint} and ${other.endpoint} belong to different clusters`;
+  }
+  return null;
+}

@@ -85,32 +85,22 @@ export abstract class OverlayTable implements Table {
 
   rows(...bounds: RangeBounds): Iterable<Row> {
     return this.layers.reduceRight(
-      (older, layer) => (layer.size === 0 ? older : this.#merge(older, layer, bounds)),
+      (older, layer) => (layer.size === 0 ? older : merge(older, layer, bounds, this.#wholeRows)),
       this.backing.rows(...bounds),
     );
   }
 
-  *keys(...bounds: RangeBounds): Iterable<Buffer> {
-    if (this.layers.every(({ size }) => size === 0)) yield* this.backing.keys(...bounds);
-    else for (const { key } of this.rows(...bounds)) yield key;
+  keys(...bounds: RangeBounds): Iterable<Buffer> {
+    return this.layers.reduceRight(
+      (older, layer) => (layer.size === 0 ? older : merge(older, layer, bounds, KEYS_ONLY)),
+      this.backing.keys(...bounds),
+    );
   }
 
-  /** Merges two sorted sequences. For equal keys, the row or tombstone in `newer` wins. */
-  *#merge(older: Iterable<Row>, newer: Memtable, [from, to, order]: RangeBounds): Iterable<Row> {
-    const sign = order === 'falling' ? -1 : 1;
-    const newerRows = newer.between(from, to, order === 'falling')[Symbol.iterator]();
-    let next = newerRows.next();
-    for (const row of older) {
-      let comparison = 1;
-      for (; !next.done && comparison > 0; next = newerRows.next()) {
-        comparison = sign * row.key.compare(newer.keyOf(next.value));
-        if (comparison < 0) break;
-        yield* this.#copyRow(newer, next.value);
-      }
-      if (comparison !== 0) yield row;
-    }
-    for (; !next.done; next = newerRows.next()) yield* this.#copyRow(newer, next.value);
-  }
+  readonly #wholeRows: Projection<Row> = {
+    keyOf: ({ key }) => key,
+    copy: (memtable, row) => this.#copyRow(memtable, row),
+  };
 
   /** Returns an empty list for a tombstone. */
   #copyRow(memtable: Memtable, row: number): readonly Row[] {
@@ -129,4 +119,38 @@ export abstract class OverlayTable implements Table {
     this.#shared.rows += 1;
     this.#shared.bytes += bytes;
   }
+}
+
+/** Determines what a scan yields for each row. */
+type Projection<T> = {
+  keyOf(item: T): Buffer;
+  /** Copies a row out of a memtable. Returns an empty list for a tombstone. */
+  copy(memtable: Memtable, row: number): readonly T[];
+};
+
+const KEYS_ONLY: Projection<Buffer> = {
+  keyOf: (key) => key,
+  copy: (memtable, row) => (memtable.valueOf(row) ? [Buffer.from(memtable.keyOf(row))] : []),
+};
+
+/** Merges two sorted sequences. For equal keys, the row or tombstone in `newer` wins. */
+function* merge<T>(
+  older: Iterable<T>,
+  newer: Memtable,
+  [from, to, order]: RangeBounds,
+  { keyOf, copy }: Projection<T>,
+): Iterable<T> {
+  const sign = order === 'falling' ? -1 : 1;
+  const newerRows = newer.between(from, to, order === 'falling')[Symbol.iterator]();
+  let next = newerRows.next();
+  for (const item of older) {
+    let comparison = 1;
+    for (; !next.done && comparison > 0; next = newerRows.next()) {
+      comparison = sign * keyOf(item).compare(newer.keyOf(next.value));
+      if (comparison < 0) break;
+      yield* copy(newer, next.value);
+    }
+    if (comparison !== 0) yield item;
+  }
+  for (; !next.done; next = newerRows.next()) yield* copy(newer, next.value);
 }

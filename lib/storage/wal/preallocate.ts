@@ -19,9 +19,12 @@ export class PreallocatedSegment {
     this.#timer = timer;
   }
 
-  /** Starts preallocating segment `id`, unless a preallocation has already been started. */
+  get isStarted(): boolean {
+    return this.#segment !== null;
+  }
+
+  /** Starts preallocating segment `id`. The previous one must have been taken or discarded. */
   start(id: number, bytes: number): void {
-    if (this.#segment !== null) return;
     this.#isUrgent = false;
     const pause = () => this.#pause();
     this.#segment = this.#files.create(id, bytes, { pause }).catch((error) => {
@@ -32,16 +35,14 @@ export class PreallocatedSegment {
   }
 
   /**
-   * Returns segment `id`, waiting for preallocation to finish if necessary. The segment is created
-   * again if preallocation failed, since the cause may be gone, or if it is smaller than
-   * `bytesMin`.
+   * Returns the segment, waiting for preallocation to finish if necessary. Returns null if none was
+   * started, if preallocation failed, or if the segment is smaller than `bytesMin`.
    */
-  async take(id: number, bytesMin: number, bytes: number): Promise<WalSegment> {
-    this.start(id, Math.max(bytes, bytesMin));
+  async take(bytesMin: number): Promise<WalSegment | null> {
     const segment = await this.#finishNow();
-    if (segment !== null && segment.bytes >= bytesMin) return segment;
-    if (segment !== null) await this.#files.remove(segment);
-    return this.#files.create(id, Math.max(bytes, bytesMin));
+    if (segment === null || segment.bytes >= bytesMin) return segment;
+    await this.#files.remove(segment);
+    return null;
   }
 
   async discard(): Promise<void> {

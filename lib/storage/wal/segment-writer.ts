@@ -15,7 +15,7 @@ import {
 import { SegmentFiles, type WalSegment } from './segment-files.ts';
 
 /** The first segment is small, so that a node starts quickly. Later ones grow to the full size. */
-const FIRST_SEGMENT_BYTES = 1024 * 1024;
+export const FIRST_SEGMENT_BYTES = 1024 * 1024;
 /** The maximum size of the reusable write buffer. A larger batch gets a buffer of its own. */
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024;
 

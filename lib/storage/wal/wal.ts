@@ -1,14 +1,15 @@
 import type { Entry } from '../../raft/log/entry.ts';
 import type { EntryId, HardState, Index, Millis } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
-import { InvariantViolation } from '../../util/errors.ts';
+import { InvariantViolation, StorageError } from '../../util/errors.ts';
 import type { Scheduler } from '../fs/disk.ts';
 import type { LogStore } from '../log-store.ts';
+import type { FreeSpace } from '../space/volume.ts';
 import { batchBytes } from './batch.ts';
 import { type BatchContent, type CoalescedWrite, coalesce, type WalWrite } from './coalesce.ts';
 import { PreallocatedSegment } from './preallocate.ts';
 import { FIRST_BATCH_OFFSET, nextSegmentBytes, SECTOR_BYTES } from './segment.ts';
-import type { EncodedBatch, SegmentWriter } from './segment-writer.ts';
+import { type EncodedBatch, FIRST_SEGMENT_BYTES, type SegmentWriter } from './segment-writer.ts';
 
 export type WalOptions = {
   /**
@@ -29,6 +30,11 @@ export type WalOptions = {
    * @default 50
    */
   readonly idleMs?: Millis;
+  /**
+   * The disk of the log. If it is given, segments shrink as the disk fills up, and a commit that
+   * needs a new segment on a full disk waits for space instead of failing.
+   */
+  readonly volume?: FreeSpace | null;
 };
 
 const IN_THREAD_BYTES = 4096;
@@ -39,6 +45,15 @@ const IN_THREAD_MS_MAX = 1;
 const IN_THREAD_ENTRIES_MAX = 2;
 /** The smoothing factor of the moving average of sync times: each sync has a weight of 1/8. */
 const SYNCS_AVERAGED = 8;
+/** A new segment takes at most this share of the free space, or else `SMALL_SEGMENT_BYTES`. */
+const SEGMENT_SHARE = 1 / 16;
+const SMALL_SEGMENT_BYTES = 128 * 1024;
+const SPACE_POLL_MS = 100;
+/**
+ * How often creating a segment may fail although the disk reports enough free space. Another program
+ * may have been faster, or a limit such as a user quota may apply.
+ */
+const CREATE_ATTEMPTS_MAX = 5;
 
 /** The write-ahead log: a chain of batches, one per sync, in preallocated segment files. */
 export class Wal implements LogStore {
@@ -64,7 +79,7 @@ export class Wal implements LogStore {
   });
 
   constructor(writer: SegmentWriter, options: WalOptions) {
-    this.#options = { inThreadBytes: IN_THREAD_BYTES, idleMs: IDLE_MS, ...options };
+    this.#options = { inThreadBytes: IN_THREAD_BYTES, idleMs: IDLE_MS, volume: null, ...options };
     this.#writer = writer;
     this.#preallocated = new PreallocatedSegment(writer.files, options.timer);
     // Callers need not observe `failed`, because their next call throws the same error.
@@ -169,7 +184,11 @@ export class Wal implements LogStore {
     this.#assertOpen();
     try {
       await this.#preallocated.discard();
-      await this.#writer.startLog(this.#options.segmentBytes, hard, base);
+      const { segmentBytes } = this.#options;
+      await this.#withSpace(
+        () => Math.min(segmentBytes, FIRST_SEGMENT_BYTES),
+        () => this.#writer.startLog(segmentBytes, hard, base),
+      );
       await this.#writer.files.removeBefore(this.#writer.segment.id);
     } catch (error) {
       throw this.#fail(error);
@@ -191,7 +210,12 @@ export class Wal implements LogStore {
   async #rotate({ entries }: BatchContent): Promise<void> {
     const id = this.#writer.segment.id + 1;
     const bytesMin = FIRST_BATCH_OFFSET + batchBytes(entries) + SECTOR_BYTES;
-    const next = await this.#preallocated.take(id, bytesMin, this.#nextSegmentBytes());
+    const next =
+      (await this.#preallocated.take(bytesMin)) ??
+      (await this.#withSpace(
+        () => Math.max(bytesMin, this.#nextSegmentBytes()),
+        (bytes) => this.#writer.files.create(id, bytes),
+      ));
     try {
       await this.#append(this.#emptyContent(), id);
     } finally {
@@ -199,6 +223,25 @@ export class Wal implements LogStore {
       this.#writer.files.segments.push(next);
     }
     this.#writer.end = FIRST_BATCH_OFFSET;
+  }
+
+  /**
+   * Creates a segment once the disk has space for it. Waiting is safe because the log itself has not
+   * been written yet. To the rest of the node, the wait is a disk stall.
+   */
+  async #withSpace<T>(getBytes: () => number, create: (bytes: number) => Promise<T>): Promise<T> {
+    const { volume, timer } = this.#options;
+    for (let attempt = 1; ; attempt += 1) {
+      while (volume?.ensureFree(getBytes(), 'log') === false && !this.#isClosing) {
+        await new Promise<void>((resolve) => timer.after(SPACE_POLL_MS, resolve));
+      }
+      try {
+        return await create(getBytes());
+      } catch (error) {
+        const isFull = error instanceof StorageError && error.code === 'FULL';
+        if (!isFull || !volume || attempt === CREATE_ATTEMPTS_MAX) throw error;
+      }
+    }
   }
 
   #recordSync(batch: EncodedBatch, startedAt: Millis): void {
@@ -209,7 +252,8 @@ export class Wal implements LogStore {
 
   #preallocateIfDue(): void {
     const { end, segment } = this.#writer;
-    if (end * 2 > segment.bytes) this.#preallocated.start(segment.id + 1, this.#nextSegmentBytes());
+    if (end * 2 <= segment.bytes || this.#preallocated.isStarted) return;
+    this.#preallocated.start(segment.id + 1, this.#nextSegmentBytes());
   }
 
   #emptyContent(): BatchContent {
@@ -217,7 +261,10 @@ export class Wal implements LogStore {
   }
 
   #nextSegmentBytes(): number {
-    return nextSegmentBytes(this.#writer.segment.bytes, this.#options.segmentBytes);
+    const { segmentBytes, volume } = this.#options;
+    const share = (volume?.freeBytes ?? Number.POSITIVE_INFINITY) * SEGMENT_SHARE;
+    const bytesMax = Math.min(segmentBytes, Math.max(SMALL_SEGMENT_BYTES, Math.floor(share)));
+    return nextSegmentBytes(this.#writer.segment.bytes, bytesMax);
   }
 
   /** A single small write on a fast disk finishes sooner without a handoff to the thread pool. */

@@ -1,0 +1,45 @@
+import type { Request } from '../../protocol/client/request.ts';
+
+/** The disk usage of a database, in bytes. */
+export type StorageUsage = {
+  /** The size of the database file. */
+  readonly fileBytes: number;
+  /** The part of the file that is in use, which is about the size of a snapshot. */
+  readonly usedBytes: number;
+  /** An estimate of the space that flushing the buffered writes needs. */
+  readonly unflushedBytes: number;
+  /** The size of the copy that a defragmentation in progress has written so far. */
+  readonly copyBytes: number;
+  /** Whether keys were deleted since the last `flush`, so that `usedBytes` may be too high. */
+  readonly hasUnflushedDeletes: boolean;
+};
+
+/** The storage of a state machine whose space the node measures and reclaims. */
+export interface ManagedStorage {
+  /** Null while a snapshot is being installed. */
+  readonly usage: StorageUsage | null;
+
+  /** The total size of the keys and values, or null if no quota is set and it is not counted. */
+  readonly storedBytes: number | null;
+
+  /** Returns the most that a valid write would add to `storedBytes` if it were applied now. */
+  estimateGrowth(request: Request): number;
+
+  /** Limits the change history to `bytes`, or to its configured size if that is smaller. */
+  limitHistory(bytes: number): void;
+
+  /**
+   * Trims the change history and flushes buffered writes, which makes `usage` exact.
+   *
+   * @throws {StorageError} FULL if there is no space to do so, or IO.
+   */
+  flush(): Promise<void>;
+
+  /**
+   * Rewrites the database file without its free pages, while entries continue to be applied.
+   *
+   * @returns false if it gave way to heavy writes, a snapshot installation or a shutdown.
+   * @throws {StorageError} FULL if there is no space for the copy, or IO.
+   */
+  defragment(): Promise<boolean>;
+}

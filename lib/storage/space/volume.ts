@@ -1,0 +1,144 @@
+import { randomBytes } from 'node:crypto';
+import { appendFileSync, statfsSync, statSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import { StorageError } from '../../util/errors.ts';
+import type { Disk, DiskFile } from '../fs/disk.ts';
+
+/** The name of the reserve file in a node's data directory. */
+export const RESERVE_FILE = 'reserve';
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+const RESERVE_BYTES_MIN = 2 * MIB;
+const RESERVE_BYTES_MAX = 8 * MIB;
+/** The reserve takes this share of the file system, within the limits above. */
+const RESERVE_SHARE = 1 / 16;
+
+/**
+ * The part of the reserve that each user must leave for more important ones. The database can defer
+ * its writes, the log needs space to commit anything, and a node that cannot start is of no use.
+ */
+const RESERVE_LEFT_BY = { database: 1280 * KIB, log: 128 * KIB, startup: 0 } as const;
+
+/** Filling the reserve leaves this much space free for the writes in progress. */
+const FILL_LEAVES_BYTES = 2 * MIB;
+/** A node needs this much free space to write its lock, identity and marker files. */
+const STARTUP_BYTES = 128 * KIB;
+/** A snapshot leaves this much space free, so that it cannot make another write fail. */
+const SNAPSHOT_LEAVES_BYTES = 256 * KIB;
+
+/** The part of a `Volume` that a writer needs. */
+export type FreeSpace = Pick<Volume, 'freeBytes' | 'ensureFree'>;
+
+/**
+ * The file system that holds a node's data directory, and the node's reserve file on it. The file
+ * occupies space that the node releases bit by bit if another program fills the disk. All state is
+ * on disk, so each thread can have its own instance.
+ */
+export class Volume {
+  readonly #path: string;
+  readonly #reservePath: string;
+
+  /** @param path the node's data directory. */
+  constructor(path: string) {
+    this.#path = path;
+    this.#reservePath = join(path, RESERVE_FILE);
+  }
+
+  /** Returns the free and total bytes. Both are infinite if the file system reports no size. */
+  measure(): { readonly free: number; readonly size: number } {
+    try {
+      const { bavail, blocks, bsize } = statfsSync(this.#path);
+      if (blocks > 0) return { free: bavail * bsize, size: blocks * bsize };
+    } catch {
+      // A failing disk or a missing directory is reported by the next write.
+    }
+    return { free: Number.POSITIVE_INFINITY, size: Number.POSITIVE_INFINITY };
+  }
+
+  get freeBytes(): number {
+    return this.measure().free;
+  }
+
+  /** The size of the reserve file, or null if there is none. */
+  get reserveBytes(): number | null {
+    try {
+      return statSync(this.#reservePath).size;
+    } catch {
+      // A reserve that cannot be inspected cannot be released either.
+      return null;
+    }
+  }
+
+  /**
+   * Returns whether `bytes` are free, after releasing as much of the reserve as that takes. Nothing
+   * is released if it would not be enough.
+   */
+  ensureFree(bytes: number, user: keyof typeof RESERVE_LEFT_BY): boolean {
+    const missing = bytes - this.freeBytes;
+    if (missing <= 0) return true;
+    const remaining = (this.reserveBytes ?? 0) - Math.ceil(missing / BLOCK_BYTES) * BLOCK_BYTES;
+    if (remaining < RESERVE_LEFT_BY[user]) return false;
+    try {
+      truncateSync(this.#reservePath, remaining);
+      return true;
+    } catch {
+      // The caller treats this like any other lack of space.
+      return false;
+    }
+  }
+
+  /** Releases the space that a node needs to start, if the disk is full. */
+  prepareForStartup(): void {
+    if (!this.ensureFree(STARTUP_BYTES, 'startup')) this.ensureFree(BLOCK_BYTES, 'startup');
+  }
+
+  /** Creates or refills the reserve, as far as the free space allows. */
+  fillReserve(): void {
+    const { free, size } = this.measure();
+    const target = Math.min(RESERVE_BYTES_MAX, Math.max(RESERVE_BYTES_MIN, size * RESERVE_SHARE));
+    const missing = Math.min(
+      Math.floor(target) - (this.reserveBytes ?? 0),
+      free - FILL_LEAVES_BYTES,
+    );
+    if (missing <= 0 || !Number.isFinite(free)) return;
+    // Random bytes occupy their full size on a file system that compresses data.
+    const chunk = randomBytes(Math.min(missing, MIB));
+    try {
+      for (let left = missing; left > 0; left -= chunk.length) {
+        appendFileSync(this.#reservePath, chunk.subarray(0, left), { mode: 0o600 });
+      }
+    } catch {
+      // The node works without a full reserve, and the next call tries again.
+    }
+  }
+}
+
+/** The reserve is released in multiples of this, which covers the usual block sizes. */
+const BLOCK_BYTES = 64 * KIB;
+
+/**
+ * Wraps the snapshot directory so that writing a new file fails with FULL shortly before the disk is
+ * full. A failed snapshot is harmless, whereas a failed database write stops the node.
+ */
+export function leavingSpace(disk: Disk, volume: FreeSpace): Disk {
+  const guard = (file: DiskFile): DiskFile => ({
+    ...file,
+    write(position, parts) {
+      const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+      if (volume.freeBytes < bytes + SNAPSHOT_LEAVES_BYTES) {
+        throw noSpaceError(`write ${join(disk.path, file.name)}`, volume);
+      }
+      file.write(position, parts);
+    },
+  });
+  return { ...disk, create: async (name) => guard(await disk.create(name)) };
+}
+
+/** Creates the error for an action that was not attempted, or was abandoned, for lack of space. */
+export function noSpaceError(action: string, { freeBytes }: FreeSpace): StorageError {
+  return new StorageError(
+    'FULL',
+    `cannot ${action}: only ${freeBytes} bytes are free; delete keys or free up space on this disk`,
+  );
+}

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import type { Index } from '../raft/types.ts';
 import { readOnlyDisk, removeFile, withStorageError } from '../storage/fs/node-disk.ts';
 import { StorageError } from '../util/errors.ts';
-import { FILE_NAME, LmdbDatabaseFile } from './lmdb/database-file.ts';
+import { FILE_NAME, LmdbDatabaseFile, type SpaceOptions } from './lmdb/database-file.ts';
 import { type PageCacheId, readPageCacheId } from './lmdb/page-cache.ts';
 import { FORMAT, isOlderFormat, MARKER_NAME, readMarker } from './lmdb/shutdown-marker.ts';
 import { SnapshottableKvStateMachine } from './snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from './state-machine.ts';
 
-export type DatabaseOptions = {
+export type DatabaseOptions = SpaceOptions & {
   /** Created if it is missing. The caller must have exclusive use of it. */
   readonly directory: string;
   readonly lastLogIndex: Index;
@@ -46,11 +46,11 @@ export type OpenedDatabase = {
 export async function openDatabase(options: DatabaseOptions): Promise<OpenedDatabase> {
   const { directory, limits } = options;
   const notes: string[] = [];
-  await withStorageError('create', directory, mkdir(directory, { recursive: true }));
+  await withStorageError('create', directory, mkdir(directory, { recursive: true, mode: 0o700 }));
   const cache = options.cache ?? readPageCacheId(directory);
   const reason = await findRebuildReason(directory, cache);
   if (reason !== null) await discard(directory, reason, notes);
-  const file = new LmdbDatabaseFile(directory, cache, limits);
+  const file = new LmdbDatabaseFile(directory, cache, limits, options);
   let stateMachine: KvStateMachine;
   try {
     stateMachine = await file.open();

@@ -1,5 +1,8 @@
+import type { Request } from '../protocol/client/request.ts';
+import type { ManagedStorage } from '../storage/space/managed-storage.ts';
 import type { SnapshotPoint } from '../storage/state-machine.ts';
 import { InvariantViolation } from '../util/errors.ts';
+import { isDuplicate, mayGrow } from './growth.ts';
 import { KvStateMachine } from './state-machine.ts';
 
 /** Consumes the next chunk of a byte stream. */
@@ -11,9 +14,13 @@ export interface DatabaseFile {
   copy(write: WriteBytes): Promise<SnapshotPoint>;
   /** Replaces the database with a snapshot and opens the result. See `StateMachine.install`. */
   replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine>;
+  /** Measures and reclaims the space of the file. Omitted if the database is not on a disk. */
+  readonly storage?: ManagedStorage;
+  /** Ends any work of `storage` that is in progress, and rejects further work. */
+  stopMaintenance?(): Promise<void>;
 }
 
-/** A key-value state machine that can create and restore snapshots of its database file. */
+/** A key-value state machine that supports snapshots and space management of its database file. */
 export class SnapshottableKvStateMachine extends KvStateMachine {
   readonly #file: DatabaseFile;
   #replacing: Promise<KvStateMachine> | null = null;
@@ -22,6 +29,18 @@ export class SnapshottableKvStateMachine extends KvStateMachine {
   constructor({ context }: KvStateMachine, file: DatabaseFile) {
     super(context);
     this.#file = file;
+  }
+
+  get storage(): ManagedStorage | undefined {
+    return this.#file.storage;
+  }
+
+  mayGrow(request: Request): boolean {
+    return mayGrow(request);
+  }
+
+  isDuplicate(request: Request): boolean {
+    return isDuplicate(this.context.database.sessions, request);
   }
 
   async copy(write: WriteBytes): Promise<SnapshotPoint> {
@@ -57,6 +76,7 @@ export class SnapshottableKvStateMachine extends KvStateMachine {
     this.#isClosing = true;
     // The caller of `install` handles its error.
     await this.#replacing?.catch(() => {});
+    if (this.#file.stopMaintenance) await this.#file.stopMaintenance();
     await super.close();
   }
 }

@@ -45,6 +45,8 @@ export class JournaledTable extends OverlayTable {
   readonly #largeRows = new Set<number>();
   /** Cleared memtables, kept so that their grown arrays can be reused. */
   readonly #spareMemtables: Memtable[] = [];
+  /** Whether a row was removed since this was last reset. A replayed journal may hold tombstones. */
+  hasDeletes: boolean;
   protected layers: readonly [Memtable, ...Memtable[]];
 
   /** @param maxBytes The size limit of one generation. */
@@ -62,6 +64,7 @@ export class JournaledTable extends OverlayTable {
     const memtable = new Memtable(shared.arena, drafts);
     const journalBytes = this.#journal.replay(memtable);
     this.#generations = [{ memtable, firstBatch: this.#journal.first, journalBytes }];
+    this.hasDeletes = journalBytes > 0;
     memtable.seal();
     this.layers = [memtable];
     // Flush the replayed rows as they are. Some may already be in the backing table, and updating
@@ -72,6 +75,16 @@ export class JournaledTable extends OverlayTable {
   protected override onWrite(row: number): void {
     if (!this.#journal.add(this.layers[0], row)) this.#largeRows.add(row);
     else if (this.#largeRows.size > 0) this.#largeRows.delete(row);
+  }
+
+  override remove(key: Uint8Array): void {
+    this.hasDeletes = true;
+    super.remove(key);
+  }
+
+  /** The size of the journaled rows that have yet to be flushed. */
+  get journalBytes(): number {
+    return this.#generations.reduce((sum, { journalBytes }) => sum + journalBytes, 0);
   }
 
   /** Whether `flush` has work left. */

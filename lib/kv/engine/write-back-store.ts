@@ -1,5 +1,6 @@
+import { type FreeSpace, noSpaceError } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
-import { InvariantViolation } from '../../util/errors.ts';
+import { InvariantViolation, StorageError } from '../../util/errors.ts';
 import { JournaledTable } from './journaled-table.ts';
 import { Arena, Memtable } from './memtable.ts';
 import { type OnCommit, OverlayTable, type WriteBackState } from './overlay-table.ts';
@@ -27,11 +28,23 @@ const DEFAULT_LIMITS: WriteBackLimits = { rows: 1024, bytes: 1 << 20, generation
  */
 const FLUSH_RATIO = 8;
 
+/** The disk space that any transaction of the backing store may need, for its inner pages. */
+const COMMIT_BYTES = 256 << 10;
+/** The most that flushing one row adds to the file: its value, its leaf page and a page split. */
+const FLUSHED_ROW_BYTES = 20 << 10;
+/** The size of a flush step on a nearly full disk. Each step reuses the pages of earlier ones. */
+const SMALL_FLUSH_ROWS = 16;
+/** The ratio of the disk space that a write-back needs to the size of its rows. */
+const WRITE_BACK_OVERHEAD = 1.5;
+
 /**
  * A write-back cache that combines many transactions into one transaction of the backing store. A
  * row that is written repeatedly costs one write, and so does a page that many rows share. The
  * backing store lags behind, but is always consistent. After a crash, the missing writes are
  * replayed from the Raft log.
+ *
+ * While the disk is too full for a write-back, up to one generation of writes stays in memory, so
+ * that the node keeps applying entries and serving reads.
  *
  * A transaction that throws is not rolled back. Instead, the store rejects all further writes and
  * writes nothing back.
@@ -39,6 +52,7 @@ const FLUSH_RATIO = 8;
 export class WriteBackStore implements Tables {
   readonly #backing: Tables;
   readonly #limits: WriteBackLimits;
+  readonly #space: FreeSpace | null;
   readonly #bufferedTables: BufferedTable[] = [];
   readonly #journaledTables: JournaledTable[] = [];
   readonly #shared: WriteBackState = {
@@ -52,13 +66,32 @@ export class WriteBackStore implements Tables {
   /** The latest `flush` callback passed to `transaction`. It runs before the next write-back. */
   #beforeWriteBack: (() => undefined) | null = null;
   #hasFailed = false;
-  /** True during a checkpoint, when new writes must stay in memory. */
-  #isWriteBackPaused = false;
+  /** The error with which a transaction of the backing store failed, if one did. */
+  #commitError: unknown = null;
+  /** The number of checkpoints in progress. New writes must stay in memory during them. */
+  #pauses = 0;
   #isClosed = false;
 
-  constructor(backing: Tables, limits = DEFAULT_LIMITS) {
+  /** @param space The disk of the backing store. If omitted, writes are never deferred. */
+  constructor(backing: Tables, limits = DEFAULT_LIMITS, space: FreeSpace | null = null) {
+    this.#space = space;
     this.#backing = backing;
     this.#limits = limits;
+  }
+
+  /** The size of the writes that are held only in memory. */
+  get bufferedBytes(): number {
+    return this.#shared.bytes;
+  }
+
+  /** The size of the journaled rows that have yet to be flushed. */
+  get journalBytes(): number {
+    return this.#journaledTables.reduce((sum, table) => sum + table.journalBytes, 0);
+  }
+
+  /** Whether rows were removed from a journaled table since the last checkpoint. */
+  get hasUnflushedDeletes(): boolean {
+    return this.#journaledTables.some((table) => table.hasDeletes);
   }
 
   open(name: string, drafts?: DraftMerger): Table {
@@ -79,10 +112,12 @@ export class WriteBackStore implements Tables {
     const before = this.#shared.rows;
     this.#write(work);
     this.#beforeWriteBack = flush ?? this.#beforeWriteBack;
-    if (this.#isWriteBackPaused) return;
+    if (this.#pauses > 0) return;
     const { rows, bytes } = this.#shared;
     this.#flushSome((rows - before) * FLUSH_RATIO);
-    if (rows >= this.#limits.rows || bytes >= this.#limits.bytes) this.#writeBack();
+    if (rows < this.#limits.rows && bytes < this.#limits.bytes) return;
+    const hasSpace = this.#freeBytes >= this.#writeBackBytes;
+    if (hasSpace || bytes >= this.#limits.generationBytes) this.#writeBack();
   }
 
   /**
@@ -90,15 +125,20 @@ export class WriteBackStore implements Tables {
    * backing store holds exactly that state. Later writes stay in memory until then.
    *
    * @param pause Awaited between steps.
+   * @throws {StorageError} FULL if the disk has no space for the next step. The store remains usable.
    */
   async checkpoint<T>(onReady: () => T, pause: () => Promise<void>): Promise<T> {
+    this.#requireSpace(this.#writeBackBytes);
     this.#writeBack();
-    this.#isWriteBackPaused = true;
+    this.#pauses += 1;
     try {
       for (const table of this.#journaledTables) {
+        table.hasDeletes = false;
         table.startFlush();
         while (table.isFlushing) {
-          this.#flush(table, this.#flushBatchRows);
+          const rows = this.#affordableRows(this.#flushBatchRows);
+          if (rows === 0) this.#requireSpace(flushBytes(SMALL_FLUSH_ROWS));
+          this.#flush(table, rows || SMALL_FLUSH_ROWS);
           await pause();
           if (this.#isClosed)
             throw new InvariantViolation('the database was closed during a checkpoint');
@@ -106,16 +146,48 @@ export class WriteBackStore implements Tables {
       }
       return onReady();
     } finally {
-      this.#isWriteBackPaused = false;
+      this.#pauses -= 1;
+    }
+  }
+
+  /** Like `checkpoint`, but leaves the backing store unchanged until `work` has settled. */
+  async freeze<T>(work: () => Promise<T>, pause: () => Promise<void>): Promise<T> {
+    await this.checkpoint(() => (this.#pauses += 1), pause);
+    try {
+      return await work();
+    } finally {
+      this.#pauses -= 1;
     }
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     try {
-      if (!this.#hasFailed) this.#writeBack();
+      // Writes that do not fit on the disk are replayed from the log at the next start.
+      if (!this.#hasFailed && this.#freeBytes >= this.#writeBackBytes) this.#writeBack();
     } finally {
       await this.#backing.close();
+    }
+  }
+
+  get #freeBytes(): number {
+    return this.#space?.freeBytes ?? Number.POSITIVE_INFINITY;
+  }
+
+  get #writeBackBytes(): number {
+    return COMMIT_BYTES + this.#shared.bytes * WRITE_BACK_OVERHEAD;
+  }
+
+  /** Returns how many of `rows` the disk has space to flush in one step. */
+  #affordableRows(rows: number): number {
+    const free = this.#freeBytes;
+    if (free >= flushBytes(rows)) return rows;
+    return free >= flushBytes(SMALL_FLUSH_ROWS) ? SMALL_FLUSH_ROWS : 0;
+  }
+
+  #requireSpace(bytes: number): void {
+    if (this.#space?.ensureFree(bytes, 'database') === false) {
+      throw noSpaceError('flush the database', this.#space);
     }
   }
 
@@ -142,7 +214,8 @@ export class WriteBackStore implements Tables {
     const table = this.#journaledTables.find(({ isFlushing }) => isFlushing);
     this.#rowsDue = table ? this.#rowsDue + rows : 0;
     if (!table || this.#rowsDue < this.#flushBatchRows) return;
-    this.#flush(table, Math.min(this.#rowsDue, this.#limits.rows));
+    const affordable = this.#affordableRows(Math.min(this.#rowsDue, this.#limits.rows));
+    if (affordable > 0) this.#flush(table, affordable);
     this.#rowsDue = 0;
   }
 
@@ -152,17 +225,25 @@ export class WriteBackStore implements Tables {
 
   /** Runs one transaction of the backing store. After a failure, nothing more is written back. */
   #commit(writes: readonly (() => OnCommit)[]): void {
+    if (this.#commitError !== null) throw this.#commitError;
     let callbacks: readonly OnCommit[] = [];
     this.#hasFailed = true;
-    this.#backing.transaction(() => {
-      callbacks = writes.map((work) => work());
-    });
+    try {
+      this.#backing.transaction(() => {
+        callbacks = writes.map((work) => work());
+      });
+    } catch (error) {
+      this.#commitError = error;
+      throw error;
+    }
     this.#hasFailed = false;
     for (const onCommit of callbacks) onCommit();
   }
 
   #write(work: () => undefined): void {
     assert(!this.#shared.inTransaction, 'transactions cannot be nested');
+    // The caller of a failed checkpoint may have carried on, so the cause is reported again.
+    if (this.#commitError instanceof StorageError) throw this.#commitError;
     assert(!this.#hasFailed, 'cannot write after a failed transaction');
     this.#hasFailed = true;
     this.#shared.inTransaction = true;
@@ -173,6 +254,10 @@ export class WriteBackStore implements Tables {
       this.#shared.inTransaction = false;
     }
   }
+}
+
+function flushBytes(rows: number): number {
+  return COMMIT_BYTES + rows * FLUSHED_ROW_BYTES;
 }
 
 /** A table that buffers its writes in memory until the next write-back. */

@@ -1,18 +1,38 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import type { Disk } from '../../storage/fs/disk.ts';
 import { withFile } from '../../storage/fs/files.ts';
 import { realDisk, removeFile } from '../../storage/fs/node-disk.ts';
+import type { FreeSpace } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
+import { StorageError } from '../../util/errors.ts';
+import { CountedTable } from '../engine/counted-table.ts';
+import type { Tables } from '../engine/store.ts';
+import { U48_BYTES } from '../engine/u48.ts';
 import { WriteBackStore } from '../engine/write-back-store.ts';
 import type { DatabaseFile, WriteBytes } from '../snapshot-support.ts';
 import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
+import { COPY_NAMES, LmdbMaintenance, type OpenFile } from './maintenance.ts';
 import type { PageCacheId } from './page-cache.ts';
 import { FORMAT, MARKER_NAME, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
 import { LmdbStore } from './store.ts';
 
 export const FILE_NAME = 'data.mdb';
+
+/** The size of the metadata in a row of `KeyTable`, which does not count against the quota. */
+const KEY_METADATA_BYTES = 4 * U48_BYTES;
+
+/** The space for the marker and LMDB's lock file. A full disk makes the latter raise SIGBUS. */
+const OPENING_BYTES = 64 << 10;
+
+export type SpaceOptions = {
+  /** The disk of the directory. If omitted, the database writes without checking for space. */
+  readonly volume?: FreeSpace;
+  /** Whether to keep the total size of the keys and values, which a quota needs. */
+  readonly countsStoredBytes?: boolean;
+};
 
 /**
  * Manages the LMDB file in a directory, and the shutdown marker that records how it was last
@@ -20,27 +40,37 @@ export const FILE_NAME = 'data.mdb';
  */
 export class LmdbDatabaseFile implements DatabaseFile {
   readonly #directory: string;
+  /** Created once, so that it refuses to write into a directory that replaces this one. */
+  readonly #disk: Disk;
   readonly #pageCacheId: PageCacheId;
   readonly #limits: KvLimits;
-  #openFile: OpenFile | null = null;
+  readonly #space: SpaceOptions;
+  readonly storage: LmdbMaintenance;
+  #openFile: (OpenFile & { readonly file: MarkedLmdbStore }) | null = null;
 
-  constructor(directory: string, cache: PageCacheId, limits: KvLimits) {
+  constructor(directory: string, cache: PageCacheId, limits: KvLimits, space: SpaceOptions = {}) {
     this.#directory = directory;
+    this.#disk = realDisk(directory);
     this.#pageCacheId = cache;
+    this.#space = space;
+    const path = join(directory, FILE_NAME);
+    this.storage = new LmdbMaintenance(path, space.volume, () => this.#openFile);
     this.#limits = limits;
   }
 
   /** @throws {StorageError} CORRUPT if the file cannot be read; FULL or IO on a disk error. */
   async open(): Promise<KvStateMachine> {
+    for (const name of COPY_NAMES) await removeFile(join(this.#directory, name));
     const marker = await this.#markOpening();
     // This process owns the directory, so any lock file is stale.
     await removeFile(join(this.#directory, `${FILE_NAME}-lock`));
-    const file = new MarkedLmdbStore(this.#directory, marker);
-    const tables = new WriteBackStore(file);
+    const file = new MarkedLmdbStore(this.#disk, marker);
+    const tables = new WriteBackStore(file, undefined, this.#space.volume);
     try {
-      const stateMachine = openKvStateMachine(tables, this.#limits);
-      await writeMarker(realDisk(this.#directory), { ...marker, state: 'open' });
-      this.#openFile = { file, tables, stateMachine };
+      const { stateMachine, keys } = this.#openStateMachine(tables);
+      await keys?.count(setImmediate);
+      await writeMarker(this.#disk, { ...marker, state: 'open' });
+      this.#openFile = { file, tables, stateMachine, keys };
       return stateMachine;
     } catch (error) {
       await file.abandon();
@@ -48,7 +78,39 @@ export class LmdbDatabaseFile implements DatabaseFile {
     }
   }
 
-  async copy(write: WriteBytes): Promise<SnapshotPoint> {
+  #openStateMachine(tables: WriteBackStore): Pick<OpenFile, 'stateMachine' | 'keys'> {
+    const limits = { ...this.#limits, history: this.storage.capHistory(this.#limits.history) };
+    if (!this.#space.countsStoredBytes) {
+      return { stateMachine: openKvStateMachine(tables, limits), keys: null };
+    }
+    let keys: CountedTable | null = null;
+    const counting: Tables = {
+      open(name, drafts) {
+        const table = tables.open(name, drafts);
+        if (name !== 'keys') return table;
+        keys = new CountedTable(table, KEY_METADATA_BYTES);
+        return keys;
+      },
+      transaction: (work, flush) => tables.transaction(work, flush),
+      close: () => tables.close(),
+    };
+    const stateMachine = openKvStateMachine(counting, limits);
+    return { stateMachine, keys };
+  }
+
+  copy(write: WriteBytes): Promise<SnapshotPoint> {
+    return this.storage.exclusively(() => this.#copy(write));
+  }
+
+  replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine> {
+    return this.storage.preempt(() => this.#replace(content));
+  }
+
+  stopMaintenance(): Promise<void> {
+    return this.storage.stop();
+  }
+
+  async #copy(write: WriteBytes): Promise<SnapshotPoint> {
     const { file, tables, stateMachine } = this.#requireOpenFile();
     const { applied: index, appliedTerm: term, rev } = stateMachine;
     const copying = await tables.checkpoint(() => ({ done: file.copy(write) }), setImmediate);
@@ -56,14 +118,15 @@ export class LmdbDatabaseFile implements DatabaseFile {
     return { applied: { index, term }, rev };
   }
 
-  async replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine> {
+  async #replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine> {
     // If the process dies before the new file is complete, the marker makes the next start discard
     // it.
     await this.#markOpening();
-    await this.#requireOpenFile().file.abandon();
+    const previous = this.#requireOpenFile().file;
     this.#openFile = null;
+    await previous.abandon();
     await removeFile(join(this.#directory, FILE_NAME));
-    const file = await realDisk(this.#directory).create(FILE_NAME);
+    const file = await this.#disk.create(FILE_NAME);
     try {
       let at = 0;
       for await (const bytes of content) {
@@ -82,32 +145,26 @@ export class LmdbDatabaseFile implements DatabaseFile {
    */
   async #markOpening(): Promise<ShutdownMarker> {
     const marker: ShutdownMarker = { format: FORMAT, ...this.#pageCacheId, state: 'opening' };
-    await writeMarker(realDisk(this.#directory), marker);
+    this.#space.volume?.ensureFree(OPENING_BYTES, 'startup');
+    await writeMarker(this.#disk, marker);
     return marker;
   }
 
-  #requireOpenFile(): OpenFile {
+  #requireOpenFile() {
     assert(this.#openFile !== null, 'the database must be open');
     return this.#openFile;
   }
 }
 
-type OpenFile = {
-  readonly file: MarkedLmdbStore;
-  /** The write-back cache in front of `file`. */
-  readonly tables: WriteBackStore;
-  readonly stateMachine: KvStateMachine;
-};
-
 /** An LMDB store that updates the shutdown marker when it is closed cleanly. */
 class MarkedLmdbStore extends LmdbStore {
-  readonly #directory: string;
+  readonly #disk: Disk;
   readonly #marker: ShutdownMarker;
   #isAbandoned = false;
 
-  constructor(directory: string, marker: ShutdownMarker) {
-    super(join(directory, FILE_NAME), () => removeMarker(directory));
-    this.#directory = directory;
+  constructor(disk: Disk, marker: ShutdownMarker) {
+    super(join(disk.path, FILE_NAME), () => removeMarker(disk.path));
+    this.#disk = disk;
     this.#marker = marker;
   }
 
@@ -117,18 +174,21 @@ class MarkedLmdbStore extends LmdbStore {
     if (this.#isAbandoned) return;
     await super.close();
     // The marker was removed because corruption was detected, so the file must stay untrusted.
-    if (!existsSync(join(this.#directory, MARKER_NAME))) return;
-    const disk = realDisk(this.#directory);
+    const disk = this.#disk;
+    if (!existsSync(join(disk.path, MARKER_NAME))) return;
     await withFile(disk, FILE_NAME, async (file) => {
       try {
         await file.sync();
       } catch (error) {
         // Some data did not reach the disk, and the page cache may drop it at any time.
-        removeMarker(this.#directory);
+        removeMarker(disk.path);
         throw error;
       }
     });
-    await writeMarker(disk, { ...this.#marker, state: 'closed' });
+    await writeMarker(disk, { ...this.#marker, state: 'closed' }).catch((error: unknown) => {
+      // The marker still says `open`, which is safe: at worst, the next start rebuilds the file.
+      if (!(error instanceof StorageError && error.code === 'FULL')) throw error;
+    });
   }
 
   /** Closes the file without syncing it or updating the marker. */

@@ -1,4 +1,4 @@
-import { statfsSync } from 'node:fs';
+import { renameSync, statfsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
 import { type Database, open, type RangeOptions, type RootDatabase } from 'lmdb';
@@ -32,7 +32,8 @@ const BINARY_ENCODING = { encoding: 'binary', keyEncoding: 'binary' } as const;
  * disk would then kill the process with SIGBUS instead of returning an error.
  */
 export class LmdbStore implements Tables {
-  readonly #env: RootDatabase<Buffer, Buffer>;
+  #env: RootDatabase<Buffer, Buffer>;
+  readonly #tables = new Map<string, LmdbTable>();
   readonly #path: string;
   readonly #translateError: TranslateError;
   readonly #corruptionError: (reason: string) => StorageError;
@@ -54,7 +55,7 @@ export class LmdbStore implements Tables {
     try {
       const error = findHeaderError(path);
       if (error !== null) throw corruptionError(path, error, onCorruption);
-      this.#env = open({ path, noSubdir: true, noSync: true, readOnly, ...BINARY_ENCODING });
+      this.#env = openEnvironment(path, readOnly);
       const { root, lastPageNumber } = this.#env.getStats() as Stats;
       const bytes = (lastPageNumber + 1) * root.pageSize;
       if (!readOnly) extendFile(path, bytes);
@@ -68,12 +69,62 @@ export class LmdbStore implements Tables {
   open(name: string): Table {
     assert(!this.#isWriting, 'cannot open a table inside a transaction');
     try {
-      const store = this.#env.openDB<Buffer, Buffer>({ name, ...BINARY_ENCODING });
-      // A read-only environment cannot create a table, and returns undefined for a missing one.
-      if (!store) throw this.#corruptionError(`table ${name} is missing`);
-      return new LmdbTable(store, () => this.#isWriting, this.#translateError);
+      const table =
+        this.#tables.get(name) ??
+        new LmdbTable(this.#openTable(name), () => this.#isWriting, this.#translateError);
+      this.#tables.set(name, table);
+      return table;
     } catch (error) {
       throw this.#translateError(error);
+    }
+  }
+
+  #openTable(name: string): LmdbDatabase {
+    const store = this.#env.openDB<Buffer, Buffer>({ name, ...BINARY_ENCODING });
+    // A read-only environment cannot create a table, and returns undefined for a missing one.
+    if (!store) throw this.#corruptionError(`table ${name} is missing`);
+    return store;
+  }
+
+  /** Returns the size of the file, and of the pages that the open tables use. */
+  measure(): { readonly fileBytes: number; readonly usedBytes: number } {
+    try {
+      const { root, lastPageNumber } = this.#env.getStats() as Stats;
+      let pages = 0;
+      for (const { store } of this.#tables.values()) {
+        const stats = store.getStats() as TableStats;
+        pages += stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
+      }
+      return { fileBytes: (lastPageNumber + 1) * root.pageSize, usedBytes: pages * root.pageSize };
+    } catch (error) {
+      throw this.#translateError(error);
+    }
+  }
+
+  /**
+   * Atomically replaces the file with the one at `path`, which must hold the same rows. The open
+   * tables remain valid. No copy may be in progress.
+   */
+  async switchTo(path: string): Promise<void> {
+    assert(!this.#isWriting, 'cannot replace the file inside a transaction');
+    const previous = this.#env;
+    let unused: RootDatabase<Buffer, Buffer> | null = null;
+    try {
+      unused = this.#env = openEnvironment(path, false);
+      const opened = [...this.#tables].map(([name, table]) => ({
+        table,
+        to: this.#openTable(name),
+      }));
+      // LMDB identifies an open file by its lock file, so the two must keep matching names.
+      renameSync(`${path}-lock`, `${this.#path}-lock`);
+      renameSync(path, this.#path);
+      for (const { table, to } of opened) table.store = to;
+      unused = previous;
+    } catch (error) {
+      this.#env = previous;
+      throw this.#translateError(error);
+    } finally {
+      await unused?.close();
     }
   }
 
@@ -137,19 +188,26 @@ export class LmdbStore implements Tables {
   }
 }
 
+function openEnvironment(path: string, readOnly: boolean): RootDatabase<Buffer, Buffer> {
+  // The type declarations of lmdb lack `permissionsMode`, which applies to both files.
+  const options = { path, noSubdir: true, noSync: true, readOnly, permissionsMode: 0o600 };
+  return open({ ...options, ...BINARY_ENCODING });
+}
+
 class LmdbTable implements Table {
-  readonly #store: LmdbDatabase;
+  /** Replaced by `LmdbStore.switchTo`. */
+  store: LmdbDatabase;
   readonly #isWriting: () => boolean;
   readonly #translateError: TranslateError;
 
   constructor(store: LmdbDatabase, writing: () => boolean, translateError: TranslateError) {
-    this.#store = store;
+    this.store = store;
     this.#isWriting = writing;
     this.#translateError = translateError;
   }
 
   get(key: Uint8Array): Buffer | null {
-    const found = this.#call(() => this.#store.getBinaryFast(key as Buffer));
+    const found = this.#call(() => this.store.getBinaryFast(key as Buffer));
     // LMDB returns its scratch buffer with an overridden `length`, or a part of the memory map.
     return found ? Buffer.from(found.buffer, found.byteOffset, found.length) : null;
   }
@@ -157,7 +215,7 @@ class LmdbTable implements Table {
   put(key: Uint8Array, value: Uint8Array): void {
     // Outside a transaction, LMDB would write asynchronously on another thread.
     assert(this.#isWriting(), 'put requires a transaction');
-    this.#call(() => this.#store.putSync(key as Buffer, value as Buffer));
+    this.#call(() => this.store.putSync(key as Buffer, value as Buffer));
   }
 
   revise(key: ByteSlice, length: number, update: RowUpdate): void {
@@ -166,15 +224,15 @@ class LmdbTable implements Table {
 
   remove(key: Uint8Array): void {
     assert(this.#isWriting(), 'remove requires a transaction');
-    this.#call(() => this.#store.removeSync(key as Buffer));
+    this.#call(() => this.store.removeSync(key as Buffer));
   }
 
   rows(...bounds: RangeBounds): Iterable<Row> {
-    return this.#range(bounds, (options) => this.#store.getRange(options));
+    return this.#range(bounds, (options) => this.store.getRange(options));
   }
 
   keys(...bounds: RangeBounds): Iterable<Buffer> {
-    return this.#range(bounds, (options) => this.#store.getKeys(options));
+    return this.#range(bounds, (options) => this.store.getKeys(options));
   }
 
   #call<T>(work: () => T): T {
@@ -207,6 +265,10 @@ function toRangeOptions([from, to, order]: RangeBounds): RangeOptions {
 const EMPTY = new Uint8Array(0);
 
 type Stats = { readonly root: { readonly pageSize: number }; readonly lastPageNumber: number };
+
+type TableStats = Readonly<
+  Record<'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>
+>;
 
 type TranslateError = (error: unknown) => unknown;
 

@@ -1,0 +1,87 @@
+import type { ByteSlice } from './byte-slice.ts';
+import type { RangeBounds, Row, RowUpdate, Table } from './store.ts';
+
+/** The initial count pauses after reading this many bytes, or `ROW_COST_BYTES` per row if more. */
+const STEP_BYTES = 4 << 20;
+const ROW_COST_BYTES = 2048;
+
+/**
+ * A table that keeps the exact total size of its rows. Every write reads the previous row, which
+ * defeats blind writes, so it is used only if a quota is set.
+ */
+export class CountedTable implements Table {
+  readonly #table: Table;
+  readonly #headerBytes: number;
+  #bytes = 0;
+
+  /** @param headerBytes The size of the metadata in each value, which is not counted. */
+  constructor(table: Table, headerBytes: number) {
+    this.#table = table;
+    this.#headerBytes = headerBytes;
+  }
+
+  /** The total size of the keys and values. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Counts the existing rows. The table must not be written until this resolves. */
+  async count(pause: () => Promise<void>): Promise<void> {
+    this.#bytes = 0;
+    for (let from = this.#countFrom(null); from !== null; from = this.#countFrom(from)) {
+      await pause();
+    }
+  }
+
+  /** Counts some rows, and returns the first key that it did not count, if any. */
+  #countFrom(from: Buffer | null): Buffer | null {
+    let cost = 0;
+    for (const { key, value } of this.#table.rows(from, null)) {
+      if (cost >= STEP_BYTES) return key;
+      this.#bytes += this.#sizeOf(key, value.length);
+      cost += Math.max(ROW_COST_BYTES, value.length);
+    }
+    return null;
+  }
+
+  /** Returns the counted size of the row with this key, or 0 if there is none. */
+  rowBytes(key: Uint8Array): number {
+    const value = this.#table.get(key);
+    return value === null ? 0 : this.#sizeOf(key, value.length);
+  }
+
+  #sizeOf(key: { readonly length: number }, valueBytes: number): number {
+    return key.length + valueBytes - this.#headerBytes;
+  }
+
+  put(key: Uint8Array, value: Uint8Array): void {
+    this.#bytes += this.#sizeOf(key, value.length) - this.rowBytes(key);
+    this.#table.put(key, value);
+  }
+
+  revise(key: ByteSlice, length: number, update: RowUpdate): void {
+    this.#bytes += this.#sizeOf(key, length) - this.rowBytes(key.view);
+    this.#table.revise(key, length, update);
+  }
+
+  remove(key: Uint8Array): void {
+    this.#bytes -= this.rowBytes(key);
+    this.#table.remove(key);
+  }
+
+  get(key: Uint8Array): Buffer | null {
+    return this.#table.get(key);
+  }
+
+  expect(hashes: Int32Array): void {
+    this.#table.expect?.(hashes);
+  }
+
+  rows(...bounds: RangeBounds): Iterable<Row> {
+    return this.#table.rows(...bounds);
+  }
+
+  keys(...bounds: RangeBounds): Iterable<Buffer> {
+    return this.#table.keys(...bounds);
+  }
+}

@@ -1,0 +1,69 @@
+import { type Command, parseCommand } from '../protocol/client/command.ts';
+import { findOperation, type TxnStep } from '../protocol/client/operations.ts';
+import type { Request } from '../protocol/client/request.ts';
+import type { SessionTable } from './tables/sessions.ts';
+
+/**
+ * The writes that are accepted when there is no space. Any other write counts as growing, so a new
+ * operation cannot fill a disk by accident. Clients need a session in order to delete keys, and
+ * `client.sessions` bounds the space that sessions take.
+ */
+const NEVER_GROWING: ReadonlySet<string> = new Set([
+  'delete',
+  'delete.range',
+  'lease.keep',
+  'lease.revoke',
+  'session.open',
+  'session.keep',
+  'session.close',
+]);
+
+/** The largest encoding of a value that a write computes itself, such as a counter. */
+const COMPUTED_VALUE_BYTES = 9;
+
+/** Returns whether a write may need more disk space. An overwrite does, for the change history. */
+export function mayGrow(request: Request): boolean {
+  if (request.op !== 'txn') return isGrowing(request);
+  return listBranches(request).some((steps) => steps.some(isGrowing));
+}
+
+function isGrowing({ op }: { readonly op: string }): boolean {
+  return !NEVER_GROWING.has(op) && findOperation(op, true)?.kind === 'write';
+}
+
+/** Returns the alternative sequences of steps that a request may run. */
+function listBranches(request: Request): readonly (readonly (Command | TxnStep)[])[] {
+  const command = parseCommand(request);
+  if ('ok' in command) return [];
+  return command.op === 'txn' ? [command.then ?? [], command.else ?? []] : [[command]];
+}
+
+/**
+ * Returns the most that a write would add to the total size of the keys and values. It ignores
+ * conditions, and the keys that a range delete would remove.
+ *
+ * @param sizeOf Returns the current size of a key and its value, or 0 if the key does not exist.
+ */
+export function estimateGrowth(request: Request, sizeOf: (key: Uint8Array) => number): number {
+  const growthOf = (steps: readonly (Command | TxnStep)[]): number => {
+    const growthByKey = new Map<string, number>();
+    for (const step of steps) {
+      if (!('key' in step) || findOperation(step.op, true)?.kind !== 'write') continue;
+      const { text, bytes } = step.key;
+      const valueBytes = 'value' in step ? step.value.bytes.length : COMPUTED_VALUE_BYTES;
+      const growth = (isGrowing(step) ? bytes.length + valueBytes : 0) - sizeOf(bytes);
+      // A `cas` may leave the key as it is.
+      const unchanged = step.op === 'cas' ? (growthByKey.get(text) ?? 0) : growth;
+      growthByKey.set(text, Math.max(growth, unchanged));
+    }
+    return [...growthByKey.values()].reduce((sum, growth) => sum + growth, 0);
+  };
+  return Math.max(0, ...listBranches(request).map(growthOf));
+}
+
+/** Returns whether applying a write in a session would only repeat or refuse an earlier reply. */
+export function isDuplicate(sessions: SessionTable, { session: id, seq }: Request): boolean {
+  const session = id === null ? null : sessions.find(id);
+  if (session === null || seq === null) return false;
+  return seq <= session.replies.floor || session.replies.find(seq) !== null;
+}

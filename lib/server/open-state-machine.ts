@@ -1,5 +1,7 @@
+import { dirname } from 'node:path';
 import type { Config } from '../../config/schema.ts';
 import { openDatabase } from '../kv/open.ts';
+import { Volume } from '../storage/space/volume.ts';
 import type { StateMachine } from '../storage/state-machine.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';
@@ -23,7 +25,11 @@ export type OpenStateMachine = (
 export function createDatabaseOpener(config: Config): OpenStateMachine {
   const limits = computeDatabaseLimits(config);
   return async (directory, lastLogIndex, logger) => {
-    const { machine, notes } = await openDatabase({ directory, lastLogIndex, limits });
+    const space = {
+      volume: new Volume(dirname(directory)),
+      countsStoredBytes: config.db.quotaBytes > 0,
+    };
+    const { machine, notes } = await openDatabase({ directory, lastLogIndex, limits, ...space });
     for (const note of notes) logger.warn('database.note', { note });
     return machine;
   };

@@ -1,0 +1,191 @@
+import { parseOperation } from '../../protocol/client/command.ts';
+import {
+  type ErrorReply,
+  errorReply,
+  type Reply,
+  type Request,
+} from '../../protocol/client/request.ts';
+import type { PeerMessage } from '../../protocol/peer/envelope.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
+import type { LinkEvent } from '../../transport/network.ts';
+import type { ServiceContext } from '../context.ts';
+import type { OutputSummary } from '../output-summary.ts';
+import { Timer } from '../timer.ts';
+import { type Budget, computeBudget } from './budget.ts';
+import { SpaceGuard } from './guard.ts';
+import { isFullDisk, Reclaimer, type ReclaimerContext } from './reclaimer.ts';
+import { type SpaceReport, SpaceReports } from './reports.ts';
+
+/** The time between checks on an idle node, on a busy one, and on a busy one with little space. */
+const IDLE_CHECK_MS = 1000;
+const BUSY_CHECK_MS = 250;
+const TIGHT_CHECK_MS = 25;
+/**
+ * A node without headroom delays writes for at least the first time, and for up to the second while
+ * it or another node on its file system may be reclaiming space, before it reports its disk as full.
+ */
+const GRACE_MS_MIN = 250;
+const GRACE_MS_MAX = 1500;
+
+export type SpaceContext = Pick<ServiceContext, 'identity' | 'network'> &
+  Omit<ReclaimerContext, 'onReclaimed'>;
+
+/**
+ * Keeps a node from filling its disk (docs/disk-space.md). It measures the free space, exchanges
+ * reports with the other nodes, and passes the results to the guard and the reclaimer.
+ */
+export class SpaceManager {
+  readonly guard: SpaceGuard;
+  readonly #context: SpaceContext;
+  readonly #reclaimer: Reclaimer;
+  readonly #reports: SpaceReports;
+  readonly #timer: Timer;
+  readonly #connectedPeers = new Set<NodeId>();
+  #status: RaftStatus | null = null;
+  #own: { readonly report: SpaceReport; readonly budget: Budget } | null = null;
+  #checkedAt: Millis = Number.NEGATIVE_INFINITY;
+  #nextCheckAt: Millis = Number.POSITIVE_INFINITY;
+  /** The time since which this node has had no headroom, or null if it has some. */
+  #shortSince: Millis | null = null;
+  #isStopped = false;
+
+  constructor(context: SpaceContext) {
+    this.#context = context;
+    this.#reports = new SpaceReports(context);
+    this.#reclaimer = new Reclaimer({ ...context, onReclaimed: () => this.checkSoon() });
+    this.#timer = new Timer(context.clock, () => this.check());
+    const refresh = (now: Millis): void => {
+      if (now - this.#checkedAt > BUSY_CHECK_MS) this.check();
+    };
+    this.guard = new SpaceGuard({ ...context, quotaBytes: context.space.quotaBytes, refresh });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer.stop();
+  }
+
+  onOutput(output: OutputSummary): void {
+    this.#status = output.status;
+    this.guard.onOutput(output);
+  }
+
+  onLink({ peer, up }: LinkEvent): void {
+    if (up) this.#connectedPeers.add(peer);
+    else this.#connectedPeers.delete(peer);
+    this.checkSoon();
+  }
+
+  onPeerMessage(message: PeerMessage): void {
+    if (message.kind === 'Answer' && this.#reports.receive(message)) this.#publish();
+  }
+
+  /** Brings the next check forward, because the disk usage has changed. */
+  checkSoon(): void {
+    this.#checkWithin(this.#own?.budget.isTight ? TIGHT_CHECK_MS : BUSY_CHECK_MS);
+  }
+
+  #checkWithin(delayMs: Millis): void {
+    const at = this.#context.clock.now() + delayMs;
+    if (at >= this.#nextCheckAt || this.#isStopped) return;
+    this.#nextCheckAt = at;
+    this.#timer.start(delayMs);
+  }
+
+  /** Measures the disk, acts on the result, and schedules the next check. */
+  check(): void {
+    this.#checkedAt = this.#context.clock.now();
+    this.#nextCheckAt = Number.POSITIVE_INFINITY;
+    try {
+      this.#measure();
+      this.#publish();
+    } catch (reason) {
+      this.#context.onError(reason);
+    }
+    const isUndecided = this.#shortSince !== null && !this.#own?.report.isFull;
+    this.#checkWithin(isUndecided ? TIGHT_CHECK_MS : IDLE_CHECK_MS);
+  }
+
+  #measure(): void {
+    const { space, stateMachine } = this.#context;
+    const { volumeId: volume, gauges } = space;
+    const disk = space.measure();
+    const usage = stateMachine.storage?.usage ?? null;
+    const neighbors = [...this.#reports.byNode.values()]
+      .filter((report) => report.volume === volume)
+      .map(({ working }) => working);
+    const budget = computeBudget(disk, usage, neighbors);
+    const { required, working, writable, largestWrite, headroom, margin } = budget;
+    const { free } = disk;
+    const wasFull = this.#own?.report.isFull ?? false;
+    this.#shortSince = headroom > 0 ? null : (this.#shortSince ?? this.#checkedAt);
+    this.#reclaimer.onMeasured(free, disk.log, budget, headroom <= 0 && !wasFull);
+    // Writes resume only with some headroom, so that the state does not flap.
+    const isFull = wasFull
+      ? headroom < margin / 2
+      : this.#hasRunOut(free, margin, neighbors.length > 0);
+    const { applied } = stateMachine;
+    const report = { volume, applied, free, required, working, writable, largestWrite, isFull };
+    this.#own = { report, budget };
+    this.#reports.send(budget.isTight ? report : null, this.#connectedPeers);
+    if (!this.#reclaimer.isRunning || disk.reserve === null) space.volume.fillReserve();
+    gauges.set({ free, required, fileBytes: usage?.fileBytes ?? 0 });
+    gauges.set({ usedBytes: usage?.usedBytes ?? 0 });
+    if (isFull && !wasFull) this.#context.logger.error('space.full', { free, required });
+    if (wasFull && !isFull) this.#context.logger.info('space.available', { free, required });
+  }
+
+  #hasRunOut(free: number, margin: number, hasNeighbors: boolean): boolean {
+    if (this.#shortSince === null) return false;
+    const graceMs = this.#reclaimer.isRunning || hasNeighbors ? GRACE_MS_MAX : GRACE_MS_MIN;
+    return free < margin / 4 || this.#checkedAt - this.#shortSince >= graceMs;
+  }
+
+  /** Passes the latest reports to the guard and the gauges. */
+  #publish(): void {
+    if (this.#own === null) return;
+    const { identity, space, stateMachine, logger } = this.#context;
+    const members = this.#status?.configuration.members ?? [];
+    this.#reports.prune((node) => members.some(({ id }) => id === node));
+    const reports = new Map([[identity.node, this.#own.report], ...this.#reports.byNode]);
+    this.guard.update({ reports, isExhausted: this.#own.budget.isExhausted });
+    const [fullNode = 0] = [...reports].find(([, { isFull }]) => isFull) ?? [];
+    const stored = stateMachine.storage?.storedBytes ?? space.gauges.get('stored');
+    const quota = stateMachine.storage ? space.quotaBytes : 0;
+    const { isQuotaReached } = this.guard;
+    const wasQuotaReached = space.gauges.get('overQuotaNode') > 0;
+    space.gauges.set({
+      fullNode,
+      stored,
+      quota,
+      overQuotaNode: isQuotaReached ? identity.node : 0,
+    });
+    if (isQuotaReached && !wasQuotaReached) logger.error('quota.reached', { stored, quota });
+    if (wasQuotaReached && !isQuotaReached) logger.info('quota.available', { stored, quota });
+  }
+
+  /** Handles a `defrag` request. The promise never rejects. */
+  async defragment(request: Request): Promise<Reply | ErrorReply> {
+    const parsed = parseOperation<'defrag'>(request);
+    if ('ok' in parsed) return parsed;
+    if (!this.#context.stateMachine.storage) return DEFRAG_UNSUPPORTED;
+    try {
+      const result = await this.#reclaimer.defragment(parsed.dropHistory);
+      return result ? { ok: true, ...result } : DEFRAG_INTERRUPTED;
+    } catch (reason) {
+      if (isFullDisk(reason)) return errorReply('NO_SPACE', reason.message);
+      this.#context.onError(reason);
+      return DEFRAG_INTERRUPTED;
+    }
+  }
+}
+
+export const DEFRAG_UNSUPPORTED = errorReply(
+  'BAD_REQUEST',
+  'cannot defragment: this node runs a custom state machine, which manages its own files',
+);
+const DEFRAG_INTERRUPTED = errorReply(
+  'BUSY',
+  'the defragmentation gave way to heavy writes, a snapshot installation or a shutdown; retry later',
+);

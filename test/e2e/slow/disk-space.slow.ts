@@ -1,0 +1,158 @@
+import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { appendFileSync, mkdirSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import type { Client, RaftmqError } from '../../../lib/client/client.ts';
+import type { SpaceStatus } from '../../../lib/server/space/gauges.ts';
+import { retryUntilDone, TestCluster } from '../cluster.ts';
+
+const SETTINGS = { raft: { election: [1500, 3000] }, wal: { segmentBytes: 16 << 20 } };
+const TIMEOUT = { timeoutMs: 30_000 };
+
+/**
+ * Starts a cluster with a tmpfs of `mebibytes` at `below` in its data directory. Returns null if this
+ * user cannot mount one.
+ */
+async function startOnSmallDisk(t: ExecutionContext, nodes: number, mebibytes: number, below = '') {
+  const cluster = await TestCluster.start({ nodes, settings: SETTINGS, deferStart: true });
+  const disk = join(cluster.data, below);
+  t.teardown(async () => {
+    for (const id of cluster.ids) await cluster.kill(id).catch(() => {}); // It may not have started.
+    spawnSync('umount', ['-l', disk]);
+    await cluster.close();
+  });
+  mkdirSync(disk, { recursive: true });
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'none', disk]).status !== 0) {
+    t.pass();
+    t.log('skipped: mounting a tmpfs requires root on Linux');
+    return null;
+  }
+  const client = cluster.ensureRunning().client();
+  await retryUntilDone(() => client.put('stock', 12, TIMEOUT));
+  return { cluster, client, disk };
+}
+
+/** Writes new keys, 16 at a time, until each writer has failed. Returns the keys and the errors. */
+async function writeUntilRejected(client: Client, valueBytes: number) {
+  const value = randomBytes(valueBytes);
+  const keys: string[] = [];
+  const write = async (writer: number): Promise<string> => {
+    for (let i = 0; i < 1000; i += 1) {
+      const key = `junk/${writer}/${i}`;
+      const error = await client.put(key, value, TIMEOUT).then(
+        () => void keys.push(key),
+        ({ code, outcome }: RaftmqError) => `${code} ${outcome}`,
+      );
+      if (error) return error;
+    }
+    return 'never rejected';
+  };
+  const errors = await Promise.all(Array.from({ length: 16 }, (_, writer) => write(writer)));
+  return { keys, errors: [...new Set(errors)] };
+}
+
+async function waitForLimit(client: Client, limit: SpaceStatus['limit']): Promise<SpaceStatus> {
+  for (let attempt = 0; attempt < 600; attempt += 1) {
+    const space = (await client.request('status', {}, TIMEOUT))['space'] as SpaceStatus;
+    if (space.limit === limit) return space;
+    await setTimeout(50);
+  }
+  throw new Error(`the limit did not become ${limit}`);
+}
+
+function fillDisk(path: string): void {
+  for (const bytes of [1 << 20, 4096]) {
+    try {
+      for (let i = 0; i < 1024; i += 1) appendFileSync(path, Buffer.alloc(bytes));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
+    }
+  }
+}
+
+for (const [where, mebibytes, below, valueBytes] of [
+  ['three nodes share a disk', 192, '', 1_000_000],
+  ['one node has a small disk', 32, '3', 20_000],
+] as const) {
+  test.serial(`writes are rejected, and resume after deletes, if ${where}`, async (t) => {
+    const started = await startOnSmallDisk(t, 3, mebibytes, below);
+    if (!started) return;
+    const { cluster, client } = started;
+    await retryUntilDone(() => client.request('transfer', { to: 1 }));
+    const { keys, errors } = await writeUntilRejected(cluster.singleNodeClient(2), valueBytes);
+    t.deepEqual(errors, ['NO_SPACE rejected']);
+    t.true(keys.length * valueBytes > (mebibytes << 20) / 64, `only ${keys.length} keys fitted`);
+    const { node } = await waitForLimit(cluster.singleNodeClient(1), 'disk');
+    if (below) t.is(node, 3);
+
+    const newClient = cluster.client();
+    t.is((await newClient.get('stock'))?.value, 12);
+    await Promise.all(keys.map((key) => newClient.delete(key, TIMEOUT)));
+    await waitForLimit(cluster.singleNodeClient(1), null);
+    const { rev } = await retryUntilDone(() => client.put('stock', 13));
+    for (const id of cluster.ids) {
+      await cluster.caughtUp(id, rev);
+      t.notRegex(cluster.log(id), /fatal/);
+    }
+  });
+}
+
+test.serial(
+  'a node serves, restarts and deletes on a disk that another program filled',
+  async (t) => {
+    const started = await startOnSmallDisk(t, 1, 64);
+    if (!started) return;
+    const { cluster, client, disk } = started;
+    const keys = Array.from({ length: 3000 }, (_, i) => `key/${i}`);
+    await Promise.all(keys.map((key) => client.put(key, 'x'.repeat(1000), TIMEOUT)));
+    fillDisk(join(disk, 'other'));
+    await waitForLimit(client, 'disk');
+    await t.throwsAsync(client.put('more', 1), { code: 'NO_SPACE' });
+
+    for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
+      await cluster.signal(1, signal);
+      fillDisk(join(disk, 'other'));
+      cluster.boot(1);
+      await retryUntilDone(() => client.get('stock', TIMEOUT));
+      await Promise.all(keys.splice(0, 1500).map((key) => client.delete(key, TIMEOUT)));
+    }
+    rmSync(join(disk, 'other'));
+    await waitForLimit(client, null);
+    await t.notThrowsAsync(client.put('more', 1));
+    t.false((await client.get('key/2999')).found);
+    t.notRegex(cluster.log(1), /fatal/);
+  },
+);
+
+test.serial('overwriting one key never fills a small disk', async (t) => {
+  const started = await startOnSmallDisk(t, 1, 24);
+  if (!started) return;
+  const value = randomBytes(100_000);
+  for (let i = 0; i < 400; i += 1) await started.client.put('only', value, TIMEOUT);
+  t.notRegex(started.cluster.log(1), /fatal|nearly full/);
+});
+
+test.serial(
+  'a quota rejects writes until keys are deleted, and defrag shrinks the file',
+  async (t) => {
+    const settings = { db: { quotaBytes: 4_000_000 } };
+    const cluster = await TestCluster.start({ nodes: 1, settings });
+    t.teardown(() => cluster.close());
+    const client = cluster.client();
+    await retryUntilDone(() => client.put('stock', 12, TIMEOUT));
+    const { keys, errors } = await writeUntilRejected(client, 50_000);
+    t.deepEqual([keys.length, errors], [79, ['NO_SPACE rejected']]);
+    await waitForLimit(client, 'quota');
+    await Promise.all(keys.map((key) => client.delete(key)));
+    await t.notThrowsAsync(client.put('more', randomBytes(50_000)));
+
+    const { after } = await client.request('defrag', { dropHistory: true }, TIMEOUT);
+    t.true((after as number) < 500_000);
+    t.true(statSync(join(cluster.dataOf(1), 'db', 'data.mdb')).size < 1_000_000);
+    await cluster.kill(1);
+    cluster.boot(1);
+    t.is((await retryUntilDone(() => client.get('stock', TIMEOUT)))?.value, 12);
+  },
+);

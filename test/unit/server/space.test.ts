@@ -1,0 +1,328 @@
+import { readdirSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import { type DatabaseOptions, openDatabase } from '../../../lib/kv/open.ts';
+import { decodePeerMessage, type PeerMessage } from '../../../lib/protocol/peer/envelope.ts';
+import type { OutputSummary } from '../../../lib/server/output-summary.ts';
+import { computeBudget } from '../../../lib/server/space/budget.ts';
+import { SpaceGauges } from '../../../lib/server/space/gauges.ts';
+import { type SpaceContext, SpaceManager } from '../../../lib/server/space/manager.ts';
+import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { RESERVE_FILE, Volume } from '../../../lib/storage/space/volume.ts';
+import type { StateMachine } from '../../../lib/storage/state-machine.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
+import { manualClock } from '../../support/manual-clock.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import {
+  apply,
+  enableVersion4,
+  LIMITS,
+  openSession,
+  request,
+  type TestRequest,
+} from '../kv/state-machine-fixture.ts';
+import { entries, hard, ManualTimer, openLog, settled, write } from '../storage/wal-fixture.ts';
+
+const MIB = 1 << 20;
+const GIB = 1024 * MIB;
+const EMPTY_DISK = { reserve: 8 * MIB, log: 0, snapshots: 0, newestSnapshot: 0 };
+
+const put = (key: string, bytes = 1): TestRequest => ({ op: 'put', key, value: 'x'.repeat(bytes) });
+const remove = (key: string): TestRequest => ({ op: 'delete', key });
+const txn = (steps: TestRequest[], otherwise: TestRequest[] = []): TestRequest => {
+  // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
+  return { op: 'txn', then: steps, else: otherwise };
+};
+
+/** A disk whose free space the test sets. */
+function fakeVolume(freeBytes: number) {
+  const volume = { freeBytes, ensureFree: (bytes: number) => bytes <= volume.freeBytes };
+  return volume;
+}
+
+async function open(t: ExecutionContext, options: Partial<DatabaseOptions> = {}) {
+  const directory = options.directory ?? temporaryDirectory(t);
+  const defaults = { lastLogIndex: 1e9, limits: LIMITS, countsStoredBytes: true };
+  const { machine } = await openDatabase({ ...defaults, ...options, directory });
+  t.teardown(() => machine.close());
+  return { machine, directory, storage: machine.storage as NonNullable<typeof machine.storage> };
+}
+
+/** The space manager of a node in a cluster of two, on a fake disk of 1 GiB. Node 1 leads. */
+class Node {
+  readonly disk = { ...EMPTY_DISK, free: 900 * MIB, size: GIB };
+  readonly clock = manualClock();
+  readonly gauges = new SpaceGauges();
+  readonly manager: SpaceManager;
+  readonly #machine: StateMachine;
+  readonly #proposed: TestRequest[] = [];
+  #lastId = 0;
+
+  constructor(
+    machine: StateMachine,
+    { id = 1, quotaBytes = 0, leader = null as Node | null } = {},
+  ) {
+    const identity = { cluster: 'test', node: id, incarnation: 1 };
+    const toPeer = (node: number, frames: Uint8Array[]): boolean => {
+      const message = decodePeerMessage(frames, { ...identity, node }, { recordBytes: MIB });
+      leader?.manager.onPeerMessage(message as PeerMessage);
+      return true;
+    };
+    const volume = { ensureFree: () => false, fillReserve: () => {} };
+    const { gauges, clock } = this;
+    this.#machine = machine;
+    this.manager = new SpaceManager({
+      clock,
+      identity,
+      logger: SILENT,
+      network: { toPeer } as unknown as SpaceContext['network'],
+      stateMachine: machine,
+      space: { gauges, quotaBytes, volumeId: `disk ${id}`, volume, measure: () => this.disk },
+      snapshotter: null,
+      onError: (reason) => {
+        throw reason;
+      },
+    });
+    this.manager.onLink({ peer: 3 - id, up: true } as Parameters<SpaceManager['onLink']>[0]);
+    this.#output([]);
+    this.manager.check();
+  }
+
+  #output(requestIds: number[]): void {
+    const last = this.#machine.applied + this.#proposed.length;
+    const status = { leader: 1, term: 1, last, configuration: { members: [{ id: 1 }, { id: 2 }] } };
+    const output = { status, accepted: [{ requestIds }], rejected: [] };
+    this.manager.onOutput(output as unknown as OutputSummary);
+  }
+
+  /** Appends a write to the log if it is admitted. Returns `ok` or the error code. */
+  offer(write: TestRequest): string {
+    const error = this.manager.guard.admit(request(write));
+    if (error) return error.code;
+    this.#proposed.push(write);
+    this.manager.guard.onProposed(++this.#lastId);
+    this.#output([this.#lastId]);
+    return 'ok';
+  }
+
+  applyAll(): void {
+    apply(this.#machine, ...this.#proposed.splice(0));
+    this.manager.check();
+  }
+
+  /** Changes the free space, and waits until the node has acted on it. */
+  setFree(bytes: number): void {
+    this.disk.free = bytes;
+    this.clock.advance(1000);
+    this.clock.advance(2000);
+  }
+}
+
+test('the default accepts writes on a small disk, and on a large one with little free', (t) => {
+  for (const [size, free] of [
+    [16 * MIB, 12 * MIB],
+    [10_000 * GIB, GIB / 2],
+  ] as const) {
+    t.true(computeBudget({ ...EMPTY_DISK, size, free }, null, []).writable > MIB, `${size}`);
+  }
+});
+
+test('the budget keeps space for a snapshot of each node on the file system', (t) => {
+  const disk = {
+    ...EMPTY_DISK,
+    size: 10 * GIB,
+    free: 2.5 * GIB,
+    snapshots: GIB,
+    newestSnapshot: GIB,
+  };
+  t.true(computeBudget(disk, null, [GIB]).headroom > 0);
+  t.true(computeBudget(disk, null, [GIB, GIB]).headroom < 0);
+});
+
+test('a full disk rejects growing writes only, until there is clearly space again', async (t) => {
+  const node = new Node(enableVersion4((await open(t)).machine));
+  node.setFree(60 * MIB);
+  const growing: TestRequest[] = [
+    put('a'),
+    { op: 'cas', key: 'a', expect: { absent: true }, value: 1 },
+    { op: 'increment', key: 'a' },
+    { op: 'lease.grant', ttl: 1000 },
+    txn([remove('a')], [put('b')]),
+  ];
+  const others: TestRequest[] = [
+    remove('a'),
+    { op: 'delete.range', prefix: 'a' },
+    txn([remove('a'), { op: 'get', key: 'b' }], [{ op: 'delete.range', prefix: 'a' }]),
+    { op: 'lease.keep', lease: 1 },
+    { op: 'lease.revoke', lease: 1 },
+    { op: 'session.open' },
+  ];
+  for (const write of growing) t.is(node.offer(write), 'NO_SPACE', write.op);
+  for (const write of others) t.is(node.offer(write), 'ok', write.op);
+  t.like(node.gauges.status, { limit: 'disk', node: 1 });
+  node.setFree(70 * MIB);
+  t.is(node.offer(put('a')), 'NO_SPACE');
+  node.setFree(200 * MIB);
+  t.is(node.offer(put('a')), 'ok');
+});
+
+test('writes between two measurements get BUSY before they can fill the disk', async (t) => {
+  const node = new Node((await open(t)).machine);
+  node.setFree(80 * MIB);
+  const results = Array.from({ length: 5 }, (_, i) => node.offer(put(`${i}`, 900_000)));
+  t.deepEqual(results, ['ok', 'ok', 'ok', 'BUSY', 'BUSY']);
+  node.applyAll();
+  t.is(node.offer(put('more')), 'ok');
+});
+
+test("a follower's full disk blocks writes until the follower has been silent", async (t) => {
+  const { machine } = await open(t);
+  const leader = new Node(machine);
+  new Node(machine, { id: 2, leader }).setFree(MIB);
+  t.is(leader.offer(put('a')), 'NO_SPACE');
+  t.like(leader.gauges.status, { limit: 'disk', node: 2 });
+  leader.clock.advance(6000);
+  t.is(leader.offer(put('a')), 'ok');
+});
+
+test('a retry gets no NO_SPACE while its first attempt is in the log or applied', async (t) => {
+  const { machine } = await open(t);
+  const session = openSession(machine);
+  const node = new Node(machine);
+  const first = { ...put('a'), session, seq: 1 };
+  t.is(node.offer(first), 'ok');
+  node.setFree(MIB);
+  t.is(node.offer(first), 'BUSY');
+  node.applyAll();
+  t.is(node.offer(first), 'ok');
+  t.is(node.offer({ ...first, seq: 2 }), 'NO_SPACE');
+});
+
+test('a custom state machine keeps its small requests until the reserve is used up', (t) => {
+  const node = new Node({ applied: 0 } as StateMachine);
+  node.setFree(MIB);
+  t.is(node.offer({ op: 'add', item: 'x'.repeat(2000) }), 'NO_SPACE');
+  t.is(node.offer({ op: 'drop', item: 1 }), 'ok');
+  node.disk.reserve = 0;
+  node.setFree(0);
+  t.is(node.offer({ op: 'drop', item: 1 }), 'NO_SPACE');
+});
+
+test('a quota counts writes in progress, and allows overwrites that do not grow', async (t) => {
+  const node = new Node((await open(t)).machine, { quotaBytes: 2500 });
+  t.deepEqual(
+    ['a', 'b', 'c'].map((key) => node.offer(put(key, 1000))),
+    ['ok', 'ok', 'BUSY'],
+  );
+  node.applyAll();
+  t.is(node.offer(put('c', 1000)), 'NO_SPACE');
+  t.is(node.offer(txn([put('c', 300), put('d', 300)])), 'NO_SPACE');
+  t.is(node.offer(put('a', 1000)), 'ok');
+  node.applyAll();
+  t.like(node.gauges.status, { limit: 'quota', stored: 2008, quota: 2500 });
+  t.is(node.offer(txn([remove('a'), put('c', 1000)])), 'ok');
+  t.is(node.offer(remove('b')), 'ok');
+  node.applyAll();
+  t.like(node.gauges.status, { limit: null, stored: 1004 });
+  t.is(node.offer(put('d', 1000)), 'ok');
+});
+
+test('defragmenting shrinks the file and keeps the writes that arrive meanwhile', async (t) => {
+  const { machine, storage, directory } = await open(t);
+  const { machine: reference } = await open(t);
+  const applyToBoth = (...writes: TestRequest[]) =>
+    [machine, reference].map((m) => apply(m, ...writes));
+  const keys = Array.from({ length: 200 }, (_, i) => `key ${i}`);
+  for (let round = 0; round < 2; round += 1) {
+    applyToBoth(...keys.map((key, i) => put(key, i % 2 ? 40_000 + round : 100)));
+    await storage.flush();
+    applyToBoth(...keys.slice(10).map(remove));
+    storage.limitHistory(0);
+    await storage.flush();
+    let isDone = false;
+    const defragmenting = storage.defragment().finally(() => (isDone = true));
+    for (let i = 0; !isDone; i += 1) {
+      if (i < 20) applyToBoth(put(`during ${i}`), put('key 0', i));
+      await setImmediate();
+    }
+    t.true(await defragmenting);
+    t.true(statSync(join(directory, 'data.mdb')).size < MIB);
+    t.is(machine.digest(), reference.digest());
+  }
+  for (const name of ['data.mdb', 'data.mdb-lock']) {
+    t.is(statSync(join(directory, name)).mode & 0o777, 0o600);
+  }
+  const { storedBytes } = storage;
+  await machine.close();
+  writeFileSync(join(directory, 'defrag.mdb'), 'left by a crash');
+  const reopened = await open(t, { directory });
+  t.deepEqual(
+    [reopened.machine.digest(), reopened.storage.storedBytes],
+    [reference.digest(), storedBytes],
+  );
+  t.deepEqual(readdirSync(directory).sort(), ['data.mdb', 'data.mdb-lock', 'stamp.json']);
+});
+
+test('installing a snapshot or closing interrupts a defragmentation', async (t) => {
+  const { machine, storage, directory } = await open(t);
+  apply(machine, put('a', 100_000));
+  const chunks: Buffer[] = [];
+  await machine.copy(async (bytes) => void chunks.push(Buffer.from(bytes)));
+  const digest = machine.digest();
+  apply(machine, put('b'));
+  const first = storage.defragment();
+  await machine.install(
+    (async function* () {
+      yield* chunks;
+    })(),
+  );
+  t.deepEqual([await first, machine.digest(), storage.storedBytes], [false, digest, 100_006]);
+  const second = storage.defragment();
+  await machine.close();
+  t.false(await second);
+  t.false(readdirSync(directory).includes('defrag.mdb'));
+});
+
+test('the database keeps writes in memory while its disk is full', async (t) => {
+  const volume = fakeVolume(0);
+  const { machine, storage, directory } = await open(t, { volume });
+  const fileBytes = () => statSync(join(directory, 'data.mdb')).size;
+  const before = fileBytes();
+  for (const key of ['a', 'b', 'c']) apply(machine, put(key, 900_000));
+  await t.throwsAsync(storage.flush(), { code: 'FULL' });
+  t.is(fileBytes(), before);
+  t.like(machine.read(request({ op: 'get', key: 'c' })), { found: true });
+  volume.freeBytes = GIB;
+  apply(machine, put('d'));
+  t.true(fileBytes() > 2 * MIB);
+});
+
+test('a commit that needs a new segment waits until the disk has space', async (t) => {
+  const [timer, volume] = [new ManualTimer(), fakeVolume(0)];
+  const { store } = await openLog(new MemoryDisk(), { timer, volume });
+  let isDone = false;
+  const commit = store.commit([write(entries(1, 1, Buffer.alloc(100_000)), hard(1))]);
+  void commit?.then(() => (isDone = true));
+  await settled();
+  t.false(isDone);
+  volume.freeBytes = MIB;
+  timer.advance(100);
+  await commit;
+  t.is((await store.read(1, MIB)).length, 1);
+  await store.close();
+});
+
+test('the reserve is released as needed, but its last part only for startup', (t) => {
+  const directory = temporaryDirectory(t);
+  const volume = new Volume(directory);
+  const disk = { free: GIB, size: 32 * MIB };
+  volume.measure = () => disk;
+  volume.fillReserve();
+  t.is(statSync(join(directory, RESERVE_FILE)).mode & 0o777, 0o600);
+  disk.free = 0;
+  t.deepEqual([volume.ensureFree(MIB, 'database'), volume.reserveBytes], [false, 2 * MIB]);
+  t.deepEqual([volume.ensureFree(MIB, 'log'), volume.reserveBytes], [true, MIB]);
+  t.false(volume.ensureFree(MIB, 'log'));
+  t.deepEqual([volume.ensureFree(MIB, 'startup'), volume.reserveBytes], [true, 0]);
+});

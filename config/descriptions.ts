@@ -34,6 +34,8 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'db.historyRevs':
     'The number of changes retained for `changes` requests and for watchers that reconnect.',
   'db.historyBytes': 'The maximum total size of the keys and values in the retained changes.',
+  'db.quotaBytes':
+    'The limit on the total size of all keys and values, or 0 for no limit. A write that would exceed it is rejected with `NO_SPACE`.',
   'snapshot.everyEntries':
     'A node takes a snapshot after this many log entries, or less often if its database exceeds 4 MiB.',
   'snapshot.everyBytes':

@@ -44,7 +44,11 @@ const SCHEMA = {
     clockDrift: integer(0, 100, '%'),
   },
   wal: { segmentBytes: integer(64 * KIB, 2 * GIB, 'bytes') },
-  db: { historyRevs: integer(0, 1_000_000_000), historyBytes: integer(0, 1024 * GIB, 'bytes') },
+  db: {
+    historyRevs: integer(0, 1_000_000_000),
+    historyBytes: integer(0, 1024 * GIB, 'bytes'),
+    quotaBytes: integer(0, 1024 * 1024 * GIB, 'bytes'),
+  },
   snapshot: {
     everyEntries: integer(1, 1_000_000_000),
     everyBytes: integer(64 * KIB, 1024 * GIB, 'bytes'),

@@ -26,7 +26,7 @@ const LINGER_MS = 250;
  * Completes when a shutdown has been requested and no request is pending.
  */
 export function serveRequests(
-  context: ServiceContext,
+  context: ServiceContext & Pick<RequestContext, 'spaceManager'>,
   peerMessage$: Observable<PeerMessage>,
   link$: Observable<LinkEvent>,
   output$: Observable<OutputSummary>,
@@ -37,6 +37,7 @@ export function serveRequests(
     const handler = new RequestHandler(context, {
       submit: (input) => out.next(input),
       snapshotter,
+      spaceManager: context.spaceManager,
     });
     const { network, clock } = context;
     const clientMessage$ = fromSocket(network.fromClients, clock, undefined, (message) =>

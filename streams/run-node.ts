@@ -37,9 +37,11 @@ import {
 import { withMachineCheck } from '../lib/server/peers/machine-identity.ts';
 import { PeerStatus } from '../lib/server/peers/peer-status.ts';
 import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
+import { createNodeSpace } from '../lib/server/space/node-space.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
 import { checkVersionSupported, toInitialMembers } from '../lib/storage/data-dir/identity.ts';
 import { findMisplacedData } from '../lib/storage/data-dir/misplaced.ts';
+import { Volume } from '../lib/storage/space/volume.ts';
 import { CleanupStack } from '../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 import type { Logger } from '../lib/util/logger.ts';
@@ -161,6 +163,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     configuredNodes: config.nodes,
     ...peerOptions,
     limits: computeLimits(config),
+    space: createNodeSpace(directory.path, config.db.quotaBytes),
     accessMetrics: keyringWatcher?.access.counts,
     ...adminServer?.metrics,
     version: version(),
@@ -198,6 +201,7 @@ async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<N
     joinEndpoints: joinOptions.isJoining ? joinOptions.listens : null,
     version: maxVersion,
   };
+  new Volume(path).prepareForStartup();
   const directory = cleanup.add(await openDataDirectory(path, expectedIdentity));
   const { incarnation, history: clusterId, origin } = directory;
   const self = { cluster, node: id, incarnation, clusterId, origin };

@@ -88,6 +88,7 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
           counts: keyringWatcher.access.counts.memory,
         },
         page: common.page,
+        space: common.space?.gauges.memory ?? null,
       });
       const network = cleanup.add(await openRaftNetwork(createNetworkOptions(setup, common)));
       // Both threads authenticate: the worker owns the client socket, and this thread owns the

@@ -10,6 +10,7 @@ import { scheduleExpiry } from './expiry.ts';
 import { untilComplete } from './operators/effect.ts';
 import { serveRequests } from './requests.ts';
 import type { SnapshotStage } from './snapshots.ts';
+import { manageSpace } from './space.ts';
 
 /**
  * The half of a node that applies committed entries and serves clients. It runs either in the Raft
@@ -33,10 +34,11 @@ export type ServiceSnapshots = Omit<SnapshotStage, 'run'>;
 export function createLocalService(context: ServiceContext): ClientService {
   return (peerMessage$, link$, output$, snapshots) => {
     const applied$ = applyCommitted(context, output$, snapshots?.install).pipe(share());
-    const request$ = serveRequests(context, peerMessage$, link$, output$, applied$, snapshots).pipe(
-      share(),
-    );
+    const sources = [peerMessage$, link$, output$, applied$, snapshots] as const;
+    const { spaceManager, space$ } = manageSpace(context, ...sources);
+    const request$ = serveRequests({ ...context, spaceManager }, ...sources).pipe(share());
     const expiry$ = scheduleExpiry(context, output$, applied$).pipe(untilComplete(request$));
-    return { applied$, serviceInput$: merge(request$, expiry$).pipe(share()) };
+    const serviceInput$ = merge(request$, expiry$, space$.pipe(untilComplete(request$)));
+    return { applied$, serviceInput$: serviceInput$.pipe(share()) };
   };
 }

@@ -11,6 +11,7 @@ import type { DataDirectory } from '../storage/data-dir/data-directory.ts';
 import { realDisk } from '../storage/fs/node-disk.ts';
 import type { RecoveredLog } from '../storage/log-store.ts';
 import { type RecoveredNode, recoverNode } from '../storage/recover-node.ts';
+import { leavingSpace, Volume } from '../storage/space/volume.ts';
 import type { RecoverableStateMachine } from '../storage/state-machine.ts';
 import type { Logger } from '../util/logger.ts';
 import { realClock } from './clock.ts';
@@ -41,15 +42,18 @@ export type NodeSetup = {
 
 /** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */
 export async function recoverFiles(
-  { config, directory: { walDisk, snapshotsPath }, identity: owner, logger }: NodeSetup,
+  { config, directory: { path, walDisk, snapshotsPath }, identity: owner, logger }: NodeSetup,
   openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
 ): Promise<RecoveredNode<RecoverableStateMachine>> {
-  const files = { wal: walDisk, snapshots: realDisk(snapshotsPath), openStateMachine };
+  const volume = new Volume(path);
+  const snapshots = leavingSpace(realDisk(snapshotsPath), volume);
+  const files = { wal: walDisk, snapshots, openStateMachine };
   const recovered = await recoverNode(files, {
     owner,
     segmentBytes: config.wal.segmentBytes,
     tailBytes: Math.min(config.raft.windowBytes, TAIL_BYTES_MAX),
     timer: realClock,
+    volume,
   });
   for (const note of recovered.notes) logger.info('log.note', { note });
   return recovered;

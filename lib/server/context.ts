@@ -15,6 +15,7 @@ import type { ServiceMetrics } from './metrics/requests.ts';
 import type { PeerStatus } from './peers/peer-status.ts';
 import type { ShutdownSource } from './shutdown-signal.ts';
 import type { SnapshotTransfers } from './snapshots/transfers.ts';
+import type { NodeSpace } from './space/node-space.ts';
 import type { TurnRecorder } from './turn-recorder.ts';
 
 /**
@@ -101,6 +102,8 @@ type CommonContext = {
   readonly limits: NodeLimits;
   /** Receives the findings of the peer handshake, if present. */
   readonly peerStatus?: PeerStatus | undefined;
+  /** The node's disk space. If omitted, no write is rejected for lack of space. */
+  readonly space?: NodeSpace | undefined;
   /** Omitted if the node does not serve metrics. */
   readonly serviceMetrics?: ServiceMetrics | undefined;
   /** Counts authentication and authorization failures. Omitted if authentication is disabled. */

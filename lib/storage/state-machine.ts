@@ -2,6 +2,7 @@ import type { FastGetResult } from '../protocol/client/fast-reply.ts';
 import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index, NodeId } from '../raft/types.ts';
+import type { ManagedStorage } from './space/managed-storage.ts';
 
 /**
  * The replicated state machine: a deterministic function of the log. The key-value database is one
@@ -76,6 +77,22 @@ export interface StateMachine {
    * machine defines its own operations.
    */
   readonly keys?: FastPath | undefined;
+
+  /**
+   * Returns whether a valid write may make the state larger. Such writes are rejected with
+   * `NO_SPACE` while a disk is nearly full, and all others are accepted. Without this method, a
+   * request counts as growing if it is larger than 1 KiB.
+   */
+  mayGrow?(request: Request): boolean;
+
+  /**
+   * Returns whether a write in a session has already been applied, so that its retry is not rejected
+   * with `NO_SPACE`. Without this method, no write in a session is rejected for lack of space.
+   */
+  isDuplicate?(request: Request): boolean;
+
+  /** Lets the node measure and reclaim the space of the built-in database. Omit it. */
+  readonly storage?: ManagedStorage | undefined;
 
   /** Serves a read from the current state. */
   read(request: Request): Reply | ErrorReply;

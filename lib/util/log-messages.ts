@@ -95,6 +95,15 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   // Storage
   'log.note': 'write-ahead log: {note}',
   'database.note': 'database: {note}',
+  'database.defragmented': 'defragmented the database file from {before} to {after} bytes',
+  'space.full':
+    'the disk is nearly full ({free} bytes free, {required} required), so the cluster rejects ' +
+    'growing writes with NO_SPACE; delete keys or free up space',
+  'space.available': 'the disk has space again ({free} bytes free, {required} required)',
+  'quota.reached':
+    'the stored data ({stored} bytes) has reached the quota of {quota} bytes, so writes that add ' +
+    'data are rejected with NO_SPACE; delete keys or raise db.quotaBytes',
+  'quota.available': 'the stored data ({stored} bytes) is within the quota of {quota} bytes again',
   'database.differs':
     'database mismatch: node {node} differs from this node after entry {index}. ' +
     'Compare both with the other nodes, remove the one that differs from the rest, ' +

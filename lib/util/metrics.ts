@@ -84,6 +84,17 @@ export const METRICS = {
   raftmq_disk_free_bytes:
     'Available space on the file system that holds the data directory, in bytes.',
   raftmq_disk_size_bytes: 'Total size of the file system that holds the data directory, in bytes.',
+  raftmq_disk_required_bytes:
+    'Free space below which growing writes are rejected because of this node, in bytes.',
+  raftmq_no_space:
+    'Whether growing writes are rejected because this node has reached a limit, by limit.',
+  raftmq_database_file_bytes: 'Size of the database file, in bytes.',
+  raftmq_database_in_use_bytes: 'Size of the pages of the database file that are in use, in bytes.',
+  raftmq_database_stored_bytes:
+    'Total size of the keys and values, in bytes, or 0 if no quota is set.',
+  raftmq_database_quota_bytes: 'The setting db.quotaBytes, or 0 if no quota is set.',
+  raftmq_database_defragmentations_total:
+    'Total number of times that the database file was defragmented.',
   raftmq_handshakes_refused_total:
     'Total number of connections rejected during the handshake, by port and reason.',
   raftmq_requests_denied_total:

@@ -3,11 +3,13 @@
  * serves until the Raft thread closes it.
  */
 import { randomInt } from 'node:crypto';
+import { dirname } from 'node:path';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
 import { computeLimits } from '../../lib/server/limits.ts';
 import { ServiceMetrics } from '../../lib/server/metrics/requests.ts';
 import { createDatabaseOpener, importStateMachine } from '../../lib/server/open-state-machine.ts';
+import { createNodeSpace } from '../../lib/server/space/node-space.ts';
 import {
   EXIT_FLAG,
   type ServeOptions,
@@ -44,7 +46,7 @@ process.on('uncaughtException', (reason) => {
 });
 
 async function serve(options: ServeOptions): Promise<void> {
-  const { config, identity } = workerOptions;
+  const { config, identity, dbPath } = workerOptions;
   const { endpoints, page, access: sharedAccess } = options;
   const limits = computeLimits(config);
   const self = { id: identity.node, ...endpoints, listenHost: config.listen.host };
@@ -62,6 +64,9 @@ async function serve(options: ServeOptions): Promise<void> {
     network,
     identity,
     limits,
+    space: options.space
+      ? createNodeSpace(dirname(dbPath), config.db.quotaBytes, options.space)
+      : undefined,
     serviceMetrics,
     accessMetrics: access?.counts,
     page,

@@ -77,4 +77,6 @@ export class MemorySnapshots implements SnapshotStore {
   async install(): Promise<void> {}
 
   async setLogBase(): Promise<void> {}
+
+  async removeFallback(): Promise<void> {}
 }

@@ -101,7 +101,8 @@ export class Admission {
         this.#context.pending.hasCapacity(ids.length, bytes) &&
         !this.#isShuttingDownFor(requester) &&
         (!principal || this.#authorizer.isAllowed(principal, op)) &&
-        (status === null || checkClusterId(request, status) === null)
+        (status === null || checkClusterId(request, status) === null) &&
+        (op === 'get' || this.#context.spaceManager?.guard.admitBatch(batch) !== false)
       );
     } catch {
       // `#admit` repeats these checks for each request, and reports the exception.
@@ -157,8 +158,11 @@ export class Admission {
     if (this.#isShuttingDownFor(requester)) {
       return errorReply('SHUTTING_DOWN', 'this node is shutting down; retry on another node');
     }
-    if (pending.hasCapacity(1, 0)) return classifyRequest(request, stateMachine, status);
-    return errorReply('BUSY', 'too many pending requests on this node; retry with backoff');
+    if (!pending.hasCapacity(1, 0)) {
+      return errorReply('BUSY', 'too many pending requests on this node; retry with backoff');
+    }
+    const kind = classifyRequest(request, stateMachine, status);
+    return (kind === 'write' && this.#context.spaceManager?.guard.admit(request)) || kind;
   }
 
   /**

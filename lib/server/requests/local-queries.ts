@@ -109,6 +109,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
     differing: stateMachine.digests?.differing ?? [],
     ...(conflicts.length > 0 && { conflicts }),
     ...(awaited.length > 0 && { awaited }),
+    ...(context.space && { space: context.space.gauges.status }),
     uptime: Math.round(clock.now() - context.startedAt),
     version,
     packed: true,

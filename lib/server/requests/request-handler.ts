@@ -11,6 +11,7 @@ import { AdminRequests } from './admin.ts';
 import { Admission } from './admission.ts';
 import { readsClock } from './built-in.ts';
 import { ConsistencyCheck } from './consistency-check.ts';
+import { handleDefrag, isDefrag } from './defrag.ts';
 import { toErrorReply } from './errors.ts';
 import { deadlineExceeded, failForwardedTo, forward, shortenForwardDeadlines } from './forward.ts';
 import { type PendingRequest, PendingTable } from './pending.ts';
@@ -59,7 +60,10 @@ export class RequestHandler {
   readonly #consistencyCheck: ConsistencyCheck;
   #status: RaftStatus | null = null;
 
-  constructor(service: ServiceContext, core: Pick<RequestContext, 'submit' | 'snapshotter'>) {
+  constructor(
+    service: ServiceContext,
+    core: Pick<RequestContext, 'submit' | 'snapshotter' | 'spaceManager'>,
+  ) {
     const pending = new PendingTable(service.firstInternalId, service.limits);
     const connectedPeers = new Set<NodeId>();
     const replies = new ReplyBuffer({ ...service, connectedPeers });
@@ -132,6 +136,7 @@ export class RequestHandler {
     for (const pending of admitted) {
       if (pending.kind === 'read' && (isLeader || !readsClock(this.#context.stateMachine, pending)))
         reads.push(pending);
+      else if (isDefrag(pending)) handleDefrag(this.#context, pending);
       else if (pending.kind === 'snapshot') this.#snapshots.handle(pending);
       else if (!isLeader) toForward.push(pending);
       else if (pending.kind === 'write') writes.push(pending);

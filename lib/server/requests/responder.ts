@@ -9,6 +9,7 @@ import type { NodeId } from '../../raft/types.ts';
 import type { FastPath } from '../../storage/state-machine.ts';
 import type { ServiceContext } from '../context.ts';
 import type { SnapshotService } from '../snapshots/manager.ts';
+import type { SpaceManager } from '../space/manager.ts';
 import { metricName } from './built-in.ts';
 import type { PendingRequest, PendingTable } from './pending.ts';
 import type { ReplyBuffer, Requester } from './reply-buffer.ts';
@@ -25,6 +26,8 @@ export type RequestContext = ServiceContext & {
   readonly submit: (input: Input) => void;
   /** Null if the state machine does not support snapshots. */
   readonly snapshotter: SnapshotService | null;
+  /** Omitted if the node does not watch its disk space. */
+  readonly spaceManager?: SpaceManager | undefined;
   /** Returns the latest Raft status, or null before the first turn. */
   readonly getStatus: () => RaftStatus | null;
 };

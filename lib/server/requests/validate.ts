@@ -20,7 +20,8 @@ export function classifyRequest(
   status: RaftStatus | null,
 ): RequestKind | ErrorReply {
   const { op } = request;
-  const kind = findOperation(op)?.kind;
+  // A custom state machine may use the name of a newer operation, such as `defrag`, for its own.
+  const kind = findOperation(op, stateMachine.route(op) === null)?.kind;
   // `snapshot` parses its own arguments. It ignores unknown ones, since clients may depend on that.
   if (kind === 'snapshot') return kind;
   if (kind === 'transfer' || kind === 'change') {
@@ -165,9 +166,8 @@ export class Authorizer {
    * may use the name of a built-in read for a write.
    */
   #requiredRole(op: string): Role {
-    const builtInRole = findOperation(op)?.role ?? 'read';
-    return builtInRole !== 'admin' && this.#context.stateMachine.route(op) === 'write'
-      ? 'write'
-      : builtInRole;
+    const route = this.#context.stateMachine.route(op);
+    const builtInRole = findOperation(op, route === null)?.role ?? 'read';
+    return builtInRole !== 'admin' && route === 'write' ? 'write' : builtInRole;
   }
 }

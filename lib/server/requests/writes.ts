@@ -23,6 +23,7 @@ export function propose(context: RequestContext, writes: readonly PendingRequest
       context.responder.reply(pending, context.exceptions.report(error, pending.request.op));
     }
   }
+  context.spaceManager?.guard.onProposed(writes.at(-1)?.internalId ?? 0);
   if (proposals.length > 0) context.submit({ kind: 'Proposed', proposals });
 }
 

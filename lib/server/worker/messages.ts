@@ -106,6 +106,8 @@ export type ServeOptions = {
   readonly startedAt: number;
   readonly endpoints: Endpoints;
   readonly serviceMetrics: SharedArrayBuffer | null;
+  /** The memory of the `SpaceGauges`, or null if the node does not watch its disk space. */
+  readonly space: SharedArrayBuffer | null;
   /** Null if authentication is disabled. Both threads update the same counters. */
   readonly access: (Omit<AuthOptions, 'counts'> & { readonly counts: SharedArrayBuffer }) | null;
   readonly page: DashboardAuth | undefined;

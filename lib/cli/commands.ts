@@ -118,6 +118,16 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     manual: REQUESTS_MANUAL,
     load: () => import('./commands/client.ts'),
   },
+  health: {
+    synopsis: '',
+    summary: 'show each member, and exit with 0 if the cluster can commit a write',
+    options: {
+      ...CONNECTION_OPTIONS,
+      timeout: ['MS', 'the time limit for the whole check (default: 5000)'],
+      json: jsonOption('the result'),
+    },
+    load: () => import('./commands/health.ts'),
+  },
   events: {
     synopsis: '[TOPIC...]',
     summary: 'stream leader, membership and key events, or only the topics that start with TOPIC',

@@ -31,7 +31,7 @@ export class SnapshottableKvStateMachine extends KvStateMachine {
     this.#file = file;
   }
 
-  get storage(): ManagedStorage | undefined {
+  get managedStorage(): ManagedStorage | undefined {
     return this.#file.storage;
   }
 

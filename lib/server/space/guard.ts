@@ -69,7 +69,7 @@ export class SpaceGuard {
   /** The size of the keys and values, or null if no quota applies. */
   get #storedBytes(): number | null {
     const { quotaBytes, stateMachine } = this.#context;
-    return quotaBytes > 0 ? (stateMachine.storage?.storedBytes ?? null) : null;
+    return quotaBytes > 0 ? (stateMachine.managedStorage?.storedBytes ?? null) : null;
   }
 
   update(limits: SpaceLimits): void {
@@ -161,7 +161,7 @@ export class SpaceGuard {
     const stored = this.#storedBytes;
     if (stored === null) return null;
     if (stateMachine.applied < this.#inheritedIndex) return MEASURING;
-    const growth = stateMachine.storage?.estimateGrowth(request) ?? 0;
+    const growth = stateMachine.managedStorage?.estimateGrowth(request) ?? 0;
     if (growth === 0) return null;
     if (stored + growth <= quotaBytes) {
       const fits = stored + growth + this.#bytesAfter(stateMachine.applied) <= quotaBytes;

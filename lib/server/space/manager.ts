@@ -111,7 +111,7 @@ export class SpaceManager {
     const { space, stateMachine } = this.#context;
     const { volumeId: volume, gauges } = space;
     const disk = space.measure();
-    const usage = stateMachine.storage?.usage ?? null;
+    const usage = stateMachine.managedStorage?.usage ?? null;
     const neighbors = [...this.#reports.byNode.values()]
       .filter((report) => report.volume === volume)
       .map(({ working }) => working);
@@ -151,8 +151,8 @@ export class SpaceManager {
     const reports = new Map([[identity.node, this.#own.report], ...this.#reports.byNode]);
     this.guard.update({ reports, isExhausted: this.#own.budget.isExhausted });
     const [fullNode = 0] = [...reports].find(([, { isFull }]) => isFull) ?? [];
-    const stored = stateMachine.storage?.storedBytes ?? space.gauges.get('stored');
-    const quota = stateMachine.storage ? space.quotaBytes : 0;
+    const stored = stateMachine.managedStorage?.storedBytes ?? space.gauges.get('stored');
+    const quota = stateMachine.managedStorage ? space.quotaBytes : 0;
     const { isQuotaReached } = this.guard;
     const wasQuotaReached = space.gauges.get('overQuotaNode') > 0;
     space.gauges.set({
@@ -169,7 +169,7 @@ export class SpaceManager {
   async defragment(request: Request): Promise<Reply | ErrorReply> {
     const parsed = parseOperation<'defrag'>(request);
     if ('ok' in parsed) return parsed;
-    if (!this.#context.stateMachine.storage) return DEFRAG_UNSUPPORTED;
+    if (!this.#context.stateMachine.managedStorage) return DEFRAG_UNSUPPORTED;
     try {
       const result = await this.#reclaimer.defragment(parsed.dropHistory);
       return result ? { ok: true, ...result } : DEFRAG_INTERRUPTED;

@@ -71,7 +71,7 @@ export class Reclaimer {
    */
   onMeasured(free: number, logBytes: number, { isLow }: Budget, isUrgent: boolean): void {
     const { clock, stateMachine } = this.#context;
-    const { applied, storage } = stateMachine;
+    const { applied, managedStorage: storage } = stateMachine;
     this.#logFloor = Math.min(this.#logFloor, logBytes);
     this.#isLow = isLow;
     this.#publish();
@@ -100,8 +100,8 @@ export class Reclaimer {
     return this.#run(async () => {
       try {
         this.#publish();
-        if (dropHistory) stateMachine.storage?.limitHistory(0);
-        await stateMachine.storage?.flush();
+        if (dropHistory) stateMachine.managedStorage?.limitHistory(0);
+        await stateMachine.managedStorage?.flush();
         const result = await this.#defragmentFile();
         if (result !== null) await snapshotter?.take();
         return result;
@@ -145,7 +145,7 @@ export class Reclaimer {
 
   /** Defragments the file of an idle node if most of it is free. */
   async #tidy(): Promise<void> {
-    const { storage } = this.#context.stateMachine;
+    const { managedStorage: storage } = this.#context.stateMachine;
     const before = storage?.usage;
     if (!storage || !before || before.fileBytes < IDLE_GAIN_BYTES_MIN) return;
     if (before.hasUnflushedDeletes) await storage.flush();
@@ -157,7 +157,7 @@ export class Reclaimer {
 
   /** Makes space on a nearly full disk. A step that does not fit may fit after the next one. */
   async #reclaim(): Promise<void> {
-    const { storage } = this.#context.stateMachine;
+    const { managedStorage: storage } = this.#context.stateMachine;
     if (storage) await ignoreFullDisk(storage.flush());
     const usage = storage?.usage;
     if (usage && freePageBytes(usage) > Math.max(GAIN_BYTES_MIN, usage.usedBytes * GAIN_SHARE)) {
@@ -170,7 +170,11 @@ export class Reclaimer {
   async #snapshotIfWorthwhile(): Promise<void> {
     const { space, stateMachine, snapshotter } = this.#context;
     const disk = space.measure();
-    const { snapshot, margin } = computeBudget(disk, stateMachine.storage?.usage ?? null, []);
+    const { snapshot, margin } = computeBudget(
+      disk,
+      stateMachine.managedStorage?.usage ?? null,
+      [],
+    );
     const gain = disk.log - this.#logFloor + Math.max(0, disk.snapshots - snapshot);
     const gainMin = Math.max(GAIN_BYTES_MIN, Math.min(snapshot * GAIN_SHARE, margin / 4));
     if (!snapshotter || gain < gainMin) return;
@@ -181,7 +185,7 @@ export class Reclaimer {
 
   async #defragmentFile(): Promise<DefragResult | null> {
     const { stateMachine, space, logger } = this.#context;
-    const { storage } = stateMachine;
+    const { managedStorage: storage } = stateMachine;
     const before = storage?.usage?.fileBytes;
     if (before === undefined || !(await storage?.defragment())) return null;
     const result = { before, after: storage?.usage?.fileBytes ?? 0 };

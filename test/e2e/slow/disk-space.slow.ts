@@ -8,7 +8,6 @@ import type { Client, RaftmqError } from '../../../lib/client/client.ts';
 import type { SpaceStatus } from '../../../lib/server/space/gauges.ts';
 import { retryUntilDone, TestCluster } from '../cluster.ts';
 
-const SETTINGS = { raft: { election: [1500, 3000] }, wal: { segmentBytes: 16 << 20 } };
 const TIMEOUT = { timeoutMs: 30_000 };
 
 /**
@@ -16,7 +15,9 @@ const TIMEOUT = { timeoutMs: 30_000 };
  * user cannot mount one.
  */
 async function startOnSmallDisk(t: ExecutionContext, nodes: number, mebibytes: number, below = '') {
-  const cluster = await TestCluster.start({ nodes, settings: SETTINGS, deferStart: true });
+  const raft = nodes > 1 ? { election: [1500, 3000] } : {};
+  const settings = { raft, wal: { segmentBytes: 16 << 20 } };
+  const cluster = await TestCluster.start({ nodes, settings, deferStart: true });
   const disk = join(cluster.data, below);
   t.teardown(async () => {
     for (const id of cluster.ids) await cluster.kill(id).catch(() => {}); // It may not have started.

@@ -46,7 +46,11 @@ async function open(t: ExecutionContext, options: Partial<DatabaseOptions> = {})
   const defaults = { lastLogIndex: 1e9, limits: LIMITS, countsStoredBytes: true };
   const { machine } = await openDatabase({ ...defaults, ...options, directory });
   t.teardown(() => machine.close());
-  return { machine, directory, storage: machine.storage as NonNullable<typeof machine.storage> };
+  return {
+    machine,
+    directory,
+    storage: machine.managedStorage as NonNullable<typeof machine.managedStorage>,
+  };
 }
 
 /** The space manager of a node in a cluster of two, on a fake disk of 1 GiB. Node 1 leads. */

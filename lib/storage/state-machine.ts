@@ -92,7 +92,7 @@ export interface StateMachine {
   isDuplicate?(request: Request): boolean;
 
   /** Lets the node measure and reclaim the space of the built-in database. Omit it. */
-  readonly storage?: ManagedStorage | undefined;
+  readonly managedStorage?: ManagedStorage | undefined;
 
   /** Serves a read from the current state. */
   read(request: Request): Reply | ErrorReply;

@@ -42,8 +42,11 @@ type Messages = {
    *
    * `round` numbers the heartbeats of a term. A reply to round n proves that the follower still
    * accepted this leader after round n started (§6.4).
+   *
+   * A reply also grants the leader a lease, unless the heartbeat has `withoutLease`. The flag waives
+   * the lease instead of requesting it, so that its absence is safe with leaders of any version.
    */
-  Heartbeat: { commit: EntryId; round: number };
+  Heartbeat: { commit: EntryId; round: number; withoutLease?: true };
   /** Acknowledges a round but no entries. `last` lets the leader detect lost messages. */
   HeartbeatReply: { round: number; last: EntryId };
 

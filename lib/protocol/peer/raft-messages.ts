@@ -55,8 +55,14 @@ function checkEntryTerm(term: Term, entry: EntryId): string | null {
     : `entry ${entry.index} has term ${entry.term}, which is later than term ${term}`;
 }
 
+/** `withoutLease` is sent only when it is set, which requires cluster version 4. */
 export const HEARTBEAT_CODEC = is.checked(
-  is.record({ term: is.term, commit: is.entryId, round: is.index }),
+  is.record({
+    term: is.term,
+    commit: is.entryId,
+    round: is.index,
+    withoutLease: is.trailing(is.ifTrue),
+  }),
   ({ term, commit }) => checkEntryTerm(term, commit),
 );
 

@@ -155,10 +155,11 @@ export function decodeEvent(topic: Uint8Array, body: Uint8Array): DecodedEvent |
 
 /**
  * Returns the event fields of a heartbeat. They include the sender's identity and a checksum,
- * because followers advance their commit index from them.
+ * because followers advance their commit index from them. The checksum omits `withoutLease`, whose
+ * loss only makes a follower more cautious.
  */
 export function createHeartbeatFields(
-  { term, commit, round }: Message<'Heartbeat'>,
+  { term, commit, round, withoutLease }: Message<'Heartbeat'>,
   { node, cluster, incarnation }: NodeIdentity,
 ) {
   const check = computeChecksum(cluster, [
@@ -170,7 +171,17 @@ export function createHeartbeatFields(
     commit.term,
   ]);
   const { index, term: commitTerm } = commit;
-  return { term, leader: node, round, commit: index, commitTerm, cluster, incarnation, check };
+  const fields = {
+    term,
+    leader: node,
+    round,
+    commit: index,
+    commitTerm,
+    cluster,
+    incarnation,
+    check,
+  };
+  return { ...fields, ...(withoutLease && { withoutLease }) };
 }
 
 /** Computes the CRC-32 of the numbers, each as float64, followed by the cluster name. */
@@ -203,6 +214,7 @@ export function decodeHeartbeat(
     return `heartbeat is from cluster ${quote(cluster)}, expected ${quote(identity.cluster)}`;
   }
   const fields = [check, leader, incarnation, term, commit, commitTerm, round];
+  if (event['withoutLease'] === true) fields.push(true);
   const decoded = is.tryDecodeFields(HEARTBEAT_EVENT, new is.FieldReader(fields));
   if (typeof decoded === 'string') return `invalid heartbeat: ${decoded}`;
   const { check: actual, leader: from, incarnation: senderIncarnation } = decoded;

@@ -108,12 +108,18 @@ export class Snapshotter {
     const previous = store.newest;
     if (stateMachine.applied === 0 || stateMachine.applied === previous?.index) return previous;
     const startedAt = clock.now();
+    // A node that is short of space keeps neither an older snapshot nor the log before the new one.
+    const isReclaiming = this.#context.space?.gauges.get('isReclaiming') === 1;
     try {
+      if (isReclaiming) await store.removeFallback();
       const snapshot = await store.create((index) => configurationAt(getStatus(), index));
+      if (isReclaiming) await store.removeFallback();
       this.#startCooldown(snapshot, startedAt);
       if (snapshot === null) this.#failedAtIndex = stateMachine.applied;
       else if (snapshot !== previous) {
-        const retentionIndex = computeRetentionIndex(snapshot.index, log, keepBytes);
+        const retentionIndex = isReclaiming
+          ? snapshot.index
+          : computeRetentionIndex(snapshot.index, log, keepBytes);
         const inputs = [{ kind: 'SnapshotCreated', snapshot, retentionIndex } as const];
         onEvent({ kind: 'taken', snapshot, inputs });
       }

@@ -162,6 +162,11 @@ export class DiskSnapshots {
     await this.#prune();
   }
 
+  /** Removes the previous snapshot, which is kept only in case the newest one is damaged. */
+  removeFallback(): Promise<void> {
+    return this.#prune(false);
+  }
+
   #find(snapshot: Snapshot): SnapshotFile | undefined {
     return this.#files.find(({ name }) => name === snapshotName(snapshot));
   }
@@ -181,13 +186,13 @@ export class DiskSnapshots {
    * removed only when a newer one exists, because until then its metadata may be the only record of
    * the configuration.
    */
-  async #prune(): Promise<void> {
+  async #prune(keepsFallback = true): Promise<void> {
     const [newest, previous] = this.#files.filter(({ isDamaged }) => !isDamaged);
     if (newest === undefined) return;
     const applied = this.#stateMachine?.applied ?? 0;
     const isNeeded = (file: SnapshotFile): boolean =>
       file === newest ||
-      (file === previous && file.position.index >= this.#logBase) ||
+      (keepsFallback && file === previous && file.position.index >= this.#logBase) ||
       file.position.index > Math.min(applied, newest.position.index) ||
       file.pinCount > 0;
     const obsolete = this.#files.filter((file) => !isNeeded(file)).map(({ name }) => name);
@@ -204,7 +209,7 @@ export class DiskSnapshots {
 /** The snapshot operations that a running node uses. */
 export type SnapshotStore = Pick<
   DiskSnapshots,
-  'newest' | 'create' | 'read' | 'pin' | 'receive' | 'install' | 'setLogBase'
+  'newest' | 'create' | 'read' | 'pin' | 'receive' | 'install' | 'setLogBase' | 'removeFallback'
 >;
 
 function newestFirst(a: SnapshotFile, b: SnapshotFile): number {

@@ -2,12 +2,14 @@ import { readdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { segmentId as recordingSegmentId } from '../../diagnostics/recorder/segment.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
+import { COPY_NAMES } from '../../kv/lmdb/maintenance.ts';
 import { MARKER_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { RESTORE_MARKER, RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
+import { RESERVE_FILE } from '../../storage/space/volume.ts';
 import { isTemporary, segmentId } from '../../storage/wal/segment.ts';
 
 /** The directories of a node, relative to its root. The empty string is the root itself. */
@@ -20,12 +22,13 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     LOCK_FILE,
     RESTORE_MARKER,
     RESTORE_RECORD,
+    RESERVE_FILE,
     'wal',
     'snapshots',
     'db',
     'flight',
   ],
-  db: [FILE_NAME, `${FILE_NAME}-lock`, MARKER_NAME, TEMPORARY_NAME],
+  db: [FILE_NAME, `${FILE_NAME}-lock`, MARKER_NAME, TEMPORARY_NAME, ...COPY_NAMES],
 };
 
 /** Returns `path` if it is a node's directory, or else its numbered subdirectories in order. */

@@ -32,7 +32,7 @@ export class AdminServer {
   readonly #routes: Record<string, HttpHandler> = {
     ...adminRoutes({
       status: () => this.#status(),
-      healthy: () => !this.#health.isShuttingDown && this.#leader !== null,
+      healthy: () => this.#health.isHealthy,
       metrics: () => this.#collectMetrics(),
       // Any response proves that the event loop is running.
       live: () => [{ name: 'loop', failure: null }],
@@ -70,10 +70,6 @@ export class AdminServer {
     this.#context = context;
     this.#health.attach(context);
     Object.assign(this.#routes, routes);
-  }
-
-  get #leader(): number | null {
-    return this.metrics.raftMetrics.state?.status.leader ?? null;
   }
 
   #status(): PartialStatus {

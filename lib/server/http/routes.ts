@@ -19,7 +19,7 @@ export type HealthCheck = {
 export type AdminSources = {
   /** Returns the fields of the `status` reply. */
   status(): Record<string, unknown>;
-  /** Returns true while the node knows a leader and accepts requests. */
+  /** Returns true while the node has a working leader and accepts requests. */
   healthy(): boolean;
   metrics(): Promise<MetricValues>;
   /** Runs the liveness checks, which show whether the process is working at all. */

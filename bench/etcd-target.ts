@@ -1,11 +1,16 @@
-import type { OnComplete, Target } from '../lib/cli/bench/target.ts';
-import { type BenchWorkload, createValue } from '../lib/cli/bench/workload.ts';
+import type { BenchRequest, OnComplete, Target } from '../lib/cli/bench/target.ts';
+import { type BenchWorkload, createValue, keyName } from '../lib/cli/bench/workload.ts';
+import { groupByConnection } from './connections.ts';
 import { type Call, Http2Connection } from './http2.ts';
 
 const PUT = '/etcdserverpb.KV/Put';
 const RANGE = '/etcdserverpb.KV/Range';
+const TXN = '/etcdserverpb.KV/Txn';
+const PATHS = { put: PUT, get: RANGE, txn: TXN } as const;
+/** The start of a `Compare` message that tests a value for equality. */
+const COMPARE_VALUE = Buffer.from([0x10, 3]);
 
-/** Each connection is limited by a 64 KiB flow-control window, so the load uses several. */
+/** Each connection is limited by a 64 KiB flow-control window, so the default is several. */
 const CONNECTIONS = 4;
 
 /**
@@ -24,21 +29,30 @@ export async function openTarget(
     onComplete(id, errorCode(path, response));
   };
   const connections = await Promise.all(
-    Array.from({ length: CONNECTIONS }, () =>
+    Array.from({ length: workload.connections ?? CONNECTIONS }, () =>
       Http2Connection.open(hostname, Number(port), onReply),
     ),
   );
   const value = encodeBytesField(2, createValue(workload));
+  const comparison = [
+    COMPARE_VALUE,
+    encodeBytesField(3, keyName(0)),
+    encodeBytesField(7, createValue(workload)),
+  ];
+  const condition = encodeBytesField(1, Buffer.concat(comparison));
+  const toCall = ({ id, op, key }: BenchRequest): Call => {
+    let message = encodeBytesField(1, key);
+    if (op !== 'get') message = Buffer.concat([message, value]);
+    if (op === 'txn') {
+      message = Buffer.concat([condition, encodeBytesField(2, encodeBytesField(2, message))]);
+    }
+    return { id, path: PATHS[op], message };
+  };
   return {
     send: (requests) => {
-      const batches: Call[][] = connections.map(() => []);
-      for (const { id, op, key } of requests) {
-        const path = op === 'put' ? PUT : RANGE;
-        const name = encodeBytesField(1, key);
-        const message = op === 'put' ? Buffer.concat([name, value]) : name;
-        batches[id % connections.length]?.push({ id, path, message });
+      for (const [connection, batch] of groupByConnection(requests, connections)) {
+        connection.send(batch.map(toCall));
       }
-      for (const [i, connection] of connections.entries()) connection.send(batches[i] ?? []);
     },
     close: () => {
       for (const connection of connections) connection.close();
@@ -47,8 +61,8 @@ export async function openTarget(
 }
 
 /** Encodes a length-delimited protobuf field. */
-function encodeBytesField(field: number, content: string): Buffer {
-  const bytes = Buffer.from(content);
+function encodeBytesField(field: number, content: string | Buffer): Buffer {
+  const bytes = typeof content === 'string' ? Buffer.from(content) : content;
   const length: number[] = [];
   for (let rest = bytes.length; ; rest >>>= 7) {
     length.push(rest > 0x7f ? (rest & 0x7f) | 0x80 : rest);
@@ -57,9 +71,10 @@ function encodeBytesField(field: number, content: string): Buffer {
   return Buffer.concat([Buffer.from([(field << 3) | 2, ...length]), bytes]);
 }
 
-/** Returns an error code, or null. A range response with only its header (field 1) found no key. */
+/** Returns an error code, or null. Every response starts with its header, which is field 1. */
 function errorCode(path: string, response: Buffer | null): string | null {
   if (response === null) return 'FAILED';
   const headerEnd = 2 + (response[1] ?? 0);
+  if (path === TXN && response[headerEnd] !== 0x10) return 'CONDITION_FAILED';
   return path === RANGE && response.length <= headerEnd ? 'NOT_FOUND' : null;
 }

@@ -1,6 +1,6 @@
 import type { connect } from '../../client/client.ts';
 import type { OpenTarget } from './target.ts';
-import { createValue } from './workload.ts';
+import { type BenchOperation, createValue } from './workload.ts';
 
 /**
  * Loads a target that sends requests through the client library, as an application does.
@@ -13,7 +13,7 @@ export async function loadLibraryTarget(libraryUrl: string): Promise<OpenTarget>
     const client = library.connect({ endpoints: [endpoint], keys: workload.keyFile });
     const value = createValue(workload);
     await client.status();
-    const execute = async (op: 'put' | 'get', key: string): Promise<string | null> => {
+    const execute = async (op: BenchOperation['op'], key: string): Promise<string | null> => {
       if (op === 'put') await client.put(key, value);
       else if (!(await client.get(key)).found) return 'NOT_FOUND';
       return null;

@@ -7,11 +7,17 @@ export type BenchWorkload = {
   readonly keys: number;
   /** The length of each value, which is an ASCII string. */
   readonly size: number;
+  /** The number of connections that share the load. Only the targets in bench/ support it. */
+  readonly connections?: number;
   /** The CURVE key file, if the cluster requires authentication. */
   readonly keyFile?: string | undefined;
 };
 
-export type BenchOperation = { readonly op: 'put' | 'get'; readonly key: string };
+/**
+ * A `txn` puts the key if a condition on the first key holds, which it always does. Only the targets
+ * in bench/ support it.
+ */
+export type BenchOperation = { readonly op: 'put' | 'get' | 'txn'; readonly key: string };
 
 /** Returns the next operation, or null when the workload is exhausted. */
 export type OperationSource = () => BenchOperation | null;

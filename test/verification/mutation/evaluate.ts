@@ -34,6 +34,7 @@ export type EvaluationOptions = {
  * ten seconds.
  */
 const GRACE_SECONDS = 40;
+const SHORT_TRY_SECONDS = 6;
 const MEMORY_MB = 1024;
 
 function selectDetectors(
@@ -43,7 +44,10 @@ function selectDetectors(
   return detectors.filter((name) => chosen.length === 0 || chosen.includes(name));
 }
 
-/** Runs one detector after another against a mutant, until one kills it. */
+/**
+ * Runs one detector after another against a mutant, until one kills it. Every detector first gets a
+ * short try, so that a mutant that the last one kills quickly does not wait for the others.
+ */
 export async function evaluateMutant(
   mutant: Mutant,
   options: EvaluationOptions,
@@ -52,9 +56,13 @@ export async function evaluateMutant(
   let finding: Finding | null = null;
   let cpuMs = 0;
   let isReached = false;
-  for (const detector of selectDetectors(mutant, options)) {
+  const names = selectDetectors(mutant, options);
+  const hasShortTry = names.length > 1 && options.seconds > 2 * SHORT_TRY_SECONDS;
+  const budgets = hasShortTry ? [SHORT_TRY_SECONDS, options.seconds] : [options.seconds];
+  const tries = budgets.flatMap((seconds) => names.map((detector) => ({ detector, seconds })));
+  for (const { detector, seconds } of tries) {
     detectors.push(detector);
-    const result = await runDetector(detector, mutant, options);
+    const result = await runDetector(detector, mutant, { ...options, seconds });
     cpuMs += result.cpuMs;
     isReached ||= result.isReached;
     finding = result.finding;

@@ -14,7 +14,7 @@ export { Raw } from '../lib/protocol/msgpack/raw.ts';
 export { readString, readUint } from '../lib/protocol/msgpack/scan.ts';
 export { type Entry, payloadOf } from '../lib/raft/log/entry.ts';
 export { createConfig } from '../lib/server/create-config.ts';
-export type { Applied, Change, StateMachine } from '../lib/storage/state-machine.ts';
+export type { Applied, ApplyBudget, Change, StateMachine } from '../lib/storage/state-machine.ts';
 export { ConfigError, StorageError, TransportError } from '../lib/util/errors.ts';
 export { type Logger, SILENT } from '../lib/util/logger.ts';
 export * from './deprecated.ts';

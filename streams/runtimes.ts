@@ -7,6 +7,7 @@ import type { NodeSetup } from '../lib/server/boot.ts';
 import type { NodeContext, RaftContext } from '../lib/server/context.ts';
 import { computeLimits } from '../lib/server/limits.ts';
 import { createDatabaseOpener, importStateMachine } from '../lib/server/open-state-machine.ts';
+import { withNameCheck } from '../lib/server/reserved-operations.ts';
 import type { RecoverableStateMachine, StateMachine } from '../lib/storage/state-machine.ts';
 import type { KeyringTarget, RaftNetwork } from '../lib/transport/network.ts';
 import { openNetwork, openRaftNetwork } from '../lib/transport/open-network.ts';
@@ -53,7 +54,7 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
   return {
     openStateMachine: async (logLast) => {
       const imported = custom instanceof URL ? await importStateMachine(custom.href) : custom;
-      const open = imported ?? createDatabaseOpener(config);
+      const open = imported ? withNameCheck(imported) : createDatabaseOpener(config);
       stateMachine = await open(directory.dbPath, logLast, logger);
       return stateMachine;
     },

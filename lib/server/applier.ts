@@ -2,9 +2,10 @@ import { type Entry, recordBytes } from '../raft/log/entry.ts';
 import type { Snapshot } from '../raft/log/snapshot.ts';
 import type { RaftStatus } from '../raft/state/status.ts';
 import type { Index } from '../raft/types.ts';
-import type { Applied } from '../storage/state-machine.ts';
+import type { Applied, ApplyBudget, StateMachine } from '../storage/state-machine.ts';
 import { assert } from '../util/assert.ts';
 import { countWithin } from '../util/count-within.ts';
+import { describeException } from '../util/describe-exception.ts';
 import type { ServiceContext } from './context.ts';
 import type { OutputSummary } from './output-summary.ts';
 
@@ -23,6 +24,17 @@ const BATCH_BYTES_MAX = 1 << 20;
  * a clock entry, can change thousands of keys.
  */
 const BATCH_CHANGES_MAX = 8192;
+/**
+ * The time after which a batch ends early. It is well below the heartbeat interval, so that slow
+ * commands do not cause an election.
+ */
+const BATCH_MS_MAX = 15;
+/**
+ * A custom state machine may be slow and may ignore its budget, so it receives a batch in slices
+ * that start at this size and grow while there is time left.
+ */
+const FIRST_SLICE_ENTRIES = 8;
+const SLICE_GROWTH = 4;
 /** The size of one read from the log while a restarted node catches up. */
 const READ_BYTES = 1 << 20;
 /** The memory limit for queued entries, since the state machine may lag the log indefinitely. */
@@ -30,7 +42,7 @@ const QUEUE_BYTES_MAX = 16 << 20;
 
 export type ApplyContext = Pick<
   ServiceContext,
-  'stateMachine' | 'log' | 'clock' | 'serviceMetrics'
+  'stateMachine' | 'log' | 'clock' | 'logger' | 'serviceMetrics'
 >;
 export type SnapshotInstaller = (snapshot: Snapshot) => Promise<void>;
 
@@ -127,33 +139,55 @@ export class Applier {
     this.#installer(target).then(onInstalled).catch(this.fail);
   }
 
-  /** Applies one batch of entries in a single transaction. */
+  /** Applies one batch of entries, or as much of it as time allows. */
   #applyBatch(): void {
     const { stateMachine, clock, serviceMetrics } = this.#context;
     const nextIndex = stateMachine.applied + 1;
     const [queued] = this.#queue;
     const firstQueued = queued?.[0]?.index ?? this.#targetIndex + 1;
     if (!queued || firstQueued > nextIndex) return this.#loadFromLog(nextIndex, firstQueued);
-    const count = countWithin(
-      queued.slice(0, BATCH_ENTRIES_MAX),
-      ({ bytes }) => bytes,
-      BATCH_BYTES_MAX,
-    );
-    const batch = queued.slice(0, count);
-    assert(
-      (batch[0] as Entry).index === nextIndex,
-      'entries must be applied in order and exactly once',
-    );
+    assert(firstQueued === nextIndex, 'entries must be applied in order and exactly once');
+    const batch = queued.slice(0, BATCH_ENTRIES_MAX);
+    batch.length = countWithin(batch, ({ bytes }) => bytes, BATCH_BYTES_MAX);
     const startedAt = clock.now();
-    const applied = stateMachine.apply(batch, BATCH_CHANGES_MAX);
-    const appliedCount = stateMachine.applied - nextIndex + 1;
-    assert(appliedCount > 0, 'the state machine must advance `applied` when it applies entries');
-    this.#queuedBytes -= recordBytes(queued.splice(0, appliedCount));
+    const isTimeUp = (): boolean => clock.now() - startedAt >= BATCH_MS_MAX;
+    const budget = { isTimeUp, maxChanges: BATCH_CHANGES_MAX };
+    const applied = stateMachine.keys
+      ? this.#apply(batch, budget)
+      : this.#applyInSlices(batch, budget);
+    this.#queuedBytes -= recordBytes(queued.splice(0, stateMachine.applied + 1 - nextIndex));
     if (queued.length === 0) this.#queue.shift();
     serviceMetrics?.recordApply(stateMachine, clock.now() - startedAt);
     this.#listener.next(applied);
     if (stateMachine.applied < this.#targetIndex) clock.defer(this.#advance);
     else this.#isBusy = false;
+  }
+
+  #applyInSlices(batch: readonly Entry[], budget: ApplyBudget): readonly Applied[] {
+    const { stateMachine } = this.#context;
+    const appliedBefore = stateMachine.applied;
+    const results: Applied[] = [];
+    for (let done = 0, size = FIRST_SLICE_ENTRIES; done < batch.length; size *= SLICE_GROWTH) {
+      results.push(...this.#apply(batch.slice(done, done + size), budget));
+      done = stateMachine.applied - appliedBefore;
+      if (budget.isTimeUp()) break;
+    }
+    return results;
+  }
+
+  /** Calls the state machine. A failure is logged here, where the entries are known. */
+  #apply(entries: readonly Entry[], budget: ApplyBudget): readonly Applied[] {
+    const { stateMachine, logger } = this.#context;
+    const first = stateMachine.applied + 1;
+    const last = first + entries.length - 1;
+    try {
+      const results = stateMachine.apply(entries, budget);
+      checkProgress(stateMachine, results, first, last);
+      return results;
+    } catch (error) {
+      logger.error('apply.failed', { first, last, ...describeException(error) });
+      throw error;
+    }
   }
 
   /** Loads entries from the log, starting at `nextIndex` and stopping before `firstQueued`. */
@@ -170,5 +204,23 @@ export class Applier {
     const onReadError = (reason: unknown): void =>
       this.#pendingSnapshot ? this.#advance() : this.fail(reason);
     this.#context.log.read(nextIndex, READ_BYTES).then(resume, onReadError).catch(this.fail);
+  }
+}
+
+/** Catches mistakes in a custom `apply` that would otherwise repeat or skip entries. */
+function checkProgress(
+  { applied }: StateMachine,
+  results: readonly Applied[],
+  first: Index,
+  last: Index,
+): void {
+  if (!Array.isArray(results)) {
+    throw new TypeError('apply must be synchronous and return an array with a result per entry');
+  }
+  if (!(applied >= first && applied <= last)) {
+    throw new RangeError(
+      `apply received the entries ${first} to ${last}, but left \`applied\` at ${applied}; ` +
+        'set it to the index of each entry, including those that are not commands',
+    );
   }
 }

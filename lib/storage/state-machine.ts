@@ -50,12 +50,19 @@ export interface StateMachine {
    * Applies committed entries in order, in one transaction. If the state machine has no `logTime`,
    * an entry that is not a command only advances `applied`.
    * This must not throw for any payload that a leader accepted. A command that fails returns an
-   * error reply, which must be the same on every node.
+   * error reply, which must be the same on every node. An exception stops the node.
    *
-   * @param maxChanges if given, the state machine may stop after any entry once it has made this
-   * many changes. The caller then passes the remaining entries again.
+   * @param budget limits how long the event loop is blocked. Once it is used up, the state machine
+   * may return after any entry, and it receives the remaining entries again later.
+   * @returns one result for each applied entry. A reply must not have a field named `id`.
    */
-  apply(entries: readonly Entry[], maxChanges?: number): readonly Applied[];
+  apply(entries: readonly Entry[], budget?: ApplyBudget): readonly Applied[];
+
+  /**
+   * True if the state machine implements the `session.*` operations and applies each `seq` of a
+   * session only once. By default, it must have `logTime` and route `session.open` as a write.
+   */
+  readonly hasSessions?: boolean | undefined;
 
   /** The replicated clock that drives TTLs. Omit it if nothing in the state machine expires. */
   readonly logTime?: LogTime | undefined;
@@ -124,6 +131,14 @@ export interface StateMachine {
 
   close(): Promise<void>;
 }
+
+/** The amount of work after which `apply` should return, so that heartbeats are not delayed. */
+export type ApplyBudget = {
+  /** Reads the clock. The result must not affect anything except where the batch ends. */
+  isTimeUp(): boolean;
+  /** The number of changed keys. */
+  readonly maxChanges: number;
+};
 
 export interface FastPath {
   /** The current revision. */

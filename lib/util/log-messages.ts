@@ -240,6 +240,15 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'peer.down': 'link to node {peer} is down',
   'request.failed':
     'rejected a request because of an internal error: {reason}. This is a bug in raftmq or in a custom state machine: please report it with the stack',
+  'reply.invalid':
+    'applied {op}, but cannot send its reply: {reason}. Correct the custom state machine',
+  'apply.failed':
+    'stopping because the state machine failed to apply an entry from {first} to {last}: {reason}. ' +
+    'The entry is committed, so it is applied again at every start; ' +
+    'correct the cause, and restart the node',
+  'operation.reserved':
+    'the state machine defines the operations {ops}, which never reach it because the node handles ' +
+    'them itself; rename them',
   'reply.undelivered': {
     by: 'reason',
     full: 'dropped replies because a client is not reading them',

@@ -9,6 +9,7 @@ import { realClock } from '../../lib/server/clock.ts';
 import { computeLimits } from '../../lib/server/limits.ts';
 import { ServiceMetrics } from '../../lib/server/metrics/requests.ts';
 import { createDatabaseOpener, importStateMachine } from '../../lib/server/open-state-machine.ts';
+import { withNameCheck } from '../../lib/server/reserved-operations.ts';
 import { createNodeSpace } from '../../lib/server/space/node-space.ts';
 import {
   EXIT_FLAG,
@@ -32,7 +33,7 @@ const service = new ServiceHost(port, realClock, () => void close(), {
   open: async () => {
     const { config, dbPath, logLast, stateMachineUrl } = workerOptions;
     const openStateMachine = stateMachineUrl
-      ? await importStateMachine(stateMachineUrl)
+      ? withNameCheck(await importStateMachine(stateMachineUrl))
       : createDatabaseOpener(config);
     return service.attach(cleanup.add(await openStateMachine(dbPath, logLast, service.logger)));
   },

@@ -23,7 +23,7 @@ export type LevelResult = DriverReport['stats'] & {
 
 export function createLevelResult(
   system: string,
-  { op, nodes, size, keys, library }: BenchOptions,
+  { op, nodes, size, keys, library }: Omit<BenchOptions, 'op'> & Pick<BenchWorkload, 'op'>,
   concurrency: number,
   report: DriverReport,
 ): LevelResult {

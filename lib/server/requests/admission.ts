@@ -10,6 +10,7 @@ import {
 import type { Forward } from '../../protocol/peer/envelope.ts';
 import type { ReceivedForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { ClientMessage, ClientRoute } from '../../transport/network.ts';
+import { checkReservedName } from '../reserved-operations.ts';
 import type { AdminRequests } from './admin.ts';
 import { isBuiltIn, metricName } from './built-in.ts';
 import { handleLocalQuery } from './local-queries.ts';
@@ -153,6 +154,7 @@ export class Admission {
     const reply =
       (principal && this.#authorizer.check(principal, request.op)) ??
       (status && checkClusterId(request, status)) ??
+      checkReservedName(request, stateMachine) ??
       handleLocalQuery(request.op, this.#context, status, principal);
     if (reply) return reply;
     if (this.#isShuttingDownFor(requester)) {

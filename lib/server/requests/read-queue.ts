@@ -3,6 +3,7 @@ import type { Request } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { Index, Millis } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
+import { toSendableReply } from './check-reply.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
@@ -104,7 +105,7 @@ export class ReadQueue {
     const { responder, exceptions, stateMachine } = this.#context;
     const { term } = pending;
     try {
-      const reply = stateMachine.read(request);
+      const reply = toSendableReply(stateMachine.read(request), request.id);
       return responder.reply(pending, reply.ok && term !== null ? { ...reply, term } : reply);
     } catch (error) {
       return responder.reply(pending, exceptions.report(error, request.op));

@@ -1,16 +1,16 @@
-import { inspect } from 'node:util';
 import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
+import { describeException } from '../../util/describe-exception.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ServiceContext } from '../context.ts';
+import { InvalidReplyError } from './check-reply.ts';
 
 /**
  * Turns an exception in the handling of one request into an error reply, so that a bug in a parser
  * or in a custom state machine does not let a client stop the node.
  *
- * Use it only while the request has had no effect: for reads, and for writes before they are
- * proposed. After that, `rejected` would be untrue, and skipping an entry would make replicas
- * diverge.
+ * An exception while an entry is applied is not handled here, because skipping the entry would make
+ * replicas diverge.
  */
 export class RequestExceptions {
   readonly #logger: Logger;
@@ -30,19 +30,26 @@ export class RequestExceptions {
   }
 
   /**
-   * Logs and counts `error`, and returns the reply for the request.
+   * Logs and counts `error`, and returns the reply for a request that has had no effect: a read, or
+   * a write that has not been proposed.
    *
    * @param op the operation, or null if the request could not be parsed.
    * @throws {StorageError} if `error` is one. A node with a failed disk or database must stop.
    */
   report(error: unknown, op: string | null): ErrorReply {
     if (error instanceof StorageError) throw error;
-    const details =
-      error instanceof Error
-        ? { reason: error.message, stack: error.stack }
-        : { reason: inspect(error) };
-    this.#logger.error('request.failed', { op, ...details });
+    this.#logger.error('request.failed', { op, ...describeException(error) });
     this.#metrics?.requests.countException();
-    return this.#reply;
+    return error instanceof InvalidReplyError
+      ? errorReply('INTERNAL_ERROR', `the reply to ${op} cannot be sent: ${error.message}`)
+      : this.#reply;
+  }
+
+  /** Like `report`, for a write that was applied but whose reply cannot be sent. */
+  reportUnsendable(error: unknown, op: string): ErrorReply {
+    const { reason } = describeException(error);
+    this.#logger.error('reply.invalid', { op, reason });
+    this.#metrics?.requests.countException();
+    return errorReply('FAILED', `${op} was applied, but its reply cannot be sent: ${reason}`);
   }
 }

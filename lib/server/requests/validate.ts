@@ -11,7 +11,7 @@ import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ServiceContext } from '../context.ts';
 import type { RequestKind } from './pending.ts';
 
-type Validator = Pick<StateMachine, 'route' | 'check' | 'logTime'>;
+type Validator = Pick<StateMachine, 'route' | 'check' | 'logTime' | 'hasSessions'>;
 
 /** Validates a request and returns its kind, or an error reply if it is invalid. */
 export function classifyRequest(
@@ -33,8 +33,11 @@ export function classifyRequest(
   }
   // The state machine routes all other operations, because a custom one may reuse built-in names.
   const route = stateMachine.route(op);
-  if (route === null) return errorReply('UNKNOWN_OP', `unknown operation ${op}`);
-  if (route === 'write' && request.session !== null && !stateMachine.logTime) {
+  // A lookup in a plain object can return anything, for example for the name `constructor`.
+  if (route !== 'write' && route !== 'read') {
+    return errorReply('UNKNOWN_OP', `unknown operation ${op}`);
+  }
+  if (route === 'write' && request.session !== null && !hasSessions(stateMachine)) {
     // Ignoring the session would silently break the exactly-once guarantee.
     return errorReply(
       'SESSION_EXPIRED',
@@ -42,6 +45,13 @@ export function classifyRequest(
     );
   }
   return checkVersion(status, (version) => stateMachine.check(request, version)) ?? route;
+}
+
+function hasSessions(stateMachine: Validator): boolean {
+  return (
+    stateMachine.hasSessions ??
+    (stateMachine.logTime !== undefined && stateMachine.route('session.open') === 'write')
+  );
 }
 
 /**

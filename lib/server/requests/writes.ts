@@ -4,6 +4,7 @@ import type { Proposal } from '../../raft/input.ts';
 import type { AcceptedProposals } from '../../raft/output.ts';
 import type { Index } from '../../raft/types.ts';
 import { type Applied, replyForIndex } from '../../storage/state-machine.ts';
+import { toSendableReply } from './check-reply.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
@@ -62,20 +63,25 @@ export function replyToWrites(context: RequestContext, batch: readonly Applied[]
 
 /** Replies to the requests for the entries from `first` (inclusive) to `end` (exclusive). */
 function replyToRange(
-  { responder }: RequestContext,
+  { responder, exceptions }: RequestContext,
   pending: PendingRequest,
   applied: Applied,
   first: Index,
   end: Index,
-) {
+): void {
   const reply = replyForIndex(applied, first);
-  if (reply === null) return;
   const position = first - pending.index;
   // For a retried write in a session, the reply is the cached result of an earlier entry.
-  const isNew = reply.ok && reply['index'] === first;
-  if (isNew && pending.request instanceof FastPathBatch) {
-    responder.replyToPuts(pending, position, end - first, reply['rev'] as number);
-  } else responder.reply(pending, reply, position, position + 1);
+  if (pending.request instanceof FastPathBatch && reply?.ok && reply['index'] === first) {
+    return responder.replyToPuts(pending, position, end - first, reply['rev'] as number);
+  }
+  try {
+    const id = pending.idAt(position);
+    if (id !== null) responder.reply(pending, toSendableReply(reply, id), position, position + 1);
+  } catch (error) {
+    const failure = exceptions.reportUnsendable(error, pending.request.op);
+    responder.reply(pending, failure, position, position + 1);
+  }
 }
 
 /**

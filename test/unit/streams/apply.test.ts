@@ -6,6 +6,7 @@ import type { Output } from '../../../lib/raft/output.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { Applied, LogTime, StateMachine } from '../../../lib/storage/state-machine.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
 import { applyCommitted } from '../../../streams/apply.ts';
 import { scheduleExpiry } from '../../../streams/expiry.ts';
 import { loadEntries } from '../../../streams/load-entries.ts';
@@ -50,6 +51,7 @@ function setUp(applied: number, onDisk: readonly Entry[] = []) {
     stateMachine: stateMachine as unknown as StateMachine,
     log: log as unknown as LogStore,
     clock,
+    logger: SILENT,
   };
   const applied$ = applyCommitted(context, output$);
   const commit = (upTo: number, inMemory: readonly Entry[], role = 'follower'): void =>

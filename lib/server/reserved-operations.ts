@@ -58,7 +58,8 @@ export function checkReservedName(
 
 const ADVICE = 'an operation that the node handles itself; give yours another name';
 
-function isRouted(stateMachine: Pick<StateMachine, 'route'>, op: string): boolean {
+/** Returns whether the state machine accepts `op` as one of its own operations. */
+export function isRouted(stateMachine: Pick<StateMachine, 'route'>, op: string): boolean {
   try {
     const route = stateMachine.route(op);
     return route === 'write' || route === 'read';

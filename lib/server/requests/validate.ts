@@ -9,6 +9,7 @@ import type { StateMachine } from '../../storage/state-machine.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ServiceContext } from '../context.ts';
+import { isRouted } from '../reserved-operations.ts';
 import type { RequestKind } from './pending.ts';
 
 type Validator = Pick<StateMachine, 'route' | 'check' | 'logTime' | 'hasSessions'>;
@@ -21,7 +22,7 @@ export function classifyRequest(
 ): RequestKind | ErrorReply {
   const { op } = request;
   // A custom state machine may use the name of a newer operation, such as `defrag`, for its own.
-  const kind = findOperation(op, stateMachine.route(op) === null)?.kind;
+  const kind = findOperation(op, !isRouted(stateMachine, op))?.kind;
   // `snapshot` parses its own arguments. It ignores unknown ones, since clients may depend on that.
   if (kind === 'snapshot') return kind;
   if (kind === 'transfer' || kind === 'change') {
@@ -176,8 +177,10 @@ export class Authorizer {
    * may use the name of a built-in read for a write.
    */
   #requiredRole(op: string): Role {
-    const route = this.#context.stateMachine.route(op);
-    const builtInRole = findOperation(op, route === null)?.role ?? 'read';
-    return builtInRole !== 'admin' && route === 'write' ? 'write' : builtInRole;
+    const { stateMachine } = this.#context;
+    const isOwn = isRouted(stateMachine, op);
+    const builtInRole = findOperation(op, !isOwn)?.role ?? 'read';
+    const isWrite = isOwn && stateMachine.route(op) === 'write';
+    return builtInRole !== 'admin' && isWrite ? 'write' : builtInRole;
   }
 }

@@ -15,6 +15,7 @@ import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index, Term } from '../raft/types.ts';
 import type {
   Applied,
+  ApplyBudget,
   DigestTracker,
   FastPath,
   LogTime,
@@ -173,7 +174,7 @@ export class KvStateMachine implements StateMachine {
     return checkStoredNumbers(request, command) ?? this.#checkCapacity(command);
   }
 
-  apply(entries: readonly Entry[], maxChanges?: number): readonly Applied[] {
+  apply(entries: readonly Entry[], budget?: ApplyBudget): readonly Applied[] {
     let last = this.context.applied;
     for (const entry of entries) {
       if (entry.index !== last.index + 1) {
@@ -183,7 +184,7 @@ export class KvStateMachine implements StateMachine {
     }
     let results: readonly Applied[] = [];
     this.context.tables.transaction(() => {
-      results = applyEntries(this.#database, entries, maxChanges);
+      results = applyEntries(this.#database, entries, budget?.maxChanges);
       const count = results.reduce((sum, result) => sum + (result.count ?? 1), 0);
       const { index, term } = entries[count - 1] ?? last;
       this.context.applied = { index, term };

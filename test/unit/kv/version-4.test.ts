@@ -214,7 +214,7 @@ test('a mass expiry is spread over entries and batches, and does not delay a lea
   const ticks = [1, 2, 3, 4].map((i) =>
     makeEntry(machine.applied + i, 1, 'clock', encodeClock(1000)),
   );
-  const [first, ...others] = machine.apply(ticks, 1000);
+  const [first, ...others] = machine.apply(ticks, { maxChanges: 1000, isTimeUp: () => false });
   t.deepEqual([first?.changes[0]?.key, first?.changes.length, others], ['lock', 1023, []]);
   t.is(machine.applied, first?.index as number);
   t.true((machine.logTime.next as number) <= machine.logTime.now);

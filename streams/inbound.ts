@@ -55,6 +55,7 @@ export function receivePeerMessages(
     const reason = addressBook.checkSender(message.from, message.incarnation);
     if (reason !== null) return drop(reason);
     if (message.kind === 'Received') {
+      if (!addressBook.admit(message.from, message.message)) return null;
       reporter?.recentEvents.onMessage(message.from, message.message, clock.now());
     }
     return message;
@@ -83,6 +84,7 @@ function receiveHeartbeats(
     const reason = addressBook.checkSender(decoded.from, decoded.incarnation);
     if (reason !== null) return drop(reason);
     const { from, heartbeat: message } = decoded;
+    if (!addressBook.admit(from, message)) return null;
     reporter?.recentEvents.onMessage(from, message, clock.now());
     return { kind: 'Received', from, message };
   });

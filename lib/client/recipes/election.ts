@@ -1,7 +1,13 @@
-import type { KeyValue } from '../operations.ts';
+import { abortable } from '../abort.ts';
+import { checkOptionNames } from '../options.ts';
+import { clientError, type RequestOptions } from '../request.ts';
+import { type Candidate, CandidateList } from './candidate-list.ts';
+import type { Contender } from './contender.ts';
+import type { Contenders } from './contenders.ts';
 import type { Lock } from './lock.ts';
-import type { RecipeClient } from './recipe-client.ts';
-import { type WaitOptions, WaitQueue } from './wait-queue.ts';
+import { backOff, hasCode, isTransient, retryTransient } from './queue-client.ts';
+import { startWait, type WaitOptions } from './wait-options.ts';
+import { WaitQueue } from './wait-queue.ts';
 
 export type ElectionLeader<Value = unknown> = {
   readonly value: Value;
@@ -9,43 +15,98 @@ export type ElectionLeader<Value = unknown> = {
   readonly fence: number;
 };
 
+const KIND = 'elections';
+
 /**
- * Elects one leader among application processes. When the leader resigns or its lease expires,
- * the next candidate takes over.
+ * One candidate in an election among application processes. When the leader resigns or its lease
+ * expires, the next candidate takes over.
  */
 export class Election<Value = unknown> {
-  readonly #client: RecipeClient;
+  readonly #contenders: Contenders;
   readonly #queue: WaitQueue;
-  #leadership: Lock | null = null;
+  #contender: Contender | null = null;
+  /** Aborts at the next call to `resign`, which ends every campaign that started before it. */
+  #resignation = new AbortController();
 
-  constructor(client: RecipeClient, name: string) {
-    this.#client = client;
-    this.#queue = new WaitQueue(client, 'elections', name);
+  constructor(contenders: Contenders, name: string) {
+    this.#contenders = contenders;
+    this.#queue = new WaitQueue(contenders, KIND, name);
   }
 
   /**
    * Waits until this candidate is the leader, and publishes `value` to observers. The `signal` of
-   * the result aborts as soon as leadership may have been lost.
+   * the result aborts as soon as leadership may have been lost. A candidate has only one place in
+   * the queue, so a further call shares the same leadership and replaces its value.
    */
   async campaign(value: Value, options: WaitOptions = {}): Promise<Lock> {
-    this.#leadership = await this.#queue.acquire(value, options);
-    return this.#leadership;
+    const { signal, dispose } = startWait(this.#contenders.context.clock, KIND, options);
+    const resigned = this.#resignation.signal;
+    try {
+      checkValue(value);
+      while (this.#contender?.state === 'waiting' || this.#contender?.state === 'holding') {
+        const leadership = await abortable(this.#share(this.#contender, value, signal), signal);
+        resigned.throwIfAborted();
+        if (leadership !== null) return leadership;
+      }
+      this.#contender = this.#queue.join(value, options.ttlMs, signal);
+      return (await this.#contender.acquired) as Lock;
+    } finally {
+      dispose();
+    }
   }
 
-  /** Gives up leadership. Does nothing if this candidate is not the leader. */
-  async resign(): Promise<void> {
-    await this.#leadership?.release();
-    this.#leadership = null;
-  }
-
-  /** Returns the current leader, or null if there is none. */
-  async leader(): Promise<ElectionLeader<Value> | null> {
-    const first = await this.#queue.first();
-    return first && { value: first.value as Value, fence: first.created };
+  /** Waits for an earlier campaign and replaces its value. Returns null if that campaign ends. */
+  async #share(contender: Contender, value: Value, signal: AbortSignal): Promise<Lock | null> {
+    const leadership = await contender.acquired.catch(() => null);
+    const setValue = () => contender.setValue(value, { signal });
+    const isLeader = await retryTransient(this.#contenders.context.clock, setValue, signal);
+    return isLeader && leadership?.state === 'holding' ? leadership : null;
   }
 
   /**
-   * Yields the current leader and then each change of leader. It yields null while there is none.
+   * Changes the leader's value without an election. The fence stays the same.
+   * @example
+   * const election = client.election('router');
+   * await election.campaign({ port: 8080 });
+   * await election.proclaim({ port: 8081 });
+   * await election.resign();
+   * @throws {RaftmqError} With code `NOT_LEADER` if this candidate is not the leader.
+   */
+  async proclaim(value: Value, options: RequestOptions = {}): Promise<void> {
+    checkOptionNames(KIND, options, ['timeoutMs', 'signal']);
+    checkValue(value);
+    this.#contenders.checkOpen(KIND);
+    const contender = this.#contender;
+    if (contender?.state === 'holding' && (await contender.setValue(value, options))) return;
+    const message =
+      `cannot proclaim a value, because this candidate is not the leader of ${this.#queue.prefix} ` +
+      `(state: ${contender?.state ?? 'no campaign'}); await campaign() first`;
+    throw clientError(KIND, 'NOT_LEADER', message);
+  }
+
+  /** Gives up leadership, or leaves the queue. A waiting `campaign` rejects with `ABORTED`. */
+  async resign(): Promise<void> {
+    const reason = clientError(
+      KIND,
+      'ABORTED',
+      'the candidate resigned before it became the leader',
+    );
+    const contender = this.#contender;
+    this.#resignation.abort(reason);
+    this.#resignation = new AbortController();
+    await contender?.release(contender.state === 'waiting' ? reason : undefined);
+  }
+
+  /** Returns the current leader, or null if there is none. */
+  async leader(options: RequestOptions = {}): Promise<ElectionLeader<Value> | null> {
+    checkOptionNames(KIND, options, ['timeoutMs', 'signal']);
+    const { client } = this.#contenders.context;
+    return toLeader((await CandidateList.read(client, this.#queue.prefix, options)).leader);
+  }
+
+  /**
+   * Yields the current leader, and then each change of the leader or its value. It yields null
+   * while there is none. It ends when `signal` aborts or the client is closed.
    * @example
    * for await (const leader of client.election('reports').observe()) {
    *   console.log(leader?.value ?? 'no leader');
@@ -55,18 +116,45 @@ export class Election<Value = unknown> {
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<ElectionLeader<Value> | null, void, undefined> {
-    const { prefix } = this.#queue;
-    const candidates = new Map<string, KeyValue | Pick<KeyValue, 'rev' | 'value'>>();
-    let lastYieldedRev: number | null | undefined;
-    let isReady = false;
-    for await (const item of this.#client.watch({ prefix, initial: true, ...options })) {
-      if ('ready' in item) isReady = true;
-      else if (item.deleted) candidates.delete(item.key);
-      else candidates.set(item.key, item);
-      const first = [...candidates.values()].sort((a, b) => a.rev - b.rev)[0] ?? null;
-      if (!isReady || lastYieldedRev === (first?.rev ?? null)) continue;
-      lastYieldedRev = first?.rev ?? null;
-      yield first && { value: first.value as Value, fence: first.rev };
+    checkOptionNames(KIND, options, ['signal']);
+    this.#contenders.checkOpen(KIND);
+    const { signal } = options;
+    let lastYieldedRev: number | undefined;
+    for (let failures = 1; !signal?.aborted; failures += 1) {
+      try {
+        for await (const leader of this.#followLeader(signal)) {
+          failures = 1;
+          if (lastYieldedRev === (leader?.rev ?? 0)) continue;
+          lastYieldedRev = leader?.rev ?? 0;
+          yield toLeader(leader);
+        }
+        return;
+      } catch (reason) {
+        if (signal?.aborted || hasCode(reason, 'CLOSED')) return;
+        if (!isTransient(reason)) throw reason;
+        await backOff(this.#contenders.context.clock, failures, signal);
+      }
     }
   }
+
+  /** Yields the leader after each log entry, so that half of a transaction is never visible. */
+  async *#followLeader(signal: AbortSignal | undefined): AsyncGenerator<Candidate | null> {
+    const { client } = this.#contenders.context;
+    const { prefix } = this.#queue;
+    const candidates = await CandidateList.read(client, prefix, { signal });
+    yield candidates.leader;
+    for await (const changes of client.watch({ prefix, since: candidates.at, signal }).batches()) {
+      for (const change of changes) candidates.apply(change);
+      yield candidates.leader;
+    }
+  }
+}
+
+function toLeader<Value>(candidate: Candidate | null): ElectionLeader<Value> | null {
+  return candidate && { value: candidate.value as Value, fence: candidate.created };
+}
+
+function checkValue(value: unknown): void {
+  if (value === undefined)
+    throw clientError(KIND, 'BAD_REQUEST', 'cannot store a value of type undefined; use null');
 }

@@ -1,6 +1,7 @@
 import { RaftmqError } from '../error.ts';
 import type { LeaseResult, RevokeResult } from '../operations.ts';
 import { clientError, type RequestOptions } from '../request.ts';
+import { type RecipeClock, SYSTEM_CLOCK, TIMER_MS_MAX } from './clock.ts';
 
 /**
  * The safety margin for clock drift between this process and the cluster. Real drift is far
@@ -13,6 +14,8 @@ const CLOCK_DRIFT_RATIO = 0.01;
  */
 const RENEWALS_PER_TTL = 3;
 const RENEW_INTERVAL_MS_MAX = 600_000;
+/** A failed renewal is retried after this fraction of the usual interval. */
+const RETRY_INTERVAL_RATIO = 0.25;
 
 /** The methods of `Client` that a keep-alive lease uses. */
 export interface LeaseClient {
@@ -21,25 +24,6 @@ export interface LeaseClient {
   revokeLease(lease: number, options?: RequestOptions): Promise<RevokeResult>;
 }
 
-export type LeaseClock = {
-  /** Reads the monotonic clock, in milliseconds. */
-  readonly now: () => number;
-  /** Reads the wall clock, in milliseconds. */
-  readonly wall: () => number;
-  /** Runs `task` once after `ms`. Returns a function that cancels it. */
-  readonly after: (ms: number, task: () => void) => () => void;
-};
-
-const SYSTEM_CLOCK: LeaseClock = {
-  now: () => performance.now(),
-  wall: () => Date.now(),
-  // The client keeps the process alive; lease timers must not.
-  after: (ms, task) => {
-    const timer = setTimeout(task, ms).unref();
-    return () => clearTimeout(timer);
-  },
-};
-
 /**
  * A lease that is renewed automatically until it is closed or a renewal does not succeed in time.
  */
@@ -47,11 +31,12 @@ export class KeepAliveLease {
   readonly id: number;
   readonly #client: LeaseClient;
   readonly #ttlMs: number;
-  readonly #clock: LeaseClock;
+  readonly #clock: RecipeClock;
   readonly #lost = new AbortController();
   /** Returns the time since the last successful grant or renewal was sent. */
   #msSinceRenewal: () => number;
-  #cancelTimers = (): void => {};
+  #cancelRenewal = (): void => {};
+  #cancelExpiryCheck = (): void => {};
   #closed: Promise<void> | null = null;
 
   static async open(
@@ -75,14 +60,15 @@ export class KeepAliveLease {
     id: number,
     ttlMs: number,
     elapsedMs: () => number,
-    clock: LeaseClock,
+    clock: RecipeClock,
   ) {
     this.#client = client;
     this.id = id;
     this.#ttlMs = ttlMs;
     this.#msSinceRenewal = elapsedMs;
     this.#clock = clock;
-    this.#schedule();
+    this.#scheduleRenewal(1);
+    this.#scheduleExpiryCheck();
   }
 
   /**
@@ -101,7 +87,7 @@ export class KeepAliveLease {
   }
 
   async #close(): Promise<void> {
-    this.#abort(clientError('lease', 'CLOSED', 'the lease was closed'));
+    this.abandon(clientError('lease', 'CLOSED', 'the lease was closed'));
     try {
       await this.#client.revokeLease(this.id, { timeoutMs: this.#timeoutMs });
     } catch (reason) {
@@ -125,37 +111,44 @@ export class KeepAliveLease {
   #checkExpiry(): void {
     if (this.#remainingMs > 0 || this.#lost.signal.aborted) return;
     const message = `the lease could not be renewed within ${this.#ttlMs} ms and may have expired`;
-    this.#abort(clientError('lease', 'LEASE_EXPIRED', message));
+    this.abandon(clientError('lease', 'LEASE_EXPIRED', message));
   }
 
-  #abort(reason: RaftmqError): void {
-    this.#cancelTimers();
+  /**
+   * Stops renewing the lease and aborts `signal` with `reason`, without revoking the lease.
+   * @internal
+   */
+  abandon(reason: unknown): void {
+    this.#cancelRenewal();
+    this.#cancelExpiryCheck();
     this.#lost.abort(reason);
   }
 
-  #schedule(): void {
-    this.#cancelTimers();
+  #scheduleRenewal(intervalRatio: number): void {
     const intervalMs = Math.min(RENEW_INTERVAL_MS_MAX, this.#ttlMs / RENEWALS_PER_TTL);
-    const remainingMs = Math.max(0, Math.min(2 ** 31 - 2, this.#remainingMs));
-    const cancelRenewal = this.#clock.after(intervalMs, () => void this.#renew());
-    const cancelExpiryCheck = this.#clock.after(remainingMs + 1, () => this.#checkExpiry());
-    this.#cancelTimers = () => {
-      cancelRenewal();
-      cancelExpiryCheck();
-    };
+    this.#cancelRenewal = this.#clock.after(intervalMs * intervalRatio, () => void this.#renew());
+  }
+
+  #scheduleExpiryCheck(): void {
+    const delayMs = Math.min(TIMER_MS_MAX, Math.max(0, this.#remainingMs) + 1);
+    this.#cancelExpiryCheck = this.#clock.after(delayMs, () => {
+      if (!this.signal.aborted) this.#scheduleExpiryCheck();
+    });
   }
 
   async #renew(): Promise<void> {
+    if (this.signal.aborted) return;
     const elapsedMs = startStopwatch(this.#clock);
+    let intervalRatio = 1;
     try {
       await this.#client.renewLease(this.id, { timeoutMs: this.#timeoutMs });
       this.#msSinceRenewal = elapsedMs;
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
-      if (reason.code === 'LEASE_EXPIRED' || reason.code === 'CLOSED') this.#abort(reason);
+      if (reason.code === 'LEASE_EXPIRED' || reason.code === 'CLOSED') this.abandon(reason);
+      intervalRatio = RETRY_INTERVAL_RATIO;
     }
-    this.#checkExpiry();
-    if (!this.#lost.signal.aborted) this.#schedule();
+    if (!this.signal.aborted) this.#scheduleRenewal(intervalRatio);
   }
 }
 
@@ -163,7 +156,7 @@ export class KeepAliveLease {
  * Returns a function that reports the elapsed time. It uses the larger of the monotonic and wall
  * clock readings, because the former can stop during a suspend and the latter can be set back.
  */
-function startStopwatch({ now, wall }: LeaseClock): () => number {
+function startStopwatch({ now, wall }: RecipeClock): () => number {
   const [monotonicStart, wallStart] = [now(), wall()];
   return () => Math.max(now() - monotonicStart, wall() - wallStart);
 }

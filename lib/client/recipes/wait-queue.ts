@@ -1,21 +1,13 @@
-import { RaftmqError } from '../error.ts';
-import type { KeyValue, RangeResult } from '../operations.ts';
-import { checkOptionNames } from '../options.ts';
+import { abortable, onAbort } from '../abort.ts';
+import type { RangeResult } from '../operations.ts';
 import { clientError } from '../request.ts';
-import { Lock } from './lock.ts';
-import type { RecipeClient } from './recipe-client.ts';
+import type { Contender } from './contender.ts';
+import type { Contenders } from './contenders.ts';
+import type { Lock } from './lock.ts';
+import { retryTransient } from './queue-client.ts';
+import { DEFAULT_TTL_MS, startWait, type WaitOptions } from './wait-options.ts';
 
-export type WaitOptions = {
-  /**
-   * The TTL of the holder's lease in milliseconds: how long others wait for a holder that has died.
-   * @default 10000
-   */
-  readonly ttlMs?: number | undefined;
-  /** Cancels the wait. The promise rejects with the signal's reason. */
-  readonly signal?: AbortSignal | undefined;
-};
-
-const DEFAULT_TTL_MS = 10_000;
+export type { WaitOptions };
 
 /**
  * A fair queue for locks and elections. Each waiter creates a key, and the oldest key holds the
@@ -23,79 +15,64 @@ const DEFAULT_TTL_MS = 10_000;
  */
 export class WaitQueue {
   readonly prefix: string;
-  readonly #client: RecipeClient;
+  readonly #contenders: Contenders;
   /** The first segment of the keys, and the operation name in errors: `locks` or `elections`. */
   readonly #kind: string;
 
   /** @throws {RaftmqError} If `name` cannot be part of a key. */
-  constructor(client: RecipeClient, kind: string, name: string) {
+  constructor(contenders: Contenders, kind: string, name: string) {
     if (typeof name !== 'string' || name === '' || !name.isWellFormed()) {
       throw clientError(kind, 'BAD_REQUEST', 'the name must be a non-empty, well-formed string');
     }
-    this.#client = client;
+    this.#contenders = contenders;
     this.#kind = kind;
+    // Slashes are escaped, so the prefix of one name never matches the keys of another.
     this.prefix = `${kind}/${encodeURIComponent(name)}/`;
   }
 
   /** Joins the queue with a key that holds `value`, and waits until that key is the oldest. */
   async acquire(value: unknown, options: WaitOptions): Promise<Lock> {
-    checkOptionNames(this.#kind, options, ['ttlMs', 'signal']);
-    const { ttlMs = DEFAULT_TTL_MS, signal } = options;
-    signal?.throwIfAborted();
-    const lease = await this.#client.lease(ttlMs);
-    const abortSignal = signal ? AbortSignal.any([lease.signal, signal]) : lease.signal;
-    const key = `${this.prefix}${lease.id}`;
+    const wait = startWait(this.#contenders.context.clock, this.#kind, options);
     try {
-      const { rev: fence } = await this.#client.put(key, value, { lease: lease.id });
-      await this.#waitUntilFirst(key, fence, abortSignal);
-      return new Lock(key, fence, lease);
-    } catch (reason) {
-      await lease.close();
-      throw reason;
+      return (await this.join(value, options.ttlMs, wait.signal).acquired) as Lock;
+    } finally {
+      wait.dispose();
     }
   }
 
-  /** Returns the entry of the current holder, or null if the queue is empty. */
-  async first(): Promise<KeyValue | null> {
-    return (await this.#listWaiters())[0] ?? null;
-  }
-
-  async #waitUntilFirst(key: string, fence: number, abortSignal: AbortSignal): Promise<void> {
-    for (;;) {
-      abortSignal.throwIfAborted();
-      const waiters = await this.#listWaiters();
-      if (!waiters.some((waiter) => waiter.key === key)) {
-        throw clientError(
-          'lease',
-          'LEASE_EXPIRED',
-          `the key ${key} expired or was deleted while waiting`,
-        );
-      }
-      const predecessor = waiters.filter(({ created }) => created < fence).at(-1);
-      if (predecessor === undefined) return abortSignal.throwIfAborted();
-      await this.#waitForDeletion(predecessor, abortSignal);
-    }
-  }
-
-  async #waitForDeletion({ key, rev }: KeyValue, signal: AbortSignal): Promise<void> {
+  /** Acquires the lock if the queue is empty. It retries in an outage only if it has `timeoutMs`. */
+  async tryAcquire(options: WaitOptions): Promise<Lock | null> {
+    const { client, clock } = this.#contenders.context;
+    const { signal, dispose } = startWait(clock, this.#kind, options);
+    const retries = options.timeoutMs !== undefined;
+    const readHead = () => client.request('range', { prefix: this.prefix, limit: 1 }, { signal });
     try {
-      for await (const change of this.#client.watch({ key, since: rev, signal })) {
-        if (change.deleted) return;
-      }
-    } catch (reason) {
-      // After a compaction, the caller lists the waiters again to see whether the key still exists.
-      if (!(reason instanceof RaftmqError) || reason.code !== 'COMPACTED') throw reason;
+      // A read spares the cluster four writes when the lock is taken.
+      const head = retries ? retryTransient(clock, readHead, signal) : readHead();
+      if (((await abortable(head, signal)) as RangeResult).entries.length > 0) return null;
+      return await this.join(null, options.ttlMs, signal, { waits: false, retries }).acquired;
+    } finally {
+      dispose();
     }
   }
 
-  async #listWaiters(): Promise<readonly KeyValue[]> {
-    const waiters: KeyValue[] = [];
-    let page: RangeResult;
-    do {
-      const last = waiters.at(-1);
-      page = await this.#client.prefix(this.prefix, last ? { from: `${last.key}\0` } : {});
-      waiters.push(...page.entries);
-    } while (page.more);
-    return waiters.sort((a, b) => a.created - b.created);
+  /** Starts a contender, which `signal` releases. The signal must not abort after it has acquired. */
+  join(
+    value: unknown,
+    ttlMs: number | undefined,
+    signal: AbortSignal,
+    { waits, retries } = { waits: true, retries: true },
+  ): Contender {
+    signal.throwIfAborted();
+    const spec = {
+      op: this.#kind,
+      prefix: this.prefix,
+      value,
+      ttlMs: ttlMs ?? DEFAULT_TTL_MS,
+      waits,
+    };
+    const contender = this.#contenders.start(spec, retries);
+    onAbort(signal, () => contender.stop(signal.reason));
+    return contender;
   }
 }

@@ -51,7 +51,7 @@ test.serial('a lock has one holder at a time, with increasing fences', async (t)
   controller.abort(new Error('enough'));
   await cancelled;
   const none = { message: /unknown option timeoutMs/ };
-  await t.throwsAsync(client.lock('a/b', { timeoutMs: 5 } as object), none);
+  await t.throwsAsync(client.lock('a/b', { timeoutMs: 5 }), { code: 'TIMEOUT' });
   await t.throwsAsync(client.mirror('a/b', { timeoutMs: 5 } as object), none);
   t.deepEqual(acquired, []);
   await first.release();

@@ -1,0 +1,240 @@
+import { SerialQueue } from '../../util/serial-queue.ts';
+import { abortable, onAbort } from '../abort.ts';
+import { clientError, type RequestOptions } from '../request.ts';
+import { sleep, waitAtMost } from './clock.ts';
+import { KeepAliveLease } from './keep-alive-lease.ts';
+import { Lock, type LockState } from './lock.ts';
+import {
+  backOff,
+  hasCode,
+  isTransient,
+  type QueueContext,
+  retryTransient,
+} from './queue-client.ts';
+import { type Position, QueueEntry } from './queue-entry.ts';
+
+export type ContenderState = 'waiting' | LockState;
+
+export type ContenderSpec = {
+  /** The operation name in errors. */
+  readonly op: string;
+  readonly prefix: string;
+  readonly value: unknown;
+  readonly ttlMs: number;
+  /** Whether to wait behind an older key. If false, the contender gives up instead. */
+  readonly waits: boolean;
+  /** Whether to try again after an error. `hasJoined` is true once a lease was granted. */
+  readonly retries: (reason: unknown, hasJoined: boolean) => boolean;
+  /** Runs a join once few enough other joins of this queue are in flight. */
+  readonly limitJoin: (join: () => Promise<Position>) => Promise<Position>;
+};
+
+/** An entry that was the oldest in its queue at revision `at`. */
+type Holding = { readonly entry: QueueEntry; readonly at: number };
+
+/** The longest that `release` waits for the key to be deleted. The deletion continues after that. */
+const RELEASE_WAIT_MS_MAX = 5000;
+/**
+ * A failed wait is reported once its key is deleted, so that the caller finds no trace of it, but
+ * no later than this, so that an outage does not delay the caller.
+ */
+const CANCEL_WAIT_MS = 200;
+/** A holder starts to watch its key after this delay, so that a brief hold needs no subscription. */
+const MONITOR_DELAY_MS = 20;
+
+/**
+ * The life cycle of one call to `lock`, `tryLock` or `campaign`. docs/locks.md has the state table.
+ *
+ *     ┌─► waiting ──► holding ──► lost
+ *     └────┘  │          │
+ *     rejoin  └──────────┴──────► released
+ *
+ * Both `lost` and `released` are final, and both remove the key from the queue.
+ */
+export class Contender {
+  /** Resolves with the lock, or with null if the contender does not wait and the lock is taken. */
+  readonly acquired: Promise<Lock | null>;
+  /** Resolves once the contender has reached a final state and removed its keys. */
+  readonly finished: Promise<unknown>;
+  readonly #context: QueueContext;
+  readonly #spec: ContenderSpec;
+  /** Aborts on the transition to a final state. */
+  readonly #ended = new AbortController();
+  readonly #removals = new Set<Promise<void>>();
+  readonly #valueChanges = new SerialQueue();
+  #state: ContenderState = 'waiting';
+  #entry: QueueEntry | null = null;
+  #hasJoined = false;
+
+  constructor(context: QueueContext, spec: ContenderSpec) {
+    this.#context = context;
+    this.#spec = spec;
+    const waiting = this.#wait();
+    this.finished = waiting
+      .then(
+        (holding) => (holding === null ? this.#whenEnded() : this.#monitor(holding)),
+        (reason: unknown) => this.stop(reason),
+      )
+      .then(() => Promise.all(this.#removals));
+    this.acquired = this.#report(waiting);
+  }
+
+  get state(): ContenderState {
+    // Reading the signal checks the clock, which ends a hold that expired during a pause.
+    void this.#entry?.lease.signal;
+    return this.#state;
+  }
+
+  /** Moves to `released`. A pending wait rejects with `reason`, and a lock's signal aborts with it. */
+  stop(reason: unknown): void {
+    if (this.state === 'waiting' || this.#state === 'holding') this.#end('released', reason);
+  }
+
+  /** Moves to `released`, and waits a bounded time for the key to be deleted. */
+  release(
+    reason: unknown = clientError(this.#spec.op, 'CLOSED', 'the lock was released'),
+  ): Promise<void> {
+    this.stop(reason);
+    const waitMs = Math.min(RELEASE_WAIT_MS_MAX, this.#spec.ttlMs);
+    return waitAtMost(this.#context.clock, waitMs, this.finished);
+  }
+
+  /**
+   * Replaces the value of the held key. Concurrent calls take effect in order.
+   * @returns False if the contender is not holding.
+   */
+  setValue(value: unknown, options: RequestOptions): Promise<boolean> {
+    return this.#valueChanges.run(async () => {
+      if (this.state !== 'holding') return false;
+      try {
+        await this.#entry?.setValue(value, options);
+        return true;
+      } catch (reason) {
+        if (hasCode(reason, 'LEASE_EXPIRED')) this.#lose(reason);
+        else throw reason;
+        return false;
+      }
+    });
+  }
+
+  async #report(waiting: Promise<Holding | null>): Promise<Lock | null> {
+    try {
+      const holding = await abortable(waiting, this.#ended.signal);
+      if (holding !== null) {
+        if (this.#state === 'released') throw this.#ended.signal.reason;
+        return new Lock(holding.entry, this);
+      }
+    } catch (reason) {
+      await waitAtMost(this.#context.clock, CANCEL_WAIT_MS, this.finished);
+      throw reason;
+    }
+    await this.release();
+    return null;
+  }
+
+  /** Runs the `waiting` state. Returns null if the contender does not wait and the lock is taken. */
+  async #wait(): Promise<Holding | null> {
+    const { signal } = this.#ended;
+    for (let failures = 0; ; ) {
+      try {
+        const { predecessor, at } = await (this.#entry?.findPosition() ??
+          this.#spec.limitJoin(() => this.#join()));
+        const entry = this.#liveEntry();
+        if (predecessor === null) {
+          this.#state = 'holding';
+          return { entry, at };
+        }
+        if (!this.#spec.waits) return null;
+        failures = 0;
+        await entry.waitForDeletion(predecessor, at);
+        this.#liveEntry();
+      } catch (reason) {
+        signal.throwIfAborted();
+        this.#recover(reason);
+        failures += 1;
+        await backOff(this.#context.clock, failures, signal);
+        signal.throwIfAborted();
+      }
+    }
+  }
+
+  /** Adds a key with a new lease to the end of the queue. */
+  async #join(): Promise<Position> {
+    const { client, clock } = this.#context;
+    const { prefix, value, ttlMs } = this.#spec;
+    this.#ended.signal.throwIfAborted();
+    // The grant is never canceled, because only its reply identifies the lease to revoke.
+    const lease = await KeepAliveLease.open(client, ttlMs, {}, clock);
+    const entry = new QueueEntry(this.#context, prefix, lease);
+    this.#entry = entry;
+    this.#hasJoined = true;
+    if (this.#state !== 'waiting') this.#discardEntry(this.#ended.signal.reason);
+    await this.#liveEntry().create(value);
+    return await entry.findPosition();
+  }
+
+  /** Returns the current entry. Throws if the contender has ended or the lease may have expired. */
+  #liveEntry(): QueueEntry {
+    this.#ended.signal.throwIfAborted();
+    const entry = this.#entry as QueueEntry;
+    entry.lease.signal.throwIfAborted();
+    return entry;
+  }
+
+  /** Prepares the next attempt of a waiter after an error, or throws if there is to be none. */
+  #recover(error: unknown): void {
+    const leaseSignal = this.#entry?.lease.signal;
+    const reason: unknown = leaseSignal?.aborted ? leaseSignal.reason : error;
+    if (!this.#spec.retries(reason, this.#hasJoined)) throw reason;
+    // A waiter keeps its place unless its key is gone or was not created with certainty.
+    if (hasCode(reason, 'LEASE_EXPIRED') || this.#entry?.fence === 0) this.#discardEntry(reason);
+  }
+
+  /** Runs the `holding` state, until the lock is lost or released. */
+  async #monitor({ entry, at }: Holding): Promise<void> {
+    const { clock } = this.#context;
+    const { signal } = entry.lease;
+    if (signal.aborted) return this.#lose(signal.reason);
+    onAbort(signal, () => this.#lose(signal.reason));
+    await sleep(clock, MONITOR_DELAY_MS, signal);
+    let since = at;
+    while (!signal.aborted) {
+      try {
+        await entry.monitor(since);
+      } catch (reason) {
+        if (!isTransient(reason)) return this.#lose(reason);
+      }
+      // The watch has ended, for example because its changes were compacted.
+      try {
+        since = await retryTransient(clock, () => entry.verify(), signal);
+      } catch (reason) {
+        this.#lose(reason);
+      }
+    }
+  }
+
+  #whenEnded(): Promise<void> {
+    const { signal } = this.#ended;
+    return new Promise((resolve) => (signal.aborted ? resolve() : onAbort(signal, resolve)));
+  }
+
+  #lose(reason: unknown): void {
+    if (this.#state === 'holding') this.#end('lost', reason);
+  }
+
+  #end(state: 'lost' | 'released', reason: unknown): void {
+    this.#state = state;
+    this.#ended.abort(reason);
+    this.#discardEntry(reason);
+  }
+
+  /** Aborts the signal of the current entry, and then removes the entry in the background. */
+  #discardEntry(reason: unknown): void {
+    const entry = this.#entry;
+    if (entry === null) return;
+    this.#entry = null;
+    entry.lease.abandon(reason);
+    const removal = entry.remove().finally(() => this.#removals.delete(removal));
+    this.#removals.add(removal);
+  }
+}

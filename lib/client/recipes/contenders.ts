@@ -1,0 +1,73 @@
+import { clientError } from '../request.ts';
+import { waitAtMost } from './clock.ts';
+import { ConcurrencyLimit } from './concurrency-limit.ts';
+import { Contender, type ContenderSpec } from './contender.ts';
+import { hasCode, isTransient, type QueueContext } from './queue-client.ts';
+
+/**
+ * The number of calls that one client lets join a queue at once. A waiter reads the keys of all
+ * waiters that joined at the same time, so this bounds its work during a burst of calls.
+ */
+const JOINS_MAX = 64;
+/** Closing stops waiting after a period in which no key was removed, or after this many periods. */
+const CLOSE_PERIOD_MS = 1000;
+const CLOSE_PERIODS_MAX = 5;
+
+/** Tracks the contenders of one client, so that closing the client removes them from their queues. */
+export class Contenders {
+  readonly context: QueueContext;
+  readonly #awaitStart: boolean;
+  readonly #unfinished = new Set<Contender>();
+  readonly #joins = new ConcurrencyLimit(JOINS_MAX);
+  #isClosed = false;
+
+  /** @param awaitStart Whether a new waiter waits for a cluster that it cannot reach. */
+  constructor(context: QueueContext, awaitStart = true) {
+    this.context = context;
+    this.#awaitStart = awaitStart;
+  }
+
+  /** True while any contender may have a key in the cluster. */
+  get isBusy(): boolean {
+    return this.#unfinished.size > 0;
+  }
+
+  /** @throws {RaftmqError} With code `CLOSED` if the client is closed. */
+  checkOpen(op: string): void {
+    if (this.#isClosed) throw clientError(op, 'CLOSED', 'the client is closed');
+  }
+
+  /** @param retries Whether the contender sits through outages. */
+  start(spec: Omit<ContenderSpec, 'limitJoin' | 'retries'>, retries: boolean): Contender {
+    this.checkOpen(spec.op);
+    const contender = new Contender(this.context, {
+      ...spec,
+      retries: (reason, hasJoined) => retries && this.#isRecoverable(reason, hasJoined),
+      limitJoin: (join) => this.#joins.run(spec.prefix, join),
+    });
+    this.#unfinished.add(contender);
+    void contender.finished.finally(() => this.#unfinished.delete(contender));
+    return contender;
+  }
+
+  #isRecoverable(reason: unknown, hasJoined: boolean): boolean {
+    if (hasCode(reason, 'UNREACHABLE')) return hasJoined || this.#awaitStart;
+    return isTransient(reason) || hasCode(reason, 'LEASE_EXPIRED');
+  }
+
+  /** Releases all contenders, and waits a bounded time for their keys to be deleted. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    const reason = clientError('lock', 'CLOSED', 'the client was closed');
+    // Waiters leave first, newest first, so that none of them moves to the head of its queue.
+    const contenders = [...this.#unfinished].reverse();
+    for (const contender of contenders) if (contender.state === 'waiting') contender.stop(reason);
+    for (const contender of contenders) contender.stop(reason);
+    const finished = Promise.allSettled(contenders.map((contender) => contender.finished));
+    for (let period = 0; period < CLOSE_PERIODS_MAX && this.isBusy; period += 1) {
+      const countBefore = this.#unfinished.size;
+      await waitAtMost(this.context.clock, CLOSE_PERIOD_MS, finished);
+      if (this.#unfinished.size === countBefore) return;
+    }
+  }
+}

@@ -1,0 +1,216 @@
+import { RaftmqError } from '../error.ts';
+import type {
+  GetResult,
+  KeyValue,
+  MissingKeyResult,
+  PutResult,
+  RangeResult,
+  TxnResult,
+} from '../operations.ts';
+import { type Arguments, clientError, type RequestOptions } from '../request.ts';
+import type { KeepAliveLease } from './keep-alive-lease.ts';
+import { hasCode, type QueueContext, retryTransient } from './queue-client.ts';
+
+/** The place of an entry in its queue. `predecessor` is null if the entry is the oldest. */
+export type Position = {
+  /** An older key that existed at revision `at`. */
+  readonly predecessor: string | null;
+  readonly at: number;
+};
+
+type StoredKey = Pick<KeyValue, 'rev' | 'created'> & { readonly lease?: number | undefined };
+
+/** The number of keys to read from the head of a queue, or just ahead of an entry. */
+const SAMPLE_SIZE = 16;
+
+/**
+ * One key in a wait queue, with the lease that keeps it alive.
+ *
+ * A queue is ordered by the `created` revision of its keys, in which a node cannot list them. Each
+ * key is named after its lease, however, and lease IDs increase, so key order differs from queue
+ * order only among entries that joined at the same time. An entry therefore finds its position
+ * from a few neighboring keys, whatever the length of the queue. Key order is only a hint: an entry
+ * is the oldest only once it has read the whole range in which an older key can be.
+ */
+export class QueueEntry {
+  readonly key: string;
+  readonly lease: KeepAliveLease;
+  /** The revision that created the key. */
+  fence = 0;
+  /** The latest known revision of the key. */
+  rev = 0;
+  readonly #context: QueueContext;
+  readonly #prefix: string;
+  /** All older keys, and this one, sort before this bound. It is unknown until the first read. */
+  #end: string | undefined;
+  /** Whether reads include the lease of a key. Older nodes omit it. */
+  #isLeaseReported = false;
+
+  constructor(context: QueueContext, prefix: string, lease: KeepAliveLease) {
+    this.#context = context;
+    this.#prefix = prefix;
+    this.lease = lease;
+    this.key = `${prefix}${lease.id}`;
+  }
+
+  /** Creates the key at the end of the queue. */
+  async create(value: unknown): Promise<void> {
+    const { rev } = await this.#request<PutResult>('put', {
+      key: this.key,
+      value,
+      lease: this.lease.id,
+    });
+    this.fence = rev;
+    this.rev = rev;
+  }
+
+  /** @throws {RaftmqError} With code `LEASE_EXPIRED` if this entry is no longer in the queue. */
+  async findPosition(): Promise<Position> {
+    const { entries, more, at } = await this.#range({ to: this.#end, limit: SAMPLE_SIZE });
+    if (more) {
+      const predecessor = await this.#searchLongQueue();
+      return { predecessor, at: predecessor === null ? await this.verify() : at };
+    }
+    this.#checkOwnKey(entries.find(({ key }) => key === this.key));
+    this.#end ??= this.#findEnd(entries);
+    return { predecessor: this.#findNewestPredecessor(entries), at };
+  }
+
+  async #searchLongQueue(): Promise<string | null> {
+    // Only entries that joined at the same time as this one, or since, have later keys.
+    const tail = this.#end === undefined ? await this.#scan({ from: this.key }) : [];
+    this.#end ??= this.#findEnd(tail);
+    const neighbors = [...(await this.#readPrecedingKeys()), ...tail];
+    return (
+      this.#findNewestPredecessor(neighbors) ??
+      this.#findNewestPredecessor(await this.#scan({ to: this.#end }))
+    );
+  }
+
+  /** Returns the keys just before this one, or none if the cluster has no reverse ranges yet. */
+  async #readPrecedingKeys(): Promise<readonly KeyValue[]> {
+    try {
+      const args = { to: this.key, limit: SAMPLE_SIZE, reverse: true, keysOnly: true };
+      return (await this.#range(args)).entries;
+    } catch (reason) {
+      if (hasCode(reason, 'BAD_REQUEST')) return [];
+      throw reason;
+    }
+  }
+
+  /** Returns the bound for `#end`, given all keys that sort after this one. */
+  #findEnd(entries: readonly KeyValue[]): string {
+    return `${entries.findLast(({ created }) => created <= this.fence)?.key ?? this.key}\0`;
+  }
+
+  #findNewestPredecessor(entries: readonly KeyValue[]): string | null {
+    let newest: KeyValue | undefined;
+    for (const entry of entries) {
+      if (entry.created < this.fence && entry.created > (newest?.created ?? 0)) newest = entry;
+    }
+    return newest?.key ?? null;
+  }
+
+  /**
+   * Reads this entry's key, and returns the revision of that read.
+   * @throws {RaftmqError} With code `LEASE_EXPIRED` if this entry is no longer in the queue.
+   */
+  async verify(): Promise<number> {
+    const result = await this.#request<GetResult | MissingKeyResult>('get', { key: this.key });
+    this.#checkOwnKey(result.found ? result : undefined);
+    return result.at;
+  }
+
+  #checkOwnKey(stored: StoredKey | undefined): void {
+    if (stored?.created !== this.fence) throw this.#lossError('was deleted, or its lease ended');
+    this.#isLeaseReported ||= stored.lease !== undefined;
+    // Without its lease, the key would block the queue forever if this process died.
+    if (this.#isLeaseReported && stored.lease !== this.lease.id)
+      throw this.#lossError('was overwritten without its lease');
+    this.rev = Math.max(this.rev, stored.rev);
+  }
+
+  #lossError(cause: string): RaftmqError {
+    return clientError('lease', 'LEASE_EXPIRED', `the key ${this.key} ${cause}`);
+  }
+
+  /** Resolves when `key` is deleted after revision `since`, or when this entry's lease ends. */
+  async waitForDeletion(key: string, since: number): Promise<void> {
+    for await (const changes of this.#watch(key, since)) {
+      if (changes.some(({ deleted }) => deleted)) return;
+    }
+  }
+
+  /**
+   * Watches this entry's key after revision `since`, until its lease ends.
+   * @throws {RaftmqError} With code `LEASE_EXPIRED` if the key is deleted or loses its lease.
+   */
+  async monitor(since: number): Promise<void> {
+    for await (const changes of this.#watch(this.key, since)) {
+      if (changes.some(({ deleted }) => deleted))
+        throw this.#lossError('was deleted, or its lease ended');
+      if (changes.some(({ rev }) => rev > this.rev)) await this.verify();
+    }
+  }
+
+  /** Replaces the value of the key. It never re-creates a key that was deleted. */
+  async setValue(value: unknown, options: RequestOptions): Promise<void> {
+    const { key, lease } = this;
+    for (;;) {
+      const condition = { key, expect: { rev: this.rev } };
+      // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
+      const txn = { if: [condition], then: [{ op: 'put', key, value, lease: lease.id }] };
+      const { succeeded, rev } = await this.#request<TxnResult>('txn', txn, options);
+      if (succeeded) {
+        this.rev = Math.max(this.rev, rev);
+        return;
+      }
+      await this.verify();
+    }
+  }
+
+  /**
+   * Deletes the key and revokes the lease. Both are needed: an overwritten key may have no lease,
+   * and only a revocation stops a `create` that is still in flight. This keeps trying throughout an
+   * outage, because the lease may outlast it, and gives up when the client is closed.
+   */
+  async remove(): Promise<void> {
+    const { client, clock } = this.#context;
+    const requests = [
+      () => client.request('delete', { key: this.key }),
+      () => client.request('lease.revoke', { lease: this.lease.id }),
+    ];
+    const results = await Promise.allSettled(requests.map((send) => retryTransient(clock, send)));
+    for (const result of results) {
+      // After a permanent error the lease still expires, because it is no longer renewed.
+      if (result.status === 'rejected' && !(result.reason instanceof RaftmqError))
+        throw result.reason;
+    }
+  }
+
+  async #scan(bounds: Arguments): Promise<readonly KeyValue[]> {
+    let page = await this.#range(bounds);
+    const entries = [...page.entries];
+    while (page.more) {
+      page = await this.#range({ ...bounds, from: `${entries.at(-1)?.key}\0` });
+      entries.push(...page.entries);
+    }
+    return entries;
+  }
+
+  #range(args: Arguments): Promise<RangeResult> {
+    return this.#request('range', { prefix: this.#prefix, ...args });
+  }
+
+  #request<T>(
+    op: string,
+    args: Arguments,
+    options: RequestOptions = { signal: this.lease.signal },
+  ): Promise<T> {
+    return this.#context.client.request(op, args, options) as Promise<T>;
+  }
+
+  #watch(key: string, since: number) {
+    return this.#context.client.watch({ key, since, signal: this.lease.signal }).batches();
+  }
+}

@@ -1,0 +1,51 @@
+import { onAbort } from '../abort.ts';
+import { checkOptionNames } from '../options.ts';
+import { clientError } from '../request.ts';
+import { type RecipeClock, TIMER_MS_MAX } from './clock.ts';
+
+export type WaitOptions = {
+  /**
+   * The TTL of the holder's lease in milliseconds: how long others wait for a holder that has died.
+   * @default 10000
+   */
+  readonly ttlMs?: number | undefined;
+  /** Limits the wait, which then fails with `TIMEOUT`. By default there is no limit. */
+  readonly timeoutMs?: number | undefined;
+  /** Cancels the wait, which then rejects with the signal's reason. A held lock ignores it. */
+  readonly signal?: AbortSignal | undefined;
+};
+
+export const DEFAULT_TTL_MS = 10_000;
+
+/** A wait that ends early when `signal` aborts. Call `dispose` once the wait is over. */
+export type Wait = { readonly signal: AbortSignal; readonly dispose: () => void };
+
+/**
+ * Validates the options, and combines their `signal` and `timeoutMs` into one signal.
+ * @throws {RaftmqError} With code `BAD_REQUEST`, or the reason of a signal that has aborted.
+ */
+export function startWait(clock: RecipeClock, op: string, options: WaitOptions): Wait {
+  checkOptionNames(op, options, ['ttlMs', 'timeoutMs', 'signal']);
+  const { ttlMs, timeoutMs, signal } = options;
+  checkDuration(op, 'ttlMs', ttlMs, Number.MAX_SAFE_INTEGER);
+  checkDuration(op, 'timeoutMs', timeoutMs, TIMER_MS_MAX);
+  signal?.throwIfAborted();
+  const controller = new AbortController();
+  const cancelListener = signal && onAbort(signal, () => controller.abort(signal.reason));
+  const timeOut = (): void => {
+    const message = `the wait timed out after ${timeoutMs} ms; try again, or raise the timeout`;
+    controller.abort(clientError(op, 'TIMEOUT', message));
+  };
+  const cancelTimer = timeoutMs === undefined ? undefined : clock.after(timeoutMs, timeOut);
+  const dispose = (): void => {
+    cancelListener?.();
+    cancelTimer?.();
+  };
+  return { signal: controller.signal, dispose };
+}
+
+function checkDuration(op: string, name: string, ms: number | undefined, max: number): void {
+  if (ms === undefined || (Number.isInteger(ms) && ms >= 1 && ms <= max)) return;
+  const range = max === TIMER_MS_MAX ? `an integer from 1 to ${max}` : 'a positive integer';
+  throw clientError(op, 'BAD_REQUEST', `${name} must be ${range}, found ${String(ms)}`);
+}

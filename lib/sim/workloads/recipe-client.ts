@@ -1,0 +1,98 @@
+import { RaftmqError } from '../../client/error.ts';
+import type { Change, LeaseResult, RevokeResult } from '../../client/operations.ts';
+import type { WatchOptions } from '../../client/options.ts';
+import { sleep } from '../../client/recipes/clock.ts';
+import type { QueueClient } from '../../client/recipes/queue-client.ts';
+import { clientError, type RequestOptions } from '../../client/request.ts';
+import { backoffMs, shouldRetry } from '../../client/retry.ts';
+import { isReadOnly } from '../../protocol/client/operations.ts';
+import type { ErrorReply } from '../../protocol/client/request.ts';
+import type { Millis } from '../../raft/types.ts';
+import type { SimContext } from '../context.ts';
+import type { SimHost } from '../env/host.ts';
+import type { ReplyFields } from '../history/operation.ts';
+import type { Prng } from '../prng.ts';
+import type { ReceivedReply, SimClients } from './clients.ts';
+
+export type RecipeContext = SimContext & {
+  readonly clients: SimClients;
+  waitFor(ms: Millis, condition: () => boolean, describeFailure: () => string): Promise<void>;
+};
+
+/** The request timeout, in maximum election timeouts. */
+const REQUEST_ELECTION_TIMEOUTS = 10;
+const POLL_MS = 50;
+const LOST_REPLY: ErrorReply = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'lost' };
+
+/**
+ * The client that locks and elections use in a simulated process. It has no session, so it never
+ * retries a write with an unknown outcome, and its watches poll.
+ */
+export class SimRecipeClient implements QueueClient {
+  readonly #sim: RecipeContext;
+  readonly #host: SimHost;
+  readonly #prng: Prng;
+  #node = 1;
+
+  constructor(sim: RecipeContext, host: SimHost, prng: Prng) {
+    this.#sim = sim;
+    this.#host = host;
+    this.#prng = prng;
+  }
+
+  async grantLease(ttl: number, options?: RequestOptions): Promise<LeaseResult> {
+    return (await this.request('lease.grant', { ttl }, options)) as LeaseResult;
+  }
+
+  async renewLease(lease: number, options?: RequestOptions): Promise<LeaseResult> {
+    return (await this.request('lease.keep', { lease }, options)) as LeaseResult;
+  }
+
+  async revokeLease(lease: number, options?: RequestOptions): Promise<RevokeResult> {
+    return (await this.request('lease.revoke', { lease }, options)) as RevokeResult;
+  }
+
+  watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> } {
+    return { batches: () => this.#poll(options) };
+  }
+
+  async *#poll({ key, since, signal }: WatchOptions): AsyncGenerator<readonly Change[]> {
+    for (let known = since; !signal?.aborted; ) {
+      const { changes, at } = await this.request('changes', { since: known, prefix: key });
+      yield (changes as readonly Change[]).filter((change) => change.key === key);
+      known = Number(at);
+      await sleep(this.#host.clock, POLL_MS, signal);
+    }
+  }
+
+  /** Sends a request, and retries it in the same cases as the client library. */
+  async request(
+    op: string,
+    args: object,
+    { timeoutMs, signal }: RequestOptions = {},
+  ): Promise<ReplyFields> {
+    const { now } = this.#host.clock;
+    const { settings } = this.#sim.plan;
+    const endMs = now() + (timeoutMs ?? settings.electionMsMax * REQUEST_ELECTION_TIMEOUTS);
+    const fields = Object.fromEntries(Object.entries(args).filter(([, arg]) => arg !== undefined));
+    for (let attempt = 1; ; attempt += 1) {
+      if (signal?.aborted) throw clientError(op, 'ABORTED', 'the request was aborted');
+      const reply = (await this.#sendOnce({ op, ...fields }, endMs - now())) ?? LOST_REPLY;
+      if (reply.ok) return reply;
+      const waitMs = backoffMs(attempt, this.#prng.between(0, 1));
+      const isFinal = !shouldRetry(reply, op, isReadOnly(op));
+      if (isFinal || now() + waitMs >= endMs) throw new RaftmqError(op, reply);
+      await sleep(this.#host.clock, waitMs);
+    }
+  }
+
+  #sendOnce(request: object, timeoutMs: Millis): Promise<ReceivedReply> {
+    const { clients, plan } = this.#sim;
+    return new Promise((resolve) => {
+      clients.sendOnce(this.#node, request, timeoutMs, (reply) => {
+        if (!reply?.ok) this.#node = this.#prng.integer(1, plan.size);
+        this.#host.run(() => resolve(reply));
+      });
+    });
+  }
+}

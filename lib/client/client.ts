@@ -4,6 +4,8 @@ import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.t
 import { RaftmqError } from './error.ts';
 import type * as Op from './operations.ts';
 import { type ClientOptions, resolveClientOptions, type WatchOptions } from './options.ts';
+import { SYSTEM_CLOCK } from './recipes/clock.ts';
+import { Contenders } from './recipes/contenders.ts';
 import { Election } from './recipes/election.ts';
 import { KeepAliveLease } from './recipes/keep-alive-lease.ts';
 import type { Lock } from './recipes/lock.ts';
@@ -24,6 +26,7 @@ export type * from './deprecated.ts';
 export type { ItemStream } from './item-stream.ts';
 export type * from './operations.ts';
 export type { Election, ElectionLeader } from './recipes/election.ts';
+export type { LockState } from './recipes/lock.ts';
 export type {
   Arguments,
   ClientOptions,
@@ -68,11 +71,14 @@ export function connect(options: ClientOptions): Client {
  */
 export class Client {
   readonly #transport: ClientTransport;
+  readonly #contenders: Contenders;
   /** Set by the first call to `close`. Resolves when the sockets have closed. */
   #closed: Promise<void> | null = null;
 
   constructor(options: ClientOptions) {
-    this.#transport = new ClientTransport(resolveClientOptions(options));
+    const settings = resolveClientOptions(options);
+    this.#transport = new ClientTransport(settings);
+    this.#contenders = new Contenders({ client: this, clock: SYSTEM_CLOCK }, settings.awaitStart);
   }
 
   /**
@@ -264,7 +270,18 @@ export class Client {
    * }
    */
   async lock(name: string, options: WaitOptions = {}): Promise<Lock> {
-    return await new WaitQueue(this, 'locks', name).acquire(null, options);
+    return await new WaitQueue(this.#contenders, 'locks', name).acquire(null, options);
+  }
+
+  /**
+   * Acquires the distributed lock `name` if it is free. Otherwise it returns null without waiting.
+   * @example
+   * const lock = await client.tryLock('reports');
+   * if (lock === null) console.log('another process holds the lock');
+   * else await lock.release();
+   */
+  async tryLock(name: string, options: WaitOptions = {}): Promise<Lock | null> {
+    return await new WaitQueue(this.#contenders, 'locks', name).tryAcquire(options);
   }
 
   /**
@@ -276,7 +293,7 @@ export class Client {
    * await election.resign();
    */
   election<Value = unknown>(name: string): Election<Value> {
-    return new Election<Value>(this, name);
+    return new Election<Value>(this.#contenders, name);
   }
 
   /**
@@ -445,16 +462,24 @@ export class Client {
   }
 
   /**
-   * Closes all sockets and rejects pending requests. With `waitMs`, it first waits up to that long
-   * for their replies. A worker thread must await this call before it exits.
+   * Releases the client's locks and leaderships, closes all sockets and rejects pending requests.
+   * With `waitMs`, it first waits up to that long for their replies. A worker thread must await
+   * this call before it exits.
    * @example
    * client.put('last/words', 'goodbye');
    * await client.close({ waitMs: 1000 });
    */
   async close({ waitMs = 0 }: { readonly waitMs?: number | undefined } = {}): Promise<void> {
     if (waitMs > 0) await this.#transport.drain(waitMs);
-    this.#closed ??= this.#transport.close();
+    this.#closed ??= this.#close();
     await this.#closed;
+  }
+
+  async #close(): Promise<void> {
+    const released = this.#contenders.close();
+    // A client without locks rejects further requests at once.
+    if (this.#contenders.isBusy) await released;
+    await this.#transport.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -105,7 +105,7 @@ function pickStaleNode({ nodes, unrecoverable, offline, plan }: Simulation): Sim
 }
 
 /** Returns a plan for the same cluster with new disks and no faults. */
-function createFaultFreePlan(plan: Plan): Plan {
+export function createFaultFreePlan(plan: Plan): Plan {
   const without = FAULT_NAMES.filter((fault) => fault !== 'drift');
   const faultFree = applyPlanChanges(plan, { keep: [], without });
   return {

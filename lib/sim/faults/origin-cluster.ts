@@ -1,0 +1,140 @@
+import type { NodeId } from '../../raft/types.ts';
+import { writeSnapshot } from '../../storage/snapshot/content.ts';
+import type { SnapshotPoint } from '../../storage/state-machine.ts';
+import { initialSnapshotInfo } from '../../tools/backup/backup.ts';
+import { checksum } from '../../util/checksum.ts';
+import type { SimNode } from '../env/node.ts';
+import { CLUSTER, createMember } from '../identity.ts';
+import type { Plan } from '../plan.ts';
+import type { Prng } from '../prng.ts';
+import { Simulation } from '../simulation.ts';
+import type { SystemUnderTest } from '../system-under-test.ts';
+import { invariant } from '../violation.ts';
+
+/** The deadline for each step of a scenario. */
+const DEADLINE_MS = 60_000;
+
+/** The state of a finished cluster, and the key changes that led to it. */
+export type Backup = SnapshotPoint & {
+  readonly content: Buffer;
+  readonly changes: Simulation['watches']['changes'];
+};
+
+/**
+ * A fault-free cluster whose nodes may have different origins. The usual checkers assume a single
+ * log that starts empty, so they are disabled, and each scenario states its own invariants.
+ */
+export class OriginCluster {
+  readonly sim: Simulation;
+  readonly #prng: Prng;
+  #invariants: (() => void)[] = [];
+
+  constructor(plan: Plan, system: SystemUnderTest<unknown>, prng: Prng) {
+    this.sim = new Simulation(plan, system);
+    this.#prng = prng;
+    for (const { id } of this.sim.nodes) this.sim.checker.untrusted.add(id);
+  }
+
+  /** Starts nodes in a random order, some of them long after the others have elected a leader. */
+  start(nodes: readonly SimNode[]): void {
+    const { eventQueue, plan, offline } = this.sim;
+    for (const node of nodes) {
+      offline.delete(node.id);
+      const delayMs = this.#prng.between(0, plan.settings.electionMsMax * this.#prng.pick([1, 6]));
+      eventQueue.after(delayMs, () => node.start());
+    }
+  }
+
+  /** Restores a backup into the directories of `nodes`, as `raftmq restore` does. */
+  restore(nodes: readonly SimNode[], { content, applied, rev }: Backup): void {
+    const members = this.sim.nodes.map(({ id }) => createMember(id));
+    const info = initialSnapshotInfo({ cluster: CLUSTER, members }, { ...applied, rev });
+    for (const node of nodes) {
+      node.setup = {
+        ...node.setup,
+        origin: checksum(content),
+        restore: (disk) => writeSnapshot(disk, null, (write) => write(content).then(() => info)),
+      };
+    }
+  }
+
+  /** Declares the backup on which the surviving cluster builds, for the check of key changes. */
+  continueFrom({ changes }: Backup): void {
+    for (let change = changes.at(1); change !== null; change = changes.at(change.rev + 1)) {
+      this.sim.watches.changes.add(change);
+    }
+  }
+
+  /** Checks `isTrue` after every event, until the returned function is called. */
+  require(isTrue: () => boolean, violation: string): () => void {
+    const check = (): void => invariant(isTrue(), violation);
+    this.#invariants.push(check);
+    return () => {
+      this.#invariants = this.#invariants.filter((other) => other !== check);
+    };
+  }
+
+  waitFor(condition: () => boolean, description: string): Promise<void> {
+    const isDone = (): boolean => {
+      for (const check of this.#invariants) check();
+      return condition();
+    };
+    return this.sim.waitFor(DEADLINE_MS, isDone, () => `timed out waiting for ${description}`);
+  }
+
+  async run(electionTimeouts: number): Promise<void> {
+    const { eventQueue, plan } = this.sim;
+    let isOver = false;
+    eventQueue.after(electionTimeouts * plan.settings.electionMsMax, () => {
+      isOver = true;
+    });
+    await this.waitFor(() => isOver, 'time to pass');
+  }
+
+  /** Sends requests to a leader among `nodes`, and checks that all of them reach the same state. */
+  async checkServes(nodes: readonly SimNode[], requests = 4): Promise<void> {
+    const { clients, system } = this.sim;
+    const names = formatNodes(nodes.map(({ id }) => id));
+    const findLeader = (): SimNode | undefined =>
+      nodes.find(({ state }) => state?.status.hasCommitted);
+    await this.waitFor(() => findLeader() !== undefined, `${names} to elect a leader`);
+    for (let i = 0; i < requests; i += 1) {
+      clients.sendOnce(findLeader()?.id ?? 1, null, DEADLINE_MS / 2);
+      await this.waitFor(() => clients.pendingCount === 0, 'a reply');
+    }
+    const hasConverged = (): boolean =>
+      nodes.every(({ stateMachine }) => stateMachine?.applied === findLeader()?.state?.status.last);
+    await this.waitFor(() => !!findLeader() && hasConverged(), `${names} to converge`);
+    const digests = nodes.map(({ stateMachine }) => stateMachine && system.digest(stateMachine));
+    invariant(new Set(digests).size === 1, `the databases of ${names} differ`);
+  }
+}
+
+export function formatNodes(ids: readonly NodeId[]): string {
+  return ids.map((id) => `n${id}`).join(', ');
+}
+
+/**
+ * Runs a single node for a few terms, and returns its state. Returns null if the state machine has
+ * no snapshots.
+ */
+export async function takeBackup(
+  plan: Plan,
+  system: SystemUnderTest<unknown>,
+  prng: Prng,
+): Promise<Backup | null> {
+  const seed = prng.integer(1, 0xffff_fffe);
+  const cluster = new OriginCluster({ ...plan, seed, size: 1 }, system, prng);
+  const node = cluster.sim.node(1);
+  for (let terms = prng.pick([1, 1, 4]); terms > 0; terms -= 1) {
+    node.kill();
+    node.start();
+    await cluster.checkServes([node], prng.integer(1, 8));
+  }
+  const chunks: Buffer[] = [];
+  const point = await node.stateMachine?.copy?.(async (bytes) => {
+    chunks.push(Buffer.from(bytes));
+  });
+  const { changes } = cluster.sim.watches;
+  return point ? { ...point, content: Buffer.concat(chunks), changes } : null;
+}

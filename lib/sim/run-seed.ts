@@ -1,5 +1,6 @@
 import { runLivenessPhase } from './checkers/liveness.ts';
 import { FaultInjector } from './faults/injector.ts';
+import { checkOrigins } from './faults/origins.ts';
 import { checkRebootstrap } from './faults/rebootstrap.ts';
 import { kvSystem } from './kv-system.ts';
 import { generatePlan, type Plan, type PlanChanges } from './plan.ts';
@@ -44,6 +45,7 @@ export async function runPlan(
     const problem = system.checkHistory({ operations, committed: sim.committed }, plan);
     if (problem !== null) throw new Violation('history', problem);
     await checkRebootstrap(sim);
+    await checkOrigins(sim);
   } catch (reason) {
     sim.fail(reason);
   }

@@ -9,9 +9,10 @@ import {
 } from '../../raft/membership/cluster-version.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
-import type { Index, NodeId } from '../../raft/types.ts';
+import type { Index, Member, NodeId } from '../../raft/types.ts';
 import { createInitialState } from '../../server/boot.ts';
 import type { NodeContext } from '../../server/context.ts';
+import { PeerStatus } from '../../server/peers/peer-status.ts';
 import { ShutdownSignal } from '../../server/shutdown-signal.ts';
 import { SnapshotTransfers } from '../../server/snapshots/transfers.ts';
 import type { TurnRecorder } from '../../server/turn-recorder.ts';
@@ -21,7 +22,13 @@ import type { StateMachine } from '../../storage/state-machine.ts';
 import { createLog } from '../../storage/wal/segment-writer.ts';
 import { SILENT } from '../../util/logger.ts';
 import { checkLeaderLease } from '../checkers/clocks.ts';
-import { CLUSTER, createMember, initialIncarnation, startsEmpty } from '../identity.ts';
+import {
+  CLUSTER,
+  createMember,
+  initialIncarnation,
+  type SimNodeSetup,
+  startsEmpty,
+} from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { invariant } from '../violation.ts';
 import type { SimHost } from './host.ts';
@@ -75,6 +82,9 @@ export class SimNode {
    */
   state: RaftState | null = null;
   stateMachine: StateMachine | null = null;
+  setup: SimNodeSetup = {};
+  /** The findings of the latest process's handshake. */
+  peerStatus = new PeerStatus();
 
   constructor(sim: SimNodeContext, host: SimHost) {
     const { plan } = sim;
@@ -151,7 +161,8 @@ export class SimNode {
     const { node, incarnation, history: clusterId } = this.#directory;
     // The process ID orders two processes that run at the same time by their start.
     const processId = 1 + Math.round(this.host.startedAt * 1024);
-    return { cluster: CLUSTER, node, incarnation, version, processId, clusterId };
+    const { origin = null } = this.setup;
+    return { cluster: CLUSTER, node, incarnation, version, processId, clusterId, origin };
   }
 
   async #boot(generation: number, version: number): Promise<void> {
@@ -166,6 +177,7 @@ export class SimNode {
     const { disk: wal, snapshots } = this.storage;
     const { segmentBytes } = plan.disk;
     if (!this.#directory.hasLog) await createLog(wal, identity, segmentBytes);
+    if (!this.#directory.hasLog && this.setup.restore) await this.setup.restore(snapshots);
     if (this.host.generation !== generation) return;
     const recovered = await recoverNode(
       { wal, snapshots, openStateMachine: async () => this.#openStateMachine() },
@@ -210,12 +222,15 @@ export class SimNode {
     }
   }
 
+  get #initialMembers(): readonly Member[] {
+    const length = startsEmpty(this.id) ? 0 : this.#sim.plan.size;
+    return (this.setup.initialMembers ?? Array.from({ length }, (_, i) => i + 1)).map(createMember);
+  }
+
   #createInitialState(recovered: RecoveredNode): RaftState {
-    const { size, settings, snapshots } = this.#sim.plan;
+    const { settings, snapshots } = this.#sim.plan;
     const { node: id, hasLog } = this.#directory;
-    const initialMembers = Array.from({ length: startsEmpty(this.id) ? 0 : size }, (_, i) =>
-      createMember(i + 1),
-    );
+    const initialMembers = this.#initialMembers;
     const seed = this.#prng.integer(1, 0xffff_fffe);
     const { keepBytes } = snapshots;
     const start = { id, initialMembers, isNew: !hasLog, settings, keepBytes, seed };
@@ -230,6 +245,7 @@ export class SimNode {
     const { network, plan } = this.#sim;
     const { clock, generation } = this.host;
     this.#shutdown = new ShutdownSignal();
+    this.peerStatus = new PeerStatus();
     const traffic = new SnapshotTransfers();
     const onLog = this.#checkLogEvent.bind(this);
     return {
@@ -242,6 +258,9 @@ export class SimNode {
       identity,
       endpoints: createMember(this.id),
       configuredNodes: [],
+      initialMembers: this.#initialMembers,
+      bootstrap: this.setup.bootstrap ?? 'majority',
+      peerStatus: this.peerStatus,
       // A node that already has members in its configuration does not join again.
       isJoining: boot.configuration.members.length === 0,
       persistIdentity: ({ removed, version, history }) => {

@@ -37,7 +37,7 @@ export const FAULTS = {
   remove: 'an operator removes an added node, which is notified and shuts down',
   twin: "a second process starts with a copy of a node's data; its peers must reject it",
   older: 'a disk is rolled back to an earlier state; the leader must detect the missing entries',
-  relic: 'a node restarts with its old data after the cluster was re-created',
+  relic: 'a node has data from another cluster: an earlier one, a backup, or a second bootstrap',
 } as const satisfies Record<string, string>;
 
 export type Fault = keyof typeof FAULTS;

@@ -1,9 +1,19 @@
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { ConfigError } from '../util/errors.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
+import { Deadline } from './deadline.ts';
 import { RaftmqError } from './error.ts';
+import type { ClusterEvent, EventStream } from './events.ts';
 import type * as Op from './operations.ts';
-import { type ClientOptions, resolveClientOptions, type WatchOptions } from './options.ts';
+import {
+  type ClientOptions,
+  checkOptionNames,
+  checkRequestOptions,
+  type EventsOptions,
+  resolveClientOptions,
+  type WatchOptions,
+} from './options.ts';
+import { readAll } from './read-all.ts';
 import { SYSTEM_CLOCK } from './recipes/clock.ts';
 import { Contenders } from './recipes/contenders.ts';
 import { Election } from './recipes/election.ts';
@@ -15,10 +25,13 @@ import {
   type Arguments,
   clientError,
   NO_OPTIONS,
+  type RawRequestOptions,
   type RequestOptions,
   type Result,
 } from './request.ts';
 import { ClientTransport } from './transport.ts';
+import { renameStepTtls, renameTtl, TtlWriter } from './ttl.ts';
+import { type ChangeFunction, type UpdateRequests, Updater } from './update.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
 import type { Watch, WatchObserver } from './watch/watch.ts';
 
@@ -30,9 +43,13 @@ export type { LockState } from './recipes/lock.ts';
 export type {
   Arguments,
   ClientOptions,
+  ClusterEvent,
+  EventStream,
+  EventsOptions,
   KeepAliveLease,
   Lock,
   Mirror,
+  RawRequestOptions,
   Ready,
   RequestOptions,
   Reread,
@@ -72,6 +89,11 @@ export function connect(options: ClientOptions): Client {
 export class Client {
   readonly #transport: ClientTransport;
   readonly #contenders: Contenders;
+  readonly #updater = new Updater();
+  readonly #ttlWriter = new TtlWriter({
+    request: (op, args, options) => this.#call(op, args, options),
+    clusterVersion: () => this.#transport.clusterVersion,
+  });
   /** Set by the first call to `close`. Resolves when the sockets have closed. */
   #closed: Promise<void> | null = null;
 
@@ -95,20 +117,14 @@ export class Client {
   ): Promise<Op.PutResult> {
     if (options.ttlMs === undefined)
       return this.#call<Op.PutResult>('put', { key, value }, options);
-    return this.#putWithTtl(key, value, options.ttlMs, { ...options, ttlMs: undefined });
+    return this.#putWithTtl(key, value, options);
   }
 
-  async #putWithTtl(
-    key: string,
-    value: unknown,
-    ttlMs: number,
-    options: Op.PutOptions & Op.TtlOptions & RequestOptions,
-  ): Promise<Op.PutResult> {
-    if (options.lease !== undefined) {
-      throw clientError('put', 'BAD_REQUEST', 'specify either lease or ttlMs, not both');
-    }
-    const { lease } = await this.grantLease(ttlMs, options);
-    return await this.#call<Op.PutResult>('put', { key, value, lease }, options);
+  async #putWithTtl(key: string, value: unknown, options: Op.CasOptions & RequestOptions) {
+    const { timeoutMs, signal, ...fields } = options;
+    checkRequestOptions('put', fields);
+    const args = { key, value, ...renameTtl('put', fields) };
+    return await this.#ttlWriter.put(args, this.#deadline('put', options));
   }
 
   /**
@@ -116,7 +132,7 @@ export class Client {
    * @example
    * const { found, value = 'blue', rev } = await client.get('settings/colour');
    */
-  get<Value = unknown>(key: string, options: Op.ReadOptions & RequestOptions = NO_OPTIONS) {
+  get<Value = unknown>(key: string, options: Op.GetOptions & RequestOptions = NO_OPTIONS) {
     return this.#call<Op.GetResult<Value> | Op.MissingKeyResult>('get', { key }, options);
   }
 
@@ -127,6 +143,50 @@ export class Client {
    */
   delete(key: string, options: RequestOptions = NO_OPTIONS) {
     return this.#call<Op.DeleteResult>('delete', { key }, options);
+  }
+
+  /**
+   * Atomically deletes the keys that start with `prefix`, of which there may be up to 10,000. An
+   * empty prefix requires `all: true`.
+   * @example
+   * const { deleted } = await client.deletePrefix('carts/7/');
+   */
+  deletePrefix(prefix: string, options: Op.DeleteRangeOptions & RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.DeleteRangeResult>('delete.range', { prefix }, options);
+  }
+
+  /**
+   * Atomically deletes up to 10,000 keys from `from` (inclusive) to `to` (exclusive). A null bound
+   * is open, and two of them require `all: true`.
+   * @example
+   * const { deleted } = await client.deleteRange('log/2024', 'log/2025');
+   */
+  deleteRange(
+    from: string | null,
+    to: string | null,
+    options: Op.DeleteRangeOptions & RequestOptions = NO_OPTIONS,
+  ): Promise<Op.DeleteRangeResult> {
+    // A bound that was left out by mistake must not widen the range.
+    if (from === undefined || to === undefined) {
+      const message = 'both bounds are required; pass null for an open one';
+      return Promise.reject(clientError('delete.range', 'BAD_REQUEST', message));
+    }
+    return this.#call('delete.range', { from: from ?? undefined, to: to ?? undefined }, options);
+  }
+
+  /**
+   * Atomically adds `by` to a 64-bit integer. A missing key counts as 0, and the key keeps its TTL
+   * or lease.
+   * @example
+   * const { value } = await client.increment('downloads');
+   * await client.increment('seats', -2);
+   */
+  increment<Value extends number | bigint = number>(
+    key: string,
+    by: number | bigint = 1,
+    options: RequestOptions = NO_OPTIONS,
+  ) {
+    return this.#call<Op.IncrementResult<Value>>('increment', { key, by }, options);
   }
 
   /**
@@ -142,37 +202,71 @@ export class Client {
     expect: Op.Expect,
     value: unknown,
     options: Op.CasOptions & RequestOptions = NO_OPTIONS,
-  ) {
+  ): Promise<Op.CasResult<Value>> {
+    if (expectsContainer(expect)) return this.#casByValue(key, expect, value, options);
+    return this.#call('cas', { key, expect, value }, options);
+  }
+
+  async #casByValue<Value>(
+    key: string,
+    expect: { readonly value: unknown },
+    value: unknown,
+    options: Op.CasOptions & RequestOptions,
+  ): Promise<Op.CasResult<Value>> {
+    const deadline = this.#deadline('cas', options);
     const requests: CasRequests<Value> = {
-      cas: (expect, value) => this.#call('cas', { key, expect, value }, options),
-      get: () => this.get(key, { timeoutMs: options.timeoutMs, signal: options.signal }),
+      cas: (expect, value) =>
+        this.#call('cas', { key, expect, value }, { ...options, ...deadline.requestOptions() }),
+      get: () => this.get(key, deadline.requestOptions()),
     };
-    return expectsContainer(expect)
-      ? casByValue(requests, expect, value)
-      : requests.cas(expect, value);
+    return await casByValue(requests, expect, value);
   }
 
   /**
    * Reads a key, applies `change` and writes the result, retrying if another client wrote the key
    * in between. `change` receives undefined for a missing key, and can return undefined to skip the
-   * write.
+   * write. The key keeps its TTL or lease unless `options` gives another. `timeoutMs` and `signal`
+   * apply to the whole call.
    * @example
    * const visits = await client.update('visits', (count = 0) => count + 1);
    */
   async update<Value>(
     key: string,
-    change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
+    change: ChangeFunction<Value>,
     options: Op.CasOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Value | undefined> {
-    const { lease, ...requestOptions } = options;
-    for (;;) {
-      const current = await this.get<Value>(key, requestOptions);
-      const next = await change(current.value);
-      if (next === undefined) return current.value;
-      const expect: Op.Expect = current.found ? { rev: current.rev } : { absent: true };
-      const { swapped } = await this.cas(key, expect, next, { ...requestOptions, lease });
-      if (swapped) return next;
-    }
+    const { lease, ttlMs, timeoutMs, signal, ...others } = options;
+    checkRequestOptions('cas', others);
+    const expiry = renameTtl('update', { lease, ttlMs });
+    const requests: UpdateRequests<Value> = {
+      get: (limits) => this.get<Value>(key, { ...others, ...limits }),
+      swap: (expect, value, limits) => {
+        const keeps = lease === undefined && ttlMs === undefined && 'rev' in expect;
+        if (keeps) return this.#swapKeepingExpiry(key, expect, value, { ...others, ...limits });
+        return this.#swap({ key, expect, value, ...expiry }, { ...others, ...limits });
+      },
+    };
+    return await this.#updater.update(key, change, requests, this.#deadline('update', options));
+  }
+
+  async #swap(args: Arguments, options: RequestOptions): Promise<boolean> {
+    return (await this.#call<Op.CasResult>('cas', args, options)).swapped;
+  }
+
+  async #swapKeepingExpiry(
+    key: string,
+    expect: Op.Expect,
+    value: unknown,
+    options: RequestOptions,
+  ) {
+    const version = this.#transport.clusterVersion;
+    // Nodes that report no version have no way to keep a lease.
+    if (version === 0) return await this.#swap({ key, expect, value }, options);
+    if (version >= 3) return await this.#swap({ key, expect, value, lease: 'keep' }, options);
+    // Below cluster version 3, only `put` takes a lease.
+    const steps = [{ op: 'put', key, value, lease: 'keep' }] as const;
+    // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
+    return (await this.txn({ if: [{ key, expect }], then: steps }, options)).succeeded;
   }
 
   /**
@@ -200,6 +294,40 @@ export class Client {
   }
 
   /**
+   * Counts the keys that start with `prefix`.
+   * @example
+   * const orders = await client.count('orders/');
+   */
+  async count(
+    prefix = '',
+    options: Op.CountOptions & RequestOptions = NO_OPTIONS,
+  ): Promise<number> {
+    return (await this.#call<{ count: number }>('range', { prefix, countOnly: true }, options))
+      .count;
+  }
+
+  /**
+   * Reads all keys that start with `prefix` as of one revision, however many pages that takes.
+   * `timeoutMs` and `signal` apply to the whole call.
+   * @example
+   * const { entries, at } = await client.readAll({ prefix: 'orders/' });
+   */
+  async readAll<Value = unknown>(
+    options: Op.ReadAllOptions & RequestOptions = {},
+  ): Promise<Op.ReadAllResult<Value>> {
+    if (typeof options !== 'object' || options === null)
+      throw clientError('readAll', 'BAD_REQUEST', "pass an object, such as { prefix: 'orders/' }");
+    checkOptionNames('readAll', options, ['prefix', 'read', 'atLeast', 'timeoutMs', 'signal']);
+    const { timeoutMs, signal, ...query } = options;
+    const context = {
+      request: this.#transport.call.bind(this.#transport),
+      reportsLeases: () => this.#transport.clusterVersion >= 4,
+    };
+    const result = await readAll(context, query, this.#deadline('readAll', options));
+    return result as Op.ReadAllResult<Value>;
+  }
+
+  /**
    * Runs an atomic transaction: `then` if all conditions hold, and `else` otherwise.
    * @example
    * const { succeeded } = await client.txn({
@@ -207,8 +335,8 @@ export class Client {
    *   then: [{ op: 'delete', key: 'stock/tea' }, { op: 'put', key: 'orders/8', value: 'tea' }],
    * });
    */
-  txn(txn: Op.Txn, options: RequestOptions = NO_OPTIONS) {
-    return this.#call<Op.TxnResult>('txn', txn, options);
+  async txn(txn: Op.Txn, options: RequestOptions = NO_OPTIONS): Promise<Op.TxnResult> {
+    return await this.#call<Op.TxnResult>('txn', renameStepTtls(txn), options);
   }
 
   /**
@@ -245,6 +373,37 @@ export class Client {
    */
   revokeLease(lease: number, options: RequestOptions = NO_OPTIONS) {
     return this.#call<Op.RevokeResult>('lease.revoke', { lease }, options);
+  }
+
+  /**
+   * Returns the TTL of a lease, the time until it expires, and its keys. Fails with `LEASE_EXPIRED`
+   * if it does not exist.
+   * @example
+   * const { lease } = await client.grantLease(30_000);
+   * const { remaining, keys } = await client.leaseInfo(lease);
+   */
+  leaseInfo(lease: number, options: Op.ReadOptions & RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.LeaseInfo>('lease.get', { lease }, options);
+  }
+
+  /**
+   * Lists all leases by ascending ID.
+   * @example
+   * for (const { lease, remaining } of await client.listLeases()) console.log(lease, remaining);
+   */
+  async listLeases(
+    options: Op.ReadOptions & RequestOptions = NO_OPTIONS,
+  ): Promise<Op.LeaseSummary[]> {
+    type Page = { readonly leases: readonly Op.LeaseSummary[]; readonly more: boolean };
+    const deadline = this.#deadline('lease.list', options);
+    const all: Op.LeaseSummary[] = [];
+    for (;;) {
+      const from = (all.at(-1)?.lease ?? -1) + 1;
+      const pageOptions = { ...options, ...deadline.requestOptions() };
+      const { leases, more } = await this.#call<Page>('lease.list', { from }, pageOptions);
+      all.push(...leases);
+      if (!more) return all;
+    }
   }
 
   /**
@@ -345,6 +504,22 @@ export class Client {
   watch<Value = unknown>(options?: WatchOptions): Watch<Op.Change<Value>>;
   watch(options: WatchOptions = {}): Watch<Op.Change> | Watch<AnyItem> {
     return this.#transport.watches.open(options);
+  }
+
+  /**
+   * Subscribes to the events of every node whose topics start with one of `topics`. Events can be
+   * lost, so use `watch` to follow keys.
+   * @example
+   * const events = client.events(['raft.leader', 'kv.orders/']);
+   * await events.ready;
+   * await client.put('orders/10', 'tea');
+   * for await (const { topic, node } of events) {
+   *   console.log(topic, node);
+   *   break; // Leaving the loop closes the stream.
+   * }
+   */
+  events(topics: string | readonly string[] = [], options: EventsOptions = {}): EventStream {
+    return this.#transport.openEvents(topics, options);
   }
 
   /**
@@ -449,6 +624,7 @@ export class Client {
 
   /**
    * Sends any operation by its wire name. Use it for operations that have no method of their own.
+   * The argument names `op`, `id`, `timeout`, `session` and `seq` belong to the protocol.
    * @example
    * const { found } = await client.request('get', { key: 'greeting' });
    * @returns The fields of the reply, without the request ID.
@@ -456,7 +632,7 @@ export class Client {
   request(
     op: Op.AnyOperation,
     args: Arguments = {},
-    options: RequestOptions = NO_OPTIONS,
+    options: RawRequestOptions = NO_OPTIONS,
   ): Promise<Result> {
     return this.#transport.submit(op, args, options);
   }
@@ -484,6 +660,10 @@ export class Client {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
+  }
+
+  #deadline(op: string, { timeoutMs = this.#transport.timeoutMs, signal }: RequestOptions) {
+    return new Deadline(op, { timeoutMs, signal });
   }
 
   #call<T>(op: string, args: Arguments, options: object & RequestOptions): Promise<T> {

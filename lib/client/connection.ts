@@ -90,6 +90,15 @@ export class Connection {
    * epoch.
    */
   clusterMatch: 'same' | 'different' | 'unknown' | null = null;
+  /** Whether a node of the client's cluster has ever replied at this endpoint. */
+  hasMatched = false;
+  /** The node's term and leader in its last status. */
+  term = 0;
+  leaderId: number | null = null;
+  /** The last time that the node rejected a request with `NO_LEADER`. */
+  noLeaderAtMs = Number.NEGATIVE_INFINITY;
+  /** The client endpoint that the node advertises. It differs from `endpoint` behind a tunnel. */
+  advertisedEndpoint: string | null = null;
   /** Whether the node is connected but has stopped replying. */
   isUnresponsive = false;
   lastContactAtMs = 0;
@@ -211,6 +220,11 @@ export class Connection {
   /** Disconnects and dials again, for a node that rejects every request on this connection. */
   redial(): void {
     this.#dial.redial(REDIAL_MS);
+  }
+
+  /** Reconnects if the host name of the endpoint has moved to another address. */
+  checkAddress(): void {
+    this.#dial.checkAddress();
   }
 
   /** Closes the connection permanently and immediately reports its in-flight requests as lost. */

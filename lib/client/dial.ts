@@ -25,7 +25,10 @@ const SOCKET_OPTIONS = {
   tcpMaxRetransmitTimeout: 5000,
 } as const;
 
-type DialCallbacks<S> = Pick<DialOptions<S>, 'onStateChange' | 'onMessage' | 'onConnectFailure'>;
+type DialCallbacks<S> = Pick<
+  DialOptions<S>,
+  'onStateChange' | 'onMessage' | 'onConnectFailure' | 'addressCheckMs'
+>;
 
 /**
  * Opens a self-reconnecting client connection to a node.
@@ -41,9 +44,6 @@ export function dial<S extends Dealer | Subscriber>(
   const { endpoint } = strategy;
   context ??= new Context({ blocky: false, maxSockets: 65_535 });
   const sharedContext = context;
-  // Enable IPv6 only for literal addresses. Otherwise a host name could resolve to an IPv6 address
-  // that the node is not bound to.
-  const ipv6 = endpoint.includes('[');
   return new Dial<S>({
     ...callbacks,
     endpoint,
@@ -51,7 +51,12 @@ export function dial<S extends Dealer | Subscriber>(
     hosts: HOST_RESOLVER,
     onError: warn,
     createSocket: () => {
-      const socketOptions = { ...SOCKET_OPTIONS, ...strategy.credentials, ...options, ipv6 };
+      const socketOptions = {
+        ...SOCKET_OPTIONS,
+        ...strategy.credentials,
+        ...options,
+        ipv6: endpoint.includes('['),
+      };
       const socket = createSocket<S>(SocketClass, sharedContext, socketOptions);
       prepare(socket);
       return socket;

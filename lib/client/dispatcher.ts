@@ -9,6 +9,7 @@ import {
   TIMEOUT_MS_DEFAULT,
 } from '../protocol/client/request.ts';
 import { onAbort } from './abort.ts';
+import { toWireArguments } from './arguments.ts';
 import { type Connection, RECONNECT_MS } from './connection.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
 import type { NodePool } from './nodes.ts';
@@ -28,7 +29,7 @@ import {
   clientError,
   isTimeout,
   NO_OPTIONS,
-  type RequestOptions,
+  type RawRequestOptions,
   type Result,
   TIMEOUT_RANGE,
 } from './request.ts';
@@ -51,6 +52,11 @@ const DEADLINE_GRACE_MS = 250;
  * next.
  */
 const NODE_DISCONNECTED = clientErrorReply('UNREACHABLE', 'the connection to the node was lost');
+const SESSION_OPERATIONS: ReadonlySet<string> = new Set([
+  'session.open',
+  'session.keep',
+  'session.close',
+]);
 const ABORTED_MESSAGE = 'the request was aborted by its signal';
 /**
  * The number of redirects followed without backoff. The limit prevents a tight loop when two
@@ -98,6 +104,10 @@ export class Dispatcher {
   /** The number and size of pending application requests. Internal requests are not limited. */
   #pendingCount = 0;
   #pendingBytes = 0;
+  /** The number of application requests that have succeeded. */
+  successCount = 0;
+  /** The requests that are backing off because no node could serve them, with their timers. */
+  readonly #waitingForLeader = new Map<ClientRequest, NodeJS.Timeout>();
   #isClosed = false;
   /** Describes the last reply that could not be decoded, which is a likely cause of a timeout. */
   #decodeErrorHint = '';
@@ -121,28 +131,31 @@ export class Dispatcher {
    */
   submit(
     op: string,
-    args: Arguments,
-    options: RequestOptions,
+    callerArgs: Arguments,
+    options: RawRequestOptions,
     target: Connection | null = null,
   ): Promise<Result> {
     return new Promise((resolve) => {
       const { signal } = options;
+      const isBuiltIn = options.builtIn === true;
+      const args = toWireArguments(op, callerArgs, isBuiltIn);
       const explicitTimeoutMs = options.timeoutMs ?? args['timeout'] ?? this.#settings.timeoutMs;
       const timeoutMs = explicitTimeoutMs ?? TIMEOUT_MS_DEFAULT;
       if (this.#isClosed) throw clientError(op, 'CLOSED', 'the client is closed');
       if (signal?.aborted) throw clientError(op, 'ABORTED', ABORTED_MESSAGE);
       if (!isTimeout(timeoutMs))
         throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
-      const isInternal = target !== null || op.startsWith('session.');
+      const isInternal = target !== null || SESSION_OPERATIONS.has(op);
       if (!isInternal) this.#admit(op);
       const hasExplicitTimeout = isInternal || explicitTimeoutMs !== null;
-      const usesSession = target === null && this.#session.covers(op, args);
+      const usesSession = target === null && this.#session.covers(op, args, isBuiltIn);
       const sessionFields = usesSession ? this.#session.allocateSeq() : null;
       const mustWait = usesSession && sessionFields === null;
       const id = this.#pending.nextId();
       const isLinearizableRead = target === null && isLinearizableKeyRead(op, args);
       const spec = {
         op,
+        isBuiltIn,
         isInternal,
         target,
         timeoutMs,
@@ -150,7 +163,7 @@ export class Dispatcher {
         isLinearizableRead,
         resolve,
       };
-      const routing = sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(op, args));
+      const routing = sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(spec, args));
       const pending = new ClientRequest(
         id,
         spec,
@@ -180,9 +193,11 @@ export class Dispatcher {
   /**
    * Returns the cluster ID field for a request that would mean something else in another cluster.
    */
-  #clusterIdFields(op: string, args: Arguments): RequestRouting {
+  #clusterIdFields({ op, isBuiltIn }: RequestSpec, args: Arguments): RequestRouting {
     const clusterId =
-      needsClusterId(op, args) && !('history' in args) ? this.#nodes.cluster.clusterId : null;
+      needsClusterId(op, args, isBuiltIn) && !('history' in args)
+        ? this.#nodes.cluster.clusterId
+        : null;
     return clusterId === null ? NO_ROUTING : { history: clusterId };
   }
 
@@ -194,10 +209,9 @@ export class Dispatcher {
   ): Uint8Array {
     try {
       const wireTimeoutMs = timeoutMs === TIMEOUT_MS_DEFAULT ? undefined : timeoutMs;
-      const wireArgs = args['id'] === undefined ? args : renameIdToNode(args);
       const fastPathFrame =
         wireTimeoutMs === undefined ? this.#fastPath.encode(id, op, args, routing) : null;
-      const frame = fastPathFrame ?? encodeRequest(id, op, wireArgs, wireTimeoutMs, routing);
+      const frame = fastPathFrame ?? encodeRequest(id, op, args, wireTimeoutMs, routing);
       if (!isInternal) this.#checkSize(op, frame.length);
       return frame;
     } catch (reason) {
@@ -228,6 +242,10 @@ export class Dispatcher {
 
   get isBusy(): boolean {
     return this.#pendingCount > 0;
+  }
+
+  get isWaitingForLeader(): boolean {
+    return this.#waitingForLeader.size > 0;
   }
 
   /** Returns the connections that have requests in flight. */
@@ -266,6 +284,7 @@ export class Dispatcher {
 
   #resolve(pending: ClientRequest, result: Result): void {
     this.#remove(pending, true);
+    if (!pending.spec.isInternal) this.successCount += 1;
     pending.spec.resolve(result);
   }
 
@@ -298,6 +317,24 @@ export class Dispatcher {
       if (pending.sentOn === connection && isSafeToResend(pending)) this.#resend(pending);
     }
     this.scheduleFlush();
+  }
+
+  /** Retries the requests that are waiting for a leader, without the rest of their backoff. */
+  onLeaderElected(): void {
+    for (const [pending, timer] of this.#waitingForLeader) {
+      clearTimeout(timer);
+      this.#enqueue(pending);
+    }
+    this.#waitingForLeader.clear();
+  }
+
+  /** Resends the requests that `connection` may be holding for a former leader, where it is safe. */
+  resendStalled(connection: Connection): void {
+    for (const pending of this.#pending.all) {
+      // A snapshot needs no leader, and can take long.
+      const isStalled = pending.sentOn === connection && pending.spec.op !== 'snapshot';
+      if (isStalled && isSafeToResend(pending)) this.#resend(pending);
+    }
   }
 
   /**
@@ -412,9 +449,11 @@ export class Dispatcher {
     if (pending.isOverdue) return this.#fail(pending, this.#deadlineError(pending));
     if (errorReply.leader && pending.attempts <= REDIRECTS_MAX) return this.#enqueue(pending);
     const retry = (): void => {
+      this.#waitingForLeader.delete(pending);
       if (!pending.isSettled) this.#enqueue(pending);
     };
-    setTimeout(retry, backoffMs(pending.attempts, Math.random())).unref();
+    const timer = setTimeout(retry, backoffMs(pending.attempts, Math.random())).unref();
+    if (errorReply.code !== 'BUSY') this.#waitingForLeader.set(pending, timer);
   }
 
   #onDeadline(pending: ClientRequest): void {
@@ -462,6 +501,7 @@ export class Dispatcher {
     this.#pending.remove(pending);
     this.#updateCounts(pending, -1);
     this.#session.remove(pending, succeeded);
+    if (pending.lastError !== null) this.#waitingForLeader.delete(pending);
     pending.cleanup?.();
     this.scheduleFlush();
   }
@@ -491,9 +531,4 @@ async function rejectWithAsyncStack(error: RaftmqError): Promise<never> {
 
 function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
-}
-
-/** Renames the `id` argument to `node`, because `id` is the request ID on the wire. */
-function renameIdToNode({ id, ...rest }: Arguments): Arguments {
-  return { node: id, ...rest };
 }

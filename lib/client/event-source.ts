@@ -44,6 +44,7 @@ export class EventSource {
       },
       {
         onMessage,
+        addressCheckMs: 10_000,
         onStateChange: (isUp) => (isUp ? onUp?.() : onDisconnected?.()),
         onConnectFailure: () => {
           onDisconnected?.();

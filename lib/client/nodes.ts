@@ -33,8 +33,13 @@ export class NodePool {
   #leaderId: number | null = null;
   /** The highest term that a node of this cluster has reported. */
   #term = 0;
+  /** The highest term in which a leader is known to have been elected. */
+  leaderTerm = 0;
+  /** The highest cluster version that a node has reported, or 0. */
+  clusterVersion = 0;
   /** The log index of the latest known membership. */
   #membersIndex = -1;
+  #members: readonly Member[] = [];
 
   constructor(settings: ClientSettings, auth: ClientAuth, listener: ConnectionListener) {
     this.cluster = { name: settings.cluster, clusterId: settings.history };
@@ -55,12 +60,22 @@ export class NodePool {
     return [...this.#connections].filter(({ up }) => up);
   }
 
-  /** Returns the connected nodes that cannot be used until they reply to a status request. */
+  /** Returns the connected nodes that are avoided until they reply to a status request. */
   unverified(): Connection[] {
     return this.connected().filter(
-      ({ isUnresponsive, clusterMatch }) =>
-        isUnresponsive || clusterMatch === null || clusterMatch === 'unknown',
+      ({ isUnresponsive, clusterMatch, term }) =>
+        isUnresponsive ||
+        (clusterMatch === 'same' ? term < this.#term : clusterMatch !== 'different'),
     );
+  }
+
+  /** Resolves the names of the connected nodes again if they are not the expected ones. */
+  checkAddresses(): void {
+    for (const connection of this.connected()) {
+      const { isUnresponsive, clusterMatch, endpoint, advertisedEndpoint, isSeed } = connection;
+      const isOtherNode = !isSeed && advertisedEndpoint !== endpoint;
+      if (isUnresponsive || clusterMatch === 'different' || isOtherNode) connection.checkAddress();
+    }
   }
 
   get knowsLeader(): boolean {
@@ -86,11 +101,12 @@ export class NodePool {
     let bestRank = -1;
     for (const connection of this.#connections) {
       if (!isAvailable(connection)) continue;
-      const { isSeed, cooldownUntilMs } = connection;
+      const { isSeed, cooldownUntilMs, term } = connection;
       // A client with a single seed prefers that node, and uses others only while it cannot serve.
       const isPreferred = isSeed || this.#settings.endpoints.length > 1;
+      // A node in an earlier term may be cut off from the others.
       const rank =
-        (cooldownUntilMs > now ? 0 : 4) +
+        (cooldownUntilMs > now || term < this.#term ? 0 : 4) +
         (isPreferred ? 2 : 0) +
         (this.isLeader(connection) ? 1 : 0);
       if (rank <= bestRank) continue;
@@ -114,30 +130,45 @@ export class NodePool {
   /** Records a node's status. When nodes disagree about the leader, the later term wins. */
   updateFromStatus(connection: Connection, status: Status): void {
     connection.cluster = { name: status.cluster, clusterId: status.history ?? null };
-    connection.clusterMatch = this.#matchCluster(connection.cluster);
-    if (connection.clusterMatch !== 'same') {
-      this.clearLeader(connection);
-      return;
-    }
-    const { node: id, term, leader, uptime } = status;
+    connection.clusterMatch = this.#matchCluster(connection.cluster, connection.isSeed);
+    if (connection.clusterMatch !== 'same') return;
+    const { node: id, term, leader, uptime, clusterVersion = 0 } = status;
     connection.id = id;
+    connection.hasMatched = true;
+    connection.term = term;
+    connection.leaderId = leader;
     connection.startedAtMs = performance.now() - uptime;
+    this.#applyMembership(connection);
+    this.clusterVersion = Math.max(this.clusterVersion, clusterVersion);
     if (term > this.#term || (term === this.#term && leader !== null)) {
       this.#term = term;
       this.#leaderId = leader;
     }
+    if (leader === null || term <= this.leaderTerm) return;
+    this.leaderTerm = term;
+    for (const node of this.#connections) if (this.isLeader(node)) this.#prefer(node);
+  }
+
+  /** Forgets the reasons to avoid a node, because it has become the leader. */
+  #prefer(leader: Connection): void {
+    leader.cooldownUntilMs = 0;
+    leader.term = this.#term;
   }
 
   /**
    * Compares a node's cluster with the client's. The cluster ID is decisive, because names and
    * addresses can be reused. A client that has no cluster ID yet adopts the first one reported.
    */
-  #matchCluster(reported: ClusterIdentity): Connection['clusterMatch'] {
+  #matchCluster(reported: ClusterIdentity, isSeed: boolean): Connection['clusterMatch'] {
     const { name, clusterId } = this.cluster;
     if (name !== null && reported.name !== name) return 'different';
     // A node that has just started may not have learned the cluster ID yet.
     if (clusterId !== null && reported.clusterId === null) return 'unknown';
     if (clusterId !== null && reported.clusterId !== clusterId) return 'different';
+    // An advertised address may lead to another cluster, so a seed has the say while there is one.
+    const isNewId = clusterId === null && reported.clusterId !== null;
+    if (isNewId && !isSeed && this.connected().some((it) => it.isSeed && isAvailable(it)))
+      return 'unknown';
     this.cluster = reported;
     return 'same';
   }
@@ -146,9 +177,9 @@ export class NodePool {
   followRedirect({ id, client }: { readonly id: number; readonly client: string }): void {
     const leader = this.#byId(id) ?? this.#byEndpoint(client) ?? this.#connect(client);
     if (leader === null) return;
-    leader.id = id;
-    leader.cooldownUntilMs = 0;
     this.#leaderId = id;
+    if (!isIdentified(leader)) leader.id = id;
+    if (leader.id === id) this.#prefer(leader);
   }
 
   isNewerMembership(index: number): boolean {
@@ -162,16 +193,23 @@ export class NodePool {
   updateMembers(members: readonly Member[], index: number): void {
     if (!this.isNewerMembership(index) || members.length === 0) return;
     this.#membersIndex = index;
+    this.#members = members;
     for (const { id, client } of members) this.#addMember(id, client);
     for (const connection of this.#connections) {
-      const isListed = members.some(({ client }) => client === connection.endpoint);
-      const isMember = members.some(({ id }) => id === connection.id);
-      connection.isVoter = members.some(({ id, role }) => id === connection.id && role === 'voter');
-      const isRemovable = !connection.isSeed || (connection.id !== null && !isMember);
-      connection.isRemoved = !isListed && isRemovable;
+      this.#applyMembership(connection);
       if (connection.isRemoved) this.clearLeader(connection);
       if (connection.isRemoved && !connection.up) this.dropIfRemoved(connection);
     }
+  }
+
+  #applyMembership(connection: Connection): void {
+    if (this.#members.length === 0) return;
+    const member = this.#members.find(({ id }) => id === connection.id);
+    const isListed = this.#members.some(({ client }) => client === connection.endpoint);
+    const isRemovable = !connection.isSeed || (connection.id !== null && member === undefined);
+    connection.isVoter = member?.role === 'voter';
+    connection.advertisedEndpoint = member?.client ?? null;
+    connection.isRemoved = !isListed && isRemovable;
   }
 
   #addMember(id: number, endpoint: string): void {
@@ -180,12 +218,13 @@ export class NodePool {
     const sameEndpoint = this.#byEndpoint(endpoint);
     if (sameId?.isSeed) {
       // Do not open a second connection to a seed that is listed under a different address.
-      if (!sameEndpoint && sameId.up) return;
+      if (sameId.up && (!sameEndpoint || isIdentified(sameId))) return;
       // The node has probably moved. If it is only down, its next status will restore the ID.
       sameId.id = null;
     }
     const connection = sameEndpoint ?? this.#connect(endpoint);
-    if (connection !== null) connection.id = id;
+    // Behind a forwarded port, the advertised address of one node may lead to another.
+    if (connection !== null && !isIdentified(connection)) connection.id = id;
   }
 
   /** Stops redialing a disconnected node if it has been removed from the cluster. */
@@ -200,7 +239,7 @@ export class NodePool {
    * cluster or none accepts the client's credentials. Otherwise null.
    */
   get fatalError(): ClientErrorReply | null {
-    const members = [...this.#connections].filter(({ isRemoved }) => !isRemoved);
+    const members = [...this.#connections].filter((it) => !it.isRemoved && isTrusted(it));
     const authFailure = this.#authFailure(members);
     if (authFailure !== null) return authFailure;
     const foreign = this.#foreignNodes();
@@ -245,7 +284,8 @@ export class NodePool {
 
   #foreignNodes(): readonly Connection[] {
     return this.connected().filter(
-      (connection) => connection.clusterMatch === 'different' && !connection.isRemoved,
+      (connection) =>
+        connection.clusterMatch === 'different' && !connection.isRemoved && isTrusted(connection),
     );
   }
 
@@ -287,6 +327,19 @@ export class NodePool {
   #byEndpoint(endpoint: string): Connection | null {
     return [...this.#connections].find((connection) => connection.endpoint === endpoint) ?? null;
   }
+}
+
+/** Whether the node's own status gave its ID, on the current connection. */
+function isIdentified({ up, clusterMatch }: Connection): boolean {
+  return up && clusterMatch === 'same';
+}
+
+/**
+ * Whether the endpoint says anything about the client's cluster. A discovered address that has
+ * never led there may mean something else on this host.
+ */
+function isTrusted({ isSeed, hasMatched }: Connection): boolean {
+  return isSeed || hasMatched;
 }
 
 export function isAvailable({ up, clusterMatch, isRemoved, isUnresponsive }: Connection): boolean {

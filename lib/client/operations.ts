@@ -16,7 +16,7 @@ export type ReadOptions = {
 export type PutOptions = {
   /**
    * The lease to attach the key to; the key is deleted when the lease expires. Pass `'keep'` to
-   * retain the key's current lease. If omitted, the key has no lease.
+   * retain the key's current lease or TTL. If omitted, the key has neither.
    */
   readonly lease?: number | 'keep' | undefined;
 };
@@ -26,7 +26,7 @@ export type TtlOptions = {
   readonly ttlMs?: number | undefined;
 };
 
-export type CasOptions = PutOptions;
+export type CasOptions = PutOptions & TtlOptions;
 
 export type LeaseResult = {
   /** The lease ID. */
@@ -36,14 +36,59 @@ export type LeaseResult = {
   readonly index: number;
 };
 
+/** A lease and the time until it expires unless it is renewed. Times are in milliseconds. */
+export type LeaseSummary = {
+  readonly lease: number;
+  readonly ttl: number;
+  readonly remaining: number;
+};
+
+export type LeaseInfo = LeaseSummary & { readonly keys: readonly string[]; readonly at: number };
+
+export type GetOptions = ReadOptions & {
+  /** Adds `remaining` to the result if the key has a TTL or a lease. */
+  readonly withTtl?: boolean | undefined;
+};
+
 export type RevokeResult = PutResult & LeaseResult;
 
-export type RangeOptions = ReadOptions & {
+type PageOptions = ReadOptions & {
   /**
    * The maximum number of results. The node also applies its own limit; check `more` in the result.
    */
   readonly limit?: number | undefined;
 };
+
+export type RangeOptions = PageOptions & {
+  /** Returns the keys in descending order. For the next page, set `to` to the last key. */
+  readonly reverse?: boolean | undefined;
+  /** Omits `value` from the entries. */
+  readonly keysOnly?: boolean | undefined;
+};
+
+export type CountOptions = ReadOptions & Pick<PrefixOptions, 'from' | 'to'>;
+
+export type ReadAllOptions = ReadOptions & {
+  /** Reads the keys that start with this prefix. If it is omitted, all keys are read. */
+  readonly prefix?: string | undefined;
+};
+
+/** All keys under a prefix as of the revision `at`, in byte order. */
+export type ReadAllResult<Value = unknown> = {
+  readonly entries: readonly KeyValue<Value>[];
+  readonly at: number;
+};
+
+export type DeleteRangeOptions = {
+  /** Confirms that a range without bounds is meant to delete every key. */
+  readonly all?: boolean | undefined;
+};
+
+/** `deleted` is the number of deleted keys. */
+export type DeleteRangeResult = PutResult & { readonly deleted: number };
+
+/** `value` is the counter after the increment. It is a bigint if a number would not be exact. */
+export type IncrementResult<Value = number> = PutResult & { readonly value: Value };
 
 /** Restricts a prefix query to the keys from `from` (inclusive) to `to` (exclusive). */
 export type PrefixOptions = RangeOptions & {
@@ -80,6 +125,8 @@ type StoredFields<Value> = {
   readonly created: number;
   /** The number of writes to the key since it was created. */
   readonly version: number;
+  /** The lease that the key is attached to, if it has one. */
+  readonly lease?: number;
 };
 
 export type KeyValue<Value = unknown> = StoredFields<Value> & { readonly key: string };
@@ -87,6 +134,8 @@ export type KeyValue<Value = unknown> = StoredFields<Value> & { readonly key: st
 /** The result of `get` for an existing key. `at` is the store revision that the read saw. */
 export type GetResult<Value = unknown> = StoredFields<Value> & {
   readonly found: true;
+  /** With `withTtl`: the time in milliseconds until the key expires. */
+  readonly remaining?: number;
   readonly at: number;
 };
 
@@ -96,6 +145,7 @@ export type GetResult<Value = unknown> = StoredFields<Value> & {
  */
 export type MissingKeyResult = { readonly [Name in keyof StoredFields<never>]?: undefined } & {
   readonly found: false;
+  readonly remaining?: undefined;
   readonly at: number;
 };
 
@@ -114,7 +164,7 @@ export type AnyOperation = keyof typeof OPERATIONS | (string & Record<never, nev
 
 /** One operation in a transaction, such as `{ op: 'put', key: 'a', value: 1 }`. */
 export type TxnOp =
-  | ({ readonly op: 'put'; readonly key: string; readonly value: unknown } & PutOptions)
+  | ({ readonly op: 'put'; readonly key: string; readonly value: unknown } & CasOptions)
   | ({
       readonly op: 'cas';
       readonly key: string;
@@ -122,10 +172,14 @@ export type TxnOp =
       readonly value: unknown;
     } & CasOptions)
   | { readonly op: 'get' | 'delete'; readonly key: string }
-  | ({ readonly op: 'range'; readonly prefix?: string | undefined } & Omit<
-      PrefixOptions,
-      keyof ReadOptions
-    >);
+  | { readonly op: 'increment'; readonly key: string; readonly by?: number | bigint | undefined }
+  | ({ readonly op: 'delete.range'; readonly prefix?: string | undefined } & DeleteRangeOptions &
+      Pick<PrefixOptions, 'from' | 'to'>)
+  | ({
+      readonly op: 'range';
+      readonly prefix?: string | undefined;
+      readonly countOnly?: boolean | undefined;
+    } & Omit<PrefixOptions, keyof ReadOptions>);
 
 /** An atomic transaction. It runs `then` if every condition in `if` holds, and `else` otherwise. */
 export type Txn = {
@@ -153,7 +207,7 @@ export type Change<Value = unknown> = {
   | { readonly value?: undefined; readonly deleted: true }
 );
 
-export type ChangesOptions = RangeOptions & { readonly prefix?: string | undefined };
+export type ChangesOptions = PageOptions & { readonly prefix?: string | undefined };
 
 export type ChangesResult<Value = unknown> = {
   readonly changes: readonly Change<Value>[];

@@ -112,6 +112,17 @@ export type WatchOptions = {
   readonly signal?: AbortSignal | undefined;
 };
 
+export type EventsOptions = {
+  /**
+   * The approximate maximum size of events buffered for a slow consumer. Further ones are replaced
+   * by one `events.dropped` event with their `count`.
+   * @default 4 MiB
+   */
+  readonly bufferBytes?: number | undefined;
+  /** Closes the stream when aborted. */
+  readonly signal?: AbortSignal | undefined;
+};
+
 type OptionRule = {
   readonly defaultValue: unknown;
   readonly isValid: (value: unknown) => boolean;
@@ -217,6 +228,17 @@ export function resolveWatchOptions(options: WatchOptions): WatchSettings {
 }
 
 /**
+ * Validates the options of `events` and fills in defaults.
+ * @throws {ConfigError} Listing the invalid options.
+ */
+export function resolveEventsOptions(
+  options: EventsOptions,
+): Pick<WatchSettings, keyof EventsOptions> {
+  const { bufferBytes, signal } = WATCH_RULES;
+  return resolveOptions(options, { bufferBytes, signal });
+}
+
+/**
  * Checks `options` against `rules` and fills in defaults. `extraNames` are allowed but not checked.
  */
 function resolveOptions<Rules extends OptionRules>(
@@ -278,10 +300,10 @@ const COMMON_OPTIONS = ['timeoutMs', 'signal', 'timeout', 'session', 'seq', 'his
  */
 export function checkRequestOptions(op: string, options: object): void {
   if (Object.keys(options).length === 0) return;
-  const { args = {} } = findOperation(op) ?? {};
+  const { args = {} } = findOperation(op, true) ?? {};
   const operationOptions = Object.keys(args).filter((name) => args[name]?.optional === true);
-  const ttlOptions = op === 'put' ? ['ttlMs'] : [];
-  checkOptionNames(op, options, [...operationOptions, ...ttlOptions, ...COMMON_OPTIONS]);
+  const names = operationOptions.map((name) => (name === 'ttl' ? 'ttlMs' : name));
+  checkOptionNames(op, options, [...names, ...COMMON_OPTIONS]);
 }
 
 /** @throws {RaftmqError} With code `BAD_REQUEST` if an option is not in `names`. */

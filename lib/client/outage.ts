@@ -1,7 +1,8 @@
 import { majority } from '../util/majority.ts';
+import type { Connection } from './connection.ts';
 import { type ClientErrorReply, clientErrorReply } from './error.ts';
 import { groupEndpoints, isAvailable, type NodePool } from './nodes.ts';
-import { diagnoseEndpoint, type UnreachableReason } from './probe.ts';
+import { diagnoseEndpoint, probeMechanism, type UnreachableReason } from './probe.ts';
 
 /** If a node started within this time, other nodes may be about to start too. */
 const STARTUP_GRACE_MS = 10_000;
@@ -23,20 +24,42 @@ export async function detectOutage(
   const quorumSize = majority(voters.length);
   const unavailable = voters.filter((node) => !isAvailable(node));
   if (voters.length - unavailable.length >= quorumSize) return null;
+  const available = voters.filter(isAvailable);
+  // This client may be able to reach only some nodes, as it is through a forwarded port.
+  if (nodes.connected().some(hasLeader)) return null;
+  if ((await Promise.all(available.map(isForwarded))).includes(true)) return null;
   const missing = await Promise.all(
-    unavailable.map(async ({ id, endpoint }) => ({
+    unavailable.map(async ({ id, endpoint, up, clusterMatch }) => ({
       id,
       endpoint,
-      ...(await diagnoseEndpoint(endpoint)),
+      ...(up && clusterMatch === 'different' ? OTHER_CLUSTER : await diagnoseEndpoint(endpoint)),
     })),
   );
   const errorReply = createOutageError(missing, voters.length, quorumSize);
   const downCount = missing.filter((node) => node.isCertain).length;
   if (voters.length - downCount >= quorumSize) return { errorReply, isCertain: false };
   if (unavailable.length === voters.length) return { errorReply, isCertain: !waitForCluster };
-  const available = voters.filter((voter) => !unavailable.includes(voter));
   const lastStartedAtMs = Math.max(...available.map((node) => node.startedAtMs ?? Infinity));
   return { errorReply, isCertain: performance.now() - lastStartedAtMs > STARTUP_GRACE_MS };
+}
+
+/** A `NO_LEADER` reply outweighs a status for this long, which covers the longest retry backoff. */
+const NO_LEADER_MEMORY_MS = 600;
+
+function hasLeader(node: Connection): boolean {
+  const isDoubtful = performance.now() - node.noLeaderAtMs < NO_LEADER_MEMORY_MS;
+  return isAvailable(node) && node.leaderId !== null && !isDoubtful;
+}
+
+const OTHER_CLUSTER = { reason: 'the node at {at} belongs to another cluster', isCertain: false };
+
+/**
+ * Whether a running node cannot be reached at its own advertised address. The addresses of the
+ * other nodes then say nothing about whether those are running.
+ */
+async function isForwarded({ endpoint, advertisedEndpoint }: Connection): Promise<boolean> {
+  if (advertisedEndpoint === null || advertisedEndpoint === endpoint) return false;
+  return (await probeMechanism(advertisedEndpoint)) === null;
 }
 
 function createOutageError(

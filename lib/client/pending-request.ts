@@ -7,6 +7,8 @@ import type { Result } from './request.ts';
 
 export type RequestSpec = {
   readonly op: string;
+  /** Whether `op` is known to be an operation of the key-value database (see `findOperation`). */
+  readonly isBuiltIn: boolean;
   /**
    * Whether the client made the request itself, to poll a node or manage its session. Such requests
    * are exempt from limits.
@@ -67,15 +69,18 @@ export class ClientRequest {
 
 /** Whether the request can be resent even though an earlier attempt may have been executed. */
 export function isSafeToResend({
-  spec: { op, isInternal, target },
+  spec: { op, isBuiltIn, isInternal, target },
   sessionFields,
 }: ClientRequest): boolean {
-  return (isIdempotentOperation(op) || sessionFields !== null || isInternal) && target === null;
+  return (
+    (isIdempotentOperation(op, isBuiltIn) || sessionFields !== null || isInternal) &&
+    target === null
+  );
 }
 
 /** Whether the request is a write that an earlier attempt may have applied. */
 export function isInDoubt({ spec, mayHaveExecuted }: ClientRequest): boolean {
-  return mayHaveExecuted && !isReadOnly(spec.op);
+  return mayHaveExecuted && !isReadOnly(spec.op, spec.isBuiltIn);
 }
 
 /**

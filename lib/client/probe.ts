@@ -1,4 +1,4 @@
-import { connect, isIP } from 'node:net';
+import { connect } from 'node:net';
 import { parseEndpoint } from '../util/endpoint.ts';
 
 const PROBE_TIMEOUT_MS = 1000;
@@ -76,8 +76,7 @@ async function exchange(
   const parsed = parseEndpoint(endpoint);
   if (typeof parsed === 'string') return { received: '', errorCode: '' };
   const { host, port } = parsed;
-  // ZeroMQ resolves host names to IPv4 addresses.
-  const socket = connect({ host, port, family: isIP(host) || 4 });
+  const socket = connect({ host, port, autoSelectFamily: true });
   socket.setEncoding('latin1').setTimeout(PROBE_TIMEOUT_MS, () => socket.destroy());
   socket.write(greeting);
   let received = '';
@@ -88,7 +87,11 @@ async function exchange(
     }
     return { received, errorCode: '' };
   } catch (reason) {
-    const { syscall = 'read', code = '' } = reason as NodeJS.ErrnoException;
+    // A name with several addresses fails with one error for each of them.
+    const errors: NodeJS.ErrnoException[] =
+      reason instanceof AggregateError ? reason.errors : [reason];
+    const { syscall = 'read', code = '' } =
+      errors.find((it) => it.code === 'ECONNREFUSED') ?? errors[0] ?? {};
     return { received, errorCode: syscall === 'read' ? '' : code };
   }
 }

@@ -15,6 +15,16 @@ export type RequestOptions = {
   readonly signal?: AbortSignal | undefined;
 };
 
+export type RawRequestOptions = RequestOptions & {
+  /**
+   * Declares that an operation added in cluster version 4, such as `increment`, is the one of the
+   * key-value database, so that the client can retry it safely. Otherwise it is treated like an
+   * operation of a custom state machine, which may have the same name.
+   * @default false
+   */
+  readonly builtIn?: boolean | undefined;
+};
+
 /** The default options. Requests that use this exact object skip option validation. */
 export const NO_OPTIONS: RequestOptions = {};
 

@@ -9,6 +9,14 @@ export const UNAVAILABLE_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   'SHUTTING_DOWN',
   'OTHER_HISTORY',
 ]);
+/** Error codes that suggest that a new leader is about to be elected. */
+export const LEADER_CHANGE_CODES: ReadonlySet<string> = new Set<ErrorCode>([
+  'NOT_LEADER',
+  'NO_LEADER',
+  'LEADERSHIP_LOST',
+  'SHUTTING_DOWN',
+  'TRANSFERRING',
+]);
 /** Error codes for which a retry, on another node or a little later, may succeed. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   ...UNAVAILABLE_CODES,
@@ -36,9 +44,14 @@ export function shouldRetry(errorReply: ErrorReply, op: string, isIdempotent: bo
  * Whether a request must carry the cluster ID, because it would mean something else in another
  * cluster.
  */
-export function needsClusterId(op: string, args: Readonly<Record<string, unknown>>): boolean {
-  if (findOperation(op) === undefined) return false;
-  if (isReadOnly(op)) return op === 'changes' || args['atLeast'] !== undefined;
+export function needsClusterId(
+  op: string,
+  args: Readonly<Record<string, unknown>>,
+  isBuiltIn = false,
+): boolean {
+  if (findOperation(op, isBuiltIn) === undefined) return false;
+  if (isReadOnly(op, isBuiltIn))
+    return op === 'changes' || op === 'lease.get' || args['atLeast'] !== undefined;
   return args['session'] === undefined;
 }
 

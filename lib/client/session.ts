@@ -61,8 +61,10 @@ export class SessionManager {
   }
 
   /** Whether the request needs a sequence number. One that already has session fields does not. */
-  covers(op: string, args: Arguments): boolean {
-    return this.#isEnabled && takesSessionSeq(op) && !('session' in args) && !('seq' in args);
+  covers(op: string, args: Arguments, isBuiltIn: boolean): boolean {
+    return (
+      this.#isEnabled && takesSessionSeq(op, isBuiltIn) && !('session' in args) && !('seq' in args)
+    );
   }
 
   /** Allocates the next sequence number. Returns null if the write must `wait` for one. */

@@ -4,19 +4,24 @@ import { ClientAuth } from './auth.ts';
 import type { Connection, ConnectionListener } from './connection.ts';
 import { Dispatcher, type DispatcherContext } from './dispatcher.ts';
 import { type ClientErrorReply, RaftmqError } from './error.ts';
+import { ActiveEventStream, type EventStream } from './events.ts';
+import { LeaderSearch, STALL_MS } from './leader-search.ts';
 import { NodePool } from './nodes.ts';
 import type { MembersResult, Status } from './operations.ts';
-import { type ClientSettings, checkRequestOptions } from './options.ts';
+import { type ClientSettings, checkRequestOptions, type EventsOptions } from './options.ts';
 import { detectOutage, type QuorumOutage } from './outage.ts';
 import {
   type Arguments,
   clientError,
   NO_OPTIONS,
+  type RawRequestOptions,
   type RequestOptions,
   type Result,
 } from './request.ts';
-import { backoffMs, UNAVAILABLE_CODES } from './retry.ts';
+import { backoffMs, LEADER_CHANGE_CODES, UNAVAILABLE_CODES } from './retry.ts';
+import { renameTtl } from './ttl.ts';
 import { runOrWarn, warn } from './warning.ts';
+import { FATAL_CODES } from './watch/watch-state.ts';
 import { WatchManager } from './watch/watches.ts';
 
 /** The minimum interval between two refreshes of all nodes' statuses. */
@@ -36,6 +41,9 @@ const STATUS_RETRIES_MAX = 20;
 /** The interval at which the quorum is checked while requests are pending. */
 const OUTAGE_CHECK_MS = 300;
 const DRAIN_POLL_MS = 5;
+const BUILT_IN: RawRequestOptions = { builtIn: true };
+/** Options that older nodes reject even when they are false. */
+const FLAG_OPTIONS = ['reverse', 'keysOnly', 'withTtl'];
 /**
  * ZeroMQ closes a socket within milliseconds, but may never do so if the process is out of file
  * descriptors.
@@ -52,7 +60,10 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   readonly #settings: ClientSettings;
   readonly #nodes: NodePool;
   readonly #dispatcher: Dispatcher;
+  readonly #auth: ClientAuth;
+  readonly #leaderSearch: LeaderSearch;
   readonly watches: WatchManager;
+  readonly #eventStreams = new Set<ActiveEventStream>();
   #isClosed = false;
   #pollTimer: NodeJS.Timeout | undefined;
   #hasNewRequests = false;
@@ -68,6 +79,15 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     this.#settings = settings;
     this.#nodes = new NodePool(settings, auth, this);
     this.#dispatcher = new Dispatcher(settings, this.#nodes, this);
+    this.#auth = auth;
+    this.#leaderSearch = new LeaderSearch({
+      requests: this.#dispatcher,
+      candidates: () =>
+        this.#nodes
+          .connected()
+          .filter((it) => it.clusterMatch === 'same' && it.polledInEpoch !== it.epoch),
+      requestStatus: (connection) => this.#requestStatus(connection),
+    });
     this.watches = new WatchManager(
       (op, args) => this.#dispatcher.submit(op, args, {}),
       () => this.#nodes.cluster.clusterId,
@@ -81,7 +101,17 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     return this.#settings.rawValues;
   }
 
-  submit(op: string, args: Arguments, options: RequestOptions): Promise<Result> {
+  /** The client's `timeoutMs` option, if it is set. */
+  get timeoutMs(): number | undefined {
+    return this.#settings.timeoutMs ?? undefined;
+  }
+
+  /** The highest cluster version that a node has reported, or 0. */
+  get clusterVersion(): number {
+    return this.#nodes.clusterVersion;
+  }
+
+  submit(op: string, args: Arguments, options: RawRequestOptions): Promise<Result> {
     return this.#dispatcher.submit(op, args, options);
   }
 
@@ -90,12 +120,17 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
    * operation.
    */
   call(op: string, args: Arguments, options: object & RequestOptions): Promise<Result> {
-    if ('value' in args && !isStorable(args['value'])) {
+    if (
+      typeof args === 'object' &&
+      args !== null &&
+      'value' in args &&
+      !isStorable(args['value'])
+    ) {
       const message = `cannot store a value of type ${typeof args['value']}; use null, or delete the key`;
       return Promise.reject(clientError(op, 'BAD_REQUEST', message));
     }
     return options === NO_OPTIONS
-      ? this.submit(op, args, NO_OPTIONS)
+      ? this.submit(op, args, BUILT_IN)
       : this.#callWithOptions(op, args, options);
   }
 
@@ -106,7 +141,24 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   ): Promise<Result> {
     const { timeoutMs, signal, ...operationOptions } = options;
     checkRequestOptions(op, operationOptions);
-    return await this.submit(op, { ...args, ...operationOptions }, { timeoutMs, signal });
+    const merged: Record<string, unknown> = { ...args, ...renameTtl(op, operationOptions) };
+    for (const flag of FLAG_OPTIONS) if (merged[flag] === false) merged[flag] = undefined;
+    return await this.submit(op, merged, { timeoutMs, signal, builtIn: true });
+  }
+
+  /** @throws {ConfigError} If a topic or an option is invalid. */
+  openEvents(topics: string | readonly string[], options: EventsOptions): EventStream {
+    const context = {
+      auth: this.#auth,
+      rawValues: this.rawValues,
+      clusterId: () => this.#nodes.cluster.clusterId,
+      publishers: () => this.watches.fetchPublishers(),
+      isFatal: ({ code }: RaftmqError) => FATAL_CODES.has(code),
+    };
+    const stream = new ActiveEventStream(context, topics, options);
+    if (!stream.hasEnded) this.#eventStreams.add(stream);
+    stream.onEnded = () => void stream.released.then(() => this.#eventStreams.delete(stream));
+    return stream;
   }
 
   /** Waits up to `waitMs` for all pending requests to settle. */
@@ -117,11 +169,18 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
 
   async close(): Promise<void> {
     const watchesClosed = this.watches.close();
+    const streams = [...this.#eventStreams];
+    for (const stream of streams) stream.close();
     this.#isClosed = true;
+    this.#leaderSearch.close();
     clearTimeout(this.#pollTimer);
     if (this.#outageTimer !== null) clearTimeout(this.#outageTimer);
     await this.#dispatcher.close();
-    const closed = Promise.all([watchesClosed, this.#nodes.close()]);
+    const closed = Promise.all([
+      watchesClosed,
+      this.#nodes.close(),
+      ...streams.map(({ released }) => released),
+    ]);
     await Promise.race([closed, pause(CLOSE_TIMEOUT_MS, undefined, { ref: false })]);
   }
 
@@ -131,6 +190,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   }
 
   onDown(connection: Connection): void {
+    if (this.#nodes.isLeader(connection)) this.#leaderSearch.start();
     this.#nodes.clearLeader(connection);
     this.#refreshLeader();
   }
@@ -158,6 +218,8 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
 
   onErrorReply(connection: Connection, { code, leader }: ErrorReply): void {
     if (UNAVAILABLE_CODES.has(code)) this.#nodes.coolDown(connection);
+    if (code === 'NO_LEADER') connection.noLeaderAtMs = performance.now();
+    if (LEADER_CHANGE_CODES.has(code)) this.#leaderSearch.start();
     if (code === 'NOT_LEADER' && leader !== undefined) this.#nodes.followRedirect(leader);
     // Verify the node's identity again. For UNAUTHORIZED, this also reveals whether the node
     // rejects the whole connection.
@@ -170,6 +232,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   wake(): void {
     this.#hasNewRequests = true;
     this.#scheduleOutageCheck();
+    this.#leaderSearch.onRequest();
     if (!this.#isIdle || this.#isClosed) return;
     this.#isIdle = false;
     const elapsedMs = performance.now() - this.#polledAtMs;
@@ -251,6 +314,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     // Jitter keeps clients that started together from polling in lockstep.
     this.#schedulePoll(isBusy ? silenceMs : idleMs * (0.5 + Math.random()));
     if (!isBusy && !wasIdle) return;
+    this.#nodes.checkAddresses();
     this.#requestStatuses(
       isBusy && !this.#nodes.knowsLeader ? this.#nodes.connected() : this.#nodesToPoll(),
     );
@@ -268,7 +332,9 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     connection.supportsMultiRequest = status.packed === true;
     connection.quorumId = status.quorumId ?? null;
     const previousClusterId = this.#nodes.cluster.clusterId;
+    const previousTerm = this.#nodes.leaderTerm;
     this.#nodes.updateFromStatus(connection, status);
+    if (this.#nodes.leaderTerm > previousTerm) this.#onLeaderElected(previousTerm > 0);
     const { clusterMatch } = connection;
     if (clusterMatch === 'unknown') this.#retryStatus(connection);
     else connection.statusRetries = 0;
@@ -280,6 +346,19 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     if (clusterMatch !== 'same') return;
     if (this.#nodes.isNewerMembership(status.membersIndex ?? -1)) this.#requestMembers(connection);
     this.watches.observeClusterRev(status.rev);
+  }
+
+  /** Moves waiting requests to a new leader, without waiting for a backoff or a node timeout. */
+  #onLeaderElected(hadLeader: boolean): void {
+    this.#dispatcher.onLeaderElected();
+    if (!hadLeader || !this.#leaderSearch.isActive) return;
+    for (const connection of new Set(this.#dispatcher.connectionsInUse())) {
+      if (this.#nodes.isLeader(connection)) continue;
+      // A node that still replies may be forwarding to the former leader, or may be that leader.
+      const isSilent = performance.now() - connection.lastContactAtMs >= STALL_MS;
+      if (isSilent && connection.polledInEpoch !== null) connection.isUnresponsive = true;
+      this.#dispatcher.resendStalled(connection);
+    }
   }
 
   /**

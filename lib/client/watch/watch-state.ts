@@ -47,7 +47,7 @@ export type WatchQueryReply =
   | null;
 
 /** Error codes that end the watch. All other errors are treated as transient. */
-const FATAL_CODES: ReadonlySet<string> = new Set([
+export const FATAL_CODES: ReadonlySet<string> = new Set([
   'BAD_REQUEST',
   'UNKNOWN_OP',
   'UNAUTHORIZED',

@@ -51,7 +51,8 @@ export class WatchManager {
       auth,
       clusterId,
       rawValues: settings.rawValues ?? false,
-      publishers: () => this.fetchPublishers(),
+      // If the request fails, the subscriber tries again on a later tick.
+      publishers: () => this.fetchPublishers().catch(() => []),
       onRange: (prefixRange) => this.#onRange(prefixRange),
       onDisconnected: () => {
         for (const { state } of this.#watches) state.onFeedLost();
@@ -89,13 +90,14 @@ export class WatchManager {
     if (rev > this.#clusterRev) this.#clusterRev = rev;
   }
 
-  /** Resolves to the nodes' event endpoints, or to an empty list if the cluster is unreachable. */
+  /**
+   * Resolves to the nodes' event endpoints.
+   * @throws {RaftmqError} If no node replies.
+   */
   async fetchPublishers(): Promise<readonly PublisherAddress[]> {
     // The request also establishes the cluster ID, against which events are checked.
-    const reply = await this.#request('members', {});
-    if (!('members' in reply)) return [];
-    const configured = this.#eventEndpoints?.map((events, id) => ({ id, events }));
-    return configured ?? (reply as MembersResult).members;
+    const { members } = (await this.#submit('members', {})) as MembersResult;
+    return this.#eventEndpoints?.map((events, id) => ({ id, events })) ?? members;
   }
 
   async close(): Promise<void> {

@@ -15,10 +15,20 @@ export type CliRequest = {
 };
 export type CliResult = CliRequest & { readonly reply: Result | ClientErrorReply };
 
+/** @throws {RaftmqError} if the request fails. */
+export function submitRequest(
+  { op, args, isBuiltIn }: CliRequest,
+  client: Client,
+): Promise<Result> {
+  // In a raw request, `timeout` is the field of the protocol and never an argument.
+  const { timeout, ...others } = args;
+  const timeoutMs = (timeout ?? undefined) as number | undefined;
+  return client.request(op, others, { timeoutMs, builtIn: isBuiltIn });
+}
+
 export async function sendRequest(request: CliRequest, client: Client): Promise<CliResult> {
-  const { op, args } = request;
   try {
-    return { ...request, reply: await client.request(op, args) };
+    return { ...request, reply: await submitRequest(request, client) };
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     return { ...request, reply: reason.reply };
@@ -102,7 +112,7 @@ async function runLine(
       op,
       'watch is not supported here because it never ends; use raftmq watch or raftmq shell',
     );
-  const result = await queue.run(op, args, () => sendRequest(command, client));
+  const result = await queue.run(op, args, () => sendRequest(command, client), command.isBuiltIn);
   return { ...result, id };
 }
 
@@ -133,8 +143,13 @@ export class KeyedSerialQueue {
    * Runs `task` after all conflicting earlier tasks. The cost is linear in the number of unfinished
    * tasks.
    */
-  async run<T>(op: string, args: Readonly<Record<string, unknown>>, task: () => Promise<T>) {
-    const footprint = getFootprint(op, args);
+  async run<T>(
+    op: string,
+    args: Readonly<Record<string, unknown>>,
+    task: () => Promise<T>,
+    isBuiltIn = false,
+  ) {
+    const footprint = getFootprint(op, args, isBuiltIn);
     const blockers = [...this.#running].filter((other) => conflicts(footprint, other));
     const done = this.#runAfter(blockers, footprint, task);
     const running = { ...footprint, done };
@@ -162,10 +177,14 @@ export class KeyedSerialQueue {
   }
 }
 
-function getFootprint(op: string, args: Readonly<Record<string, unknown>>): Footprint {
+function getFootprint(
+  op: string,
+  args: Readonly<Record<string, unknown>>,
+  isBuiltIn: boolean,
+): Footprint {
   const { key } = args;
-  const isSingleKey = findOperation(op)?.touches === 'key' && typeof key === 'string';
-  return { key: isSingleKey ? key : null, writes: !isReadOnly(op) };
+  const isSingleKey = findOperation(op, isBuiltIn)?.touches === 'key' && typeof key === 'string';
+  return { key: isSingleKey ? key : null, writes: !isReadOnly(op, isBuiltIn) };
 }
 
 function conflicts(a: Footprint, b: Footprint): boolean {

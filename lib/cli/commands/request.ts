@@ -1,6 +1,5 @@
 import { buffer } from 'node:stream/consumers';
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
-import type { Member, Status } from '../../client/operations.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
@@ -11,13 +10,14 @@ import type { ConfigError } from '../../util/errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
 import { formatFailure, formatReply } from '../format/reply.ts';
+import { formatMemberTable } from '../member-table.ts';
 import { parseOptionValues, TTL } from '../options.ts';
 import { listField, nextPageArguments } from '../paging.ts';
 import { formatInvocation } from '../program.ts';
 import { flagArguments } from '../request-flags.ts';
 import { type LineCommand, parseRaw, parseWords, takesValue } from '../request-parser.ts';
-import { type CliRequest, formatKeyEscapes } from '../request-runner.ts';
-import { formatTable, paintFor, warn } from '../terminal.ts';
+import { type CliRequest, formatKeyEscapes, submitRequest } from '../request-runner.ts';
+import { paintFor, warn } from '../terminal.ts';
 import { parseJsonOrText } from '../tokenizer.ts';
 import { loadTypedArguments } from '../typed-input.ts';
 
@@ -42,17 +42,20 @@ export async function runRequest(
   const endpoints = resolveEndpoints(cliArgs, 'client');
   const connection = { ...resolveCredentials(cliArgs), ...parseTimeout(cliArgs) };
   const rawValues = cliArgs.options['typed'] !== undefined;
-  await using client = connect({ endpoints, ...connection, awaitStart: false, rawValues });
+  // A snapshot or a status belongs to one node, so it must not fail over to a discovered member.
+  const kind = findOperation(op)?.kind;
+  const follow = kind !== 'snapshot' && kind !== 'local';
+  await using client = connect({ endpoints, ...connection, awaitStart: false, rawValues, follow });
   const isJson = cliArgs.options['json'] !== undefined;
   try {
     if (op === 'members' && !isJson) {
-      print(await formatMemberTable(client, connection));
+      print(await formatMemberTable(client, { endpoints, ...connection }));
       return 0;
     }
     const reply: Result =
       ttl && op === 'put'
         ? await client.put(String(args['key']), args['value'], { ttlMs: ttl })
-        : await client.request(op, args);
+        : await submitRequest(request, client);
     // A raw request is sent exactly as written, so it returns a single page.
     const pages = typeof command === 'string' ? [reply] : fetchPages(client, request, reply);
     if (isJson) print(toJson({ id: 1, ...(await mergePages(op, pages)) }));
@@ -99,7 +102,7 @@ async function readRequest(
     return { ...request, args: { ...request.args, read: 'stale' } };
   if (isRaw || isTyped || !takesValue(command)) return request;
   if (positionals.at(-1) === '-') {
-    return { op: request.op, args: { ...request.args, value: await readValue(isBytes) } };
+    return { ...request, args: { ...request.args, value: await readValue(isBytes) } };
   }
   if (isBytes)
     throwConfigError('--bytes requires - as VALUE, to read the value from standard input');
@@ -170,12 +173,12 @@ function formatValue(value: unknown): string {
   return value.split('\n').map(printable).join('\n');
 }
 
-async function* fetchPages(client: Client, { op, args }: CliRequest, first: Result) {
+async function* fetchPages(client: Client, request: CliRequest, first: Result) {
   for (let page = first; ; ) {
     yield page;
-    const next = nextPageArguments(op, args, page);
+    const next = nextPageArguments(request.op, request.args, page);
     if (next === null) return;
-    page = await client.request(op, next);
+    page = await submitRequest({ ...request, args: next }, client);
   }
 }
 
@@ -206,47 +209,4 @@ async function printItems(request: CliRequest, pages: AsyncIterable<Result> | It
 
 function print(text: string): void {
   process.stdout.write(`${text}\n`);
-}
-
-/** How long to wait for a node's status before reporting that it does not answer. */
-const STATUS_TIMEOUT_MS = 1000;
-
-type ConnectionOptions = Omit<Parameters<typeof connect>[0], 'endpoints'>;
-
-async function formatMemberTable(client: Client, connection: ConnectionOptions): Promise<string> {
-  const { joint, members: unsorted } = await client.members();
-  const members = [...unsorted].sort((a, b) => a.id - b.id);
-  const statuses = await Promise.all(members.map((member) => fetchStatus(member, connection)));
-  const leaderLastIndex = statuses.find((status) => status?.role === 'leader')?.last;
-  const rows = members.map(({ id, role, client: endpoint }, index) => {
-    const status = statuses[index] ?? null;
-    const behind =
-      status === null || leaderLastIndex === undefined
-        ? '-'
-        : Math.max(0, leaderLastIndex - status.last);
-    return [`${id}`, role, describeState(status), `${behind}`, printable(endpoint)];
-  });
-  const lines = formatTable([['NODE', 'ROLE', 'STATE', 'BEHIND', 'CLIENTS'], ...rows]);
-  return [...lines, ...(joint ? ['the voters are being changed'] : [])].join('\n');
-}
-
-/** Returns a member's status, or null if it does not reply or a different node replies. */
-async function fetchStatus(
-  { id, client: endpoint }: Member,
-  connection: ConnectionOptions,
-): Promise<Status | null> {
-  await using client = connect({ ...connection, endpoints: [endpoint], session: false });
-  try {
-    const status = await client.status({ timeoutMs: STATUS_TIMEOUT_MS });
-    return status.node === id ? status : null;
-  } catch (reason) {
-    if (!(reason instanceof RaftmqError)) throw reason;
-    return null;
-  }
-}
-
-function describeState(status: Status | null): string {
-  if (status === null) return 'does not answer';
-  if (status.role === 'leader') return 'leads';
-  return status.leader === null ? 'knows no leader' : `follows ${status.leader}`;
 }

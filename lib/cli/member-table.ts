@@ -1,0 +1,70 @@
+import { type Client, type ClientOptions, connect, RaftmqError } from '../client/client.ts';
+import type { Member, Status } from '../client/operations.ts';
+import { printable } from '../util/characters.ts';
+import { formatTable } from './terminal.ts';
+
+/** How long to wait for a node's status before reporting that it does not answer. */
+const STATUS_TIMEOUT_MS = 1000;
+
+/** Formats the members of the cluster with the state of each. */
+export async function formatMemberTable(client: Client, options: ClientOptions): Promise<string> {
+  const [{ joint, members: unsorted }, own] = await Promise.all([
+    client.members(),
+    client.status(),
+  ]);
+  const members = [...unsorted].sort((a, b) => a.id - b.id);
+  const endpoints = new Set([...options.endpoints, ...members.map((member) => member.client)]);
+  const replies = await Promise.all(
+    [...endpoints].map(async (endpoint) => ({
+      endpoint,
+      status: await fetchStatus(endpoint, options),
+    })),
+  );
+  // Behind a forwarded port, an address may lead to another node or another cluster.
+  const found = replies.flatMap(({ endpoint, status }) =>
+    status?.cluster === own.cluster && status.history === own.history ? { endpoint, status } : [],
+  );
+  const statuses = new Map([own, ...found.map(({ status }) => status)].map((it) => [it.node, it]));
+  const isAtOwnAddress = ({ id, client }: Member): boolean =>
+    found.some(({ endpoint, status }) => endpoint === client && status.node === id);
+  const isForwarded = members.some((member) => statuses.has(member.id) && !isAtOwnAddress(member));
+  const newest = [...statuses.values()].reduce((a, b) => (b.term > a.term ? b : a));
+  const leader = [...statuses.values()].find(
+    ({ role, term }) => role === 'leader' && term === newest.term,
+  );
+  const rows = members.map(({ id, role, client: endpoint }) => {
+    const status = statuses.get(id);
+    const behind = status && leader ? Math.max(0, leader.last - status.last) : '-';
+    const state = status ? describeState(status) : describeMissing(id, newest, isForwarded);
+    return [`${id}`, role, state, `${behind}`, printable(endpoint)];
+  });
+  const lines = formatTable([['NODE', 'ROLE', 'STATE', 'BEHIND', 'CLIENTS'], ...rows]);
+  return [...lines, ...(joint ? ['the voters are being changed'] : [])].join('\n');
+}
+
+/** Returns the status of the node at an endpoint, or null if none replies. */
+async function fetchStatus(endpoint: string, options: ClientOptions): Promise<Status | null> {
+  await using client = connect({
+    ...options,
+    endpoints: [endpoint],
+    session: false,
+    follow: false,
+  });
+  try {
+    return await client.status({ timeoutMs: STATUS_TIMEOUT_MS });
+  } catch (reason) {
+    if (!(reason instanceof RaftmqError)) throw reason;
+    return null;
+  }
+}
+
+function describeState({ role, leader }: Status): string {
+  if (role === 'leader') return 'leads';
+  return leader === null ? 'knows no leader' : `follows ${leader}`;
+}
+
+/** Describes a member whose status is unknown. `known` is the status of another member. */
+function describeMissing(id: number, known: Status, isForwarded: boolean): string {
+  if (!isForwarded) return 'does not answer';
+  return known.leader === id ? 'leads; not reachable from here' : 'not reachable from here';
+}

@@ -1,4 +1,4 @@
-import { filter, map, type Observable, share } from 'rxjs';
+import { filter, mergeMap, type Observable, share } from 'rxjs';
 import { decodeHeartbeat, PROGRESS_TOPIC_PREFIX } from '../lib/protocol/events.ts';
 import { decodePeerMessage, type PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
@@ -94,11 +94,16 @@ export function primaryLinks(link$: Observable<LinkEvent>): Observable<LinkEvent
   return link$.pipe(filter(({ peer }) => !isAuxiliaryLink(peer)));
 }
 
-/** Emits `Unreachable` when a link goes down, because messages on it may have been lost. */
-export function reportUnreachable(link$: Observable<LinkEvent>): Observable<Input> {
+/**
+ * Reports each change of a link to the core. A link that goes down also makes its peer
+ * `Unreachable`, because messages on it may have been lost.
+ */
+export function reportLinks(link$: Observable<LinkEvent>): Observable<Input> {
   return link$.pipe(
-    filter(({ up }) => !up),
-    map(({ peer }) => ({ kind: 'Unreachable', peer })),
+    mergeMap(({ peer, up }): readonly Input[] => {
+      const changed = { kind: 'LinkChanged', peer, up } as const;
+      return up ? [changed] : [{ kind: 'Unreachable', peer }, changed];
+    }),
   );
 }
 

@@ -343,6 +343,11 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
     isMember(committedConfiguration(state).configuration, state.id),
   'TimeoutNow is sent only when the target has the whole log and it is committed':
     isTransferTargetCaughtUp,
+  'a heartbeat waives the lease only after cluster version 4 is committed': ({
+    heartbeat,
+    state,
+  }) =>
+    !heartbeat?.withoutLease || enabledVersion(committedConfiguration(state).configuration) >= 4,
   'no proposal is accepted during a leadership transfer': rejectsProposalsDuringTransfer,
   'the next turn is due at a finite time in the future': ({ wakeAt, state }) =>
     wakeAt > state.now && wakeAt < Number.POSITIVE_INFINITY,

@@ -1,10 +1,11 @@
+import { canFailOver, endFailover, onFailoverPreVote } from './failover.ts';
 import { becomeLeader } from './leader.ts';
 import { isVoter, tally, votersOf } from './membership/quorum.ts';
 import type { Message } from './message.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
 import { rejectReads } from './read-index.ts';
 import { isElectable, leaderOf, type RaftState, restartElectionTimer } from './state/state.ts';
-import type { NodeId, Term } from './types.ts';
+import { isUpToDate, type NodeId, type Term } from './types.ts';
 
 /**
  * Starts the pre-vote phase, which asks the voters whether this node could win an election. No node
@@ -37,6 +38,7 @@ export function onTimeoutNow(state: RaftState, out: OutputBuilder): void {
 function campaign(state: RaftState, out: OutputBuilder, isTransfer = false): void {
   state.hard = { term: state.hard.term + 1, vote: state.id };
   state.role = { name: 'candidate', votes: new Map() };
+  endFailover(state);
   restartElectionTimer(state);
   const { term } = state.hard;
   const request = { kind: 'RequestVote', term, last: state.log.last } as const;
@@ -56,7 +58,8 @@ function sendToVoters(
  * granted if the sender's log is up to date and this node has no recent leader (thesis §9.6).
  *
  * If two nodes are in the pre-vote phase at the same time, both could succeed and then split the
- * real vote. To break the tie, the node with the higher ID returns to the follower role.
+ * real vote. To break the tie, the node with the higher ID returns to the follower role. During a
+ * fast failover, so does a node whose log is behind.
  */
 export const onPreVote: MessageHandler<'PreVote'> = (state, from, m, out) => {
   const { term } = state.hard;
@@ -64,7 +67,10 @@ export const onPreVote: MessageHandler<'PreVote'> = (state, from, m, out) => {
   out.send(from, { kind: 'PreVoteReply', term: granted ? m.term : term, granted });
   const isRivalPrecandidate =
     state.role.name === 'precandidate' && isVoter(state.configuration, from);
-  if (granted && isRivalPrecandidate && from < state.id) becomeFollower(state, term, null, out);
+  const isFailover = canFailOver(state);
+  const yields = from < state.id || (isFailover && !isUpToDate(state.log.last, m.last));
+  if (granted && isRivalPrecandidate && yields) becomeFollower(state, term, null, out);
+  if (isFailover) onFailoverPreVote(state, from, m);
 };
 
 export const onPreVoteReply: MessageHandler<'PreVoteReply'> = (state, from, m, out) => {
@@ -151,11 +157,12 @@ export function becomeFollower(
  * timeout. Such a node supports no other candidate (leader stickiness, thesis §4.2.3).
  *
  * A request from the known leader itself is exempt: if it is campaigning, it has restarted or
- * stepped down.
+ * stepped down. A node that has lost its connection to the leader may be exempt too (see
+ * failover.ts).
  */
 function hasRecentLeader(state: RaftState, candidate: NodeId): boolean {
   const { role, now, settings } = state;
   if (role.name === 'leader') return true;
-  if (role.name !== 'follower' || role.leader === candidate) return false;
+  if (role.name !== 'follower' || role.leader === candidate || canFailOver(state)) return false;
   return now - role.lastContactAt < settings.electionMsMin;
 }

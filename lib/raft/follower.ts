@@ -1,4 +1,5 @@
 import { becomeFollower } from './election.ts';
+import { recordLeaderMessage, recordLeaseGrant } from './failover.ts';
 import { trackLeaderClock } from './log-clock.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
 import {
@@ -70,6 +71,7 @@ export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m,
  */
 export const onHeartbeat: MessageHandler<'Heartbeat'> = (state, from, m, out) => {
   if (!acceptLeader(state, from, out)) return;
+  recordLeaseGrant(state, m);
   if (m.commit.index > state.leaderCommit.index) state.leaderCommit = m.commit;
   if (state.log.has(m.commit)) state.commit = Math.max(state.commit, m.commit.index);
   const { term } = state.hard;
@@ -83,6 +85,7 @@ export const onHeartbeat: MessageHandler<'Heartbeat'> = (state, from, m, out) =>
  */
 export function acceptLeader(state: RaftState, from: NodeId, out: OutputBuilder): boolean {
   const { role } = state;
+  recordLeaderMessage(state);
   if (role.name === 'follower' && role.leader === from) {
     role.lastContactAt = state.now;
     restartElectionTimer(state);

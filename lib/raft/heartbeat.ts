@@ -66,11 +66,12 @@ function sendLinkChecks(state: RaftState, leader: Leader, out: OutputBuilder): b
 }
 
 /** Creates the heartbeat message for the current round. */
-export function createHeartbeat(state: RaftState, { round }: Leader): Message<'Heartbeat'> {
+export function createHeartbeat(state: RaftState, { round, lease }: Leader): Message<'Heartbeat'> {
   const { hard, log } = state;
   const index = durableCommitIndex(state);
   const commit = { index, term: log.termAt(index) ?? 0 };
-  return { kind: 'Heartbeat', term: hard.term, commit, round };
+  const heartbeat = { kind: 'Heartbeat', term: hard.term, commit, round } as const;
+  return round >= lease.firstRound ? heartbeat : { ...heartbeat, withoutLease: true };
 }
 
 /**
@@ -97,6 +98,9 @@ function isIdle(state: RaftState, { announcedCommit, reads, progress, round }: L
  * (see `isRepeatedHeartbeat`).
  */
 function hasFreshLease({ now, settings }: RaftState, { lease }: Leader): boolean {
+  const isAwaitingGrant =
+    Number.isFinite(lease.firstRound) && lease.confirmedRound < lease.firstRound;
+  if (isAwaitingGrant) return false;
   const { heartbeatMs, leaseMs } = settings;
   const renewalMs = (1 + REPLY_TIME_FRACTION) * heartbeatMs;
   return now - lease.confirmedAt < Math.max(leaseMs - renewalMs, renewalMs);

@@ -33,10 +33,11 @@ export function isUrgent(state: RaftState, input: Input): boolean {
  * @param previous The last heartbeat that this node handled.
  */
 export function isRepeatedHeartbeat(
-  { role, hard, commit }: RaftState,
+  { role, hard, commit, failover }: RaftState,
   { from, message }: Input<'Received'>,
   previous: Input<'Received'> | null,
 ): boolean {
+  if (failover.isLeaderSuspected) return false;
   if (message.kind !== 'Heartbeat' || previous?.message.kind !== 'Heartbeat') return false;
   if (previous.from !== from || previous.message.round !== message.round) return false;
   if (previous.message.term !== message.term || hard.term !== message.term) return false;

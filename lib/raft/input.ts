@@ -41,6 +41,8 @@ type Inputs = {
   EntriesLoaded: { to: NodeId; entries: readonly Entry[] };
   /** A message to `peer` could not be sent because its connection is down or its queue is full. */
   Unreachable: { peer: NodeId };
+  /** The connection on which this node sends to `peer` was established or closed. */
+  LinkChanged: { peer: NodeId; up: boolean };
   /**
    * This node has durably stored a snapshot of its own state machine. If `retentionIndex` is given,
    * the log must be compacted up to that index to stay within its size limit.

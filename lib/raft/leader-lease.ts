@@ -1,5 +1,6 @@
+import { isFastFailoverEnabled } from './failover.ts';
 import { quorumValue } from './membership/quorum.ts';
-import type { Leader, RaftState } from './state/state.ts';
+import type { Leader, LeaderLease, RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
 
 /**
@@ -7,6 +8,21 @@ import type { Millis } from './types.ts';
  * rounds than that.
  */
 const SAMPLES_PER_INTERVAL = 2;
+/** The leader keeps its lease for this many maximum election timeouts after a lease read. */
+const LEASE_IDLE_TIMEOUTS = 5;
+
+/**
+ * Decides whether the following heartbeats request a lease. A lease keeps the followers from failing
+ * over early, so the leader requests one only while lease reads are in use.
+ *
+ * A reply to a later round does not show that the follower saw an earlier one. A lease therefore
+ * rests only on the current unbroken run of rounds that request it, and ends with that run.
+ */
+export function updateLeaseRequest(state: RaftState, { lease, round }: Leader): void {
+  const isInUse = state.now - lease.lastReadAt < LEASE_IDLE_TIMEOUTS * state.settings.electionMsMax;
+  const isWanted = isInUse || !isFastFailoverEnabled(state);
+  lease.firstRound = isWanted ? Math.min(lease.firstRound, round + 1) : Number.POSITIVE_INFINITY;
+}
 
 /**
  * Records when the heartbeat of the current round was sent, so that replies can renew the lease.
@@ -29,7 +45,9 @@ export function renewLease(state: RaftState, leader: Leader): void {
   const { lease } = leader;
   const { unconfirmed } = lease;
   while ((unconfirmed[0]?.round ?? Number.POSITIVE_INFINITY) <= quorumRound) {
-    lease.confirmedAt = unconfirmed.shift()?.sentAt ?? lease.confirmedAt;
+    const { round, sentAt } = unconfirmed.shift() as LeaderLease['unconfirmed'][number];
+    lease.confirmedRound = round;
+    lease.confirmedAt = sentAt;
   }
 }
 
@@ -45,18 +63,16 @@ export function confirmedRound(state: RaftState, leader: Leader): number {
 
 /** Returns the time of the last contact with a quorum, or of the election if that is later. */
 export function lastQuorumContactAt(state: RaftState, leader: Leader): Millis {
-  return Math.max(leader.lease.electedAt, leaseStartAt(state, leader));
+  return Math.max(leader.lease.electedAt, quorumTime(state, leader.lease.confirmedAt));
 }
 
-/** Returns the start of the lease. For a leader that is a quorum by itself, that is always now. */
-function leaseStartAt(state: RaftState, { lease }: Leader): Millis {
-  return quorumValue(state.configuration, (id) =>
-    id === state.id ? state.now : lease.confirmedAt,
-  );
+/** Returns `time`, or the current time for a leader that is a quorum by itself. */
+function quorumTime(state: RaftState, time: Millis): Millis {
+  return quorumValue(state.configuration, (id) => (id === state.id ? state.now : time));
 }
 
 /**
- * Returns true if no other node can have become leader: a quorum acknowledged this leader so
+ * Returns true if no other node can have become leader: a quorum granted this leader a lease so
  * recently that, allowing for clock drift, those voters still reject other candidates (thesis
  * §6.4.1).
  *
@@ -67,5 +83,7 @@ function leaseStartAt(state: RaftState, { lease }: Leader): Millis {
 export function holdsLease(state: RaftState, leader: Leader): boolean {
   const { now, settings, transfer } = state;
   if (transfer !== null || leader.sentTimeoutNow) return false;
-  return now < leaseStartAt(state, leader) + settings.leaseMs;
+  const { confirmedRound: round, firstRound, confirmedAt } = leader.lease;
+  const grantedAt = round >= firstRound ? confirmedAt : Number.NEGATIVE_INFINITY;
+  return now < quorumTime(state, grantedAt) + settings.leaseMs;
 }

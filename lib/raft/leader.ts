@@ -1,5 +1,6 @@
 import { advanceCommit } from './commit.ts';
 import { sendHeartbeatIfDue } from './heartbeat.ts';
+import { updateLeaseRequest } from './leader-lease.ts';
 import { recordDelivery, recordLinkCheckReply } from './link-check.ts';
 import { advanceMembership, initFollowers } from './membership/reconfigure.ts';
 import type { MessageHandler, OutputBuilder } from './output.ts';
@@ -45,7 +46,14 @@ export function createLeaderState(state: RaftState): Leader {
     announcedCommit: state.commit,
     uncommittedBytes: 0,
     reads: { waiting: [], inflight: null, broadcastAt: Number.POSITIVE_INFINITY, fastQuorum: [] },
-    lease: { electedAt: state.now, confirmedAt: Number.NEGATIVE_INFINITY, unconfirmed: [] },
+    lease: {
+      electedAt: state.now,
+      confirmedAt: Number.NEGATIVE_INFINITY,
+      confirmedRound: 0,
+      firstRound: 0,
+      lastReadAt: Number.NEGATIVE_INFINITY,
+      unconfirmed: [],
+    },
     sentTimeoutNow: false,
     linkCheck: { round: 0, sentAt: state.now },
   };
@@ -58,6 +66,7 @@ export function createLeaderState(state: RaftState): Leader {
 export function advanceLeader(state: RaftState, leader: Leader, out: OutputBuilder): void {
   advanceCommit(state, leader);
   advanceMembership(state, leader, out);
+  updateLeaseRequest(state, leader);
   confirmReads(state, leader, out);
   replicate(state, leader, out);
   startReadRound(state, leader, out);

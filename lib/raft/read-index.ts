@@ -39,6 +39,7 @@ export const onReadIndexRequested: InputHandler<'ReadIndexRequested'> = (
 ) => {
   const { role } = state;
   if (role.name !== 'leader') return out.reject(requestIds, 'NotLeader');
+  if (byLease) role.lease.lastReadAt = state.now;
   if (byLease && hasCommitted(state) && holdsLease(state, role)) {
     out.readable.push({ requestIds, index: durableCommitIndex(state) });
     return;

@@ -1,5 +1,6 @@
 import { unreachable } from '../util/assert.ts';
 import * as election from './election.ts';
+import { onLinkChanged } from './failover.ts';
 import * as follower from './follower.ts';
 import type { Input, Turn } from './input.ts';
 import * as leader from './leader.ts';
@@ -27,6 +28,7 @@ import type { NodeId } from './types.ts';
  * Diego Ongaro's thesis, "Consensus: Bridging Theory and Practice" (2014).
  *
  *     election.ts, timeouts.ts            leader election, pre-vote     §3.4, §9.6
+ *     failover.ts                         elections on a closed link
  *     leader.ts, replication.ts,
  *     follower.ts, heartbeat.ts           log replication               §3.5
  *     link-check.ts                       check-quorum for replication  §6.2
@@ -68,6 +70,7 @@ const INPUT_HANDLERS: { readonly [Kind in Input['kind']]: InputHandler<Kind> } =
     leader.onUnreachable(state, peer);
     transfer.onTargetUnreachable(state, peer, out);
   },
+  LinkChanged: onLinkChanged,
   SnapshotCreated: (state, { snapshot, retentionIndex }) =>
     snapshots.recordSnapshot(state, snapshot, retentionIndex),
   SnapshotReceived: snapshots.onSnapshotReceived,

@@ -1,4 +1,5 @@
 import { becomeFollower, preCampaign } from './election.ts';
+import { takeFailoverAttempt } from './failover.ts';
 import { heartbeatDueAt } from './heartbeat.ts';
 import { lastQuorumContactAt, renewLease } from './leader-lease.ts';
 import { replicationDeadline } from './link-check.ts';
@@ -16,14 +17,16 @@ const CAMPAIGN_DELAY_TIMEOUTS = 3;
 
 /**
  * Handles expired timeouts: a leader steps down if it can no longer commit, and any other node
- * starts a pre-vote when its election timeout expires (thesis §3.4).
+ * starts a pre-vote when its election timeout expires (thesis §3.4) or it can fail over early.
  */
 export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
   const { role, now } = state;
   if (role.name === 'leader') return checkQuorum(state, role, out);
-  if (now < state.electionDeadline) return;
+  const isTimedOut = now >= state.electionDeadline;
+  if (!takeFailoverAttempt(state) && !isTimedOut) return;
   const canCampaign = mayCampaign(state) && now < diskStallDeadline(state);
   if (canCampaign && isElectable(state, state.log.last)) return preCampaign(state, out);
+  if (!isTimedOut) return;
   // This node cannot campaign, but it must still forget the leader that has gone silent.
   if (role.name === 'follower') becomeFollower(state, state.hard.term, null, out);
   restartElectionTimer(state);
@@ -62,7 +65,8 @@ function warnIfStuck(
 export function nextDeadline(state: RaftState): Millis {
   const { role, transfer } = state;
   const transferDeadline = transfer?.deadline ?? Number.POSITIVE_INFINITY;
-  if (role.name !== 'leader') return Math.min(state.electionDeadline, transferDeadline);
+  if (role.name !== 'leader')
+    return Math.min(state.electionDeadline, state.failover.campaignAt, transferDeadline);
   return Math.min(heartbeatDueAt(state, role), stepDownDeadline(state, role), transferDeadline);
 }
 

@@ -50,6 +50,8 @@ export class TurnFilter {
   /** The time from the core's last contact with the leader to the last skipped heartbeat. */
   get electionDelayMs(): Millis {
     const role = this.#state?.role;
+    // The next deadline is then that of a fast failover, which skipped heartbeats do not postpone.
+    if (Number.isFinite(this.#state?.failover.campaignAt)) return 0;
     // A follower without a leader may have no contact time at all.
     if (role?.name !== 'follower' || role.leader === null) return 0;
     return Math.max(0, this.#lastSkippedAt - role.lastContactAt);

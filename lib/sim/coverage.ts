@@ -16,6 +16,7 @@ export const COVERAGE_POINTS = {
   deposed: 'a leader steps down because it sees a higher term',
   resigned: 'a leader steps down because it lost its quorum or its disk stalled',
   replicationStalled: 'a leader finds that its entries do not reach a quorum',
+  fastFailover: 'a follower starts a pre-vote early because its link to the leader closed',
   splitVote: 'a candidate starts another election after a split vote',
   refusedPreVote: 'a voter with a recent leader rejects a pre-vote',
   staleLeader: 'a node with a higher term replies to a stale leader',
@@ -100,6 +101,10 @@ const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boole
   resigned: ({ state, before, lostLeadership }) =>
     lostLeadership && state.hard.term === before.hard.term,
   replicationStalled: ({ status }) => status.isReplicationStalled,
+  fastFailover: ({ state, before }) =>
+    before.role === 'follower' &&
+    state.role.name === 'precandidate' &&
+    state.now < before.electionDeadline,
   splitVote: ({ state, before }) =>
     before.role === 'candidate' && state.role.name === 'precandidate',
   refusedPreVote: ({ messages, status }) =>

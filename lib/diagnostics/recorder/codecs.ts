@@ -10,8 +10,8 @@ import type { Input, Proposal, Turn } from '../../raft/input.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
 import { proposedRequestIds } from '../../raft/proposals.ts';
-import type { SavedState } from '../../raft/state/init.ts';
-import type { Leader, RaftRole } from '../../raft/state/state.ts';
+import { createFailoverState, type SavedState } from '../../raft/state/init.ts';
+import type { FailoverState, Leader, RaftRole } from '../../raft/state/state.ts';
 import { type NodeId, ORIGIN } from '../../raft/types.ts';
 import { ENTRIES, ENTRIES_MAX, zeroFilled } from './entry-runs.ts';
 import { CHANGES } from './membership-changes.ts';
@@ -77,6 +77,9 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
     electedAt: is.number,
     confirmedAt: is.number,
     unconfirmed: is.list(is.record({ round: is.number, sentAt: is.number })),
+    confirmedRound: sinceFormat8(is.number, 0),
+    firstRound: sinceFormat8(is.number, 0),
+    lastReadAt: sinceFormat8(is.number, Number.NEGATIVE_INFINITY),
   }),
   progress: is.map(
     is.number,
@@ -120,11 +123,20 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
   }),
 });
 
+const FAILOVER = is.record<FailoverState>({
+  connected: is.list(is.number),
+  leaseGrantedAt: is.number,
+  lostLink: is.orNull(is.record({ leader: is.number, term: is.number, at: is.number })),
+  isLeaderSuspected: is.boolean,
+  campaignAt: is.number,
+  suspendedUntil: is.number,
+});
+
 const CANDIDATE = is.record({ votes: is.map(is.number, is.boolean) });
 
 /**
- * Codec for the Raft state. Add a new field at the end of its record, wrapped in `is.since` with
- * the number of the recording format that introduces the field (see segment.ts).
+ * Codec for the Raft state. Add a new field at the end of its record, but before a trailing one.
+ * Wrap it like `sinceFormat8`, for the recording format that introduces it (see segment.ts).
  */
 export const STATE = is.record<SavedState>({
   id: is.number,
@@ -178,6 +190,7 @@ export const STATE = is.record<SavedState>({
     candidate: CANDIDATE,
     leader: LEADER,
   }),
+  failover: sinceFormat8(FAILOVER, createFailoverState(Number.NEGATIVE_INFINITY)),
   retentionIndex: is.trailing(is.number, 0),
 });
 
@@ -307,4 +320,5 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
     ok: is.boolean,
   }),
   ExpiryDue: is.record({}),
+  LinkChanged: is.record({ peer: is.number, up: is.boolean }),
 });

@@ -14,6 +14,7 @@ import type {
 } from '../../raft/output.ts';
 import type { CatchUp, Progress } from '../../raft/state/progress.ts';
 import type {
+  FailoverState,
   Leader,
   LeaderLease,
   LeadershipTransfer,
@@ -165,9 +166,31 @@ function hashState(state: RaftState): number {
 }
 
 /** Hashes the parts of the state that the digests of format 7 do not cover. */
-function hashFormat8Fields({ role }: RaftState): number {
-  if (role.name !== 'leader') return 0;
-  return (map(17, role.progress, hashDelivery) + object(19, role.linkCheck, hashSentHeartbeat)) | 0;
+function hashFormat8Fields({ role, failover }: RaftState): number {
+  const common = object(21, failover, hashFailover);
+  if (role.name !== 'leader') return common;
+  const { confirmedRound, firstRound, lastReadAt } = role.lease;
+  return (
+    (common +
+      mix(14, confirmedRound) +
+      mix(10, firstRound) +
+      mix(15, lastReadAt) +
+      map(17, role.progress, hashDelivery) +
+      object(19, role.linkCheck, hashSentHeartbeat)) |
+    0
+  );
+}
+
+function hashFailover(failover: FailoverState): number {
+  return (
+    (numbers(9, failover.connected) +
+      mix(14, failover.leaseGrantedAt) +
+      scalar(8, failover.lostLink?.at) +
+      scalar(17, failover.isLeaderSuspected) +
+      mix(10, failover.campaignAt) +
+      mix(15, failover.suspendedUntil)) |
+    0
+  );
 }
 
 function hashDelivery({ deliveredAt, bytesInTransit, hasSendFailed }: Progress): number {
@@ -414,7 +437,10 @@ function hashMessage(m: Message): number {
     case 'AppendEntriesReply':
       return (common + hashAppendResult(m)) | 0;
     case 'Heartbeat':
-      return (common + object(6, m.commit, hashEntryId) + mix(5, m.round)) | 0;
+      return (
+        (common + object(6, m.commit, hashEntryId) + mix(5, m.round) + scalar(12, m.withoutLease)) |
+        0
+      );
     case 'HeartbeatReply':
       return (common + mix(5, m.round) + object(4, m.last, hashEntryId)) | 0;
     case 'InstallSnapshot':

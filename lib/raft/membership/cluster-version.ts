@@ -34,6 +34,8 @@ const FEATURES = {
    * the map's keys (see lib/kv/applied-version.ts).
    */
   canonicalEquality: 4,
+  /** Heartbeats can waive the lease, and followers act on closed connections (see failover.ts). */
+  fastFailover: 4,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -4,7 +4,7 @@ import { votersOf } from '../membership/quorum.ts';
 import { type Index, type Millis, ORIGIN } from '../types.ts';
 import { buildStatus } from './build-status.ts';
 import { latestConfiguration } from './configurations.ts';
-import { type RaftState, restartElectionTimer } from './state.ts';
+import { type FailoverState, type RaftState, restartElectionTimer } from './state.ts';
 
 /**
  * The recovered state that a node starts from. `configurations` holds the configuration at the base
@@ -51,10 +51,23 @@ export function createState(initial: InitialState): RaftState {
     unpersistedSince: null,
     clockAt: now,
     transfer: null,
+    failover: createFailoverState(lastContactAt),
   });
   restartElectionTimer(state);
   if (canCampaignImmediately(state)) state.electionDeadline = now + 1;
   return state;
+}
+
+/** Creates the failover state of a node whose links are all down. */
+export function createFailoverState(leaseGrantedAt: Millis): FailoverState {
+  return {
+    connected: [],
+    leaseGrantedAt,
+    lostLink: null,
+    isLeaderSuspected: false,
+    campaignAt: Number.POSITIVE_INFINITY,
+    suspendedUntil: Number.NEGATIVE_INFINITY,
+  };
 }
 
 /** Completes a state by computing `configuration` and `status` from the other fields. */
@@ -74,7 +87,8 @@ export type SavedState = Readonly<Omit<RaftState, 'log' | 'status' | 'configurat
 /** Creates a state that behaves exactly like `saved`. Stepping it does not modify `saved`. */
 export function restoreState(saved: SavedState): RaftState {
   const { role, transfer } = structuredClone({ role: saved.role, transfer: saved.transfer });
-  return withDerivedFields({ ...saved, role, transfer, log: new Log(saved.log) });
+  const failover = { ...saved.failover };
+  return withDerivedFields({ ...saved, role, transfer, failover, log: new Log(saved.log) });
 }
 
 /**

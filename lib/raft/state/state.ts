@@ -68,8 +68,25 @@ export type RaftState = {
   clockAt: Millis;
   /** The leadership transfer that this node started, kept until its result is known. */
   transfer: LeadershipTransfer | null;
+  readonly failover: FailoverState;
   /** The status at the end of the last turn. */
   status: RaftStatus;
+};
+
+/** What a node needs to replace a leader before its election timeout (see failover.ts). */
+export type FailoverState = {
+  /** The peers to which this node's link is up. */
+  connected: readonly NodeId[];
+  /** The last time at which this node may have granted a lease, to any leader. */
+  leaseGrantedAt: Millis;
+  /** The last link to a leader that closed, until it is up again. */
+  lostLink: { readonly leader: NodeId; readonly term: Term; readonly at: Millis } | null;
+  /** True from the loss of that link until it returns or a leader proves to be alive. */
+  isLeaderSuspected: boolean;
+  /** The time of this node's next early pre-vote, or Infinity if there is none. */
+  campaignAt: Millis;
+  /** Until this time, the node does not act on a closed link, because one was merely reset. */
+  suspendedUntil: Millis;
 };
 
 export type RaftRole = Follower | Campaigning<'precandidate'> | Campaigning<'candidate'> | Leader;
@@ -79,7 +96,7 @@ export type Follower = {
   readonly leader: NodeId | null;
   /**
    * The time of the last message from any leader, including a leader of an earlier term. The node
-   * rejects candidates for `electionMsMin` after it.
+   * rejects candidates for `electionMsMin` after it, unless it can fail over early.
    */
   lastContactAt: Millis;
 };
@@ -138,6 +155,12 @@ export type LeaderLease = {
   readonly electedAt: Millis;
   /** The send time of the newest heartbeat that a quorum acknowledged, or -Infinity if none. */
   confirmedAt: Millis;
+  /** The round of that heartbeat. */
+  confirmedRound: number;
+  /** Heartbeats request a lease from this round on. It is Infinity while they waive the lease. */
+  firstRound: number;
+  /** The time of the last lease read. */
+  lastReadAt: Millis;
   /** A sample of the heartbeats that a quorum has not acknowledged yet, oldest first. */
   readonly unconfirmed: { readonly round: number; readonly sentAt: Millis }[];
 };

@@ -67,6 +67,10 @@ type TimedNode = {
  */
 export function checkLeaderLease({ id, state }: TimedNode, nodes: readonly TimedNode[]): void {
   if (state?.role.name !== 'leader' || !holdsLease(state, state.role)) return;
+  const successor = nodes.find(
+    (node) => node.state?.role.name === 'leader' && node.state.hard.term > state.hard.term,
+  );
+  invariant(!successor, `n${id} holds a leader lease although n${successor?.id} has replaced it`);
   const freeVoters = nodes.filter((node) => node.id !== id && canVote(node));
   const canElect = isQuorum(state.configuration, (voter) =>
     freeVoters.some((node) => node.id === voter),
@@ -74,10 +78,16 @@ export function checkLeaderLease({ id, state }: TimedNode, nodes: readonly Timed
   invariant(!canElect, `n${id} holds a leader lease while a quorum could elect another leader`);
 }
 
-/** Returns true if the node has no recent leader and could therefore vote for another candidate. */
+/**
+ * Returns true if the node could vote for another candidate: it has no recent leader, or it has
+ * granted no lease, so that a closed connection would be enough.
+ */
 function canVote({ state, host }: TimedNode): boolean {
   // A busy node cannot vote until its current task finishes.
   if (state === null || host.aheadMs > 0) return false;
-  const { role, settings } = state;
-  return role.name !== 'follower' || host.now() - role.lastContactAt >= settings.electionMsMin;
+  const { role, settings, failover } = state;
+  if (role.name !== 'follower') return true;
+  return (
+    host.now() - Math.min(role.lastContactAt, failover.leaseGrantedAt) >= settings.electionMsMin
+  );
 }

@@ -5,7 +5,11 @@ import { derivePrng, type Prng } from '../prng.ts';
 import { Violation } from '../violation.ts';
 import type { HealedCluster } from './healed-cluster.ts';
 import { LATENCY_BOUNDS, type LatencyBound } from './latency-bounds.ts';
-import { blockLeaderConnections } from './link-failures.ts';
+import {
+  blockLeaderConnections,
+  resetLeaderConnections,
+  sendUnansweredPreVotes,
+} from './link-failures.ts';
 
 const SCENARIO_PROBABILITY = 0.4;
 /** A leader must notice that it lost its quorum within this many maximum election timeouts. */
@@ -53,6 +57,7 @@ export async function checkAvailability(cluster: HealedCluster): Promise<void> {
           resetLeaderConnections,
           slowDownFollower,
           blockLeaderConnections,
+          sendUnansweredPreVotes,
         ]
       : []),
   ]) {
@@ -293,20 +298,6 @@ function isolate(cluster: HealedCluster, { id }: SimNode): () => void {
   const others = cluster.healthy.filter((node) => node.id !== id);
   return cluster.sim.network.connections.cut(
     others.flatMap((node) => [[id, node.id] as const, [node.id, id] as const]),
-  );
-}
-
-/** Resets the leader's connections with messages in flight. This must not cause an election. */
-async function resetLeaderConnections(cluster: HealedCluster): Promise<void> {
-  const { leader, sim } = cluster;
-  const { delayMs, reconnectMs } = sim.plan.network;
-  cluster.sendRequests(leader, IN_FLIGHT_REQUESTS, cluster.leaderDeadlineMs);
-  await cluster.run(delayMs);
-  for (const { id } of cluster.without(leader)) sim.network.connections.reset(leader.id, id);
-  await cluster.checkTermsStable(
-    cluster.healthy,
-    delayMs + reconnectMs,
-    'after a brief connection reset',
   );
 }
 

@@ -39,3 +39,55 @@ export async function blockLeaderConnections(
   }
   unblock();
 }
+
+/**
+ * Resets the connections between the leader and one follower, which must not cause an election. It
+ * then resets all of the leader's connections, which may cause one. Messages are in flight.
+ */
+export async function resetLeaderConnections(cluster: HealedCluster, prng: Prng): Promise<void> {
+  const { leader, sim } = cluster;
+  const { delayMs, reconnectMs, parts } = sim.plan.network;
+  const followers = cluster.without(leader);
+  cluster.sendRequests(leader, 4, cluster.leaderDeadlineMs);
+  await cluster.run(delayMs);
+  // A follower that misses the published heartbeats may support the pre-vote.
+  if (!parts.deaf) {
+    sim.network.connections.reset(leader.id, prng.pick(followers).id);
+    const ms = 4 * delayMs + reconnectMs;
+    await cluster.checkTermsStable(cluster.healthy, ms, 'after one link was reset');
+  }
+  for (const { id } of followers) sim.network.connections.reset(leader.id, id);
+  await cluster.run(delayMs + reconnectMs);
+}
+
+/**
+ * Silences the leader, while one follower can send but not receive. That follower's pre-votes cannot
+ * succeed, so they must not delay the others: one of them must campaign within an election timeout.
+ */
+export async function sendUnansweredPreVotes(cluster: HealedCluster, prng: Prng): Promise<void> {
+  const { leader, sim } = cluster;
+  const { drift, disk, loopMs } = sim.plan;
+  const { connections } = sim.network;
+  const voters = cluster
+    .without(leader)
+    .filter(({ id }) => leader.state?.configuration.voters.includes(id));
+  const sender = prng.pick(voters);
+  const others = voters.filter((node) => node !== sender);
+  if (others.length === 0) return;
+  const unblocks = [
+    ...voters.flatMap(({ id }) => [
+      connections.find('mail', leader.id, id),
+      connections.find('beats', leader.id, id),
+    ]),
+    ...others.map(({ id }) => connections.find('mail', id, sender.id)),
+  ].map((connection) => connection?.block('blackhole'));
+  const hasCampaigned = (): boolean => others.some(({ state }) => state?.role.name !== 'follower');
+  const limitMs = cluster.electionTimeouts(1) / (1 - drift) + 4 * (disk.syncMs + loopMs);
+  await sim.waitFor(
+    limitMs,
+    hasCampaigned,
+    () => `no follower campaigned within ${Math.round(limitMs)} ms of the leader's last message`,
+  );
+  for (const unblock of unblocks) unblock?.();
+  await cluster.run(cluster.electionTimeouts(1));
+}

@@ -171,6 +171,7 @@ export class FaultInjector {
       this.#endOutageAfter(node, ms, this.#sim.network.connections.cut([...replies, ...requests]));
     },
     reset: ({ id }, { peer }) => this.#sim.network.connections.reset(id, peer),
+    resetAll: ({ id }, { count, gapMs }) => this.#resetAll(id, count, gapMs),
     rot: (_, { place, bit }) => this.#injectBitRot(place, bit),
     wipe: (_, { place, downMs }) => this.#wipe(place, downMs),
     reconfigure: (node, { changes }) => this.operator.changeVotes(node, changes),
@@ -207,6 +208,13 @@ export class FaultInjector {
       node.losePower(action);
       this.#restart(node, action.downMs);
     }
+  }
+
+  #resetAll(id: NodeId, count: number, gapMs: Millis): void {
+    if (this.#isStopped) return;
+    const { nodes, network, eventQueue } = this.#sim;
+    for (const peer of nodes) if (peer.id !== id) network.connections.reset(id, peer.id);
+    if (count > 1) eventQueue.after(gapMs, () => this.#resetAll(id, count - 1, gapMs));
   }
 
   /** Cuts the links that `isCut` selects for `ms`. Returns false if it selects none. */

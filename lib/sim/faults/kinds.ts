@@ -8,6 +8,7 @@ export const FAULTS = {
   corrupt: 'bits are flipped in a message',
   stranger: 'a node receives invalid messages: garbage, oversized, or for another cluster or node',
   reset: 'a connection is reset, and its in-flight messages are lost',
+  resetAll: 'all connections between a node and its peers are reset, several times in a row',
   cut: 'the network is partitioned in both directions',
   commitCut:
     'a leader is partitioned as it commits a write, before its followers learn of the commit',

@@ -68,6 +68,10 @@ const SCHEDULED_FAULTS = {
     return { ms: randomTimeouts(0.5, 3), repliesOnly: prng.happens(0.5) };
   }),
   reset: weighted(2, ({ randomNode }) => ({ peer: randomNode() })),
+  resetAll: weighted(3, ({ prng, randomTimeouts }) => ({
+    count: prng.pick([1, 1, 3, 10]),
+    gapMs: randomTimeouts(0.05, 1),
+  })),
   stranger: weighted(2, ({ prng, randomNode }) => ({
     peer: randomNode(),
     kind: prng.integer(0, 999),

@@ -13,6 +13,10 @@ import { Violation } from '../../../lib/sim/violation.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { watchScenario } from '../../unit/client/watch/scenario.ts';
 import { ScenarioRunner, type ScenarioStep } from '../../unit/client/watch/scenario-runner.ts';
+import { FAILOVER_SCENARIOS } from '../simulation/failover-scenarios.ts';
+import { LINK_SCENARIOS } from '../simulation/link-scenarios.ts';
+import { RAFT_SCENARIOS } from '../simulation/raft-scenarios.ts';
+import type { Scenario } from '../simulation/scenario.ts';
 import type { Detector, Finding } from './finding.ts';
 
 /** One seed in this many, starting with the first, is run twice to check determinism. */
@@ -67,6 +71,27 @@ export const detectWithLatencyBounds = createSeedDetector(async (seed) => {
   }
   return sim.violation;
 });
+
+/** Scripted scenarios differ little between seeds, so their detectors stop after this many. */
+const SCENARIO_SEEDS = 4;
+
+export const detectWithRaftScenarios = createScenarioDetector(RAFT_SCENARIOS);
+export const detectWithLinkScenarios = createScenarioDetector(LINK_SCENARIOS);
+export const detectWithFailoverScenarios = createScenarioDetector(FAILOVER_SCENARIOS);
+
+function createScenarioDetector(scenarios: Readonly<Record<string, Scenario>>): Detector {
+  return async ({ firstSeed }) => {
+    for (let seed = firstSeed; seed < firstSeed + SCENARIO_SEEDS; seed += 1) {
+      try {
+        for (const run of Object.values(scenarios)) await run(seed);
+      } catch (error) {
+        if (!(error instanceof Violation)) throw error;
+        return { kind: error.kind, rule: error.message, seed };
+      }
+    }
+    return null;
+  };
+}
 
 /** Creates a detector that runs consecutive seeds until one fails or the CPU time is used up. */
 function createSeedDetector(run: (seed: number) => Promise<RunResult['violation']>): Detector {

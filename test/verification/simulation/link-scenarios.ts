@@ -1,47 +1,14 @@
 import type { NodeId } from '../../../lib/raft/types.ts';
-import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
 import { blockLeaderConnections } from '../../../lib/sim/checkers/link-failures.ts';
 import type { SimConnection } from '../../../lib/sim/env/connections.ts';
 import { applyFirewallRule } from '../../../lib/sim/faults/firewall.ts';
 import { FIREWALL_RULES } from '../../../lib/sim/faults/firewall-rules.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
-import { Violation } from '../../../lib/sim/violation.ts';
-import { ELECTION_MS_MAX, type PlanOverrides, ScriptedCluster } from './cluster.ts';
-
-/** A scripted run that throws a `Violation` if the cluster does not behave as its title says. */
-export type Scenario = (seed: number) => Promise<void>;
-
-/** Starts a cluster and waits until it is idle with the newest cluster version enabled. */
-export async function startCluster(size: number, seed: number, changes: PlanOverrides = {}) {
-  // A long heartbeat interval makes simulated time cheap.
-  const settings = { heartbeatMs: 40, ...changes.settings };
-  const cluster = new ScriptedCluster(size, { ...changes, seed, settings });
-  const healed = new HealedCluster(cluster.sim, cluster.sim.nodes);
-  cluster.start(...cluster.ids);
-  await healed.waitUntilReady();
-  await cluster.replicate(size);
-  const leader = healed.leader.id;
-  return { cluster, healed, leader, followers: cluster.ids.filter((id) => id !== leader) };
-}
-
-export function expect(condition: boolean, expectation: string): void {
-  if (!condition) throw new Violation('service', `expected that ${expectation}`);
-}
+import { ELECTION_MS_MAX, type ScriptedCluster } from './cluster.ts';
+import { checkLeaderStays, expect, type Scenario, startCluster } from './scenario.ts';
 
 function linksFrom({ sim }: ScriptedCluster, from: NodeId, peers: readonly NodeId[]) {
   return peers.map((to) => sim.network.connections.find('mail', from, to) as SimConnection);
-}
-
-/** Runs `action`, and checks that the leader keeps its role and its term. */
-async function checkLeaderStays(
-  cluster: ScriptedCluster,
-  leader: NodeId,
-  action: () => Promise<unknown>,
-): Promise<void> {
-  const term = cluster.term(leader);
-  await action();
-  const isSame = cluster.node(leader).isLeader && cluster.term(leader) === term;
-  expect(isSame, `n${leader} is still the leader of term ${term}`);
 }
 
 const LARGE_PUT = { op: 'put', key: 'k1', value: 'v'.repeat(60_000) } as const;

@@ -1,0 +1,149 @@
+import { patch, replace } from '../inject.ts';
+
+const NEVER = Number.POSITIVE_INFINITY;
+const LONG_AGO = Number.NEGATIVE_INFINITY;
+
+/** Bugs in the leader's checks that its direct messages arrive. */
+export const LINKS = {
+  'leader-that-cannot-replicate-stays': replace(
+    () => import('../../../../lib/raft/link-check.ts'),
+    { replicationDeadline: () => NEVER },
+  ),
+  'published-heartbeat-counts-as-link-check': replace(
+    () => import('../../../../lib/raft/link-check.ts'),
+    {
+      recordLinkCheckReply: (real, state, leader, progress, round) =>
+        real(state, patch(leader, { linkCheck: { round, sentAt: 0 } }), progress, round),
+    },
+  ),
+  'no-link-checks': replace(() => import('../../../../lib/raft/link-check.ts'), {
+    findLinksToCheck: () => [],
+  }),
+  'link-check-overtakes-postponed-probe': replace(
+    () => import('../../../../lib/raft/link-check.ts'),
+    {
+      findLinksToCheck: (real, state, leader) => {
+        const entries = [...leader.progress].map(
+          ([id, progress]) => [id, patch(progress, { sentAtRound: 1 })] as const,
+        );
+        return real(state, patch(leader, { progress: new Map(entries) }));
+      },
+    },
+  ),
+  'entries-in-transit-get-no-time': replace(
+    () => import('../../../../lib/raft/state/progress.ts'),
+    {
+      recordSent: (real, progress, ...args) => {
+        real(progress, ...args);
+        progress.bytesInTransit = 0;
+      },
+    },
+  ),
+  'snapshot-in-transit-gets-no-time': replace(() => import('../../../../lib/raft/link-check.ts'), {
+    replicationDeadline: (real, state, leader) => real(patch(state, { snapshot: null }), leader),
+  }),
+  'failed-send-keeps-its-time-in-transit': replace(() => import('../../../../lib/raft/leader.ts'), {
+    onUnreachable: (real, state, peer) => {
+      real(state, peer);
+      const progress = state.role.name === 'leader' && state.role.progress.get(peer);
+      if (progress) progress.hasSendFailed = false;
+    },
+  }),
+  'stalled-leader-campaigns-at-once': replace(() => import('../../../../lib/raft/timeouts.ts'), {
+    checkTimeouts: (real, state, out) => {
+      const wasLeader = state.role.name === 'leader';
+      real(state, out);
+      if (wasLeader && state.role.name !== 'leader')
+        state.electionDeadline = state.now + state.settings.electionMsMin;
+    },
+  }),
+};
+
+/** Bugs in fast failover and in the explicit leases that it depends on. */
+export const FAST_FAILOVER = {
+  'closed-link-ignored': replace(() => import('../../../../lib/raft/failover.ts'), {
+    onLinkChanged: () => {},
+  }),
+  'fast-failover-before-version-4': replace(() => import('../../../../lib/raft/failover.ts'), {
+    isFastFailoverEnabled: () => true,
+  }),
+  'early-vote-without-a-closed-link': replace(() => import('../../../../lib/raft/failover.ts'), {
+    canFailOver: (real, state) =>
+      real(patch(state, { failover: patch(state.failover, { isLeaderSuspected: true }) })),
+  }),
+  'last-message-of-dead-leader-ends-failover': replace(
+    () => import('../../../../lib/raft/failover.ts'),
+    {
+      recordLeaderMessage: (_, { failover }) => {
+        failover.isLeaderSuspected = false;
+        failover.campaignAt = NEVER;
+      },
+    },
+  ),
+  'live-leader-stays-suspected': replace(() => import('../../../../lib/raft/failover.ts'), {
+    recordLeaderMessage: () => {},
+  }),
+  'only-the-first-candidate-campaigns-early': replace(
+    () => import('../../../../lib/raft/failover.ts'),
+    {
+      takeFailoverAttempt: (real, state) =>
+        real(state) && state.failover.connected.every((id) => id > state.id),
+    },
+  ),
+  'longer-log-waits-for-its-rank': replace(() => import('../../../../lib/raft/failover.ts'), {
+    onFailoverPreVote: () => {},
+  }),
+  'early-pre-vote-not-repeated': replace(() => import('../../../../lib/raft/failover.ts'), {
+    takeFailoverAttempt: (real, state) => {
+      const isDue = real(state);
+      if (isDue) state.failover.campaignAt = NEVER;
+      return isDue;
+    },
+  }),
+  'every-reset-causes-an-election': replace(() => import('../../../../lib/raft/failover.ts'), {
+    onLinkChanged: (real, state, input) => {
+      real(state, input);
+      state.failover.suspendedUntil = LONG_AGO;
+    },
+  }),
+  'granted-lease-ignored': replace(() => import('../../../../lib/raft/failover.ts'), {
+    recordLeaseGrant: () => {},
+  }),
+  'granted-lease-forgotten-at-restart': replace(
+    () => import('../../../../lib/raft/state/init.ts'),
+    {
+      createState: (real, initial) => {
+        const state = real(initial);
+        state.failover.leaseGrantedAt = LONG_AGO;
+        return state;
+      },
+    },
+  ),
+  'lease-used-before-it-is-granted': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
+    updateLeaseRequest: (real, state, leader) => {
+      real(state, leader);
+      if (leader.lease.firstRound !== NEVER) leader.lease.firstRound = 0;
+    },
+  }),
+  'lease-never-requested': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
+    updateLeaseRequest: (real, state, leader) => {
+      leader.lease.lastReadAt = LONG_AGO;
+      real(state, leader);
+    },
+  }),
+  'lease-requested-forever': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
+    updateLeaseRequest: (real, state, leader) => {
+      if (leader.lease.lastReadAt !== LONG_AGO) leader.lease.lastReadAt = state.now;
+      real(state, leader);
+    },
+  }),
+  'answering-a-pre-vote-resets-the-election-timer': replace(
+    () => import('../../../../lib/raft/election.ts'),
+    {
+      onPreVote: (real, state, ...args) => {
+        real(state, ...args);
+        state.electionDeadline = state.now + state.settings.electionMsMax;
+      },
+    },
+  ),
+};

@@ -1,0 +1,151 @@
+import type { NodeId } from '../../../lib/raft/types.ts';
+import { MembershipOperator } from '../../../lib/sim/faults/membership-changes.ts';
+import { ELECTION_MS, ELECTION_MS_MAX, ScriptedCluster } from './cluster.ts';
+import { expect, type Scenario, silence, startCluster } from './scenario.ts';
+
+/** Holds back everything between a node and its peers. Returns a function that ends the fault. */
+function isolate(cluster: ScriptedCluster, node: NodeId): () => void {
+  const others = cluster.ids.filter((id) => id !== node);
+  const links = others.flatMap((id) => [[node, id] as const, [id, node] as const]);
+  return cluster.sim.network.connections.cut(links);
+}
+
+function demote(cluster: ScriptedCluster, leader: NodeId, ids: readonly NodeId[]): void {
+  const changes = ids.map((id) => ({ op: 'demote', id }));
+  new MembershipOperator(cluster.sim).change(cluster.node(leader), changes);
+}
+
+/**
+ * Isolates the leader, which appends a membership change and a long tail of writes, while its
+ * successor commits `writes` entries.
+ */
+async function divergeLeader(cluster: ScriptedCluster, leader: NodeId, writes = 1) {
+  const followers = cluster.ids.filter((id) => id !== leader);
+  const heal = isolate(cluster, leader);
+  demote(cluster, leader, followers.slice(1));
+  for (let i = 0; i < 20; i += 1) cluster.send(leader, cluster.command());
+  const findSuccessor = (): NodeId | undefined =>
+    followers.find((id) => cluster.node(id).state?.status.hasCommitted);
+  await cluster.waitFor(() => findSuccessor() !== undefined, 'the leader is replaced');
+  const successor = findSuccessor() as NodeId;
+  for (let i = 0; i < writes; i += 1) await cluster.request(successor, cluster.command());
+  return { heal, successor };
+}
+
+/** Situations of the Raft algorithm that random faults take many runs to reach. */
+export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  async 'a longer log of an earlier term does not win an election'(seed) {
+    const { cluster, leader } = await startCluster(3, seed);
+    const { heal, successor } = await divergeLeader(cluster, leader);
+    cluster.crash(successor);
+    heal();
+    await cluster.replicate(2);
+  },
+
+  async 'a deposed leader commits none of its own tail, and reverts its configuration'(seed) {
+    const { cluster, healed, leader } = await startCluster(3, seed);
+    const { heal, successor } = await divergeLeader(cluster, leader);
+    const resume = silence(cluster, successor, leader, ['mail']);
+    heal();
+    await cluster.run(ELECTION_MS);
+    resume();
+    await healed.waitForConvergence();
+    const { voters = [], outgoing = [] } = cluster.node(leader).state?.configuration ?? {};
+    expect(voters.length === 3 && outgoing.length === 0, 'the uncommitted change is reverted');
+  },
+
+  async 'a write that completes after its entries were replaced makes nothing durable'(seed) {
+    const { cluster, healed, leader } = await startCluster(3, seed);
+    cluster.node(leader).storage.injectFaults({ stalledUntil: cluster.now + 3 * ELECTION_MS_MAX });
+    const heal = isolate(cluster, leader);
+    for (let i = 0; i < 20; i += 1) cluster.send(leader, cluster.command());
+    await cluster.run(1.5 * ELECTION_MS_MAX);
+    heal();
+    await healed.waitForConvergence();
+  },
+
+  async 'a snapshot replaces a longer log that conflicts with it'(seed) {
+    const changes = { snapshots: { everyEntries: 5 }, settings: { keepEntries: 0 } };
+    const { cluster, healed, leader } = await startCluster(3, seed, changes);
+    (await divergeLeader(cluster, leader, 12)).heal();
+    await healed.checkDatabasesEqual();
+  },
+
+  async 'a node whose term has run ahead of the leader rejoins'(seed) {
+    const { cluster, healed, leader, followers } = await startCluster(3, seed);
+    const [target] = followers as [NodeId];
+    const term = cluster.term(leader);
+    cluster.sim.clients.sendAndForget(leader, 'transfer', { to: target });
+    await cluster.waitFor(() => cluster.term(target) > term, 'the target starts an election');
+    const { connections } = cluster.sim.network;
+    const unblocks = cluster.ids.map((id) => connections.find('mail', target, id)?.block('reject'));
+    await cluster.run(ELECTION_MS / 2);
+    for (const unblock of unblocks) unblock?.();
+    await healed.waitForConvergence();
+  },
+
+  async 'a leader asks again for an acknowledgement that was lost'(seed) {
+    const { cluster, healed, leader, followers } = await startCluster(3, seed);
+    const link = cluster.sim.network.connections.find('mail', followers[0] as NodeId, leader);
+    const unblock = link?.block('reject');
+    await cluster.replicate(3);
+    unblock?.();
+    await healed.waitForConvergence();
+  },
+
+  async 'a leader whose disk stalls is replaced'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    cluster.node(leader).storage.injectFaults({ stalledUntil: cluster.now + 100 * ELECTION_MS });
+    cluster.send(leader, cluster.command());
+    const isReplaced = (): boolean => followers.some((id) => cluster.node(id).isLeader);
+    await cluster.waitFor(isReplaced, 'the leader is replaced', 20 * ELECTION_MS);
+  },
+
+  async 'a leader that hears only from a minority steps down after one election timeout'(seed) {
+    const { cluster, leader, followers } = await startCluster(5, seed);
+    cluster.powerCut(...followers.slice(1));
+    const hasSteppedDown = (): boolean => !cluster.node(leader).isLeader;
+    await cluster.waitFor(hasSteppedDown, 'the leader steps down', 1.1 * ELECTION_MS_MAX);
+  },
+
+  async 'the election timeouts of a node are spread over their range'(seed) {
+    const cluster = new ScriptedCluster(3, { seed });
+    cluster.start(1);
+    await cluster.run(ELECTION_MS_MAX);
+    const findDeadline = (): number => cluster.node(1).state?.electionDeadline ?? 0;
+    const timeouts: number[] = [];
+    for (let i = 0; i < 20; i += 1) {
+      const previous = findDeadline();
+      await cluster.waitFor(() => findDeadline() > previous, 'the election timer expires');
+      timeouts.push(findDeadline() - previous);
+    }
+    const spreadMs = Math.max(...timeouts) - Math.min(...timeouts);
+    expect(spreadMs > ELECTION_MS / 4, `the timeouts differ by more than ${spreadMs} ms`);
+  },
+
+  async 'the new voters of a joint configuration cannot elect a leader alone'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    const [remaining, other] = followers as [NodeId, NodeId];
+    demote(cluster, leader, [leader, other]);
+    const isJoint = (): boolean => !!cluster.node(remaining).state?.configuration.outgoing.length;
+    await cluster.waitFor(isJoint, 'the remaining voter has the joint configuration');
+    isolate(cluster, remaining);
+    await cluster.run(2 * ELECTION_MS_MAX);
+    expect(!cluster.node(remaining).isLeader, `n${remaining} is not elected`);
+  },
+
+  async 'a learner neither counts toward a commit nor campaigns when the leader dies'(seed) {
+    const { cluster, healed, leader, followers } = await startCluster(3, seed);
+    const [learner, voter] = followers as [NodeId, NodeId];
+    demote(cluster, leader, [learner]);
+    await cluster.run(ELECTION_MS);
+    await healed.waitForConvergence();
+    cluster.crash(voter);
+    const { kind } = await cluster.request(leader, cluster.command(), ELECTION_MS);
+    expect(kind !== 'ok', 'a write fails without a quorum of voters');
+    cluster.crash(leader);
+    const isCampaigning = (): boolean => cluster.node(learner).state?.role.name !== 'follower';
+    await cluster.sim.run(cluster.now + 2 * ELECTION_MS_MAX, isCampaigning);
+    expect(!isCampaigning(), 'the learner remains a follower');
+  },
+};

@@ -1,0 +1,53 @@
+import type { NodeId } from '../../../lib/raft/types.ts';
+import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
+import { Violation } from '../../../lib/sim/violation.ts';
+import { type PlanOverrides, ScriptedCluster } from './cluster.ts';
+
+/** A scripted run that throws a `Violation` if the cluster does not behave as its title says. */
+export type Scenario = (seed: number) => Promise<void>;
+
+/** Starts a cluster and waits until it is idle, with a committed write on every node. */
+export async function startCluster(size: number, seed: number, changes: PlanOverrides = {}) {
+  // A long heartbeat interval makes simulated time cheap.
+  const settings = { heartbeatMs: 40, ...changes.settings };
+  const cluster = new ScriptedCluster(size, { ...changes, seed, settings });
+  const healed = new HealedCluster(cluster.sim, cluster.sim.nodes);
+  cluster.start(...cluster.ids);
+  await healed.waitUntilReady();
+  await cluster.replicate(size);
+  const leader = healed.leader.id;
+  return { cluster, healed, leader, followers: cluster.ids.filter((id) => id !== leader) };
+}
+
+export function expect(condition: boolean, expectation: string): void {
+  if (!condition) throw new Violation('service', `expected that ${expectation}`);
+}
+
+/** Runs `action`, and checks that the leader keeps its role and its term. */
+export async function checkLeaderStays(
+  cluster: ScriptedCluster,
+  leader: NodeId,
+  action: () => Promise<unknown>,
+): Promise<void> {
+  const term = cluster.term(leader);
+  await action();
+  const isSame = cluster.node(leader).isLeader && cluster.term(leader) === term;
+  expect(isSame, `n${leader} is still the leader of term ${term}`);
+}
+
+/**
+ * Holds back what `from` sends to `to`, by default both peer messages and published heartbeats.
+ * Returns a function that releases them.
+ */
+export function silence(
+  { sim }: ScriptedCluster,
+  from: NodeId,
+  to: NodeId,
+  names: readonly string[] = ['mail', 'beats'],
+): () => void {
+  const { connections } = sim.network;
+  const unblocks = names.map((name) => connections.find(name, from, to)?.block('blackhole'));
+  return () => {
+    for (const unblock of unblocks) unblock?.();
+  };
+}

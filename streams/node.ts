@@ -24,7 +24,7 @@ import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { countMetrics } from './count-metrics.ts';
 import { publishEvents } from './events.ts';
 import { runHandshake } from './handshake.ts';
-import { raftMessages, receiveFromPeers, reportUnreachable } from './inbound.ts';
+import { raftMessages, receiveFromPeers, reportLinks } from './inbound.ts';
 import { loadEntries } from './load-entries.ts';
 import { logStateChanges } from './logging.ts';
 import { batchInputs } from './operators/batch-inputs.ts';
@@ -106,7 +106,7 @@ export function raftLoop(
     loadEntries(log, activeOutput$),
     scheduleTicks(clock, output$, pauses, turnFilter),
     snapshotEvent$.pipe(mergeMap(({ inputs }) => inputs)),
-    reportUnreachable(link$),
+    reportLinks(link$),
     runHandshake(context, addressBook, peerMessage$, anyLink$, activeOutput$),
     publishEvents(publisher, output$, applied$, link$, snapshotEvent$, context.shutdown),
     countMetrics(context, activeOutput$, link$, snapshotEvent$),

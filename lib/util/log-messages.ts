@@ -55,6 +55,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
       'stepped down as leader of term {term}: ' +
       'leadership was transferred, or other nodes did not receive its heartbeats in time',
     disk: 'stepped down as leader of term {term}: the disk has stalled',
+    replication:
+      'stepped down as leader of term {term}: its messages did not reach a quorum; ' +
+      'check that this node can connect to the peer ports of the other nodes',
     gone: 'stepped down as leader of term {term}: too few nodes are connected to form a quorum',
     paused: 'stepped down as leader of term {term}: process was paused for {pausedMs} ms',
     otherwise: 'stepped down as leader of term {term}: no quorum replied in time',

@@ -17,6 +17,7 @@ const INPUT_LABELS: Readonly<Record<Exclude<Input['kind'], 'Received'>, string>>
   LogPersisted: 'Stored',
   EntriesLoaded: 'Loaded',
   Unreachable: 'Unreachable',
+  LinkChanged: 'LinkChanged',
   TransferRequested: 'TransferAsked',
   ReconfigureRequested: 'Reconfigured',
   SnapshotCreated: 'Snapshotted',

@@ -10,6 +10,9 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   watches: async () => (await import('./detectors.ts')).detectWithWatchModel,
   turns: async () => (await import('./detectors.ts')).detectWithRecipes,
   failover: async () => (await import('./detectors.ts')).detectWithFailover,
+  scenarios: async () => (await import('./detectors.ts')).detectWithRaftScenarios,
+  links: async () => (await import('./detectors.ts')).detectWithLinkScenarios,
+  'fast-failover': async () => (await import('./detectors.ts')).detectWithFailoverScenarios,
   service: async () => (await import('./detectors.ts')).detectWithLatencyBounds,
   sim: async () => (await import('./detectors.ts')).detectWithSimulation,
 };

@@ -1,5 +1,6 @@
 import { resolveDeprecatedNames } from './deprecated.ts';
 import type { Mutation } from './inject.ts';
+import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
 import {
   CLIENTS,
   DATABASE,
@@ -25,12 +26,14 @@ const GROUPS: readonly (readonly [
   detectors: string,
   mutations: Readonly<Record<string, Mutation>>,
 ])[] = [
-  ['elections', 'explore sim', ELECTIONS],
-  ['replication', 'explore sim', REPLICATION],
-  ['log', 'explore sim', LOG],
-  ['reads', 'explore sim', READS],
-  ['membership', 'sim', MEMBERSHIP],
-  ['snapshots', 'sim', SNAPSHOTS],
+  ['elections', 'scenarios sim explore', ELECTIONS],
+  ['replication', 'scenarios sim explore', REPLICATION],
+  ['log', 'scenarios sim explore', LOG],
+  ['reads', 'fast-failover sim', READS],
+  ['links', 'links sim', LINKS],
+  ['fast-failover', 'fast-failover sim', FAST_FAILOVER],
+  ['membership', 'scenarios sim', MEMBERSHIP],
+  ['snapshots', 'scenarios sim', SNAPSHOTS],
   ['disk', 'crash-states sim', DISK],
   ['nodes', 'sim', NODES],
   ['clients', 'sim', CLIENTS],
@@ -42,10 +45,23 @@ const GROUPS: readonly (readonly [
   ['service', 'service sim', SERVICE],
 ];
 
+/** The detector to try first, for mutants that the order of their group kills only slowly. */
+const FIRST_DETECTOR: Readonly<Record<string, string>> = {
+  'vote-granted-before-it-is-durable': 'explore',
+  'entries-acknowledged-before-they-are-durable': 'explore',
+  'previous-term-not-compared': 'explore',
+  'entry-of-an-old-term-committed-by-counting': 'explore',
+  'leader-counts-its-unpersisted-entries': 'explore',
+  'entries-not-written-on-term-change': 'explore',
+  'check-quorum-satisfied-by-one-follower': 'scenarios',
+  'pre-vote-ignores-recent-leader': 'fast-failover',
+};
+
 /** All mutants. Many of them are caught by only one check. */
 export const MUTANTS: readonly Mutant[] = GROUPS.flatMap(([group, detectors, mutations]) =>
   Object.entries(mutations).map(([name, mutation]) => {
-    return { ...mutation, name, group, detectors: detectors.split(' ') };
+    const ordered = [FIRST_DETECTOR[name] ?? [], detectors.split(' ')].flat();
+    return { ...mutation, name, group, detectors: [...new Set(ordered)] };
   }),
 );
 

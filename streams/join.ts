@@ -101,10 +101,17 @@ export async function runMember(options: MemberOptions): Promise<RunningNode> {
 /**
  * Returns the endpoints at which to look for the cluster, or null if the node starts by itself.
  *
+ * @throws {ConfigError} unless `bootstrap` is `all`.
  * @throws {IdentityError} if the node was removed.
  */
 async function planAutoJoin(options: MemberOptions): Promise<readonly string[] | null> {
   const { config, id } = options;
+  if (config.bootstrap !== 'all') {
+    throw new ConfigError([
+      `--auto-join: bootstrap is ${config.bootstrap}, so nodes that lose their data could create ` +
+        'a second cluster; set bootstrap to all',
+    ]);
+  }
   const path = join(config.data, `${id}`);
   const stored = await readIdentity(path);
   if (stored !== null && stored.removed !== null) {

@@ -63,3 +63,13 @@ test('runMember stops the node when the cluster rejects it permanently', async (
   await t.throwsAsync(closed, { message: /cannot join the cluster: .*already uses an address/ });
   await t.notThrowsAsync(run(options), 'the data directory and the ports are free');
 });
+
+test('autoJoin bootstraps a listed node, joins another, and requires bootstrap: all', async (t) => {
+  const { config, run, joining } = await prepare(t, { bootstrap: 'all' });
+  await t.throwsAsync(run({ autoJoin: true, config: { ...config, bootstrap: 'majority' } }), {
+    message: /set bootstrap to all/,
+  });
+  await run({ autoJoin: true });
+  const node = await run({ ...joining, join: null, autoJoin: true });
+  await eventually(() => node.status()?.configuration.voters.length === 2, 'node 2 is no voter');
+});

@@ -1,0 +1,25 @@
+# Build from the root of a checkout: docker build -f deploy/Dockerfile -t raftmq:0.1.0 .
+
+FROM node:22-slim AS build
+WORKDIR /src
+COPY . .
+# The native dependencies ship prebuilt, so they need neither install scripts nor a compiler.
+RUN npm ci --ignore-scripts && npm pack --silent
+RUN mkdir -p /opt/raftmq \
+ && tar -xzf raftmq-*.tgz -C /opt/raftmq --strip-components=1 \
+ && cp package-lock.json /opt/raftmq/ \
+ && npm ci --prefix /opt/raftmq --omit=dev --ignore-scripts \
+ && chmod 755 /opt/raftmq/dist/lib/cli/main.js
+
+FROM node:22-slim
+COPY --from=build /opt/raftmq /opt/raftmq
+RUN ln -s /opt/raftmq/dist/lib/cli/main.js /usr/local/bin/raftmq \
+ && install -d -o 1000 -g 1000 -m 700 /var/lib/raftmq
+# Kubernetes can verify runAsNonRoot only for a numeric user.
+USER 1000:1000
+ENV RAFTMQ_DATA=/var/lib/raftmq
+VOLUME /var/lib/raftmq
+# The peer, client, events and HTTP ports.
+EXPOSE 7101 7201 7301 7401
+ENTRYPOINT ["raftmq"]
+CMD ["help"]

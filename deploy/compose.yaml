@@ -1,0 +1,48 @@
+# Three nodes on one host. Start them from a checkout: docker compose -f deploy/compose.yaml up -d
+name: raftmq
+
+x-node: &node
+  build:
+    context: ..
+    dockerfile: deploy/Dockerfile
+  environment:
+    RAFTMQ_CLUSTER: raftmq
+    RAFTMQ_BOOTSTRAP: all
+    RAFTMQ_LISTEN__HOST: "*"
+    RAFTMQ_NODES: >-
+      [{"id": 1, "peer": "tcp://node1:7101", "client": "tcp://node1:7201", "events": "tcp://node1:7301", "http": "http://node1:7401"},
+       {"id": 2, "peer": "tcp://node2:7101", "client": "tcp://node2:7201", "events": "tcp://node2:7301", "http": "http://node2:7401"},
+       {"id": 3, "peer": "tcp://node3:7101", "client": "tcp://node3:7201", "events": "tcp://node3:7301", "http": "http://node3:7401"}]
+  restart: unless-stopped
+  stop_grace_period: 15s
+  cap_drop: [ALL]
+  ulimits:
+    nofile: 65536
+  healthcheck:
+    test: [CMD, node, -e, "fetch('http://127.0.0.1:7401/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+    interval: 10s
+    timeout: 5s
+    start_period: 30s
+
+# The ports are published on loopback only, because authentication is not enabled.
+services:
+  node1:
+    <<: *node
+    command: [node, --id, "1", --auto-join]
+    volumes: [node1:/var/lib/raftmq]
+    ports: ["127.0.0.1:7201:7201", "127.0.0.1:7301:7301", "127.0.0.1:7401:7401"]
+  node2:
+    <<: *node
+    command: [node, --id, "2", --auto-join]
+    volumes: [node2:/var/lib/raftmq]
+    ports: ["127.0.0.1:7202:7201", "127.0.0.1:7302:7301", "127.0.0.1:7402:7401"]
+  node3:
+    <<: *node
+    command: [node, --id, "3", --auto-join]
+    volumes: [node3:/var/lib/raftmq]
+    ports: ["127.0.0.1:7203:7201", "127.0.0.1:7303:7301", "127.0.0.1:7403:7401"]
+
+volumes:
+  node1:
+  node2:
+  node3:

@@ -1,0 +1,104 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: raftmq
+  labels: { app.kubernetes.io/name: raftmq }
+spec:
+  serviceName: raftmq
+  # Before you lower this, remove the nodes from the cluster (docs/kubernetes.md).
+  replicas: 3
+  # No pod is ready without a quorum, so pods must not wait for each other.
+  podManagementPolicy: Parallel
+  minReadySeconds: 5
+  selector:
+    matchLabels: { app.kubernetes.io/name: raftmq, app.kubernetes.io/component: node }
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: raftmq, app.kubernetes.io/component: node }
+    spec:
+      terminationGracePeriodSeconds: 15
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        # The default policy would make the data files group-readable at every start.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: { app.kubernetes.io/name: raftmq, app.kubernetes.io/component: node }
+      containers:
+        - name: raftmq
+          image: raftmq:0.1.0
+          # Node IDs start at 1, so pod raftmq-0 is node 1.
+          command:
+            - sh
+            - -c
+            - >-
+              exec raftmq node --auto-join --id $((${POD_NAME##*-} + 1))
+              --peer tcp://$POD_NAME.$DOMAIN:7101 --client tcp://$POD_NAME.$DOMAIN:7201
+              --events tcp://$POD_NAME.$DOMAIN:7301 --http http://$POD_NAME.$DOMAIN:7401
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - { name: DOMAIN, value: raftmq.$(POD_NAMESPACE).svc }
+            - { name: RAFTMQ_CLUSTER, value: raftmq }
+            - { name: RAFTMQ_DATA, value: /var/lib/raftmq }
+            - { name: RAFTMQ_BOOTSTRAP, value: all }
+            - { name: RAFTMQ_LISTEN__HOST, value: "*" }
+            # These nodes create the cluster, and further pods join it. Do not edit the list to scale.
+            - name: RAFTMQ_NODES
+              value: >-
+                [{"id": 1, "peer": "tcp://raftmq-0.$(DOMAIN):7101", "client": "tcp://raftmq-0.$(DOMAIN):7201", "events": "tcp://raftmq-0.$(DOMAIN):7301"},
+                 {"id": 2, "peer": "tcp://raftmq-1.$(DOMAIN):7101", "client": "tcp://raftmq-1.$(DOMAIN):7201", "events": "tcp://raftmq-1.$(DOMAIN):7301"},
+                 {"id": 3, "peer": "tcp://raftmq-2.$(DOMAIN):7101", "client": "tcp://raftmq-2.$(DOMAIN):7201", "events": "tcp://raftmq-2.$(DOMAIN):7301"}]
+          ports:
+            - { name: peer, containerPort: 7101 }
+            - { name: client, containerPort: 7201 }
+            - { name: events, containerPort: 7301 }
+            - { name: http, containerPort: 7401 }
+          # A pod that joins opens its HTTP port only after it has found the cluster.
+          startupProbe:
+            httpGet: { path: /livez, port: http }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 150
+          livenessProbe:
+            httpGet: { path: /livez, port: http }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 2
+            timeoutSeconds: 2
+          # There is no CPU limit, because throttling delays heartbeats and causes elections.
+          resources:
+            requests: { cpu: 500m, memory: 512Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/raftmq }
+            # raftmq doctor needs a writable temporary directory.
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 10Gi }

@@ -1,0 +1,201 @@
+/**
+ * Takes the pods of deploy/kubernetes through their life cycle, using the commands, variables and
+ * probes in the manifests. It needs Linux with user namespaces, util-linux and iproute2.
+ *
+ *     npm run pods -- [--ipv6] [--curve] [--threaded]
+ */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
+import { type Client, connect } from '../../../lib/client/client.ts';
+import { readBackupContainer, readStatefulSet } from './manifest.ts';
+import { Pods } from './pods.ts';
+
+const TIMEOUT_MS = 90_000;
+const FLAG = { type: 'boolean', default: false } as const;
+const { values: flags } = parseArgs({ options: { ipv6: FLAG, curve: FLAG, threaded: FLAG } });
+
+// The script is process 1 of its own PID namespace, so no pod can outlive it.
+if (process.pid !== 1) {
+  const directory = mkdtempSync(join(tmpdir(), 'raftmq-pods-'));
+  const unshare = ['-rnmp', '--kill-child', '--mount-proc', ...process.argv];
+  const env = { ...process.env, PODS_DIRECTORY: directory };
+  const { status, error } = spawnSync('unshare', unshare, { env, stdio: 'inherit' });
+  rmSync(directory, { recursive: true, force: true });
+  if (error) console.error(`cannot run unshare: ${error.message}; install util-linux`);
+  process.exit(status ?? 1);
+}
+process.on('SIGINT', () => process.exit(1));
+
+const root = process.env['PODS_DIRECTORY'];
+assert(root, 'this script cannot run as process 1 of a container; start it from a shell');
+const keys = join(root, 'keys');
+const credentials = flags.curve ? { keys: join(keys, 'cluster.key_secret') } : {};
+if (flags.curve) createClusterKeys(keys, 'cluster');
+const pods = new Pods(root, flags.ipv6, {
+  // Long election timeouts keep a busy host from changing leaders.
+  RAFTMQ_RAFT__ELECTION: '1000,2000',
+  RAFTMQ_RAFT__HEARTBEAT: '100',
+  RAFTMQ_RUNTIME: flags.threaded ? 'threaded' : 'async',
+  ...(credentials.keys && { RAFTMQ_ACCESS__KEYS: keys, RAFTMQ_KEYS: credentials.keys }),
+});
+let writeCount = 0;
+let backupState = { file: '', writeCount };
+
+async function until(description: string, condition: () => Promise<boolean> | boolean) {
+  const deadline = performance.now() + TIMEOUT_MS;
+  while (!(await condition())) {
+    assert(performance.now() < deadline, `timed out waiting until ${description}`);
+    await sleep(250);
+  }
+}
+
+/** Uses a client that talks only to one pod. */
+async function withClient<T>(ordinal: number, use: (client: Client) => Promise<T>): Promise<T> {
+  const endpoints = [`tcp://${pods.authority(ordinal, 'client')}`];
+  const client = connect({ endpoints, follow: false, timeoutMs: TIMEOUT_MS, ...credentials });
+  return await use(client).finally(() => client.close());
+}
+
+function listVoters(): Promise<readonly number[]> {
+  return withClient(1, async (client) => {
+    const { members } = await client.members();
+    const voters = members.filter(({ role }) => role === 'voter');
+    return voters.map(({ id }) => id).sort((a, b) => a - b);
+  });
+}
+
+/** Checks that every pod is a ready voter, accepts a write, and has all earlier writes. */
+async function checkCluster(): Promise<void> {
+  pods.updateDns();
+  for (const ordinal of pods.ordinals) {
+    await until(`pod ${ordinal} is ready`, () => pods.probe(ordinal, 'readinessProbe'));
+  }
+  const ids = `${pods.ordinals.map((ordinal) => ordinal + 1)}`;
+  await until(`the voters are ${ids}`, async () => `${await listVoters()}` === ids);
+  for (const ordinal of pods.ordinals) {
+    await withClient(ordinal, async (client) => {
+      await client.put(`write/${++writeCount}`, ordinal);
+      assert.equal((await client.prefix('write/')).entries.length, writeCount);
+    });
+  }
+}
+
+async function removeMember(id: number): Promise<void> {
+  const { code, output } = await pods.exec(1, ['raftmq', 'remove', `${id}`]);
+  assert.equal(code, 0, output);
+}
+
+async function untilLogged(ordinal: number, pattern: RegExp): Promise<void> {
+  await until(`pod ${ordinal} logs ${pattern}`, () => pattern.test(pods.get(ordinal).log));
+}
+
+const STEPS: Readonly<Record<string, () => Promise<void>>> = {
+  'two of three pods do not bootstrap a cluster': async () => {
+    for (const ordinal of [0, 1]) pods.create(ordinal);
+    pods.updateDns();
+    for (const ordinal of [0, 1]) {
+      await until(`pod ${ordinal} is live`, () => pods.probe(ordinal, 'livenessProbe'));
+    }
+    // This is longer than two election timeouts.
+    await sleep(5000);
+    assert.equal(await pods.probe(0, 'readinessProbe'), false);
+  },
+  'three pods bootstrap a cluster without restarting': async () => {
+    pods.create(2);
+    await checkCluster();
+    for (const ordinal of pods.ordinals) assert.equal(pods.get(ordinal).restarts, 0);
+  },
+  'a rolling update gives every pod a new address': async () => {
+    for (const ordinal of [2, 1, 0]) {
+      await pods.delete(ordinal);
+      pods.create(ordinal);
+      await checkCluster();
+    }
+  },
+  'two killed pods swap addresses while DNS lags behind': async () => {
+    const [first, second] = [pods.get(1).host, pods.get(2).host];
+    await Promise.all([1, 2].map((ordinal) => pods.delete(ordinal, 'SIGKILL')));
+    pods.create(1, second);
+    pods.create(2, first);
+    for (const ordinal of [1, 2]) await untilLogged(ordinal, /"node\.start"/);
+    // Pod 0 needs a moment to connect to the wrong nodes.
+    await sleep(2000);
+    await checkCluster();
+  },
+  'the cluster scales up to five pods': async () => {
+    for (const ordinal of [3, 4]) pods.create(ordinal);
+    await checkCluster();
+  },
+  'the CronJob creates a backup': async () => {
+    const container = readBackupContainer();
+    const backup = await pods.runJob(container, 'backup');
+    assert.equal(backup.code, 0, backup.output);
+    const files = readdirSync(pods.volumePath('backup'));
+    assert.match(`${files}`, /^\d{8}T\d{6}Z\.backup$/);
+    backupState = { file: join(pods.volumePath('backup'), `${files}`), writeCount };
+  },
+  'a pod that lost its volume is rejected until its member is removed': async () => {
+    await pods.delete(0, 'SIGKILL');
+    pods.deleteVolume(0);
+    pods.create(0);
+    pods.updateDns();
+    await untilLogged(0, /raftmq remove 1/);
+    await removeMember(1);
+    await checkCluster();
+  },
+  'all pods restart together with new addresses': async () => {
+    const { ordinals } = pods;
+    await Promise.all(ordinals.map((ordinal) => pods.delete(ordinal, 'SIGKILL')));
+    for (const ordinal of ordinals) pods.create(ordinal);
+    await checkCluster();
+  },
+  'the cluster scales down, and a restart does not undo a removal': async () => {
+    for (const ordinal of [4, 3]) {
+      await removeMember(ordinal + 1);
+      await untilLogged(ordinal, /--auto-join does not add it again/);
+      await pods.delete(ordinal);
+      pods.deleteVolume(ordinal);
+      await checkCluster();
+    }
+  },
+  'the cluster scales up again with a node ID that it has used before': async () => {
+    pods.create(3);
+    await checkCluster();
+  },
+  'three pods start from the backup on new volumes': async () => {
+    for (const ordinal of pods.ordinals) {
+      await pods.delete(ordinal, 'SIGKILL');
+      pods.deleteVolume(ordinal);
+    }
+    pods.setVariable('RAFTMQ_CLUSTER', 'restored');
+    const { name, container } = readStatefulSet();
+    for (const ordinal of [0, 1, 2]) {
+      const command = ['raftmq', 'restore', '--in', backupState.file, '--id', `${ordinal + 1}`];
+      const restore = await pods.runJob({ ...container, command }, `${name}-${ordinal}`);
+      assert.equal(restore.code, 0, restore.output);
+    }
+    for (const ordinal of [0, 1, 2]) pods.create(ordinal);
+    writeCount = backupState.writeCount;
+    await checkCluster();
+  },
+};
+
+for (const [title, step] of Object.entries(STEPS)) {
+  try {
+    await step();
+    console.log(`ok: ${title}`);
+  } catch (error) {
+    for (const ordinal of pods.ordinals) {
+      console.error(`pod ${ordinal}:\n${pods.get(ordinal).log.split('\n').slice(-15).join('\n')}`);
+    }
+    console.error(`failed: ${title}\n`, error);
+    process.exit(1);
+  }
+}
+process.exit(0);

@@ -1,0 +1,63 @@
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+
+const { safeLoadAll } = createRequire(import.meta.url)('js-yaml') as {
+  safeLoadAll(text: string): unknown[];
+};
+
+type Probe = { readonly httpGet: { readonly path: string; readonly port: string } };
+
+/** The fields of a container specification that the test acts on. */
+export type Container = {
+  readonly command: readonly string[];
+  readonly env: readonly {
+    readonly name: string;
+    readonly value?: string;
+    readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
+  }[];
+  readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
+  readonly volumeMounts: readonly [{ readonly mountPath: string }];
+  readonly livenessProbe: Probe;
+  readonly readinessProbe: Probe;
+};
+
+type PodTemplate = { readonly spec: { readonly containers: readonly [Container] } };
+
+export const NAMESPACE = 'shop';
+
+function readManifest<Spec>(file: string, kind: string) {
+  const url = new URL(`../../../../deploy/kubernetes/${file}`, import.meta.url);
+  type Manifest = { kind: string; metadata: { name: string }; spec: Spec };
+  const manifests = safeLoadAll(readFileSync(url, 'utf8')) as Manifest[];
+  const manifest = manifests.find((candidate) => candidate.kind === kind);
+  if (!manifest) throw new Error(`${file} contains no ${kind}`);
+  return manifest;
+}
+
+export function readStatefulSet() {
+  type Spec = { serviceName: string; template: PodTemplate };
+  const { metadata, spec } = readManifest<Spec>('statefulset.yaml', 'StatefulSet');
+  const [container] = spec.template.spec.containers;
+  return { name: metadata.name, serviceName: spec.serviceName, container };
+}
+
+export function readBackupContainer(): Container {
+  type Spec = { jobTemplate: { spec: { template: PodTemplate } } };
+  const { spec } = readManifest<Spec>('backup.yaml', 'CronJob');
+  return spec.jobTemplate.spec.template.spec.containers[0];
+}
+
+/** Resolves the downward API and `$(NAME)` references as the kubelet does. */
+export function resolveContainer(container: Container, podName: string) {
+  const fields: Record<string, string> = {
+    'metadata.name': podName,
+    'metadata.namespace': NAMESPACE,
+  };
+  const env: Record<string, string> = {};
+  const expand = (text: string): string =>
+    text.replace(/\$\$|\$\(([^)]*)\)/g, (match, name) => (name ? (env[name] ?? match) : '$'));
+  for (const { name, value = '', valueFrom } of container.env) {
+    env[name] = valueFrom ? (fields[valueFrom.fieldRef.fieldPath] as string) : expand(value);
+  }
+  return { env, command: container.command.map(expand) };
+}

@@ -197,6 +197,27 @@ groups:
             The node does not acknowledge writes that it cannot persist. If it was the leader, it has stepped down.
             Check the volume and the kernel log of the host. If the disk does not recover, stop the node.
 
+      - alert: RaftmqNoSpace
+        expr: raftmq_no_space == 1
+        labels: { severity: critical }
+        annotations:
+          summary: 'Writes are rejected because {{ $labels.instance }} has reached its {{ $labels.limit }} limit'
+          runbook: >-
+            Reads and deletes still work. Delete keys, free up space on the disk of this node, or raise db.quotaBytes.
+            Writes resume by themselves. See docs/disk-space.md.
+
+      - alert: RaftmqSpaceLow
+        expr: >-
+          raftmq_disk_free_bytes < 1.5 * raftmq_disk_required_bytes
+          or raftmq_database_stored_bytes > 0.9 * (raftmq_database_quota_bytes > 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is close to rejecting writes for lack of space'
+          runbook: >-
+            Delete keys, enlarge the volume or raise db.quotaBytes before writes fail with NO_SPACE. See
+            docs/disk-space.md.
+
       - alert: RaftmqDiskFull
         expr: raftmq_disk_free_bytes / raftmq_disk_size_bytes < 0.05
         for: 1m
@@ -204,7 +225,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free'
           runbook: >-
-            A node exits, without losing data, when it has no space for its log. Free space or enlarge the volume
+            The cluster rejects growing writes before a node runs out of space. Free space or enlarge the volume
             immediately, because nodes with equal disks fill up at the same time. raftmq_disk_used_bytes shows how
             much the node itself uses.
 

@@ -24,6 +24,7 @@ export function collectMetrics(context: RaftContext, status: PartialStatus): Met
     ...(raftMetrics && collectRaftMetrics(raftMetrics, clock.now())),
     ...(serviceMetrics && collectServiceMetrics(context, serviceMetrics)),
     ...accessMetrics?.metrics,
+    ...context.space?.gauges.metrics(node),
   };
 }
 

@@ -52,6 +52,11 @@ tests:
       - { series: 'raftmq_disk_free_bytes{job="DiskFull"}', values: '3x60' }
       - { series: 'raftmq_disk_size_bytes{job="DiskFull"}', values: '100x60' }
 
+      - { series: 'raftmq_no_space{job="NoSpace", limit="disk"}', values: '1x60' }
+
+      - { series: 'raftmq_database_stored_bytes{job="SpaceLow"}', values: '95x60' }
+      - { series: 'raftmq_database_quota_bytes{job="SpaceLow"}', values: '100x60' }
+
       - { series: 'raftmq_log_sync_duration_seconds_bucket{job="SlowSyncs", le="0.25"}', values: '0+90x60' }
       - { series: 'raftmq_log_sync_duration_seconds_bucket{job="SlowSyncs", le="1"}', values: '0+100x60' }
       - { series: 'raftmq_log_sync_duration_seconds_bucket{job="SlowSyncs", le="+Inf"}', values: '0+100x60' }
@@ -94,6 +99,8 @@ tests:
           - { labels: '{alertname="RaftmqDiskFilling", job="DiskFilling"}', value: 1 }
           - { labels: '{alertname="RaftmqDiskFull", job="DiskFull"}', value: 1 }
           - { labels: '{alertname="RaftmqDiskFilling", job="DiskFull"}', value: 1 }
+          - { labels: '{alertname="RaftmqNoSpace", job="NoSpace"}', value: 1 }
+          - { labels: '{alertname="RaftmqSpaceLow", job="SpaceLow"}', value: 1 }
           - { labels: '{alertname="RaftmqSlowSyncs", job="SlowSyncs"}', value: 1 }
           - { labels: '{alertname="RaftmqLoopStalls", job="LoopStalls"}', value: 1 }
           - { labels: '{alertname="RaftmqLoopBusy", job="LoopBusy"}', value: 1 }

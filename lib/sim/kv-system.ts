@@ -11,6 +11,7 @@ import { checkWitness } from './history/witness.ts';
 import type { ClientsPlan } from './plan.ts';
 import type { Prng } from './prng.ts';
 import type { SessionWorkload, SystemUnderTest, Workload } from './system-under-test.ts';
+import { generateVersion4Request } from './workloads/version-4-requests.ts';
 
 /** The change log is kept short, so that clients run into compaction. */
 const LIMITS = {
@@ -39,7 +40,16 @@ export const kvSystem: SystemUnderTest<KvRequest> = {
   watched: ({ clients }) => (clients.isWatched ? ['', 'k1', 'absent'] : []),
 };
 
-const WRITES: readonly string[] = ['put', 'delete', 'cas', 'txn', 'lease.grant', 'lease.keep'];
+const WRITES: readonly string[] = [
+  'put',
+  'delete',
+  'cas',
+  'increment',
+  'delete.range',
+  'txn',
+  'lease.grant',
+  'lease.keep',
+];
 
 /**
  * The key-value workload. Half of its requests are reads, and each written value identifies its
@@ -66,7 +76,16 @@ class KvWorkload implements Workload<KvRequest> {
     let request = this.#generateWrite(prng, key, value);
     if (roll < 0.5) request = this.#generateRead(key, roll * 2);
     else if (hasTransactions && roll < 0.58) request = this.#generateTxn(prng, id);
+    else if (hasTransactions && roll > 0.85) {
+      const [lease] = this.#leases;
+      const parts = { key, value, ttlMs: this.#plan.ttlMs, lease, rev: this.#lastRev };
+      return generateVersion4Request(prng, parts);
+    }
     return hasLeases && prng.happens(0.3) ? this.#generateLeaseRequest(prng, request, id) : request;
+  }
+
+  get #lastRev(): number {
+    return Math.max(0, ...[...this.#lastSeen.values()].map(({ rev }) => rev));
   }
 
   #generateKey(prng: Prng): string {
@@ -92,7 +111,7 @@ class KvWorkload implements Workload<KvRequest> {
 
   #generateRead(key: string, roll: number): KvRequest {
     const { hasTransactions, hasLeaseReads } = this.#plan;
-    const last = Math.max(0, ...[...this.#lastSeen.values()].map(({ rev }) => rev));
+    const last = this.#lastRev;
     if (roll < 0.08) return { op: 'get', key, read: 'stale' };
     if (roll < 0.16) return { op: 'get', key, read: 'stale', atLeast: last };
     if (hasTransactions && roll < 0.22) return { op: 'range', prefix: 'k' };

@@ -1,0 +1,46 @@
+import type { ByteSlice } from '../../../../lib/kv/engine/byte-slice.ts';
+import type { Lifetime } from '../../../../lib/kv/tables/lifetime.ts';
+import type { Key } from '../../../../lib/protocol/client/operations.ts';
+import type { Raw } from '../../../../lib/protocol/msgpack/raw.ts';
+import { replace } from '../inject.ts';
+
+/** Bugs in counters, per-key TTLs and the marks of log entry boundaries. */
+export const KV_OPERATIONS = {
+  'overwrite-keeps-ttl': replace(() => import('../../../../lib/kv/state.ts'), {
+    KvState: (KvState) =>
+      class extends KvState {
+        override putSlice(key: ByteSlice, value: ByteSlice, lifetime?: Lifetime | 'keep'): number {
+          const hasLease = this.leases.find(this.values.lifetimeOf(key.view) ?? 0) !== null;
+          return super.putSlice(key, value, lifetime || (hasLease ? 0 : 'keep'));
+        }
+      },
+  }),
+  'increment-clears-ttl': replace(() => import('../../../../lib/kv/state.ts'), {
+    KvState: (KvState) =>
+      class extends KvState {
+        override put(key: Key, value: Raw, lifetime: Lifetime | 'keep'): void {
+          const isCounter = key.text.startsWith('kn');
+          super.put(key, value, isCounter && lifetime === 'keep' ? 0 : lifetime);
+        }
+      },
+  }),
+  'failed-txn-is-partly-applied': replace(() => import('../../../../lib/kv/dry-run.ts'), {
+    findStepError: () => null,
+  }),
+  'entry-boundaries-not-recorded': replace(
+    () => import('../../../../lib/kv/tables/change-log.ts'),
+    {
+      ChangeLog: (ChangeLog) =>
+        class extends ChangeLog {
+          override add(
+            rev: number,
+            key: ByteSlice,
+            value: ByteSlice | null,
+            lifetime?: Lifetime,
+          ): void {
+            super.add(rev, key, value, lifetime, false);
+          }
+        },
+    },
+  ),
+};

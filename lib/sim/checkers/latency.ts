@@ -1,8 +1,10 @@
+import { committedVersion } from '../../raft/state/configurations.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { SimNode } from '../env/node.ts';
 import type { Plan } from '../plan.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { Violation } from '../violation.ts';
+import { expectedErrors } from '../workloads/version-4-requests.ts';
 import type { HealedCluster } from './healed-cluster.ts';
 import { LATENCY_BOUNDS, type LatencyBound } from './latency-bounds.ts';
 import {
@@ -139,6 +141,9 @@ async function checkRequestsSucceed(
 ): Promise<void> {
   const { clients, plan } = cluster.sim;
   const operationsBefore = clients.operations.length;
+  const version = Math.min(
+    ...nodes.map(({ state }) => (state ? committedVersion(state.status) : 0)),
+  );
   const prng = derivePrng(plan.seed, 'asked', operationsBefore);
   const requestIds: number[] = [];
   for (let i = 0; i < count; i += 1) {
@@ -155,8 +160,9 @@ async function checkRequestsSucceed(
   // briefly has no leader.
   const leaderErrors = plan.network.parts.deaf ? ['NO_LEADER'] : [];
   const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(count > 1 ? ['BUSY'] : [])];
-  for (const { id, answer } of clients.operations.slice(operationsBefore)) {
-    const isAllowed = answer.kind === 'rejected' && allowed.includes(answer.code);
+  for (const { id, ask, answer } of clients.operations.slice(operationsBefore)) {
+    const codes = [...allowed, ...expectedErrors(ask, version)];
+    const isAllowed = answer.kind === 'rejected' && codes.includes(answer.code);
     if (answer.kind === 'ok' || isAllowed || !requestIds.includes(id)) continue;
     const result = JSON.stringify(answer);
     throw new Violation('service', `request ${id} ended with ${result} in a healthy cluster`);

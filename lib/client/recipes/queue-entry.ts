@@ -87,15 +87,22 @@ export class QueueEntry {
     );
   }
 
-  /** Returns the keys just before this one, or none if the cluster has no reverse ranges yet. */
+  /**
+   * Reads backward from this key, and returns the first page that has an older key. Returns no keys
+   * if there is no such page, or if the cluster has no reverse ranges yet.
+   */
   async #readPrecedingKeys(): Promise<readonly KeyValue[]> {
     try {
-      const args = { to: this.key, limit: SAMPLE_SIZE, reverse: true, keysOnly: true };
-      return (await this.#range(args)).entries;
+      for (let to: string | undefined = this.key; to !== undefined; ) {
+        const args: Arguments = { to, limit: SAMPLE_SIZE, reverse: true, keysOnly: true };
+        const { entries, more } = await this.#range(args);
+        if (this.#findNewestPredecessor(entries) !== null) return entries;
+        to = more ? entries.at(-1)?.key : undefined;
+      }
     } catch (reason) {
-      if (hasCode(reason, 'BAD_REQUEST')) return [];
-      throw reason;
+      if (!hasCode(reason, 'BAD_REQUEST')) throw reason;
     }
+    return [];
   }
 
   /** Returns the bound for `#end`, given all keys that sort after this one. */

@@ -1,0 +1,143 @@
+import { setImmediate } from 'node:timers/promises';
+import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../../../lib/client/error.ts';
+import type { Change, KeyValue } from '../../../lib/client/operations.ts';
+import type { WatchOptions } from '../../../lib/client/options.ts';
+import { Contenders } from '../../../lib/client/recipes/contenders.ts';
+import { Election } from '../../../lib/client/recipes/election.ts';
+import type { QueueClient } from '../../../lib/client/recipes/queue-client.ts';
+import { WaitQueue } from '../../../lib/client/recipes/wait-queue.ts';
+import type { Arguments, Result } from '../../../lib/client/request.ts';
+import { isReadOnly } from '../../../lib/protocol/client/operations.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
+import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
+import { Prng } from '../../../lib/sim/prng.ts';
+import { manualClock } from '../../support/manual-clock.ts';
+import {
+  advanceTime,
+  apply,
+  createMemoryStateMachine,
+  LIMITS,
+  read,
+} from '../kv/state-machine-fixture.ts';
+
+/** The real database without Raft or sockets, on a manual clock. Requests are reordered at random. */
+export class MemoryCluster {
+  readonly clock = manualClock();
+  readonly prng: Prng;
+  /** The number of requests, plus the number of keys and changes in their replies. */
+  work = 0;
+  /** The probability that a request, or else its reply, is lost. 1 is an outage. */
+  lossRate = 0;
+  readonly #machine = createMemoryStateMachine({ ...LIMITS, leases: 10_000 });
+  readonly #isOld: boolean;
+  readonly #watchers = new Map<() => void, string>();
+
+  /** @param isOld Whether to act as a node that lacks reverse ranges and does not report leases. */
+  constructor(seed = 1, isOld = false) {
+    this.prng = new Prng(seed);
+    this.#isOld = isOld;
+    // With a cluster ID, all lease IDs have the same number of digits.
+    const configuration = encodeConfiguration({ ...votersOnly([1]), version: 4, history: 7 });
+    this.#machine.apply([makeEntry(1, 1, 'config', configuration)]);
+  }
+
+  /** Executes a request at once and without faults. */
+  execute(op: string, args: Arguments): Result {
+    if (this.#isOld && args['reverse'])
+      throw new RaftmqError(op, clientErrorReply('BAD_REQUEST', 'unknown argument reverse'));
+    const fields = { op, ...args };
+    const reply = (
+      isReadOnly(op) ? read(this.#machine, fields) : apply(this.#machine, fields)[0]
+    ) as Result;
+    if (!reply['ok']) throw new RaftmqError(op, reply as ClientErrorReply);
+    if (!isReadOnly(op)) this.#notify(args['key']);
+    if (this.#isOld && isReadOnly(op)) {
+      const entries = (reply['entries'] ?? [reply]) as { lease?: number }[];
+      for (const entry of entries) delete entry.lease;
+    }
+    return reply;
+  }
+
+  /** Returns the keys under `prefix` in queue order. */
+  queue(prefix = ''): readonly KeyValue[] {
+    const entries = this.execute('range', { prefix })['entries'] as KeyValue[];
+    return entries.sort((a, b) => a.created - b.created);
+  }
+
+  /** Lets `ms` pass in small steps, and everything that is ready run. */
+  async run(ms = 0): Promise<void> {
+    await setImmediate();
+    for (let passed = 0; passed < ms; passed += 50) {
+      this.clock.advance(50);
+      if (this.lossRate < 1 && advanceTime(this.#machine, 50).length > 0) this.#notify(undefined);
+      await setImmediate();
+    }
+  }
+
+  connect() {
+    const request = (op: string, args: Arguments) => this.#send(op, args) as Promise<never>;
+    const client: QueueClient = {
+      request,
+      grantLease: (ttl) => request('lease.grant', { ttl }),
+      renewLease: (lease) => request('lease.keep', { lease }),
+      revokeLease: (lease) => request('lease.revoke', { lease }),
+      watch: (options) => ({ batches: () => this.#watch(options) }),
+    };
+    const contenders = new Contenders({ client, clock: this.clock });
+    return {
+      locks: (name = 'a') => new WaitQueue(contenders, 'locks', name),
+      election: () => new Election(contenders, 'a'),
+      close: () => contenders.close(),
+    };
+  }
+
+  async #send(op: string, args: Arguments): Promise<Result> {
+    for (let delay = this.prng.integer(0, 8); delay > 0; delay -= 1) await null;
+    const lost = (): Error => new RaftmqError(op, clientErrorReply('TIMEOUT', 'lost', 'unknown'));
+    if (this.prng.happens(this.lossRate)) throw lost();
+    const reply = this.execute(op, args);
+    this.work += 1 + ((reply['entries'] as unknown[] | undefined)?.length ?? 0);
+    if (this.prng.happens(this.lossRate)) throw lost();
+    return reply;
+  }
+
+  async *#watch({ key, prefix = key ?? '', since, signal }: WatchOptions) {
+    for (let known = since; !signal?.aborted; ) {
+      const { changes, at } = this.execute('changes', { since: known, prefix });
+      known = Number(at);
+      const batch = (changes as Change[]).filter((change) => (key ?? change.key) === change.key);
+      this.work += batch.length;
+      if (batch.length > 0) yield batch;
+      else await this.#waitForWrite(prefix, signal);
+    }
+  }
+
+  #waitForWrite(prefix: string, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        this.#watchers.delete(wake);
+        signal?.removeEventListener('abort', wake);
+        resolve();
+      };
+      this.#watchers.set(wake, prefix);
+      signal?.addEventListener('abort', wake);
+    });
+  }
+
+  #notify(key: unknown): void {
+    for (const [wake, prefix] of this.#watchers) {
+      if (typeof key !== 'string' || key.startsWith(prefix)) wake();
+    }
+  }
+}
+
+/** Records how a promise settles, so that a test can inspect it without waiting. */
+export function track<T>(promise: Promise<T>): { value?: T; error?: RaftmqError } {
+  const outcome: { value?: T; error?: RaftmqError } = {};
+  promise.then(
+    (value) => Object.assign(outcome, { value }),
+    (error: unknown) => Object.assign(outcome, { error }),
+  );
+  return outcome;
+}

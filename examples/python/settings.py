@@ -13,8 +13,8 @@ client.request("put", key="settings/colour", value="green")
 
 settings, rev = client.prefix("settings/")
 print(f"at rev {rev} the colour is {settings['settings/colour']}")
-# This write stands in for another client changing a setting.
-threading.Timer(0.1, lambda: connect().request("put", key="settings/colour", value="blue")).start()
+# This write stands in for another process changing a setting.
+threading.Timer(0.1, lambda: client.request("put", key="settings/colour", value="blue")).start()
 for change in client.watch("settings/", rev):
     if change.get("deleted"):
         settings.pop(change["key"], None)

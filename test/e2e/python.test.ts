@@ -150,3 +150,15 @@ test(
     t.is(await countWaiters(), 0);
   },
 );
+
+test('is thread-safe, and its lock notices a loss, rejoins and closes', python, async (t) => {
+  const cluster = await startInProcessCluster(t, 1);
+  const client = cluster.client();
+  // The checks use reverse ranges.
+  while (((await client.status()).clusterVersion ?? 0) < 4) await client.get('a');
+  const endpoints = cluster.config.nodes[0]?.client;
+  const env = { ...process.env, RAFTMQ_ENDPOINTS: endpoints, PYTHONPATH: 'examples/python' };
+  const argv = ['-B', 'test/e2e/python-checks.py'];
+  const { stdout } = await promisify(execFile)(PYTHON, argv, { env, timeout: 90_000 });
+  t.is(stdout, 'ok\n');
+});

@@ -1,0 +1,67 @@
+"""Checks the Python client and lock against the cluster in RAFTMQ_ENDPOINTS. python.test.ts runs it."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from client import Refused, connect
+from lock import Lock
+
+client = connect()
+pool = ThreadPoolExecutor(8)
+
+
+def keys():
+    return sorted(client.prefix("locks/")[0])
+
+
+def wait_until(condition):
+    while not condition():
+        time.sleep(0.01)
+
+
+def read_own_key(number):
+    client.request("put", 30, key=f"users/{number}", value=number)
+    return {client.request("get", 30, key=f"users/{number}")["value"] for _ in range(10)}
+
+
+assert list(pool.map(read_own_key, range(8))) == [{number} for number in range(8)]
+pages = client.pages(prefix="users/", from_="users/5", limit=2, reverse=True)
+assert [entry["value"] for page in pages for entry in page["entries"]] == [7, 6, 5]
+try:
+    client.request("member.remove", id=99)
+except Refused as error:
+    assert "99" in str(error), error
+
+# A holder whose key is deleted loses the lock, and a waiter whose lease ended rejoins the queue.
+holder, waiter = Lock("a", 60, client), Lock("a", 60, client)
+holder.acquire()
+assert not Lock("a", 60, client).acquire(blocking=False)
+assert not Lock("a", 60, client).acquire(timeout=0.3)
+wait_until(lambda: keys() == [holder.key])
+acquired = pool.submit(waiter.acquire)
+wait_until(lambda: len(keys()) == 2)
+revoked = waiter.entry.lease
+client.request("lease.revoke", lease=revoked)
+client.request("delete", key=holder.key)
+assert acquired.result() and waiter.lease != revoked and waiter.fence > holder.fence
+assert holder.ended.wait(30) and holder.state == "lost"
+holder.release()
+
+# A waiter at the end of a long queue waits for every older key, and close() releases both kinds.
+older = [f"locks/b/{mark}{number}" for mark in "~!" for number in range(20)]
+for key in older:
+    client.request("put", key=key, value=None)
+leaving = connect()
+last = Lock("b", 60, leaving)
+acquired = pool.submit(last.acquire)
+wait_until(lambda: last.entry and last.entry.bound)
+for key in reversed(older):
+    assert not acquired.done()
+    client.request("delete", key=key)
+assert acquired.result()
+canceled = pool.submit(Lock("a", 60, leaving).acquire)
+wait_until(lambda: len(keys()) == 3)
+leaving.close()
+assert canceled.exception().code == "CLOSED" and last.state == "released"
+assert keys() == [waiter.key]
+print("ok")

@@ -1,0 +1,28 @@
+import { integer } from '../../config/values.ts';
+import { CONNECTION_OPTIONS, type OptionTable } from './options.ts';
+
+/** The longest delay that a timer supports. */
+const DURATION_MS = integer(1, 2 ** 31 - 1);
+
+export const LOCK_OPTIONS = {
+  ...CONNECTION_OPTIONS,
+  try: [null, 'exit with code 75 instead of waiting if the lock is taken'],
+  timeout: [
+    'MS',
+    'exit with code 75 if the lock is not acquired in this time (default: no limit)',
+    DURATION_MS,
+  ],
+  ttl: ['MS', 'how long others wait if this process dies (default: 10000)', DURATION_MS],
+  'kill-after': [
+    'MS',
+    'if the lock is lost, send SIGKILL this long after SIGTERM (default: never)',
+    DURATION_MS,
+  ],
+} as const satisfies OptionTable;
+
+export const LOCK_MANUAL = `
+The command runs without a shell. It finds its fencing token in RAFTMQ_FENCE, and receives SIGTERM
+if the lock may have been lost. raftmq exits with the command's exit code (see docs/locks.md).
+
+  raftmq lock backup --try -- ./backup.sh --full
+`;

@@ -1,0 +1,92 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import test, { type ExecutionContext } from 'ava';
+import type { Client } from '../../../lib/client/client.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { raftmq, startProcess } from '../../unit/cli/process.ts';
+import { testCluster } from '../cluster.ts';
+
+const WORKER = fileURLToPath(new URL('./lock-worker.js', import.meta.url));
+const ROUNDS = 20;
+
+test.serial(
+  'five processes count under one lock while the leader is killed and a holder is paused',
+  async (t) => {
+    const cluster = await testCluster(t, { nodes: 3 });
+    const endpoints = cluster.addresses.map(({ client }) => client).join(',');
+    const start = (name: number, ...rest: string[]) =>
+      startProcess(t, process.execPath, [WORKER, endpoints, `${name}`, `${ROUNDS}`, ...rest]);
+    const paused = start(1, '3');
+    const workers = [paused, ...[2, 3, 4, 5].map((name) => start(name))];
+    const fence = Number((await paused.waitForStdout('pausing')).split(' ').at(-1));
+    await cluster.kill((await cluster.leader()).leader);
+    const client = cluster.client();
+    const options = { timeoutMs: 30_000 };
+    const isQueued = async () =>
+      (await client.prefix('locks/', options)).entries.some(({ created }) => created === fence);
+    while (await isQueued()) await sleep(50);
+    paused.signal('SIGCONT');
+    for (const worker of workers) t.like(await worker.finish(), { code: 0, stderr: '' });
+    t.is(await paused.waitForStdout('resumed'), 'resumed in state lost');
+    t.is((await client.get('counter', options)).value, workers.length * ROUNDS);
+    const { entries } = await client.prefix('fences/', options);
+    const fences = entries.toSorted((a, b) => a.rev - b.rev).map(({ value }) => Number(value));
+    t.deepEqual(
+      fences,
+      [...new Set(fences)].sort((a, b) => a - b),
+    );
+    t.deepEqual((await client.prefix('locks/', options)).entries, []);
+  },
+);
+
+async function startCli(t: ExecutionContext) {
+  const cluster = await startInProcessCluster(t, 1);
+  const endpoints = cluster.config.nodes[0]?.client ?? '';
+  const lock = (...argv: string[]) => raftmq(t, 'lock', '--endpoints', endpoints, ...argv);
+  return { client: cluster.client(), lock };
+}
+
+async function countKeys(client: Client): Promise<number> {
+  return (await client.prefix('locks/')).entries.length;
+}
+
+test.serial('raftmq lock passes arguments, input, the fence and the exit code', async (t) => {
+  const { client, lock } = await startCli(t);
+  const script = 'cat; echo "$RAFTMQ_FENCE $1 $2"; exit 7';
+  const result = await lock('a', '--', 'sh', '-c', script, 'sh', '$HOME;*', '--help').finish(
+    'in\n',
+  );
+  t.like(result, { code: 7, stdout: 'in\n1 $HOME;* --help\n', stderr: '' });
+  const missing = await lock('a', '--', '/no/such/program').finish();
+  t.is(missing.code, 127);
+  t.regex(missing.stderr, /cannot run "\/no\/such\/program": command not found/);
+  t.is((await lock('a').finish()).code, 2);
+  t.is(await countKeys(client), 0);
+});
+
+test.serial('raftmq lock leaves the queue on --try, --timeout and a signal', async (t) => {
+  const { client, lock } = await startCli(t);
+  await client.lock('a', { ttlMs: 60_000 });
+  t.like(await lock('a', '--try', '--', 'echo', 'ran').finish(), { code: 75, stdout: '' });
+  t.like(await lock('a', '--timeout=2000', '--', 'echo', 'ran').finish(), { code: 75, stdout: '' });
+  while ((await countKeys(client)) > 1) await sleep(20);
+  const waiter = lock('a', '--', 'echo', 'ran');
+  while ((await countKeys(client)) < 2) await sleep(20);
+  waiter.signal('SIGINT');
+  t.like(await waiter.finish(), { code: 130, stdout: '' });
+  t.is(await countKeys(client), 1);
+});
+
+test.serial('raftmq lock forwards signals, and ends the command if the lock is lost', async (t) => {
+  const { client, lock } = await startCli(t);
+  const script = 'trap "echo hup" HUP; trap "echo term" TERM; echo "$RAFTMQ_LOCK_KEY"; ';
+  const loop = 'for i in $(seq 900); do sleep 0.1; done';
+  const job = lock('a', '--kill-after', '1000', '--', 'sh', '-c', script + loop);
+  const key = await job.waitForStdout('locks/a/');
+  job.signal('SIGHUP');
+  await job.waitForStdout('hup');
+  await client.delete(key);
+  const { code, lines, stderr } = await job.finish();
+  t.deepEqual([code, lines], [137, [key, 'hup', 'term']]);
+  t.regex(stderr, /the lock "a" may be lost, sending SIGTERM: .* was deleted/);
+});

@@ -1,0 +1,47 @@
+import type { Contender } from '../../../../lib/client/recipes/contender.ts';
+import { replace } from '../inject.ts';
+
+/** Bugs in the life cycle of locks and elections. */
+export const LOCK_LIFE_CYCLE = {
+  'holder-ignores-deletion-of-its-key': replace(
+    () => import('../../../../lib/client/recipes/queue-entry.ts'),
+    {
+      QueueEntry: (QueueEntry) =>
+        class extends QueueEntry {
+          override monitor(): Promise<void> {
+            return new Promise(() => {});
+          }
+        },
+    },
+  ),
+  'waiter-ignores-its-predecessor': replace(
+    () => import('../../../../lib/client/recipes/queue-entry.ts'),
+    {
+      QueueEntry: (QueueEntry) =>
+        class extends QueueEntry {
+          override async findPosition() {
+            return { ...(await super.findPosition()), predecessor: null };
+          }
+        },
+    },
+  ),
+  'waiting-candidate-cannot-resign': replace(
+    () => import('../../../../lib/client/recipes/contender.ts'),
+    {
+      Contender: (Contender) =>
+        class extends Contender {
+          override async release(reason?: unknown): Promise<void> {
+            if (this.state !== 'waiting') await super.release(reason);
+          }
+        },
+    },
+  ),
+  'waiter-does-not-rejoin': replace(() => import('../../../../lib/client/recipes/contender.ts'), {
+    Contender: (Real) =>
+      class extends Real {
+        constructor(...[context, spec]: ConstructorParameters<typeof Contender>) {
+          super(context, { ...spec, retries: () => false });
+        }
+      },
+  }),
+};

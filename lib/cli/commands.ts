@@ -1,5 +1,6 @@
 import { describeSettings } from '../../config/descriptions.ts';
 import type { ParsedArgs } from './arguments.ts';
+import { LOCK_MANUAL, LOCK_OPTIONS } from './lock-options.ts';
 import {
   BENCH,
   CONFIG_OPTIONS,
@@ -148,6 +149,13 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
       typed: TYPED,
     },
     load: () => import('./commands/watch.ts'),
+  },
+  lock: {
+    synopsis: 'NAME -- COMMAND...',
+    summary: 'run a command while holding a distributed lock',
+    options: LOCK_OPTIONS,
+    manual: LOCK_MANUAL,
+    load: () => import('./commands/lock.ts'),
   },
   shell: {
     synopsis: '',

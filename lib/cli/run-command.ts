@@ -39,7 +39,9 @@ async function dispatch(argv: readonly string[]): Promise<number> {
   if (name === '--version' || name === '-v') return print(`${version()}\n`);
   if (name === 'help' || name === '--help' || name === '-h') return printHelp(rest[0]);
   const command = lookUpCommand(name);
-  if (rest.includes('--help') || rest.includes('-h')) return print(formatHelp(command));
+  // Arguments after -- are data, or belong to another program.
+  const flags = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
+  if (flags.includes('--help') || flags.includes('-h')) return print(formatHelp(command));
   const { run } = await command.load();
   // A command whose synopsis is empty or starts with an option takes no positional arguments.
   const allowPositionals = /^\[?\w/.test(command.synopsis);

@@ -13,6 +13,7 @@ import {
   WIRE,
 } from './mutants/node.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
+import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
 
 /** A named mutation, with its group and its detectors in the order in which they are tried. */
 export type Mutant = Mutation & {
@@ -40,7 +41,7 @@ const GROUPS: readonly (readonly [
   ['failover', 'failover sim', FAILOVER],
   ['wire', 'sim', WIRE],
   ['database', 'sim', DATABASE],
-  ['turns', 'turns sim', RECIPES],
+  ['turns', 'turns sim', { ...RECIPES, ...LOCK_LIFE_CYCLE }],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],
 ];

@@ -19,19 +19,20 @@ const ALLOWED_CONTROLS = /(\n|\u001b\[\d{1,2}m)/;
 
 /** Moves the cursor to the start of the line, and erases the line. */
 const ERASE_LINE = '\r\u001b[K';
-let hasStatusLine = false;
+let statusLine: string | null = null;
 
 /** Shows a temporary line on standard error, which must be a terminal. Other output erases it. */
 export function showStatusLine(text: string): void {
+  if (text === statusLine) return;
   // A line that wraps could not be erased.
   const width = (process.stderr.columns || 80) - 1;
   process.stderr.write(`${ERASE_LINE}${printable(text).slice(0, width)}`);
-  hasStatusLine = true;
+  statusLine = text;
 }
 
 export function clearStatusLine(): void {
-  if (hasStatusLine) process.stderr.write(ERASE_LINE);
-  hasStatusLine = false;
+  if (statusLine !== null) process.stderr.write(ERASE_LINE);
+  statusLine = null;
 }
 
 export function printLine(text: string): void {

@@ -26,8 +26,9 @@ export async function run(args: ParsedArgs): Promise<number> {
     root: () => parseDirectory(args),
     timeoutMs: () => parseTimeout(args).timeoutMs ?? TIMEOUT_MS_DEFAULT,
   });
+  // The listeners come first, so that no signal can end the process once the files exist.
+  using _signals = onStopSignal(() => file[Symbol.dispose]());
   using file = await BackupFile.create(out);
-  using _signals = disposeOnSignal(file);
   const { cluster, snapshot } = await withProgress((progress) =>
     writeBackup(args, root, { file, progress, timeoutMs }),
   );
@@ -64,8 +65,8 @@ function writeBackup(
   return backUpLocalNode({ root, config: resolveConfig(args), endpoints }, context);
 }
 
-/** Removes the temporary files when the command is interrupted, and then ends it by that signal. */
-function disposeOnSignal(file: Disposable): Disposable {
+/** Runs `cleanUp` when the command is interrupted, and then ends the process by that signal. */
+function onStopSignal(cleanUp: () => void): Disposable {
   const removeListeners = (): void => {
     for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
   };
@@ -73,7 +74,7 @@ function disposeOnSignal(file: Disposable): Disposable {
     removeListeners();
     clearStatusLine();
     try {
-      file[Symbol.dispose]();
+      cleanUp();
     } finally {
       process.kill(process.pid, signal);
     }

@@ -1,5 +1,6 @@
 import { randomInt } from 'node:crypto';
-import { chmodSync, statSync } from 'node:fs';
+import { chmodSync, constants, statSync } from 'node:fs';
+import { access } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
@@ -45,6 +46,8 @@ export type DataDirectory = Awaited<ReturnType<typeof openDataDirectory>>;
 /** The exclusive upper bound of a random incarnation. `randomInt` requires a range below 2^48. */
 const INCARNATION_MAX = 2 ** 48 - 1;
 
+const FULL_ACCESS = constants.R_OK | constants.W_OK | constants.X_OK;
+
 export function createIncarnation(): number {
   return randomInt(1, INCARNATION_MAX);
 }
@@ -72,6 +75,10 @@ export async function openDataDirectory(path: string, expected: ExpectedIdentity
     checkRestoreFinished(root);
     const created = await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
     if (created !== undefined) await syncDirectory(root);
+    // Otherwise the node would start, and then exit at its next segment or snapshot.
+    for (const directory of [root, walPath, snapshotsPath]) {
+      await withStorageError('open', directory, access(directory, FULL_ACCESS));
+    }
     const incarnation = createIncarnation();
     const disk = realDisk(root);
     const identity = await ensureIdentity(disk, realDisk(walPath), expected, incarnation);

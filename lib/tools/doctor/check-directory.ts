@@ -1,5 +1,6 @@
 import { statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import type { Index, Member } from '../../raft/types.ts';
 import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.ts';
 import { checkVersionSupported, type Identity } from '../../storage/data-dir/identity.ts';
@@ -11,9 +12,16 @@ import { checkGap } from '../../storage/recover-node.ts';
 import type { SnapshotFile } from '../../storage/snapshot/content.ts';
 import type { LogScan } from '../../storage/wal/scan.ts';
 import { segmentName } from '../../storage/wal/segment.ts';
+import { FIRST_SEGMENT_BYTES } from '../../storage/wal/segment-writer.ts';
 import { countReads, NO_PROGRESS, type Progress } from '../progress.ts';
 import { checkDatabase } from './check-database.ts';
-import { checkFileNames, checkPermissions, checkRecordings, checkSpace } from './check-files.ts';
+import {
+  checkFileNames,
+  checkPermissions,
+  checkRecordings,
+  checkSpace,
+  checkSpaceFor,
+} from './check-files.ts';
 import { checkSnapshots } from './check-snapshots.ts';
 import { type CheckResult, type Finding, fatal, note, ok, runCheck, warning } from './finding.ts';
 import { findLostIdentity, type ReadableLog, readLog } from './read-log.ts';
@@ -48,12 +56,15 @@ export async function* checkDirectory(
     identity && (yield* runCheck('snapshots', checkSnapshots(root, identity.cluster, progress)));
   const log = identity && (yield* runCheck('log', checkLog(root, progress)));
   yield* runCheck('space', checkSpace(root, log, options.segmentBytes));
+  if (found === NEVER_USED) {
+    yield* runCheck('space', checkSpaceFor(root, 'its log', FIRST_SEGMENT_BYTES));
+  }
   yield* runCheck('files', checkFileNames(root));
   progress.start('checking the recordings and the database');
   yield* runCheck('recordings', checkRecordings(root));
   // Check the database last, so that all other findings are reported even if LMDB crashes.
   const last = found === NEVER_USED ? 0 : (log?.last ?? null);
-  yield* runCheck('database', checkRecoverable(root, last, log?.base ?? 0, snapshots ?? []));
+  yield* runCheck('database', checkRecoverable(root, last, log, snapshots ?? []));
 }
 
 function* checkLock(root: string): Generator<CheckResult> {
@@ -95,19 +106,25 @@ async function* checkIdentity(
  */
 async function* checkAgainstConfig(
   root: string,
-  { node, version }: Identity,
+  identity: Identity,
   { cluster, maxSupportedVersion }: DoctorOptions,
 ): AsyncGenerator<CheckResult> {
+  const { node, version, listens } = identity;
   checkVersionSupported(root, version, maxSupportedVersion);
-  if (cluster === null) return;
+  if (cluster === null) {
+    // This still rejects a node that was removed from its cluster.
+    if (identity.removed !== null)
+      await readIdentity(root, { cluster: identity.cluster, node, members: identity.members });
+    return;
+  }
   const { name, nodes: members } = cluster;
   const configuredIds = members.map(({ id }) => id);
   const directoryId = Number(basename(root));
-  await readIdentity(
-    root,
-    configuredIds.includes(directoryId) ? { cluster: name, node: directoryId, members } : null,
-  );
-  if (configuredIds.includes(node)) return;
+  // A node that joined a running cluster starts without an entry in the configuration.
+  const hasJoined = listens !== null && directoryId === node;
+  const isUsed = hasJoined || configuredIds.includes(directoryId);
+  await readIdentity(root, isUsed ? { cluster: name, node: directoryId, members } : null);
+  if (hasJoined || configuredIds.includes(node)) return;
   yield warning(
     `the configuration lists nodes ${configuredIds.join(', ')} but not node ${node}, so this directory will not be used: correct the configuration`,
   );
@@ -180,16 +197,22 @@ function describeLog(
 async function* checkRecoverable(
   root: string,
   last: Index | null,
-  base: Index,
+  log: { readonly base: Index; readonly preallocatedBytes: number } | null,
   snapshots: readonly SnapshotFile[],
 ): AsyncGenerator<CheckResult> {
   // Check the lock again: a node may have started since, and its LMDB would not see this reader.
   if (lockHolder(root) !== null) return;
   const applied = yield* checkDatabase(root, last);
-  const hasIntactSnapshot = snapshots.some(
-    ({ position }) => !position.isDamaged && position.index >= base,
-  );
-  if (applied === null || hasIntactSnapshot) return;
+  const { base = 0, preallocatedBytes = 0 } = log ?? {};
+  const intact = snapshots.find(({ position }) => !position.isDamaged && position.index >= base);
+  if (applied === null) return;
+  if (intact !== undefined) {
+    if (applied >= intact.position.index) return;
+    // The node first removes its old database and any preallocated segment.
+    const old = statSync(join(nodePaths(root).dbPath, FILE_NAME), { throwIfNoEntry: false });
+    const neededBytes = intact.metadata.snapshot.bytes - (old?.size ?? 0) - preallocatedBytes;
+    return yield* checkSpaceFor(root, 'its database from the snapshot', neededBytes);
+  }
   const error = checkGap(applied, base, snapshots[0]?.path ?? null);
   if (error !== null) yield fatal(error);
 }

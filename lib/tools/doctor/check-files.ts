@@ -5,6 +5,7 @@ import { MARKER_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
+import { RESERVE_FILE, Volume } from '../../storage/space/volume.ts';
 import { isTemporary, nextSegmentBytes } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
 import { findWriteError } from './check-writes.ts';
@@ -42,9 +43,9 @@ export function* checkPermissions(
     const error = findAccessError(path, access, requiredAccess(relative(root, path), stats));
     if (error !== null) {
       const finding = fatal(storageError('open', path, error));
-      // A node starts even if it cannot write recordings.
-      const isRecording = relative(root, path).split(sep)[0] === 'flight';
-      yield isRecording ? warning(finding.says) : finding;
+      // A node starts even if it cannot write its recordings or its reserve.
+      const [name] = relative(root, path).split(sep);
+      yield name === 'flight' || name === RESERVE_FILE ? warning(finding.says) : finding;
     }
     if (stats && stats.uid !== owner) foreignOwned.push(path);
   }
@@ -71,8 +72,8 @@ function listNodeFiles(root: string): readonly string[] {
 function requiredAccess(path: string, stats: Stats | undefined): number {
   const { F_OK, R_OK, W_OK, X_OK } = constants;
   if (stats?.isDirectory()) return R_OK | W_OK | X_OK;
-  // A node removes temporary files without opening them, and replaces the marker by renaming.
-  if (path.endsWith('.tmp') || path === RESTORE_RECORD) return F_OK;
+  // A node removes temporary files and LMDB's lock file, and replaces the marker by renaming.
+  if (/(\.tmp|-lock)$/.test(path) || path === RESTORE_RECORD) return F_OK;
   return path === join('db', MARKER_NAME) ? R_OK : R_OK | W_OK;
 }
 
@@ -104,11 +105,8 @@ export function* checkFileNames(root: string): Generator<CheckResult> {
   }
 }
 
-/**
- * The free space that a node needs to start: one block, because it rewrites a few small files one
- * after another.
- */
-const START_BYTES = 4096;
+/** A starting node needs one block for its lock file, and one to rewrite small files in turn. */
+const BLOCK_BYTES = 4096;
 
 /** Checks that the disk has space for a node to start, and then for the next WAL segment. */
 export function* checkSpace(
@@ -119,9 +117,13 @@ export function* checkSpace(
 ): Generator<CheckResult> {
   const { bavail, bfree, bsize, files, ffree } = stat(path);
   // A node that runs as root can also use the reserved blocks.
-  const usableBytes = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
-  if (usableBytes < START_BYTES || (files > 0 && ffree === 0)) {
-    const amount = usableBytes < START_BYTES ? `${usableBytes} bytes` : 'no inodes';
+  const unusedBytes = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
+  // A starting node releases its reserve file if it has to.
+  const usableBytes = unusedBytes + (new Volume(path).reserveBytes ?? 0);
+  // It removes a preallocated segment after it has written the lock file.
+  const startBytes = log?.preallocatedBytes ? BLOCK_BYTES : 2 * BLOCK_BYTES;
+  if (usableBytes < startBytes || (files > 0 && ffree === 0)) {
+    const amount = usableBytes < startBytes ? `${usableBytes} bytes` : 'no inodes';
     const message = `${amount} free on the disk of ${path}: the node cannot start without writing a few small files; free up space on this disk, or move the directory to a larger one`;
     yield fatal(new StorageError('FULL', message));
     return;
@@ -136,9 +138,27 @@ export function* checkSpace(
     yield ok(`${message}; the next log segment needs ${nextBytes}`);
   } else {
     yield warning(
-      `${message}, but the next log segment needs ${nextBytes}: the node will exit when the current segment is full; free up space before then`,
+      `${message}, but the next log segment needs ${nextBytes}: writes will stop when the current segment is full; free up space before then`,
     );
   }
+}
+
+/**
+ * Checks that the disk has space for a large file that a node must write before it can start.
+ *
+ * @param file describes the file, such as `its log`.
+ */
+export function* checkSpaceFor(
+  path: string,
+  file: string,
+  neededBytes: number,
+  stat: (path: string) => StatsFs = statfsSync,
+): Generator<CheckResult> {
+  const { bavail, bfree, bsize, blocks } = stat(path);
+  const free = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
+  if (blocks === 0 || free >= neededBytes) return;
+  const message = `${free} bytes free on the disk of ${path}, but the node needs ${neededBytes} to create ${file}; free up space on this disk, or move the directory to a larger one`;
+  yield fatal(new StorageError('FULL', message));
 }
 
 export function* checkRecordings(root: string): Generator<CheckResult> {

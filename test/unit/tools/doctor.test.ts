@@ -26,6 +26,7 @@ import {
   checkPermissions,
   checkRecordings,
   checkSpace,
+  checkSpaceFor,
 } from '../../../lib/tools/doctor/check-files.ts';
 import type { Finding } from '../../../lib/tools/doctor/finding.ts';
 import { findLostIdentity, readLog } from '../../../lib/tools/doctor/read-log.ts';
@@ -104,6 +105,20 @@ test('doctor warns about a node that is not in the configuration, and rejects on
   t.true(withoutConfig.every(({ level }) => level === 'ok' || level === 'note'));
 });
 
+test('doctor accepts a joined node that the configuration lacks, and rejects a removed one', async (t) => {
+  const root = await copyTemplate(t, 'closed');
+  const check = async (change: object, cluster: typeof EXPECTED.cluster) => {
+    const directory = await openDataDirectory(root, NODE);
+    await directory.change(change);
+    await directory.close();
+    const findings = await runDoctor(root, { ...EXPECTED, cluster });
+    return findings.filter(({ level }) => level === 'warning' || level === 'refuses');
+  };
+  const listens = { peer: 'tcp://h:1', client: 'tcp://h:2', events: 'tcp://h:3' };
+  t.deepEqual(await check({ listens }, { name: 'test', nodes: membersOf([4, 5]) }), []);
+  t.like(await check({ removed: 9 }, null), [{ code: 'REMOVED' }]);
+});
+
 /** Each case has the disk statistics, the log's segment sizes, and the expected finding. */
 const SPACE_CASES: readonly (readonly [
   disk: object,
@@ -143,6 +158,13 @@ test('doctor warns if the next segment will not fit, and reports a full disk as 
     t.like(found, { level, code: level === 'refuses' ? 'FULL' : null } as never);
     t.regex(found?.says ?? '', says);
   }
+});
+
+test('doctor reports a disk as fatal if a file that the node needs to start does not fit', (t) => {
+  const root = temporaryDirectory(t);
+  const stat = () => ({ ...statfsSync(root), bsize: 4096, bavail: 2, bfree: 2 });
+  t.deepEqual([...checkSpaceFor(root, 'its log', 8192, stat)], []);
+  t.like([...checkSpaceFor(root, 'its log', 8193, stat)], [{ level: 'refuses', code: 'FULL' }]);
 });
 
 test('doctor reports a read-only file system as fatal', (t) => {

@@ -10,137 +10,32 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { formatProgress } from '../../../lib/cli/progress.ts';
-import { SnapshottableKvStateMachine } from '../../../lib/kv/snapshot-support.ts';
-import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
-import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
-import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
-import { toInitialMembers } from '../../../lib/storage/data-dir/identity.ts';
 import { BackupFile } from '../../../lib/tools/backup/backup-file.ts';
-import { CleanupStack } from '../../../lib/util/cleanup-stack.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
-import { generatedEntries } from '../../support/generated-log.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
-import { createMemoryStateMachine } from '../kv/state-machine-fixture.ts';
-import { hard, write } from '../storage/wal-fixture.ts';
+import { write } from '../storage/wal-fixture.ts';
 import { recoverDirectory } from '../tools/node-directory.ts';
+import {
+  backUp,
+  CONFIGURATION,
+  createOldNode,
+  expectedState,
+  LAST_INDEX,
+  newCluster,
+  OLD_NODE,
+  recoverNode,
+  SNAPSHOT_INDEX,
+} from './backup-fixture.ts';
 import { command } from './command.ts';
 import { raftmqWithFileLimit } from './process.ts';
-
-/** A backup of a stopped node probes the other members, so nothing may listen on their ports. */
-const PORTS = Array.from({ length: 24 }, () => createServer().listen(0)).map((server) => {
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  return port;
-});
-const OLD_NODE = { cluster: 'old', node: 1, members: initialMembers([1, 2, 3]) };
-/** The index of the entry that enabled cluster version 2 in the old cluster. */
-const VERSION_ENTRY_INDEX = 17;
-const CONFIGURATION = { ...bootstrapConfiguration(OLD_NODE.members), version: 2 };
-const SNAPSHOT_INDEX = 60;
-const LAST_INDEX = 100;
-
-function initialMembers(ids: readonly number[]) {
-  return toInitialMembers(ids.map(addressOf));
-}
-
-function addressOf(id: number) {
-  const endpoint = (offset: number): string => `tcp://127.0.0.1:${PORTS[3 * id + offset]}`;
-  return { id, peer: endpoint(0), client: endpoint(1), events: endpoint(2) };
-}
-
-/** A request with an incompressible value. */
-const LARGE_REQUEST = encodeRequest(1, 'put', { key: 'large', value: randomBytes(200_000) });
-
-/** Returns the committed entries of the old cluster. */
-function committedEntries(from: number, to: number) {
-  return generatedEntries(from, to).map((entry) => {
-    if (entry.index === 1) return makeEntry(1, 1, 'command', LARGE_REQUEST);
-    if (entry.index !== VERSION_ENTRY_INDEX) return entry;
-    return makeEntry(VERSION_ENTRY_INDEX, 1, 'config', encodeConfiguration(CONFIGURATION));
-  });
-}
-
-/**
- * Creates a node of the old cluster that has stored and applied all entries, optionally with a
- * snapshot.
- */
-async function createOldNode(t: ExecutionContext, takesSnapshot = true): Promise<string> {
-  const root = join(temporaryDirectory(t), 'data', '1');
-  const resources = new CleanupStack();
-  const directory = resources.add(await openDataDirectory(root, OLD_NODE));
-  const owner = { ...OLD_NODE, incarnation: directory.incarnation };
-  const { log, stateMachine, snapshots } = await recoverDirectory(directory, owner);
-  resources.add(log.store);
-  resources.add(stateMachine);
-  await log.store.commit([write([], hard(1))]);
-  for (let first = 1; first <= LAST_INDEX; first += 20) {
-    const entries = committedEntries(first, first + 19);
-    await log.store.commit([write(entries)]);
-    stateMachine.apply(entries);
-    if (takesSnapshot && first + 19 === SNAPSHOT_INDEX) {
-      await snapshots.create(() => ({ index: VERSION_ENTRY_INDEX, configuration: CONFIGURATION }));
-    }
-  }
-  await resources.close();
-  return root;
-}
-
-/** Writes the configuration of a new cluster with its own data directory. */
-function newCluster(t: ExecutionContext, ids: readonly number[], cluster = 'new') {
-  const directory = temporaryDirectory(t);
-  const file = join(directory, 'config.json');
-  const data = join(directory, 'data');
-  const nodes = ids.map(addressOf);
-  writeFileSync(file, JSON.stringify({ cluster, nodes, data }));
-  return { file, data };
-}
-
-/** Opens a node of the new cluster and returns the state that it recovers. */
-async function recoverNode(data: string, node: number, voters: readonly number[]) {
-  const root = join(data, `${node}`);
-  const resources = new CleanupStack();
-  const identity = { cluster: 'new', node, members: initialMembers(voters) };
-  const directory = resources.add(await openDataDirectory(root, identity));
-  const owner = { ...identity, incarnation: directory.incarnation };
-  const { log, stateMachine, snapshot } = await recoverDirectory(directory, owner);
-  resources.add(log.store);
-  resources.add(stateMachine);
-  const digest = stateMachine instanceof SnapshottableKvStateMachine ? stateMachine.digest() : '';
-  await resources.close();
-  const { configuration, configurationIndex } = snapshot ?? {};
-  const { voters: recoveredVoters, version } = configuration ?? {};
-  return { last: log.last.index, voters: recoveredVoters, version, configurationIndex, digest };
-}
-
-/** Returns the expected state: the keys as of entry `last`, and the newest cluster version. */
-function expectedState(last: number, voters: readonly number[]) {
-  const machine = createMemoryStateMachine();
-  machine.apply(committedEntries(1, last));
-  return {
-    version: NEWEST_VERSION,
-    last,
-    configurationIndex: last,
-    digest: machine.digest(),
-    voters,
-  };
-}
-
-async function backUp(t: ExecutionContext, root: string): Promise<string> {
-  const out = join(temporaryDirectory(t), 'backup');
-  const { code, stdout, stderr } = await command('backup', root, '--out', out, '--as-is').finish();
-  t.deepEqual([code, stderr], [0, '']);
-  t.regex(stdout, /backup: cluster "old" as of entry 60 of term 1, rev \d+, \d+ bytes/);
-  return out;
-}
 
 test('restoring a backup gives every node of the new cluster the same state', async (t) => {
   const root = await createOldNode(t);
@@ -438,55 +333,6 @@ test('a backup over the network says that an older node cannot serve it', async 
   t.is(code, 1);
   t.regex(stderr, /node 1 runs an older release that cannot send backups over the network/);
 });
-
-/** Returns a copy of each distinct set of files that `data` passes through while `work` runs. */
-async function recordStates(t: ExecutionContext, data: string, work: Promise<unknown>) {
-  const copies = new Map<string, string>();
-  let isDone = false;
-  const finished = work.finally(() => {
-    isDone = true;
-  });
-  for (; !isDone; await new Promise(setImmediate)) {
-    try {
-      const names = readdirSync(data, { recursive: true }).sort().join();
-      if (names === '' || copies.has(names)) continue;
-      const copy = temporaryDirectory(t);
-      cpSync(data, copy, { recursive: true });
-      copies.set(names, copy);
-    } catch (error) {
-      // The directory does not exist yet, or the thread pool has just renamed a file.
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-    }
-  }
-  await finished;
-  return [...copies.values()];
-}
-
-for (const name of ['restore', 'recover'] as const) {
-  test(`${name}, interrupted at any step, leaves directories that it completes and nodes refuse`, async (t) => {
-    const source = await createOldNode(t);
-    const ids = name === 'restore' ? [1, 2] : [1];
-    const { file, data } = newCluster(t, ids);
-    const input = name === 'restore' ? ['--in', await backUp(t, source)] : [source, '--yes'];
-    const argv = [name, ...input, '--config', file];
-    const states = await recordStates(t, data, command(...argv).finish());
-    const unfinished = states.filter((state) => !existsSync(join(state, '1', 'restore.json')));
-    t.true(unfinished.length >= 5, `${unfinished.length} states`);
-    const expected = expectedState(name === 'restore' ? SNAPSHOT_INDEX : LAST_INDEX, ids);
-    for (const [i, state] of unfinished.entries()) {
-      for (const node of ids) {
-        const identity = { cluster: 'new', node, members: initialMembers(ids) };
-        const start = openDataDirectory(join(state, `${node}`), identity);
-        await t.throwsAsync(start, { code: 'CORRUPT', message: /was interrupted/ });
-      }
-      // Completing a directory is slow, so only the first, the last and some others are completed.
-      if (i % 6 !== 0 && i !== unfinished.length - 1) continue;
-      t.regex((await command('doctor', state).finish()).stdout, /refuses .* was interrupted/);
-      t.like(await command(...argv, '--data', state).finish(), { code: 0, stderr: '' });
-      t.deepEqual(await recoverNode(state, ids.length, ids), expected);
-    }
-  });
-}
 
 test('restore completes the last directory of a run, but never replaces one that a node has used', async (t) => {
   const { file, data } = newCluster(t, [1, 2]);

@@ -108,6 +108,18 @@ export class AddressBook {
     return this.#sameBackupNodes !== null;
   }
 
+  /**
+   * True if this node follows or is the leader of its own cluster. A new node can hear the heartbeat
+   * of a cluster that it does not belong to before it receives that cluster's handshake.
+   */
+  get hasOwnLeader(): boolean {
+    const { leader, last } = this.status;
+    if (leader === null || last === 0) return false;
+    const incarnation = this.#otherClusterNodes.get(leader);
+    const member = this.#members.get(leader);
+    return incarnation === undefined || (!!member && !matchesIncarnation(member, incarnation));
+  }
+
   /** The nodes for which `bootstrap: all` is waiting. */
   get awaitedNodes(): readonly NodeId[] {
     return this.#bootstrapGate.findAwaited(this.status);

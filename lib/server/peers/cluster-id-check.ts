@@ -61,7 +61,7 @@ export class ClusterIdCheck {
       clusterId: this.#clusterId,
       origin: this.origin,
       receiverIncarnation: this.#addressBook.member(to)?.incarnation ?? null,
-      hasLeader: this.#addressBook.status.leader !== null,
+      hasLeader: this.#addressBook.hasOwnLeader,
     };
   }
 

@@ -220,7 +220,7 @@ export class Handshake {
     }
     if (this.#clusterIds.checkMismatch(hello)) {
       // A node without a leader cannot know that the sender is the one that does not belong.
-      const canNotify = this.#addressBook.status.leader !== null;
+      const canNotify = this.#addressBook.hasOwnLeader;
       this.#logRejection(hello, 'history');
       this.#recordOtherCluster(hello);
       this.#trackNonMember(hello, canNotify ? 'history' : null);

@@ -47,9 +47,10 @@ export class OriginCluster {
 
   /** Restores a backup into the directories of `nodes`, as `raftmq restore` does. */
   restore(nodes: readonly SimNode[], { content, applied, rev }: Backup): void {
-    const members = this.sim.nodes.map(({ id }) => createMember(id));
-    const info = initialSnapshotInfo({ cluster: CLUSTER, members }, { ...applied, rev });
     for (const node of nodes) {
+      const ids = node.setup.initialMembers ?? this.sim.nodes.map(({ id }) => id);
+      const members = ids.map(createMember);
+      const info = initialSnapshotInfo({ cluster: CLUSTER, members }, { ...applied, rev });
       node.setup = {
         ...node.setup,
         origin: checksum(content),

@@ -1,4 +1,5 @@
 import type { SimNode } from '../env/node.ts';
+import { createMember } from '../identity.ts';
 import type { Plan } from '../plan.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
@@ -34,6 +35,25 @@ export const ORIGIN_SCENARIOS = {
     const [first, second] = [await backUp(), await backUp()];
     if (!first || !second || first.content.equals(second.content)) return;
     await checkMinorityExits(cluster, prng, first, second);
+  },
+
+  async 'a restored cluster adds a node that starts empty, without --join'({ cluster, backUp }) {
+    const backup = await backUp();
+    if (!backup) return;
+    const { nodes, clients, offline } = cluster.sim;
+    const [restored, added] = [nodes.slice(0, -1), nodes.at(-1) as SimNode];
+    for (const node of restored) node.setup = { initialMembers: restored.map(({ id }) => id) };
+    cluster.restore(restored, backup);
+    cluster.continueFrom(backup);
+    cluster.start(restored);
+    await cluster.checkServes(restored);
+    const { incarnation: _, ...node } = createMember(added.id);
+    await cluster.waitFor(() => clients.sendAndForget(1, 'member.add', { node }), 'a connection');
+    const isAdded = ({ state }: SimNode): boolean => !!state?.configuration.learners.length;
+    await cluster.waitFor(() => restored.every(isAdded), `n${added.id} to be added`);
+    cluster.require(() => offline.size === 0, 'a node has exited');
+    cluster.start([added]);
+    await cluster.checkServes(nodes);
   },
 
   async 'with bootstrap = all, one node starts late'({ cluster, prng }) {
@@ -83,9 +103,10 @@ export const ORIGIN_SCENARIOS = {
       'n1 has adopted the configuration of the other cluster',
     );
     cluster.start([first]);
-    const hasReported = ({ peerStatus }: SimNode): boolean =>
-      peerStatus.current.conflicts.some(({ reason }) => reason === 'cluster');
-    await cluster.waitFor(() => nodes.every(hasReported), 'every node to report the other cluster');
+    await cluster.waitFor(
+      () => nodes.every(reportsOtherCluster),
+      'every node to report the other cluster',
+    );
     await cluster.checkServes([first]);
     await cluster.checkServes(added, 0);
   },
@@ -146,6 +167,10 @@ async function checkMinorityExits(
   if (majorityBackup) cluster.continueFrom(majorityBackup);
   if (minorityBackup) cluster.restore(minority, minorityBackup);
   cluster.require(() => !majority.some(({ id }) => offline.has(id)), 'a healthy node has exited');
+  cluster.require(
+    () => !majority.some(reportsOtherCluster),
+    'a healthy node reports a second cluster, although the minority cannot have a leader',
+  );
   const release = requireLogsUnchanged(cluster, minority, minorityBackup?.applied.index ?? 0);
   cluster.start(nodes);
   await cluster.checkServes(majority, 12);
@@ -169,6 +194,10 @@ async function runSingleNodeCluster(
   await cluster.checkServes([first]);
   first.kill();
   return [first, cluster.sim.nodes.filter((node) => node !== first)];
+}
+
+function reportsOtherCluster({ peerStatus }: SimNode): boolean {
+  return peerStatus.current.conflicts.some(({ reason }) => reason === 'cluster');
 }
 
 function getLastIndex({ state }: SimNode): number {

@@ -141,6 +141,16 @@ for (const [title, options, origin, message] of [
   });
 }
 
+test('an empty node that has only heard a heartbeat does not reject the cluster that sent it', (t) => {
+  const fixture = setUp(EMPTY);
+  fixture.emitOutput({ leader: 2 });
+  t.false(greet(fixture, 3, { origin: BACKUP, clusterId: 5 }));
+  t.deepEqual(
+    fixture.addressBook.nonMembers.map((peer) => peer.rejection),
+    [null],
+  );
+});
+
 test('no node exits when all three have different origins', (t) => {
   const fixture = setUp(RESTORED);
   fixture.clock.advance(60_000);

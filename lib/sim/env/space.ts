@@ -1,0 +1,31 @@
+import { SpaceGauges } from '../../server/space/gauges.ts';
+import type { NodeSpace } from '../../server/space/node-space.ts';
+import type { Plan } from '../plan.ts';
+import { derivePrng } from '../prng.ts';
+import type { SimStorage } from './storage.ts';
+
+const DISK_BYTES = 2 ** 40;
+const RESERVE_BYTES = 8 << 20;
+
+/**
+ * Returns a node's view of its simulated disk, which reports no free space during the fault `full`.
+ * Half of the runs with that fault get none, so that writes also run into a full disk unannounced.
+ */
+export function createSimSpace(plan: Plan, id: number, storage: SimStorage): NodeSpace | undefined {
+  const hasFault = plan.actions.some(({ fault }) => fault === 'full');
+  if (!hasFault || !derivePrng(plan.seed, 'space').happens(0.5)) return undefined;
+  return {
+    gauges: new SpaceGauges(),
+    quotaBytes: 0,
+    volumeId: `disk ${id}`,
+    volume: { ensureFree: () => !storage.isFull, fillReserve: () => {} },
+    measure: () => ({
+      free: storage.isFull ? 0 : DISK_BYTES,
+      size: DISK_BYTES,
+      reserve: RESERVE_BYTES,
+      log: 0,
+      snapshots: 0,
+      newestSnapshot: 0,
+    }),
+  };
+}

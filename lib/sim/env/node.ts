@@ -36,6 +36,7 @@ import type { InstrumentationContext } from './instrumented.ts';
 import { instrumentLog, instrumentStateMachine } from './instrumented.ts';
 import type { CrashOptions } from './memory-file.ts';
 import type { SimNetwork } from './network.ts';
+import { createSimSpace } from './space.ts';
 import { isStorageError, SimStorage } from './storage.ts';
 import { startThreadedNode } from './worker.ts';
 
@@ -279,6 +280,7 @@ export class SimNode {
       startedAt: clock.now(),
       shutdown: this.#shutdown,
       recorder: this.#createRecorder(),
+      space: createSimSpace(plan, this.id, this.storage),
     };
   }
 

@@ -108,6 +108,10 @@ export class SimStorage {
     if (!this.#isClosed) this.#tables = new MemoryTables();
   }
 
+  get isFull(): boolean {
+    return this.#faults.fullUntil > this.#sim.eventQueue.now;
+  }
+
   /** Adds faults to those that are already active. */
   injectFaults(faults: Partial<DiskFaults>): void {
     this.#faults = { ...this.#faults, ...faults };

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import test from 'ava';
 import {
   type Client,
@@ -6,8 +7,8 @@ import {
   RaftmqError,
 } from '../../../lib/client/client.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
-import { start } from './client-fixture.ts';
-import type { FakeNode } from './fake-node.ts';
+import { expectError, start } from './client-fixture.ts';
+import { type FakeNode, type FakeRequest, fakeErrorReply } from './fake-node.ts';
 
 test('each method returns the result documented in docs/protocol.md', async (t) => {
   const { client } = await start(t, 3);
@@ -291,4 +292,47 @@ test('close with waitMs waits up to that long for pending replies', async (t) =>
   const lost = t.throwsAsync(other.put('a', 1), { instanceOf: RaftmqError });
   await other.close({ waitMs: 50 });
   t.is((await lost)?.code, 'CLOSED');
+});
+
+test('request rejects an argument that would change the request instead', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const calls = [
+    ['get', { key: 'a', op: 'delete' }],
+    ['get', { key: 'a', id: 1 }],
+    ['ack', { op: 'ack' }],
+    ['ack', { id: 'job-7' }],
+    ['ack', { timeout: 30 }],
+    ['ack', { session: 7 }],
+    ['increment', { id: 7 }],
+  ] as const;
+  for (const [op, args] of calls) {
+    const error = await expectError(t, client.request(op, args));
+    t.like(error, { code: 'BAD_REQUEST', outcome: 'rejected' });
+    t.regex(error?.message ?? '', /the argument name \w+ is reserved/);
+  }
+  t.deepEqual(nodes[0]?.requests, []);
+});
+
+test('request sends a custom operation unchanged, even if a newer built-in has its name', async (t) => {
+  const { nodes, client } = await start(t, 1, { session: true });
+  const [node] = nodes as [FakeNode];
+  node.store.history = 9;
+  node.behaviour = ({ op }) => (op === 'increment' ? { ok: true } : undefined);
+  await client.request('increment', { history: 'h', ttlMs: 1, acked: true });
+  await client.increment('a');
+  const [{ id: _, ...custom }, builtIn] = node.requests as [FakeRequest, FakeRequest];
+  t.deepEqual(custom, { op: 'increment', history: 'h', ttlMs: 1, acked: true });
+  t.like(builtIn, { key: 'a', by: 1, seq: 1 });
+});
+
+test('a mirror that has stopped on an error throws it instead of serving old values', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const [node] = nodes as [FakeNode];
+  await client.put('a', 1);
+  const mirror = await client.mirror('');
+  t.is(mirror.get('a'), 1);
+  node.behaviour = ({ op }) => (op === 'changes' ? fakeErrorReply('OTHER_HISTORY') : undefined);
+  await once(mirror.signal, 'abort');
+  for (const read of [() => mirror.get('a'), () => mirror.size, () => [...mirror]])
+    t.throws(read, { code: 'OTHER_HISTORY' });
 });

@@ -240,3 +240,29 @@ test('large requests to a busy node are throttled and not resent', async (t) => 
   t.is(one.requests.length, 8);
   t.is(two.requests.length, 0);
 });
+
+test('a write to a silent leader moves to its successor without a node timeout', async (t) => {
+  const cluster = await start(t, 3, { silenceMs: 60_000, timeoutMs: 20_000, session: true });
+  const [one, two] = cluster.nodes as [FakeNode, FakeNode];
+  await waitForLeaderDiscovery(cluster);
+  await cluster.client.put('a', 1);
+  one.behaviour = () => 'silent';
+  const sent = one.nextRequest('put');
+  const put = cluster.client.put('a', 2);
+  await sent;
+  Object.assign(one.store, { term: 2, leader: 2 });
+
+  t.like(await put, { rev: 2 });
+  t.like(two.requests, [{ op: 'put', value: 2 }]);
+});
+
+test('a write that is rejected for lack of space is not retried', async (t) => {
+  const { nodes, client } = await start(t, 2, { session: true });
+  for (const node of nodes)
+    node.behaviour = ({ op }) => (op === 'put' ? fakeErrorReply('NO_SPACE') : undefined);
+
+  const error = await expectError(t, client.put('a', 1));
+
+  t.like(error, { code: 'NO_SPACE', outcome: 'rejected' });
+  t.is(nodes.flatMap(({ requests }) => requests).filter(({ op }) => op === 'put').length, 1);
+});

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { start } from './client-fixture.ts';
-import { FakeNode } from './fake-node.ts';
+import { expectError, start } from './client-fixture.ts';
+import { FakeNode, fakeCluster, fakeErrorReply, unusedEndpoint } from './fake-node.ts';
 
 type Behaviour = FakeNode['behaviour'];
 
@@ -93,4 +93,44 @@ test('a client follows a seed node to its new endpoint', async (t) => {
   await moved.nextRequest('status');
   two.close();
   t.like(await client.get('a'), { found: false });
+});
+
+test('advertised addresses that lead to another cluster do not fail requests', async (t) => {
+  const { nodes, client } = await start(t, 1, { silenceMs: 50 });
+  const [seed] = nodes as [FakeNode];
+  const strangers = await fakeCluster(3);
+  t.teardown(() => {
+    for (const node of strangers) node.close();
+  });
+  for (const node of strangers) node.store.cluster = 'other';
+  seed.behaviour = reportMembers(seed, strangers, 5);
+  await Promise.all(strangers.slice(1).map((node) => node.nextRequest('status')));
+  await client.put('a', 1);
+
+  seed.close(); // The tunnel is restarted.
+  const error = await expectError(t, client.get('a', { timeoutMs: 200 }));
+  await seed.open();
+
+  t.is(error?.code, 'UNREACHABLE');
+  t.like(await client.get('a'), { value: 1 });
+  t.deepEqual(
+    strangers.flatMap(({ requests }) => requests),
+    [],
+  );
+});
+
+test('unreachable advertised addresses are not an outage while a node has a leader', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const [seed] = nodes as [FakeNode];
+  const endpoints = [seed.endpoint, await unusedEndpoint(), await unusedEndpoint()];
+  const members = endpoints.map((client, i) => ({ id: i + 1, role: 'voter', client }));
+  // The node is busy for longer than two checks for a quorum take.
+  const busyUntilMs = performance.now() + 1200;
+  seed.behaviour = (request) => {
+    if (request.op === 'members') return { ok: true, members, index: 1 };
+    if (request.op === 'status')
+      return { ...seed.store.execute(request, 1), uptime: 60_000, membersIndex: 1 };
+    return performance.now() < busyUntilMs ? fakeErrorReply('BUSY') : undefined;
+  };
+  t.like(await client.put('a', 1), { rev: 1 });
 });

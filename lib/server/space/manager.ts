@@ -17,7 +17,7 @@ import { SpaceGuard } from './guard.ts';
 import { isFullDisk, Reclaimer, type ReclaimerContext } from './reclaimer.ts';
 import { type SpaceReport, SpaceReports } from './reports.ts';
 
-/** The time between checks on an idle node, on a busy one, and on a busy one with little space. */
+/** The time between checks on an idle node, on a busy or full one, and on a nearly full one. */
 const IDLE_CHECK_MS = 1000;
 const BUSY_CHECK_MS = 250;
 const TIGHT_CHECK_MS = 25;
@@ -26,7 +26,7 @@ const TIGHT_CHECK_MS = 25;
  * it or another node on its file system may be reclaiming space, before it reports its disk as full.
  */
 const GRACE_MS_MIN = 250;
-const GRACE_MS_MAX = 1500;
+const GRACE_MS_MAX = 2000;
 
 export type SpaceContext = Pick<ServiceContext, 'identity' | 'network'> &
   Omit<ReclaimerContext, 'onReclaimed'>;
@@ -103,8 +103,8 @@ export class SpaceManager {
     } catch (reason) {
       this.#context.onError(reason);
     }
-    const isUndecided = this.#shortSince !== null && !this.#own?.report.isFull;
-    this.#checkWithin(isUndecided ? TIGHT_CHECK_MS : IDLE_CHECK_MS);
+    if (this.#own?.report.isFull) this.#checkWithin(BUSY_CHECK_MS);
+    else this.#checkWithin(this.#shortSince === null ? IDLE_CHECK_MS : TIGHT_CHECK_MS);
   }
 
   #measure(): void {
@@ -120,7 +120,7 @@ export class SpaceManager {
     const { free } = disk;
     const wasFull = this.#own?.report.isFull ?? false;
     this.#shortSince = headroom > 0 ? null : (this.#shortSince ?? this.#checkedAt);
-    this.#reclaimer.onMeasured(free, disk.log, budget, headroom <= 0 && !wasFull);
+    this.#reclaimer.onMeasured(free, disk.log, budget, wasFull);
     // Writes resume only with some headroom, so that the state does not flap.
     const isFull = wasFull
       ? headroom < margin / 2

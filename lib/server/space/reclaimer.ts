@@ -18,9 +18,11 @@ const IDLE_GAIN_BYTES_MIN = 16 * MIB;
 /** A node is idle if it applies fewer than `IDLE_ENTRIES` in this time. */
 const IDLE_MS = 5000;
 const IDLE_ENTRIES = 1000;
-/** The pause after a round, as a multiple of its duration. */
+/** The pause after a round, as a multiple of its duration. It is short while writes are rejected. */
 const COOLDOWN_FACTOR = 4;
+const FULL_COOLDOWN_FACTOR = 0.5;
 const COOLDOWN_MS_MIN = 250;
+const COMPACTION_POLL_MS = 100;
 /** The space that a snapshot needs in addition to its content. */
 const SNAPSHOT_OVERHEAD_BYTES = MIB / 2;
 
@@ -48,7 +50,7 @@ export class Reclaimer {
   #rounds = 0;
   #requestedRounds = 0;
   #isLow = false;
-  #cooldownUntil: Millis = 0;
+  #lastEnd = { at: Number.NEGATIVE_INFINITY, durationMs: 0 };
   /** The applied index and the free space when the last round on a nearly full disk started. */
   #lastRound: { readonly applied: Index; readonly free: number } | null = null;
   /** The smallest size of the log since the last snapshot that was taken to shorten it. */
@@ -67,9 +69,10 @@ export class Reclaimer {
   /**
    * Starts a round if one is due.
    *
-   * @param isUrgent true if writes are waiting for the result, which overrides the cooldown.
+   * @param isFull true if the disk is reported as full. If it is not, but has no headroom, writes are
+   * waiting for the result, which overrides the cooldown.
    */
-  onMeasured(free: number, logBytes: number, { isLow }: Budget, isUrgent: boolean): void {
+  onMeasured(free: number, logBytes: number, { isLow, headroom }: Budget, isFull: boolean): void {
     const { clock, stateMachine } = this.#context;
     const { applied, managedStorage: storage } = stateMachine;
     this.#logFloor = Math.min(this.#logFloor, logBytes);
@@ -78,7 +81,10 @@ export class Reclaimer {
     if (this.#requestedRounds === 0) {
       storage?.limitHistory(isLow ? Math.max(MIB, free * HISTORY_SHARE) : Infinity);
     }
-    if (this.isRunning || (clock.now() < this.#cooldownUntil && !isUrgent)) return;
+    const factor = isFull ? FULL_COOLDOWN_FACTOR : COOLDOWN_FACTOR;
+    const cooldownMs = Math.max(COOLDOWN_MS_MIN, factor * this.#lastEnd.durationMs);
+    const isUrgent = headroom <= 0 && !isFull;
+    if (this.isRunning || (clock.now() < this.#lastEnd.at + cooldownMs && !isUrgent)) return;
     const last = this.#lastRound;
     if (!isLow) {
       this.#lastRound = null;
@@ -95,7 +101,7 @@ export class Reclaimer {
    * @throws {StorageError} FULL or IO.
    */
   defragment(dropHistory: boolean): Promise<DefragResult | null> {
-    const { stateMachine, snapshotter } = this.#context;
+    const { stateMachine } = this.#context;
     this.#requestedRounds += 1;
     return this.#run(async () => {
       try {
@@ -103,7 +109,7 @@ export class Reclaimer {
         if (dropHistory) stateMachine.managedStorage?.limitHistory(0);
         await stateMachine.managedStorage?.flush();
         const result = await this.#defragmentFile();
-        if (result !== null) await snapshotter?.take();
+        if (result !== null) await this.#takeSnapshot();
         return result;
       } finally {
         this.#requestedRounds -= 1;
@@ -138,7 +144,7 @@ export class Reclaimer {
     } finally {
       this.#rounds -= 1;
       const now = clock.now();
-      this.#cooldownUntil = now + Math.max(COOLDOWN_MS_MIN, COOLDOWN_FACTOR * (now - startedAt));
+      this.#lastEnd = { at: now, durationMs: now - startedAt };
       onReclaimed();
     }
   }
@@ -180,7 +186,24 @@ export class Reclaimer {
     if (!snapshotter || gain < gainMin) return;
     const bytes = snapshot + SNAPSHOT_OVERHEAD_BYTES - (disk.snapshots - disk.newestSnapshot);
     if (!space.volume.ensureFree(bytes, 'database')) return;
-    if ((await snapshotter.take()) !== null) this.#logFloor = disk.log;
+    await this.#takeSnapshot();
+  }
+
+  /**
+   * Takes a snapshot, and waits until the log has stopped shrinking. The log is compacted in the
+   * background, and a disk must not be reported as full just before that frees space.
+   */
+  async #takeSnapshot(): Promise<void> {
+    const { clock, space, snapshotter } = this.#context;
+    let bytes = space.measure().log;
+    if (!(await snapshotter?.take())) return;
+    this.#logFloor = bytes;
+    let previousBytes: number;
+    do {
+      await new Promise<void>((resolve) => clock.after(COMPACTION_POLL_MS, resolve));
+      previousBytes = bytes;
+      bytes = space.measure().log;
+    } while (bytes < previousBytes);
   }
 
   async #defragmentFile(): Promise<DefragResult | null> {

@@ -2,7 +2,7 @@ import { recordHeartbeatSent } from './leader-lease.ts';
 import { findLinksToCheck } from './link-check.ts';
 import type { Message } from './message.ts';
 import type { OutputBuilder } from './output.ts';
-import { trustedMatch } from './state/progress.ts';
+import { type Progress, trustedMatch } from './state/progress.ts';
 import { durableCommitIndex, type Leader, type RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
 
@@ -50,8 +50,19 @@ export function sendHeartbeatIfDue(state: RaftState, leader: Leader, out: Output
   out.heartbeat = heartbeat;
   for (const [id, progress] of leader.progress) {
     if (!isRepeated) progress.missedHeartbeats += 1;
-    if (progress.missedHeartbeats > MISSED_HEARTBEATS_MAX) out.send(id, heartbeat);
+    if (needsDirectHeartbeat(state, progress)) out.send(id, heartbeat);
   }
+}
+
+/**
+ * Returns true if a follower seems to miss the published heartbeats. Repeated rounds get no reply,
+ * so after an idle period the leader cannot wait for the full count: the follower would time out.
+ */
+function needsDirectHeartbeat({ now, settings }: RaftState, progress: Progress): boolean {
+  const { missedHeartbeats, lastContactAt } = progress;
+  if (missedHeartbeats > MISSED_HEARTBEATS_MAX) return true;
+  if (missedHeartbeats < 2 || settings.usesLegacyRules) return false;
+  return now - lastContactAt > MISSED_HEARTBEATS_MAX * settings.heartbeatMs;
 }
 
 /** Sends a round of link checks, and returns false if no follower needs one. */

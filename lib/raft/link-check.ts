@@ -24,8 +24,6 @@ const STEP_DOWN_AFTER_TIMEOUTS = 3;
  * a large message ends early if TCP gives up on the connection.
  */
 const BYTES_PER_MS_MIN = 16;
-/** The assumed maximum size of a snapshot chunk. The core does not see the chunks that are sent. */
-const CHUNK_BYTES_MAX = 4 << 20;
 
 /** Records proof that a direct message reached the follower. */
 export function recordDelivery(
@@ -76,7 +74,10 @@ export function replicationDeadline(state: RaftState, leader: Leader): Millis {
   return quorumDeliveryAt(state, leader) + STEP_DOWN_AFTER_TIMEOUTS * state.settings.electionMsMax;
 }
 
-/** Returns the time of the last delivery to a quorum, plus the time for the data in transit. */
+/**
+ * Returns the time of the last delivery to a quorum, plus the time for the entries in transit.
+ * Snapshot chunks need no extra time, because their sender adapts them to the link.
+ */
 function quorumDeliveryAt(state: Omit<RaftState, 'status'>, leader: Leader): Millis {
   if (state.settings.usesLegacyRules) return Number.POSITIVE_INFINITY;
   return quorumValue(state.configuration, (id) => {
@@ -84,8 +85,6 @@ function quorumDeliveryAt(state: Omit<RaftState, 'status'>, leader: Leader): Mil
     const progress = leader.progress.get(id);
     if (!progress) return Number.POSITIVE_INFINITY;
     if (progress.hasSendFailed) return progress.deliveredAt;
-    const chunkBytes =
-      progress.mode === 'snapshot' ? Math.min(state.snapshot?.bytes ?? 0, CHUNK_BYTES_MAX) : 0;
-    return progress.deliveredAt + (progress.bytesInTransit + chunkBytes) / BYTES_PER_MS_MIN;
+    return progress.deliveredAt + progress.bytesInTransit / BYTES_PER_MS_MIN;
   });
 }

@@ -32,10 +32,12 @@ import {
  *     cluster 3 n1=1,1,2 n1.term=3 n1.vote=n2 inflightMessagesMax=1
  *                            create n1 to n3 with these logs (as terms), terms, votes and settings
  *     cluster 3 spares=2     also create n4 and n5, which are not members
+ *     cluster 3 version=4    enable this cluster version
  *
  *     timeout n1             advance the clock of n1 to its next deadline and run a turn
  *     propose n1 7 8..10     propose commands with request IDs 7 to 10
  *     read n1 9              request a linearizable read with request ID 9
+ *     leaseRead n1 9         request a lease read with request ID 9
  *     transfer n1 n2 8       request a leadership transfer to n2 with request ID 8
  *     change n1 7 voter:n4 remove:n2
  *                            request a membership change with request ID 7; the other changes
@@ -51,6 +53,8 @@ import {
  *     hold n1->n2 [Kind]     hold the matching messages back until `release`
  *     cut n1->n2 n3-n4 n5    cut one direction, both directions, or all links of a node
  *     heal [n1->n2 n3-n4]    restore these links, or all links
+ *     linkUp n1->n2 n3       report these links to their senders as established
+ *     linkDown n1->n2 n3     report these links to their senders as closed
  *
  *     wait 300 [n2 n3]       advance clocks by 300 ms without running turns
  *     run 300 [n2 n3]        run for 300 ms with instant messages and disks; print leader changes
@@ -108,7 +112,8 @@ export class ScenarioRunner {
   bootstrap(size: number, options: ReadonlyMap<string, string>): void {
     const voters = Array.from({ length: size }, (_, i) => i + 1);
     const spares = Number(options.get('spares') ?? 0);
-    const configuration = votersOnly(voters);
+    const version = options.get('version');
+    const configuration = { ...votersOnly(voters), ...(version && { version: Number(version) }) };
     const oracle = new Oracle(this.cluster.nodes, new Set(), configuration);
     this.#oracle = oracle;
     const settings = { ...SETTINGS, ...parseSettings(options) };
@@ -162,6 +167,14 @@ export class ScenarioRunner {
     this.cluster.deliver(parseLink(link).to as NodeId, envelopes);
   }
 
+  /** Reports a change of each link to its sender, unless that node is down. */
+  reportLinks(args: readonly string[], up: boolean): void {
+    for (const { from, to } of this.links(args)) {
+      if (from === null || to === null || !this.cluster.isUp(from)) continue;
+      this.cluster.turn(from, [{ kind: 'LinkChanged', peer: to, up }]);
+    }
+  }
+
   submit([node]: readonly string[], input: Input): void {
     this.cluster.turn(parseNodeId(node), [input]);
   }
@@ -177,6 +190,10 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
   propose: (runner, { args }) => runner.submit(args, proposed(parseRequestIds(args.slice(1)))),
   read: (runner, { args }) =>
     runner.submit(args, { kind: 'ReadIndexRequested', requestIds: parseRequestIds(args.slice(1)) }),
+  leaseRead: (runner, { args }) => {
+    const requestIds = parseRequestIds(args.slice(1));
+    runner.submit(args, { kind: 'ReadIndexRequested', requestIds, byLease: true });
+  },
   transfer: (runner, { args }) =>
     runner.submit(args, {
       kind: 'TransferRequested',
@@ -217,6 +234,8 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
   release: ({ cluster }) => cluster.queue.release(),
   cut: (runner, { args }) => runner.cluster.queue.cut(runner.links(args)),
   heal: (runner, { args }) => runner.cluster.queue.heal(runner.links(args)),
+  linkUp: (runner, { args }) => runner.reportLinks(args, true),
+  linkDown: (runner, { args }) => runner.reportLinks(args, false),
 
   wait: (runner, { args: [ms, ...ids] }) => runner.cluster.wait(Number(ms), runner.parseNodes(ids)),
   run: (runner, { args: [ms, ...ids] }) => {
@@ -239,7 +258,7 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
 };
 
 function parseSettings(options: ReadonlyMap<string, string>): Partial<RaftSettings> {
-  const settings = [...options].filter(([name]) => !/^(n\d|spares$)/.test(name));
+  const settings = [...options].filter(([name]) => !/^(n\d|spares$|version$)/.test(name));
   for (const [name] of settings)
     if (!(name in SETTINGS)) throw new Error(`unknown setting: ${name}`);
   return Object.fromEntries(settings.map(([name, value]) => [name, Number(value)]));

@@ -11,7 +11,7 @@ function linksFrom({ sim }: ScriptedCluster, from: NodeId, peers: readonly NodeI
   return peers.map((to) => sim.network.connections.find('mail', from, to) as SimConnection);
 }
 
-const LARGE_PUT = { op: 'put', key: 'k1', value: 'v'.repeat(60_000) } as const;
+const LARGE_PUT = { op: 'put', key: 'large', value: 'v'.repeat(60_000) } as const;
 /** At this bandwidth, `LARGE_PUT` takes longer than a leader waits for a small message. */
 const SLOW_BYTES_PER_MS = 30;
 const LONG_MS = 8 * ELECTION_MS_MAX;
@@ -38,6 +38,15 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const rule = { direction: 'outgoing', port: 'both', mode: 'drop' } as const;
     applyFirewallRule(cluster.sim.network.connections, leader, followers.slice(1), rule);
     await checkLeaderStays(cluster, leader, () => cluster.run(LONG_MS));
+  },
+
+  async 'an idle leader keeps its role when the event ports of all nodes are blocked'(seed) {
+    const settings = { heartbeatMs: 50, electionMsMin: 300, electionMsMax: 600, leaseMs: 272 };
+    const { cluster, leader } = await startCluster(3, seed, { settings });
+    const rule = { direction: 'incoming', port: 'events', mode: 'reject' } as const;
+    for (const id of cluster.ids)
+      applyFirewallRule(cluster.sim.network.connections, id, cluster.ids, rule);
+    await checkLeaderStays(cluster, leader, () => cluster.run(2 * LONG_MS));
   },
 
   async 'a leader keeps its role while the disks of all followers are stalled'(seed) {
@@ -79,12 +88,13 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'a leader whose links break on large messages is replaced and does not win again'(seed) {
-    const { cluster, leader, followers } = await startCluster(3, seed, {
-      network: { detectMs: 50 },
-    });
+    const { cluster, leader, followers } = await startCluster(3, seed);
     const term = cluster.term(leader);
     for (const link of linksFrom(cluster, leader, followers)) link.messageBytesMax = 1500;
     cluster.send(leader, LARGE_PUT);
+    // From here on the links break at different times, so the entry is always in transit on one.
+    await cluster.run(ELECTION_MS_MAX / 4);
+    linksFrom(cluster, leader, followers)[0]?.block('reject')();
     const findCandidate = (): NodeId | undefined =>
       cluster.ids.find((id) => cluster.term(id) > term);
     await cluster.waitFor(() => findCandidate() !== undefined, 'an election starts', LONG_MS);

@@ -56,7 +56,9 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async 'a write that completes after its entries were replaced makes nothing durable'(seed) {
     const { cluster, healed, leader } = await startCluster(3, seed);
-    cluster.node(leader).storage.injectFaults({ stalledUntil: cluster.now + 3 * ELECTION_MS_MAX });
+    await cluster.run(ELECTION_MS);
+    const stalledUntil = cluster.now + 3 * ELECTION_MS_MAX;
+    cluster.node(leader).storage.injectFaults({ stalledUntil, slowness: 50 });
     const heal = isolate(cluster, leader);
     for (let i = 0; i < 20; i += 1) cluster.send(leader, cluster.command());
     await cluster.run(1.5 * ELECTION_MS_MAX);

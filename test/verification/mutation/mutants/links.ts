@@ -1,3 +1,4 @@
+import { restartElectionTimer } from '../../../../lib/raft/state/state.ts';
 import { patch, replace } from '../inject.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -39,9 +40,6 @@ export const LINKS = {
       },
     },
   ),
-  'snapshot-in-transit-gets-no-time': replace(() => import('../../../../lib/raft/link-check.ts'), {
-    replicationDeadline: (real, state, leader) => real(patch(state, { snapshot: null }), leader),
-  }),
   'failed-send-keeps-its-time-in-transit': replace(() => import('../../../../lib/raft/leader.ts'), {
     onUnreachable: (real, state, peer) => {
       real(state, peer);
@@ -49,6 +47,15 @@ export const LINKS = {
       if (progress) progress.hasSendFailed = false;
     },
   }),
+  'direct-heartbeats-start-late-after-idling': replace(
+    () => import('../../../../lib/raft/heartbeat.ts'),
+    {
+      sendHeartbeatIfDue: (real, state, leader, out) => {
+        for (const progress of leader.progress.values()) progress.lastContactAt = state.now;
+        real(state, leader, out);
+      },
+    },
+  ),
   'stalled-leader-campaigns-at-once': replace(() => import('../../../../lib/raft/timeouts.ts'), {
     checkTimeouts: (real, state, out) => {
       const wasLeader = state.role.name === 'leader';
@@ -142,7 +149,7 @@ export const FAST_FAILOVER = {
     {
       onPreVote: (real, state, ...args) => {
         real(state, ...args);
-        state.electionDeadline = state.now + state.settings.electionMsMax;
+        restartElectionTimer(state);
       },
     },
   ),

@@ -14,6 +14,7 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   links: async () => (await import('./detectors.ts')).detectWithLinkScenarios,
   'fast-failover': async () => (await import('./detectors.ts')).detectWithFailoverScenarios,
   service: async () => (await import('./detectors.ts')).detectWithLatencyBounds,
+  origins: async () => (await import('./origin-detector.ts')).detectWithOriginScenarios,
   sim: async () => (await import('./detectors.ts')).detectWithSimulation,
 };
 

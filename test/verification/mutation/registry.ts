@@ -12,6 +12,7 @@ import {
   WATCH,
   WIRE,
 } from './mutants/node.ts';
+import { ORIGINS } from './mutants/origins.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
 
@@ -37,6 +38,7 @@ const GROUPS: readonly (readonly [
   ['snapshots', 'scenarios sim', SNAPSHOTS],
   ['disk', 'crash-states sim', DISK],
   ['nodes', 'sim', NODES],
+  ['origins', 'origins sim', ORIGINS],
   ['clients', 'sim', CLIENTS],
   ['failover', 'failover sim', FAILOVER],
   ['wire', 'sim', WIRE],

@@ -87,6 +87,14 @@ export class JournaledTable extends OverlayTable {
     return this.#generations.reduce((sum, { journalBytes }) => sum + journalBytes, 0);
   }
 
+  /** The size of the rows that the next `write` will store. */
+  get pendingBytes(): number {
+    const { memtable } = this.#newest;
+    let { bytes } = this.#journal;
+    for (const row of this.#largeRows) bytes += memtable.valueBytes(row);
+    return bytes;
+  }
+
   /** Whether `flush` has work left. */
   get isFlushing(): boolean {
     const hasObsoleteBatches = this.#journal.first < this.#oldest.firstBatch;

@@ -128,6 +128,7 @@ export class WriteBackStore implements Tables {
    * @throws {StorageError} FULL if the disk has no space for the next step. The store remains usable.
    */
   async checkpoint<T>(onReady: () => T, pause: () => Promise<void>): Promise<T> {
+    if (this.#freeBytes < this.#writeBackBytes) this.#recountBufferedBytes();
     this.#requireSpace(this.#writeBackBytes);
     this.#writeBack();
     this.#pauses += 1;
@@ -176,6 +177,16 @@ export class WriteBackStore implements Tables {
 
   get #writeBackBytes(): number {
     return COMMIT_BYTES + this.#shared.bytes * WRITE_BACK_OVERHEAD;
+  }
+
+  /**
+   * Stops counting the buffered rows that were since overwritten or removed. Otherwise, deletes could
+   * never make a deferred write-back fit.
+   */
+  #recountBufferedBytes(): void {
+    if (this.#beforeWriteBack) this.#write(this.#beforeWriteBack);
+    const tables = [...this.#bufferedTables, ...this.#journaledTables];
+    this.#shared.bytes = tables.reduce((sum, table) => sum + table.pendingBytes, 0);
   }
 
   /** Returns how many of `rows` the disk has space to flush in one step. */
@@ -267,6 +278,14 @@ class BufferedTable extends OverlayTable {
   constructor(backing: Table, shared: WriteBackState) {
     super(backing, shared);
     this.layers = [new Memtable(shared.arena)];
+  }
+
+  /** The size of the rows that the next `write` will store. */
+  get pendingBytes(): number {
+    const [memtable] = this.layers;
+    const sizeOf = (row: number): number =>
+      memtable.keyBytes(row) + Math.max(0, memtable.valueBytes(row));
+    return memtable.sortedRows.reduce((sum, row) => sum + sizeOf(row), 0);
   }
 
   /** Writes the buffered rows. Must be called inside a transaction of the backing store. */

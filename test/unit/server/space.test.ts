@@ -302,6 +302,19 @@ test('the database keeps writes in memory while its disk is full', async (t) => 
   t.true(fileBytes() > 2 * MIB);
 });
 
+test('deferred writes can be flushed once their keys are deleted', async (t) => {
+  const volume = fakeVolume(MIB);
+  const { machine, storage } = await open(t, { volume });
+  const keys = ['a', 'b', 'c'];
+  for (const key of keys) apply(machine, put(key, 900_000));
+  storage.limitHistory(0);
+  await t.throwsAsync(storage.flush(), { code: 'FULL' });
+  apply(machine, ...keys.map(remove));
+  await storage.flush();
+  t.true((storage.usage?.usedBytes ?? MIB) < MIB / 4);
+  t.like(storage.usage, { unflushedBytes: 0 });
+});
+
 test('a commit that needs a new segment waits until the disk has space', async (t) => {
   const [timer, volume] = [new ManualTimer(), fakeVolume(0)];
   const { store } = await openLog(new MemoryDisk(), { timer, volume });

@@ -1,8 +1,10 @@
 /**
  * Handles the signals, other than SIGINT and SIGTERM, whose default action would kill a node
- * without a log message or open the inspector. This module imports nothing, so that the entry point
- * can install the handlers before it loads the rest of the program.
+ * without a log message or open the inspector. This module imports none of the program, so that the
+ * entry point can install the handlers before it loads the rest.
  */
+import { closeSync } from 'node:fs';
+import { isatty } from 'node:tty';
 
 /** The commands that run nodes. Other commands keep the default actions, as other tools do. */
 const SERVER_COMMANDS: readonly string[] = ['node', 'start'];
@@ -36,6 +38,11 @@ export function interceptSignals(command: string): void {
   // The inspector lets any local user run code, and every command may hold a secret key.
   process.on('SIGUSR1', () => {});
   if (!SERVER_COMMANDS.includes(command)) return;
+  // At exit, Node.js restores the mode of each open terminal, and crashes if one has hung up.
+  const terminals = [0, 1, 2].filter((fd) => isatty(fd));
+  process.on('exit', () => {
+    for (const fd of terminals) if (!isatty(fd)) closeSync(fd);
+  });
   for (const signal of [...STOP_SIGNALS, ...IGNORED_SIGNALS]) {
     process.on(signal, () => onSignal(signal));
   }

@@ -188,8 +188,9 @@ const STEPS: Readonly<Record<string, () => Promise<void>>> = {
 
 for (const [title, step] of Object.entries(STEPS)) {
   try {
+    const startedAt = performance.now();
     await step();
-    console.log(`ok: ${title}`);
+    console.log(`ok: ${title} (${Math.round((performance.now() - startedAt) / 1000)} s)`);
   } catch (error) {
     for (const ordinal of pods.ordinals) {
       console.error(`pod ${ordinal}:\n${pods.get(ordinal).log.split('\n').slice(-15).join('\n')}`);

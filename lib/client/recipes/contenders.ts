@@ -9,9 +9,10 @@ import { hasCode, isTransient, type QueueContext } from './queue-client.ts';
  * waiters that joined at the same time, so this bounds its work during a burst of calls.
  */
 const JOINS_MAX = 64;
-/** Closing stops waiting after a period in which no key was removed, or after this many periods. */
-const CLOSE_PERIOD_MS = 1000;
-const CLOSE_PERIODS_MAX = 5;
+/** The time that closing waits for keys to be deleted: a base, a share per key, and a limit. */
+const CLOSE_WAIT_MS = 1000;
+const CLOSE_WAIT_MS_PER_KEY = 4;
+const CLOSE_WAIT_MS_MAX = 5000;
 
 /** Tracks the contenders of one client, so that closing the client removes them from their queues. */
 export class Contenders {
@@ -64,10 +65,7 @@ export class Contenders {
     for (const contender of contenders) if (contender.state === 'waiting') contender.stop(reason);
     for (const contender of contenders) contender.stop(reason);
     const finished = Promise.allSettled(contenders.map((contender) => contender.finished));
-    for (let period = 0; period < CLOSE_PERIODS_MAX && this.isBusy; period += 1) {
-      const countBefore = this.#unfinished.size;
-      await waitAtMost(this.context.clock, CLOSE_PERIOD_MS, finished);
-      if (this.#unfinished.size === countBefore) return;
-    }
+    const waitMs = CLOSE_WAIT_MS + CLOSE_WAIT_MS_PER_KEY * contenders.length;
+    await waitAtMost(this.context.clock, Math.min(CLOSE_WAIT_MS_MAX, waitMs), finished);
   }
 }

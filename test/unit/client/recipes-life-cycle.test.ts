@@ -71,7 +71,7 @@ test('closing a client releases its holders and waiters, and is bounded in an ou
     await cluster.run();
     cluster.lossRate = lossRate;
     const closed = track(client.close());
-    await cluster.run(lossRate * 1000);
+    await cluster.run(lossRate * 1100);
     t.deepEqual([lock.state, waiter.error?.code, 'value' in closed], ['released', 'CLOSED', true]);
     t.is(cluster.queue().length, lossRate * 2);
     await t.throwsAsync(client.locks().acquire(null, {}), { code: 'CLOSED' });

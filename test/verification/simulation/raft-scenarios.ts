@@ -63,6 +63,11 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     for (let i = 0; i < 20; i += 1) cluster.send(leader, cluster.command());
     await cluster.run(1.5 * ELECTION_MS_MAX);
     heal();
+    const log = cluster.node(leader).state?.log;
+    await cluster.waitFor(() => log?.persisted === log?.last.index, 'the log is persisted');
+    const { index = 0, term } = log?.last ?? {};
+    const termOnDisk = cluster.sim.checker.forNode(leader)?.disk.log.termAt(index);
+    expect(termOnDisk === term, `the disk has the persisted entry ${index}/${term}`);
     await healed.waitForConvergence();
   },
 

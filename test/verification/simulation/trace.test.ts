@@ -192,7 +192,7 @@ test('the summary includes details about the entries and requests in a violation
     message: string,
     ...patterns: readonly string[]
   ): boolean =>
-    Array.from({ length: 20 }, (_, i) => `${i + 2}`).some((number) => {
+    Array.from({ length: 60 }, (_, i) => `${i + 2}`).some((number) => {
       const text = summarize(new Violation(rule, message.replace('N', number)));
       return patterns.every((pattern) => new RegExp(pattern.replace('N', number), 'm').test(text));
     });

@@ -238,15 +238,18 @@ export class Client {
     const { lease, ttlMs, timeoutMs, signal, ...others } = options;
     checkRequestOptions('cas', others);
     const expiry = renameTtl('update', { lease, ttlMs });
+    const deadline = this.#deadline('update', options);
+    const limits = (): RequestOptions => ({ ...others, ...deadline.requestOptions() });
     const requests: UpdateRequests<Value> = {
-      get: (limits) => this.get<Value>(key, { ...others, ...limits }),
-      swap: (expect, value, limits) => {
-        const keeps = lease === undefined && ttlMs === undefined && 'rev' in expect;
-        if (keeps) return this.#swapKeepingExpiry(key, expect, value, { ...others, ...limits });
-        return this.#swap({ key, expect, value, ...expiry }, { ...others, ...limits });
+      get: () => this.get<Value>(key, limits()),
+      swap: (current, value) => {
+        if (current.found && lease === undefined && ttlMs === undefined)
+          return this.#swapKeepingExpiry(key, current, value, limits);
+        const expect = current.found ? { rev: current.rev } : { absent: true };
+        return this.#swap({ key, expect, value, ...expiry }, limits());
       },
     };
-    return await this.#updater.update(key, change, requests, this.#deadline('update', options));
+    return await this.#updater.update(key, change, requests, deadline);
   }
 
   async #swap(args: Arguments, options: RequestOptions): Promise<boolean> {
@@ -255,18 +258,18 @@ export class Client {
 
   async #swapKeepingExpiry(
     key: string,
-    expect: Op.Expect,
+    { rev, lease }: Op.GetResult,
     value: unknown,
-    options: RequestOptions,
-  ) {
-    const version = this.#transport.clusterVersion;
-    // Nodes that report no version have no way to keep a lease.
-    if (version === 0) return await this.#swap({ key, expect, value }, options);
-    if (version >= 3) return await this.#swap({ key, expect, value, lease: 'keep' }, options);
-    // Below cluster version 3, only `put` takes a lease.
-    const steps = [{ op: 'put', key, value, lease: 'keep' }] as const;
+    limits: () => RequestOptions,
+  ): Promise<boolean> {
+    const expect = { rev };
+    if (await this.#transport.hasVersion(3, limits))
+      return await this.#swap({ key, expect, value, lease: 'keep' }, limits());
+    // Below cluster version 3, only `put` takes a lease, and only by its ID.
+    if (lease === undefined) return await this.#swap({ key, expect, value }, limits());
+    const steps = [{ op: 'put', key, value, lease }] as const;
     // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
-    return (await this.txn({ if: [{ key, expect }], then: steps }, options)).succeeded;
+    return (await this.txn({ if: [{ key, expect }], then: steps }, limits())).succeeded;
   }
 
   /**
@@ -319,11 +322,12 @@ export class Client {
       throw clientError('readAll', 'BAD_REQUEST', "pass an object, such as { prefix: 'orders/' }");
     checkOptionNames('readAll', options, ['prefix', 'read', 'atLeast', 'timeoutMs', 'signal']);
     const { timeoutMs, signal, ...query } = options;
+    const deadline = this.#deadline('readAll', options);
     const context = {
       request: this.#transport.call.bind(this.#transport),
-      reportsLeases: () => this.#transport.clusterVersion >= 4,
+      reportsLeases: () => this.#transport.hasVersion(4, () => deadline.requestOptions()),
     };
-    const result = await readAll(context, query, this.#deadline('readAll', options));
+    const result = await readAll(context, query, deadline);
     return result as Op.ReadAllResult<Value>;
   }
 

@@ -445,6 +445,7 @@ export class Dispatcher {
     }
     if (errorReply.outcome === 'unknown') pending.mayHaveExecuted = true;
     pending.lastError = errorReply;
+    if (op === 'session.open') this.#session.onOpenRejected(errorReply);
     pending.sentOn?.release(pending);
     if (pending.isOverdue) return this.#fail(pending, this.#deadlineError(pending));
     if (errorReply.leader && pending.attempts <= REDIRECTS_MAX) return this.#enqueue(pending);

@@ -6,7 +6,7 @@ import type { Arguments, RequestOptions, Result } from './request.ts';
 export type ReadAllContext = {
   readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
   /** Whether `changes` can report leases, which takes cluster version 4. */
-  readonly reportsLeases: () => boolean;
+  readonly reportsLeases: () => Promise<boolean>;
 };
 
 type LeasedChange = Op.Change & { readonly lease?: number };
@@ -80,7 +80,7 @@ async function* readChanges(
   upTo: number,
   deadline: Deadline,
 ): AsyncGenerator<LeasedChange> {
-  const withLeases = reportsLeases() || undefined;
+  const withLeases = (await reportsLeases()) || undefined;
   for (let since = after; since < upTo; ) {
     const limit = Math.min(PAGE_MAX, upTo - since);
     const args = { since, prefix, limit, withLeases, read: 'stale', atLeast: upTo };

@@ -1,5 +1,5 @@
 import { takesSessionSeq } from '../protocol/client/operations.ts';
-import type { RequestRouting } from '../protocol/client/request.ts';
+import type { ErrorReply, RequestRouting } from '../protocol/client/request.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { scanMap } from '../protocol/msgpack/scan.ts';
 import { RaftmqError } from './error.ts';
@@ -85,6 +85,11 @@ export class SessionManager {
   /** Holds a write until a sequence number is available. */
   wait(pending: ClientRequest): void {
     this.#waiting.add(pending);
+  }
+
+  /** Records why the session cannot be opened yet, for the waiting writes that time out. */
+  onOpenRejected(errorReply: ErrorReply): void {
+    for (const pending of this.#waiting) pending.lastError = errorReply;
   }
 
   remove(pending: ClientRequest, succeeded: boolean): void {

@@ -111,6 +111,22 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     return this.#nodes.clusterVersion;
   }
 
+  /**
+   * Resolves to whether the cluster has enabled `version`. A lower known version may be out of date,
+   * so a node is asked again. Call it after a request has succeeded.
+   */
+  async hasVersion(version: number, limits: () => RequestOptions): Promise<boolean> {
+    // The oldest releases report no version.
+    if (this.clusterVersion >= version || this.clusterVersion === 0) return this.clusterVersion > 0;
+    const { timeoutMs, signal } = limits();
+    const { clusterVersion = 0 } = (await this.submit(
+      'status',
+      {},
+      { timeoutMs, signal },
+    )) as Status;
+    return clusterVersion >= version;
+  }
+
   submit(op: string, args: Arguments, options: RawRequestOptions): Promise<Result> {
     return this.#dispatcher.submit(op, args, options);
   }

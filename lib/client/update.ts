@@ -3,7 +3,6 @@ import { TIMEOUT_MS_DEFAULT } from '../protocol/client/request.ts';
 import type { Deadline } from './deadline.ts';
 import { RaftmqError } from './error.ts';
 import type * as Op from './operations.ts';
-import type { RequestOptions } from './request.ts';
 
 export type ChangeFunction<Value> = (
   value: Value | undefined,
@@ -11,9 +10,9 @@ export type ChangeFunction<Value> = (
 
 /** The requests that one update makes, bound to its key. */
 export type UpdateRequests<Value> = {
-  get(options: RequestOptions): Promise<Op.GetResult<Value> | Op.MissingKeyResult>;
-  /** Writes `value` if the key matches `expect`, and returns whether it did. */
-  swap(expect: Op.Expect, value: Value, options: RequestOptions): Promise<boolean>;
+  get(): Promise<Op.GetResult<Value> | Op.MissingKeyResult>;
+  /** Writes `value` if the key is still as in `current`, and returns whether it did. */
+  swap(current: Op.GetResult<Value> | Op.MissingKeyResult, value: Value): Promise<boolean>;
 };
 
 /** A `change` that runs for longer than this stops holding up the other updates of its key. */
@@ -101,11 +100,10 @@ async function retryUntilSwapped<Value>(
 ): Promise<Value | undefined> {
   for (let conflicts = 1; ; conflicts += 1) {
     const startedAtMs = performance.now();
-    const current = await requests.get(deadline.requestOptions());
+    const current = await requests.get();
     const next = await change(current.value);
     if (next === undefined) return current.value;
-    const expect: Op.Expect = current.found ? { rev: current.rev } : { absent: true };
-    if (await requests.swap(expect, next, deadline.requestOptions())) return next;
+    if (await requests.swap(current, next)) return next;
     // Contenders spread out until their attempts no longer overlap.
     const attemptMs = performance.now() - startedAtMs;
     const windowMs = Math.min(attemptMs * 2 ** conflicts, CONFLICT_BACKOFF_MS_MAX);

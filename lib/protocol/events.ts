@@ -92,7 +92,10 @@ export type ProgressFields = {
 };
 
 /** The progress of the node as a whole. `every` is that of its notifications for each prefix. */
-export type NodeProgressFields = Omit<ProgressFields, 'last'>;
+export type NodeProgressFields = Omit<ProgressFields, 'last'> & {
+  /** Counts these events. A gap shows that the node has dropped events for this subscriber. */
+  readonly round: number;
+};
 
 /** Published at a fixed interval, however many prefixes are watched. Older nodes lack it. */
 export const NODE_PROGRESS_TOPIC = 'watch.progress';

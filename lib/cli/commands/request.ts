@@ -84,7 +84,7 @@ function printFailure(
   else if (code === 'NO_LEADER' && findOperation(op, isBuiltIn)?.kind === 'read' && !isStale) {
     advice = '. Use --stale to read from a node without a leader; the result may be out of date';
   }
-  warn(`${head}${advice}`);
+  warn(`${head}${head.endsWith('?') ? advice.slice(1) : advice}`);
 }
 
 async function readRequest(

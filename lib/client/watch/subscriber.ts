@@ -23,8 +23,8 @@ export type EventSubscriberOptions = {
   /** Resolves to the nodes' event endpoints, or to an empty list if the cluster is unreachable. */
   readonly publishers: () => Promise<readonly PublisherAddress[]>;
   readonly onRange: (prefixRange: PrefixRange) => void;
-  /** Called when the subscriber leaves a node, after which events may be missed. */
-  readonly onDisconnected?: () => void;
+  /** Called when the subscriber leaves a node, or finds that the node has dropped events. */
+  readonly onFeedLost?: () => void;
   /** Returns the ID of the watched cluster. If it is null, events from any cluster are accepted. */
   readonly clusterId: () => number | null;
 };
@@ -63,8 +63,8 @@ export class EventSubscriber {
   #isSameCluster = false;
   /** Whether the node runs an older version that publishes each change as a separate event. */
   #isUnbatched = false;
-  /** Whether the node publishes its own progress, independently of the watched prefixes. */
-  #hasNodeProgress = false;
+  /** The last round of the node's own progress events, or null if it has published none. */
+  #round: number | null = null;
   /** The number of connection attempts since the last progress notification. */
   #dialCount = 0;
   #checkedAtMs = Number.POSITIVE_INFINITY;
@@ -125,8 +125,8 @@ export class EventSubscriber {
     this.publisher = null;
     this.#isSameCluster = false;
     this.#isUnbatched = false;
-    this.#hasNodeProgress = false;
-    this.#options.onDisconnected?.();
+    this.#round = null;
+    this.#options.onFeedLost?.();
   }
 
   async #dial(nowMs: number): Promise<void> {
@@ -162,7 +162,7 @@ export class EventSubscriber {
     const decoded = decodeEvent(topic, body);
     if (typeof decoded === 'string') return; // Ignore malformed events.
     const isNodeProgress = decoded.topic === NODE_PROGRESS_TOPIC;
-    this.#hasNodeProgress ||= isNodeProgress;
+    if (isNodeProgress) this.#onRound(Number(decoded.event['round']));
     if (isNodeProgress || decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX))
       this.#onProgress(decoded.event);
     if (!this.#isSameCluster) return;
@@ -180,6 +180,11 @@ export class EventSubscriber {
     return this.#isUnbatched ? [...topics, keyTopic(prefix)] : topics;
   }
 
+  #onRound(round: number): void {
+    if (this.#round !== null && round !== this.#round + 1) this.#options.onFeedLost?.();
+    this.#round = round;
+  }
+
   #onProgress({ rev, every, history, batches }: { readonly [field: string]: unknown }): void {
     const clusterId = this.#options.clusterId();
     this.#isSameCluster = clusterId === null || history === clusterId;
@@ -195,7 +200,7 @@ export class EventSubscriber {
     const everyMs = typeof every === 'number' && every >= 0 ? every : 0;
     this.#dialCount = 0;
     this.feed = { everyMs, isUnreachable: false };
-    const intervalMs = this.#hasNodeProgress ? NODE_PROGRESS_MS : everyMs;
+    const intervalMs = this.#round === null ? everyMs : NODE_PROGRESS_MS;
     this.#deadlineMs = performance.now() + 3 * intervalMs + PROGRESS_TIMEOUT_MS;
   }
 }

@@ -167,7 +167,7 @@ export class WatchState {
     else this.#accept(range);
   }
 
-  /** Records that the connection for events has closed. */
+  /** Records that events may have been lost, so the watch polls until the next one arrives. */
   onFeedLost(): void {
     this.#isSubscribed = false;
   }

@@ -54,7 +54,7 @@ export class WatchManager {
       // If the request fails, the subscriber tries again on a later tick.
       publishers: () => this.fetchPublishers().catch(() => []),
       onRange: (prefixRange) => this.#onRange(prefixRange),
-      onDisconnected: () => {
+      onFeedLost: () => {
         for (const { state } of this.#watches) state.onFeedLost();
       },
     });

@@ -55,6 +55,7 @@ export class EventPublisher {
   #commitPublishedAt = Number.NEGATIVE_INFINITY;
   #pendingSnapshot: Snapshot | null = null;
   readonly #progress: WatchProgress<EntryChange>;
+  #progressRound = 0;
   #progressPublishedAt = Number.NEGATIVE_INFINITY;
 
   constructor(context: RaftContext) {
@@ -120,14 +121,19 @@ export class EventPublisher {
     this.#progress.skipTo(stateMachine.rev);
     const clusterId = this.#lastStatus && committedClusterId(this.#lastStatus);
     const clusterIdField = clusterId === null ? {} : { history: clusterId };
-    // Only an exact subscription counts, so that subscribers of all topics are not flooded.
-    if (network.listSubscriptions(NODE_PROGRESS_TOPIC).length > 0) {
-      const fields = { rev: stateMachine.rev, every: this.#progress.everyMs };
-      this.publish(NODE_PROGRESS_TOPIC, { ...fields, batches: true, ...clusterIdField });
-    }
     for (const { prefix, ...fields } of this.#progress.nextNotifications()) {
       this.publish(progressTopic(prefix), { ...fields, ...clusterIdField });
     }
+    // Only an exact subscription counts, so that subscribers of all topics are not flooded.
+    if (network.listSubscriptions(NODE_PROGRESS_TOPIC).length === 0) return;
+    // This event comes last, so a full queue that dropped the notifications drops it too.
+    this.#progressRound += 1;
+    const fields = {
+      rev: stateMachine.rev,
+      every: this.#progress.everyMs,
+      round: this.#progressRound,
+    };
+    this.publish(NODE_PROGRESS_TOPIC, { ...fields, batches: true, ...clusterIdField });
   }
 
   /** Publishes `node.start` once there is a subscriber, since reconnecting takes a moment. */

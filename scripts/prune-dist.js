@@ -10,6 +10,7 @@ const OUTPUT_EXTENSION = /\.(?:js|js\.map|d\.ts)$/;
 
 for (const path of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {
   const output = join('dist', path);
+  if (path.startsWith('commonjs')) continue; // Each build replaces this folder as a whole.
   if (path.endsWith('.tsbuildinfo') || statSync(output).isDirectory()) continue;
   const hasSource =
     OUTPUT_EXTENSION.test(path) && existsSync(path.replace(OUTPUT_EXTENSION, '.ts'));

@@ -31,6 +31,8 @@ export type RaftmqClusterOptions = {
   /** Setting values by path, in command-line syntax. */
   readonly settings: Readonly<Record<string, string>>;
   readonly configFile: string | null;
+  /** Whether the nodes serve HTTP, for their metrics. */
+  readonly hasHttp?: boolean;
   /** Overrides how a node is started, for example to run another build. */
   readonly spawn?: typeof spawnNode;
 };
@@ -66,9 +68,10 @@ export class RaftmqCluster implements BenchCluster {
   static async start(options: RaftmqClusterOptions): Promise<RaftmqCluster> {
     const addresses: NodeAddress[] = [];
     for (let id = 1; id <= options.nodes; id++) {
-      const ports = await freePorts(3);
+      const ports = await freePorts(4);
       const [peer = '', client = '', events = ''] = ports.map((port) => `tcp://127.0.0.1:${port}`);
-      addresses.push({ id, peer, client, events });
+      const http = options.hasHttp && { http: `http://127.0.0.1:${ports[3]}` };
+      addresses.push({ id, peer, client, events, ...http });
     }
     const cluster = new RaftmqCluster(addresses, options);
     for (const { id } of addresses) cluster.startNode(id);

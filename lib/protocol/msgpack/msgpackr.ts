@@ -1,12 +1,22 @@
+/// <reference path="../../../types/msgpackr.d.ts" />
 import { createRequire } from 'node:module';
 import type * as Msgpackr from 'msgpackr';
+import standaloneBuild from 'msgpackr/index-no-eval';
 
 /**
  * A private instance of the msgpackr module. Its extension table and its output buffer are module
  * state. With a shared instance, an application's `addExtension` or `useBuffer` would change what
  * raftmq writes, and the extensions of raftmq would change what the application writes.
  */
-export const msgpackr: typeof Msgpackr = loadPrivateInstance();
+export const msgpackr: typeof Msgpackr = isBundled() ? standaloneBuild : loadPrivateInstance();
+
+/**
+ * A bundle has no `node_modules` to load from. It uses a build that is also separate from the usual
+ * one, but lacks the native string decoder. `import.meta.url` is undefined in a CommonJS bundle.
+ */
+function isBundled(): boolean {
+  return !/\/msgpack\/msgpackr\.[jt]s(?:\?|$)/.test(import.meta.url ?? '');
+}
 
 function loadPrivateInstance(): typeof Msgpackr {
   const require = createRequire(import.meta.url);

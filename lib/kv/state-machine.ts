@@ -19,6 +19,7 @@ import type {
   DigestTracker,
   FastPath,
   LogTime,
+  ReadSteps,
   StateMachine,
   StateMachineSizes,
 } from '../storage/state-machine.ts';
@@ -30,7 +31,9 @@ import { Digests } from './digests.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
 import { isTimed, type KvDatabase, nextExpiry, readsClock } from './expiry.ts';
+import type { KeyRange } from './key-range.ts';
 import { executeRead } from './reads.ts';
+import { RunningCount } from './running-count.ts';
 import { KvState } from './state.ts';
 import { ChangeLog, type ChangeLogLimits } from './tables/change-log.ts';
 import { ExpiryIndex } from './tables/expiry-index.ts';
@@ -215,6 +218,30 @@ export class KvStateMachine implements StateMachine {
     if ('ok' in command) return command;
     if (isWrite(command)) return errorReply('BAD_REQUEST', `${command.op} is not a read operation`);
     return executeRead(this.#database, command);
+  }
+
+  readInSteps(request: Request): ReadSteps | null {
+    if (!request.args.has('countOnly')) return null;
+    const command = parseCommand(request);
+    const isCount = !('ok' in command) && command.op === 'range' && command.countOnly;
+    return isCount ? this.#countInSteps(command) : null;
+  }
+
+  *#countInSteps(range: KeyRange): ReadSteps {
+    // The count starts again if a snapshot replaces the state.
+    for (;;) {
+      const state = this.#state;
+      const running = new RunningCount(state, range);
+      try {
+        while (state === this.#state) {
+          const count = running.step();
+          if (count !== null) return { ok: true, count, at: state.rev };
+          yield;
+        }
+      } finally {
+        running.close();
+      }
+    }
   }
 
   /**

@@ -21,6 +21,8 @@ export class KvState implements FastPath {
   readonly keyDeadlines: KeyDeadlines;
   /** The revision at which cluster version 4 was enabled, or null before that. */
   version4Rev: number | null = null;
+  /** Functions to call when a key is created (+1) or deleted (-1). */
+  readonly keyObservers = new Set<(key: Uint8Array, delta: 1 | -1) => void>();
   #rev: number;
   /** The changes of the log entry that is being applied. */
   #changes: Change[] = [];
@@ -69,6 +71,9 @@ export class KvState implements FastPath {
   /** Like `put`, but does not record the change for `drainChanges`. Returns the new revision. */
   putSlice(key: ByteSlice, value: ByteSlice, lifetime: Lifetime | 'keep' = PERMANENT): number {
     this.#rev += 1;
+    if (this.keyObservers.size > 0 && this.values.lifetimeOf(key.view) === null) {
+      for (const observe of this.keyObservers) observe(key.view, 1);
+    }
     // A blind write would not learn of a lease or TTL that it has to release.
     const mayDraft =
       lifetime === PERMANENT && this.leases.count === 0 && this.keyDeadlines.count === 0;
@@ -123,6 +128,7 @@ export class KvState implements FastPath {
   #remove({ text, bytes }: Key): void {
     this.#rev += 1;
     this.values.remove(bytes);
+    for (const observe of this.keyObservers) observe(bytes, -1);
     this.#logChange(new ByteSlice(bytes), null, PERMANENT);
     this.#changes.push({ rev: this.#rev, key: text, value: null });
   }

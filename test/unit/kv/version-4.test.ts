@@ -5,6 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import { RANGE_KEYS_MAX } from '../../../lib/kv/key-range.ts';
 import { openDatabase } from '../../../lib/kv/open.ts';
 import type { ResultFields } from '../../../lib/kv/reads.ts';
+import { COUNT_STEP_KEYS } from '../../../lib/kv/running-count.ts';
 import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { FastGetResult, FastReplyWriter } from '../../../lib/protocol/client/fast-reply.ts';
 import { findOperation, takesSessionSeq } from '../../../lib/protocol/client/operations.ts';
@@ -173,6 +174,28 @@ test('delete.range deletes up to its limit, and beyond that nothing', async (t) 
   t.is(count(machine), RANGE_KEYS_MAX + 1);
   t.like(write(machine, { op: 'delete.range', from: 'k/00001' }), { deleted: RANGE_KEYS_MAX });
   t.is(count(machine), 1);
+});
+
+test('a count in steps is exact although keys change between its steps', async (t) => {
+  const machine = enableVersion4(await openOnDisk(t));
+  t.teardown(() => machine.close());
+  machine.apply(
+    entriesAfter(
+      1,
+      numbered(3 * COUNT_STEP_KEYS, (key) => put(key, 1)),
+    ),
+  );
+  const fields = { op: 'range', prefix: 'k/', countOnly: true };
+  const steps = machine.readInSteps(request(fields));
+  t.like(steps?.next(), { done: false });
+  const cursor = `k/0${COUNT_STEP_KEYS}`;
+  apply(machine, ...['a', 'k/', 'k/0', 'k/00001', 'k/9', 'z'].map((key) => put(key, 2)));
+  apply(machine, { op: 'delete.range', prefix: 'k/0001' }, { op: 'delete', key: cursor });
+  apply(machine, putWithTtl('k/00002', 1), putWithTtl('k/03000', 1));
+  t.like(steps?.next(), { done: false });
+  advanceTime(machine, 1000);
+  t.deepEqual(steps?.next(), { done: true, value: read(machine, fields) as never });
+  t.is(machine.context.database.state.keyObservers.size, 0);
 });
 
 test('a key expires after its TTL and not before, unless a later write clears the TTL', async (t) => {

@@ -17,6 +17,8 @@ export type RequestParts = {
 
 /** These keys hold integers. Like the workload's other keys, they start with `k`. */
 const COUNTERS = ['kn1', 'kn2'];
+/** Few requests write this key, so that its TTL has time to expire. */
+const QUIET_KEY = 'kq';
 
 /** Generates a request that needs cluster version 4. A cluster below that version rejects it. */
 export function generateVersion4Request(prng: Prng, parts: RequestParts): KvRequest {
@@ -54,8 +56,10 @@ function needsNewVersion(request: KvRequest): boolean {
 
 function generateWrite(prng: Prng, { key, value, ttlMs }: RequestParts): KvRequest {
   const counter = prng.pick(COUNTERS);
-  const ttl = Math.ceil(ttlMs * prng.between(0.01, 1));
+  const ttl = Math.ceil(ttlMs * prng.between(0.1, 1) ** 3);
   return prng.pick<KvRequest>([
+    { op: 'put', key: QUIET_KEY, value, ttl },
+    { op: 'put', key: QUIET_KEY, value },
     { op: 'increment', key: counter },
     { op: 'increment', key: counter, by: prng.integer(-5, 5) },
     // This one fails unless the key is absent.
@@ -82,7 +86,7 @@ function generateRead(prng: Prng, { key, lease, rev }: RequestParts): KvRequest 
   const since = Math.max(0, rev - 8);
   return prng.pick<KvRequest>([
     generateRange(prng),
-    { op: 'get', key: prng.pick([key, ...COUNTERS]), withTtl: true },
+    { op: 'get', key: prng.pick([key, QUIET_KEY, ...COUNTERS]), withTtl: true },
     { op: 'changes', since, prefix: 'k', limit: prng.integer(1, 8), withLeases: true },
     lease === undefined ? { op: 'lease.list' } : { op: 'lease.get', lease },
     { op: 'lease.list', limit: 3 },

@@ -105,6 +105,14 @@ export interface StateMachine {
   read(request: Request): Reply | ErrorReply;
 
   /**
+   * Serves a read that could block the event loop for too long, instead of `read`. Entries are
+   * applied between its steps, and a snapshot may be installed.
+   *
+   * @returns null if `read` should serve the request.
+   */
+  readInSteps?(request: Request): ReadSteps | null;
+
+  /**
    * Takes a snapshot: streams the whole state, as of the time of the call, to `write`. Wait for
    * each `write` to resolve before calling it again or reusing its buffer. Entries continue to be
    * applied during the snapshot.
@@ -139,6 +147,9 @@ export type ApplyBudget = {
   /** The number of changed keys. */
   readonly maxChanges: number;
 };
+
+/** A read that yields between its steps and returns its reply. It is closed if it times out. */
+export type ReadSteps = Generator<undefined, Reply | ErrorReply | undefined>;
 
 export interface FastPath {
   /** The current revision. */

@@ -6,6 +6,7 @@ import { assert } from '../../util/assert.ts';
 import { toSendableReply } from './check-reply.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
+import { SteppedReads } from './stepped-reads.ts';
 
 /**
  * The limit on reply bytes per event loop iteration, so that large reads do not block other work.
@@ -27,12 +28,17 @@ export class ReadQueue {
   readonly #context: RequestContext;
   #waiting: WaitingRead[] = [];
   readonly #ready: PendingRequest[] = [];
+  readonly #stepped: SteppedReads;
   #pausedUntilIndex: Index = 0;
   /** The size of the replies produced since the queue last yielded to the event loop. */
   #replyBytes = 0;
 
   constructor(context: RequestContext) {
     this.#context = context;
+    this.#stepped = new SteppedReads(context, () => {
+      this.serve();
+      context.replies.flush();
+    });
   }
 
   /**
@@ -71,10 +77,12 @@ export class ReadQueue {
     let served = 0;
     while (served < this.#ready.length && this.#replyBytes < REPLY_BYTES_MAX) {
       const pending = this.#ready[served] as PendingRequest;
-      if (pending.remaining > 0) this.#serveOne(pending);
-      if (pending.remaining === 0) served += 1;
+      const isStepped = pending.remaining > 0 && this.#stepped.accept(pending);
+      if (pending.remaining > 0 && !isStepped) this.#serveOne(pending);
+      if (pending.remaining === 0 || isStepped) served += 1;
     }
     this.#ready.splice(0, served);
+    this.#stepped.run();
   }
 
   #serveOne(pending: PendingRequest): void {

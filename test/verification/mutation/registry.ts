@@ -12,6 +12,7 @@ import {
   WATCH,
   WIRE,
 } from './mutants/node.ts';
+import { KV_OPERATIONS } from './mutants/operations.ts';
 import { ORIGINS } from './mutants/origins.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
@@ -43,6 +44,7 @@ const GROUPS: readonly (readonly [
   ['failover', 'failover sim', FAILOVER],
   ['wire', 'sim', WIRE],
   ['database', 'sim', DATABASE],
+  ['operations', 'sim', KV_OPERATIONS],
   ['turns', 'turns sim', { ...RECIPES, ...LOCK_LIFE_CYCLE }],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],

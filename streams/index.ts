@@ -2,6 +2,9 @@
 
 export type { Config } from '../config/schema.ts';
 export type { NodeAddress } from '../config/values.ts';
+export type { Remote } from '../lib/client/remote-machine.ts';
+export { type Context, defineMachine, type Machine } from '../lib/machine/definition.ts';
+export { Rejection } from '../lib/machine/rejection.ts';
 export {
   decodeRequest,
   type ErrorReply,
@@ -13,9 +16,25 @@ export { unpack } from '../lib/protocol/msgpack/decode.ts';
 export { Raw } from '../lib/protocol/msgpack/raw.ts';
 export { readString, readUint } from '../lib/protocol/msgpack/scan.ts';
 export { type Entry, payloadOf } from '../lib/raft/log/entry.ts';
+export { decodeClock } from '../lib/raft/log-clock.ts';
 export { createConfig } from '../lib/server/create-config.ts';
-export type { Applied, ApplyBudget, Change, StateMachine } from '../lib/storage/state-machine.ts';
-export { ConfigError, StorageError, TransportError } from '../lib/util/errors.ts';
+export type {
+  Applied,
+  ApplyBudget,
+  Change,
+  LogTime,
+  StateMachine,
+} from '../lib/storage/state-machine.ts';
+export { ConfigError, IdentityError, StorageError, TransportError } from '../lib/util/errors.ts';
 export { type Logger, SILENT } from '../lib/util/logger.ts';
 export * from './deprecated.ts';
+export { replicate } from './embed/replicate.ts';
+export type {
+  Leadership,
+  Replica,
+  ReplicaMember,
+  ReplicateOptions,
+  RoleState,
+} from './embed/types.ts';
+export { type MemberOptions, runMember } from './join.ts';
 export { type OpenStateMachine, type RunningNode, runNode } from './run-node.ts';

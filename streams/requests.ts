@@ -90,6 +90,11 @@ export function serveRequests(
         shutdownAt = clock.now();
         isQuiet = true;
       }),
-    ).pipe(finalize(() => timer.stop()));
+    ).pipe(
+      finalize(() => {
+        timer.stop();
+        handler.stop();
+      }),
+    );
   });
 }

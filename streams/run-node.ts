@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import { from, type Observable, takeUntil } from 'rxjs';
+import { BehaviorSubject, filter, from, type Observable, takeUntil } from 'rxjs';
 import type { Config } from '../config/schema.ts';
 import type { FlightRecorder } from '../lib/diagnostics/recorder/recorder.ts';
 import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
@@ -65,6 +65,10 @@ export type RunningNode = {
   readonly incarnation: number;
   /** Returns the node's latest Raft status, or null before its first turn. */
   status(): RaftStatus | null;
+  /** Emits the latest status, and then the status after each turn. It completes when the node stops. */
+  readonly status$: Observable<RaftStatus>;
+  /** Returns the `machineVersion` of each connected peer that runs the same state machine. */
+  machineVersions(): ReadonlyMap<NodeId, number>;
   /** Shuts down gracefully: rejects new requests, drains pending ones, and closes all resources. */
   stop(): Promise<void>;
 
@@ -289,10 +293,12 @@ function supervise(
   shutdown: ShutdownSignal,
   cleanup: CleanupStack,
 ): RunningNode {
-  let status: RaftStatus | null = null;
-  const finished = node$.forEach((output) => {
-    status = output.status;
-  });
+  const latest$ = new BehaviorSubject<RaftStatus | null>(null);
+  const finished = node$
+    .forEach((output) => {
+      latest$.next(output.status);
+    })
+    .finally(() => latest$.complete());
   const closed = finished.then(
     () => cleanup.close(),
     (reason: unknown) => cleanup.closeAndRethrow(reason),
@@ -302,7 +308,9 @@ function supervise(
     isJoining: context.isJoining,
     endpoints: context.endpoints,
     incarnation: context.identity.incarnation,
-    status: () => status,
+    status: () => latest$.value,
+    status$: latest$.pipe(filter((status) => status !== null)),
+    machineVersions: () => context.peerStatus?.current.machineVersions ?? new Map(),
     stop: () => {
       shutdown.request();
       return closed;

@@ -12,6 +12,7 @@ const LAYERS = [
   'lib/storage',
   'lib/transport',
   'lib/kv',
+  'lib/machine',
   'lib/diagnostics',
   'lib/tools',
   'lib/client',
@@ -19,6 +20,7 @@ const LAYERS = [
   'streams',
   'lib/sim',
   'lib/cli',
+  'lib/testing',
 ];
 
 /** The folders that each folder may import from, besides itself. */

@@ -1,3 +1,4 @@
+import { Rejection } from '../machine/rejection.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { ConfigError } from '../util/errors.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
@@ -21,6 +22,7 @@ import { KeepAliveLease } from './recipes/keep-alive-lease.ts';
 import type { Lock } from './recipes/lock.ts';
 import { type Mirror, MirrorMap } from './recipes/mirror.ts';
 import { type WaitOptions, WaitQueue } from './recipes/wait-queue.ts';
+import { createRemote, type RemoteOf } from './remote-machine.ts';
 import {
   type Arguments,
   clientError,
@@ -40,6 +42,7 @@ export type { ItemStream } from './item-stream.ts';
 export type * from './operations.ts';
 export type { Election, ElectionLeader } from './recipes/election.ts';
 export type { LockState } from './recipes/lock.ts';
+export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './remote-machine.ts';
 export type {
   Arguments,
   ClientOptions,
@@ -60,7 +63,7 @@ export type {
   WatchObserver,
   WatchOptions,
 };
-export { ConfigError, RaftmqError, Raw };
+export { ConfigError, RaftmqError, Raw, Rejection };
 
 /**
  * Creates a client for a cluster. Returns immediately; connections are established in the
@@ -624,6 +627,16 @@ export class Client {
    */
   transfer(to?: number, options: RequestOptions = NO_OPTIONS) {
     return this.#call<Op.TransferResult>('transfer', { to }, options);
+  }
+
+  /**
+   * Returns the commands and queries of the machine that the cluster replicates with `replicate`.
+   * @example
+   * const { commands } = client.machine('bank');
+   * await commands['book']?.({ account: 'ada', amount: 5 });
+   */
+  machine<Definition = unknown>(name: string): RemoteOf<Definition> {
+    return createRemote<Definition>(name, (op, args, options) => this.request(op, args, options));
   }
 
   /**

@@ -118,6 +118,8 @@ export class Applier {
     if (this.#listener.closed) return;
     this.#isBusy =
       this.#pendingSnapshot !== null || this.#context.stateMachine.applied < this.#targetIndex;
+    const paused = this.#isBusy && this.#context.stateMachine.applyPausedUntil;
+    if (paused) return void paused.then(this.#advance, this.fail);
     try {
       if (this.#pendingSnapshot) this.#installSnapshot(this.#pendingSnapshot);
       else if (this.#isBusy) this.#applyBatch();
@@ -170,7 +172,7 @@ export class Applier {
     for (let done = 0, size = FIRST_SLICE_ENTRIES; done < batch.length; size *= SLICE_GROWTH) {
       results.push(...this.#apply(batch.slice(done, done + size), budget));
       done = stateMachine.applied - appliedBefore;
-      if (budget.isTimeUp()) break;
+      if (budget.isTimeUp() || stateMachine.applyPausedUntil) break;
     }
     return results;
   }

@@ -1,4 +1,7 @@
+import { checkDefinition, type Machine } from '../machine/definition.ts';
 import { Campaign, type SimulateOptions, type SimulationResult } from './campaign.ts';
+import { createMachineSystem, type GeneratedCall, type MachineChecks } from './machine-system.ts';
+import type { Prng } from './prng.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 
 export type { Row, Table, Tables } from '../kv/engine/store.ts';
@@ -48,4 +51,34 @@ export async function simulate<A>(
   const campaign = new Campaign();
   const failed = await campaign.run(system, options);
   return { failed, summary: campaign.summary() };
+}
+
+export type SimulateMachineOptions<State> = Partial<SimulateOptions> & {
+  /** Returns the next call of a simulated client. Use only `random`, so that a seed is repeatable. */
+  readonly generate: (random: Prng) => GeneratedCall;
+  /** Is checked after every log entry. It fails by throwing or by returning false. */
+  readonly invariant?: (state: State) => unknown;
+};
+
+/**
+ * Tests a machine from `defineMachine` under crashes, partitions and disk faults. It runs ten seeds
+ * unless `seeds` is given.
+ *
+ * @throws {Error} with the seed, if the invariant fails, a handler throws or is not deterministic,
+ * or a snapshot cannot restore the state. Its `cause` is the `SimulationFailure`.
+ */
+export async function simulateMachine<State, Commands, Queries>(
+  machine: Machine<State, Commands, Queries>,
+  { generate, invariant, ...options }: SimulateMachineOptions<State>,
+): Promise<SimulationResult> {
+  const checks = { generate, invariant } as MachineChecks;
+  const system = createMachineSystem(checkDefinition(machine), checks);
+  const result = await simulate(system, { seeds: 10, ...options });
+  if (!result.failed) return result;
+  const { seed, violation } = result.failed.original;
+  throw new Error(
+    `the machine ${machine.name} failed with seed ${seed}: ${violation?.message}; ` +
+      `to repeat the run, pass { firstSeed: ${seed}, seeds: 1 }`,
+    { cause: result.failed },
+  );
 }

@@ -59,6 +59,12 @@ export interface StateMachine {
   apply(entries: readonly Entry[], budget?: ApplyBudget): readonly Applied[];
 
   /**
+   * While this is set, the node applies no entries and waits for the promise. A state machine that
+   * changes its state in place can use it to encode a snapshot over several event loop iterations.
+   */
+  readonly applyPausedUntil?: Promise<unknown> | null | undefined;
+
+  /**
    * True if the state machine implements the `session.*` operations and applies each `seq` of a
    * session only once. By default, it must have `logTime` and route `session.open` as a write.
    */

@@ -51,3 +51,8 @@ export class IdentityError extends Error {
 export class TransportError extends Error {
   override readonly name = 'TransportError';
 }
+
+/** A state, an input or a result contains a value that cannot be encoded and restored exactly. */
+export class UnsupportedValueError extends TypeError {
+  override readonly name = 'UnsupportedValueError';
+}

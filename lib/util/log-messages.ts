@@ -249,6 +249,18 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'stopping because the state machine failed to apply an entry from {first} to {last}: {reason}. ' +
     'The entry is committed, so it is applied again at every start; ' +
     'correct the cause, and restart the node',
+  'handler.failed':
+    '{handler} threw at entry {index}: {reason}. Changes that it made before are kept; ' +
+    'to reject a call, throw a Rejection before changing the state',
+  'work.failed':
+    'the work of whileLeader failed in term {term}, and restarts in a second: {reason}',
+  'machine.version': 'machine version {version} is in effect',
+  'machine.nondeterministic':
+    'a handler is not deterministic: the state or a result after entry {index} differs from that ' +
+    'of node {peer}. Use context.now and context.random() instead of Date and Math.random(), ' +
+    'and keep all data in the state',
+  'state.unsupported':
+    'no snapshot can be taken after entry {index}, so the log keeps growing: {reason}',
   'operation.reserved':
     'the state machine defines the operations {ops}, which never reach it because the node handles ' +
     'them itself; rename them',

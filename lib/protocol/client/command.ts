@@ -24,7 +24,8 @@ export function isWrite(command: Command): command is WriteCommand {
 
 /** Returns whether `op` is a database write or read, or null if it is not a database operation. */
 export function classifyOperation(op: string): 'write' | 'read' | null {
-  const kind = findOperation(op, true)?.kind;
+  const { kind, touches } = findOperation(op, true) ?? {};
+  if (touches === 'machine') return null;
   return kind === 'write' || kind === 'read' ? kind : null;
 }
 

@@ -3,6 +3,7 @@ import type { Member } from '../../raft/types.ts';
 import { NODE_MAX } from '../codec.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
+import { MACHINE_OPERATIONS } from './machine-operations.ts';
 
 /**
  * Describes one client operation (docs/protocol.md). Parsing, routing, authorization, retries and
@@ -23,7 +24,7 @@ export type OperationSpec = {
    * The state that the operation accesses. `key` means the single key in its arguments, and `keys`
    * means any number of keys.
    */
-  readonly touches: 'key' | 'keys' | 'leases' | 'sessions' | 'members' | 'node';
+  readonly touches: 'key' | 'keys' | 'leases' | 'sessions' | 'members' | 'node' | 'machine';
   /** Whether a client may safely retry the operation when its outcome is unknown. */
   readonly isIdempotent: boolean;
   /** Set if the operation starts or renews a TTL, which is measured in log time. */
@@ -311,7 +312,9 @@ export type ParsedOperation<Name extends OperationName> = {
   [Op in Name]: { readonly op: Op } & ParsedArguments<OperationTable[Op]['args']>;
 }[Name];
 
-const OPERATIONS_BY_NAME: ReadonlyMap<string, OperationSpec> = new Map(Object.entries(OPERATIONS));
+const OPERATIONS_BY_NAME: ReadonlyMap<string, OperationSpec> = new Map(
+  Object.entries({ ...OPERATIONS, ...MACHINE_OPERATIONS }),
+);
 
 /** Formats the error for a feature that needs a higher cluster version than is enabled. */
 export function formatVersionError(feature: string, since: number, version: number): string {

@@ -1,3 +1,4 @@
+import { MACHINE_OPERATIONS } from '../../protocol/client/machine-operations.ts';
 import { findOperation, OPERATIONS } from '../../protocol/client/operations.ts';
 import { ERROR_CODES, type ErrorReply, type Reply } from '../../protocol/client/request.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
@@ -8,7 +9,7 @@ import { EventLoopMetrics } from './event-loop.ts';
  * The values of the `op` label. Operations of a custom state machine can have any name, so they all
  * count as `other`.
  */
-const OPS = [...Object.keys(OPERATIONS), 'other'];
+const OPS = [...Object.keys({ ...OPERATIONS, ...MACHINE_OPERATIONS }), 'other'];
 const OP_INDEXES: ReadonlyMap<string, number> = new Map(OPS.map((op, opIndex) => [op, opIndex]));
 const RESULTS = ['ok', 'rejected', 'unknown'] as const;
 const CODE_LABELS = Object.keys(ERROR_CODES);

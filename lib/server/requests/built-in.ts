@@ -12,7 +12,11 @@ export function isBuiltIn({ keys }: Pick<StateMachine, 'keys'>): boolean {
 }
 
 /** Returns the name under which the metrics count a request. Custom operations are `other`. */
-export function metricName(stateMachine: Pick<StateMachine, 'keys'>, op: string): string {
+export function metricName(
+  stateMachine: Pick<StateMachine, 'keys' | 'machineName'>,
+  op: string,
+): string {
+  if (op === 'call' || op === 'query') return stateMachine.machineName === undefined ? 'other' : op;
   return findOperation(op, isBuiltIn(stateMachine)) ? op : 'other';
 }
 

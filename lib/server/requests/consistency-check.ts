@@ -6,9 +6,11 @@ import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { StateDigest } from '../../storage/state-machine.ts';
+import { Timer } from '../timer.ts';
 import type { RequestContext } from './responder.ts';
 
-/** The minimum interval between two checks. */
+/** The minimum interval between two checks starts short, to report mistakes in new code early. */
+const FIRST_INTERVAL_MS = 250;
 const CHECK_INTERVAL_MS = 10_000;
 
 /**
@@ -20,6 +22,8 @@ const CHECK_INTERVAL_MS = 10_000;
  */
 export class ConsistencyCheck {
   readonly #context: RequestContext;
+  readonly #timer: Timer;
+  #intervalMs = FIRST_INTERVAL_MS;
   #requestedAt: Millis = Number.NEGATIVE_INFINITY;
   /** The index of this node's newest digest at the time of the last check. */
   #checkedIndex: Index = 0;
@@ -28,6 +32,11 @@ export class ConsistencyCheck {
 
   constructor(context: RequestContext) {
     this.#context = context;
+    this.#timer = new Timer(context.clock, () => this.onApplied());
+  }
+
+  stop(): void {
+    this.#timer.stop();
   }
 
   /** Starts a check if there is a new digest and the interval has passed. */
@@ -37,7 +46,14 @@ export class ConsistencyCheck {
     if (newestIndex === this.#checkedIndex || !status?.leader) return;
     const now = this.#context.clock.now();
     const clusterId = committedClusterId(status);
-    if (now - this.#requestedAt < CHECK_INTERVAL_MS || clusterId === null) return;
+    if (clusterId === null) return;
+    const waitMs = this.#requestedAt + this.#intervalMs - now;
+    if (waitMs > 0) {
+      // The cluster may become idle, so a later call is not certain.
+      if (!this.#timer.isPending) this.#timer.start(waitMs);
+      return;
+    }
+    this.#intervalMs = Math.min(2 * this.#intervalMs, CHECK_INTERVAL_MS);
     this.#checkedIndex = newestIndex;
     this.#requestedAt = now;
     this.#outstanding.clear();
@@ -69,7 +85,9 @@ export class ConsistencyCheck {
     const wasAlreadyDiffering = stateMachine.digests?.differing.includes(node);
     const comparison = stateMachine.digests?.compare(node, digests);
     if (comparison?.isSame === false && !wasAlreadyDiffering) {
-      logger.error('database.differs', { node, index: comparison.index });
+      const { index } = comparison;
+      if (stateMachine.machineName === undefined) logger.error('database.differs', { node, index });
+      else logger.error('machine.nondeterministic', { peer: node, index });
     }
   }
 }

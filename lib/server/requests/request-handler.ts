@@ -222,6 +222,11 @@ export class RequestHandler {
     if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
   }
 
+  /** Cancels the handler's timers, once the node has stopped. */
+  stop(): void {
+    this.#consistencyCheck.stop();
+  }
+
   /** Fails all pending requests. Reads are rejected; other requests may still take effect. */
   failAll(): void {
     this.#admin.isTransferring = false;

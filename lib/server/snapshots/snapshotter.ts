@@ -1,7 +1,7 @@
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { configurationAt } from '../../raft/state/configurations.ts';
 import type { Index, Millis } from '../../raft/types.ts';
-import { StorageError } from '../../util/errors.ts';
+import { StorageError, UnsupportedValueError } from '../../util/errors.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
 import { Timer } from '../timer.ts';
 import type { SnapshotContext } from './context.ts';
@@ -127,7 +127,8 @@ export class Snapshotter {
     } catch (reason) {
       this.#failedAtIndex = stateMachine.applied;
       const isDiskFull = reason instanceof StorageError && reason.code === 'FULL';
-      if (!isDiskFull) {
+      // The log still holds the state, so the node can keep serving without a snapshot.
+      if (!isDiskFull && !(reason instanceof UnsupportedValueError)) {
         onError(reason);
         throw reason;
       }

@@ -1,0 +1,102 @@
+import type { Machine } from '../machine/definition.ts';
+import { decodeResult, encodeInput } from '../machine/messages.ts';
+import {
+  type Arguments,
+  clientError,
+  type RawRequestOptions,
+  type RequestOptions,
+  type Result,
+} from './request.ts';
+
+export type CommandOptions = RequestOptions & {
+  /**
+   * An idempotency key. For one hour, a call of the same command with the same key returns the first
+   * result instead of running again, whichever process makes it.
+   */
+  readonly once?: string | undefined;
+  /** Rejects the command with `STALE_TERM` unless it is logged in this term. */
+  readonly term?: number | undefined;
+};
+
+export type QueryOptions = RequestOptions & {
+  /** @default 'linearizable' */
+  readonly read?: 'linearizable' | 'lease' | 'stale' | undefined;
+};
+
+type Calls<Handlers, Options> = {
+  readonly [Name in keyof Handlers]: Handlers[Name] extends (
+    state: never,
+    ...rest: infer Rest
+  ) => infer Returned
+    ? (...args: [...InputOf<Rest>, options?: Options]) => Promise<Returned>
+    : never;
+};
+type InputOf<Rest extends readonly unknown[]> = Rest extends readonly []
+  ? [input?: undefined]
+  : undefined extends Rest[0]
+    ? [input?: Rest[0]]
+    : [input: Rest[0]];
+
+/** The commands and queries of a machine, as functions that return promises. */
+export type Remote<Commands, Queries> = {
+  /** Each command takes effect once, however often the library has to retry it. */
+  readonly commands: Calls<Commands, CommandOptions>;
+  readonly queries: Calls<Queries, QueryOptions>;
+};
+
+/** The `Remote` for the type of a machine. */
+export type RemoteOf<Definition> =
+  Definition extends Machine<infer _, infer Commands, infer Queries>
+    ? Remote<Commands, Queries>
+    : Remote<UntypedHandlers, UntypedHandlers>;
+type UntypedHandlers = Record<string, (state: never, input: unknown) => unknown>;
+
+type Send = (op: string, args: Arguments, options: RawRequestOptions) => Promise<Result>;
+type Call = (input?: unknown, options?: CommandOptions & QueryOptions) => Promise<unknown>;
+
+const OPTION_NAMES = {
+  call: ['timeoutMs', 'signal', 'once', 'term'],
+  query: ['timeoutMs', 'signal', 'read'],
+};
+const DEFAULT_OPTIONS = { builtIn: true } as const;
+
+/** Returns the calls of the machine with this name. The cluster rejects names that it lacks. */
+export function createRemote<Definition>(machine: string, send: Send): RemoteOf<Definition> {
+  const [commands, queries] = (['call', 'query'] as const).map((op) => {
+    const calls = new Map<string, Call>();
+    const get = (_: object, name: string | symbol): Call | undefined => {
+      // `await` and `JSON.stringify` look for these methods on any object.
+      if (typeof name === 'symbol' || name === 'then' || name === 'toJSON') return undefined;
+      const call = calls.get(name) ?? createCall(op, machine, name, send);
+      calls.set(name, call);
+      return call;
+    };
+    return new Proxy({}, { get });
+  });
+  return { commands, queries } as RemoteOf<Definition>;
+}
+
+function createCall(op: 'call' | 'query', machine: string, name: string, send: Send): Call {
+  return async (input, options) => {
+    let args: Arguments;
+    try {
+      args = { machine, name, ...encodeInput(input) };
+    } catch (error) {
+      throw clientError(op, 'BAD_REQUEST', `${name}: ${(error as Error).message}`);
+    }
+    if (options === undefined) return decodeResult(await send(op, args, DEFAULT_OPTIONS));
+    const known = OPTION_NAMES[op];
+    const unknown = Object.keys(options).find((key) => !known.includes(key));
+    if (unknown !== undefined) {
+      throw clientError(
+        op,
+        'BAD_REQUEST',
+        `${name}: unknown option ${unknown}; use ${known.join(', ')}`,
+      );
+    }
+    const { timeoutMs, signal, ...fields } = options;
+    return decodeResult(
+      await send(op, { ...args, ...fields }, { builtIn: true, timeoutMs, signal }),
+    );
+  };
+}

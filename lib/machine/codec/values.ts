@@ -1,0 +1,57 @@
+/**
+ * Carries inputs and results. Data that msgpack can represent travels as ordinary msgpack, so that
+ * clients in any language can use it. Anything else travels as chunks of the exact codec.
+ */
+import { ExactDecoder } from './decoder.ts';
+import { ExactEncoder } from './encoder.ts';
+
+/** Deeper or larger values use the exact codec, which also handles cycles. */
+const PLAIN_DEPTH_MAX = 24;
+const PLAIN_ITEMS_MAX = 100_000;
+
+/** @throws {UnsupportedValueError} with the path of a value that cannot be restored. */
+export function encodeExact(value: unknown, name: string): Buffer[] {
+  const encoder = new ExactEncoder(value, name);
+  const chunks: Buffer[] = [];
+  while (!encoder.isDone) chunks.push(encoder.nextChunk());
+  return chunks;
+}
+
+/** @throws {TypeError} if the chunks are malformed. */
+export function decodeExact(chunks: unknown): unknown {
+  if (!Array.isArray(chunks) || !chunks.every((chunk) => chunk instanceof Uint8Array)) {
+    throw new TypeError('an exact value must be an array of binary chunks');
+  }
+  const decoder = new ExactDecoder();
+  for (const chunk of chunks) decoder.addChunk(chunk);
+  return decoder.finish();
+}
+
+let remainingItems = 0;
+
+/** Returns whether msgpack restores the value as it is. */
+export function isPlain(value: unknown): boolean {
+  remainingItems = PLAIN_ITEMS_MAX;
+  return isPlainAt(value, 0);
+}
+
+function isPlainAt(value: unknown, depth: number): boolean {
+  if (typeof value === 'string') return value.isWellFormed();
+  if (typeof value === 'number') return !Object.is(value, -0);
+  if (typeof value === 'boolean' || value === null) return true;
+  if (typeof value !== 'object' || depth > PLAIN_DEPTH_MAX) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Buffer.prototype) return true;
+  if (prototype === Array.prototype) {
+    for (const item of value as unknown[]) {
+      if (--remainingItems < 0 || !isPlainAt(item, depth + 1)) return false;
+    }
+    return true;
+  }
+  if (prototype !== Object.prototype) return false;
+  for (const key in value) {
+    if (--remainingItems < 0 || !key.isWellFormed()) return false;
+    if (!isPlainAt((value as Record<string, unknown>)[key], depth + 1)) return false;
+  }
+  return true;
+}

@@ -1,0 +1,131 @@
+import { expiryTime } from '../kv/expiry.ts';
+import { idForEntry } from '../kv/session-ids.ts';
+import { parseCommand } from '../protocol/client/command.ts';
+import {
+  type ErrorReply,
+  errorReply,
+  type Reply,
+  type Request,
+} from '../protocol/client/request.ts';
+import type { Bookkeeping, MachineSession, StoredOutcome } from './replicated.ts';
+
+/** The number of outcomes that a session keeps. The client library stays within this window. */
+const SESSION_WINDOW = 1024;
+/** How long the outcome of a command with an idempotency key is kept. */
+const ONCE_TTL_MS = 3_600_000;
+/** Expired keys are removed in groups, so that each does not need a clock entry of its own. */
+const ONCE_EXPIRY_SLACK_MS = 10_000;
+
+/**
+ * Makes commands take effect once: by session and sequence number for retries of the client library
+ * (Raft thesis §6.3), and by idempotency key for retries of the application.
+ */
+export class Deduplication {
+  /** The earliest log time at which something may expire. Renewals make it too early at worst. */
+  nextExpiry: number | null = null;
+  readonly #books: Bookkeeping;
+
+  constructor(books: Bookkeeping) {
+    this.#books = books;
+    this.#findNextExpiry();
+  }
+
+  /** Applies `session.open`, `session.keep` or `session.close`. */
+  applySessionRequest(request: Request): Reply | ErrorReply {
+    const { sessions, clusterId, index, now } = this.#books;
+    const command = parseCommand(request);
+    if ('ok' in command) return command;
+    if (command.op === 'session.open') {
+      const id = idForEntry(clusterId, index);
+      const expiresAt = expiryTime(now, command.ttl);
+      sessions.set(id, { ttlMs: command.ttl, expiresAt, floor: 0, outcomes: new Map() });
+      this.#expireBy(expiresAt);
+      return { ok: true, session: id, ttl: command.ttl, index };
+    }
+    const id = 'session' in command ? command.session : 0;
+    const session = this.#renew(id);
+    if (!session) return sessionExpired(id);
+    if (command.op === 'session.close') sessions.delete(id);
+    return { ok: true, session: id, ttl: session.ttlMs, index };
+  }
+
+  hasRun({ session, seq }: Request): boolean {
+    const found = this.#books.sessions.get(session ?? 0);
+    return found !== undefined && seq !== null && (seq <= found.floor || found.outcomes.has(seq));
+  }
+
+  /** Runs a command unless its session has run it before, and returns its only outcome. */
+  runInSession(
+    { session: id, seq, acked }: Request,
+    run: () => StoredOutcome,
+  ): StoredOutcome | ErrorReply {
+    if (id === null || seq === null) return run();
+    const session = this.#renew(id);
+    if (!session) return sessionExpired(id);
+    raiseFloor(session, Math.max(acked, seq - SESSION_WINDOW));
+    if (seq <= session.floor) return outcomeDiscarded(id, seq);
+    const outcome = session.outcomes.get(seq) ?? run();
+    session.outcomes.set(seq, outcome);
+    return outcome;
+  }
+
+  /** Runs a command unless it has run with this key. A rejected command may run again. */
+  runOnce(key: string, run: () => StoredOutcome): StoredOutcome {
+    const { once, now } = this.#books;
+    const earlier = once.get(key);
+    if (earlier) return earlier;
+    const outcome = run();
+    if (outcome.field === 'rejected') return outcome;
+    const expiresAt = expiryTime(now, ONCE_TTL_MS);
+    // The encoded bytes share a large buffer with others, which a copy does not retain.
+    once.set(key, { ...outcome, bytes: Buffer.from(outcome.bytes), expiresAt });
+    this.#expireBy(expiresAt + ONCE_EXPIRY_SLACK_MS);
+    return outcome;
+  }
+
+  /** Removes what has expired. It runs at every clock entry, so that all nodes do it together. */
+  expire(): void {
+    const { sessions, once, now } = this.#books;
+    for (const [id, { expiresAt }] of sessions) if (expiresAt <= now) sessions.delete(id);
+    for (const [key, { expiresAt }] of once) {
+      if (expiresAt > now) break;
+      once.delete(key);
+    }
+    this.#findNextExpiry();
+  }
+
+  #findNextExpiry(): void {
+    const [oldest] = this.#books.once.values();
+    this.nextExpiry = oldest ? oldest.expiresAt + ONCE_EXPIRY_SLACK_MS : null;
+    for (const { expiresAt } of this.#books.sessions.values()) this.#expireBy(expiresAt);
+  }
+
+  #expireBy(time: number): void {
+    this.nextExpiry = Math.min(this.nextExpiry ?? time, time);
+  }
+
+  #renew(id: number): MachineSession | undefined {
+    const session = this.#books.sessions.get(id);
+    if (session) session.expiresAt = expiryTime(this.#books.now, session.ttlMs);
+    return session;
+  }
+}
+
+function raiseFloor(session: MachineSession, floor: number): void {
+  // Every stored seq is within the window, so a larger step removes them all.
+  const end = Math.min(floor, session.floor + SESSION_WINDOW);
+  for (let seq = session.floor + 1; seq <= end; seq += 1) session.outcomes.delete(seq);
+  session.floor = Math.max(session.floor, floor);
+}
+
+function sessionExpired(id: number): ErrorReply {
+  return errorReply('SESSION_EXPIRED', `session ${id} has expired or was closed; open a new one`);
+}
+
+function outcomeDiscarded(id: number, seq: number): ErrorReply {
+  return errorReply(
+    'TIMEOUT',
+    `the reply to seq ${seq} of session ${id} is no longer cached, so the command was not ` +
+      'repeated; an earlier attempt may have taken effect',
+  );
+}

@@ -1,0 +1,130 @@
+import { ConfigError } from '../util/errors.ts';
+
+/** What a command may use besides the state and its input. It is the same on every node. */
+export type Context = {
+  /** The index of the command's log entry. It is unique, and it increases. */
+  readonly index: number;
+  /** Log time in milliseconds. It measures durations and is not a date. */
+  readonly now: number;
+  /** The machine version in effect at this entry. */
+  readonly version: number;
+  /** Returns a number in [0, 1). It is seeded by the cluster ID and the index, and is predictable. */
+  random(): number;
+  /** Sets or moves a replicated timer, which calls `onTimer` once after at least `ms`. */
+  after(key: string, ms: number): void;
+  /** Cancels a timer, if it is set. */
+  cancel(key: string): void;
+};
+
+type Handlers<State, HandlerContext> = Record<
+  string,
+  (state: State, input: never, context: HandlerContext) => unknown
+>;
+
+/** A replicated state machine. Its functions must be synchronous and deterministic. */
+export type Machine<State, Commands, Queries> = {
+  /** Identifies the machine, and is the default name of its cluster. */
+  name: string;
+  /**
+   * The version of the logic. It takes effect once every member runs it.
+   * @default 1
+   */
+  version?: number;
+  /** Creates the state of a new cluster. */
+  initial(): State;
+  /** Each command changes the state in place and returns a result, or throws a `Rejection`. */
+  commands: Commands;
+  /** Each query reads the state and must not change it. */
+  queries?: Queries;
+  /** Validates the input of a command before it is logged. An exception gives `BAD_REQUEST`. */
+  check?: { [Name in keyof Commands]?: (input: unknown) => void };
+  /** The version that introduced a command. It is rejected until that version is in effect. */
+  since?: { [Name in keyof Commands]?: number };
+  /** Runs like a command when a timer that `context.after` has set is due. */
+  onTimer?(state: State, key: string, context: Context): void;
+  /** Converts the state to version `to` from the version before it. */
+  upgrade?(state: State, to: number): State;
+};
+
+/** A machine as the runtime sees it, without the types of its state and its handlers. */
+export type AnyMachine = Machine<
+  unknown,
+  Record<string, (state: unknown, input: unknown, context: Context) => unknown>,
+  Record<string, (state: unknown, input: unknown) => unknown>
+>;
+
+/**
+ * Defines a replicated state machine. The types of inputs and results are inferred from it.
+ *
+ * @throws {ConfigError} listing every mistake in the definition.
+ */
+export function defineMachine<
+  State,
+  Commands extends Handlers<State, Context>,
+  Queries extends Handlers<State, never>,
+>(machine: Machine<State, Commands, Queries>): Machine<State, Commands, Queries> {
+  checkDefinition(machine);
+  return machine;
+}
+
+const MEMBERS = 'name version initial commands queries check since onTimer upgrade'.split(' ');
+
+/** @throws {ConfigError} listing every mistake in the definition. */
+export function checkDefinition(definition: object): AnyMachine {
+  if (typeof definition !== 'object' || definition === null) {
+    throw new ConfigError([`expected a machine from defineMachine, but got ${definition}`]);
+  }
+  const machine = definition as AnyMachine;
+  const { name, version = 1, commands, since = {}, check = {} } = machine;
+  const problems = [
+    !(typeof name === 'string' && /^[\w.-]{1,64}$/.test(name)) &&
+      'name must have 1 to 64 letters, digits, ".", "_" or "-"',
+    !(Number.isInteger(version) && version >= 1 && version < 2 ** 31) &&
+      `version must be a positive integer, but it is ${version}`,
+    (typeof commands !== 'object' || commands === null) &&
+      'commands must be an object of functions',
+    ...Object.keys(machine).map(
+      (key) => !MEMBERS.includes(key) && `${key} is unknown; the members are ${MEMBERS.join(', ')}`,
+    ),
+    ...listFunctions(machine).map(([path, value]) => checkFunction(path, value)),
+    ...Object.keys({ ...since, ...check }).map(
+      (key) =>
+        !Object.hasOwn(commands ?? {}, key) &&
+        `check or since names ${key}, which is not a command`,
+    ),
+    ...Object.entries(since).map(
+      ([key, value = 1]) =>
+        !(Number.isInteger(value) && value >= 1 && value <= version) &&
+        `since.${key} must be an integer from 1 to the version (${version}), but it is ${value}`,
+    ),
+  ].filter((problem) => problem !== false);
+  if (problems.length > 0)
+    throw new ConfigError(problems.map((text) => `machine ${name}: ${text}`));
+  return machine;
+}
+
+function listFunctions(machine: AnyMachine): readonly (readonly [path: string, value: unknown])[] {
+  const groups = (['commands', 'queries', 'check'] as const).flatMap((group) =>
+    Object.entries(machine[group] ?? {}).map(
+      ([name, value]) => [`${group}.${name}`, value] as const,
+    ),
+  );
+  const hooks = (['onTimer', 'upgrade'] as const).filter((name) => machine[name] !== undefined);
+  return [
+    ['initial', machine.initial],
+    ...groups,
+    ...hooks.map((name) => [name, machine[name]] as const),
+  ];
+}
+
+function checkFunction(path: string, value: unknown): string | false {
+  if (typeof value !== 'function') return `${path} must be a function`;
+  // `await` and `JSON.stringify` would call a command with one of these names.
+  if (/\.(?:then|toJSON)$/.test(path))
+    return `${path}: JavaScript reserves this name; choose another`;
+  return (
+    /Async|Generator/.test(value.constructor.name) &&
+    `${path} must be an ordinary synchronous function, because every node runs it, and runs it ` +
+      'again after a restart; do I/O before the command or in whileLeader'
+  );
+}

@@ -1,0 +1,206 @@
+import {
+  decodeRequest,
+  type ErrorReply,
+  errorReply,
+  type Reply,
+  type Request,
+} from '../protocol/client/request.ts';
+import { readString, readUint } from '../protocol/msgpack/scan.ts';
+import { type Entry, payloadOf } from '../raft/log/entry.ts';
+import { decodeClock } from '../raft/log-clock.ts';
+import { decodeConfiguration } from '../raft/membership/codec.ts';
+import { checksum } from '../util/checksum.ts';
+import { describeException } from '../util/describe-exception.ts';
+import { IdentityError } from '../util/errors.ts';
+import type { Logger } from '../util/logger.ts';
+import { decodeExact } from './codec/values.ts';
+import { HandlerContext } from './context.ts';
+import { Deduplication } from './deduplication.ts';
+import type { AnyMachine, Context } from './definition.ts';
+import {
+  decodeInput,
+  decodeRaw,
+  encodeRejection,
+  encodeResult,
+  type Outcome,
+  toReply,
+} from './messages.ts';
+import { Rejection } from './rejection.ts';
+import type { Bookkeeping, StoredOutcome } from './replicated.ts';
+import { TimerQueue } from './timers.ts';
+
+/**
+ * The number of timers that one clock entry fires, which keeps the event loop responsive. If more
+ * are due, the leader appends another entry at once. Replay depends on it, so it cannot change.
+ */
+const TIMERS_PER_ENTRY = 32;
+
+/** Applies log entries to the application's state. It is a deterministic function of the log. */
+export class Executor {
+  state: unknown;
+  readonly books: Bookkeeping;
+  readonly deduplication: Deduplication;
+  readonly #machine: AnyMachine;
+  readonly #logger: Logger;
+  readonly #timers: TimerQueue;
+
+  /** @throws {IdentityError} if the state needs a newer version of the machine. */
+  constructor(machine: AnyMachine, logger: Logger, books: Bookkeeping, state: unknown) {
+    this.#machine = machine;
+    this.#logger = logger;
+    this.books = books;
+    this.state = state;
+    this.deduplication = new Deduplication(books);
+    this.#timers = new TimerQueue(books.timers);
+    this.#requireVersion(books.version);
+  }
+
+  /** The earliest log time at which a timer is due or something may expire. */
+  get nextDue(): number | null {
+    const [timerAt, expiry] = [this.#timers.first?.at ?? null, this.deduplication.nextExpiry];
+    return timerAt === null || expiry === null ? (timerAt ?? expiry) : Math.min(timerAt, expiry);
+  }
+
+  /**
+   * @throws {IdentityError} if the entry needs code that this node lacks. Skipping it would make
+   * this node differ from the others.
+   */
+  apply(entry: Entry): Reply | ErrorReply | null {
+    this.books.index = entry.index;
+    this.books.term = entry.term;
+    if (entry.kind === 'clock') this.#advanceTime(decodeClock(payloadOf(entry)));
+    if (entry.kind === 'config') this.#applyConfiguration(payloadOf(entry));
+    if (entry.kind !== 'command') return null;
+    const request = decodeRequest(payloadOf(entry));
+    if ('refusal' in request) return request.refusal;
+    if (request.op === 'machine.enable') return this.#enable(request);
+    if (request.op !== 'call') return this.deduplication.applySessionRequest(request);
+    const outcome = this.deduplication.runInSession(request, () => this.#call(request));
+    if ('ok' in outcome) return outcome;
+    if (outcome.field !== 'failed') return toReply(outcome, outcome.index);
+    return errorReply('FAILED', Buffer.from(outcome.bytes).toString());
+  }
+
+  #call({ args }: Request): StoredOutcome {
+    const { commands } = this.#machine;
+    const [nameArg, onceArg, termArg] = [args.get('name'), args.get('once'), args.get('term')];
+    const name = (nameArg && readString(nameArg)) ?? '';
+    const handler = Object.hasOwn(commands, name) ? commands[name] : undefined;
+    if (!handler) throw missingCommand(this.#machine, name, this.books.index);
+    const term = termArg && readUint(termArg);
+    const run = (): StoredOutcome =>
+      this.#run(`command ${name}`, false, (context) => {
+        if (term && term !== this.books.term)
+          throw new Rejection('STALE_TERM', { term: this.books.term });
+        return handler.call(commands, this.state, decodeInput(args), context);
+      });
+    const once = onceArg && readString(onceArg);
+    return once ? this.deduplication.runOnce(`${name.length}:${name}${once}`, run) : run();
+  }
+
+  /** Runs application code. An exception fails this call alone, and nothing is rolled back. */
+  #run(handler: string, isInTimer: boolean, run: (context: Context) => unknown): StoredOutcome {
+    const { books } = this;
+    const context = new HandlerContext(books, this.#machine.onTimer !== undefined, isInTimer);
+    let outcome: Outcome;
+    try {
+      outcome = runHandler(() => run(context));
+    } catch (error) {
+      const details = describeException(error);
+      this.#logger.error('handler.failed', { handler, index: books.index, ...details });
+      const message = `${handler} failed, and may have changed the state: ${details.reason}`;
+      outcome = { field: 'failed', bytes: Buffer.from(message) };
+    }
+    const { field, bytes } = outcome;
+    if (field !== 'rejected') {
+      books.rev += 1;
+      for (const [key, at] of context.timerChanges ?? []) {
+        if (at === null) this.#timers.cancel(key);
+        else this.#timers.set(key, at);
+      }
+    }
+    // The text of an exception may differ between releases of Node.js.
+    books.outcomeSum = checksum(field === 'failed' ? FAILURE_MARK : bytes, books.outcomeSum);
+    return { field, bytes, index: books.index };
+  }
+
+  #advanceTime(ms: number): void {
+    this.books.now += ms;
+    this.deduplication.expire();
+    for (let fired = 0; fired < TIMERS_PER_ENTRY; fired += 1) {
+      const timer = this.#timers.first;
+      if (timer === undefined || timer.at > this.books.now) return;
+      this.#timers.cancel(timer.key);
+      this.#run('onTimer', true, (context) => {
+        requireSynchronous(this.#machine.onTimer?.(this.state, timer.key, context));
+      });
+    }
+  }
+
+  /** A restored cluster has a new ID. Its sessions describe another log, so they are closed. */
+  #applyConfiguration(payload: Uint8Array): void {
+    const configuration = decodeConfiguration(payload);
+    const clusterId = typeof configuration === 'string' ? undefined : configuration.history;
+    if (clusterId === undefined || clusterId === this.books.clusterId) return;
+    if (this.books.clusterId !== 0) this.books.sessions.clear();
+    this.books.clusterId = clusterId;
+  }
+
+  /**
+   * Enables a version. The first such entry holds the initial state, because later code, whose
+   * `initial` may differ, must replay the log from the same state.
+   */
+  #enable({ args }: Request): Reply {
+    const { books } = this;
+    const [versionArg, stateArg] = [args.get('version'), args.get('state')];
+    const version = (versionArg && readUint(versionArg)) ?? 0;
+    this.#requireVersion(version);
+    if (books.version === 0 && stateArg) {
+      this.state = decodeExact(decodeRaw(stateArg));
+      books.version = version;
+    }
+    while (books.version > 0 && books.version < version) {
+      books.version += 1;
+      // An upgrade that changes the state in place may return nothing.
+      this.state =
+        requireSynchronous(this.#machine.upgrade?.(this.state, books.version)) ?? this.state;
+      this.#logger.info('machine.version', { version: books.version });
+    }
+    return { ok: true, version: books.version, index: books.index };
+  }
+
+  #requireVersion(version: number): void {
+    const { name, version: supported = 1 } = this.#machine;
+    if (version <= supported) return;
+    throw new IdentityError(
+      `the cluster uses version ${version} of the machine ${name}, but this node runs version ` +
+        `${supported}; start it with the newer code`,
+    );
+  }
+}
+
+const FAILURE_MARK = Buffer.from([0xc1]);
+
+/** Encodes the result or the rejection of a handler. Other exceptions pass through. */
+export function runHandler(handler: () => unknown): Outcome {
+  try {
+    return encodeResult(requireSynchronous(handler()));
+  } catch (error) {
+    if (error instanceof Rejection) return encodeRejection(error);
+    throw error;
+  }
+}
+
+export function requireSynchronous<T>(result: T): T {
+  if (!(result instanceof Promise)) return result;
+  result.catch(() => {}); // The call already fails, and an unhandled rejection would end the process.
+  throw new TypeError('the handler returned a promise, but it must be synchronous');
+}
+
+function missingCommand({ name: machine }: AnyMachine, name: string, index: number): IdentityError {
+  return new IdentityError(
+    `log entry ${index} calls the command ${name}, which the machine ${machine} on this node lacks; ` +
+      'start the node with code that has it. To add a command node by node, raise `version` and ' +
+      'list the command in `since`',
+  );
+}

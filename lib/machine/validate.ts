@@ -1,0 +1,118 @@
+import { parseCommand } from '../protocol/client/command.ts';
+import { type ErrorReply, errorReply, type Request } from '../protocol/client/request.ts';
+import type { Raw } from '../protocol/msgpack/raw.ts';
+import { isNil, readString, readUint } from '../protocol/msgpack/scan.ts';
+import { quote } from '../protocol/quote.ts';
+import { describeException } from '../util/describe-exception.ts';
+import { decodeExact } from './codec/values.ts';
+import type { AnyMachine } from './definition.ts';
+import { requireSynchronous } from './executor.ts';
+import { decodeInput, decodeRaw } from './messages.ts';
+import type { Bookkeeping } from './replicated.ts';
+
+const ONCE_LENGTH_MAX = 1024;
+
+export type ValidationContext = {
+  readonly machine: AnyMachine;
+  readonly books: Bookkeeping;
+  readonly sessionsMax: number;
+  /** Returns the highest version that every member is known to run. */
+  readonly commonVersion: () => number;
+};
+
+/** Validates a request before it is logged or served. Returns null if it is valid. */
+export function validateRequest(context: ValidationContext, request: Request): ErrorReply | null {
+  const { op, args } = request;
+  if (op.startsWith('session.')) return validateSessionRequest(context, request);
+  const machineName = readText(args.get('machine'));
+  const { name } = context.machine;
+  if (machineName !== name) {
+    const problem = `this cluster runs the machine ${name}, not ${quote(machineName ?? '')}`;
+    return errorReply('UNKNOWN_OP', `${problem}; check the name and the endpoints`);
+  }
+  try {
+    return op === 'machine.enable' ? validateEnable(context, args) : validateCall(context, request);
+  } catch (error) {
+    return errorReply('BAD_REQUEST', `invalid input: ${describeException(error).reason}`);
+  }
+}
+
+function validateCall(context: ValidationContext, { op, args }: Request): ErrorReply | null {
+  const { machine, books } = context;
+  const name = readText(args.get('name')) ?? '';
+  const [kind, handlers = {}] =
+    op === 'call' ? ['command', machine.commands] : ['query', machine.queries];
+  if (!Object.hasOwn(handlers, name)) {
+    const known = Object.keys(handlers).join(', ') || 'none';
+    return errorReply(
+      'UNKNOWN_OP',
+      `${machine.name} has no ${kind} ${quote(name)}; it has: ${known}`,
+    );
+  }
+  if (books.version === 0) return NOT_INITIALIZED;
+  const input = decodeInput(args);
+  if (op === 'query') return validateReadMode(args.get('read'));
+  const since = (Object.hasOwn(machine.since ?? {}, name) && machine.since?.[name]) || 1;
+  if (since > books.version) return versionNotEnabled(context, name, since);
+  if (machine.check && Object.hasOwn(machine.check, name))
+    requireSynchronous(machine.check[name]?.(input));
+  return validateCallOptions(args.get('once'), args.get('term'));
+}
+
+function validateReadMode(mode: Raw | undefined): ErrorReply | null {
+  if (!mode || isNil(mode) || READ_MODES.includes(readString(mode) ?? '')) return null;
+  return errorReply('BAD_REQUEST', `read must be one of ${READ_MODES.join(', ')}`);
+}
+
+const READ_MODES = ['linearizable', 'lease', 'stale'];
+
+function validateCallOptions(once: Raw | undefined, term: Raw | undefined): ErrorReply | null {
+  const length = readText(once)?.length ?? 0;
+  if (once && (length === 0 || length > ONCE_LENGTH_MAX)) {
+    return errorReply('BAD_REQUEST', `once must be a string of 1 to ${ONCE_LENGTH_MAX} characters`);
+  }
+  return term && !readUint(term)
+    ? errorReply('BAD_REQUEST', 'term must be a positive integer')
+    : null;
+}
+
+function versionNotEnabled(context: ValidationContext, name: string, since: number): ErrorReply {
+  const problem = `${name} requires machine version ${since}, but version ${context.books.version} is in effect`;
+  return context.commonVersion() >= since
+    ? errorReply('NOT_READY', `${problem}; every member runs it, so retry shortly`)
+    : errorReply('UNKNOWN_OP', `${problem}; it is enabled once every member runs it`);
+}
+
+function validateEnable(context: ValidationContext, args: Request['args']): ErrorReply | null {
+  const { machine, books } = context;
+  const [versionArg, state] = [args.get('version'), args.get('state')];
+  const version = (versionArg && readUint(versionArg)) ?? 0;
+  if (state) decodeExact(decodeRaw(state));
+  // A majority can create the cluster, so the first version does not wait for every member.
+  const highest = books.version === 0 ? (machine.version ?? 1) : context.commonVersion();
+  if (version >= 1 && version <= Math.max(highest, books.version)) return null;
+  return errorReply(
+    'BAD_REQUEST',
+    `cannot enable version ${version}: the members run version ${highest}`,
+  );
+}
+
+function validateSessionRequest(
+  { books, sessionsMax }: ValidationContext,
+  request: Request,
+): ErrorReply | null {
+  const command = parseCommand(request);
+  if ('ok' in command) return command;
+  if (command.op !== 'session.open' || books.sessions.size < sessionsMax) return null;
+  const message = `the limit of ${sessionsMax} sessions is reached; close clients or raise client.sessions`;
+  return { ...errorReply('BUSY', message), limit: 'client.sessions' };
+}
+
+function readText(raw: Raw | undefined): string | null {
+  return raw ? readString(raw) : null;
+}
+
+const NOT_INITIALIZED = errorReply(
+  'NOT_READY',
+  'this node has not applied the initial state yet; retry shortly, and check that a majority of the nodes is running',
+);

@@ -1,0 +1,186 @@
+/** The entry point `raftmq/testing`, which runs a real cluster inside a test process. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Config } from '../../config/schema.ts';
+import { createStderrLogger } from '../../streams/embed/options.ts';
+import { startReplica } from '../../streams/embed/replicate.ts';
+import type { Replica } from '../../streams/embed/types.ts';
+import { type RunningNode, runNode } from '../../streams/run-node.ts';
+import { freePorts } from '../cli/bench/ports.ts';
+import { type Client, connect } from '../client/client.ts';
+import { type AnyMachine, checkDefinition, type Machine } from '../machine/definition.ts';
+import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
+import { createConfig } from '../server/create-config.ts';
+import { ConfigError } from '../util/errors.ts';
+import { MistakeDetector } from './mistakes.ts';
+
+export type TestClusterOptions = {
+  /**
+   * The number of nodes. Their IDs start at 1.
+   * @default 3
+   */
+  readonly size?: number;
+  /** Node settings, by dotted path. */
+  readonly settings?: Readonly<Record<string, unknown>>;
+};
+
+/** A node that runs the key-value database. */
+export type DatabaseNode = RunningNode & { readonly id: number };
+
+const SIZE_MAX = 9;
+const READY_TIMEOUT_MS = 20_000;
+const POLL_MS = 5;
+const FAST_SETTINGS = { 'raft.heartbeat': 15, 'raft.election': [80, 160], 'log.level': 'error' };
+
+/**
+ * Starts a cluster on free loopback ports, with its data in a temporary directory, and waits until
+ * it is ready. Without `machine`, it runs the key-value database.
+ */
+export function testCluster<State, Commands, Queries>(
+  options: TestClusterOptions & { readonly machine: Machine<State, Commands, Queries> },
+): Promise<TestCluster<Replica<State, Commands, Queries>>>;
+export function testCluster(options?: TestClusterOptions): Promise<TestCluster<DatabaseNode>>;
+export async function testCluster({
+  size = 3,
+  machine,
+  settings,
+}: TestClusterOptions & { readonly machine?: object } = {}): Promise<TestCluster<TestNode>> {
+  if (!Number.isInteger(size) || size < 1 || size > SIZE_MAX) {
+    throw new ConfigError([
+      `testCluster: size must be an integer from 1 to ${SIZE_MAX}, but it is ${size}`,
+    ]);
+  }
+  const definition = machine === undefined ? null : checkDefinition(machine);
+  const endpoints = (await freePorts(3 * size)).map((port) => `tcp://127.0.0.1:${port}`);
+  const nodes = Array.from({ length: size }, (_, i) => {
+    const [peer, client, events] = endpoints.slice(3 * i);
+    return { id: i + 1, peer, client, events };
+  });
+  const config = createConfig({ cluster: 'test', ...FAST_SETTINGS, ...settings, nodes });
+  const data = await mkdtemp(join(tmpdir(), 'raftmq-test-'));
+  const cluster = new TestCluster({ ...config, data }, definition);
+  try {
+    await Promise.all(nodes.map(({ id }) => cluster.start(id)));
+    await cluster.leader();
+  } catch (error) {
+    await cluster.close().catch(() => {}); // The first error is the cause.
+    throw error;
+  }
+  return cluster;
+}
+
+type TestNode = Pick<DatabaseNode, 'id' | 'closed' | 'stop'>;
+
+/** A running test cluster. Close it, or declare it with `await using`. */
+class TestCluster<Node extends TestNode> {
+  /** A client of all nodes. For a machine, use `client.machine(name)`. */
+  readonly client: Client;
+  /** The client endpoints, for code that connects by itself. */
+  readonly endpoints: readonly string[];
+  /** The nodes in the order of their IDs. `start` replaces the item of a restarted node. */
+  readonly nodes: Node[] = [];
+  readonly #config: Config;
+  readonly #machine: AnyMachine | null;
+  readonly #running = new Map<number, Promise<TestNode>>();
+  readonly #mistakes = new MistakeDetector();
+  #closed: Promise<void> | null = null;
+
+  constructor(config: Config, machine: AnyMachine | null) {
+    this.#config = config;
+    this.#machine = machine;
+    this.endpoints = config.nodes.map(({ client }) => client);
+    this.client = connect({ endpoints: this.endpoints });
+  }
+
+  /**
+   * Starts a stopped node from its data. It does nothing if the node is running.
+   *
+   * @param machine other code for this node, such as a newer version.
+   */
+  async start(id: number, machine?: object): Promise<Node> {
+    this.#checkId(id);
+    if (this.#closed) throw new Error(`cannot start node ${id}: the test cluster is closed`);
+    const starting =
+      this.#running.get(id) ??
+      this.#startNode(id, machine ? checkDefinition(machine) : this.#machine);
+    this.#running.set(id, starting);
+    starting.catch(() => this.#running.delete(id));
+    return (await starting) as Node;
+  }
+
+  /** Stops a node and keeps its data. It does nothing if the node is not running. */
+  async stop(id: number): Promise<void> {
+    this.#checkId(id);
+    const running = this.#running.get(id);
+    await (await running)?.stop();
+    if (this.#running.get(id) === running) this.#running.delete(id);
+  }
+
+  /** Waits until the cluster has a leader that is ready for every operation, and returns it. */
+  async leader(): Promise<Node> {
+    const { clusterVersion } = this.#config;
+    const deadline = performance.now() + READY_TIMEOUT_MS;
+    while (performance.now() < deadline) {
+      const status = await this.client.status({ timeoutMs: READY_TIMEOUT_MS });
+      const isCurrent = status.clusterVersion === Math.min(clusterVersion, NEWEST_VERSION);
+      if (status.leader !== null && this.#running.has(status.leader) && isCurrent) {
+        return (await this.#running.get(status.leader)) as Node;
+      }
+      await sleep(POLL_MS);
+    }
+    throw new Error(
+      `the test cluster elected no leader within ${READY_TIMEOUT_MS} ms; start a majority of its nodes`,
+    );
+  }
+
+  /**
+   * Stops all nodes and deletes their data.
+   *
+   * @throws {Error} if a node has failed, a handler was not deterministic, or the state could not be
+   * stored in a snapshot.
+   */
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #close(): Promise<void> {
+    await this.client.close();
+    await Promise.allSettled([...this.#running.keys()].map((id) => this.stop(id)));
+    await rm(this.#config.data, { recursive: true, force: true });
+    this.#mistakes.throwFirst();
+  }
+
+  async #startNode(id: number, machine: AnyMachine | null): Promise<TestNode> {
+    const config = this.#config;
+    const logger = this.#mistakes.watchLog(createStderrLogger(config, id));
+    const node = machine
+      ? await startReplica(machine, {
+          config,
+          id,
+          logger,
+          onDigest: this.#mistakes.watchDigests(id, logger),
+        })
+      : { ...(await runNode(config, id, logger)), id };
+    node.closed.catch((error: unknown) => {
+      this.#running.delete(id);
+      this.#mistakes.add(error);
+    });
+    this.nodes[id - 1] = node as TestNode as Node;
+    return node;
+  }
+
+  #checkId(id: number): void {
+    const size = this.endpoints.length;
+    if (Number.isInteger(id) && id >= 1 && id <= size) return;
+    throw new RangeError(`the test cluster has no node ${id}; its IDs are 1 to ${size}`);
+  }
+}
+
+export type { TestCluster };

@@ -1,0 +1,70 @@
+import type { Observable } from 'rxjs';
+import type { Client } from '../../lib/client/client.ts';
+import type { Remote } from '../../lib/client/remote-machine.ts';
+import type { Logger } from '../../lib/util/logger.ts';
+
+/** A node's role, as it currently sees it. */
+export type RoleState = {
+  readonly role: 'follower' | 'precandidate' | 'candidate' | 'leader';
+  readonly term: number;
+  readonly leader: number | null;
+};
+
+export type ReplicaMember = { readonly id: number; readonly role: 'voter' | 'learner' };
+
+/** One term of leadership. `signal` aborts when the node learns that the term is over, or stops. */
+export type Leadership = { readonly term: number; readonly signal: AbortSignal };
+
+/** A node that replicates a machine in this process. Its Observables complete when it stops. */
+export type Replica<State, Commands, Queries> = Remote<Commands, Queries> & {
+  readonly id: number;
+  /**
+   * Observes this node's state. It emits a copy of the view at once, and again whenever the view
+   * changes. It may skip states, and may lag behind the leader.
+   */
+  select<View>(view: (state: State) => View): Observable<View>;
+  /** Emits the current role, and then each change. */
+  readonly role$: Observable<RoleState>;
+  /** Emits the committed members, and then each change. */
+  readonly members$: Observable<readonly ReplicaMember[]>;
+  /**
+   * Runs `work` in each term in which this node leads. If it fails, it runs again a second later.
+   *
+   * @returns a function that aborts the work and stops starting it.
+   */
+  whileLeader(work: (leadership: Leadership) => Promise<void> | void): () => void;
+  /** A client of this node, for `status`, `members`, `transfer` and other cluster operations. */
+  readonly client: Client;
+  /** Resolves once the node has stopped or was removed. Rejects with the cause if it fails. */
+  readonly closed: Promise<void>;
+  /** Stops the node. It remains a member, and a leader hands over first. */
+  stop(): Promise<void>;
+  /** Removes the node from the cluster permanently, and stops it. */
+  leave(): Promise<void>;
+};
+
+/** An address is `HOST:PORT`. It stands for three ports in a row: peers, clients and events. */
+export type ReplicateOptions = {
+  readonly id: number;
+  /** The data directory. The node keeps its files in a subdirectory named after its ID. */
+  readonly data: string;
+  /** `HOST:PORT` for metrics, health checks and the dashboard. If omitted, there are none. */
+  readonly http?: string | undefined;
+  /** Node settings, by dotted path or as nested sections. */
+  readonly settings?: Readonly<Record<string, unknown>> | undefined;
+  /** If omitted, warnings and errors go to standard error. */
+  readonly logger?: Logger | undefined;
+  /** Cancels the start, which waits for a reachable member when the node joins. */
+  readonly signal?: AbortSignal | undefined;
+} & (
+  | {
+      /** The address of each node that creates the cluster, by ID. */
+      readonly members: Readonly<Record<number, string>>;
+    }
+  | {
+      /** This node's address. */
+      readonly listen: string;
+      /** The addresses of members of the running cluster to join. */
+      readonly join: readonly string[];
+    }
+);

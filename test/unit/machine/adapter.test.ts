@@ -1,0 +1,224 @@
+import { readFileSync } from 'node:fs';
+import { Readable } from 'node:stream';
+import { setImmediate as pause } from 'node:timers/promises';
+import test from 'ava';
+import { MachineAdapter } from '../../../lib/machine/adapter.ts';
+import { checkDefinition, defineMachine } from '../../../lib/machine/definition.ts';
+import { decodeResult, encodeInput } from '../../../lib/machine/messages.ts';
+import {
+  decodeReply,
+  decodeRequest,
+  encodeReply,
+  encodeRequest,
+  type Request,
+} from '../../../lib/protocol/client/request.ts';
+import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
+import { encodeClock } from '../../../lib/raft/log-clock.ts';
+import { createLogger } from '../../../lib/util/logger.ts';
+import { bank } from './bank.ts';
+
+/** An adapter with a log of its own. */
+function setUp(definition: object = bank, commonVersion = 1) {
+  const machine = checkDefinition(definition);
+  const events: string[] = [];
+  const logger = createLogger((_, event) => events.push(event));
+  const adapter = new MachineAdapter(machine, {
+    logger,
+    sessionsMax: 2,
+    commonVersion: () => commonVersion,
+    pause,
+  });
+  const log: Entry[] = [];
+  const append = (kind: Entry['kind'], payload: Uint8Array) => {
+    log.push(makeEntry(adapter.applied + 1, 1, kind, payload));
+    return adapter.apply(log.slice(-1))[0]?.reply;
+  };
+  const send = (op: string, args: object) => {
+    const frame = encodeRequest(1, op, {
+      ...(!op.startsWith('session') && { machine: machine.name }),
+      ...args,
+    });
+    const reply = adapter.check(decodeRequest(frame) as Request) ?? append('command', frame);
+    return (decodeReply(encodeReply(1, reply as never)) as { reply: Record<string, unknown> })
+      .reply;
+  };
+  const call = (name: string, input?: unknown, fields = {}) =>
+    send('call', { name, ...encodeInput(input), ...fields });
+  const init = () =>
+    send('machine.enable', { version: machine.version ?? 1, state: adapter.initialState });
+  const tick = (ms: number) => append('clock', encodeClock(ms));
+  return { adapter, events, log, send, call, init, tick };
+}
+
+function started(definition: object = bank, commonVersion = 1) {
+  const node = setUp(definition, commonVersion);
+  node.init();
+  return node;
+}
+
+async function snapshotOf({ adapter }: ReturnType<typeof setUp>) {
+  const parts: Buffer[] = [];
+  await adapter.copy(async (bytes) => void parts.push(Buffer.from(bytes)));
+  return Buffer.concat(parts);
+}
+
+const DEPOSIT = { name: 'ada', amount: 5 };
+const firedOf = ({ adapter }: ReturnType<typeof setUp>) =>
+  (adapter.state as { fired: string[] }).fired;
+
+test('defineMachine lists every mistake in a definition', (t) => {
+  const definition = {
+    name: 'a b',
+    version: 0,
+    commands: { add: async () => {}, x: 1 },
+    since: { y: 2 },
+    querys: {},
+  };
+  const { message } = t.throws(() => defineMachine(definition as never));
+  for (const part of [
+    'name must',
+    'version must',
+    'initial must',
+    'commands.add must be an ordinary',
+    'commands.x',
+    'names y',
+    'querys is unknown',
+  ]) {
+    t.true(message.includes(part), part);
+  }
+});
+
+test('an invalid call is rejected before it is logged', (t) => {
+  const { call, send, init, log } = setUp();
+  t.like(call('book', DEPOSIT), { code: 'NOT_READY' });
+  init();
+  t.like(call('book', {}), { code: 'BAD_REQUEST', message: 'invalid input: no amount' });
+  t.like(call('constructor'), { code: 'UNKNOWN_OP' });
+  t.like(call('book', DEPOSIT, { machine: 'shop' }), { code: 'UNKNOWN_OP' });
+  t.like(call('book', DEPOSIT, { once: 7 }), { code: 'BAD_REQUEST' });
+  t.like(send('call', { name: 'echo', exactInput: [Buffer.from([1])] }), { code: 'BAD_REQUEST' });
+  t.like(send('machine.enable', { version: 2 }), { code: 'BAD_REQUEST' });
+  t.is(log.length, 1);
+});
+
+test('inputs, results and rejections keep their types', (t) => {
+  const { call } = started();
+  const input = { id: 1, op: new Map([[1n, new Set([new Date(5)])]]) };
+  t.deepEqual(decodeResult(call('echo', input)), input);
+  t.like(
+    t.throws(() => decodeResult(call('book', { name: 'ada', amount: -1 }))),
+    { code: 'NO_FUNDS', details: new Set(['ada']) },
+  );
+  t.like(call('book', DEPOSIT, { term: 2 }), { rejected: { code: 'STALE_TERM' } });
+});
+
+test('a handler that throws fails one command', (t) => {
+  const { call, events } = started();
+  t.like(call('crash'), { code: 'FAILED', outcome: 'unknown' });
+  t.like(call('book', DEPOSIT), { result: { balance: 5 } });
+  t.deepEqual(events, ['handler.failed']);
+});
+
+test('a retry gets the first result, also after a snapshot, until its record expires', async (t) => {
+  const first = started();
+  const { session } = first.send('session.open', { ttl: 1000 });
+  first.call('book', DEPOSIT, { session, seq: 1 });
+  first.call('book', DEPOSIT, { once: 'a' });
+  const { adapter, call, tick } = setUp();
+  await adapter.install(
+    Readable.from([...(await snapshotOf(first))].map((byte) => Buffer.from([byte]))),
+  );
+  t.like(call('book', DEPOSIT, { session, seq: 1 }), { result: { balance: 5 } });
+  t.like(call('book', DEPOSIT, { once: 'a' }), { result: { balance: 10 } });
+  t.like(call('echo', 1, { once: 'a', session, seq: 2, acked: 1 }), { result: 1 });
+  t.like(call('book', DEPOSIT, { session, seq: 1 }), { code: 'TIMEOUT' });
+  tick(3_700_000);
+  t.like(call('book', DEPOSIT, { session, seq: 3 }), { code: 'SESSION_EXPIRED' });
+  t.like(call('book', DEPOSIT, { once: 'a' }), { result: { balance: 15 } });
+});
+
+test('timers fire once and in order, unless they are moved or cancelled', (t) => {
+  const node = started();
+  const timers = [
+    ['b', 10],
+    ['a', 10],
+    ['c', 5],
+    ['d', 5],
+    ['c', 500],
+    ['d', null],
+  ];
+  for (const [key, ms] of timers) node.call('remind', { key, ms });
+  node.tick(109);
+  t.deepEqual(firedOf(node), []);
+  node.tick(1);
+  t.deepEqual(firedOf(node), ['a', 'b']);
+  t.is(node.adapter.logTime.next, 600);
+  t.like(node.call('remind', { key: 'e', ms: -1 }), { code: 'FAILED' });
+});
+
+test('new code replays the old initial state, and upgrades once every member runs it', (t) => {
+  const v1 = {
+    name: 'n',
+    initial: () => ({ n: 1 }),
+    commands: { add: (s: { n: number }) => ++s.n },
+  };
+  const v2 = {
+    ...v1,
+    version: 2,
+    initial: () => ({ n: 100 }),
+    since: { reset: 2 },
+    commands: { ...v1.commands, reset: () => 0 },
+    upgrade: ({ n }: { n: number }) => ({ n: 10 * n }),
+  };
+  const old = started(v1);
+  old.call('add');
+  const [early, late] = [setUp(v2, 1), setUp(v2, 2)];
+  for (const { adapter } of [early, late]) adapter.apply(old.log);
+  t.like(early.call('reset'), { code: 'UNKNOWN_OP' });
+  late.send('machine.enable', { version: 2 });
+  t.like(late.call('add'), { result: 21 });
+  t.throws(() => old.adapter.apply(late.log), { message: /uses version 2 of the machine n/ });
+  t.like(started(v2).call('add'), { result: 101 });
+});
+
+test('digests differ between nodes only if a handler is not deterministic', (t) => {
+  const isSameOnReplay = (
+    draw: (state: number[], _: undefined, context: { random(): number }) => void,
+  ) => {
+    const machine = { name: 'n', initial: () => [], commands: { draw } };
+    const [leader, follower] = [started(machine), setUp(machine)];
+    for (let i = 0; i < 100; i += 1) leader.call('draw');
+    follower.adapter.apply(leader.log.slice(0, 70));
+    return follower.adapter.digests.compare(1, leader.adapter.digests.recent)?.isSame;
+  };
+  t.true(isSameOnReplay((state, _, { random }) => void state.push(random())));
+  t.false(isSameOnReplay((state) => void state.push(Math.random())));
+});
+
+test('a large state is encoded in steps, while applying is paused', async (t) => {
+  const node = started({ name: 'n', initial: () => Array(20_000).fill(0), commands: {} });
+  await node.adapter.applyPausedUntil;
+  const snapshot = snapshotOf(node);
+  t.not(node.adapter.applyPausedUntil, null);
+  await snapshot;
+  await pause();
+  t.is(node.adapter.applyPausedUntil, null);
+});
+
+test('a snapshot of another machine, or a truncated one, is rejected', async (t) => {
+  const bytes = await snapshotOf(started());
+  const other = setUp({ ...bank, name: 'shop' }).adapter;
+  await t.throwsAsync(other.install(Readable.from([bytes])), { code: 'FOREIGN' });
+  await t.throwsAsync(setUp().adapter.install(Readable.from([bytes.subarray(0, -5)])), {
+    code: 'CORRUPT',
+  });
+});
+
+test('a snapshot of format 1 is restored, and context.random repeats its numbers', async (t) => {
+  const node = setUp();
+  await node.adapter.install(Readable.from([readFileSync('test/fixtures/machine-snapshot-1.bin')]));
+  t.like(node.call('book', DEPOSIT, { once: 'a' }), { result: { balance: 5 } });
+  t.deepEqual(node.call('draw')['result'], [0.4686650997061351, 0.9403081113960279]);
+  node.tick(1100);
+  t.deepEqual(firedOf(node), ['rent']);
+});

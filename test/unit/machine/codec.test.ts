@@ -1,0 +1,98 @@
+import { deepStrictEqual } from 'node:assert';
+import test from 'ava';
+import fc from 'fast-check';
+import { decodeExact, encodeExact, isPlain } from '../../../lib/machine/codec/values.ts';
+import { TimerQueue } from '../../../lib/machine/timers.ts';
+import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+
+const copy = <T>(value: T) => decodeExact(encodeExact(value, 'state')) as T;
+const RUNS = { seed: 1, numRuns: 300 };
+const anything = fc.anything({
+  withBigInt: true,
+  withMap: true,
+  withSet: true,
+  withNullPrototype: true,
+  withSparseArray: true,
+  withTypedArray: true,
+  stringUnit: 'binary',
+  maxDepth: 3,
+});
+
+test('the exact codec restores any supported value, and msgpack restores plain ones', (t) => {
+  const property = fc.property(anything, (value) => {
+    deepStrictEqual(copy(value), value);
+    if (isPlain(value)) deepStrictEqual(unpack(pack(value)), { value });
+  });
+  t.notThrows(() => fc.assert(property, RUNS));
+});
+
+test('the exact codec restores the values that other encodings alter', (t) => {
+  const values = [
+    ...[-0, Number.NaN, -Infinity, 2 ** 53 + 2, 2 ** 64, -(2n ** 100n), '\ud800', undefined],
+    ...[new Date(-1), Buffer.from('a'), new Uint8Array(2), new ArrayBuffer(3), new Set([1, '1'])],
+    JSON.parse('{"__proto__": 1, "b": 2, "a": 3}'),
+  ];
+  t.notThrows(() => deepStrictEqual(copy(values), values));
+  t.deepEqual(Object.keys(copy(values.at(-1))), ['__proto__', 'b', 'a']);
+  t.is(copy(new Date(Number.NaN)).getTime(), Number.NaN);
+});
+
+test('shared objects, cycles and long chains survive across chunks', (t) => {
+  type Link = { next: Link | null };
+  const first: Link = { next: null };
+  let last = first;
+  for (let i = 0; i < 30_000; i += 1) last = last.next = { next: null };
+  last.next = first;
+  const restored = copy({ first, byLink: new Map([[last, first]]) });
+  const [[key, value]] = [...restored.byLink] as [[Link, Link]];
+  t.true(value === restored.first && key.next === value);
+});
+
+test('a value that cannot be restored is rejected with its path', (t) => {
+  class Job {}
+  const cases = [
+    [
+      { jobs: new Map([['a', { job: new Job() }]]) },
+      'state.jobs.get("a").job is an instance of Job',
+    ],
+    [[1, { 'a b': () => {} }], 'state[1]["a b"] is a function'],
+    [new Set([1, Symbol()]), 'state.values()[1] is a symbol'],
+    [new Map([[/a/, 1]]), 'state.keys()[0] is an instance of RegExp'],
+    [Object.defineProperty({}, 'total', { get: () => 1 }), 'state.total is a getter'],
+    [{ match: 'a'.match(/a/) }, 'state.match is an array with the extra property'],
+    [Object.assign(new Map(), { x: 1 }), 'state is a built-in object with extra'],
+  ] as const;
+  for (const [value, start] of cases) {
+    t.throws(() => copy(value), { message: (message) => message.startsWith(start) });
+  }
+});
+
+test('damaged chunks give a value or a TypeError', (t) => {
+  const damage = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 });
+  const property = fc.property(anything, damage, (value, changes) => {
+    const [chunk] = encodeExact(value, 'input') as [Buffer];
+    for (const [at, byte] of changes) chunk[at % chunk.length] = byte;
+    try {
+      encodeExact(decodeExact([chunk]), 'input');
+    } catch (error) {
+      deepStrictEqual((error as Error).message, 'the encoded value is malformed');
+    }
+  });
+  t.notThrows(() => fc.assert(property, RUNS));
+});
+
+test('the timer queue returns the earliest timer after any changes', (t) => {
+  const change = fc.tuple(fc.constantFrom(...'abcdefgh'), fc.option(fc.nat(20)));
+  const property = fc.property(fc.array(change, { size: 'large' }), (changes) => {
+    const dueTimes = new Map<string, number>();
+    const queue = new TimerQueue(dueTimes);
+    for (const [key, at] of changes) {
+      if (at === null) queue.cancel(key);
+      else queue.set(key, at);
+      const [first] = [...dueTimes].sort((a, b) => a[1] - b[1] || a[0].localeCompare(b[0]));
+      deepStrictEqual(queue.first, first && { key: first[0], at: first[1] });
+    }
+  });
+  t.notThrows(() => fc.assert(property, { ...RUNS, numRuns: 30 }));
+});

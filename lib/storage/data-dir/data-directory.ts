@@ -75,7 +75,7 @@ export async function openDataDirectory(path: string, expected: ExpectedIdentity
     checkRestoreFinished(root);
     const created = await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
     if (created !== undefined) await syncDirectory(root);
-    // Otherwise the node would start, and then exit at its next segment or snapshot.
+    // Check permissions now, or the node would start and then exit at its next segment or snapshot.
     for (const directory of [root, walPath, snapshotsPath]) {
       await withStorageError('open', directory, access(directory, FULL_ACCESS));
     }
@@ -92,7 +92,7 @@ export async function openDataDirectory(path: string, expected: ExpectedIdentity
       isNew: identity.incarnation === incarnation,
       /** The WAL directory. `watch` covers the segments that are opened through it. */
       walDisk: walDisk.disk,
-      /** Starts checking that the directory stays in place. Close the watcher first. */
+      /** Starts checking that the directory stays in place. Close the watcher before `close`. */
       watch: () => new DirectoryWatcher(paths, lock, walDisk),
       change: (change: Partial<MutableFields>) => identityFile.change(change),
       /** Releases the lock. Close the log and the state machine first. */
@@ -117,8 +117,9 @@ export async function readIdentity(directory: string, expected: ExpectedIdentity
 }
 
 /**
- * Closes a directory that an older release or an operator created to other users, which protects
- * the files in it whatever their modes. Group permissions stay, since they may be deliberate.
+ * Removes the permissions of other users from a directory, which protects its files whatever their
+ * modes. An older release or an operator may have created it with a wider mode. Group permissions
+ * are kept, because they may be deliberate.
  */
 function denyOtherUsers(directory: string): void {
   try {

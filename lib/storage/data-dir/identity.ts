@@ -15,7 +15,8 @@ import { createLog } from '../wal/segment-writer.ts';
 
 /**
  * The contents of `identity.json`: which node owns the data directory, and the initial members of
- * its cluster. The field names are the stored JSON keys, so do not rename them.
+ * its cluster. The field names are the stored JSON keys, so do not rename them. That is why the
+ * cluster ID is named `history`, and the node's own endpoints are named `listens`.
  *
  * A new node writes the file twice: first with `hasLog` false, and again with `hasLog` true once an
  * empty log is durable. The directory is not used before that. So if `hasLog` is false, nothing was
@@ -88,8 +89,8 @@ export const IDENTITY_TEMP_FILE = 'identity.json.tmp';
  */
 const FORMAT = 2;
 /**
- * The format that is written once a cluster version above 1 is enabled. It makes releases that know
- * nothing of cluster versions reject the directory.
+ * The format that is written once a cluster version above 1 is enabled. Releases that predate
+ * cluster versions do not support this format, so they reject the directory.
  */
 const FORMAT_WITH_VERSION = 3;
 

@@ -9,7 +9,7 @@ import { IDENTITY_FILE } from './identity.ts';
 import { LOCK_FILE } from './lock.ts';
 
 const CHECK_INTERVAL_MS = 1000;
-/** The system errors that mean that a path no longer leads to a file. */
+/** The error codes of `stat` for a path that no longer exists. */
 const MISSING_CODES: readonly unknown[] = ['ENOENT', 'ENOTDIR', 'ESTALE'];
 
 /** The WAL directory, and the identity of each segment that the log has open in it. */
@@ -54,7 +54,7 @@ export class DirectoryWatcher {
   readonly lost: Promise<never>;
   readonly #root: string;
   /** Maps paths to their `fingerprint`, or to null if the node itself replaces the file. */
-  readonly #fixed: ReadonlyMap<string, string | null>;
+  readonly #fixedPaths: ReadonlyMap<string, string | null>;
   readonly #wal: TrackedWalDisk;
   #reject: (error: StorageError) => void = () => {};
   #timer: NodeJS.Timeout | null = null;
@@ -63,7 +63,7 @@ export class DirectoryWatcher {
   constructor({ path, walPath, snapshotsPath }: WatchedPaths, lock: number, wal: TrackedWalDisk) {
     this.#root = path;
     this.#wal = wal;
-    this.#fixed = new Map([
+    this.#fixedPaths = new Map([
       ...[path, walPath, snapshotsPath].map((each) => [each, readFingerprint(each)] as const),
       [join(path, LOCK_FILE), fingerprint(fstatSync(lock, { bigint: true }))],
       [join(path, IDENTITY_FILE), null],
@@ -81,7 +81,7 @@ export class DirectoryWatcher {
 
   /** Returns an error for the first file that is no longer in place, or null. */
   async findLoss(): Promise<StorageError | null> {
-    for (const files of [this.#fixed, this.#wal.segments]) {
+    for (const files of [this.#fixedPaths, this.#wal.segments]) {
       for (const [path, expected] of files) {
         const change = await findChange(path, expected);
         // Compaction may have removed the segment during the check.
@@ -122,7 +122,7 @@ async function findChange(path: string, expected: string | null): Promise<string
 
 /**
  * Identifies a file. Segments and the lock file keep their size while the node runs, so the size
- * exposes a file that was truncated, or a lock that was overwritten with that of a stopped node.
+ * reveals a truncated segment, or a lock file that was overwritten with a stopped node's copy.
  */
 function fingerprint(stats: Parameters<typeof fileId>[0]): string {
   return stats.isDirectory() ? fileId(stats) : `${fileId(stats)}:${stats.size}`;

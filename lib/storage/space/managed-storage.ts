@@ -19,10 +19,10 @@ export interface ManagedStorage {
   /** Null while a snapshot is being installed. */
   readonly usage: StorageUsage | null;
 
-  /** The total size of the keys and values, or null if no quota is set and it is not counted. */
+  /** The total size of the keys and values. It is null unless a quota is set. */
   readonly storedBytes: number | null;
 
-  /** Returns the most that a valid write would add to `storedBytes` if it were applied now. */
+  /** Returns an upper bound of the bytes that applying a valid write would add to `storedBytes`. */
   estimateGrowth(request: Request): number;
 
   /** Limits the change history to `bytes`, or to its configured size if that is smaller. */
@@ -38,7 +38,7 @@ export interface ManagedStorage {
   /**
    * Rewrites the database file without its free pages, while entries continue to be applied.
    *
-   * @returns false if it gave way to heavy writes, a snapshot installation or a shutdown.
+   * @returns false if heavy writes, a snapshot installation or a shutdown aborted it.
    * @throws {StorageError} FULL if there is no space for the copy, or IO.
    */
   defragment(): Promise<boolean>;

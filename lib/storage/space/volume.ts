@@ -15,24 +15,24 @@ const RESERVE_BYTES_MAX = 8 * MIB;
 const RESERVE_SHARE = 1 / 16;
 
 /**
- * The part of the reserve that each user must leave for more important ones. The database can defer
- * its writes, the log needs space to commit anything, and a node that cannot start is of no use.
+ * The size to which each consumer may shrink the reserve. Startup has the highest priority, then
+ * the log, which needs space for every commit, and then the database, which can defer its writes.
  */
-const RESERVE_LEFT_BY = { database: 1280 * KIB, log: 128 * KIB, startup: 0 } as const;
+const RESERVE_FLOOR_BYTES = { database: 1280 * KIB, log: 128 * KIB, startup: 0 } as const;
 
 /** Filling the reserve leaves this much space free for the writes in progress. */
-const FILL_LEAVES_BYTES = 2 * MIB;
+const FILL_HEADROOM_BYTES = 2 * MIB;
 /** A node needs this much free space to write its lock, identity and marker files. */
 const STARTUP_BYTES = 128 * KIB;
 /** A snapshot leaves this much space free, so that it cannot make another write fail. */
-const SNAPSHOT_LEAVES_BYTES = 256 * KIB;
+const SNAPSHOT_HEADROOM_BYTES = 256 * KIB;
 
 /** The part of a `Volume` that a writer needs. */
 export type FreeSpace = Pick<Volume, 'freeBytes' | 'ensureFree'>;
 
 /**
  * The file system that holds a node's data directory, and the node's reserve file on it. The file
- * occupies space that the node releases bit by bit if another program fills the disk. All state is
+ * occupies space that the node releases gradually if another program fills the disk. All state is
  * on disk, so each thread can have its own instance.
  */
 export class Volume {
@@ -71,14 +71,14 @@ export class Volume {
   }
 
   /**
-   * Returns whether `bytes` are free, after releasing as much of the reserve as that takes. Nothing
-   * is released if it would not be enough.
+   * Shrinks the reserve until `bytes` are free, and returns true. If the reserve is too small for
+   * that, returns false and leaves it unchanged.
    */
-  ensureFree(bytes: number, user: keyof typeof RESERVE_LEFT_BY): boolean {
+  ensureFree(bytes: number, consumer: keyof typeof RESERVE_FLOOR_BYTES): boolean {
     const missing = bytes - this.freeBytes;
     if (missing <= 0) return true;
     const remaining = (this.reserveBytes ?? 0) - Math.ceil(missing / BLOCK_BYTES) * BLOCK_BYTES;
-    if (remaining < RESERVE_LEFT_BY[user]) return false;
+    if (remaining < RESERVE_FLOOR_BYTES[consumer]) return false;
     try {
       truncateSync(this.#reservePath, remaining);
       return true;
@@ -99,7 +99,7 @@ export class Volume {
     const target = Math.min(RESERVE_BYTES_MAX, Math.max(RESERVE_BYTES_MIN, size * RESERVE_SHARE));
     const missing = Math.min(
       Math.floor(target) - (this.reserveBytes ?? 0),
-      free - FILL_LEAVES_BYTES,
+      free - FILL_HEADROOM_BYTES,
     );
     if (missing <= 0 || !Number.isFinite(free)) return;
     // Random bytes occupy their full size on a file system that compresses data.
@@ -114,7 +114,7 @@ export class Volume {
   }
 }
 
-/** The reserve is released in multiples of this, which covers the usual block sizes. */
+/** The reserve is released in multiples of this size, which covers the usual block sizes. */
 const BLOCK_BYTES = 64 * KIB;
 
 /**
@@ -126,7 +126,7 @@ export function leavingSpace(disk: Disk, volume: FreeSpace): Disk {
     ...file,
     write(position, parts) {
       const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-      if (volume.freeBytes < bytes + SNAPSHOT_LEAVES_BYTES) {
+      if (volume.freeBytes < bytes + SNAPSHOT_HEADROOM_BYTES) {
         throw noSpaceError(`write ${join(disk.path, file.name)}`, volume);
       }
       file.write(position, parts);

@@ -3,9 +3,7 @@ import type { LogWrite } from '../../raft/output.ts';
 import type { EntryId, HardState } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 
-/**
- * A `LogWrite` without `onPersisted`, the input that tells the Raft core that the write is durable.
- */
+/** A `LogWrite` without the acknowledgement that the Raft core receives once it is durable. */
 export type WalWrite = Omit<LogWrite, 'onPersisted'>;
 
 /** The content of a batch: the current hard state and a list of consecutive entries. */

@@ -131,9 +131,9 @@ async function readTail(scan: LogScan, bytesMax: number): Promise<Entry[]> {
  * batches.
  */
 function copyCompactly(entries: readonly Entry[]): readonly Entry[] {
-  const run = Buffer.allocUnsafeSlow(recordBytes(entries));
-  copyRecords(entries, run, 0);
-  return decodeEntries(run, 0, entries.length);
+  const buffer = Buffer.allocUnsafeSlow(recordBytes(entries));
+  copyRecords(entries, buffer, 0);
+  return decodeEntries(buffer, 0, entries.length);
 }
 
 /** The files in a WAL directory, by kind. */

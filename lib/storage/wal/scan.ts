@@ -176,7 +176,7 @@ export class LogScan extends SegmentWriter {
    * Compaction removes segments one at a time, oldest first. If a crash interrupts it, a batch in
    * the first remaining segment may replace entries of a removed segment (see
    * `EntryIndex.compact`). The segment with that batch was about to be removed too, and a snapshot
-   * covers its entries, so the log is taken to start after the batch.
+   * covers its entries, so recovery starts the log after the batch.
    */
   add(header: BatchHeader, bytes: Buffer, checksum: number): void {
     const { segment } = this;

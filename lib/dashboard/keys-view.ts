@@ -13,17 +13,17 @@ type SuccessfulListing = Extract<KeyListing, { keys: unknown }>;
 export function renderKeys({ keys, changedKeys }: DashboardModel): TemplateResult {
   if (keys === null) return html`<p class="muted">Loading keys…</p>`;
   if ('problem' in keys) return html`<p class="muted">${keys.problem}</p>`;
-  const { chosen } = keys;
+  const { chosen: selected } = keys;
   const rows = repeat(
     keys.keys,
     ([key]) => key,
     ([key, rev, value]) => html`<li class=${changedKeys.has(key) ? 'fresh' : ''}>
-      <button type="button" data-do="key" data-key=${key} aria-pressed=${chosen?.key === key}>
+      <button type="button" data-do="key" data-key=${key} aria-pressed=${selected?.key === key}>
         <b>${key}</b><span>${value}</span>
         <small title="Revision of the last write">${formatInteger(rev)}</small>
       </button></li>`,
   );
-  return html`${chosen && renderSelectedKey(chosen, keys.versions)}
+  return html`${selected && renderSelectedKey(selected, keys.versions)}
     <ul class="keys">${rows}</ul>
     <p class="muted">${describeListing(keys)}</p>`;
 }

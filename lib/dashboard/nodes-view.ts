@@ -20,13 +20,13 @@ type LogWindow = { readonly from: number; readonly to: number; readonly commit: 
 /** Renders one row per member, with its role, its log position and its replication lag. */
 export function renderNodes(model: DashboardModel): readonly TemplateResult[] {
   const leader = model.leader;
-  const others = new Map((leader?.report?.others ?? []).map((other) => [other[0], other]));
+  const followers = new Map((leader?.report?.others ?? []).map((report) => [report[0], report]));
   const window = chooseLogWindow(model);
   return model.memberNodes.map((node) => {
-    const [, reportedLag = null, delay = null] = others.get(node.id) ?? [];
+    const [, reportedLag = null, roundTripMs = null] = followers.get(node.id) ?? [];
     const last = node.report?.last ?? 0;
     const lag = reportedLag ?? Math.max(0, (leader?.report?.last ?? last) - last);
-    return renderNode(node, model.role(node), { model, window, lag, delay });
+    return renderNode(node, model.role(node), { model, window, lag, roundTripMs });
   });
 }
 
@@ -45,8 +45,8 @@ function chooseLogWindow(model: DashboardModel): LogWindow {
   const sources = leader ? [leader] : reachable;
   const to = Math.max(0, ...sources.map(({ report }) => report?.last ?? 0));
   const commit = Math.max(0, ...sources.map(({ report }) => report?.commit ?? 0));
-  const others = leader?.report?.others ?? [];
-  const followers = others.filter(([id]) => reachable.some((node) => node.id === id));
+  const allFollowers = leader?.report?.others ?? [];
+  const followers = allFollowers.filter(([id]) => reachable.some((node) => node.id === id));
   const lag = Math.max(0, ...followers.map(([, followerLag]) => followerLag ?? 0));
   const recentWrites = (model.rates.current('writes', model.now) ?? 0) * WINDOW_SECONDS;
   const minSpan = Math.max(MIN_WINDOW_ENTRIES, WINDOW_LAG_FACTOR * lag, recentWrites);
@@ -61,8 +61,8 @@ type RowContext = {
   readonly window: LogWindow;
   /** The node's lag behind the leader, in entries. */
   readonly lag: number;
-  /** The node's heartbeat round-trip time, in ms. */
-  readonly delay: number | null;
+  /** The node's heartbeat round-trip time. */
+  readonly roundTripMs: number | null;
 };
 
 function renderNode(node: NodeModel, role: DisplayRole, context: RowContext): TemplateResult {
@@ -156,12 +156,12 @@ function describeProgress(node: NodeModel, role: DisplayRole, { lag, model }: Ro
 
 function listDetails(node: NodeModel, role: DisplayRole, context: RowContext): readonly string[] {
   const { report, rates } = node;
-  const { delay, lag, model } = context;
+  const { roundTripMs, lag, model } = context;
   if (!report) return [];
   if (role === 'down') return lag === 0 ? [] : [`${formatCount(lag, 'entry', 'entries')} behind`];
   const sync = rates.quantile('syncs', 0.5, model.now);
   return [
-    ...(delay ? [`RTT ${formatDuration(delay)}`] : []),
+    ...(roundTripMs ? [`RTT ${formatDuration(roundTripMs)}`] : []),
     ...(sync === null ? [] : [`fsync ${formatDuration(sync)}`]),
   ];
 }

@@ -15,21 +15,22 @@ export class Rates {
   readonly #intervals: Interval[] = [];
   readonly #previousReports = new Map<
     number,
-    { readonly run: number; readonly work: LatencyHistograms }
+    { readonly startedAt: number; readonly histograms: LatencyHistograms }
   >();
   /** The upper bounds of the histogram buckets, in seconds. */
   #bounds: readonly number[] = [];
 
-  record(node: number, { run, work }: NodeReport, now: number): void {
-    if (!work) return;
+  record(node: number, { run: startedAt, work: histograms }: NodeReport, now: number): void {
+    if (!histograms) return;
     const previous = this.#previousReports.get(node);
-    this.#previousReports.set(node, { run, work });
-    if (previous?.run !== run) return;
-    this.#bounds = work.bounds;
+    this.#previousReports.set(node, { startedAt, histograms });
+    // The counts start at zero in each process, so only reports of the same process are comparable.
+    if (previous?.startedAt !== startedAt) return;
+    this.#bounds = histograms.bounds;
     const interval = this.#intervalAt(now);
     for (const kind of ['writes', 'reads', 'syncs'] as const) {
-      work[kind].forEach((count, i) => {
-        interval[kind][i] = (interval[kind][i] ?? 0) + count - (previous.work[kind][i] ?? 0);
+      histograms[kind].forEach((count, i) => {
+        interval[kind][i] = (interval[kind][i] ?? 0) + count - (previous.histograms[kind][i] ?? 0);
       });
     }
   }

@@ -40,8 +40,8 @@ const CORRELATION_WINDOW_MS = 5000;
 /** Merges the log events of all nodes into leaderships, outages and a newest-first event list. */
 export function buildTimeline(model: DashboardModel) {
   const events = [...model.nodes.values()]
-    .flatMap(({ id, happenings }) => {
-      return [...happenings.values()].map(([, at, level, event, fields]): NodeEvent => {
+    .flatMap(({ id, happenings: logEvents }) => {
+      return [...logEvents.values()].map(([, at, level, event, fields]): NodeEvent => {
         return { node: id, at, level, event, fields };
       });
     })
@@ -136,12 +136,12 @@ function isLeadershipLoss(
 
 function explainEnd(
   { node, from, until }: Leadership,
-  next: number,
+  windowEnd: number,
   events: readonly NodeEvent[],
   model: DashboardModel,
 ): string {
   const windowStart = Math.max(from, (until ?? from) - CORRELATION_WINDOW_MS);
-  const isNear = (at: number): boolean => at > windowStart && at <= next;
+  const isNear = (at: number): boolean => at > windowStart && at <= windowEnd;
   const near = events.filter(({ at }) => isNear(at));
   const messages = [...(model.nodes.get(node)?.letters.values() ?? [])];
   const sentTimeoutNow = messages.some(([at, direction, , kind]) => {
@@ -151,8 +151,8 @@ function explainEnd(
     return 'it transferred leadership while shutting down';
   }
   if (sentTimeoutNow) return 'it transferred leadership';
-  const left = near.find((record) => record.event === 'leader.left' && record.node === node);
-  const stepDownReason = STEP_DOWN_REASONS[String(left?.fields['why'])];
+  const stepDown = near.find((record) => record.event === 'leader.left' && record.node === node);
+  const stepDownReason = STEP_DOWN_REASONS[String(stepDown?.fields['why'])];
   if (stepDownReason) return stepDownReason;
   const lost = near.filter(({ event, fields }) => {
     return event === 'leader.lost' && fields['former'] === node;
@@ -218,10 +218,10 @@ function findOutages(events: readonly NodeEvent[]): readonly NodeOutage[] {
 function outageItems({ node, from, until }: NodeOutage): readonly TimelineItem[] {
   const id = `${node} ${from}`;
   const text = `Node ${node} is unreachable`;
-  const gone: TimelineItem = { id: `gone ${id}`, at: from, kind: 'warning', text };
-  if (until === null) return [gone];
+  const start: TimelineItem = { id: `gone ${id}`, at: from, kind: 'warning', text };
+  if (until === null) return [start];
   const endText = `Node ${node} is reachable again after ${formatDuration(until - from)}`;
-  return [gone, { id: `back ${id}`, at: until, kind: 'node', text: endText }];
+  return [start, { id: `back ${id}`, at: until, kind: 'node', text: endText }];
 }
 
 /** Events that are already covered by leadership items, outage items or another event. */

@@ -7,8 +7,8 @@ import type { DashboardServer } from './server.ts';
 /** The folder of the dashboard's sources, relative to the package root. */
 const SOURCE_FOLDER = 'lib/dashboard/';
 /**
- * The URL prefix of the files in `SOURCE_FOLDER`. It is public, so it does not change with that
- * folder.
+ * The URL prefix of the files in `SOURCE_FOLDER`. Routes are a public interface, so the prefix
+ * differs from the folder's name.
  */
 const DASHBOARD_URL = '/lib/page/';
 /**

@@ -40,7 +40,7 @@ export function readToken(headers: IncomingHttpHeaders): string {
  * Decides what a request may see. With authentication enabled, everything requires a session token.
  *
  * Without it, the cluster status is public, like `/status`. Keys and values require a local browser
- * or a session token, because the client port may be closed to many who can reach the HTTP port.
+ * or a session token, because a firewall may expose the HTTP port more widely than the client port.
  */
 export function resolveAccessLevel(
   { headers, socket }: IncomingMessage,

@@ -21,8 +21,8 @@ export class ReportCollector {
   readonly #sources = new Map<NodeId, Source>();
   #backlogsRequestedAt = performance.now();
 
-  constructor(access: ClientAuth, onEvent: (event: DecodedEvent) => void) {
-    this.#auth = access;
+  constructor(auth: ClientAuth, onEvent: (event: DecodedEvent) => void) {
+    this.#auth = auth;
     this.#onEvent = onEvent;
   }
 
@@ -53,19 +53,19 @@ export class ReportCollector {
     this.#backlogsRequestedAt = performance.now();
     for (const source of this.#sources.values()) {
       source.events.unsubscribe([source.backlogTopic]);
-      source.backlogTopic = newTopic();
+      source.backlogTopic = createBacklogTopic();
       source.events.subscribe([source.backlogTopic]);
     }
   }
 
   #subscribe(id: NodeId, endpoint: string): void {
-    const backlogTopic = newTopic();
+    const backlogTopic = createBacklogTopic();
     const events = new EventSource({
       endpoint,
       topics: ['page.report', 'page.news', backlogTopic],
       auth: this.#auth,
       onMessage: ([topic, body]) => {
-        const decoded = topic && body ? decodeEvent(topic, body) : 'nothing';
+        const decoded = topic && body ? decodeEvent(topic, body) : 'the event has no body';
         if (typeof decoded !== 'string' && decoded.event.node === id) this.#onEvent(decoded);
       },
     });
@@ -73,6 +73,6 @@ export class ReportCollector {
   }
 }
 
-function newTopic(): string {
+function createBacklogTopic(): string {
   return `${BACKLOG_TOPIC_PREFIX}${randomBytes(6).toString('hex')}`;
 }

@@ -31,11 +31,9 @@ export class RecentEvents {
   readonly logCountsByLevel = { warn: 0, error: 0 };
   readonly #logEvents: LogEvent[] = [];
   readonly #messages: TracedMessage[] = [];
-  /** The events since the last `drainUnpublished`. */
-  #unpublished: { happenings: LogEvent[]; letters: TracedMessage[] } = {
-    happenings: [],
-    letters: [],
-  };
+  /** The log events and messages since the last `drainUnpublished`. */
+  readonly #unpublishedLogEvents: LogEvent[] = [];
+  readonly #unpublishedMessages: TracedMessage[] = [];
   /** Starts at the current time, so that IDs stay unique across restarts. */
   #lastEventId = Date.now();
   /** The latest heartbeats, which are retained only if an election message follows. */
@@ -43,18 +41,19 @@ export class RecentEvents {
   /** How many more heartbeats to retain after the last election message. */
   #heartbeatsToKeep = 0;
   #lastHeartbeat: { readonly round: number; readonly at: Millis } | null = null;
-  /** The latest heartbeat round-trip time of each follower, in ms. */
-  readonly delays = new Map<NodeId, Millis>();
+  /** The latest heartbeat round-trip time of each follower. */
+  readonly roundTripsMs = new Map<NodeId, Millis>();
 
-  /** All retained events. The field names are part of the wire format. */
+  /** All retained events. */
   get backlog(): TimelineUpdate {
-    return { happenings: this.#logEvents, letters: this.#messages };
+    return toTimelineUpdate(this.#logEvents, this.#messages);
   }
 
   drainUnpublished(): TimelineUpdate {
-    const events = this.#unpublished;
-    this.#unpublished = { happenings: [], letters: [] };
-    return events;
+    return toTimelineUpdate(
+      this.#unpublishedLogEvents.splice(0),
+      this.#unpublishedMessages.splice(0),
+    );
   }
 
   /** Returns a logger that records events here and passes them on to `logger`. */
@@ -76,7 +75,7 @@ export class RecentEvents {
       event,
       Object.fromEntries(publicFields),
     ] as const;
-    this.#unpublished.happenings.push(logEvent);
+    this.#unpublishedLogEvents.push(logEvent);
     this.#logEvents.push(logEvent);
     if (this.#logEvents.length > MAX_LOG_EVENTS) this.#evictLogEvent();
   }
@@ -103,7 +102,7 @@ export class RecentEvents {
     if (message.kind === 'Heartbeat') this.#recordHeartbeat('from', from, message);
     else if (message.kind !== 'HeartbeatReply') this.#recordMessage('from', from, message);
     else if (this.#lastHeartbeat?.round === message.round)
-      this.delays.set(from, now - this.#lastHeartbeat.at);
+      this.roundTripsMs.set(from, now - this.#lastHeartbeat.at);
   }
 
   onDecided({ messages, messagesAfterSync, heartbeat, state }: Output): void {
@@ -146,8 +145,16 @@ export class RecentEvents {
   }
 
   #retain(record: TracedMessage): void {
-    this.#unpublished.letters.push(record);
+    this.#unpublishedMessages.push(record);
     this.#messages.push(record);
     if (this.#messages.length > MAX_MESSAGES) this.#messages.shift();
   }
+}
+
+/** Gives the two lists the field names that they have on the wire. */
+function toTimelineUpdate(
+  logEvents: readonly LogEvent[],
+  messages: readonly TracedMessage[],
+): TimelineUpdate {
+  return { happenings: logEvents, letters: messages };
 }

@@ -140,7 +140,7 @@ export class Reporter {
     return [...role.progress].map(([id, progress]) => {
       const matchIndex = trustedMatch(progress);
       const lag = matchIndex === 0 ? null : log.last.index - matchIndex;
-      return [id, lag, this.recentEvents.delays.get(id) ?? null];
+      return [id, lag, this.recentEvents.roundTripsMs.get(id) ?? null];
     });
   }
 }

@@ -47,7 +47,7 @@ export class DashboardServer {
   readonly #redeemTicket: (ticket: string) => string | null;
   /** The endpoint and credentials for reading keys and subscribing to other nodes. */
   readonly #clientOptions: ClientOptions;
-  readonly #ownEvents: string;
+  readonly #ownEventsEndpoint: string;
   /** The open event streams and their access levels. */
   readonly #browsers = new Map<ServerResponse, AccessLevel>();
   /** Events that are waiting to be sent to all browsers. */
@@ -67,7 +67,7 @@ export class DashboardServer {
     );
     this.#context = context;
     this.#reporter = reporter;
-    this.#ownEvents = toLocalEndpoint(endpoints.events, listen.host);
+    this.#ownEventsEndpoint = toLocalEndpoint(endpoints.events, listen.host);
     const redeem = createTicketRedeemer(page.secret, identity.node);
     this.#redeemTicket = (ticket) => redeem(ticket, keys?.keyring ?? null);
     this.#accessLevel = (request) => resolveAccessLevel(request, page, keys?.keyring ?? null);
@@ -106,7 +106,7 @@ export class DashboardServer {
   }
 
   #openStream(request: IncomingMessage, response: ServerResponse): void {
-    // If the browser left while this module was loading, no `close` event would free its slot.
+    // If the browser disconnected while this module was loading, no `close` event frees its slot.
     if (request.socket.destroyed) return;
     const level = this.#accessLevel(request);
     if (level === 'none') return sendJson(response, 401, { error: LOGIN_REQUIRED });
@@ -166,7 +166,7 @@ export class DashboardServer {
   #updateMembers(collector: ReportCollector): void {
     const { identity } = this.#context;
     const others = this.#reporter.members.filter(({ id }) => id !== identity.node);
-    collector.setMembers([{ id: identity.node, events: this.#ownEvents }, ...others]);
+    collector.setMembers([{ id: identity.node, events: this.#ownEventsEndpoint }, ...others]);
   }
 
   async #stop(): Promise<void> {

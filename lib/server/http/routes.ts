@@ -90,11 +90,15 @@ export function formatMetrics(metrics: MetricValues): Promise<string> {
     const values = series.flatMap(([labels, value]) =>
       value instanceof Histogram ? value.samples(name, labels) : [{ labels, value }],
     );
-    const otherType = /_(?:duration|delay)_seconds$/.test(name) ? 'histogram' : 'gauge';
-    const type = name.endsWith('_total') ? 'counter' : otherType;
+    const type = inferMetricType(name);
     const metric = { name, type, help: METRICS[name as keyof MetricValues], values };
     const collected = { ...metric, get: async () => metric };
     registry.registerMetric(collected as unknown as Parameters<typeof registry.registerMetric>[0]);
   }
   return registry.metrics();
+}
+
+function inferMetricType(name: string): 'counter' | 'histogram' | 'gauge' {
+  if (name.endsWith('_total')) return 'counter';
+  return /_(?:duration|delay)_seconds$/.test(name) ? 'histogram' : 'gauge';
 }

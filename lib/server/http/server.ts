@@ -60,7 +60,7 @@ async function listen(address: string, routes: Routes, timeoutMs: number) {
 }
 
 function dispatch(request: IncomingMessage, response: ServerResponse, routes: Routes): void {
-  // A proxy that strips the prefix /raftmq from /raftmq/live and prepends / asks for //live.
+  // A proxy that replaces the prefix /raftmq with / turns /raftmq/live into //live.
   const url = (request.url ?? '').replace(/^\/+/, '/');
   request.url = url;
   const { method = '' } = request;

@@ -35,7 +35,7 @@ export function computeKeyringDigest({ cluster, rotationPairs, clients }: Keyrin
     ...[...clients].map(([key, { name, role }]) => `${key} ${role} ${name}`),
   ];
   const hash = createHash('sha256').update(lines.sort().join('\n')).digest('hex');
-  // AuthMetrics stores the digest as an int64, which would lose leading zeros without the prefix 1.
+  // AuthMetrics stores the digest as an int64, so the prefix 1 preserves its leading zeros.
   return `1${hash.slice(0, 11)}`;
 }
 

@@ -166,7 +166,7 @@ function formatMembership(state: RaftState): string {
  *     n1,n2,n3       voters
  *     n1,n4<n1,n2    joint configuration: new voters, then outgoing voters
  *     +n5,n6^        learners; ^ marks one that will be promoted
- *     v2             enabled cluster version, unless it is the first
+ *     v2             enabled cluster version, omitted for version 1
  *     h7             cluster ID
  */
 export function formatConfiguration(configuration: Configuration): string {

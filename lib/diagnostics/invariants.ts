@@ -420,9 +420,7 @@ function lastIndex({ last }: Log): Index {
   return last.index;
 }
 
-// This duplicates a function of the Raft core on purpose: a check must not rely on the code that it
-// checks.
-
+/** Duplicates a function of the Raft core, because a check must not rely on the code under test. */
 function hasCommittedInTerm({ log, commit, hard }: RaftState): boolean {
   return log.termAt(commit) === hard.term;
 }

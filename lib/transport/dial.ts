@@ -38,7 +38,7 @@ export type DialStrategy = {
 export type DialOptions<S> = {
   readonly endpoint: string;
   readonly hosts: HostResolver;
-  /** If set, `checkAddress` runs at this interval. Use it for a name that denotes a single node. */
+  /** If set, `checkAddress` runs at this interval. Set it only for the name of a single node. */
   readonly addressCheckMs?: number;
   /** Null if authentication is disabled. */
   readonly strategy: DialStrategy | null;
@@ -95,8 +95,8 @@ export class Dial<S extends Dealer | Subscriber> {
   }
 
   /**
-   * Reconnects if the host name has moved away from the address of this connection. A connection
-   * that is up proves little: the old address may belong to another node, or to a frozen process.
+   * Reconnects if the host name no longer resolves to the address of this connection, even if the
+   * connection is up. The old address may belong to another node, or to a frozen process.
    */
   checkAddress(): void {
     if (this.#isCheckingAddress) return;
@@ -241,7 +241,7 @@ export class Dial<S extends Dealer | Subscriber> {
     const { strategy, onConnectFailure } = this.#options;
     if (strategy === null) return;
     this.#reportFailedAddress();
-    // Left alone, ZeroMQ would reconnect with the same credentials.
+    // Close the socket, or ZeroMQ would reconnect with the same credentials.
     this.#disconnect();
     const delayMs = await strategy.onRejected(error, performance.now() - this.#connectedAtMs);
     if (this.#isClosed) return;

@@ -1,4 +1,4 @@
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Context, XPublisher } from 'zeromq';
 import type { Authenticator } from './authenticator.ts';
 import { ListenError, listenAt } from './listen.ts';
@@ -58,13 +58,15 @@ export class EventPort {
   async #reopen(): Promise<void> {
     if (this.#isClosed) return;
     this.#socket.linger = 0;
-    for (await this.#closeSocket(); !this.#isClosed; await pause(RETRY_MS)) {
+    await this.#closeSocket();
+    while (!this.#isClosed) {
       try {
         return this.#open();
       } catch (error) {
         // The kernel may have assigned the freed port to an outgoing connection, so retry.
         if (!(error instanceof ListenError)) throw error;
       }
+      await sleep(RETRY_MS);
     }
   }
 

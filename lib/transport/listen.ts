@@ -158,8 +158,8 @@ function describeBindError(
 /**
  * Closes `socket`, and resolves when ZeroMQ has released it and its port is free.
  *
- * @param ended a promise for the end of the socket's event stream. Pass it if that stream already
- * has a reader, because a second reader is not allowed.
+ * @param eventsEnded a promise for the end of the socket's event stream. Pass it if that stream
+ * already has a reader, because a second reader is not allowed.
  */
 export async function closeSocket(socket: Socket, eventsEnded?: Promise<void>): Promise<void> {
   if (socket.closed) return eventsEnded;

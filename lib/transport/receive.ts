@@ -76,7 +76,7 @@ export class AsyncQueue<T> implements AsyncIterable<T> {
   #end: { readonly reason: unknown } | null = null;
   #wake = NOOP;
 
-  /** @param capacity the most items to hold. When the queue is full, the oldest item is dropped. */
+  /** @param capacity the maximum number of items. A full queue drops its oldest item. */
   constructor(capacity = Number.POSITIVE_INFINITY) {
     this.#capacity = capacity;
   }

@@ -96,8 +96,8 @@ export const EVENT_PORT_OPTIONS: Partial<XPublisher> = {
   ...SENDER_OPTIONS,
   linger: LINGER_MS,
   // A subscriber with this many queued events loses further ones. A burst within one event loop
-  // iteration is queued faster than it is sent, so this is also the most changes that can be
-  // applied together without forcing a healthy watcher to catch up.
+  // iteration is queued faster than it is sent, so applying more changes than this at once forces
+  // even a healthy watcher to catch up.
   sendHighWaterMark: 4096,
   // The port receives only subscriptions, each of which is one byte and a topic.
   maxMessageSize: 4096,

@@ -3,8 +3,8 @@ import { isUtf8 } from 'node:buffer';
 /** The longest topic is `kv.` followed by a key, so a prefix above this size cannot match. */
 const PREFIX_BYTES_MAX = 1100;
 /**
- * The most prefixes to track, and their total size. Beyond either limit, every topic is assumed to
- * have a subscriber. A watch takes two prefixes.
+ * The maximum number and total size of the tracked prefixes. Beyond either limit, every topic is
+ * assumed to have a subscriber. A watch uses two prefixes.
  */
 export const PREFIXES_MAX = 100_000;
 const TOTAL_BYTES_MAX = 32 << 20;
@@ -31,7 +31,7 @@ export class Subscriptions {
   readonly #lengthCounts = new Map<number, number>();
   /** The number of subscriptions that are not tracked because a limit was reached. */
   #overflowCount = 0;
-  /** The groups that callers have asked for, by their common start. There are only a few. */
+  /** A group for each `start` that a caller has queried. There are only a few. */
   readonly #groups = new Map<string, PrefixGroup>();
 
   /** Applies a subscribe or unsubscribe message from the XPUB, and ignores any other message. */
@@ -41,8 +41,8 @@ export class Subscriptions {
     const prefix = message.toString('latin1', 1);
     const isKnown = this.#prefixes.has(prefix);
     if (kind === SUBSCRIBE && !isKnown) {
-      const hasRoom = this.#prefixes.size < PREFIXES_MAX && this.#totalBytes < TOTAL_BYTES_MAX;
-      if (hasRoom) this.#update(prefix, 1);
+      const hasCapacity = this.#prefixes.size < PREFIXES_MAX && this.#totalBytes < TOTAL_BYTES_MAX;
+      if (hasCapacity) this.#update(prefix, 1);
       else this.#overflowCount += 1;
     } else if (kind === UNSUBSCRIBE) {
       if (isKnown) this.#update(prefix, -1);

@@ -19,8 +19,8 @@ import {
 } from './segment.ts';
 
 /**
- * The longest time that a turn is buffered in memory, and therefore the most recording time that
- * `kill -9` can lose.
+ * The longest time that a turn is buffered in memory. `kill -9` loses at most the turns of this
+ * period.
  */
 const FLUSH_MS = 50;
 

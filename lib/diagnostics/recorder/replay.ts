@@ -62,8 +62,8 @@ function restoreSegmentState({ startState, name, format }: RecordingSegment): Ra
 }
 
 /**
- * Replays one turn. The turn is not verified if the recording has an older format, if the node died before it
- * recorded the digest, or if `compareDigest` cannot decide.
+ * Replays one turn. The turn is not verified if the recording has an older format, if the node died
+ * before it recorded the digest, or if `compareDigest` cannot decide.
  */
 function replayTurn(
   segment: RecordingSegment,
@@ -97,8 +97,8 @@ function replayTurn(
 }
 
 /**
- * Before format 8, a leader took a new member with an incarnation but no version for a version 1
- * release, and rejected it if a later version was enabled.
+ * Emulates a rule of the releases before format 8. If a new member had an incarnation but no
+ * version, the leader assumed version 1, and rejected the member if a later version was enabled.
  */
 function assumeOldestVersion({ configuration }: RaftState, turn: Turn): Turn {
   if (enabledVersion(configuration) === OLDEST_VERSION) return turn;

@@ -10,8 +10,8 @@ const SEGMENTS_MIN = 8;
 /** The maximum segment size. It is limited because a replay holds a whole segment in memory. */
 const SEGMENT_BYTES_MAX = 16 << 20;
 /**
- * The lowest value of the limit on the number of files. Without that limit, a node in a crash loop
- * would fill the directory with short segments long before it reached the size limit.
+ * The number of files is limited too, because a node in a crash loop would fill the directory with
+ * short segments long before it reached the size limit. At least this many files are allowed.
  */
 const FILES_MIN = 64;
 

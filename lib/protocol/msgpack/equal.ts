@@ -39,6 +39,7 @@ export function sameValue(a: Raw, b: Raw, equality: Equality = 'basic'): boolean
   return isSame(left.value, right.value);
 }
 
+/** Set by `sameValue` for the comparison in progress, which is synchronous. */
 let comparesTimestamps = false;
 
 function isSame(a: unknown, b: unknown): boolean {

@@ -19,7 +19,7 @@ export class Uint64 {
   }
 }
 
-/** The second argument of an extension's `pack`, which the types of msgpackr leave out. */
+/** The second argument of an extension's `pack`, which msgpackr's type declarations omit. */
 type Allocate = (bytes: number) => { target: Buffer; targetView: DataView; position: number };
 
 /** Registers a class that is written in place, without an extension header. */
@@ -60,7 +60,7 @@ function newChunk(bytes: number): Buffer {
 
 /**
  * Encodes a validated value.
- * @param bytesMax an upper bound of the size. Left to itself, msgpackr allocates up to twelve times
+ * @param bytesMax an upper bound of the size. Without it, msgpackr allocates up to twelve times
  * the size of a large string and keeps that buffer for later messages.
  * @param head bytes to write in place of the first byte of the encoding (see `packAfter`).
  */

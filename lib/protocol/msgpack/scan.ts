@@ -19,7 +19,7 @@ import {
  * ones. It never throws, never recurses, and never allocates according to a declared length.
  */
 
-/** The most fields that `scanMap` accepts. No valid request has even half as many. */
+/** The maximum number of fields that `scanMap` accepts. Valid requests have fewer than half. */
 const FIELDS_MAX = 64;
 export const NAME_BYTES_MAX = 64;
 
@@ -91,6 +91,7 @@ export function readUint(raw: Raw): number | null {
   if (tag < 0x80) return bytes.length === 1 ? tag : null;
   if (tag < 0xca || tag > 0xd3 || valueEnd(bytes, 0) !== bytes.length) return null;
   const value = numberAt(asBuffer(bytes), 0);
+  // Adding 0 turns -0 into 0.
   return Number.isSafeInteger(value) && (value as number) >= 0 ? (value as number) + 0 : null;
 }
 

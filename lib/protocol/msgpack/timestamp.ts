@@ -41,7 +41,7 @@ export function exactTime(date: Date): ExactTime {
   const original = DecodedDate.bytesOf(date);
   const time = original && readTime(original);
   if (time) {
-    // The format has room for more than a second of nanoseconds, although the spec forbids it.
+    // The nanoseconds field can hold more than a second, although the spec forbids that.
     const carry = Math.floor(time.nanoseconds / 1e9);
     return { seconds: time.seconds + carry, nanoseconds: time.nanoseconds % 1e9 };
   }

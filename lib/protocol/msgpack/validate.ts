@@ -7,7 +7,7 @@ import { DEPTH_MAX, valueEnd } from './walk.ts';
 type Fields = Record<string, unknown>;
 
 /**
- * The most bytes that a value needs besides its variable-length content. The worst case is a 96-bit
+ * The maximum size of a value, excluding its variable-length content. The worst case is a 96-bit
  * timestamp.
  */
 const VALUE_OVERHEAD_BYTES = 15;

@@ -89,7 +89,15 @@ const OPTIONAL_INDEX: is.Codec<Index | null> = {
   },
 };
 
-/** The codec of every kind of peer message. */
+/**
+ * The codec of every kind of peer message. Seven kinds differ from the names of their types, which
+ * docs/peer-protocol.md also uses:
+ *
+ *     Answer        ForwardReply        Introduction  Hello
+ *     AskIndex      ReadIndex           Speaks        VersionInfo
+ *     Index         ReadIndexReply      Belongs       ClusterInfo
+ *     Refused       PeerRejection
+ */
 const CODECS = {
   ...createRaftMessageCodecs(ENTRIES, SNAPSHOT_CHUNK),
   ...HANDSHAKE_CODECS,
@@ -97,11 +105,9 @@ const CODECS = {
   Forward: is.record({ items: FORWARDED_ITEMS }),
   /** The leader's replies to forwarded requests. Each already contains the client's request ID. */
   Answer: is.record({ items: FORWARDED_ITEMS }),
-  /**
-   * Requests the leader's read index (ReadIndex). With `byLease`, the leader may rely on its lease.
-   */
+  /** Requests the leader's read index. With `byLease`, the leader may rely on its lease. */
   AskIndex: is.record({ internalId: is.safeUint, byLease: is.boolean }),
-  /** Returns the read index, or null if the sender is not the leader (ReadIndexReply). */
+  /** Returns the read index, or null if the sender is not the leader. */
   Index: is.record({ internalId: is.safeUint, index: OPTIONAL_INDEX }),
 };
 
@@ -313,8 +319,7 @@ function decodeHeader(
 
 /**
  * Returns an error message if the header is not from a peer or not for this node, and otherwise
- * null. A Hello (kind `Introduction`) from another cluster passes, so that its sender can receive
- * a rejection.
+ * null. A Hello from another cluster passes, so that its sender can receive a rejection.
  */
 function validateAddressing(
   items: readonly unknown[],

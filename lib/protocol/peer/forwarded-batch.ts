@@ -11,7 +11,7 @@ import { partitionBySize } from '../client/multi-request.ts';
 export type ForwardedItem = { readonly internalId: number; readonly frame: Uint8Array };
 export type ReceivedForwardedItem = { readonly internalId: number; readonly frame: Buffer };
 
-/** The most items that a batch may have. Small items take far more memory once they are decoded. */
+/** The maximum number of items in a batch. Small items take far more memory once decoded. */
 export const BATCH_ITEMS_MAX = 65_536;
 /** Batches are split at this size to stay below the socket's limit. A larger item is sent alone. */
 export const BATCH_BYTES_MAX = 1024 * 1024;

@@ -131,6 +131,7 @@ export function createRaftMessageCodecs(
       index: is.index,
       checksum: is.u32,
       offset: is.index,
+      /** The offset up to which the leader may send. */
       granted: is.index,
       result: is.oneOf('continue', 'resume', 'complete'),
     }),

@@ -20,6 +20,7 @@ import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts'
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
+import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { runSeed } from '../../../lib/sim/run-seed.ts';
 import type { Tracer } from '../../../lib/sim/trace/tracer.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
@@ -68,8 +69,12 @@ test('every Raft message in a simulation with faults survives a round trip', asy
     for (const input of inputs)
       if (input.kind === 'Received') checkRoundTrip(input.from, id, input.message);
   };
-  for (let seed = 1; kinds.size < RAFT_MESSAGE_KINDS && seed < 50; seed += 1)
-    await runSeed(seed, {}, [{ onTurn }]);
+  // These faults cause elections, transfers and snapshots within a few seeds.
+  const without = FAULT_NAMES.filter(
+    (name) => !['kill', 'leave', 'transfer', 'pause'].includes(name),
+  );
+  for (let seed = 3; kinds.size < RAFT_MESSAGE_KINDS && seed < 50; seed += 1)
+    await runSeed(seed, { size: 3, connections: 1, without }, [{ onTurn }]);
   t.is(kinds.size, RAFT_MESSAGE_KINDS, [...kinds].join());
 });
 

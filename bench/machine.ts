@@ -76,8 +76,9 @@ async function startMachineCluster(harness: Harness) {
   };
   /** Returns the longest event loop pause of any node since the previous call. */
   const takeLongestPause = async (): Promise<number> => {
-    const pauses = children.map((child) => child.send('pause') && once(child, 'message'));
-    return Math.max(...(await Promise.all(pauses)).flat().map(Number));
+    for (const child of children) child.send('pause');
+    const replies = await Promise.all(children.map((child) => once(child, 'message')));
+    return Math.max(...replies.map(([ms]) => Number(ms)));
   };
   return harness.use({
     client,

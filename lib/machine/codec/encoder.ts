@@ -26,6 +26,8 @@ type Frame = {
   readonly count: number;
   /** The property names of an object, or an iterator over the keys of a map or set. */
   readonly keys: readonly PropertyKey[] | Iterator<unknown> | null;
+  /** An iterator over the values of a map, which is faster than looking each one up. */
+  readonly values: Iterator<unknown> | null;
   position: number;
   key: unknown;
 };
@@ -48,7 +50,9 @@ export class ExactEncoder {
   /** @param rootName the name of the value in error messages. */
   constructor(value: unknown, rootName: string) {
     this.#rootName = rootName;
-    this.#stack = [{ tag: TAG.array, source: [value], count: 1, keys: null, position: 0, key: 0 }];
+    this.#stack = [
+      { tag: TAG.array, source: [value], count: 1, keys: null, values: null, position: 0, key: 0 },
+    ];
   }
 
   get isDone(): boolean {
@@ -84,7 +88,7 @@ export class ExactEncoder {
         : (keys as Iterator<unknown>).next().value;
       return frame.key;
     }
-    if (tag === TAG.map) return (source as Map<unknown, unknown>).get(frame.key);
+    if (frame.values) return frame.values.next().value;
     const property = Object.getOwnPropertyDescriptor(source, frame.key as string);
     if (property?.get || property?.set) this.#reject('a getter or setter');
     if (!property?.enumerable) this.#reject('a property that is not enumerable');
@@ -168,7 +172,8 @@ export class ExactEncoder {
 
   #open(tag: number, source: object, count: number, keys: Frame['keys']): void {
     this.#add(tag, count);
-    this.#stack.push({ tag, source, count, keys, position: 0, key: null });
+    const values = source instanceof Map ? source.values() : null;
+    this.#stack.push({ tag, source, count, keys, values, position: 0, key: null });
   }
 
   #add(tag: number, value: unknown): void {

@@ -175,16 +175,16 @@ function renderKeyBrowser(): void {
  * The latest key query: its sequence number, whether it is pending, and the applied index when it
  * was sent.
  */
-const keyQuery = { number: 0, isPending: false, applied: -1 };
+const keyQuery = { sequence: 0, isPending: false, applied: -1 };
 
 async function queryKeys(): Promise<void> {
   if (!model.hello?.seesKeys) return;
-  keyQuery.number += 1;
-  const { number } = keyQuery;
+  keyQuery.sequence += 1;
+  const { sequence } = keyQuery;
   Object.assign(keyQuery, { isPending: true, applied: model.localNode?.report?.applied });
   const { value: prefix } = element('prefix') as HTMLInputElement;
   const result = await live.queryKeys({ prefix, key: selection.key });
-  if (number !== keyQuery.number) return;
+  if (sequence !== keyQuery.sequence) return;
   keyQuery.isPending = false;
   if (result === null || 'problem' in result) keyQuery.applied = -1;
   if (result !== null) model.updateKeys(result);

@@ -130,8 +130,8 @@ export async function warnAboutEndpoints(
     const host = new URL(endpoint).hostname;
     if (checkedHosts.has(host)) continue;
     checkedHosts.add(host);
-    // The name resolved for the bind a moment ago. If it no longer does, skip the checks.
     const isLiteral = isAddress(host) || isWildcard(host);
+    // The name resolved for the bind a moment ago. If it no longer does, skip the checks.
     const [address] = isLiteral ? [host] : await lookUpAddresses(host).catch(() => []);
     if (address === undefined) continue;
     if (isLoopback(address) && !isLoopback(host)) logger.warn('listen.loopback', { host, address });

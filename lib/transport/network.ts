@@ -8,7 +8,7 @@ import type { Principal } from './authenticator.ts';
  *     peer link       DEALER  connects  sends to one peer; sets no routing ID; never receives
  *     client port     ROUTER  binds     receives requests and sends replies
  *     event port      XPUB    binds     publishes heartbeats and events; reports subscriptions
- *     heartbeat feed  SUB     connects  receives `raft.heartbeat` from one peer
+ *     heartbeat link  SUB     connects  receives `raft.heartbeat` from one peer
  *
  * Each iterable supports one consumer and ends when the network is closed. Peer and client messages
  * are received only on demand, so a slow consumer applies backpressure through ZeroMQ and TCP. Do
@@ -73,7 +73,7 @@ export type PeerEndpoints = { readonly id: number; readonly peer: string; readon
 /** A node's ID and its three endpoints, each as `tcp://HOST:PORT`. */
 export type NodeEndpoints = PeerEndpoints & {
   readonly client: string;
-  /** The host to bind instead of the hosts of the endpoints (`listen.host`). Empty means none. */
+  /** The host to bind (`listen.host`). If it is empty, the node binds each endpoint's own host. */
   readonly listenHost?: string;
 };
 

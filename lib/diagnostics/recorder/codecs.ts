@@ -38,7 +38,7 @@ const SNAPSHOT: is.Codec<Snapshot> = {
   },
 };
 
-/** The field lists that `encodeState` is filling in format 7. */
+/** The output arrays of `encodeState` for format 7, in which `sinceFormat8` omits its fields. */
 const FORMAT_7_FIELDS = new WeakSet<unknown[]>();
 
 /** A field that was added in format 8. Older recordings yield `defaultValue`. */
@@ -135,8 +135,8 @@ const FAILOVER = is.record<FailoverState>({
 const CANDIDATE = is.record({ votes: is.map(is.number, is.boolean) });
 
 /**
- * Codec for the Raft state. Add a new field at the end of its record, but before a trailing one.
- * Wrap it like `sinceFormat8`, for the recording format that introduces it (see segment.ts).
+ * Codec for the Raft state. Add a new field at the end of its record, but before any `is.trailing`
+ * field. A new field needs a new recording format (segment.ts) and a wrapper like `sinceFormat8`.
  */
 export const STATE = is.record<SavedState>({
   id: is.number,

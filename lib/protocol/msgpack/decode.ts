@@ -68,7 +68,7 @@ const unpackr = new msgpackr.Unpackr({
 export function decodeWithoutMsgpackr(bytes: Buffer, start: number, decodeDates: boolean): unknown {
   source = bytes;
   at = start;
-  reviveDates = decodeDates;
+  shouldDecodeDates = decodeDates;
   const value = decodeNext();
   source = EMPTY;
   return value;
@@ -93,7 +93,7 @@ const EMPTY = Buffer.alloc(0);
 // The decoder's state. The input has been validated, so its depth is safe for recursion.
 let source: Buffer = EMPTY;
 let at = 0;
-let reviveDates = true;
+let shouldDecodeDates = true;
 
 function decodeNext(): unknown {
   const tag = source[at] as number;
@@ -189,5 +189,5 @@ function defineField(object: object, name: string, value: unknown): void {
 function decodeExtension(): unknown {
   const start = at;
   at = valueEnd(source, at);
-  return (reviveDates ? decodeTimestamp(source.subarray(start, at)) : null) ?? copyRaw(start);
+  return (shouldDecodeDates ? decodeTimestamp(source.subarray(start, at)) : null) ?? copyRaw(start);
 }

@@ -11,8 +11,9 @@ import standaloneBuild from 'msgpackr/index-no-eval';
 export const msgpackr: typeof Msgpackr = isBundled() ? standaloneBuild : loadPrivateInstance();
 
 /**
- * A bundle has no `node_modules` to load from. It uses a build that is also separate from the usual
- * one, but lacks the native string decoder. `import.meta.url` is undefined in a CommonJS bundle.
+ * A bundle has no `node_modules` from which to load a private instance, so it uses the standalone
+ * build. That build has its own module state too, but lacks the native string decoder.
+ * `import.meta.url` is undefined in a CommonJS bundle.
  */
 function isBundled(): boolean {
   return !/\/msgpack\/msgpackr\.[jt]s(?:\?|$)/.test(import.meta.url ?? '');

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { StorageError } from '../../util/errors.ts';
 
 /**
- * The file that marks a directory which `restore` or `recover` is filling. It is created before any
+ * This file exists while `restore` or `recover` is filling the directory. It is created before any
  * other file, and renamed to `RESTORE_RECORD` once all of them are durable.
  */
 export const RESTORE_MARKER = 'restore.incomplete';

@@ -31,7 +31,7 @@ function findFileId(path: string): string | undefined {
 export function realDisk(path: string): Disk {
   reserveFds();
   let originalId = findFileId(path);
-  const change = async <T>(work: () => Promise<T>): Promise<T> => {
+  const unlessReplaced = async <T>(work: () => Promise<T>): Promise<T> => {
     // If the directory is missing, `work` reports that with the name of its file.
     const id = findFileId(path);
     originalId ??= id;
@@ -44,13 +44,15 @@ export function realDisk(path: string): Disk {
     path,
     list: () => retryOnFdLimit('list', path, () => fs.promises.readdir(path)),
     open: (name) => openFile(pathTo(name), name, 'r+'),
-    create: (name) => change(() => openFile(pathTo(name), name, 'wx+')),
+    create: (name) => unlessReplaced(() => openFile(pathTo(name), name, 'wx+')),
     rename: (from, to) =>
-      change(() =>
+      unlessReplaced(() =>
         withStorageError('rename', pathTo(from), fs.promises.rename(pathTo(from), pathTo(to))),
       ),
     remove: (name) =>
-      change(() => withStorageError('remove', pathTo(name), fs.promises.unlink(pathTo(name)))),
+      unlessReplaced(() =>
+        withStorageError('remove', pathTo(name), fs.promises.unlink(pathTo(name))),
+      ),
     syncDirectory: () => syncDirectory(path),
   };
 }

@@ -45,13 +45,13 @@ const IN_THREAD_MS_MAX = 1;
 const IN_THREAD_ENTRIES_MAX = 2;
 /** The smoothing factor of the moving average of sync times: each sync has a weight of 1/8. */
 const SYNCS_AVERAGED = 8;
-/** A new segment takes at most this share of the free space, or else `SMALL_SEGMENT_BYTES`. */
+/** Limits a new segment to this share of the free space, but not below `SMALL_SEGMENT_BYTES`. */
 const SEGMENT_SHARE = 1 / 16;
 const SMALL_SEGMENT_BYTES = 128 * 1024;
 const SPACE_POLL_MS = 100;
 /**
- * How often creating a segment may fail although the disk reports enough free space. Another program
- * may have been faster, or a limit such as a user quota may apply.
+ * The number of attempts to create a segment while the disk reports enough free space. Another
+ * program may take that space first, or a limit such as a user quota may apply.
  */
 const CREATE_ATTEMPTS_MAX = 5;
 
@@ -226,8 +226,8 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Creates a segment once the disk has space for it. Waiting is safe because the log itself has not
-   * been written yet. To the rest of the node, the wait is a disk stall.
+   * Creates a segment once the disk has space for it. Waiting is safe because no part of the batch
+   * has been written yet. The rest of the node sees the wait as a disk stall.
    */
   async #withSpace<T>(getBytes: () => number, create: (bytes: number) => Promise<T>): Promise<T> {
     const { volume, timer } = this.#options;

@@ -84,7 +84,9 @@ function* explainRole(context: TurnContext): Iterable<string> {
   if (role.name === 'follower' && role.leader === null && hard.term === before.hard.term) {
     yield explainStepDown(context);
   }
-  if (role.name === 'precandidate') {
+  if (role.name === 'precandidate' && state.now < before.electionDeadline) {
+    yield 'starts a pre-vote before the election deadline, because the link to the leader has closed (fast failover)';
+  } else if (role.name === 'precandidate') {
     const { leader, lastContactAt } = before;
     const lastContact = `last contact with ${leader === null ? 'a leader' : `n${leader}`} was ${formatMs(state.now - lastContactAt)} ago`;
     const silence = Number.isFinite(lastContactAt) ? lastContact : 'no leader has made contact';
@@ -106,6 +108,9 @@ function explainStepDown({ before, state }: TurnContext): string {
   }
   if (now - (before.unpersistedSince ?? now) >= settings.diskStallMs) {
     return `steps down: its disk has not completed a write for ${formatMs(settings.diskStallMs)}`;
+  }
+  if (before.isReplicationStalled) {
+    return 'steps down: its own messages have not reached a quorum (link check)';
   }
   return `steps down: a quorum has not replied for ${formatMs(settings.electionMsMax)} (check-quorum, §6.2)`;
 }

@@ -43,6 +43,7 @@ export function summarizeState(state: RaftState) {
     applyingIndex,
     electionDeadline,
     unpersistedSince,
+    isReplicationStalled: state.status.isReplicationStalled,
     base,
     persisted,
     last,

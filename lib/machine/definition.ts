@@ -67,7 +67,7 @@ export function defineMachine<
   return machine;
 }
 
-const MEMBERS = 'name version initial commands queries check since onTimer upgrade'.split(' ');
+const FIELDS = 'name version initial commands queries check since onTimer upgrade'.split(' ');
 
 /** @throws {ConfigError} listing every mistake in the definition. */
 export function checkDefinition(definition: object): AnyMachine {
@@ -84,7 +84,7 @@ export function checkDefinition(definition: object): AnyMachine {
     (typeof commands !== 'object' || commands === null) &&
       'commands must be an object of functions',
     ...Object.keys(machine).map(
-      (key) => !MEMBERS.includes(key) && `${key} is unknown; the members are ${MEMBERS.join(', ')}`,
+      (key) => !FIELDS.includes(key) && `${key} is unknown; the fields are ${FIELDS.join(', ')}`,
     ),
     ...listFunctions(machine).map(([path, value]) => checkFunction(path, value)),
     ...Object.keys({ ...since, ...check }).map(

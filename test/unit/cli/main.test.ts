@@ -131,7 +131,8 @@ test(rejects, 'replay docs --raft.heartbeat 3', /unknown option --raft.heartbeat
 test(rejects, 'replay docs --turn 0', /--turn 0: expected an integer from 1/);
 test(rejects, 'replay docs --at noon', /--at noon: expected milliseconds/);
 test(rejects, 'replay docs --turn 1 --at 1', /only one of --at, --turn/);
-test(rejects, 'backup', /--out is required/, /no node specified/);
+test(rejects, 'backup', /--out is required/);
+test(rejects, 'backup --as-is', /--out is required/, /no node specified/);
 test(rejects, 'backup docs --out /no/where', /no node data found/);
 test(rejects, 'restore', /--in is required/);
 test(rejects, 'restore --in x --id 9', /unknown node/);

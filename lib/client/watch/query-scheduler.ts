@@ -1,7 +1,12 @@
 import type { Change, ChangesResult } from '../operations.ts';
 import type { Arguments } from '../request.ts';
 import { warn } from '../warning.ts';
-import { readOptions, type WatchQuery, type WatchQueryReply } from './watch-state.ts';
+import {
+  type ChangesPage,
+  readOptions,
+  type WatchQuery,
+  type WatchQueryReply,
+} from './watch-state.ts';
 
 /** The query of one watch, with the function that receives its reply. */
 export type ScheduledQuery = {
@@ -13,6 +18,12 @@ export type ScheduledQuery = {
 /** Sends a request, and resolves with its result or its error reply. */
 type Send = (op: string, args: Arguments) => Promise<WatchQueryReply>;
 
+/** A watch that did not ask for the changes in a merged reply, but can use them. */
+export type Bystander = { readonly prefix: string; readonly onPage: (page: ChangesPage) => void };
+
+/** Returns the watches under `prefix` that can use the changes after `since`. */
+type FindBystanders = (prefix: string, since: number) => readonly Bystander[];
+
 /** The number of queries in flight beyond which further ones wait. */
 const IN_FLIGHT_MAX = 16;
 
@@ -20,25 +31,39 @@ const IN_FLIGHT_MAX = 16;
  * Sends the queries of all watches of a client. A node scans its change log for each `changes`
  * request, so when many watches need changes at once, as after a reconnect, one request for their
  * common prefix serves them all. The watches also cannot use up the client's `pendingMax`.
+ *
+ * After a node has dropped events, the watches find out in groups. A merged reply therefore also
+ * goes to those that have not asked yet. Otherwise each group would fetch the changes of all groups.
  */
 export class QueryScheduler {
   readonly #send: Send;
+  readonly #findBystanders: FindBystanders;
   #inFlight = 0;
+  #isSendScheduled = false;
+  /** Merged queries run one at a time, because concurrent ones would fetch the same changes. */
+  #isMergedInFlight = false;
   /** The waiting `CurrentRev` queries, `Changes` queries, and queries for keys. */
   #currentRevs: ScheduledQuery[] = [];
   #changes: ScheduledQuery[] = [];
   readonly #others = new Set<ScheduledQuery>();
 
-  constructor(send: Send) {
+  constructor(send: Send, findBystanders: FindBystanders) {
     this.#send = send;
+    this.#findBystanders = findBystanders;
   }
 
   schedule(scheduled: ScheduledQuery): void {
     const { kind } = scheduled.query;
-    if (this.#inFlight < IN_FLIGHT_MAX) this.#sendOne(scheduled);
-    else if (kind === 'CurrentRev') this.#currentRevs.push(scheduled);
+    if (kind === 'CurrentRev') this.#currentRevs.push(scheduled);
     else if (kind === 'Changes') this.#changes.push(scheduled);
     else this.#others.add(scheduled);
+    if (this.#isSendScheduled || this.#inFlight >= IN_FLIGHT_MAX) return;
+    // The delay lets a burst of queries be merged from its first one.
+    this.#isSendScheduled = true;
+    queueMicrotask(() => {
+      this.#isSendScheduled = false;
+      this.#sendWaiting();
+    });
   }
 
   #sendWaiting(): void {
@@ -49,7 +74,7 @@ export class QueryScheduler {
         for (const { onReply } of currentRevs) onReply(reply);
       });
     }
-    const changes = this.#changes.splice(0).filter(isWanted);
+    const changes = this.#isMergedInFlight ? [] : this.#changes.splice(0).filter(isWanted);
     if (changes.length > IN_FLIGHT_MAX) this.#sendMerged(changes);
     else for (const scheduled of changes) this.#sendOne(scheduled);
     for (const scheduled of this.#others) {
@@ -64,20 +89,33 @@ export class QueryScheduler {
   }
 
   #sendMerged(group: readonly ScheduledQuery[]): void {
-    const queries = group.map(({ query }) => query);
-    this.#start(mergeQueries(queries), (reply) => {
-      const replyFor = splitReply(reply, queries);
-      for (const { query, onReply } of group) onReply(replyFor(query));
-    });
+    const merged = mergeQueries(group.map(({ query }) => query));
+    this.#isMergedInFlight = true;
+    const distribute = (reply: WatchQueryReply): void => {
+      if (reply === null || !('changes' in reply)) {
+        for (const { onReply } of group) onReply(reply);
+        return;
+      }
+      const bystanders = this.#findBystanders(merged.args.prefix, merged.args.since ?? 0);
+      const receivers = [...group.map(({ query }) => query.args), ...bystanders];
+      const pageFor = splitReply(
+        reply,
+        receivers.map(({ prefix }) => prefix),
+      );
+      for (const { query, onReply } of group) onReply(pageFor(query.args.prefix));
+      for (const { prefix, onPage } of bystanders) onPage(pageFor(prefix));
+    };
+    this.#start(merged, distribute, true);
   }
 
-  #start({ op, args }: WatchQuery, onReply: ScheduledQuery['onReply']): void {
+  #start({ op, args }: WatchQuery, onReply: ScheduledQuery['onReply'], isMerged = false): void {
     this.#inFlight += 1;
     this.#send(op, args)
       .then(onReply)
       .catch(warn)
       .finally(() => {
         this.#inFlight -= 1;
+        if (isMerged) this.#isMergedInFlight = false;
         this.#sendWaiting();
       });
   }
@@ -101,14 +139,12 @@ function mergeQueries(queries: readonly WatchQuery[]): WatchQuery {
   return { ...first, args, atLeast };
 }
 
-/** Returns a function that extracts the reply to one query from the reply to the merged query. */
+/** Returns a function that extracts the page for one of `prefixes` from a merged reply. */
 function splitReply(
-  reply: WatchQueryReply,
-  queries: readonly WatchQuery[],
-): (query: WatchQuery) => WatchQueryReply {
-  if (reply === null || !('changes' in reply)) return () => reply;
-  const { changes, at, more, boundaries } = reply as ChangesResult;
-  const byPrefix = new Map(queries.map(({ args }) => [args.prefix, [] as Change[]]));
+  { changes, at, more, boundaries }: ChangesResult,
+  prefixes: readonly string[],
+): (prefix: string) => ChangesPage {
+  const byPrefix = new Map(prefixes.map((prefix) => [prefix, [] as Change[]]));
   const lengths = new Set([...byPrefix.keys()].map(({ length }) => length));
   const entryEnds = new Map<Change, number>();
   let entryEnd = Number.POSITIVE_INFINITY;
@@ -121,8 +157,8 @@ function splitReply(
       if (length <= change.key.length) byPrefix.get(change.key.slice(0, length))?.push(change);
   }
   const upTo = more ? changes.at(-1)?.rev : undefined;
-  return ({ args }) => {
-    const own = byPrefix.get(args.prefix) ?? [];
+  return (prefix) => {
+    const own = byPrefix.get(prefix) ?? [];
     // `continues` refers to the common prefix, so recompute it for the prefix of this watch.
     const marked = own.map((change, i): Change => {
       const { continues, ...plain } = change;

@@ -166,6 +166,8 @@ export class EventSubscriber {
     if (isNodeProgress || decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX))
       this.#onProgress(decoded.event);
     if (!this.#isSameCluster) return;
+    // Progress notifications queue behind a burst of changes, which shows that the node is alive.
+    this.#deadlineMs = Math.max(this.#deadlineMs, performance.now() + PROGRESS_TIMEOUT_MS);
     if (this.#options.rawValues) restoreValues(decoded.event, body);
     for (const prefixRange of extractPrefixRanges(decoded, body.length)) {
       if (this.#prefixes.has(prefixRange.prefix)) this.#options.onRange(prefixRange);

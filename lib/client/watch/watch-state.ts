@@ -26,7 +26,7 @@ export type WatchQuery = {
 };
 
 /** A page of changes. If `more` is set, it covers the revisions up to `upTo` or its last change. */
-type ChangesPage = ChangesResult & { readonly upTo?: number | undefined };
+export type ChangesPage = ChangesResult & { readonly upTo?: number | undefined };
 
 /** The state of the event subscription that a client's watches share. */
 export type FeedStatus = {
@@ -100,6 +100,16 @@ function createScan(oldest: number | null): KeyScan {
   return { rev: null, oldest, at: 0, ranges: [], rangeBytes: 0 };
 }
 
+function toRange(since: number, page: ChangesPage): RevisionRange {
+  const { at, more } = page;
+  const { changes, ends } = extractEntryEnds(page.changes, page.boundaries === true);
+  // A lagging node covers only the revisions up to its own.
+  const upTo = more ? (page.upTo ?? changes.at(-1)?.rev ?? since) : at;
+  // A node serves reads only between log entries.
+  if (!more) ends.push(at);
+  return { after: since, upTo, changes, ends, bytes: 0 };
+}
+
 /** Committed changes are the same on every node, so a stale read at `atLeast` is sufficient. */
 export function readOptions(atLeast: number | null): Arguments {
   return atLeast === null ? { read: 'linearizable' } : { read: 'stale', atLeast };
@@ -165,6 +175,20 @@ export class WatchState {
     }
     if (this.#isFull || scan) this.#sequencer?.observeRev(range.upTo);
     else this.#accept(range);
+  }
+
+  /** Returns whether the changes after `since` would continue this watch, which has not asked. */
+  canUseChanges(since: number): boolean {
+    if (this.#hasFailed || this.#isQueryInFlight || this.#isFull || this.#scan) return false;
+    return since <= (this.deliveredRev ?? -1);
+  }
+
+  /** Accepts changes that were fetched for other watches. */
+  onSharedChanges(since: number, page: ChangesPage): void {
+    if (!this.canUseChanges(since)) return;
+    this.#accept(toRange(since, page));
+    // Asking for the further pages lets this watch join the next merged query.
+    if (page.more) this.#sequencer?.observeRev(page.at);
   }
 
   /** Records that events may have been lost, so the watch polls until the next one arrives. */
@@ -256,15 +280,9 @@ export class WatchState {
   }
 
   #onChanges(since: number, page: ChangesPage): void {
-    const { at, more } = page;
-    const { changes, ends } = extractEntryEnds(page.changes, page.boundaries === true);
-    // A lagging node covers only the revisions up to its own.
-    const upTo = more ? (page.upTo ?? changes.at(-1)?.rev ?? since) : at;
-    // A node serves reads only between log entries.
-    if (!more) ends.push(at);
-    this.#accept({ after: since, upTo, changes, ends, bytes: 0 });
+    this.#accept(toRange(since, page));
     // A linearizable read has returned everything, so discard any revisions announced beyond it.
-    if (this.#needsLinearizableRead && !more) this.#sequencer?.discardBuffered();
+    if (this.#needsLinearizableRead && !page.more) this.#sequencer?.discardBuffered();
     this.#needsLinearizableRead = false;
   }
 

@@ -6,7 +6,7 @@ import { type ClientSettings, resolveWatchOptions, type WatchOptions } from '../
 import { type Arguments, clientError, type Result } from '../request.ts';
 import { runOrWarn } from '../warning.ts';
 import type { AnyItem } from './items.ts';
-import { QueryScheduler } from './query-scheduler.ts';
+import { type Bystander, QueryScheduler } from './query-scheduler.ts';
 import type { PrefixRange } from './revision-range.ts';
 import { EventSubscriber, type PublisherAddress } from './subscriber.ts';
 import { ActiveWatch, type Watch } from './watch.ts';
@@ -46,6 +46,7 @@ export class WatchManager {
     this.#eventEndpoints = settings.eventEndpoints ?? null;
     this.#queries = new QueryScheduler(
       (op, args) => this.#request(op, args) as Promise<WatchQueryReply>,
+      (prefix, since) => this.#findBystanders(prefix, since),
     );
     this.#subscriber = new EventSubscriber({
       auth,
@@ -149,6 +150,18 @@ export class WatchManager {
       watch.state.onRange(range, now);
       this.#sendNextQuery(watch, now);
     }
+  }
+
+  #findBystanders(commonPrefix: string, since: number): readonly Bystander[] {
+    return [...this.#watches]
+      .filter(({ prefix, state }) => prefix.startsWith(commonPrefix) && state.canUseChanges(since))
+      .map((watch) => ({
+        prefix: watch.prefix,
+        onPage: (page) => {
+          watch.state.onSharedChanges(since, page);
+          this.#sendNextQuery(watch);
+        },
+      }));
   }
 
   #sendNextQuery(watch: ActiveWatch, now = performance.now()): void {

@@ -1,9 +1,16 @@
-import test from 'ava';
+import { setTimeout as sleep } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import { XPublisher } from 'zeromq';
 import { ClientAuth } from '../../../../lib/client/auth.ts';
 import type { Watch, WatchItem, WatchOptions } from '../../../../lib/client/client.ts';
 import { resolveWatchOptions } from '../../../../lib/client/options.ts';
 import { extractPrefixRanges } from '../../../../lib/client/watch/revision-range.ts';
-import { WatchManager } from '../../../../lib/client/watch/watches.ts';
+import { type SubmitRequest, WatchManager } from '../../../../lib/client/watch/watches.ts';
+import {
+  encodeEvent,
+  NODE_PROGRESS_TOPIC,
+  progressTopic,
+} from '../../../../lib/protocol/events.ts';
 import { ConfigError } from '../../../../lib/util/errors.ts';
 
 /** Opens a watch on a stub cluster that has exactly three changes. */
@@ -106,4 +113,71 @@ test('malformed events produce no revision ranges', (t) => {
       [],
     );
   }
+});
+
+const KEY_COUNT = 200;
+
+/**
+ * Watches each of many keys, and then deletes them all in one log entry whose events are dropped.
+ * The node announces a rotation of an hour, so the watches cannot recover by polling.
+ */
+async function dropEvents(t: ExecutionContext) {
+  const socket = new XPublisher({ linger: 0, sendTimeout: 0, sendHighWaterMark: 0 });
+  await socket.bind('tcp://127.0.0.1:*');
+  const keys = Array.from({ length: KEY_COUNT }, (_, i) => `k/${i}/`);
+  const node = { rev: 0, round: 0, queries: 0 };
+  const publish = (topic: string, fields: object): void => {
+    const header = { node: 1, at: 0, seq: 1, rev: node.rev, every: 3_600_000, batches: true };
+    void socket.send([topic, encodeEvent({ ...header, ...fields })]);
+  };
+  const timer = setInterval(() => publish(NODE_PROGRESS_TOPIC, { round: ++node.round }), 20);
+  const submit: SubmitRequest = async (op, { prefix, since }) => {
+    if (op === 'members') return { members: [{ id: 1, events: socket.lastEndpoint }] };
+    node.queries += 1;
+    await sleep(5);
+    const changes = keys
+      .map((key, i) => ({ rev: i + 1, key, deleted: true }))
+      .filter(
+        ({ rev, key }) => rev > Number(since) && rev <= node.rev && key.startsWith(`${prefix}`),
+      );
+    return { changes, at: node.rev, more: false };
+  };
+  const manager = new WatchManager(submit, () => null, new ClientAuth());
+  t.teardown(async () => {
+    clearInterval(timer);
+    await manager.close();
+    socket.close();
+  });
+  const watches = keys.map((key) => manager.open({ key }));
+  // Each watch subscribes to two topics, and the client to one more.
+  for (let i = 0; i <= 2 * KEY_COUNT; i += 1) await socket.receive();
+  await Promise.all(watches.map(({ ready }) => ready));
+  node.rev = 1;
+  keys.unshift('other');
+  for (const key of keys) publish(progressTopic(key), { last: 0 });
+  while (watches.some(({ rev }) => rev !== 1)) await sleep(5);
+  Object.assign(node, { rev: keys.length, queries: 0 });
+  const expectDeletes = async (): Promise<void> => {
+    const received = await Promise.all(watches.map(async (watch) => (await watch.next()).value));
+    t.deepEqual(received, keys.map((key, i) => ({ rev: i + 1, key, deleted: true })).slice(1));
+    t.true(
+      watches.every(({ isIdle }) => isIdle),
+      'no change is delivered twice',
+    );
+    t.true(node.queries < KEY_COUNT / 4, `${node.queries} queries`);
+  };
+  return { node, keys, publish, expectDeletes };
+}
+
+test('all watches fetch their changes together if a round of progress events is missing', async (t) => {
+  const { node, expectDeletes } = await dropEvents(t);
+  node.round += 1;
+  await expectDeletes();
+});
+
+test('the changes that some watches fetch after dropped events also reach the others', async (t) => {
+  const { keys, publish, expectDeletes } = await dropEvents(t);
+  for (const [i, key] of keys.slice(0, KEY_COUNT / 2).entries())
+    publish(progressTopic(key), { last: i + 1 });
+  await expectDeletes();
 });

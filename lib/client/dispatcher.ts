@@ -331,8 +331,9 @@ export class Dispatcher {
   /** Resends the requests that `connection` may be holding for a former leader, where it is safe. */
   resendStalled(connection: Connection): void {
     for (const pending of this.#pending.all) {
-      // A snapshot needs no leader, and can take long.
-      const isStalled = pending.sentOn === connection && pending.spec.op !== 'snapshot';
+      // A snapshot or a defragmentation needs no leader, and can take long.
+      const { op } = pending.spec;
+      const isStalled = pending.sentOn === connection && op !== 'snapshot' && op !== 'defrag';
       if (isStalled && isSafeToResend(pending)) this.#resend(pending);
     }
   }

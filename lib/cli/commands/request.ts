@@ -42,8 +42,8 @@ export async function runRequest(
   const endpoints = resolveEndpoints(cliArgs, 'client');
   const connection = { ...resolveCredentials(cliArgs), ...parseTimeout(cliArgs) };
   const rawValues = cliArgs.options['typed'] !== undefined;
-  // A snapshot or a status belongs to one node, so it must not fail over to a discovered member.
-  const kind = findOperation(op)?.kind;
+  // These operations act on one node, so they must not fail over to a discovered member.
+  const kind = findOperation(op, request.isBuiltIn)?.kind;
   const follow = kind !== 'snapshot' && kind !== 'local';
   await using client = connect({ endpoints, ...connection, awaitStart: false, rawValues, follow });
   const isJson = cliArgs.options['json'] !== undefined;
@@ -148,7 +148,7 @@ function printReply(request: CliRequest, reply: Result, isBytes: boolean): void 
   const isGet = op === 'get' && args['withTtl'] !== true;
   // Scripts read these commands' output, so it is the bare value or number.
   if (op === 'range' && 'count' in reply) return print(toText(reply['count']));
-  if ((isGet && reply['found']) || (op === 'increment' && isBuiltIn)) {
+  if ((isGet && reply['found']) || (op === 'increment' && isBuiltIn && 'value' in reply)) {
     const { value } = reply;
     const isPlain = typeof value === 'string' || value instanceof Uint8Array;
     if (isBytes && isPlain) process.stdout.write(value);

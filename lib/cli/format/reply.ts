@@ -32,9 +32,20 @@ export function formatReply(
   if (op === 'get' && args?.['withTtl'] === true) return formatTtl(reply, paint);
   const kind = findOperation(op, isBuiltIn)?.kind;
   if (kind === 'change') return formatMembership(reply, paint);
-  const formatter = kind === undefined ? undefined : FORMATTERS[op as OperationName];
+  if (kind === undefined) return formatFields(reply, paint);
+  const isCustom = REQUIRED_FIELDS[op as OperationName]?.some((field) => !(field in reply));
+  const formatter = isCustom ? undefined : FORMATTERS[op as OperationName];
   return (formatter ?? formatFields)(reply, paint);
 }
+
+/** A reply without these fields comes from a custom state machine that uses the same name. */
+const REQUIRED_FIELDS: Readonly<Partial<Record<OperationName, readonly string[]>>> = {
+  increment: ['value', 'rev'],
+  'delete.range': ['deleted', 'rev'],
+  'lease.get': ['lease', 'ttl', 'remaining', 'keys'],
+  'lease.list': ['leases'],
+  defrag: ['before', 'after'],
+};
 
 export function formatFailure(
   { code, outcome, message }: ClientErrorReply,

@@ -492,3 +492,10 @@ test('openLogFile keeps the newest lines and rotates the file at its size limit'
   );
   t.true(lines.length > 20 && lines.length < 60);
 });
+
+test('formatReply prints the fields of a custom operation that has the name of a command', (t) => {
+  for (const op of ['increment', 'delete.range', 'lease.get', 'lease.list', 'defrag']) {
+    const formatted = formatReply(op, { ok: true, total: 7 }, plain, { isBuiltIn: true });
+    t.is(toSingleLine(formatted), 'total 7', op);
+  }
+});

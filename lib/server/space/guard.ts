@@ -31,6 +31,8 @@ export type GuardContext = Pick<ServiceContext, 'clock' | 'identity' | 'stateMac
   readonly quotaBytes: number;
   /** Measures again, and calls `update`, if the last measurement is too old. */
   readonly refresh: (now: Millis) => void;
+  /** Called when a write is rejected because of the quota. */
+  readonly onQuotaExceeded: () => void;
 };
 
 /**
@@ -168,6 +170,7 @@ export class SpaceGuard {
       return fits ? null : MEASURING;
     }
     this.#quotaRejection = { at: clock.now(), storedBytes: stored };
+    this.#context.onQuotaExceeded();
     return errorReply(
       'NO_SPACE',
       `the write would add ${growth} bytes to the ${stored} bytes of keys and values, which ` +

@@ -58,7 +58,12 @@ export class SpaceManager {
     const refresh = (now: Millis): void => {
       if (now - this.#checkedAt > BUSY_CHECK_MS) this.check();
     };
-    this.guard = new SpaceGuard({ ...context, quotaBytes: context.space.quotaBytes, refresh });
+    const { quotaBytes, gauges } = context.space;
+    // A client that receives `NO_SPACE` may ask for the status at once.
+    const onQuotaExceeded = (): void => {
+      if (gauges.get('overQuotaNode') === 0) this.#publish();
+    };
+    this.guard = new SpaceGuard({ ...context, quotaBytes, refresh, onQuotaExceeded });
   }
 
   stop(): void {

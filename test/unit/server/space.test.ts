@@ -221,6 +221,7 @@ test('a quota counts writes in progress, and allows overwrites that do not grow'
   );
   node.applyAll();
   t.is(node.offer(put('c', 1000)), 'NO_SPACE');
+  t.is(node.gauges.status.limit, 'quota', 'the status shows the limit before the next check');
   t.is(node.offer(txn([put('c', 300), put('d', 300)])), 'NO_SPACE');
   t.is(node.offer(put('a', 1000)), 'ok');
   node.applyAll();

@@ -245,6 +245,26 @@ export type Status = {
   readonly membersIndex?: number;
   /** The enabled cluster version, as far as the node knows. Version 1 nodes omit it. */
   readonly clusterVersion?: number;
+  /** The nodes whose database differs from this node's. */
+  readonly differing?: readonly number[];
+  /** The peers that the node has rejected in the last 10 seconds. Absent if there are none. */
+  readonly conflicts?: readonly {
+    readonly node: number;
+    readonly reason: 'cluster' | 'data' | 'machine';
+  }[];
+  /** The nodes that `bootstrap: all` is waiting for. Absent if there are none. */
+  readonly awaited?: readonly number[];
+  /** The node's disk space in bytes, and the limit that `node` has reached (docs/disk-space.md). */
+  readonly space?: {
+    readonly free?: number;
+    readonly required: number;
+    readonly stored?: number;
+    readonly quota?: number;
+    readonly limit: 'disk' | 'quota' | null;
+    readonly node: number | null;
+  };
+  /** Whether the node can serve a backup over the network. */
+  readonly backups?: boolean;
   /** The time since the node started, in milliseconds. */
   readonly uptime: number;
   readonly version: string;

@@ -32,7 +32,7 @@ export function connectToNode(endpoint: string, { connection }: BackupContext): 
 
 /** Returns false for a node of a release that cannot serve downloads. */
 export function servesBackups(status: Status): boolean {
-  return 'backups' in status && status.backups === true;
+  return status.backups === true;
 }
 
 /** Returns true for a failure of one node, as opposed to a local failure or a bug. */

@@ -1,13 +1,6 @@
-import type { Member } from '../../client/operations.ts';
+import type { Member, Status } from '../../client/operations.ts';
 import type { PeerConflict } from '../../server/peers/peer-status.ts';
-import {
-  isOtherCluster,
-  isReached,
-  type NodeStatus,
-  type Reached,
-  type Survey,
-  type Unreached,
-} from './survey.ts';
+import { isOtherCluster, isReached, type Reached, type Survey, type Unreached } from './survey.ts';
 
 /** One member in the output of `raftmq health --json`. */
 export type MemberHealth = {
@@ -40,7 +33,7 @@ const CONFLICTS: Readonly<Record<PeerConflict['reason'], string>> = {
   machine: 'runs a different or outdated state machine',
 };
 
-function findNodeProblems(status: NodeStatus): readonly string[] {
+function findNodeProblems(status: Status): readonly string[] {
   const { leader, awaited = [], differing = [], conflicts = [] } = status;
   return [
     leader === null ? 'knows no leader' : null,
@@ -51,7 +44,7 @@ function findNodeProblems(status: NodeStatus): readonly string[] {
   ].filter((problem) => problem !== null);
 }
 
-function describeSpace({ space }: NodeStatus): string | null {
+function describeSpace({ space }: Status): string | null {
   if (!space?.limit) return null;
   if (space.limit === 'quota') return 'no space: the data has reached db.quotaBytes';
   return `no space: the disk of node ${space.node} is full`;

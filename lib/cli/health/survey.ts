@@ -1,19 +1,10 @@
 import { type Client, type ClientOptions, connect, RaftmqError } from '../../client/client.ts';
 import type { Member, Status } from '../../client/operations.ts';
-import type { PeerConflict } from '../../server/peers/peer-status.ts';
-
-/** The `status` reply, with the fields that only some nodes send. */
-export type NodeStatus = Status & {
-  readonly conflicts?: readonly PeerConflict[];
-  readonly awaited?: readonly number[];
-  readonly differing?: readonly number[];
-  readonly space?: { readonly limit: 'disk' | 'quota' | null; readonly node: number | null };
-};
 
 /** A node that has replied. */
 export type Reached = {
   readonly endpoint: string;
-  readonly status: NodeStatus;
+  readonly status: Status;
   readonly members: readonly Member[];
 };
 

@@ -79,12 +79,17 @@ export const onSnapshotReceived: InputHandler<'SnapshotReceived'> = (state, { sn
   out.send(role.leader, { kind: 'AppendEntriesReply', term: hard.term, result: 'matched', index });
 };
 
+/** Records a new snapshot. One with the same index as the known one replaces a damaged file. */
+export const onSnapshotCreated: InputHandler<'SnapshotCreated'> = (
+  state,
+  { snapshot, retentionIndex },
+) => {
+  if (snapshot.index === state.snapshot?.index) state.snapshot = snapshot;
+  recordSnapshot(state, snapshot, retentionIndex);
+};
+
 /** Records a durable snapshot, unless a newer one is already known. */
-export function recordSnapshot(
-  state: RaftState,
-  snapshot: Snapshot,
-  retentionIndex: Index = 0,
-): void {
+function recordSnapshot(state: RaftState, snapshot: Snapshot, retentionIndex: Index = 0): void {
   if (snapshot.index > (state.snapshot?.index ?? 0)) state.snapshot = snapshot;
   state.retentionIndex = Math.max(state.retentionIndex, Math.min(retentionIndex, snapshot.index));
 }

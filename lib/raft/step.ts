@@ -71,8 +71,7 @@ const INPUT_HANDLERS: { readonly [Kind in Input['kind']]: InputHandler<Kind> } =
     transfer.onTargetUnreachable(state, peer, out);
   },
   LinkChanged: onLinkChanged,
-  SnapshotCreated: (state, { snapshot, retentionIndex }) =>
-    snapshots.recordSnapshot(state, snapshot, retentionIndex),
+  SnapshotCreated: snapshots.onSnapshotCreated,
   SnapshotReceived: snapshots.onSnapshotReceived,
   SnapshotSendFinished: snapshots.onSnapshotSendFinished,
   ReconfigureRequested: onReconfigureRequested,

@@ -49,6 +49,13 @@ test('compaction discards the entries that a snapshot covers, except the last ke
   t.is(n1.turn(snapshotCreated('4/1')).compact, null, 'an older snapshot has no effect');
 });
 
+test('a snapshot that is taken again at the same index replaces the previous one', (t) => {
+  const n1 = compactedLeader('5/1');
+  const again = snapshotCreated('5/1');
+  const { state } = n1.turn({ ...again, snapshot: { ...again.snapshot, checksum: 8 } });
+  t.is(state.snapshot?.checksum, 8);
+});
+
 test('the retention index overrides keepEntries, but never compacts past the snapshot', (t) => {
   const n1 = leader({ log: '1 1 1 1 1', settings: { keepEntries: 3 } });
   n1.receiveAck(2);

@@ -78,6 +78,11 @@ export class WatchWorkload {
 }
 
 const POLL_MS = 100;
+/**
+ * Limits the consumer's think time after the fault phase. The deadline for a watch to catch up is
+ * fixed, so a slower consumer would miss it although the watch has every change ready.
+ */
+const HEALED_THINK_MS_MAX = 30;
 
 /** One watch: the production watch protocol, with simulated sockets and a slow consumer. */
 class SimWatch {
@@ -150,7 +155,9 @@ class SimWatch {
       }
     });
     this.#pump();
-    eventQueue.after(this.#prng.between(1, 4) * plan.clients.thinkMs, () => this.#read());
+    const limitMs = Math.max(HEALED_THINK_MS_MAX, plan.troubleMs - eventQueue.now);
+    const thinkMs = Math.min(plan.clients.thinkMs, limitMs);
+    eventQueue.after(this.#prng.between(1, 4) * thinkMs, () => this.#read());
   }
 
   onEvent(node: NodeId, topic: string, body: Uint8Array): void {

@@ -100,6 +100,11 @@ const SITUATIONS: readonly Situation[] = [
     reaches: ['watchGap'],
   },
   {
+    title: 'a watch with a very slow consumer catches up after the fault phase',
+    changes: { clients: { isWatched: true, thinkMs: 5000 } },
+    reaches: [],
+  },
+  {
     title:
       'locks and elections have one holder at a time, and pass on from a paused or dead holder',
     changes: { troubleMs: 6000, clients: { hasPrograms: true, hasLeaseReads: true } },
@@ -117,6 +122,17 @@ const SITUATIONS: readonly Situation[] = [
       ),
     },
     reaches: ['readAtNewLeader'],
+  },
+  {
+    title: 'writes are rejected while a disk is full, and succeed again afterwards',
+    changes: {
+      troubleMs: 3000,
+      clients: { thinkMs: 30 },
+      actions: [faultAt(800, 1, { fault: 'full', ms: 1500 })],
+    },
+    reaches: ['noSpace'],
+    // With this seed, the nodes measure their free space.
+    seeds: [5],
   },
   {
     title: 'a node with a corrupt log refuses to start, and the others continue',

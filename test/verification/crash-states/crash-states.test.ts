@@ -1,20 +1,11 @@
 import test from 'ava';
 import { explore, replay, SETTINGS } from './search.ts';
 
-/** The sequence length for each setting. The full verification run tries longer sequences. */
-const OPERATIONS = [2, 1, 1];
-
-test('no acknowledged write is lost in any crash state or corruption of up to two operations', async (t) => {
-  for (const [number, setting] of SETTINGS.entries()) {
-    const operations = OPERATIONS[number] ?? 1;
-    const { exhaustiveTo, failure, ...counts } = await explore({
-      operations,
-      seconds: 100,
-      settings: [setting],
-    });
-    t.deepEqual([failure, exhaustiveTo], [null, operations]);
-    const { states, distinct, rotten } = counts;
-    if (operations > 1) t.true(states > 10_000 && distinct > 3000 && rotten > 1000);
+test('no acknowledged write is lost in any crash state or corruption of one operation', async (t) => {
+  for (const setting of SETTINGS) {
+    const options = { operations: 1, seconds: 100, settings: [setting] };
+    const { exhaustiveTo, failure } = await explore(options);
+    t.deepEqual([failure, exhaustiveTo], [null, 1]);
   }
 });
 

@@ -1,0 +1,24 @@
+import test from 'ava';
+import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
+import type { PlanChanges } from '../../../lib/sim/plan.ts';
+import { runSeed } from '../../../lib/sim/run-seed.ts';
+
+/** A shortened fault phase, because this file runs many seeds. */
+const SHORT: PlanChanges = { troubleMs: 700 };
+const FIRST_SEED = 5029;
+const SEEDS = 16;
+
+const injected = new Set<string>();
+
+for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
+  test.serial(`seed ${seed} runs without a violation`, async (t) => {
+    const { violation, tally, faults } = await runSeed(seed, SHORT);
+    t.is(violation, null);
+    t.true(tally.elections > 0);
+    for (const name of FAULT_NAMES) if (faults[name] > 0) injected.add(name);
+  });
+}
+
+test.serial('nearly all kinds of fault take effect in the sampled seeds', (t) => {
+  t.true(injected.size > 0.8 * FAULT_NAMES.length, `only ${[...injected]}`);
+});

@@ -13,9 +13,13 @@ import { Violation } from '../../../lib/sim/violation.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { watchScenario } from '../../unit/client/watch/scenario.ts';
 import { ScenarioRunner, type ScenarioStep } from '../../unit/client/watch/scenario-runner.ts';
+import { quietPlan } from '../simulation/cluster.ts';
+import { DATABASE_SCENARIOS } from '../simulation/database-scenarios.ts';
 import { FAILOVER_SCENARIOS } from '../simulation/failover-scenarios.ts';
 import { LINK_SCENARIOS } from '../simulation/link-scenarios.ts';
+import { MEMBERSHIP_SCENARIOS } from '../simulation/membership-scenarios.ts';
 import { RAFT_SCENARIOS } from '../simulation/raft-scenarios.ts';
+import { REQUEST_SCENARIOS } from '../simulation/request-scenarios.ts';
 import type { Scenario } from '../simulation/scenario.ts';
 import type { Detector, Finding } from './finding.ts';
 
@@ -39,6 +43,12 @@ export const detectWithRecipes = createSeedDetector(async (seed) => {
   });
   const clients = { ...plan.clients, hasPrograms: true };
   return (await runPlan({ ...plan, clients }, kvSystem)).violation;
+});
+
+/** Runs only the lock and election workload on one healthy node, which makes many holds cheap. */
+export const detectWithLockHolders = createSeedDetector(async (seed) => {
+  const clients = { connections: 1, perConnection: 0, hasPrograms: true, hasLeaseReads: true };
+  return (await runPlan(quietPlan(1, { seed, troubleMs: 60_000, clients }), kvSystem)).violation;
 });
 
 /** Runs three nodes whose only fault is a partition at commit, which makes many leader changes cheap to simulate. */
@@ -78,6 +88,9 @@ const SCENARIO_SEEDS = 4;
 export const detectWithRaftScenarios = createScenarioDetector(RAFT_SCENARIOS);
 export const detectWithLinkScenarios = createScenarioDetector(LINK_SCENARIOS);
 export const detectWithFailoverScenarios = createScenarioDetector(FAILOVER_SCENARIOS);
+export const detectWithMembershipScenarios = createScenarioDetector(MEMBERSHIP_SCENARIOS);
+export const detectWithRequestScenarios = createScenarioDetector(REQUEST_SCENARIOS);
+export const detectWithDatabaseScenarios = createScenarioDetector(DATABASE_SCENARIOS);
 
 function createScenarioDetector(scenarios: Readonly<Record<string, Scenario>>): Detector {
   return async ({ firstSeed }) => {

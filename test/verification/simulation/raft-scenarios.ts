@@ -1,14 +1,7 @@
 import type { NodeId } from '../../../lib/raft/types.ts';
 import { MembershipOperator } from '../../../lib/sim/faults/membership-changes.ts';
 import { ELECTION_MS, ELECTION_MS_MAX, ScriptedCluster } from './cluster.ts';
-import { expect, type Scenario, silence, startCluster } from './scenario.ts';
-
-/** Holds back everything between a node and its peers. Returns a function that ends the fault. */
-function isolate(cluster: ScriptedCluster, node: NodeId): () => void {
-  const others = cluster.ids.filter((id) => id !== node);
-  const links = others.flatMap((id) => [[node, id] as const, [id, node] as const]);
-  return cluster.sim.network.connections.cut(links);
-}
+import { expect, isolate, type Scenario, silence, startCluster } from './scenario.ts';
 
 function demote(cluster: ScriptedCluster, leader: NodeId, ids: readonly NodeId[]): void {
   const changes = ids.map((id) => ({ op: 'demote', id }));
@@ -78,6 +71,32 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await healed.checkDatabasesEqual();
   },
 
+  async 'a leader whose snapshot is damaged sends another one'(seed) {
+    const changes = { snapshots: { everyEntries: 5 }, settings: { keepEntries: 0 } };
+    const { cluster, healed, leader, followers } = await startCluster(3, seed, changes);
+    const [follower] = followers as [NodeId];
+    cluster.crash(follower);
+    // The value fills most of the file, so that the flipped bit is in the content.
+    await cluster.replicate(2, { op: 'put', key: 'large', value: 'x'.repeat(2000) });
+    for (let i = 0; i < 10; i += 1) await cluster.replicate(2);
+    await cluster.run(ELECTION_MS);
+    cluster.node(leader).storage.flipRandomBit(0.5, 1);
+    cluster.start(follower);
+    const { coverage } = cluster.sim.checker;
+    await cluster.waitFor(() => coverage.snapshotDropped > 0, 'the first transfer fails');
+    for (let i = 0; i < 5; i += 1) await cluster.replicate(2);
+    await healed.checkDatabasesEqual();
+  },
+
+  async 'a leader limits the messages in flight to a slow follower'(seed) {
+    const changes = { settings: { inflightMessagesMax: 2 } };
+    const { cluster, healed, followers } = await startCluster(3, seed, changes);
+    const { storage } = cluster.node(followers[0] as NodeId);
+    storage.injectFaults({ stalledUntil: cluster.now + ELECTION_MS });
+    for (let i = 0; i < 5; i += 1) await cluster.replicate(2);
+    await healed.waitForConvergence();
+  },
+
   async 'a node whose term has run ahead of the leader rejoins'(seed) {
     const { cluster, healed, leader, followers } = await startCluster(3, seed);
     const [target] = followers as [NodeId];
@@ -98,6 +117,20 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.replicate(3);
     unblock?.();
     await healed.waitForConvergence();
+  },
+
+  async 'replication to a follower that has caught up does not wait for heartbeats'(seed) {
+    const { cluster, healed, leader, followers } = await startCluster(3, seed);
+    const [follower, other] = followers as [NodeId, NodeId];
+    cluster.crash(follower);
+    await cluster.replicate(2);
+    cluster.start(follower);
+    await healed.waitForConvergence();
+    cluster.crash(other);
+    const startMs = cluster.now;
+    for (let i = 0; i < 10; i += 1) await cluster.request(leader, cluster.command());
+    const heartbeats = (cluster.now - startMs) / cluster.sim.plan.settings.heartbeatMs;
+    expect(heartbeats < 5, `ten writes take less than five heartbeat intervals, not ${heartbeats}`);
   },
 
   async 'a leader whose disk stalls is replaced'(seed) {

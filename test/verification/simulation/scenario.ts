@@ -23,6 +23,12 @@ export function expect(condition: boolean, expectation: string): void {
   if (!condition) throw new Violation('service', `expected that ${expectation}`);
 }
 
+/** Checks the replies that clients have received against the committed log. */
+export function checkHistory(cluster: ScriptedCluster): void {
+  const problem = cluster.checkHistory();
+  if (problem !== null) throw new Violation('history', problem);
+}
+
 /** Runs `action`, and checks that the leader keeps its role and its term. */
 export async function checkLeaderStays(
   cluster: ScriptedCluster,
@@ -50,4 +56,11 @@ export function silence(
   return () => {
     for (const unblock of unblocks) unblock?.();
   };
+}
+
+/** Holds back everything between a node and its peers. Returns a function that ends the fault. */
+export function isolate(cluster: ScriptedCluster, node: NodeId): () => void {
+  const others = cluster.ids.filter((id) => id !== node);
+  const links = others.flatMap((id) => [[node, id] as const, [id, node] as const]);
+  return cluster.sim.network.connections.cut(links);
 }

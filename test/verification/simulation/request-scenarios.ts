@@ -1,0 +1,123 @@
+import type { NodeId } from '../../../lib/raft/types.ts';
+import {
+  generateInvalidHeartbeat,
+  generateInvalidMessage,
+} from '../../../lib/sim/faults/malformed-messages.ts';
+import { derivePrng } from '../../../lib/sim/prng.ts';
+import { ELECTION_MS, ELECTION_MS_MAX, type ScriptedCluster } from './cluster.ts';
+import {
+  checkHistory,
+  checkLeaderStays,
+  expect,
+  isolate,
+  type Scenario,
+  silence,
+  startCluster,
+} from './scenario.ts';
+
+/** A request timeout that outlasts a leader change. */
+const LONG_TIMEOUT_MS = 10 * ELECTION_MS_MAX;
+/** Enough random messages to include every kind of invalid one. */
+const INVALID_MESSAGES = 60;
+
+function stallDisks(cluster: ScriptedCluster, ids: readonly NodeId[], ms: number): void {
+  for (const id of ids) cluster.node(id).storage.injectFaults({ stalledUntil: cluster.now + ms });
+}
+
+/** Requests that are in flight during a fault, and input that a node must reject. */
+export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  async 'a write that the next leader commits is not reported as rejected'(seed) {
+    const { cluster, healed, leader, followers } = await startCluster(3, seed);
+    const resumes = followers.map((id) => silence(cluster, id, leader));
+    await cluster.request(leader, cluster.command(), LONG_TIMEOUT_MS);
+    for (const resume of resumes) resume();
+    await cluster.replicate(3);
+    await healed.waitForConvergence();
+    checkHistory(cluster);
+  },
+
+  async 'a write whose entry is replaced does not get the reply of the new entry'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    const heal = isolate(cluster, leader);
+    const ids = [1, 2, 3, 4].map(() => cluster.send(leader, cluster.command(), LONG_TIMEOUT_MS));
+    await cluster.waitFor(
+      () => followers.some((id) => cluster.node(id).isLeader),
+      'the leader is replaced',
+    );
+    for (let i = 0; i < ids.length; i += 1) await cluster.replicate(2);
+    heal();
+    for (const id of ids) await cluster.waitForResult(id);
+    checkHistory(cluster);
+  },
+
+  async 'a forwarded write is not reported as rejected when the leader crashes'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    const [follower] = followers as [NodeId];
+    const findLastIndex = (): number => cluster.node(follower).state?.log.last.index ?? 0;
+    const before = findLastIndex();
+    const id = cluster.send(follower, cluster.command(), LONG_TIMEOUT_MS);
+    await cluster.waitFor(() => findLastIndex() > before, 'the follower receives the entry');
+    cluster.crash(leader);
+    await cluster.waitForResult(id);
+    await cluster.replicate(2);
+    checkHistory(cluster);
+  },
+
+  async 'a restarted follower ignores the replies to its previous process'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    const [follower, other] = followers as [NodeId, NodeId];
+    // Both processes forward their first request, so only the process tells the replies apart.
+    const forwardAfterRestart = async (): Promise<number> => {
+      cluster.restart(follower);
+      await cluster.run(ELECTION_MS / 2);
+      const id = cluster.send(follower, cluster.command(), LONG_TIMEOUT_MS);
+      await cluster.run(ELECTION_MS / 4);
+      return id;
+    };
+    stallDisks(cluster, [leader, other], 2 * ELECTION_MS);
+    await forwardAfterRestart();
+    await cluster.waitForResult(await forwardAfterRestart());
+    await cluster.replicate(3);
+    checkHistory(cluster);
+  },
+
+  async 'a read at a lagging follower waits for the writes that it must see'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    const [follower] = followers as [NodeId];
+    stallDisks(cluster, [follower], ELECTION_MS);
+    const write = await cluster.request(leader, { op: 'put', key: 'k1', value: 'new' });
+    const atLeast = write.kind === 'ok' ? Number(write.reply['rev']) : 0;
+    const reads = [
+      cluster.send(follower, { op: 'get', key: 'k1' }),
+      cluster.send(follower, { op: 'get', key: 'k1', read: 'stale', atLeast }),
+    ];
+    for (const id of reads) await cluster.waitForResult(id);
+    checkHistory(cluster);
+  },
+
+  async 'a client whose key was revoked cannot write'(seed) {
+    const { cluster, leader } = await startCluster(1, seed);
+    const revoked = { name: 'removed', role: null };
+    cluster.sim.clients.sendAndForget(leader, 'put', { key: 'secret', value: 'x' }, revoked);
+    await cluster.run(ELECTION_MS);
+    const isWritten = cluster.sim.committed.some(({ ask }) =>
+      JSON.stringify(ask).includes('secret'),
+    );
+    expect(!isWritten, 'the write of a revoked client is not committed');
+  },
+
+  async 'invalid peer messages and heartbeats do not depose the leader'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    const [from, to] = followers as [NodeId, NodeId];
+    const { network } = cluster.sim;
+    const prng = derivePrng(seed, 'invalid messages');
+    await checkLeaderStays(cluster, leader, async () => {
+      for (let i = 0; i < INVALID_MESSAGES; i += 1) {
+        network.inject('fromPeers', from, to, generateInvalidMessage(prng, from, to));
+        network.inject('heartbeats', from, to, generateInvalidHeartbeat(prng, from));
+        await cluster.run(1);
+      }
+      await cluster.run(ELECTION_MS);
+    });
+  },
+};

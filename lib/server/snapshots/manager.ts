@@ -35,7 +35,11 @@ export class SnapshotManager {
 
   constructor(context: Omit<SnapshotContext, 'getStatus'>, initialStatus: RaftStatus) {
     this.#status = initialStatus;
-    this.#context = { ...context, getStatus: () => this.#status };
+    const onEvent: SnapshotContext['onEvent'] = (event) => {
+      context.onEvent(event);
+      if (event.kind === 'lost') this.snapshotter.replace(event.snapshot);
+    };
+    this.#context = { ...context, onEvent, getStatus: () => this.#status };
     this.snapshotter = new Snapshotter(this.#context);
     this.receiver = new SnapshotReceiver(this.#context);
     this.#downloads = new SnapshotDownloads(this.#context);

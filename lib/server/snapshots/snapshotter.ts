@@ -24,6 +24,8 @@ const LOG_GROWTH_CAP_BYTES = 64 << 20;
  * the time.
  */
 const COOLDOWN_FACTOR = 9;
+/** The minimum time between attempts to replace a damaged snapshot, which fail on a full disk. */
+const REPLACE_INTERVAL_MS = 5000;
 
 /** Takes snapshots of this node's state machine, one at a time, and installs received ones. */
 export class Snapshotter {
@@ -34,6 +36,7 @@ export class Snapshotter {
   /** The applied index at the last failed attempt. The thresholds are counted from there. */
   #failedAtIndex: Index = 0;
   #cooldownUntil: Millis = Number.NEGATIVE_INFINITY;
+  #nextReplaceAt: Millis = Number.NEGATIVE_INFINITY;
   /**
    * Calls `takeIfDue` after the cooldown, since an idle node applies no entry that would call it.
    */
@@ -76,6 +79,17 @@ export class Snapshotter {
     const cooldownMs = isOverdue ? 0 : this.#cooldownUntil - clock.now();
     if (cooldownMs <= 0) this.take().catch(() => undefined);
     else if (!this.#cooldownTimer.isPending) this.#cooldownTimer.start(cooldownMs);
+  }
+
+  /**
+   * Takes a snapshot in place of one that could not be read, unless a newer one exists. The log may
+   * be compacted up to the lost snapshot, so a follower cannot catch up until it is replaced.
+   */
+  replace(lost: Snapshot): void {
+    const { clock, store } = this.#context;
+    if ((store.newest?.index ?? 0) >= lost.index || clock.now() < this.#nextReplaceAt) return;
+    this.#nextReplaceAt = clock.now() + REPLACE_INTERVAL_MS;
+    this.take().catch(() => undefined);
   }
 
   stop(): void {

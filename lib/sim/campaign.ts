@@ -34,6 +34,11 @@ export type SimulateOptions = {
    * @default false
    */
   readonly twice?: boolean;
+  /**
+   * The time limit for shrinking a failing run to a smaller one.
+   * @default 30
+   */
+  readonly shrinkSeconds?: number;
   /** Overrides that are applied to the plan of every seed. */
   readonly changes?: PlanChanges;
 };
@@ -83,9 +88,11 @@ export class Campaign {
    */
   async run<A>(
     system: SystemUnderTest<A>,
-    { firstSeed = 1, seeds, seconds = Infinity, twice = false, changes = {} }: SimulateOptions,
+    options: SimulateOptions,
     onResult: (result: RunResult) => void = () => {},
   ): Promise<SimulationFailure | null> {
+    const { firstSeed = 1, seeds, seconds = Infinity, twice = false, changes = {} } = options;
+    const { shrinkSeconds = SHRINK_SECONDS } = options;
     for (let seed = firstSeed; seed < firstSeed + seeds && this.seconds < seconds; seed += 1) {
       const runWith = (changed: PlanChanges): Promise<RunResult> =>
         runPlan(generatePlan(seed, changed), system);
@@ -100,7 +107,7 @@ export class Campaign {
       onResult(original);
       if (!isSame) return createFailure(original, { changes, played: original, runs: 0 });
       if (!original.violation) continue;
-      return createFailure(original, await shrink(original, changes, runWith, SHRINK_SECONDS));
+      return createFailure(original, await shrink(original, changes, runWith, shrinkSeconds));
     }
     return null;
   }

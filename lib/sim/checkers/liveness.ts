@@ -93,16 +93,21 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   await checkDiskRollback(cluster);
 }
 
+/** An application's timer may be due in days, which would take too long to simulate. */
+const EXPIRY_WAIT_MAX_MS = 30_000;
+
 /** Checks that the next TTL expires even though no client sends a request. */
 async function checkExpiry({ sim, leader }: HealedCluster): Promise<void> {
   const time = leader.stateMachine?.logTime;
   const due = time?.next ?? null;
-  if (!time || due === null) return;
+  if (!time || due === null || due - time.now > EXPIRY_WAIT_MAX_MS) return;
+  // A state machine may return a copy, which does not advance.
+  const current = () => leader.stateMachine?.logTime ?? time;
   const { drift, settings } = sim.plan;
   await sim.waitFor(
     (due - time.now) * (1 + drift) + settings.electionMsMax,
-    () => time.next === null || time.next > due,
-    () => `a TTL due at log time ${due} has not expired; log time is ${time.now}`,
+    () => (current().next ?? Infinity) > due,
+    () => `a TTL due at log time ${due} has not expired; log time is ${current().now}`,
   );
 }
 

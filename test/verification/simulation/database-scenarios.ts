@@ -25,7 +25,11 @@ function withDatabase(
       },
       wait: (ms) => cluster.run(ms),
       async restart() {
-        cluster.restart(leader);
+        // After a crash, the node would rebuild the recent state from its log and not load it.
+        const node = cluster.node(leader);
+        const { generation } = node.host;
+        node.shutDown();
+        await cluster.waitFor(() => node.host.generation > generation, 'the node shuts down');
         await healed.waitUntilReady();
       },
     });
@@ -41,6 +45,7 @@ export const DATABASE_SCENARIOS: Readonly<Record<string, Scenario>> = {
       await send({ op: 'put', key: 'k1', value: 'stays' });
       await send({ op: 'put', key: 'kn1', value: 0, ttl: TTL_MS });
       await send({ op: 'increment', key: 'kn1' });
+      for (const key of ['k1', 'kn1']) await send({ op: 'get', key, withTtl: true });
       await wait(2 * TTL_MS);
       await send({ op: 'range', prefix: 'k' });
     },

@@ -82,10 +82,8 @@ export const RAFT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.run(ELECTION_MS);
     cluster.node(leader).storage.flipRandomBit(0.5, 1);
     cluster.start(follower);
-    const { coverage } = cluster.sim.checker;
-    await cluster.waitFor(() => coverage.snapshotDropped > 0, 'the first transfer fails');
-    for (let i = 0; i < 5; i += 1) await cluster.replicate(2);
     await healed.checkDatabasesEqual();
+    expect(cluster.sim.checker.coverage.snapshotDropped > 0, 'the first transfer fails');
   },
 
   async 'a leader limits the messages in flight to a slow follower'(seed) {

@@ -28,11 +28,29 @@ export async function checkKeyValueCommands(cluster: Cluster): Promise<void> {
   await rejects(cluster.request('get cli/a', /^/), /exited with 1/);
 }
 
+export async function checkCounterAndRangeCommands(cluster: Cluster): Promise<void> {
+  await Promise.all(['a', 'b', 'c'].map((key) => cluster.request(`increment n/${key} 7`, /\b7\b/)));
+  await cluster.request('count n/', /\b3\b/);
+  await cluster.request('delete-range n/a n/b --json', /"deleted":1\b/);
+  await cluster.request('delete-prefix n/ --json', /"deleted":2\b/);
+}
+
+export async function checkOperatorCommands(cluster: Cluster): Promise<void> {
+  await eventually(() => cluster.request('health', /leader/));
+  await cluster.request(`defrag --json --endpoints ${cluster.first.client}`, OK);
+  await cluster.project.raftmq(`lock job ${cluster.configFlag} -- printenv RAFTMQ_FENCE`, /^\d+$/m);
+}
+
 export async function checkLeaseCommands(cluster: Cluster): Promise<void> {
   const { lease } = JSON.parse(await cluster.request('grant 600000 --json', OK));
   await cluster.request(`lease ${lease} cli/leased held --json`, OK);
   await cluster.request(`keep ${lease} --json`, OK);
-  await cluster.request('get cli/leased', /held/);
+  await Promise.all([
+    cluster.request('get cli/leased', /held/),
+    cluster.request('ttl cli/leased --json', /"ttl":\d+/),
+    cluster.request(`lease-info ${lease}`, /cli\/leased/),
+    cluster.request('leases', new RegExp(`\\b${lease}\\b`)),
+  ]);
   await cluster.request(`revoke ${lease} --json`, OK);
   await rejects(cluster.request('get cli/leased', /^/), /exited with 1/);
 }

@@ -19,6 +19,14 @@ export async function allocateAddress(id: number): Promise<Address> {
   };
 }
 
+/** Allocates an address for `replicate`, which stands for three free ports in a row. */
+export async function allocateMachineAddress(): Promise<string> {
+  for (;;) {
+    const [first = 0, , last] = await freePorts(3);
+    if (last === first + 2) return `127.0.0.1:${first}`;
+  }
+}
+
 /** A cluster that runs from an installed package. Its name is also the name of its data directory. */
 export class Cluster {
   readonly project: Project;

@@ -17,6 +17,7 @@ import * as cli from './cli-checks.ts';
 import { Cluster } from './cluster.ts';
 import * as http from './http-checks.ts';
 import * as library from './library-checks.ts';
+import * as machine from './machine-checks.ts';
 import { Project } from './project.ts';
 
 const OLDEST_TYPESCRIPT = '5.4';
@@ -46,6 +47,8 @@ async function pack(destination: string): Promise<void> {
 
 async function checkRunningCluster(cluster: Cluster): Promise<void> {
   await check('key-value commands work', () => cli.checkKeyValueCommands(cluster));
+  await check('counter and range commands work', () => cli.checkCounterAndRangeCommands(cluster));
+  await check('health, defrag and lock work', () => cli.checkOperatorCommands(cluster));
   await check('lease commands work', () => cli.checkLeaseCommands(cluster));
   await check('watch and events print a write', () => cli.checkStreamingCommands(cluster));
   await check('health and metrics routes answer', () => http.checkMonitoring(cluster));
@@ -75,6 +78,10 @@ async function checkTarball(project: Project, tarball: string): Promise<void> {
   await cluster.stop();
   await check('help and version print', () => cli.checkHelp(project));
   await check('the library and embedded nodes work', () => library.checkLibrary(project));
+  await check('replicate, testCluster and simulateMachine work', () =>
+    machine.checkMachine(project),
+  );
+  await check('the bank and job queue examples run', () => machine.checkMachineExamples(project));
   await check('CURVE keys and the threaded runtime work', () => checkSecureCluster(project));
   await check('bench and simulate run', () => cli.checkBenchAndSimulate(project));
   await check('every command was run', () => cli.checkAllCommandsRan(project));
@@ -104,6 +111,7 @@ async function checkGitUrl(project: Project, nodeProject: Project): Promise<void
   await check(`the library and embedded nodes work on Node.js ${version}`, () =>
     library.checkLibrary(project),
   );
+  await check(`a machine is replicated on Node.js ${version}`, () => machine.checkMachine(project));
   await check(`a cluster with CURVE keys works on Node.js ${version}`, () =>
     checkSecureCluster(project),
   );

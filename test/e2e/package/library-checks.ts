@@ -8,8 +8,8 @@ import type { Project } from './project.ts';
 
 const PYTHON = '/usr/bin/python3';
 
-/** Examples that other examples import and that print nothing by themselves. */
-const EXAMPLE_MODULES: readonly string[] = ['counter'];
+/** Other examples import `counter`, and machine-checks.ts runs the two servers. */
+const SKIPPED_EXAMPLES: readonly string[] = ['counter', 'bank', 'job-queue'];
 
 export async function checkLibrary(project: Project): Promise<void> {
   copyFileSync(new URL('./user-program.js', import.meta.url), join(project.path, 'program.js'));
@@ -21,7 +21,7 @@ export async function checkLibrary(project: Project): Promise<void> {
 export async function checkExamples(cluster: Cluster): Promise<void> {
   const names = listNames(join(cluster.project.packagePath, 'examples'), '.ts');
   for (const name of names) {
-    if (!EXAMPLE_MODULES.includes(name)) await runExample(cluster, name);
+    if (!SKIPPED_EXAMPLES.includes(name)) await runExample(cluster, name);
   }
 }
 
@@ -60,13 +60,44 @@ function listNames(folder: string, extension: string): readonly string[] {
   return files.map((file) => file.slice(0, -extension.length));
 }
 
+/** Each `@ts-expect-error` fails the compilation if the types accept the next line. */
+const MACHINE_TYPES = `
+const sum = defineMachine({
+  name: 'sum',
+  initial: () => ({ total: 0 }),
+  commands: { add: (state, amount: number, { index }) => (state.total += amount * index) },
+  queries: { total: (state) => state.total },
+});
+export async function useMachine(): Promise<number[]> {
+  const node = await replicate(sum, { id: 1, data: 'data', members: { 1: 'host:1' } });
+  const remote = connect({ endpoints: [] }).machine<typeof sum>('sum');
+  const leader = await (await testCluster({ size: 1, machine: sum })).leader();
+  // @ts-expect-error
+  await node.commands.add('1');
+  // @ts-expect-error
+  await remote.commands.add('1');
+  // @ts-expect-error
+  await remote.commands.add();
+  // @ts-expect-error
+  await leader.commands.subtract(1);
+  // @ts-expect-error
+  const text: string = await remote.queries.total();
+  // @ts-expect-error
+  node.select((state) => state.missing);
+  // @ts-expect-error
+  await sim.simulateMachine(sum, { generate: () => ({ name: 'add' }), invariant: (state) => state.missing });
+  return [await node.commands.add(1), await remote.queries.total(), await leader.commands.add(1)];
+}`;
+
 export async function checkTypes(project: Project): Promise<void> {
   writeFileSync(
     join(project.path, 'types.ts'),
     `import { connect } from 'raftmq';
-    import { createConfig } from 'raftmq/node';
+    import { createConfig, defineMachine, replicate } from 'raftmq/node';
     import * as sim from 'raftmq/sim';
-    export const used = [connect({ endpoints: [] }).get('a'), createConfig({}), sim];`,
+    import { testCluster } from 'raftmq/testing';
+    export const used = [connect({ endpoints: [] }).get('a'), createConfig({}), sim];
+    ${MACHINE_TYPES}`,
   );
   const options = ['--noEmit', '--strict', '--target', 'es2022', '--types', 'node', 'types.ts'];
   const tsc = 'node_modules/typescript/bin/tsc';

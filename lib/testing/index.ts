@@ -168,8 +168,10 @@ class TestCluster<Node extends TestNode> {
           onDigest: this.#mistakes.watchDigests(id, logger),
         })
       : { ...(await runNode(config, id, logger)), id };
-    node.closed.catch((error: unknown) => {
-      this.#running.delete(id);
+    // A test may also end a node with its own `stop` or `leave`.
+    const forget = () => this.#running.delete(id);
+    node.closed.then(forget, (error: unknown) => {
+      forget();
       this.#mistakes.add(error);
     });
     this.nodes[id - 1] = node as TestNode as Node;

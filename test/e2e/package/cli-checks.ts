@@ -47,7 +47,7 @@ export async function checkLeaseCommands(cluster: Cluster): Promise<void> {
   await cluster.request(`keep ${lease} --json`, OK);
   await Promise.all([
     cluster.request('get cli/leased', /held/),
-    cluster.request('ttl cli/leased --json', /"ttl":\d+/),
+    cluster.request('ttl cli/leased --json', /"remaining":\d+/),
     cluster.request(`lease-info ${lease}`, /cli\/leased/),
     cluster.request('leases', new RegExp(`\\b${lease}\\b`)),
   ]);

@@ -36,6 +36,10 @@ const leader = await cluster.leader();
 await leader.commands.add(2, patient);
 await cluster.stop(leader.id);
 equal(await cluster.client.machine<typeof stock>('stock').queries.count(undefined, patient), 2);
+const restarted = await cluster.start(leader.id);
+// The cluster must notice a node that was stopped directly.
+await restarted.stop();
+equal(await (await cluster.start(leader.id)).commands.add(1, patient), 3);
 await cluster.close();
 
 const database = await testCluster({ size: 1 });

@@ -51,10 +51,10 @@ const members = Object.fromEntries(addresses.map((address, i) => [i + 1, address
 const node = await replicate(queue, { id: Number(id), data, members });
 
 // The leader enqueues one report per minute. The key stops a new leader from repeating it.
-node.whileLeader(async ({ signal }) => {
+node.whileLeader(async ({ term, signal }) => {
   for await (const _ of setInterval(10_000, null, { signal })) {
     const once = `report ${new Date().toISOString().slice(0, 16)}`;
-    await node.commands.enqueue(once, { once, signal });
+    await node.commands.enqueue(once, { once, term, signal });
   }
 });
 

@@ -34,8 +34,10 @@ test('every client method has an example', (t) => {
 test('the examples in doc comments run unmodified', async (t) => {
   const real = await startInProcessCluster(t, 1);
   const fake = await new FakeNode(1, new FakeStore()).open();
-  fake.behaviour = ({ op }) =>
-    /^member\.|^transfer/.test(op) ? { ok: true, members: [], leader: 2 } : undefined;
+  fake.behaviour = ({ op }) => {
+    if (op === 'call') return { ok: true };
+    return /^member\.|^transfer/.test(op) ? { ok: true, members: [], leader: 2 } : undefined;
+  };
   const fakeClient = connect({ endpoints: [fake.endpoint], session: false });
   t.teardown(async () => {
     await fakeClient.close();
@@ -43,11 +45,11 @@ test('the examples in doc comments run unmodified', async (t) => {
   });
   const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
   for (const { of, code } of EXAMPLES) {
-    // Membership examples run against a fake node, because the real cluster has only one.
-    const changesMembership = /Members?\(|transfer\(/.test(code);
+    // The real cluster has only one node, and runs the key-value database.
+    const needsFakeNode = /Members?\(|transfer\(|machine\(/.test(code);
     const text = code.replace('tcp://127.0.0.1:7201', real.config.nodes[0]?.client ?? '');
     const run = new AsyncFunction('client', 'connect', 'console', `{ ${text} }`);
-    const client = changesMembership ? fakeClient : real.client();
+    const client = needsFakeNode ? fakeClient : real.client();
     await t.notThrowsAsync(
       run(client, connect, { log: () => {}, error: () => {} }),
       `${of}:\n${code}`,

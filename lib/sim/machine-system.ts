@@ -61,6 +61,16 @@ export function createMachineSystem(
   };
 }
 
+/** Adds the likely cause to the simulator's report that the states of two nodes differ. */
+export function explainViolation(message = ''): string {
+  const [, index] = /state machines differ at applied index (\d+)/.exec(message) ?? [];
+  if (index === undefined) return message;
+  return (
+    `a handler is not deterministic: the states of two nodes differ after entry ${index}. ` +
+    'Use context.now and context.random() instead of Date and Math.random()'
+  );
+}
+
 function createOptions({ version = 1 }: AnyMachine, logger: Logger) {
   return { logger, sessionsMax: SESSIONS_MAX, commonVersion: () => version };
 }

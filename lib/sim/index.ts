@@ -1,6 +1,11 @@
 import { checkDefinition, type Machine } from '../machine/definition.ts';
 import { Campaign, type SimulateOptions, type SimulationResult } from './campaign.ts';
-import { createMachineSystem, type GeneratedCall, type MachineChecks } from './machine-system.ts';
+import {
+  createMachineSystem,
+  explainViolation,
+  type GeneratedCall,
+  type MachineChecks,
+} from './machine-system.ts';
 import type { Prng } from './prng.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 
@@ -73,11 +78,12 @@ export async function simulateMachine<State, Commands, Queries>(
 ): Promise<SimulationResult> {
   const checks = { generate, invariant } as MachineChecks;
   const system = createMachineSystem(checkDefinition(machine), checks);
-  const result = await simulate(system, { seeds: 10, ...options });
+  // The error names the original seed, so shrinking would only delay it beyond a test's timeout.
+  const result = await simulate(system, { seeds: 10, shrinkSeconds: 0, ...options });
   if (!result.failed) return result;
   const { seed, violation } = result.failed.original;
   throw new Error(
-    `the machine ${machine.name} failed with seed ${seed}: ${violation?.message}; ` +
+    `the machine ${machine.name} failed with seed ${seed}: ${explainViolation(violation?.message)}; ` +
       `to repeat the run, pass { firstSeed: ${seed}, seeds: 1 }`,
     { cause: result.failed },
   );

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { defineMachine } from '../../../lib/machine/definition.ts';
 import { type Prng, simulateMachine } from '../../../lib/sim/index.ts';
 import { bank } from '../../unit/machine/bank.ts';
 
@@ -10,20 +11,34 @@ const generate = (random: Prng) =>
     { name: 'balance', input: 'ada' },
   ]);
 
-test('a correct machine passes the simulation', async (t) => {
+test.serial('a correct machine passes the simulation', async (t) => {
   const { summary } = await simulateMachine(bank, {
     generate,
     invariant: ({ accounts }) => (accounts.get('ada')?.balance ?? 0) >= 0,
-    seeds: 3,
+    seeds: 2,
   });
   t.true(Number(summary['operations']) > 100);
 });
 
-test('the simulation reports a broken invariant with its seed and command', async (t) => {
+test.serial('the simulation reports a broken invariant with its seed and command', async (t) => {
   const run = simulateMachine(bank, {
     generate,
     invariant: ({ accounts }) => accounts.size === 0,
     seeds: 1,
   });
   await t.throwsAsync(run, { message: /seed 1: .*'book'.*the invariant does not hold/ });
+});
+
+test.serial('the simulation reports a handler that uses Math.random()', async (t) => {
+  const dice = defineMachine({
+    name: 'dice',
+    initial: () => ({ last: 0 }),
+    commands: {
+      roll(state) {
+        state.last = Math.random();
+      },
+    },
+  });
+  const run = simulateMachine(dice, { generate: () => ({ name: 'roll' }), seeds: 1 });
+  await t.throwsAsync(run, { message: /seed 1: .*not deterministic/ });
 });

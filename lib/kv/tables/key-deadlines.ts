@@ -2,7 +2,7 @@ import type { Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 
 /** The first byte of these rows. No log time starts with it, so they follow those of `ExpiryIndex`. */
-export const KEY_DEADLINES_START = Buffer.from([0xff]);
+export const KEY_DEADLINES_START: Buffer = Buffer.from([0xff]);
 const KEY_AT = 1 + U48_BYTES;
 const NO_KEY = Buffer.alloc(0);
 /** A placeholder row value. Only the row key carries information. */

@@ -19,6 +19,7 @@ import { rateLimited } from '../../lib/util/logger.ts';
 import { type MemberOptions, runMember } from '../join.ts';
 import type { RunningNode } from '../run-node.ts';
 import { runWhileLeader } from './leader-work.ts';
+import { removeSelf } from './leave.ts';
 import { observeMembers, observeRole, observeView } from './observe.ts';
 import { resolveOptions } from './options.ts';
 import type { Replica, ReplicateOptions } from './types.ts';
@@ -117,6 +118,7 @@ function assemble({ id, node, client, adapter, changed$, logger }: Parts): AnyRe
     await client.close({ waitMs: STOP_WAIT_MS });
     await Promise.all([node.stop(), closed]);
   };
+  let removal: Promise<void> | null = null;
   return {
     ...client.machine(adapter.machineName),
     id,
@@ -128,18 +130,16 @@ function assemble({ id, node, client, adapter, changed$, logger }: Parts): AnyRe
     closed,
     stop,
     leave: async () => {
-      await client.removeMember(id).catch((error: unknown) => {
-        // A removed node stops by itself, sometimes before it can relay the reply.
-        if (!wasRemoved(node, id)) throw error;
+      // Concurrent calls share one removal. After a failure, the next call starts a new one.
+      removal ??= removeSelf(id, node, client).catch((error: unknown) => {
+        removal = null;
+        throw error;
       });
+      await removal;
       await Promise.race([closed, sleep(STOP_WAIT_MS, undefined, { ref: false })]);
       await stop();
     },
   };
-}
-
-function wasRemoved(node: RunningNode, id: number): boolean {
-  return node.status()?.configuration.members.every((member) => member.id !== id) ?? false;
 }
 
 /** Calls go through this node, which forwards commands to the leader and serves queries itself. */

@@ -60,8 +60,10 @@ function listNames(folder: string, extension: string): readonly string[] {
   return files.map((file) => file.slice(0, -extension.length));
 }
 
-/** Each `@ts-expect-error` fails the compilation if the types accept the next line. */
+/** `assertSame` fails the compilation if an inferred type is wider than expected, such as `any`. */
 const MACHINE_TYPES = `
+type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
+declare function assertSame<A, B>(isSame: Same<A, B>): void;
 const sum = defineMachine({
   name: 'sum',
   initial: () => ({ total: 0 }),
@@ -72,20 +74,17 @@ export async function useMachine(): Promise<number[]> {
   const node = await replicate(sum, { id: 1, data: 'data', members: { 1: 'host:1' } });
   const remote = connect({ endpoints: [] }).machine<typeof sum>('sum');
   const leader = await (await testCluster({ size: 1, machine: sum })).leader();
-  // @ts-expect-error
-  await node.commands.add('1');
-  // @ts-expect-error
-  await remote.commands.add('1');
-  // @ts-expect-error
-  await remote.commands.add();
-  // @ts-expect-error
-  await leader.commands.subtract(1);
-  // @ts-expect-error
-  const text: string = await remote.queries.total();
-  // @ts-expect-error
-  node.select((state) => state.missing);
-  // @ts-expect-error
-  await sim.simulateMachine(sum, { generate: () => ({ name: 'add' }), invariant: (state) => state.missing });
+  const total = await remote.queries.total();
+  const view = node.select((state) => state.total);
+  assertSame<Parameters<typeof node.commands.add>[0], number>(true);
+  assertSame<Parameters<typeof remote.commands.add>[0], number>(true);
+  assertSame<keyof typeof leader.commands, 'add'>(true);
+  assertSame<typeof total, number>(true);
+  view.subscribe((value) => assertSame<typeof value, number>(true));
+  await sim.simulateMachine(sum, {
+    generate: () => ({ name: 'add', input: 1 }),
+    invariant: (state) => assertSame<typeof state.total, number>(true),
+  });
   return [await node.commands.add(1), await remote.queries.total(), await leader.commands.add(1)];
 }`;
 

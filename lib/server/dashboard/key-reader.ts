@@ -52,6 +52,8 @@ export class KeyReader {
       return { prefix, keys, more, chosen, versions };
     } catch (error) {
       if (!(error instanceof RaftmqError)) throw error;
+      if (error.code === 'UNKNOWN_OP')
+        return { problem: 'This cluster runs a custom state machine, which has no keys.' };
       return { problem: error.message };
     }
   }

@@ -4,7 +4,7 @@ import type { BenchRequest } from '../lib/cli/bench/target.ts';
 
 const CONNECT_TIMEOUT_MS = 20_000;
 
-/** Assigns requests to connections by ID, so that each slot of the load keeps its connection. */
+/** Assigns requests to connections by ID, so that each concurrent caller keeps one connection. */
 export function groupByConnection<Connection>(
   requests: readonly BenchRequest[],
   connections: readonly Connection[],

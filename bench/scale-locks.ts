@@ -50,7 +50,7 @@ async function withClients(
   }
 }
 
-/** Measures the requests of one waiter, after `size` writes that follow the holder's key. */
+/** Measures the request rate of a waiter whose predecessor took the lock `size` writes ago. */
 async function measureOldHolder(
   holder: Client,
   waiter: Client,
@@ -68,7 +68,7 @@ async function measureOldHolder(
   return `${idleRate} requests/s while waiting`;
 }
 
-/** Queues `size` waiters at once, and then hands the lock through all of them. */
+/** Queues `size` waiters at once, and then lets each acquire and release the lock. */
 async function measureQueue(
   holder: Client,
   waiters: Client,

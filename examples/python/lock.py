@@ -112,7 +112,7 @@ class Lock:
                 self.check_waiting()
                 if not blocking or not (error.is_transient or error.code in ("LEASE_EXPIRED", "COMPACTED")):
                     raise
-                # A waiter keeps its place unless its key is gone or was not created with certainty.
+                # A waiter keeps its place unless its key is gone or the put's outcome is unknown.
                 if self.entry and (error.code == "LEASE_EXPIRED" or self.entry.fence is None):
                     self.entry.end()
                 time.sleep(RETRY_S)
@@ -271,7 +271,8 @@ class Entry:
             self.renew_until_ended()
         finally:
             self.end()
-            # An overwritten key may have no lease, and only a revocation stops a put that is still in flight.
+            # Both steps are needed. The delete removes a key that was overwritten without its lease,
+            # and the revocation makes a put that is still in flight fail.
             self.retry("delete", key=self.key)
             self.retry("lease.revoke", lease=self.lease)
             self.removed.set()

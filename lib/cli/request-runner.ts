@@ -20,7 +20,7 @@ export function submitRequest(
   { op, args, isBuiltIn }: CliRequest,
   client: Client,
 ): Promise<Result> {
-  // In a raw request, `timeout` is the field of the protocol and never an argument.
+  // In a raw request, `timeout` is always the request timeout, never an argument of the operation.
   const { timeout, ...others } = args;
   const timeoutMs = (timeout ?? undefined) as number | undefined;
   return client.request(op, others, { timeoutMs, builtIn: isBuiltIn });

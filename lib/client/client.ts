@@ -160,7 +160,7 @@ export class Client {
 
   /**
    * Atomically deletes up to 10,000 keys from `from` (inclusive) to `to` (exclusive). A null bound
-   * is open, and two of them require `all: true`.
+   * is open. If both are null, `all: true` is required.
    * @example
    * const { deleted } = await client.deleteRange('log/2024', 'log/2025');
    */
@@ -242,14 +242,14 @@ export class Client {
     checkRequestOptions('cas', others);
     const expiry = renameTtl('update', { lease, ttlMs });
     const deadline = this.#deadline('update', options);
-    const limits = (): RequestOptions => ({ ...others, ...deadline.requestOptions() });
+    const requestOptions = (): RequestOptions => ({ ...others, ...deadline.requestOptions() });
     const requests: UpdateRequests<Value> = {
-      get: () => this.get<Value>(key, limits()),
+      get: () => this.get<Value>(key, requestOptions()),
       swap: (current, value) => {
         if (current.found && lease === undefined && ttlMs === undefined)
-          return this.#swapKeepingExpiry(key, current, value, limits);
+          return this.#swapKeepingExpiry(key, current, value, requestOptions);
         const expect = current.found ? { rev: current.rev } : { absent: true };
-        return this.#swap({ key, expect, value, ...expiry }, limits());
+        return this.#swap({ key, expect, value, ...expiry }, requestOptions());
       },
     };
     return await this.#updater.update(key, change, requests, deadline);
@@ -263,16 +263,16 @@ export class Client {
     key: string,
     { rev, lease }: Op.GetResult,
     value: unknown,
-    limits: () => RequestOptions,
+    requestOptions: () => RequestOptions,
   ): Promise<boolean> {
     const expect = { rev };
-    if (await this.#transport.hasVersion(3, limits))
-      return await this.#swap({ key, expect, value, lease: 'keep' }, limits());
+    if (await this.#transport.hasVersion(3, requestOptions))
+      return await this.#swap({ key, expect, value, lease: 'keep' }, requestOptions());
     // Below cluster version 3, only `put` takes a lease, and only by its ID.
-    if (lease === undefined) return await this.#swap({ key, expect, value }, limits());
+    if (lease === undefined) return await this.#swap({ key, expect, value }, requestOptions());
     const steps = [{ op: 'put', key, value, lease }] as const;
     // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
-    return (await this.txn({ if: [{ key, expect }], then: steps }, limits())).succeeded;
+    return (await this.txn({ if: [{ key, expect }], then: steps }, requestOptions())).succeeded;
   }
 
   /**
@@ -670,7 +670,8 @@ export class Client {
 
   async #close(): Promise<void> {
     const released = this.#contenders.close();
-    // A client without locks rejects further requests at once.
+    // Wait only if there are locks to release. Otherwise close synchronously, so that the client
+    // rejects further requests immediately.
     if (this.#contenders.isBusy) await released;
     await this.#transport.close();
   }

@@ -198,7 +198,7 @@ export type Change<Value = unknown> = {
   readonly rev: number;
   readonly key: string;
   /**
-   * In the result of `changes`: the same log entry made a later change that matches the prefix.
+   * Set by `changes` if the same log entry made a later change that matches the prefix.
    * Watches omit it; use `watch.batches()` instead.
    */
   readonly continues?: true;
@@ -273,7 +273,7 @@ export type Status = {
   /** The node's ID for the `quorum` argument of a read, if it can be part of a quorum. */
   readonly quorumId?: number;
   /**
-   * A fingerprint that is equal on all nodes with the same set of keys. Absent without
+   * A fingerprint of the node's authorized CURVE keys, for comparing nodes. Absent without
    * authentication.
    */
   readonly keys?: string;

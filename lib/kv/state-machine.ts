@@ -202,12 +202,12 @@ export class KvStateMachine implements StateMachine {
     const { rev, changeLog } = state;
     changeLog.flush(rev);
     sessions.flush();
-    const progress = { logTime, clusterId, digests: digests.persistentState() };
+    const metaFields = { logTime, clusterId, digests: digests.persistentState() };
     writeMeta(this.context.meta, {
       applied: this.context.applied,
       rev,
       changeLogBytes: changeLog.bytes,
-      ...progress,
+      ...metaFields,
     });
     writeAppliedVersion(this.context.meta, this.#database);
     writeTtlKeyCount(this.context.meta, state.keyDeadlines.count);

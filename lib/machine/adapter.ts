@@ -73,38 +73,43 @@ export class MachineAdapter implements StateMachine {
     this.machineVersion = machine.version ?? 1;
     this.digests = new MachineDigests(options.onDigest && SMALL_STATE_TOKENS);
     this.initialState = encodeExact(machine.initial(), 'state');
-    const books = createBookkeeping(machine.name);
-    this.#executor = new Executor(machine, options.logger, books, decodeExact(this.initialState));
+    const bookkeeping = createBookkeeping(machine.name);
+    this.#executor = new Executor(
+      machine,
+      options.logger,
+      bookkeeping,
+      decodeExact(this.initialState),
+    );
   }
 
   get state(): unknown {
     return this.#executor.state;
   }
 
-  get books(): Readonly<Bookkeeping> {
-    return this.#executor.books;
+  get bookkeeping(): Readonly<Bookkeeping> {
+    return this.#executor.bookkeeping;
   }
 
   get applied(): Index {
-    return this.books.index;
+    return this.bookkeeping.index;
   }
 
   get rev(): number {
-    return this.books.rev;
+    return this.bookkeeping.rev;
   }
 
   get enabledMachineVersion(): number {
-    return this.books.version;
+    return this.bookkeeping.version;
   }
 
   get sizes(): StateMachineSizes {
-    return { sessions: this.books.sessions.size, leases: 0 };
+    return { sessions: this.bookkeeping.sessions.size, leases: 0 };
   }
 
   /** Any command may read `context.now` or set a timer, so log time must be current for all. */
   get logTime(): LogTime {
     return {
-      now: this.books.now,
+      now: this.bookkeeping.now,
       entries: this.#clockEntries,
       next: this.#executor.nextDue,
       isTimed,
@@ -119,7 +124,7 @@ export class MachineAdapter implements StateMachine {
   check(request: Request): ErrorReply | null {
     const { sessionsMax, commonVersion } = this.#options;
     return validateRequest(
-      { machine: this.#machine, books: this.books, sessionsMax, commonVersion },
+      { machine: this.#machine, bookkeeping: this.bookkeeping, sessionsMax, commonVersion },
       request,
     );
   }
@@ -134,7 +139,7 @@ export class MachineAdapter implements StateMachine {
       const { index } = entry;
       results.push({ index, reply: this.#executor.apply(entry), changes: NO_CHANGES });
       if (entry.kind === 'clock') this.#clockEntries += 1;
-      if (this.books.version > 0 && this.digests.isDue(index)) this.#digest(index);
+      if (this.bookkeeping.version > 0 && this.digests.isDue(index)) this.#digest(index);
       if (this.applyPausedUntil !== null || budget?.isTimeUp()) break;
     }
     this.#options.onChange?.();
@@ -163,15 +168,15 @@ export class MachineAdapter implements StateMachine {
   }
 
   async copy(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint> {
-    const { index, term, rev } = this.books;
+    const { index, term, rev } = this.bookkeeping;
     for (const part of await this.#runSteps(encodeSnapshot(this.#executor))) await write(part);
     return { applied: { index, term }, rev };
   }
 
   async install(content: AsyncIterable<Uint8Array>): Promise<void> {
     const { logger, pause = async () => {}, onChange } = this.#options;
-    const { books, state } = await decodeSnapshot(this.machineName, content, pause);
-    this.#executor = new Executor(this.#machine, logger, books, state);
+    const { bookkeeping, state } = await decodeSnapshot(this.machineName, content, pause);
+    this.#executor = new Executor(this.#machine, logger, bookkeeping, state);
     onChange?.();
   }
 
@@ -181,7 +186,7 @@ export class MachineAdapter implements StateMachine {
 
   #digest(index: Index): void {
     const { logger, onDigest } = this.#options;
-    const steps = this.digests.record(index, this.state, this.books.outcomeSum);
+    const steps = this.digests.record(index, this.state, this.bookkeeping.outcomeSum);
     this.#runSteps(steps).then(onDigest, (error: unknown) => {
       logger.error('state.unsupported', { index, reason: describeException(error).reason });
     });

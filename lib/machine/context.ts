@@ -11,24 +11,24 @@ export class HandlerContext implements Context {
   readonly version: number;
   /** The timers that the handler has set, or cancelled (null). A rejection discards them. */
   timerChanges: Map<string, number | null> | null = null;
-  readonly #books: Pick<Bookkeeping, 'clusterId' | 'rev'>;
+  readonly #bookkeeping: Pick<Bookkeeping, 'clusterId' | 'rev'>;
   readonly #hasOnTimer: boolean;
   readonly #isInTimer: boolean;
   #seed: number | null = null;
 
-  constructor(books: Bookkeeping, hasOnTimer: boolean, isInTimer: boolean) {
-    this.index = books.index;
-    this.now = books.now;
-    this.version = books.version;
-    this.#books = books;
+  constructor(bookkeeping: Bookkeeping, hasOnTimer: boolean, isInTimer: boolean) {
+    this.index = bookkeeping.index;
+    this.now = bookkeeping.now;
+    this.version = bookkeeping.version;
+    this.#bookkeeping = bookkeeping;
     this.#hasOnTimer = hasOnTimer;
     this.#isInTimer = isInTimer;
   }
 
   /** The generator is SplitMix32. Replaying a log must give the same numbers, so it cannot change. */
   readonly random = (): number => {
-    const { clusterId, rev } = this.#books;
-    // Several timers can fire at one index, and the rev tells them apart.
+    const { clusterId, rev } = this.#bookkeeping;
+    // Several timers can fire at one index, so the seed also includes the rev.
     this.#seed ??= mix(mix(mix(clusterId) ^ this.index) ^ rev);
     this.#seed = (this.#seed + 0x9e3779b9) | 0;
     const high = mix(this.#seed) >>> 5;
@@ -41,7 +41,8 @@ export class HandlerContext implements Context {
     if (!(typeof ms === 'number' && ms >= 0 && ms <= TIMER_MS_MAX)) {
       throw new RangeError(`context.after requires a delay of 0 to 2^45 ms, but got ${ms}`);
     }
-    // At a command, log time may lag by one step, which would make the timer fire early.
+    // During a command, log time may be one clock step behind. Add that step,
+    // or the timer could fire early.
     const lagMs = this.#isInTimer ? 0 : CLOCK_STEP_MS;
     this.#change(key, this.now + lagMs + Math.max(1, Math.ceil(ms)));
   };

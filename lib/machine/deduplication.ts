@@ -23,16 +23,16 @@ const ONCE_EXPIRY_SLACK_MS = 10_000;
 export class Deduplication {
   /** The earliest log time at which something may expire. Renewals make it too early at worst. */
   nextExpiry: number | null = null;
-  readonly #books: Bookkeeping;
+  readonly #bookkeeping: Bookkeeping;
 
-  constructor(books: Bookkeeping) {
-    this.#books = books;
+  constructor(bookkeeping: Bookkeeping) {
+    this.#bookkeeping = bookkeeping;
     this.#findNextExpiry();
   }
 
   /** Applies `session.open`, `session.keep` or `session.close`. */
   applySessionRequest(request: Request): Reply | ErrorReply {
-    const { sessions, clusterId, index, now } = this.#books;
+    const { sessions, clusterId, index, now } = this.#bookkeeping;
     const command = parseCommand(request);
     if ('ok' in command) return command;
     if (command.op === 'session.open') {
@@ -50,7 +50,7 @@ export class Deduplication {
   }
 
   hasRun({ session, seq }: Request): boolean {
-    const found = this.#books.sessions.get(session ?? 0);
+    const found = this.#bookkeeping.sessions.get(session ?? 0);
     return found !== undefined && seq !== null && (seq <= found.floor || found.outcomes.has(seq));
   }
 
@@ -71,7 +71,7 @@ export class Deduplication {
 
   /** Runs a command unless it has run with this key. A rejected command may run again. */
   runOnce(key: string, run: () => StoredOutcome): StoredOutcome {
-    const { once, now } = this.#books;
+    const { once, now } = this.#bookkeeping;
     const earlier = once.get(key);
     if (earlier) return earlier;
     const outcome = run();
@@ -85,7 +85,7 @@ export class Deduplication {
 
   /** Removes what has expired. It runs at every clock entry, so that all nodes do it together. */
   expire(): void {
-    const { sessions, once, now } = this.#books;
+    const { sessions, once, now } = this.#bookkeeping;
     for (const [id, { expiresAt }] of sessions) if (expiresAt <= now) sessions.delete(id);
     for (const [key, { expiresAt }] of once) {
       if (expiresAt > now) break;
@@ -95,9 +95,9 @@ export class Deduplication {
   }
 
   #findNextExpiry(): void {
-    const [oldest] = this.#books.once.values();
+    const [oldest] = this.#bookkeeping.once.values();
     this.nextExpiry = oldest ? oldest.expiresAt + ONCE_EXPIRY_SLACK_MS : null;
-    for (const { expiresAt } of this.#books.sessions.values()) this.#expireBy(expiresAt);
+    for (const { expiresAt } of this.#bookkeeping.sessions.values()) this.#expireBy(expiresAt);
   }
 
   #expireBy(time: number): void {
@@ -105,8 +105,8 @@ export class Deduplication {
   }
 
   #renew(id: number): MachineSession | undefined {
-    const session = this.#books.sessions.get(id);
-    if (session) session.expiresAt = expiryTime(this.#books.now, session.ttlMs);
+    const session = this.#bookkeeping.sessions.get(id);
+    if (session) session.expiresAt = expiryTime(this.#bookkeeping.now, session.ttlMs);
     return session;
   }
 }

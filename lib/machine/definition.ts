@@ -1,6 +1,6 @@
 import { ConfigError } from '../util/errors.ts';
 
-/** What a command may use besides the state and its input. It is the same on every node. */
+/** The deterministic environment of a command. It is the same on every node. */
 export type Context = {
   /** The index of the command's log entry. It is unique, and it increases. */
   readonly index: number;

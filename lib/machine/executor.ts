@@ -38,21 +38,21 @@ const TIMERS_PER_ENTRY = 32;
 /** Applies log entries to the application's state. It is a deterministic function of the log. */
 export class Executor {
   state: unknown;
-  readonly books: Bookkeeping;
+  readonly bookkeeping: Bookkeeping;
   readonly deduplication: Deduplication;
   readonly #machine: AnyMachine;
   readonly #logger: Logger;
   readonly #timers: TimerQueue;
 
   /** @throws {IdentityError} if the state needs a newer version of the machine. */
-  constructor(machine: AnyMachine, logger: Logger, books: Bookkeeping, state: unknown) {
+  constructor(machine: AnyMachine, logger: Logger, bookkeeping: Bookkeeping, state: unknown) {
     this.#machine = machine;
     this.#logger = logger;
-    this.books = books;
+    this.bookkeeping = bookkeeping;
     this.state = state;
-    this.deduplication = new Deduplication(books);
-    this.#timers = new TimerQueue(books.timers);
-    this.#requireVersion(books.version);
+    this.deduplication = new Deduplication(bookkeeping);
+    this.#timers = new TimerQueue(bookkeeping.timers);
+    this.#requireVersion(bookkeeping.version);
   }
 
   /** The earliest log time at which a timer is due or something may expire. */
@@ -66,8 +66,8 @@ export class Executor {
    * this node differ from the others.
    */
   apply(entry: Entry): Reply | ErrorReply | null {
-    this.books.index = entry.index;
-    this.books.term = entry.term;
+    this.bookkeeping.index = entry.index;
+    this.bookkeeping.term = entry.term;
     if (entry.kind === 'clock') this.#advanceTime(decodeClock(payloadOf(entry)));
     if (entry.kind === 'config') this.#applyConfiguration(payloadOf(entry));
     if (entry.kind !== 'command') return null;
@@ -86,12 +86,12 @@ export class Executor {
     const [nameArg, onceArg, termArg] = [args.get('name'), args.get('once'), args.get('term')];
     const name = (nameArg && readString(nameArg)) ?? '';
     const handler = Object.hasOwn(commands, name) ? commands[name] : undefined;
-    if (!handler) throw missingCommand(this.#machine, name, this.books.index);
+    if (!handler) throw missingCommand(this.#machine, name, this.bookkeeping.index);
     const term = termArg && readUint(termArg);
     const run = (): StoredOutcome =>
       this.#run(`command ${name}`, false, (context) => {
-        if (term && term !== this.books.term)
-          throw new Rejection('STALE_TERM', { term: this.books.term });
+        if (term && term !== this.bookkeeping.term)
+          throw new Rejection('STALE_TERM', { term: this.bookkeeping.term });
         return handler.call(commands, this.state, decodeInput(args), context);
       });
     const once = onceArg && readString(onceArg);
@@ -100,36 +100,39 @@ export class Executor {
 
   /** Runs application code. An exception fails this call alone, and nothing is rolled back. */
   #run(handler: string, isInTimer: boolean, run: (context: Context) => unknown): StoredOutcome {
-    const { books } = this;
-    const context = new HandlerContext(books, this.#machine.onTimer !== undefined, isInTimer);
+    const { bookkeeping } = this;
+    const context = new HandlerContext(bookkeeping, this.#machine.onTimer !== undefined, isInTimer);
     let outcome: Outcome;
     try {
       outcome = runHandler(() => run(context));
     } catch (error) {
       const details = describeException(error);
-      this.#logger.error('handler.failed', { handler, index: books.index, ...details });
+      this.#logger.error('handler.failed', { handler, index: bookkeeping.index, ...details });
       const message = `${handler} failed, and may have changed the state: ${details.reason}`;
       outcome = { field: 'failed', bytes: Buffer.from(message) };
     }
     const { field, bytes } = outcome;
     if (field !== 'rejected') {
-      books.rev += 1;
+      bookkeeping.rev += 1;
       for (const [key, at] of context.timerChanges ?? []) {
         if (at === null) this.#timers.cancel(key);
         else this.#timers.set(key, at);
       }
     }
     // The text of an exception may differ between releases of Node.js.
-    books.outcomeSum = checksum(field === 'failed' ? FAILURE_MARK : bytes, books.outcomeSum);
-    return { field, bytes, index: books.index };
+    bookkeeping.outcomeSum = checksum(
+      field === 'failed' ? FAILURE_MARK : bytes,
+      bookkeeping.outcomeSum,
+    );
+    return { field, bytes, index: bookkeeping.index };
   }
 
   #advanceTime(ms: number): void {
-    this.books.now += ms;
+    this.bookkeeping.now += ms;
     this.deduplication.expire();
     for (let fired = 0; fired < TIMERS_PER_ENTRY; fired += 1) {
       const timer = this.#timers.first;
-      if (timer === undefined || timer.at > this.books.now) return;
+      if (timer === undefined || timer.at > this.bookkeeping.now) return;
       this.#timers.cancel(timer.key);
       this.#run('onTimer', true, (context) => {
         requireSynchronous(this.#machine.onTimer?.(this.state, timer.key, context));
@@ -141,9 +144,9 @@ export class Executor {
   #applyConfiguration(payload: Uint8Array): void {
     const configuration = decodeConfiguration(payload);
     const clusterId = typeof configuration === 'string' ? undefined : configuration.history;
-    if (clusterId === undefined || clusterId === this.books.clusterId) return;
-    if (this.books.clusterId !== 0) this.books.sessions.clear();
-    this.books.clusterId = clusterId;
+    if (clusterId === undefined || clusterId === this.bookkeeping.clusterId) return;
+    if (this.bookkeeping.clusterId !== 0) this.bookkeeping.sessions.clear();
+    this.bookkeeping.clusterId = clusterId;
   }
 
   /**
@@ -151,22 +154,22 @@ export class Executor {
    * `initial` may differ, must replay the log from the same state.
    */
   #enable({ args }: Request): Reply {
-    const { books } = this;
+    const { bookkeeping } = this;
     const [versionArg, stateArg] = [args.get('version'), args.get('state')];
     const version = (versionArg && readUint(versionArg)) ?? 0;
     this.#requireVersion(version);
-    if (books.version === 0 && stateArg) {
+    if (bookkeeping.version === 0 && stateArg) {
       this.state = decodeExact(decodeRaw(stateArg));
-      books.version = version;
+      bookkeeping.version = version;
     }
-    while (books.version > 0 && books.version < version) {
-      books.version += 1;
+    while (bookkeeping.version > 0 && bookkeeping.version < version) {
+      bookkeeping.version += 1;
       // An upgrade that changes the state in place may return nothing.
       this.state =
-        requireSynchronous(this.#machine.upgrade?.(this.state, books.version)) ?? this.state;
-      this.#logger.info('machine.version', { version: books.version });
+        requireSynchronous(this.#machine.upgrade?.(this.state, bookkeeping.version)) ?? this.state;
+      this.#logger.info('machine.version', { version: bookkeeping.version });
     }
-    return { ok: true, version: books.version, index: books.index };
+    return { ok: true, version: bookkeeping.version, index: bookkeeping.index };
   }
 
   #requireVersion(version: number): void {

@@ -15,16 +15,16 @@ import type { Bookkeeping } from './replicated.ts';
 const MAGIC = 0x524d514d;
 const FORMAT = 1;
 
-type Content = { readonly books: Bookkeeping; readonly state: unknown };
+type Content = { readonly bookkeeping: Bookkeeping; readonly state: unknown };
 
 /** Encodes a snapshot in steps of a few milliseconds. Nothing may change until the last one. */
 export function* encodeSnapshot({
-  books,
+  bookkeeping,
   state,
 }: Content): Generator<undefined, readonly Buffer[]> {
   const parts = [encodeU32(MAGIC), encodeU32(FORMAT)];
   for (const encoder of [
-    new ExactEncoder(books, 'bookkeeping'),
+    new ExactEncoder(bookkeeping, 'bookkeeping'),
     new ExactEncoder(state, 'state'),
   ]) {
     while (!encoder.isDone) {
@@ -56,9 +56,9 @@ export async function decodeSnapshot(
       `the snapshot has machine format ${format}, but this release reads format ${FORMAT}; upgrade raftmq`,
     );
   }
-  const books = (await readSection(reader, pause)) as Bookkeeping;
-  if (books?.name !== name) throw foreignSnapshot(name, `the machine ${books?.name}`);
-  return { books, state: await readSection(reader, pause) };
+  const bookkeeping = (await readSection(reader, pause)) as Bookkeeping;
+  if (bookkeeping?.name !== name) throw foreignSnapshot(name, `the machine ${bookkeeping?.name}`);
+  return { bookkeeping, state: await readSection(reader, pause) };
 }
 
 async function readSection(reader: ByteReader, pause: () => Promise<void>): Promise<unknown> {

@@ -14,7 +14,7 @@ const ONCE_LENGTH_MAX = 1024;
 
 export type ValidationContext = {
   readonly machine: AnyMachine;
-  readonly books: Bookkeeping;
+  readonly bookkeeping: Bookkeeping;
   readonly sessionsMax: number;
   /** Returns the highest version that every member is known to run. */
   readonly commonVersion: () => number;
@@ -38,7 +38,7 @@ export function validateRequest(context: ValidationContext, request: Request): E
 }
 
 function validateCall(context: ValidationContext, { op, args }: Request): ErrorReply | null {
-  const { machine, books } = context;
+  const { machine, bookkeeping } = context;
   const name = readText(args.get('name')) ?? '';
   const [kind, handlers = {}] =
     op === 'call' ? ['command', machine.commands] : ['query', machine.queries];
@@ -49,11 +49,11 @@ function validateCall(context: ValidationContext, { op, args }: Request): ErrorR
       `${machine.name} has no ${kind} ${quote(name)}; it has: ${known}`,
     );
   }
-  if (books.version === 0) return NOT_INITIALIZED;
+  if (bookkeeping.version === 0) return NOT_INITIALIZED;
   const input = decodeInput(args);
   if (op === 'query') return validateReadMode(args.get('read'));
   const since = (Object.hasOwn(machine.since ?? {}, name) && machine.since?.[name]) || 1;
-  if (since > books.version) return versionNotEnabled(context, name, since);
+  if (since > bookkeeping.version) return versionNotEnabled(context, name, since);
   if (machine.check && Object.hasOwn(machine.check, name))
     requireSynchronous(machine.check[name]?.(input));
   return validateCallOptions(args.get('once'), args.get('term'));
@@ -77,20 +77,20 @@ function validateCallOptions(once: Raw | undefined, term: Raw | undefined): Erro
 }
 
 function versionNotEnabled(context: ValidationContext, name: string, since: number): ErrorReply {
-  const problem = `${name} requires machine version ${since}, but version ${context.books.version} is in effect`;
+  const problem = `${name} requires machine version ${since}, but version ${context.bookkeeping.version} is in effect`;
   return context.commonVersion() >= since
     ? errorReply('NOT_READY', `${problem}; every member runs it, so retry shortly`)
     : errorReply('UNKNOWN_OP', `${problem}; it is enabled once every member runs it`);
 }
 
 function validateEnable(context: ValidationContext, args: Request['args']): ErrorReply | null {
-  const { machine, books } = context;
+  const { machine, bookkeeping } = context;
   const [versionArg, state] = [args.get('version'), args.get('state')];
   const version = (versionArg && readUint(versionArg)) ?? 0;
   if (state) decodeExact(decodeRaw(state));
   // A majority can create the cluster, so the first version does not wait for every member.
-  const highest = books.version === 0 ? (machine.version ?? 1) : context.commonVersion();
-  if (version >= 1 && version <= Math.max(highest, books.version)) return null;
+  const highest = bookkeeping.version === 0 ? (machine.version ?? 1) : context.commonVersion();
+  if (version >= 1 && version <= Math.max(highest, bookkeeping.version)) return null;
   return errorReply(
     'BAD_REQUEST',
     `cannot enable version ${version}: the members run version ${highest}`,
@@ -98,12 +98,12 @@ function validateEnable(context: ValidationContext, args: Request['args']): Erro
 }
 
 function validateSessionRequest(
-  { books, sessionsMax }: ValidationContext,
+  { bookkeeping, sessionsMax }: ValidationContext,
   request: Request,
 ): ErrorReply | null {
   const command = parseCommand(request);
   if ('ok' in command) return command;
-  if (command.op !== 'session.open' || books.sessions.size < sessionsMax) return null;
+  if (command.op !== 'session.open' || bookkeeping.sessions.size < sessionsMax) return null;
   const message = `the limit of ${sessionsMax} sessions is reached; close clients or raise client.sessions`;
   return { ...errorReply('BUSY', message), limit: 'client.sessions' };
 }

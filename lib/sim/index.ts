@@ -61,7 +61,7 @@ export async function simulate<A>(
 export type SimulateMachineOptions<State> = Partial<SimulateOptions> & {
   /** Returns the next call of a simulated client. Use only `random`, so that a seed is repeatable. */
   readonly generate: (random: Prng) => GeneratedCall;
-  /** Is checked after every log entry. It fails by throwing or by returning false. */
+  /** A check that runs after every log entry. It fails by throwing or by returning false. */
   readonly invariant?: (state: State) => unknown;
 };
 

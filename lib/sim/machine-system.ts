@@ -55,8 +55,8 @@ export function createMachineSystem(
       checkRealTime(history.operations) ??
       checkReplay(machine, checks, history, logs.get(plan) ?? new Map()),
     digest: (stateMachine) => {
-      const { state, books } = stateMachine as MachineAdapter;
-      return `${encodeExact(state, 'state').reduce((sum, chunk) => checksum(chunk, sum), books.outcomeSum)}`;
+      const { state, bookkeeping } = stateMachine as MachineAdapter;
+      return `${encodeExact(state, 'state').reduce((sum, chunk) => checksum(chunk, sum), bookkeeping.outcomeSum)}`;
     },
   };
 }

@@ -66,7 +66,8 @@ export interface StateMachine {
 
   /**
    * True if the state machine implements the `session.*` operations and applies each `seq` of a
-   * session only once. By default, it must have `logTime` and route `session.open` as a write.
+   * session only once. If omitted, it is true when the state machine has `logTime` and routes
+   * `session.open` as a write.
    */
   readonly hasSessions?: boolean | undefined;
 
@@ -104,7 +105,7 @@ export interface StateMachine {
    */
   isDuplicate?(request: Request): boolean;
 
-  /** Lets the node measure and reclaim the space of the built-in database. Omit it. */
+  /** Internal: lets the node measure and reclaim the space of the built-in database. */
   readonly managedStorage?: ManagedStorage | undefined;
 
   /** Serves a read from the current state. */
@@ -192,7 +193,7 @@ export type LogTime = {
    * because a node that has just restarted does not know when log time last advanced.
    */
   readsClock?(request: Request): boolean;
-  /** Receives a function that returns the real time since log time last advanced, for such reads. */
+  /** Sets the function with which those reads get the real time since log time last advanced. */
   setLagSource?(lagMs: () => number): void;
 };
 

@@ -97,7 +97,7 @@ class TestCluster<Node extends TestNode> {
   /**
    * Starts a stopped node from its data. It does nothing if the node is running.
    *
-   * @param machine other code for this node, such as a newer version.
+   * @param machine the machine to run instead of the cluster's, such as a newer version.
    */
   async start(id: number, machine?: object): Promise<Node> {
     this.#checkId(id);

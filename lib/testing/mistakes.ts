@@ -11,7 +11,7 @@ const FAILING_EVENTS: ReadonlySet<string> = new Set([
   'database.differs',
 ]);
 
-/** Collects the mistakes that a cluster survives for a while, but that must fail a test. */
+/** Collects errors that must fail a test although the cluster keeps running, such as divergence. */
 export class MistakeDetector {
   readonly #digests = new Map<Index, { readonly node: number; readonly sum: number }>();
   #first: { readonly error: unknown } | null = null;

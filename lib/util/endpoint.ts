@@ -50,7 +50,7 @@ export function withoutBrackets(host: string): string {
   return host.replace(/^\[(.*)\]$/, '$1');
 }
 
-/** Returns whether `host` stands for every address of the machine. */
+/** Returns whether `host` is a wildcard, which binds all local addresses. */
 export function isWildcard(host: string): boolean {
   return WILDCARD_HOSTS.includes(withoutBrackets(host));
 }

@@ -108,7 +108,9 @@ function assemble({ id, node, client, adapter, changed$, logger }: Parts): AnyRe
   const role$ = observeRole(node.status$);
   // Once an entry of its own term is applied, the leader's state includes every earlier command.
   const leaderTerm$ = combineLatest([role$, changed$]).pipe(
-    map(([{ role, term }]) => (role === 'leader' && adapter.books.term === term ? term : null)),
+    map(([{ role, term }]) =>
+      role === 'leader' && adapter.bookkeeping.term === term ? term : null,
+    ),
     distinctUntilChanged(),
     observeOn(asapScheduler),
     takeUntil(stopping$),

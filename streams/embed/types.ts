@@ -19,7 +19,7 @@ export type Leadership = { readonly term: number; readonly signal: AbortSignal }
 export type Replica<State, Commands, Queries> = Remote<Commands, Queries> & {
   readonly id: number;
   /**
-   * Observes this node's state. It emits a copy of the view at once, and again whenever the view
+   * Observes this node's state. It emits a copy of the view immediately, and whenever the view
    * changes. It may skip states, and may lag behind the leader.
    */
   select<View>(view: (state: State) => View): Observable<View>;
@@ -37,13 +37,13 @@ export type Replica<State, Commands, Queries> = Remote<Commands, Queries> & {
   readonly client: Client;
   /** Resolves once the node has stopped or was removed. Rejects with the cause if it fails. */
   readonly closed: Promise<void>;
-  /** Stops the node. It remains a member, and a leader hands over first. */
+  /** Stops the node. It remains a member, and a leader first transfers leadership. */
   stop(): Promise<void>;
   /** Removes the node from the cluster permanently, and stops it. */
   leave(): Promise<void>;
 };
 
-/** An address is `HOST:PORT`. It stands for three ports in a row: peers, clients and events. */
+/** An address is `HOST:PORT`. Peers use PORT, clients PORT + 1, and events PORT + 2. */
 export type ReplicateOptions = {
   readonly id: number;
   /** The data directory. The node keeps its files in a subdirectory named after its ID. */

@@ -8,7 +8,7 @@ export type MemberHealth = {
   readonly role: Member['role'];
   /** The endpoint at which the member replied, or else its advertised one. */
   readonly endpoint: string;
-  /** `unreachable` describes the path from this host, and not necessarily the member. */
+  /** `unreachable` means that this host got no reply. The member may still be healthy. */
   readonly state: 'healthy' | 'unhealthy' | 'unreachable';
   /** The leader that the member knows. Null if it knows none or did not reply. */
   readonly leader: number | null;
@@ -55,7 +55,7 @@ export function listReached({ members }: Survey): readonly Reached[] {
   return members.map(({ contact }) => contact).filter(isReached);
 }
 
-/** Returns a reason why a write cannot be trusted to commit, if the statuses alone show one. */
+/** Returns a problem that the statuses show without a test write, or null if they show none. */
 export function findClusterProblem(survey: Survey): string | null {
   const seeds = survey.seeds.filter(isReached);
   if (seeds.length === 0) {

@@ -10,7 +10,7 @@ export type RecipeClock = {
   readonly after: (ms: number, task: () => void) => () => void;
 };
 
-/** Node.js fires a timer with a longer delay immediately. */
+/** The longest delay that `setTimeout` supports. Beyond it, Node.js fires the timer immediately. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export const SYSTEM_CLOCK: RecipeClock = {

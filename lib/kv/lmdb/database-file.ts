@@ -24,7 +24,7 @@ export const FILE_NAME = 'data.mdb';
 /** The size of the metadata in a row of `KeyTable`, which does not count against the quota. */
 const KEY_METADATA_BYTES = 4 * U48_BYTES;
 
-/** The space for the marker and LMDB's lock file. A full disk makes the latter raise SIGBUS. */
+/** The space for the marker and LMDB's lock file. Using that file on a full disk raises SIGBUS. */
 const OPENING_BYTES = 64 << 10;
 
 export type SpaceOptions = {
@@ -40,7 +40,7 @@ export type SpaceOptions = {
  */
 export class LmdbDatabaseFile implements DatabaseFile {
   readonly #directory: string;
-  /** Created once, so that it refuses to write into a directory that replaces this one. */
+  /** Created once, so that writes fail if the directory is replaced later (see `realDisk`). */
   readonly #disk: Disk;
   readonly #pageCacheId: PageCacheId;
   readonly #limits: KvLimits;

@@ -4,7 +4,7 @@ import { TAG, TYPED_ARRAYS } from './tags.ts';
 /** A container whose children are being decoded. */
 type Frame = { readonly tag: number; readonly target: object; remaining: number; key: unknown };
 
-/** Decodes the chunks of an `ExactEncoder`. The chunks may come from a client, so it trusts nothing. */
+/** Decodes the chunks of an `ExactEncoder`. It validates them, since a client may send them. */
 export class ExactDecoder {
   readonly #root: unknown[] = [];
   readonly #stack: Frame[] = [{ tag: TAG.array, target: this.#root, remaining: 1, key: null }];

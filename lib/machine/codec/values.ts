@@ -1,6 +1,6 @@
 /**
- * Carries inputs and results. Data that msgpack can represent travels as ordinary msgpack, so that
- * clients in any language can use it. Anything else travels as chunks of the exact codec.
+ * Encodes inputs and results. Data that msgpack can represent is sent as ordinary msgpack, so that
+ * clients in any language can use it. Anything else is sent as the chunks of an `ExactEncoder`.
  */
 import { ExactDecoder } from './decoder.ts';
 import { ExactEncoder } from './encoder.ts';

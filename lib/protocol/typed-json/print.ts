@@ -91,7 +91,7 @@ function convertFloat(bytes: Buffer, bits: number): unknown {
   if (!writeFloat(bits, number).equals(bytes)) return { $msgpack: bytes.toString('base64') };
   if (bits === 64 && Number.isFinite(number) && !Number.isInteger(number)) return number;
   if (Object.is(number, -0)) return { [`$float${bits}`]: '-0' };
-  // Without quotes, a JSON reader would take the rounded digits of a large float for an integer.
+  // Without quotes, a JSON reader would parse the rounded digits of a large float as an integer.
   return { [`$float${bits}`]: Math.abs(number) < 2 ** 53 ? number : number.toExponential() };
 }
 

@@ -181,8 +181,8 @@ export class EventPublisher {
         // A result that covers several entries has one change for each of them.
         const entryEndRev = count > 1 ? rev : (changes.at(-1) as Change).rev;
         const change = { rev, key, value, entryEndRev };
-        const after = this.#progress.record(change);
-        if (hasKeySubscribers) this.#publishChange(change, after);
+        const previousRevs = this.#progress.record(change);
+        if (hasKeySubscribers) this.#publishChange(change, previousRevs);
       }
     }
     for (const { prefix, after, changes } of this.#progress.drainBatches()) {

@@ -33,8 +33,8 @@ function hasInitialMembers(origin: number | null): boolean {
 type OriginContext = Pick<RaftContext, 'identity' | 'initialMembers'>;
 
 /**
- * Tells clusters apart while one of two nodes has no cluster ID. Raft assumes that entries with the
- * same index and term are equal, which holds only for logs with the same origin.
+ * Distinguishes clusters while one of two nodes has no cluster ID. Raft assumes that entries with
+ * the same index and term are equal, which holds only for logs with the same origin.
  */
 export class OriginCheck {
   readonly #context: OriginContext;

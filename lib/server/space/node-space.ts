@@ -24,7 +24,7 @@ export type NodeSpace = {
   readonly gauges: SpaceGauges;
   /** The setting `db.quotaBytes`, or 0 if there is no quota. */
   readonly quotaBytes: number;
-  /** Identifies the file system, so that nodes can tell that they share one. */
+  /** Identifies the file system, so that nodes can detect that they share one. */
   readonly volumeId: string;
   readonly volume: Pick<Volume, 'ensureFree' | 'fillReserve'>;
   measure(): DiskUsage;

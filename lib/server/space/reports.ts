@@ -13,7 +13,7 @@ const REPORT_ID = 0;
 /** A report is forgotten after this long, so that a node that is down does not block writes. */
 const REPORT_TTL_MS = 5000;
 
-/** What a node tells the others about its disk. The sizes are those of `Budget`. */
+/** A node's report to its peers on its disk. The sizes are those of `Budget`. */
 export type SpaceReport = {
   readonly volume: string;
   /** The applied index at the time of the measurement. Later entries are not accounted for. */

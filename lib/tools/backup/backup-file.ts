@@ -25,7 +25,7 @@ const UNLOCKED_MS_MAX = 60_000;
 /**
  * A backup file that is being created. Its data is written in a private work directory next to it,
  * and it gets its name only when it is complete and durable. The directory has a unique name, so it
- * blocks no other run, and it is locked, so a later run can tell that it was abandoned.
+ * blocks no other run, and it is locked, so a later run can detect that it was abandoned.
  */
 export class BackupFile implements Disposable {
   readonly workDirectory: string;

@@ -45,7 +45,7 @@ export async function inspectStoppedNode(root: string, progress: Progress = NO_P
   }
 }
 
-/** Returns true if the node is known to run the built-in database, whose log tools can apply. */
+/** Returns true if the node is known to run the built-in database, so tools can apply its log. */
 export function runsDatabase({ root, machine }: StoppedNode): boolean {
   if (machine !== undefined) return machine === 'kv';
   return existsSync(join(nodePaths(root).dbPath, MARKER_NAME));

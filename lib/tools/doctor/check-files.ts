@@ -105,7 +105,7 @@ export function* checkFileNames(root: string): Generator<CheckResult> {
   }
 }
 
-/** A starting node needs one block for its lock file, and one to rewrite small files in turn. */
+/** A starting node needs one block for its lock file, and one for a temporary file. */
 const BLOCK_BYTES = 4096;
 
 /** Checks that the disk has space for a node to start, and then for the next WAL segment. */

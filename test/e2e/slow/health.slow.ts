@@ -116,12 +116,12 @@ test.serial(
   'a node with the database exits among custom machines, and cannot open their data',
   async (t) => {
     const { start, endpoint } = await setUp(t, { runtime: 'threaded' });
-    const [first, , stranger] = await Promise.all([
+    const [first, , databaseNode] = await Promise.all([
       start(1, {}, COUNTER),
       start(2, {}, COUNTER),
       start(3),
     ]);
-    await t.throwsAsync(stranger.closed, {
+    await t.throwsAsync(databaseNode.closed, {
       message: /node 3 runs the built-in key-value database/,
     });
     t.like(await health(endpoint(1), '--timeout', '8000'), { code: 0, probe: 'status' });

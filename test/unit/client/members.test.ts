@@ -98,13 +98,13 @@ test('a client follows a seed node to its new endpoint', async (t) => {
 test('advertised addresses that lead to another cluster do not fail requests', async (t) => {
   const { nodes, client } = await start(t, 1, { silenceMs: 50 });
   const [seed] = nodes as [FakeNode];
-  const strangers = await fakeCluster(3);
+  const foreignNodes = await fakeCluster(3);
   t.teardown(() => {
-    for (const node of strangers) node.close();
+    for (const node of foreignNodes) node.close();
   });
-  for (const node of strangers) node.store.cluster = 'other';
-  seed.behaviour = reportMembers(seed, strangers, 5);
-  await Promise.all(strangers.slice(1).map((node) => node.nextRequest('status')));
+  for (const node of foreignNodes) node.store.cluster = 'other';
+  seed.behaviour = reportMembers(seed, foreignNodes, 5);
+  await Promise.all(foreignNodes.slice(1).map((node) => node.nextRequest('status')));
   await client.put('a', 1);
 
   seed.close(); // The tunnel is restarted.
@@ -114,7 +114,7 @@ test('advertised addresses that lead to another cluster do not fail requests', a
   t.is(error?.code, 'UNREACHABLE');
   t.like(await client.get('a'), { value: 1 });
   t.deepEqual(
-    strangers.flatMap(({ requests }) => requests),
+    foreignNodes.flatMap(({ requests }) => requests),
     [],
   );
 });

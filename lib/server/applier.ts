@@ -24,10 +24,7 @@ const BATCH_BYTES_MAX = 1 << 20;
  * a clock entry, can change thousands of keys.
  */
 const BATCH_CHANGES_MAX = 8192;
-/**
- * The time after which a batch ends early. It is well below the heartbeat interval, so that slow
- * commands do not cause an election.
- */
+/** The longest time for one batch. A short heartbeat interval lowers it (`NodeLimits.applyMs`). */
 const BATCH_MS_MAX = 15;
 /**
  * A custom state machine may be slow and may ignore its budget, so it receives a batch in slices
@@ -43,7 +40,8 @@ const QUEUE_BYTES_MAX = 16 << 20;
 export type ApplyContext = Pick<
   ServiceContext,
   'stateMachine' | 'log' | 'clock' | 'logger' | 'serviceMetrics'
->;
+> &
+  Partial<Pick<ServiceContext, 'limits'>>;
 export type SnapshotInstaller = (snapshot: Snapshot) => Promise<void>;
 
 /** Receives the applier's results. An RxJS subscriber has this shape. */
@@ -66,6 +64,7 @@ export class Applier {
   readonly #listener: ApplyListener;
   readonly #installer: SnapshotInstaller | undefined;
   readonly #queue: Entry[][] = [];
+  readonly #batchMs: number;
   #queuedBytes = 0;
   /** The index up to which entries are committed and must be applied. */
   #targetIndex: Index;
@@ -77,6 +76,7 @@ export class Applier {
     this.#context = context;
     this.#listener = listener;
     this.#installer = install;
+    this.#batchMs = Math.min(BATCH_MS_MAX, context.limits?.applyMs ?? BATCH_MS_MAX);
     this.#targetIndex = context.stateMachine.applied;
   }
 
@@ -152,7 +152,7 @@ export class Applier {
     const batch = queued.slice(0, BATCH_ENTRIES_MAX);
     batch.length = countWithin(batch, ({ bytes }) => bytes, BATCH_BYTES_MAX);
     const startedAt = clock.now();
-    const isTimeUp = (): boolean => clock.now() - startedAt >= BATCH_MS_MAX;
+    const isTimeUp = (): boolean => clock.now() - startedAt >= this.#batchMs;
     const budget = { isTimeUp, maxChanges: BATCH_CHANGES_MAX };
     const applied = stateMachine.keys
       ? this.#apply(batch, budget)

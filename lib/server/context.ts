@@ -132,6 +132,8 @@ export type { Endpoints };
 export type NodeLimits = Omit<Config['client'], 'sessions' | 'leases'> & {
   /** The size of the largest log record accepted from a peer. */
   readonly recordBytes: number;
+  /** The time after which a batch of entries ends early, so that heartbeats are not delayed. */
+  readonly applyMs?: Millis;
 };
 
 export type Clock = {

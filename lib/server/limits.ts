@@ -21,9 +21,10 @@ const REPLY_OVERHEAD_BYTES = 1 << 20;
  * change one node at a time, and on the entries that are already in the log. A follower that
  * rejected one entry could never accept any later entry.
  */
-export function computeLimits({ client }: Config): NodeLimits & NetworkLimits {
+export function computeLimits({ client, raft }: Config): NodeLimits & NetworkLimits {
   return {
     ...client,
+    applyMs: raft.heartbeat / 3,
     recordBytes: maxRecordBytes(VALUE_BYTES_MAX),
     peerFrameBytes: 2 * MESSAGE_BYTES_MAX,
     clientFrameBytes: Math.max(CLIENT_FRAME_BYTES_MAX, 2 * maxRecordBytes(client.valueBytes)),

@@ -765,6 +765,7 @@ testBothRuntimes(
       t.deepEqual(reported, differing);
     }
     await advance(10_000);
+    t.is(peers.drain(2, 'Forward').length, 1, 'the postponed check runs although the node is idle');
     await write();
     t.is(peers.drain(2, 'Forward').length, 1);
   },

@@ -56,7 +56,7 @@ export class Deduplication {
 
   /** Runs a command unless its session has run it before, and returns its only outcome. */
   runInSession(
-    { session: id, seq, acked }: Request,
+    { session: id, seq, acked }: Pick<Request, 'session' | 'seq' | 'acked'>,
     run: () => StoredOutcome,
   ): StoredOutcome | ErrorReply {
     if (id === null || seq === null) return run();

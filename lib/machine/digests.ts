@@ -6,7 +6,7 @@ import { ExactEncoder } from './codec/encoder.ts';
 /** The number of tokens that digests may encode per log entry, on average, in a mature cluster. */
 const TOKENS_PER_ENTRY = 1;
 /** A young cluster may spend this many tokens divided by its index, so that mistakes show early. */
-const EARLY_TOKENS = 1 << 18;
+const EARLY_TOKENS = 1 << 16;
 /** The fixed cost of a digest, expressed in tokens. */
 const OVERHEAD_TOKENS = 128;
 /** A digest is kept for this many times the largest power of two that divides its index. */

@@ -5,7 +5,8 @@ import {
   type Reply,
   type Request,
 } from '../protocol/client/request.ts';
-import { readString, readUint } from '../protocol/msgpack/scan.ts';
+import { unpackMap } from '../protocol/msgpack/decode.ts';
+import { readUint } from '../protocol/msgpack/scan.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
@@ -18,11 +19,12 @@ import { HandlerContext } from './context.ts';
 import { Deduplication } from './deduplication.ts';
 import type { AnyMachine, Context } from './definition.ts';
 import {
-  decodeInput,
   decodeRaw,
   encodeRejection,
   encodeResult,
+  type Fields,
   type Outcome,
+  toInput,
   toReply,
 } from './messages.ts';
 import { Rejection } from './rejection.ts';
@@ -71,30 +73,40 @@ export class Executor {
     if (entry.kind === 'clock') this.#advanceTime(decodeClock(payloadOf(entry)));
     if (entry.kind === 'config') this.#applyConfiguration(payloadOf(entry));
     if (entry.kind !== 'command') return null;
-    const request = decodeRequest(payloadOf(entry));
+    const payload = payloadOf(entry);
+    // The leader has validated the request, so one pass can decode a call with all its fields.
+    const fields = unpackMap(payload);
+    if (typeof fields !== 'string' && fields['op'] === 'call') return this.#applyCall(fields);
+    const request = decodeRequest(payload);
     if ('refusal' in request) return request.refusal;
     if (request.op === 'machine.enable') return this.#enable(request);
-    if (request.op !== 'call') return this.deduplication.applySessionRequest(request);
-    const outcome = this.deduplication.runInSession(request, () => this.#call(request));
+    return this.deduplication.applySessionRequest(request);
+  }
+
+  #applyCall(fields: Fields): Reply | ErrorReply {
+    const position = {
+      session: toNumber(fields['session']),
+      seq: toNumber(fields['seq']),
+      acked: toNumber(fields['acked']) ?? 0,
+    };
+    const outcome = this.deduplication.runInSession(position, () => this.#call(fields));
     if ('ok' in outcome) return outcome;
     if (outcome.field !== 'failed') return toReply(outcome, outcome.index);
     return errorReply('FAILED', Buffer.from(outcome.bytes).toString());
   }
 
-  #call({ args }: Request): StoredOutcome {
+  #call(fields: Fields): StoredOutcome {
     const { commands } = this.#machine;
-    const [nameArg, onceArg, termArg] = [args.get('name'), args.get('once'), args.get('term')];
-    const name = (nameArg && readString(nameArg)) ?? '';
+    const { once, term } = fields;
+    const name = String(fields['name']);
     const handler = Object.hasOwn(commands, name) ? commands[name] : undefined;
     if (!handler) throw missingCommand(this.#machine, name, this.bookkeeping.index);
-    const term = termArg && readUint(termArg);
     const run = (): StoredOutcome =>
       this.#run(`command ${name}`, false, (context) => {
         if (term && term !== this.bookkeeping.term)
           throw new Rejection('STALE_TERM', { term: this.bookkeeping.term });
-        return handler.call(commands, this.state, decodeInput(args), context);
+        return handler.call(commands, this.state, toInput(fields), context);
       });
-    const once = onceArg && readString(onceArg);
     return once ? this.deduplication.runOnce(`${name.length}:${name}${once}`, run) : run();
   }
 
@@ -180,6 +192,10 @@ export class Executor {
         `${supported}; start it with the newer code`,
     );
   }
+}
+
+function toNumber(value: unknown): number | null {
+  return typeof value === 'number' ? value : null;
 }
 
 const FAILURE_MARK = Buffer.from([0xc1]);

@@ -5,7 +5,7 @@ import { Raw } from '../protocol/msgpack/raw.ts';
 import { decodeExact, encodeExact, isPlain } from './codec/values.ts';
 import { Rejection } from './rejection.ts';
 
-type Fields = { readonly [field: string]: unknown };
+export type Fields = { readonly [field: string]: unknown };
 
 /** @throws {UnsupportedValueError} with the path of a value that cannot be restored. */
 export function encodeInput(input: unknown): Fields {
@@ -15,11 +15,14 @@ export function encodeInput(input: unknown): Fields {
 
 /** @throws {TypeError} if the input is malformed, or could not be stored in a snapshot. */
 export function decodeInput(args: ReadonlyMap<string, Raw>): unknown {
-  const exact = args.get('exactInput');
-  if (exact) return decodeExact(decodeRaw(exact));
-  const raw = args.get('input');
-  if (!raw) return undefined;
-  const input = decodeRaw(raw);
+  const [exact, raw] = [args.get('exactInput'), args.get('input')];
+  return toInput(exact ? { exactInput: decodeRaw(exact) } : { input: raw && decodeRaw(raw) });
+}
+
+/** Like `decodeInput`, for a request whose fields are already decoded. */
+export function toInput({ input, exactInput }: Fields): unknown {
+  if (exactInput !== undefined) return decodeExact(exactInput);
+  if (input === undefined) return undefined;
   // Clients in other languages can send what a snapshot would alter, such as the nanoseconds of a
   // timestamp. A restored node must have the same state as the others.
   return isPlain(input) ? input : decodeExact(encodeExact(input, 'input'));

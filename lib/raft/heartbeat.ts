@@ -55,8 +55,9 @@ export function sendHeartbeatIfDue(state: RaftState, leader: Leader, out: Output
 }
 
 /**
- * Returns true if a follower seems to miss the published heartbeats. Repeated rounds get no reply,
- * so after an idle period the leader cannot wait for the full count: the follower would time out.
+ * Returns true if a follower seems to miss the published heartbeats. Repeated rounds do not count
+ * as missed, so an idle leader could reach `MISSED_HEARTBEATS_MAX` only after the follower has
+ * timed out. The time since the last contact covers that case.
  */
 function needsDirectHeartbeat({ now, settings }: RaftState, progress: Progress): boolean {
   const { missedHeartbeats, lastContactAt } = progress;

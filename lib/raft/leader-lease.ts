@@ -15,8 +15,9 @@ const LEASE_IDLE_TIMEOUTS = 5;
  * Decides whether the following heartbeats request a lease. A lease keeps the followers from failing
  * over early, so the leader requests one only while lease reads are in use.
  *
- * A reply to a later round does not show that the follower saw an earlier one. A lease therefore
- * rests only on the current unbroken run of rounds that request it, and ends with that run.
+ * A reply to a later round does not show that the follower saw an earlier one. Only the latest
+ * consecutive rounds that request a lease therefore count, and the first round that waives it
+ * ends the lease.
  */
 export function updateLeaseRequest(state: RaftState, { lease, round }: Leader): void {
   const isInUse = state.now - lease.lastReadAt < LEASE_IDLE_TIMEOUTS * state.settings.electionMsMax;

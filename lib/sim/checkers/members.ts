@@ -21,9 +21,9 @@ export function checkChangeComplete(
   state: RaftState,
 ): void {
   const [at] = log.configurationsSince(index) as [ConfigurationAt];
-  const hasIndex = isInSnapshot(index, state.log) ? at.index <= index : at.index === index;
+  const isIndexCorrect = isInSnapshot(index, state.log) ? at.index <= index : at.index === index;
   const hasLeftJoint = at.configuration.outgoing.length === 0;
-  const isComplete = index <= state.commit && hasIndex && hasLeftJoint;
+  const isComplete = index <= state.commit && isIndexCorrect && hasLeftJoint;
   invariant(
     isComplete,
     `n${id} reported an incomplete membership change at index ${index} as complete`,
@@ -41,9 +41,9 @@ export function checkMembership(
   const known = log.latestConfiguration;
   const isIndexUnknown =
     isInSnapshot(index, state.log) && !isFeatureEnabled(configuration, 'configurationIndex');
-  const hasIndex = isIndexUnknown ? index >= known.index : index === known.index;
+  const isIndexCorrect = isIndexUnknown ? index >= known.index : index === known.index;
   invariant(
-    hasIndex,
+    isIndexCorrect,
     `n${id} uses the configuration at index ${index}, which is not the latest in its log`,
   );
   const isSameContent = known.index === 0 || isEquivalent(configuration, known.configuration);

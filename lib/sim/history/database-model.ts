@@ -3,7 +3,7 @@ import { idForEntry } from '../../kv/session-ids.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type { Freshness, KvCondition, KvRequest, ReplayModel, ReplyFields } from './operation.ts';
 
-/** What deletes a key: its lease, or its own TTL at the log time `expiresAt`. */
+/** The lease of a key, or the log time at which its own TTL expires. */
 type Lifetime = { readonly lease?: number | undefined; readonly expiresAt?: number | undefined };
 type StoredValue = Lifetime & {
   readonly value: unknown;
@@ -12,7 +12,7 @@ type StoredValue = Lifetime & {
   readonly version: number;
 };
 type Change = { readonly rev: number; readonly key: string; readonly [more: string]: unknown };
-/** What cluster version 4 records about a change. `entry` identifies its log entry. */
+/** The details that cluster version 4 adds to a change. `entry` identifies its log entry. */
 type ChangeDetails = { readonly entry: number; readonly lease: number | undefined };
 /** A session or lease, with its expiry time and the time at which its expiry is next checked. */
 type Expiring = { readonly ttl: number; expiresAt: number; checkAt: number };
@@ -232,10 +232,10 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     if (this.#isVersion4) this.#details.set(change.rev, { entry: this.#entry, lease });
   }
 
-  /** Leases and log time change without a new rev, and a node subtracts real time from a TTL. */
+  /** Matches reads of leases and TTLs, whose results can change while the rev stays the same. */
   matcher(request: KvRequest, { ok: _, ...reply }: ReplyFields): (() => boolean) | null {
     if (!request.op.startsWith('lease.') && !request.withTtl) return null;
-    return () => isSameOrLater(reply, this.read(request));
+    return () => matchesModelReply(reply, this.read(request));
   }
 
   read(request: KvRequest): ReplyFields {
@@ -298,11 +298,11 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
 }
 
 /** Compares a reply with the model's, except that any `remaining` in it may be lower. */
-function isSameOrLater(actual: unknown, expected: unknown, name = ''): boolean {
+function matchesModelReply(actual: unknown, expected: unknown, name = ''): boolean {
   if (name === 'remaining') return Number(actual) >= 0 && Number(actual) <= Number(expected);
   if (!isContainer(actual) || !isContainer(expected)) return actual === expected;
   const names = Object.keys({ ...actual, ...expected });
-  return names.every((field) => isSameOrLater(actual[field], expected[field], field));
+  return names.every((field) => matchesModelReply(actual[field], expected[field], field));
 }
 
 function isContainer(value: unknown): value is ReplyFields {

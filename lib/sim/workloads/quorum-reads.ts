@@ -62,7 +62,8 @@ export class QuorumReads {
     const others = Array.from({ length: size }, (_, i) => ((first + i) % size) + 1).filter(
       (other) => other !== node,
     );
-    // A node that is still in an older term makes the client discard the read, which would then check nothing.
+    // Prefer the nodes with the newest term. A reply from an older term makes the client discard
+    // the read, and a discarded read tests nothing.
     const getTerm = (id: NodeId): number => this.#sim.node(id).state?.hard.term ?? 0;
     if (usesFullQuorum) others.sort((a, b) => getTerm(b) - getTerm(a));
     const targets = others.slice(0, Math.ceil(others.length / 2));

@@ -5,7 +5,7 @@ import { type Logger, rateLimited } from '../util/logger.ts';
 import type { Authenticator } from './authenticator.ts';
 import { listenAt } from './listen.ts';
 import type { ClientMessage, Network, NodeEndpoints } from './network.ts';
-import { detachFrames, receiveMessages } from './receive.ts';
+import { receiveMessages } from './receive.ts';
 import { clientPortOptions, type NetworkLimits } from './sockets.ts';
 
 type ClientPortOptions = {
@@ -42,11 +42,9 @@ export function openClientPort(
     fromClients: receiveMessages(socket, (frames) => {
       const message = readClientMessage(frames);
       if (message === null || !authenticator?.serverKeyPair) return message;
-      const { client, frames: requests } = message;
-      return {
-        client: { ...client, principal: authenticator.findPrincipal(client.route) },
-        frames: requests,
-      };
+      const { route, envelope } = message.client;
+      const principal = authenticator.findPrincipal(route);
+      return { client: { route, envelope, principal }, frames: message.frames };
     }),
     toClient: ({ route, envelope }, frames) => {
       if (socket.closed || frames.length === 0) return;
@@ -60,11 +58,10 @@ export function openClientPort(
 function readClientMessage(received: Buffer[]): ClientMessage | null {
   const firstRequest = findFirstRequest(received);
   if (received.length <= firstRequest) return null;
-  const detached = detachFrames(received);
-  const envelope = firstRequest === 1 ? NO_ENVELOPE : detached.slice(1, firstRequest);
+  const envelope = firstRequest === 1 ? NO_ENVELOPE : received.slice(1, firstRequest);
   return {
-    client: { route: detached[0] as Buffer, envelope },
-    frames: detached.slice(firstRequest),
+    client: { route: received[0] as Buffer, envelope },
+    frames: received.slice(firstRequest),
   };
 }
 

@@ -15,10 +15,7 @@ import type { Principal } from './authenticator.ts';
  * not modify a frame after sending it, because ZeroMQ's I/O thread reads it later.
  */
 export interface Network {
-  /**
-   * The frames of each peer message, without the routing ID. A frame may retain its whole 8 KiB
-   * receive buffer, so copy a small frame before keeping it.
-   */
+  /** The frames of each peer message, without the routing ID. */
   readonly fromPeers: AsyncIterable<readonly Buffer[]>;
   readonly fromClients: AsyncIterable<ClientMessage>;
   /** The topic and body of each peer heartbeat. The oldest are dropped if the consumer lags. */
@@ -91,7 +88,7 @@ export type ClientRoute = {
   readonly principal?: Principal;
 };
 
-/** One or more request frames from a client. The frames are safe to retain. */
+/** One or more request frames from a client. */
 export type ClientMessage = { readonly client: ClientRoute; readonly frames: readonly Buffer[] };
 
 export type LinkEvent = { readonly peer: number; readonly up: boolean };

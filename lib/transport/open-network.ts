@@ -1,4 +1,4 @@
-import { Context, Router } from 'zeromq';
+import { type Context, Router } from 'zeromq';
 import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
 import type { Logger } from '../util/logger.ts';
 import { Authenticator, type AuthOptions } from './authenticator.ts';
@@ -17,7 +17,7 @@ import type {
 import { PeerLinks } from './peer-links.ts';
 import { PORTS } from './ports.ts';
 import { receiveMessages } from './receive.ts';
-import { type NetworkLimits, peerPortOptions } from './sockets.ts';
+import { CopyingContext, type NetworkLimits, peerPortOptions } from './sockets.ts';
 
 export type NetworkOptions = {
   readonly self: NodeEndpoints;
@@ -110,8 +110,7 @@ async function openAndWarn<T>(options: NetworkOptions, create: (attempt: OpenAtt
 
 /** Each node and thread has its own context, so nodes in one process do not affect each other. */
 function createContext({ logger, authenticator, resources }: OpenAttempt): Context {
-  const context = new Context();
-  context.blocky = false;
+  const context = new CopyingContext();
   const filesMax = readLowFileLimit();
   if (filesMax !== null || authenticator !== null) {
     resources.add(new ConnectionGate(context, filesMax, logger, undefined, authenticator));

@@ -34,38 +34,6 @@ export function receiveMessages<M, T>(
 
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined };
 
-/** The size of ZeroMQ's receive buffer. A larger frame gets its own allocation. */
-const RECEIVE_BUFFER_BYTES = 8192;
-/**
- * zeromq.js copies frames up to this size. Larger frames, up to RECEIVE_BUFFER_BYTES, are views of
- * a shared receive buffer.
- */
-const COPIED_BYTES_MAX = 128;
-
-/**
- * Returns frames that retain at most a few times their own size in memory. A small frame that
- * arrived alone would retain its whole receive buffer, so it is copied. Frames that together fill
- * at least half a buffer are returned without a copy.
- */
-export function detachFrames(frames: Buffer[]): Buffer[] {
-  let sharedBytes = 0;
-  for (const { length } of frames) if (isShared(length)) sharedBytes += length;
-  if (sharedBytes === 0 || sharedBytes >= RECEIVE_BUFFER_BYTES / 2) return frames;
-  const copy = Buffer.allocUnsafeSlow(sharedBytes);
-  let at = 0;
-  return frames.map((frame) => {
-    if (!isShared(frame.length)) return frame;
-    copy.set(frame, at);
-    at += frame.length;
-    return copy.subarray(at - frame.length, at);
-  });
-}
-
-/** Returns whether a frame of this length is a view of ZeroMQ's shared receive buffer. */
-function isShared(length: number): boolean {
-  return length > COPIED_BYTES_MAX && length <= RECEIVE_BUFFER_BYTES;
-}
-
 /** The maximum number of unread heartbeats, from all peers together. */
 export const HEARTBEAT_QUEUE_MAX = 64;
 

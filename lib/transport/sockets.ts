@@ -1,5 +1,5 @@
 import {
-  type Context,
+  Context,
   Dealer,
   type Router,
   type Socket,
@@ -31,6 +31,22 @@ export type NetworkLimits = {
    */
   readonly peerMessages: number;
 };
+
+/** A context option of libzmq that zeromq.js has no property for. */
+const ZMQ_ZERO_COPY_RECV = 10;
+
+/**
+ * A context that copies each received frame out of the receive buffer. By default, a small frame is
+ * a view of that 8 KiB buffer and retains it until the frame is garbage collected, so every message
+ * of a client costs a new buffer.
+ */
+export class CopyingContext extends Context {
+  constructor() {
+    super();
+    this.blocky = false;
+    this.setBoolOption(ZMQ_ZERO_COPY_RECV, false);
+  }
+}
 
 const COMMON_OPTIONS = {
   // Drop unsent messages on close. With the default of -1, closing could hang forever.

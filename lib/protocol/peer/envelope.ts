@@ -255,13 +255,8 @@ export function encodeRejection(
 
 /** The largest header to decode. InstallSnapshot needs up to 900 bytes for each member. */
 const HEADER_BYTES_MAX = 1 << 18;
-/** The size of the buffer into which ZeroMQ reads from a connection. */
-const RECEIVE_BUFFER_BYTES = 8192;
 
-/**
- * Decodes and validates a peer message, or returns an error message. A short body is copied,
- * because the received frame would retain ZeroMQ's whole read buffer.
- */
+/** Decodes and validates a peer message, or returns an error message. */
 export function decodePeerMessage(
   frames: readonly Uint8Array[],
   identity: NodeIdentity,
@@ -278,16 +273,19 @@ export function decodePeerMessage(
   const cluster = items[1] as string;
   const from = items[2] as NodeId;
   const incarnation = items[4] as number;
-  const sharesReceiveBuffer = bodyFrame !== undefined && bodyFrame.length <= RECEIVE_BUFFER_BYTES;
-  const body = sharesReceiveBuffer ? Buffer.from(bodyFrame) : bodyFrame && asBuffer(bodyFrame);
-  const fields = new is.FieldReader(items, undefined, OPCODE_INDEX, body);
+  const fields = new is.FieldReader(
+    items,
+    undefined,
+    OPCODE_INDEX,
+    bodyFrame && asBuffer(bodyFrame),
+  );
   fields.recordBytesMax = limits.recordBytes;
   const payload = is.tryDecodeFields(PAYLOAD, fields);
   if (typeof payload === 'string')
     return `invalid ${opcodeName(items[OPCODE_INDEX])} from node ${from}: ${payload}`;
-  if (payload.kind === 'Introduction') return { ...payload, from, incarnation, cluster };
+  if (payload.kind === 'Introduction') return { from, incarnation, ...payload, cluster };
   if (OPCODES[payload.kind] >= OPCODES.Forward)
-    return { ...payload, from, incarnation } as PeerMessage;
+    return { from, incarnation, ...payload } as PeerMessage;
   return { kind: 'Received', from, incarnation, message: payload as Message };
 }
 

@@ -148,29 +148,6 @@ test('decodePeerMessage rejects truncated, extended, missing and extra frames', 
   t.regex(decodeAtNode2([]) as string, /1 or 2 frames, not 0/);
 });
 
-test('a decoded message shares no memory with small received frames', (t) => {
-  const entries = entriesAfter(0, 1);
-  const append = {
-    kind: 'AppendEntries',
-    term: 1,
-    prev: { index: 0, term: 0 },
-    commit: 0,
-  } as const;
-  for (const sent of [encodeToNode2({ ...append, entries }), encodeRequests('request')]) {
-    const frames = sent.map((frame) => Buffer.from(frame));
-    const decoded = decodeAtNode2(frames);
-    const expected = JSON.stringify(decoded);
-    for (const frame of frames) frame.fill(0xff);
-    t.is(typeof decoded, 'object');
-    t.is(JSON.stringify(decoded), expected);
-  }
-});
-
-const encodeRequests = (...requests: readonly string[]): Uint8Array[] => {
-  const items = requests.map((text, internalId) => ({ internalId, frame: Buffer.from(text) }));
-  return encodeForward(items, 2, node1)[0] ?? [];
-};
-
 test('the same entries are encoded once for several followers', (t) => {
   const append = {
     kind: 'AppendEntries',

@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { Dealer, Request } from 'zeromq';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import type { ClientMessage } from '../../../lib/transport/network.ts';
+import { CopyingContext } from '../../../lib/transport/sockets.ts';
 import { type Logger, SILENT } from '../../../lib/util/logger.ts';
 import { addresses, eventually, open, reader, text, withTimeout } from './network-fixture.ts';
 import { dialAndHandshake } from './zmtp.ts';
@@ -70,7 +71,7 @@ test('an empty frame is a delimiter only if it precedes the requests', async (t)
   t.deepEqual(await receiveReply(client), ['reply'], 'an empty list of replies is not sent');
 });
 
-test('received frames are never overwritten and retain little extra memory', async (t) => {
+test('received frames are never overwritten, and are not views of the receive buffer', async (t) => {
   const { endpoint, requests } = await openNode(t);
   const client = dealer(t, endpoint);
   const sizes = [1, 128, 129, 1000, 4095, 4096, 8192, 8193, 100_000];
@@ -86,14 +87,8 @@ test('received frames are never overwritten and retain little extra memory', asy
     const [frame] = retained[i]?.frames ?? [];
     t.deepEqual(frame, Buffer.alloc(size, size % 251));
   }
-  const small = retained.flatMap(({ frames }) => frames).filter(({ length }) => length < 4096);
-  for (const { length, buffer } of small) t.is(buffer.byteLength, length);
-
-  await client.send([Buffer.alloc(200, 1), Buffer.alloc(300, 2), Buffer.alloc(50, 3)]);
-  const { frames } = await requests.next();
-  t.deepEqual(frames, [Buffer.alloc(200, 1), Buffer.alloc(300, 2), Buffer.alloc(50, 3)]);
-  t.is(frames[0]?.buffer, frames[1]?.buffer, 'small frames are copied into one allocation');
-  t.is(frames[0]?.buffer.byteLength, 500);
+  const context = new CopyingContext() as unknown as { getBoolOption(option: number): boolean };
+  t.false(context.getBoolOption(10), 'libzmq accepts ZMQ_ZERO_COPY_RECV');
 });
 
 test('thousands of consecutive replies arrive in order without EBUSY', async (t) => {

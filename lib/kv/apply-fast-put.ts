@@ -87,7 +87,7 @@ export class AppliedPuts implements Applied {
     const entries = this.#entries.slice(this.#first, this.#first + this.count);
     return entries.map(({ run, start, end }, i) => {
       readFastPut(run, start + RECORD_HEADER_BYTES, end, SCRATCH_PUT);
-      const key = run.toString('latin1', SCRATCH_PUT.keyStart, SCRATCH_PUT.keyEnd);
+      const key = run.toString('utf8', SCRATCH_PUT.keyStart, SCRATCH_PUT.keyEnd);
       return {
         rev: this.#rev + i,
         key,

@@ -2,6 +2,7 @@ import { isInt64, readInteger } from '../protocol/client/int64.ts';
 import type { TxnStep } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
+import { Span } from '../protocol/msgpack/span.ts';
 import { writeInteger } from '../protocol/typed-json/formats.ts';
 import { counterOverflow, notAnInteger } from './stored-errors.ts';
 
@@ -13,7 +14,7 @@ export function incremented(
   current: Raw | undefined,
   { key, by }: Extract<TxnStep, { op: 'increment' }>,
 ): Raw | ErrorReply {
-  const value = current === undefined ? 0n : readInteger(current);
+  const value = current === undefined ? 0n : readInteger(Span.of(current.bytes));
   if (value === null) return notAnInteger(key.text);
   const step = by ?? 1n;
   const sum = value + step;

@@ -47,12 +47,14 @@ export function remainingMs({ now, lagMs }: KvDatabase, expiresAt: number): numb
   return Math.max(0, Math.floor(expiresAt - CLOCK_STEP_MS - now - lagMs()));
 }
 
+const TTL_NAME = Buffer.from('ttl');
+
 /** Returns whether a write starts or renews a TTL, so that log time must be current before it. */
 export function isTimed(request: Request): boolean {
   const { op, session, args, frame } = request;
   if (session !== null || findOperation(op, true)?.renewsTtl || args.has('ttl')) return true;
   // Searching the bytes first spares most transactions a second parse.
-  if (op !== 'txn' || !asBuffer(frame).includes('ttl')) return false;
+  if (op !== 'txn' || !asBuffer(frame).includes(TTL_NAME)) return false;
   const command = parseCommand(request);
   if ('ok' in command || command.op !== 'txn') return false;
   const steps = [...(command.then ?? []), ...(command.else ?? [])];

@@ -162,7 +162,7 @@ function checkLeases(
   state: KvState,
   writes: readonly (WriteCommand | TxnStep)[],
 ): ErrorReply | null {
-  const addedKeys = new Map<number, Set<string>>();
+  let addedKeys: Map<number, Set<string>> | undefined;
   for (const write of writes) {
     if (!('key' in write && 'lease' in write)) continue;
     const { key, lease } = write;
@@ -170,6 +170,7 @@ function checkLeases(
     if (lease === null || lease === 'keep') continue;
     const found = state.leases.find(lease);
     if (found === null) return leaseExpired(lease);
+    addedKeys ??= new Map();
     const added = addedKeys.get(lease) ?? new Set();
     addedKeys.set(lease, added);
     if (state.values.lifetimeOf(key.bytes) !== lease) added.add(key.text);

@@ -1,3 +1,4 @@
+import { READ_MODES } from '../protocol/client/arguments.ts';
 import { parseCommand } from '../protocol/client/command.ts';
 import { type ErrorReply, errorReply, type Request } from '../protocol/client/request.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
@@ -63,8 +64,6 @@ function validateReadMode(mode: Raw | undefined): ErrorReply | null {
   if (!mode || isNil(mode) || READ_MODES.includes(readString(mode) ?? '')) return null;
   return errorReply('BAD_REQUEST', `read must be one of ${READ_MODES.join(', ')}`);
 }
-
-const READ_MODES = ['linearizable', 'lease', 'stale'];
 
 function validateCallOptions(once: Raw | undefined, term: Raw | undefined): ErrorReply | null {
   const length = readText(once)?.length ?? 0;

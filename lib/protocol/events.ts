@@ -174,7 +174,7 @@ export function createHeartbeatFields(
     commit.term,
   ]);
   const { index, term: commitTerm } = commit;
-  const fields = {
+  return {
     term,
     leader: node,
     round,
@@ -183,8 +183,8 @@ export function createHeartbeatFields(
     cluster,
     incarnation,
     check,
+    ...(withoutLease && { withoutLease }),
   };
-  return { ...fields, ...(withoutLease && { withoutLease }) };
 }
 
 /** Computes the CRC-32 of the numbers, each as float64, followed by the cluster name. */

@@ -1,16 +1,8 @@
 import type { Member } from '../../raft/types.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { Raw } from '../msgpack/raw.ts';
-import {
-  isNil,
-  readBoolean,
-  readBytes,
-  readString,
-  readUint,
-  scanArray,
-  scanMap,
-} from '../msgpack/scan.ts';
-import { asBuffer, stringStart } from '../msgpack/walk.ts';
+import { type Field, findField, scanArray, scanFields } from '../msgpack/scan.ts';
+import type { Span } from '../msgpack/span.ts';
 import { quote } from '../quote.ts';
 import { INT64_MAX, INT64_MIN, isInt64, readInteger } from './int64.ts';
 import {
@@ -42,29 +34,23 @@ const TXN_ITEMS_MAX = 128;
 export const CHANGES_MAX = 64;
 /** The cluster version that introduced `lease: "keep"`. */
 const KEEP_LEASE_VERSION = 3;
-const READ_MODES = ['linearizable', 'lease', 'stale'];
+export const READ_MODES = ['linearizable', 'lease', 'stale'];
 /** The maximum number of nodes in the `quorum` argument of a read. */
 const QUORUM_MAX = 64;
 
 /** The request whose arguments are being parsed, and the limits that apply to them. */
 type ParseContext = Pick<Request, 'id' | 'session'> & {
-  /** The prefix of error messages, such as `txn: then[2]`. */
-  readonly location: string;
   readonly valueBytesMax: number;
   /** The enabled cluster version, which determines the features that a request may use. */
   readonly version: number;
 };
-
-function nestContext(context: ParseContext, location: string): ParseContext {
-  return { ...context, location: `${context.location}: ${location}` };
-}
 
 /** The parser for one type of argument. `expected` completes the sentence "NAME must be …". */
 type ArgumentType<Value> = {
   readonly expected: string | ((argument: Argument) => string);
   /** Returns null if the value does not have this type. */
   readonly read: (
-    raw: Raw,
+    span: Span,
     context: ParseContext,
     name: string,
     argument: Argument,
@@ -73,8 +59,8 @@ type ArgumentType<Value> = {
 
 const UINT: ArgumentType<number> = {
   expected: ({ min, max }) => `an integer from ${min} to ${max}`,
-  read(raw, _, _name, argument) {
-    const value = readUint(raw);
+  read(span, _context, _name, argument) {
+    const value = span.readUint();
     return value !== null && isInRange(value, argument) ? value : null;
   },
 };
@@ -87,36 +73,36 @@ const ARGUMENT_TYPES: {
   readonly [Type in keyof ArgumentValues]: ArgumentType<ArgumentValues[Type]>;
 } = {
   key: { expected: 'a string (msgpack str, UTF-8)', read: readKey },
-  value: { expected: 'any msgpack value', read: checkSize },
+  value: { expected: 'any msgpack value', read: readValue },
   expect: {
     expected: 'one of {value: v}, {rev: n} with n from 1, {absent: true}',
     read: readExpectation,
   },
   leaseOption: {
     expected: 'an integer from 1, or "keep"',
-    read(raw, context, name) {
-      if (readString(raw) !== 'keep') return readUint(raw) || null;
+    read(span, context, name) {
+      if (span.readName() !== 'keep') return span.readUint() || null;
       requireVersion(context, KEEP_LEASE_VERSION, `${name} "keep"`);
       return 'keep';
     },
   },
   bound: {
     expected: `a string of at most ${BOUND_BYTES_MAX} bytes`,
-    read: (raw) => (textBytes(raw).length > BOUND_BYTES_MAX ? null : readString(raw)),
+    read: (span) => (span.end - span.contentStart > BOUND_BYTES_MAX ? null : span.readString()),
   },
   uint: UINT,
   int64: {
     expected: `an integer from ${INT64_MIN} to ${INT64_MAX}`,
-    read(raw) {
-      const value = readInteger(raw);
+    read(span) {
+      const value = readInteger(span);
       return value !== null && isInt64(value) ? value : null;
     },
   },
-  boolean: { expected: 'true or false', read: readBoolean },
+  boolean: { expected: 'true or false', read: (span) => span.readBoolean() },
   mode: {
     expected: `one of ${READ_MODES.join(', ')}`,
-    read(raw) {
-      const mode = readString(raw) ?? '';
+    read(span) {
+      const mode = span.readName() ?? '';
       return READ_MODES.includes(mode) ? mode : null;
     },
   },
@@ -127,10 +113,10 @@ const ARGUMENT_TYPES: {
   member: UINT,
   endpoint: {
     expected: 'an endpoint such as tcp://10.0.0.1:7101',
-    read(raw, context, name) {
-      const endpoint = readString(raw);
+    read(span, _context, name) {
+      const endpoint = span.readString();
       const problem = endpoint === null ? null : validateEndpoint(endpoint);
-      return problem === null ? endpoint : throwInvalid(context, `${name}: ${problem}`);
+      return problem === null ? endpoint : throwInvalid(`${name}: ${problem}`);
     },
   },
   node: { expected: 'a map {id, peer, client, events}', read: readNode },
@@ -148,86 +134,80 @@ const ARGUMENT_TYPES: {
 function listType<Item>(
   itemsMin: 0 | 1,
   itemsMax: number,
-  read: (item: Map<string, Raw>, context: ParseContext) => Item,
+  read: (item: readonly Field[], context: ParseContext) => Item,
 ): ArgumentType<readonly Item[]> {
   return {
     expected: `a list of ${itemsMin === 0 ? 'at most' : '1 to'} ${itemsMax} maps`,
-    read(raw, context, name) {
-      const items = scanArray(raw, itemsMax);
+    read(span, context, name) {
+      const items = scanArray(span, itemsMax);
       if (typeof items === 'string' || items.length < itemsMin) return null;
-      return items.map(({ bytes }, i) => {
-        const item = scanMap(bytes);
-        if (typeof item === 'string')
-          return throwInvalid(context, `${name}[${i}] must be a map: ${item}`);
-        return read(item, nestContext(context, `${name}[${i}]`));
+      return items.map((item, i) => {
+        const fields = scanFields(item);
+        if (typeof fields === 'string') throwInvalid(`${name}[${i}] must be a map: ${fields}`);
+        try {
+          return read(fields, context);
+        } catch (error) {
+          throw addLocation(`${name}[${i}]`, error);
+        }
       });
     },
   };
 }
 
 /** Parses the `quorum` of a read: the `quorumId` of each node that the client queries itself. */
-export function readQuorum(raw: Raw): readonly number[] | null {
-  const items = scanArray(raw, QUORUM_MAX);
-  const numbers = typeof items === 'string' ? [null] : items.map(readUint);
+export function readQuorum(span: Span): readonly number[] | null {
+  const items = scanArray(span, QUORUM_MAX);
+  const numbers = typeof items === 'string' ? [null] : items.map((item) => item.readUint());
   return numbers.every((number) => number !== null) ? numbers : null;
 }
 
-function readKey(raw: Raw, context: ParseContext, name: string): Key | null {
-  const text = readString(raw);
+function readKey(span: Span, _context: ParseContext, name: string): Key | null {
+  const text = span.readString();
   if (text === null) return null;
-  const bytes = textBytes(raw);
+  const bytes = span.source.subarray(span.contentStart, span.end);
   if (bytes.length > 0 && bytes.length <= KEY_BYTES_MAX) return { text, bytes };
-  return throwInvalid(
-    context,
-    `${name} must have 1 to ${KEY_BYTES_MAX} bytes, not ${bytes.length}`,
-  );
+  return throwInvalid(`${name} must have 1 to ${KEY_BYTES_MAX} bytes, not ${bytes.length}`);
 }
 
-function checkSize(value: Raw, context: ParseContext): Raw {
-  const max = context.valueBytesMax;
-  if (value.bytes.length <= max) return value;
+function readValue(span: Span, { valueBytesMax: max }: ParseContext): Raw {
   // Measure as a user would: the content of a str or bin, and the encoding of any other value.
-  const { length } = readBytes(value) ?? textBytes(value);
-  if (length <= max) return value;
+  const bytes = span.end - span.contentStart;
+  if (bytes <= max) return span.toRaw();
   return throwInvalid(
-    context,
-    `the value has ${length} bytes, but the limit is ${max} (client.valueBytes)`,
+    `the value has ${bytes} bytes, but the limit is ${max} (client.valueBytes)`,
     'TOO_LARGE',
   );
 }
 
-/** Returns the content of a str, or the complete encoding of any other value. */
-function textBytes({ bytes }: Raw): Uint8Array {
-  return bytes.subarray(Math.max(0, stringStart(asBuffer(bytes), 0)));
-}
-
-function readExpectation(input: Raw, context: ParseContext): Expectation | null {
-  const fields = scanMap(input.bytes);
-  const entry = typeof fields !== 'string' && fields.size === 1 ? [...fields][0] : undefined;
-  if (entry === undefined) return null;
-  const [name, raw] = entry;
-  if (name === 'value') return { kind: 'value', value: checkSize(raw, context) };
-  if (name === 'absent' && readBoolean(raw) === true) return { kind: 'absent' };
-  const rev = name === 'rev' ? readUint(raw) : null;
+function readExpectation(span: Span, context: ParseContext): Expectation | null {
+  const fields = scanFields(span);
+  if (typeof fields === 'string' || fields.length !== 1) return null;
+  const { name, value } = fields[0] as Field;
+  if (name === 'value') return { kind: 'value', value: readValue(value, context) };
+  if (name === 'absent' && value.readBoolean() === true) return { kind: 'absent' };
+  const rev = name === 'rev' ? value.readUint() : null;
   return rev ? { kind: 'rev', rev } : null;
 }
 
 /** Parses a node and its endpoints, each of which other nodes must be able to dial. */
 function readNode(
-  raw: Raw,
-  parentContext: ParseContext,
+  span: Span,
+  context: ParseContext,
   name: string,
   argument: Argument,
 ): Member | null {
-  const fields = scanMap(raw.bytes);
+  const fields = scanFields(span);
   if (typeof fields === 'string') return null;
-  const context = nestContext(parentContext, name);
   const table = argument.fields as (typeof OPERATIONS)['member.add']['args']['node']['fields'];
-  const { http: _, version, ...node } = parseArguments(context, fields, table);
-  if (new Set([node.peer, node.client, node.events]).size < 3) {
-    throwInvalid(context, 'peer, client and events must be three different endpoints');
+  try {
+    const { http: _, version, ...node } = parseArguments(context, fields, table);
+    if (new Set([node.peer, node.client, node.events]).size < 3) {
+      throwInvalid('peer, client and events must be three different endpoints');
+    }
+    return version ? { ...node, version } : node;
+  } catch (error) {
+    throw addLocation(name, error);
   }
-  return version ? { ...node, version } : node;
 }
 
 /** The operations allowed in a `txn` branch or in `member.change`, by the `op` of the list item. */
@@ -259,23 +239,22 @@ const CHANGE_OPERATIONS: OperationLookup = new Map(
 
 /** Parses a list item whose `op` is in `allowed` and whose other fields are the arguments. */
 function readListItem(
-  item: Map<string, Raw>,
+  item: readonly Field[],
   context: ParseContext,
   allowed: OperationLookup,
 ): object {
-  const raw = item.get('op');
-  item.delete('op');
-  const name = raw ? readString(raw) : null;
+  const name = findField(item, 'op')?.readName() ?? null;
   const definition = allowed.get(name ?? '');
   if (definition === undefined) {
     const found = name === null ? '' : `, not ${quote(name)}`;
-    return throwInvalid(context, `op must be one of ${[...allowed.keys()].join(', ')}${found}`);
+    return throwInvalid(`op must be one of ${[...allowed.keys()].join(', ')}${found}`);
   }
   requireVersion(context, definition.since, `op ${name}`);
-  return parseArguments(context, item, definition.args, definition.op);
+  const args = item.filter((field) => field.name !== 'op');
+  return parseArguments(context, args, definition.args, definition.op);
 }
 
-function readChange(item: Map<string, Raw>, context: ParseContext): MemberChange {
+function readChange(item: readonly Field[], context: ParseContext): MemberChange {
   const { id, ...change } = readListItem(item, context, CHANGE_OPERATIONS) as {
     readonly id?: number;
   };
@@ -286,12 +265,18 @@ function readChange(item: Map<string, Raw>, context: ParseContext): MemberChange
  * Throws an ErrorReply. It is not wrapped in an Error, because creating one takes ten times as long
  * as parsing a request.
  */
-export function throwInvalid(
-  { location }: ParseContext,
-  message: string,
-  code: ErrorReply['code'] = 'BAD_REQUEST',
-): never {
-  throw errorReply(code, `${location}: ${message}`);
+export function throwInvalid(message: string, code: ErrorReply['code'] = 'BAD_REQUEST'): never {
+  throw errorReply(code, message);
+}
+
+/**
+ * Prefixes a caught ErrorReply with a location, such as `then[2]`. Locations are added while the
+ * stack unwinds, so that a valid request builds none. Any other exception is thrown again.
+ */
+export function addLocation(location: string, error: unknown): ErrorReply {
+  if (error instanceof Error) throw error;
+  const { code, message } = error as ErrorReply;
+  return errorReply(code, `${location}: ${message}`);
 }
 
 /**
@@ -300,7 +285,7 @@ export function throwInvalid(
  */
 export function requireVersion(context: ParseContext, version: number, feature: string): void {
   if (version <= context.version) return;
-  throwInvalid(context, formatVersionError(feature, version, context.version));
+  throwInvalid(formatVersionError(feature, version, context.version));
 }
 
 /**
@@ -309,20 +294,20 @@ export function requireVersion(context: ParseContext, version: number, feature: 
  */
 export function parseArguments<Table extends ArgumentTable>(
   context: ParseContext,
-  input: ReadonlyMap<string, Raw>,
+  input: readonly Field[],
   table: Table,
   op?: string,
 ): ParsedArguments<Table> {
   const definitions = compileTable(table);
   let knownCount = 0;
-  for (const { name } of definitions) if (input.has(name)) knownCount += 1;
+  for (const { name } of definitions) if (findField(input, name)) knownCount += 1;
   // Unknown names are reported first, because a misspelled argument would also be missing.
-  if (knownCount < input.size) rejectUnknownArguments(context, input, Object.keys(table));
+  if (knownCount < input.length) rejectUnknownArguments(input, Object.keys(table));
   const parsed: Record<string, unknown> = op === undefined ? {} : { op };
   for (const definition of definitions)
-    parsed[definition.name] = parseArgument(context, definition, input.get(definition.name));
+    parsed[definition.name] = parseArgument(context, definition, findField(input, definition.name));
   const conflict = findConflict(parsed);
-  return conflict === null ? (parsed as ParsedArguments<Table>) : throwInvalid(context, conflict);
+  return conflict === null ? (parsed as ParsedArguments<Table>) : throwInvalid(conflict);
 }
 
 /** Returns the error message for arguments that are each valid, but not in this combination. */
@@ -336,34 +321,30 @@ function findConflict(parsed: Readonly<Record<string, unknown>>): string | null 
   return 'the range has no bounds; give from, to or prefix, or set all: true to delete every key';
 }
 
-function rejectUnknownArguments(
-  context: ParseContext,
-  input: ReadonlyMap<string, Raw>,
-  names: readonly string[],
-): void {
-  const unknown = [...input].find(([name, raw]) => !names.includes(name) && !isNil(raw));
+function rejectUnknownArguments(input: readonly Field[], names: readonly string[]): void {
+  const unknown = input.find(({ name, value }) => !names.includes(name) && !value.isNil);
   const hint =
     names.length === 0
       ? 'this operation takes no arguments'
       : `valid arguments are ${names.join(', ')}`;
-  if (unknown) throwInvalid(context, `unknown argument ${quote(unknown[0])}; ${hint}`);
+  if (unknown) throwInvalid(`unknown argument ${quote(unknown.name)}; ${hint}`);
 }
 
 /** Treats nil as an omitted optional argument, because many encoders write it that way. */
 function parseArgument(
   context: ParseContext,
   definition: CompiledArgument,
-  raw: Raw | undefined,
+  span: Span | undefined,
 ): unknown {
   const { name, argument, isOptional, defaultValue, defaultFrom, since, typeError } = definition;
-  if (raw === undefined || (isOptional && isNil(raw))) {
+  if (span === undefined || (isOptional && span.isNil)) {
     const fallback = defaultFrom && context[defaultFrom];
     if (typeof fallback === 'number' && isInRange(fallback, argument)) return fallback;
     if (isOptional && !defaultFrom) return defaultValue;
-    return throwInvalid(context, `argument ${name} is missing; ${typeError}`);
+    return throwInvalid(`argument ${name} is missing; ${typeError}`);
   }
   if (since !== undefined) requireVersion(context, since, `argument ${name}`);
-  return definition.read(raw, context, name, argument) ?? throwInvalid(context, typeError);
+  return definition.read(span, context, name, argument) ?? throwInvalid(typeError);
 }
 
 /**

@@ -1,6 +1,8 @@
 import type { MembershipChange } from '../../raft/membership/change.ts';
+import type { Field } from '../msgpack/scan.ts';
+import { Span } from '../msgpack/span.ts';
 import { quote } from '../quote.ts';
-import { parseArguments, requireVersion, throwInvalid } from './arguments.ts';
+import { addLocation, parseArguments, requireVersion, throwInvalid } from './arguments.ts';
 import {
   findOperation,
   type MemberChange,
@@ -53,13 +55,7 @@ export function parseOperation<Name extends OperationName>(
   const { op } = request;
   const operation: OperationSpec = OPERATIONS[op as Name];
   const valueBytesMax = limits?.valueBytes ?? Number.POSITIVE_INFINITY;
-  const context = {
-    id: request.id,
-    session: request.session,
-    location: op,
-    valueBytesMax,
-    version,
-  };
+  const context = { id: request.id, session: request.session, valueBytesMax, version };
   try {
     requireVersion(context, operation.since, 'this operation');
     const parsed = parseArguments(context, ownArguments(request), operation.args, op);
@@ -67,17 +63,20 @@ export function parseOperation<Name extends OperationName>(
       operation.kind === 'write' ? validateSessionFields(request, operation) : null;
     return sessionError === null
       ? (parsed as unknown as ParsedOperation<Name>)
-      : throwInvalid(context, sessionError);
+      : throwInvalid(sessionError);
   } catch (error) {
-    if (error instanceof Error) throw error;
-    return error as ErrorReply;
+    return addLocation(op, error);
   }
 }
 
 /** Drops `history`, which `decodeRequest` leaves in place if the operation could be a custom one. */
-function ownArguments({ op, args }: ParsableRequest): Request['args'] {
-  if (!args.has('history') || findOperation(op) !== undefined) return args;
-  return new Map([...args].filter(([name]) => name !== 'history'));
+function ownArguments({ op, args }: ParsableRequest): readonly Field[] {
+  const fields: Field[] = [];
+  for (const [name, { bytes }] of args) {
+    if (name === 'history' && findOperation(op) === undefined) continue;
+    fields.push({ name, value: Span.of(bytes) });
+  }
+  return fields;
 }
 
 function validateSessionFields(

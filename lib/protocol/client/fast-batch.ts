@@ -39,7 +39,7 @@ export class FastPathBatch {
   /** Returns a view of the request at `index`, as the client sent it. */
   request(index: number): Buffer {
     const start = this.#start + (index === 0 ? 0 : (this.#ends[index - 1] as number));
-    return this.#frame.subarray(start, this.#start + (this.#ends[index] as number));
+    return viewOf(this.#frame, start, this.#start + (this.#ends[index] as number));
   }
 
   get requests(): readonly Uint8Array[] {
@@ -84,6 +84,11 @@ export class FastPathBatch {
   }
 }
 
+/** Most frames hold one request, which then needs no view of its own. */
+function viewOf(frame: Buffer, start: number, end: number): Buffer {
+  return end - start === frame.length ? frame : frame.subarray(start, end);
+}
+
 const NO_KEY_OFFSETS: number[] = [];
 const SCRATCH_REQUEST = new FastRequest();
 
@@ -123,7 +128,7 @@ export function splitRequests(
       batch = null;
     }
     if (!isFastPath) {
-      parts.push(buffer.subarray(at - offset, end - offset));
+      parts.push(viewOf(buffer, at - offset, end - offset));
       batch = null;
       continue;
     }

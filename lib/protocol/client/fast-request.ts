@@ -1,11 +1,11 @@
 import { pack, packAfter } from '../msgpack/encode.ts';
-import { DEPTH_MAX, numberAt, u16, valueEnd } from '../msgpack/walk.ts';
+import { DEPTH_MAX, isValidUtf8, numberAt, u16, valueEnd } from '../msgpack/walk.ts';
 import { KEY_BYTES_MAX } from './arguments.ts';
 import { NO_ROUTING, type RequestRouting, STORED_NUMBER_MAX, TIMEOUT_MS_MAX } from './request.ts';
 
 /**
- * A put or get that qualifies for the fast path: it has an ASCII key and only the fields in
- * FIELD_NAMES. It is parsed into numbers and offsets without allocating. Instances are reused.
+ * A put or get that qualifies for the fast path: it has only the fields in FIELD_NAMES. It is
+ * parsed into numbers and offsets without allocating. Instances are reused.
  */
 export class FastRequest {
   /** A get has no value, so `valueStart` and `valueEnd` do not apply to it. */
@@ -180,7 +180,7 @@ function readKey(bytes: Buffer, at: number, limit: number, request: FastRequest)
       : u16(bytes, at + 1);
   const end = start + length;
   if (end > limit || length === 0 || length > KEY_BYTES_MAX) return -1;
-  for (let i = start; i < end; i += 1) if ((bytes[i] as number) > 0x7f) return -1;
+  if (!isValidUtf8(bytes, start, end)) return -1;
   request.keyStart = start;
   request.keyEnd = end;
   return end;

@@ -1,5 +1,4 @@
-import type { Raw } from '../msgpack/raw.ts';
-import { asBuffer, numberAt } from '../msgpack/walk.ts';
+import type { Span } from '../msgpack/span.ts';
 
 /** The range of a counter (`increment`), which is a signed 64-bit integer. */
 export const INT64_MIN = -(2n ** 63n);
@@ -13,10 +12,8 @@ export function isInt64(value: bigint): boolean {
  * Decodes any msgpack integer, or a float that is a safe integer, because many encoders write large
  * integers that way. Returns null for anything else. A larger float may already have been rounded.
  */
-export function readInteger({ bytes }: Raw): bigint | null {
-  const tag = bytes[0] ?? 0xc1;
-  const isNumber = tag < 0x80 || tag >= 0xe0 || (tag >= 0xca && tag <= 0xd3);
-  if (!isNumber) return null;
-  const value = numberAt(asBuffer(bytes), 0);
-  return typeof value === 'bigint' || Number.isSafeInteger(value) ? BigInt(value) : null;
+export function readInteger(span: Span): bigint | null {
+  const value = span.readNumber();
+  if (typeof value === 'bigint') return value;
+  return Number.isSafeInteger(value) ? BigInt(value as number) : null;
 }

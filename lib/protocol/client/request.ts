@@ -2,14 +2,8 @@ import { RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
 import { isObject, unpackMap } from '../msgpack/decode.ts';
 import { pack, packPortable } from '../msgpack/encode.ts';
 import type { Raw } from '../msgpack/raw.ts';
-import {
-  isNil,
-  isWideUint,
-  NAME_BYTES_MAX,
-  readString,
-  readUint,
-  scanMap,
-} from '../msgpack/scan.ts';
+import { type Field, findField, NAME_BYTES_MAX, scanFields } from '../msgpack/scan.ts';
+import { Span } from '../msgpack/span.ts';
 import { asBuffer, MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
 import { quote } from '../quote.ts';
 import { FastPutReply, readFastPutReply } from './fast-reply.ts';
@@ -113,6 +107,11 @@ export type RequestLimits = {
 export const REQUEST_OVERHEAD_BYTES = 4096 - RECORD_HEADER_BYTES;
 export const TIMEOUT_MS_DEFAULT = 5_000;
 export const TIMEOUT_MS_MAX = 600_000;
+/**
+ * The number of a session's writes whose replies a node keeps. A client must not send a write that
+ * is further than this ahead of its oldest unanswered one.
+ */
+export const SESSION_WINDOW = 1024;
 /** The largest session ID, lease ID or `seq`. The database stores them in 48 bits. */
 export const STORED_NUMBER_MAX = 2 ** 48 - 1;
 
@@ -128,16 +127,15 @@ export function decodeRequest(
   limits?: RequestLimits,
   isBuiltIn = false,
 ): Request | InvalidRequest {
-  const fields = scanMap(frame);
+  const fields = scanFields(Span.of(frame));
   if (typeof fields === 'string') {
     return { id: null, refusal: badRequest(`not a request: ${fields}; send msgpack maps`) };
   }
-  const id = parseRequestId(fields.get('id'));
+  const id = parseRequestId(fields);
   if (id === null) {
     return { id: null, refusal: badRequest('id must be an unsigned integer (msgpack uint)') };
   }
-  const op = fields.get('op');
-  const name = op ? readString(op) : null;
+  const name = findField(fields, 'op')?.readName() ?? null;
   if (name === null) return { id, refusal: badRequest('op must be a string') };
   if (name.length > NAME_BYTES_MAX) {
     return { id, refusal: errorReply('UNKNOWN_OP', `unknown operation ${quote(name)}`) };
@@ -165,22 +163,38 @@ export function decodeRequest(
   const hasSession = isPresent(fields, 'session') || isPresent(fields, 'seq');
   const sessionFields = hasSession ? parseSessionFields(fields) : NO_SESSION;
   if (typeof sessionFields === 'string') return { id, refusal: badRequest(sessionFields) };
-  for (const field of ['id', 'op', 'timeout']) fields.delete(field);
-  if (hasClusterId) fields.delete('history');
-  return { id, op: name, timeoutMs, history, ...sessionFields, frame, args: fields };
+  const { session, seq, acked } = sessionFields;
+  const args = collectArguments(fields, hasClusterId, hasSession);
+  return { id, op: name, timeoutMs, history, session, seq, acked, frame, args };
+}
+
+/** Returns the fields that `decodeRequest` has not consumed. */
+function collectArguments(
+  fields: readonly Field[],
+  hasClusterId: boolean,
+  hasSession: boolean,
+): Request['args'] {
+  const args = new Map<string, Raw>();
+  for (const { name, value } of fields) {
+    if (name === 'id' || name === 'op' || name === 'timeout') continue;
+    if (hasClusterId && name === 'history') continue;
+    if (hasSession && (name === 'session' || name === 'seq' || name === 'acked')) continue;
+    args.set(name, value.toRaw());
+  }
+  return args;
 }
 
 /** Returns only the ID of a request, or null if it has no valid one. */
 export function readRequestId(frame: Uint8Array): RequestId | null {
-  const fields = scanMap(frame);
-  return typeof fields === 'string' ? null : parseRequestId(fields.get('id'));
+  const fields = scanFields(Span.of(frame));
+  return typeof fields === 'string' ? null : parseRequestId(fields);
 }
 
 type SessionFields = Pick<Request, 'session' | 'seq' | 'acked'>;
 
 const NO_SESSION: SessionFields = { session: null, seq: null, acked: 0 };
 
-function parseSessionFields(fields: Map<string, Raw>): SessionFields | string {
+function parseSessionFields(fields: readonly Field[]): SessionFields | string {
   for (const field of ['session', 'seq']) {
     if (isPresent(fields, field) && !readUintField(fields, field)) {
       return `${field} must be an integer from 1 to 2^53-1`;
@@ -191,7 +205,6 @@ function parseSessionFields(fields: Map<string, Raw>): SessionFields | string {
   if (session === null) return 'seq requires session; add session or omit seq';
   const acked = isPresent(fields, 'acked') ? readUintField(fields, 'acked') : 0;
   if (acked === null || acked >= (seq ?? 1)) return 'acked must be an integer below seq';
-  for (const field of ['session', 'seq', 'acked']) fields.delete(field);
   return { session, seq, acked };
 }
 
@@ -199,22 +212,23 @@ function badRequest(message: string): ErrorReply {
   return errorReply('BAD_REQUEST', message);
 }
 
-function parseRequestId(raw: Raw | undefined): RequestId | null {
-  if (!raw) return null;
-  const id = readUint(raw);
-  if (id !== null) return id <= 0xffff_ffff ? id : raw;
-  return isWideUint(raw) ? raw : null;
+function parseRequestId(fields: readonly Field[]): RequestId | null {
+  const span = findField(fields, 'id');
+  if (!span) return null;
+  const id = span.readUint();
+  if (id !== null) return id <= 0xffff_ffff ? id : span.toRaw();
+  // An integer of 2^53 or more is a valid ID too, although a number cannot hold it.
+  const wideId = span.readNumber();
+  return typeof wideId === 'bigint' && wideId > 0n ? span.toRaw() : null;
 }
 
 /** Returns false for a field that is omitted or nil. */
-function isPresent(fields: ReadonlyMap<string, Raw>, name: string): boolean {
-  const raw = fields.get(name);
-  return raw !== undefined && !isNil(raw);
+function isPresent(fields: readonly Field[], name: string): boolean {
+  return findField(fields, name)?.isNil === false;
 }
 
-function readUintField(fields: ReadonlyMap<string, Raw>, name: string): number | null {
-  const raw = fields.get(name);
-  return raw ? readUint(raw) : null;
+function readUintField(fields: readonly Field[], name: string): number | null {
+  return findField(fields, name)?.readUint() ?? null;
 }
 
 /** Encodes a reply. Raw values are embedded unchanged at any depth. */

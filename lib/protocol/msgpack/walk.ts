@@ -95,8 +95,20 @@ export function stringStart(source: Buffer, at: number): number {
 
 /** Decodes the bytes between two offsets, or returns null if they are not valid UTF-8. */
 export function decodeUtf8(source: Buffer, start: number, end: number): string | null {
-  if (isAscii(source, start, end)) return source.toString('latin1', start, end);
-  return isUtf8(source.subarray(start, end)) ? source.toString('utf8', start, end) : null;
+  if (!isAscii(source, start, end)) {
+    return isUtf8(source.subarray(start, end)) ? source.toString('utf8', start, end) : null;
+  }
+  if (end - start > LOOP_DECODE_BYTES_MAX) return source.toString('latin1', start, end);
+  let text = '';
+  for (let at = start; at < end; at++) text += String.fromCharCode(source[at] as number);
+  return text;
+}
+
+/** Up to this length, a loop is faster than a native call, and V8 keeps the string flat. */
+const LOOP_DECODE_BYTES_MAX = 12;
+
+export function isValidUtf8(source: Buffer, start: number, end: number): boolean {
+  return isAscii(source, start, end) || isUtf8(source.subarray(start, end));
 }
 
 function isAscii(source: Buffer, start: number, end: number): boolean {
@@ -107,9 +119,11 @@ function isAscii(source: Buffer, start: number, end: number): boolean {
 
 /** Caches short ASCII strings by hash, because the same field names occur in every message. */
 const NAME_CACHE: (string | undefined)[] = new Array(256).fill(undefined);
+const CACHED_NAME_BYTES_MAX = 64;
 
 /** Like `decodeUtf8`, but caches the result. Use it for short strings that repeat. */
 export function decodeName(source: Buffer, start: number, end: number): string | null {
+  if (end - start > CACHED_NAME_BYTES_MAX) return decodeUtf8(source, start, end);
   let slot = end - start;
   for (let at = start; at < end; at++) slot = (slot * 31 + (source[at] as number)) & 0xff;
   const cached = NAME_CACHE[slot];

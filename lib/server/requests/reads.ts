@@ -1,6 +1,7 @@
 import { readQuorum } from '../../protocol/client/arguments.ts';
 import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import { readString } from '../../protocol/msgpack/scan.ts';
+import { Span } from '../../protocol/msgpack/span.ts';
 import {
   encodePeerMessage,
   type ReadIndex,
@@ -192,7 +193,7 @@ function parseQuorum(pending: PendingRequest): readonly number[] {
     return [];
   }
   const quorum = pending.request.args.get('quorum');
-  return (quorum && readQuorum(quorum)) ?? [];
+  return (quorum && readQuorum(Span.of(quorum.bytes))) ?? [];
 }
 
 function parseReadMode({ request }: PendingRequest): string {

@@ -22,13 +22,8 @@ import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { sameValue } from '../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
-import {
-  readBytes,
-  readString,
-  readUint,
-  scanArray,
-  scanMap,
-} from '../../../lib/protocol/msgpack/scan.ts';
+import { readString, readUint, scanArray, scanMap } from '../../../lib/protocol/msgpack/scan.ts';
+import { Span } from '../../../lib/protocol/msgpack/span.ts';
 import { DEPTH_MAX } from '../../../lib/protocol/msgpack/walk.ts';
 import {
   decodePeerMessage,
@@ -52,10 +47,10 @@ const topic = Buffer.from(HEARTBEAT_TOPIC);
 function decodeAll(bytes: Buffer): void {
   scanMap(bytes);
   const raw = new Raw(bytes);
-  scanArray(raw, 1024);
+  scanArray(Span.of(raw.bytes), 1024);
   readString(raw);
   readUint(raw);
-  readBytes(raw);
+  Span.of(raw.bytes).readNumber();
   unpack(bytes);
   sameValue(raw, ENCODED_ONE);
   sameValue(raw, ENCODED_ONE, 'canonical');

@@ -37,7 +37,7 @@ function parseFast(bytes: Buffer, start: number, end: number): object | null {
     timeoutMs: fast.timeoutMs || TIMEOUT_MS_DEFAULT,
     history: fast.clusterId || null,
     session: [fast.session || null, fast.seq || null, fast.acked],
-    key: bytes.toString('latin1', fast.keyStart, fast.keyEnd),
+    key: bytes.toString('utf8', fast.keyStart, fast.keyEnd),
     value: fast.isGet ? null : bytes.subarray(fast.valueStart, fast.valueEnd),
   };
 }

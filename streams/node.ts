@@ -81,7 +81,7 @@ export function raftLoop(
   const { peerMessage$, heartbeat$, link$, anyLink$ } = inbound;
 
   const output$ = merge(of(FIRST_TICK), raftMessages(peerMessage$), heartbeat$, feedback$).pipe(
-    batchInputs(clock, TURN_INPUTS_MAX, turnFilter.isUrgent),
+    batchInputs(clock, TURN_INPUTS_MAX, turnFilter.maxDelayMs),
     scan<Turn, Output, FoldState>(withRecorder(step, recorder), { state: initialState }),
     // The turn filter and the address book are updated before the effects, which feed inputs back
     // and may send to a new member.

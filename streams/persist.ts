@@ -1,7 +1,7 @@
 import { mergeMap, type Observable, type OperatorFunction } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
 import { recordBytes } from '../lib/raft/log/entry.ts';
-import type { Output } from '../lib/raft/output.ts';
+import type { LogWrite, Output } from '../lib/raft/output.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import type { LogStore } from '../lib/storage/log-store.ts';
 import { batchMap } from './operators/batch-map.ts';
@@ -35,7 +35,7 @@ export function groupCommit(
   return batchMap(
     (outputs: readonly Output[]) => {
       const durableOutputs = outputs as readonly Durable<Output>[];
-      const writes = outputs.map(({ write }) => write).filter((write) => write !== null);
+      const writes = writesOf(outputs);
       if (writes.length === 0) return durableOutputs;
       const startedAt = clock.now();
       const onSynced = (): typeof durableOutputs => {
@@ -47,6 +47,10 @@ export function groupCommit(
     PENDING_MAX,
     { weightOf: writeBytes, weightMax: BATCH_BYTES_MAX },
   );
+}
+
+function writesOf(outputs: readonly Output[]): readonly LogWrite[] {
+  return outputs.map(({ write }) => write).filter((write) => write !== null);
 }
 
 function writeBytes({ write }: Output): number {
@@ -61,7 +65,7 @@ export function acknowledgeWrites(
   durable$: Observable<readonly Durable<Output>[]>,
 ): Observable<Input> {
   return durable$.pipe(
-    mergeMap((outputs) => outputs.flatMap(({ write }) => (write ? [write.onPersisted] : []))),
+    mergeMap((outputs) => writesOf(outputs).map(({ onPersisted }) => onPersisted)),
   );
 }
 

@@ -8,6 +8,7 @@ import type { RequestContext } from '../lib/server/requests/responder.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
+import { bufferBurst } from './operators/buffer-burst.ts';
 import { effect, stage } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';
@@ -40,9 +41,9 @@ export function serveRequests(
       spaceManager: context.spaceManager,
     });
     const { network, clock } = context;
-    const clientMessage$ = fromSocket(network.fromClients, clock, undefined, (message) =>
+    const clientMessages$ = fromSocket(network.fromClients, clock, undefined, (message) =>
       totalBytes(message.frames),
-    );
+    ).pipe(bufferBurst(clock));
     let shutdownAt = Number.POSITIVE_INFINITY;
     let drainedAt = Number.POSITIVE_INFINITY;
     /** True if no client message has arrived since the last tick or the start of the shutdown. */
@@ -79,9 +80,9 @@ export function serveRequests(
     return merge(
       handle(output$, (output) => handler.onOutput(output)),
       handle(applied$, (batch) => handler.onApplied(batch)),
-      handle(clientMessage$, (message) => {
+      handle(clientMessages$, (messages) => {
         isQuiet = false;
-        handler.onClientMessage(message);
+        handler.onClientMessages(messages);
       }),
       handle(peerMessage$, (message) => handler.onPeerMessage(message)),
       handle(link$, (link) => handler.onLink(link)),

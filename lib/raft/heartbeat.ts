@@ -82,8 +82,8 @@ export function createHeartbeat(state: RaftState, { round, lease }: Leader): Mes
   const { hard, log } = state;
   const index = durableCommitIndex(state);
   const commit = { index, term: log.termAt(index) ?? 0 };
-  const heartbeat = { kind: 'Heartbeat', term: hard.term, commit, round } as const;
-  return round >= lease.firstRound ? heartbeat : { ...heartbeat, withoutLease: true };
+  if (round >= lease.firstRound) return { kind: 'Heartbeat', term: hard.term, commit, round };
+  return { kind: 'Heartbeat', term: hard.term, commit, round, withoutLease: true };
 }
 
 /**

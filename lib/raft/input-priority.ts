@@ -1,7 +1,33 @@
 import type { Input } from './input.ts';
+import { encodedBytes } from './log/entry.ts';
 import { quorumValue } from './membership/quorum.ts';
 import { hasAckedEntries, trustedMatch } from './state/progress.ts';
 import type { Leader, RaftState } from './state/state.ts';
+import type { Millis } from './types.ts';
+
+/** Proposals wait for the batch in flight for at most `heartbeatMs / PROPOSAL_WAIT_DIVISOR`. */
+const PROPOSAL_WAIT_DIVISOR = 10;
+/** Proposals of this size are worth a turn, a message and a sync of their own. */
+const LARGE_PROPOSAL_BYTES = 32 << 10;
+
+/** Returns how long `input` may wait for another input to start a turn. */
+export function maxDelayMs(state: RaftState, input: Input): Millis {
+  if (input.kind === 'Proposed') return proposalDelayMs(state, input);
+  return isUrgent(state, input) ? 0 : Number.POSITIVE_INFINITY;
+}
+
+/**
+ * While entries are uncommitted, new proposals wait for the turn that commits them. The writes of
+ * many clients then share one message and one sync on each node. The wait is limited, so that the
+ * leader still pipelines its batches over a link with a long round trip.
+ */
+function proposalDelayMs(state: RaftState, { proposals }: Input<'Proposed'>): Millis {
+  const { role, log, commit, settings } = state;
+  if (role.name !== 'leader' || commit === log.last.index) return 0;
+  let bytes = 0;
+  for (const proposal of proposals) bytes += encodedBytes(proposal);
+  return bytes < LARGE_PROPOSAL_BYTES ? settings.heartbeatMs / PROPOSAL_WAIT_DIVISOR : 0;
+}
 
 /**
  * Returns true if `input` must be handled immediately. An input that cannot produce any output by
@@ -14,7 +40,10 @@ import type { Leader, RaftState } from './state/state.ts';
 export function isUrgent(state: RaftState, input: Input): boolean {
   if (input.kind === 'LogPersisted') return isWaitingForDisk(state);
   const { role, hard, transfer } = state;
-  if (input.kind !== 'Received' || role.name !== 'leader') return true;
+  if (role.name !== 'leader') return true;
+  // A read cannot start its heartbeat round until the one in flight is confirmed.
+  if (input.kind === 'ReadIndexRequested') return !role.reads.inflight || input.byLease === true;
+  if (input.kind !== 'Received') return true;
   // During a stall, a transfer, a catch-up or a removal, any reply may trigger the next step.
   const isSteadyState =
     !state.status.isReplicationStalled &&

@@ -1,8 +1,5 @@
 import type { Clock } from './context.ts';
 
-/** Calling `then` on a resolved promise is cheaper than `queueMicrotask`. */
-const RESOLVED = Promise.resolve();
-
 /** The clock and event loop of this process. */
 export const realClock: Clock = {
   now: () => performance.now(),
@@ -10,9 +7,7 @@ export const realClock: Clock = {
   defer: (task) => {
     setImmediate(task);
   },
-  next: (task) => {
-    void RESOLVED.then(task);
-  },
+  next: (task) => process.nextTick(task),
   after,
 };
 

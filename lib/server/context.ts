@@ -142,7 +142,10 @@ export type Clock = {
   readonly wall: () => number;
   /** Runs `task` in a later event loop iteration, like `setImmediate`. */
   readonly defer: (task: () => void) => void;
-  /** Runs `task` once the call stack has unwound but before any I/O, like a microtask. */
+  /**
+   * Runs `task` before the process waits for I/O, like `process.nextTick`. A socket reader that calls
+   * this first receives the messages that have already arrived.
+   */
   readonly next: (task: () => void) => void;
   /** Runs `task` once after `ms`, and returns a function that cancels it. */
   readonly after: (ms: Millis, task: () => void) => () => void;

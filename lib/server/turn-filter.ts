@@ -1,5 +1,5 @@
 import type { Input } from '../raft/input.ts';
-import { isRepeatedHeartbeat, isUrgent } from '../raft/input-priority.ts';
+import { isRepeatedHeartbeat, maxDelayMs } from '../raft/input-priority.ts';
 import type { Output } from '../raft/output.ts';
 import type { RaftState } from '../raft/state/state.ts';
 import type { Millis } from '../raft/types.ts';
@@ -27,9 +27,9 @@ export class TurnFilter {
     this.#state = state;
   }
 
-  /** Returns false if the input can wait for the next turn instead of starting one. */
-  readonly isUrgent = (input: Input): boolean =>
-    this.#state === null || isUrgent(this.#state, input);
+  /** Returns how long the input can wait for the next turn before it has to start one. */
+  readonly maxDelayMs = (input: Input): Millis =>
+    this.#state === null ? 0 : maxDelayMs(this.#state, input);
 
   /**
    * Returns false for a repeated heartbeat, which only shows that the leader is alive. A follower

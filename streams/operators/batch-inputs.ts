@@ -1,6 +1,8 @@
 import { Observable, type OperatorFunction } from 'rxjs';
 import type { Input, Turn } from '../../lib/raft/input.ts';
+import type { Millis } from '../../lib/raft/types.ts';
 import type { Clock } from '../../lib/server/context.ts';
+import { Timer } from '../../lib/server/timer.ts';
 
 /**
  * The node is under load if, on average, more than this many inputs arrive while a turn is already
@@ -14,19 +16,19 @@ const BURST_GAP_MS = 0.05;
 
 /**
  * Groups inputs into turns. Under load, a turn holds all inputs of one event loop iteration. When
- * inputs arrive one at a time, each gets its turn in a microtask, which minimizes latency.
+ * inputs arrive one at a time, each gets its turn before any further I/O, which minimizes latency.
  *
  * Turns are always emitted asynchronously, so a stage can feed an input back at any time, even
  * during a turn. With synchronous delivery, RxJS would process that input depth first, and later
  * subscribers would see the effect before its cause.
  *
  * @param inputsMax the maximum number of inputs per turn. The rest stay queued, in order.
- * @param isUrgent returns false for an input that can wait until another one starts a turn.
+ * @param maxDelayMs returns how long an input can wait for another one to start a turn.
  */
 export function batchInputs(
   clock: Clock,
   inputsMax: number,
-  isUrgent: (input: Input) => boolean = () => true,
+  maxDelayMs: (input: Input) => Millis = () => 0,
 ): OperatorFunction<Input, Turn> {
   return (source) =>
     new Observable((subscriber) => {
@@ -38,10 +40,14 @@ export function batchInputs(
 
       const scheduleTurn = (): void => {
         isScheduled = true;
+        timer.stop();
         if (averageExtraInputs > LOAD_THRESHOLD || clock.now() - idleSince < BURST_GAP_MS)
           clock.defer(emitTurn);
         else clock.next(emitTurn);
       };
+
+      const timer = new Timer(clock, scheduleTurn);
+      subscriber.add(() => timer.stop());
 
       const emitTurn = (): void => {
         isScheduled = false;
@@ -58,8 +64,13 @@ export function batchInputs(
       return source.subscribe({
         next: (input) => {
           queue.push(input);
-          if (isScheduled) extraInputs += 1;
-          else if (isUrgent(input)) scheduleTurn();
+          if (isScheduled) {
+            extraInputs += 1;
+            return;
+          }
+          const delayMs = maxDelayMs(input);
+          if (delayMs === 0) scheduleTurn();
+          else if (Number.isFinite(delayMs) && !timer.isPending) timer.start(delayMs);
         },
         error: (reason: unknown) => subscriber.error(reason),
         complete: () => subscriber.complete(),

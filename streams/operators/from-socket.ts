@@ -25,11 +25,7 @@ export function fromSocket<T, R = T>(
       for await (const message of socket) {
         if (subscriber.closed) return;
         const value = decode(message);
-        if (value !== null) {
-          subscriber.next(value);
-          // The next receive takes several system calls, so let this message be handled first.
-          await null;
-        }
+        if (value !== null) subscriber.next(value);
         burstMessages += 1;
         bytes += bytesOf(message);
         if (burstMessages < BURST_MESSAGES_MAX && bytes < BURST_BYTES_MAX) continue;

@@ -17,7 +17,7 @@ import { handleLocalQuery } from './local-queries.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
 import type { RequestContext } from './responder.ts';
-import { type FramePart, recoverId, splitForwarded, splitFrame } from './split-requests.ts';
+import { type FramePart, recoverId, splitForwarded, splitFrames } from './split-requests.ts';
 import { Authorizer, checkClusterId, classifyRequest } from './validate.ts';
 
 /**
@@ -37,10 +37,14 @@ export class Admission {
     this.#admin = admin;
   }
 
-  fromClient({ client, frames }: ClientMessage): readonly PendingRequest[] {
-    const parts = frames.flatMap((frame) => splitFrame(this.#context, frame));
-    const count = countRequests(parts);
-    return this.#admitAll(parts, createRequester(client, count, count > frames.length), []);
+  fromClients(messages: readonly ClientMessage[]): readonly PendingRequest[] {
+    const admitted: PendingRequest[] = [];
+    for (const { client, frames } of messages) {
+      const parts = splitFrames(this.#context, frames);
+      const count = countRequests(parts);
+      this.#admitAll(parts, createRequester(client, count, count > frames.length), admitted);
+    }
+    return admitted;
   }
 
   /**
@@ -69,7 +73,7 @@ export class Admission {
     parts: readonly FramePart[],
     firstRequester: Requester,
     admitted: PendingRequest[],
-  ): PendingRequest[] {
+  ): void {
     let position = 0;
     for (const part of parts) {
       const requester =
@@ -81,9 +85,8 @@ export class Admission {
       else if (this.#canAdmitBatch(part, requester)) {
         admitted.push(this.#add(requester, part, part.op === 'get' ? 'read' : 'write'));
       } else this.#admitAll(part.requests, requester, admitted);
-      position += countRequests([part]);
+      position += requestCountOf(part);
     }
-    return admitted;
   }
 
   #add(requester: Requester, request: Request | FastPathBatch, kind: RequestKind): PendingRequest {
@@ -179,8 +182,12 @@ export class Admission {
 
 function countRequests(parts: readonly FramePart[]): number {
   let count = 0;
-  for (const part of parts) count += part instanceof FastPathBatch ? part.ids.length : 1;
+  for (const part of parts) count += requestCountOf(part);
   return count;
+}
+
+function requestCountOf(part: FramePart): number {
+  return part instanceof FastPathBatch ? part.ids.length : 1;
 }
 
 /** Creates the requester for a client message that holds `requestCount` requests. */

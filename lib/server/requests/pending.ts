@@ -136,7 +136,8 @@ export class PendingTable {
 
   /** Returns the request or batch that owns an internal ID, or null if it is finished. */
   find(internalId: number): PendingRequest | null {
-    let [low, high] = [0, this.#byId.length];
+    let low = 0;
+    let high = this.#byId.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.#byId[middle] as PendingRequest).internalId > internalId) high = middle;
@@ -163,12 +164,8 @@ export class PendingTable {
    */
   findFromIndex(index: Index): PendingRequest | null {
     const byIndex = this.#byIndex;
-    let [first] = byIndex;
-    while (first && first.end <= index) {
-      byIndex.shift();
-      [first] = byIndex;
-    }
-    return first ?? null;
+    while (byIndex[0] && byIndex[0].end <= index) byIndex.shift();
+    return byIndex[0] ?? null;
   }
 
   markReplied(pending: PendingRequest, position: number): void {

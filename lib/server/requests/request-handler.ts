@@ -109,8 +109,9 @@ export class RequestHandler {
     return this.#context.replies.hasBacklog;
   }
 
-  onClientMessage(message: ClientMessage): void {
-    this.#dispatch(this.#admission.fromClient(message));
+  /** The requests of all `messages` share one proposal, read index or forwarded message. */
+  onClientMessages(messages: readonly ClientMessage[]): void {
+    this.#dispatch(this.#admission.fromClients(messages));
   }
 
   /** Handles messages from other nodes' request handlers, and ignores all other peer messages. */

@@ -23,8 +23,16 @@ const TOO_MANY_REQUESTS: InvalidRequest = {
   ),
 };
 
-/** Splits a frame from a client into its requests. */
-export function splitFrame(context: Context, frame: Buffer): readonly FramePart[] {
+/** Splits the frames of a client's message into their requests. */
+export function splitFrames(context: Context, frames: readonly Buffer[]): readonly FramePart[] {
+  if (frames.length === 1) return splitFrame(context, frames[0] as Buffer);
+  const parts: FramePart[] = [];
+  // `flatMap` takes longer than parsing a small request.
+  for (const frame of frames) for (const part of splitFrame(context, frame)) parts.push(part);
+  return parts;
+}
+
+function splitFrame(context: Context, frame: Buffer): readonly FramePart[] {
   if (hasTooManyMaps(frame)) return [TOO_MANY_REQUESTS];
   try {
     return splitRequests(frame, context.limits.valueBytes);

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Subject } from 'rxjs';
+import { firstValueFrom, Subject, toArray } from 'rxjs';
 import { readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { FlightRecorder } from '../../../lib/diagnostics/recorder/recorder.ts';
 import { SegmentRing } from '../../../lib/diagnostics/recorder/ring.ts';
@@ -26,6 +26,7 @@ import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { batchInputs } from '../../../streams/operators/batch-inputs.ts';
 import { batchMap } from '../../../streams/operators/batch-map.ts';
+import { bufferBurst } from '../../../streams/operators/buffer-burst.ts';
 import { fromSocket, totalBytes } from '../../../streams/operators/from-socket.ts';
 import { withRecorder } from '../../../streams/operators/record.ts';
 import { scheduleTicks } from '../../../streams/timers.ts';
@@ -57,7 +58,7 @@ test('batchInputs limits the size of a turn and keeps the remaining inputs in or
   ]);
 });
 
-test('batchInputs starts a turn in a microtask when idle, and defers it under load', (t) => {
+test('batchInputs starts a turn before further I/O when idle, and defers it under load', (t) => {
   const manual = manualClock();
   const microtasks: (() => void)[] = [];
   const clock = { ...manual, next: (task: () => void) => void microtasks.push(task) };
@@ -88,6 +89,45 @@ test('batchInputs starts a turn in a microtask when idle, and defers it under lo
 });
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+test('batchInputs holds an input until another one starts a turn or its delay is over', (t) => {
+  const clock = manualClock();
+  const source = new Subject<Input>();
+  const sizes: number[] = [];
+  const maxDelayMs = (input: Input): number => (input.kind === 'Unreachable' ? input.peer : 0);
+  const subscription = source
+    .pipe(batchInputs(clock, 9, maxDelayMs))
+    .subscribe(({ inputs }) => sizes.push(inputs.length));
+  const after = (ms: number, ...inputs: Input[]): number[] => {
+    for (const input of inputs) source.next(input);
+    clock.advance(ms);
+    clock.runDeferred();
+    return sizes.splice(0);
+  };
+
+  t.deepEqual(after(3, unreachable(5)), []);
+  t.deepEqual(after(2, unreachable(5)), [2], 'a later input does not extend the delay');
+  t.deepEqual(after(1, unreachable(5), tick), [2]);
+  t.deepEqual(after(1000, unreachable(Number.POSITIVE_INFINITY)), []);
+  t.deepEqual(after(0, tick), [2]);
+  source.next(unreachable(5));
+  subscription.unsubscribe();
+  clock.advance(1000);
+  t.is(clock.firedCount(), 1, 'the other timers were cancelled');
+});
+
+test('bufferBurst groups the messages that are waiting, and loses none when the socket closes', async (t) => {
+  async function* socket() {
+    yield* [1, 2, 3];
+    await nextTick();
+    yield 4;
+    await nextTick();
+    yield* [5, 6];
+  }
+  await nextTick();
+  const bursts$ = fromSocket(socket(), realClock).pipe(bufferBurst(realClock), toArray());
+  t.deepEqual(await firstValueFrom(bursts$), [[1, 2, 3], [4], [5, 6]]);
+});
 
 test('fromSocket yields to the event loop after a burst, by size or by count', async (t) => {
   const clock = manualClock();

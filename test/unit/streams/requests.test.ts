@@ -686,6 +686,20 @@ testBothRuntimes(
   },
 );
 
+testBothRuntimes(
+  'a follower forwards the writes of several clients in one message if they arrive together',
+  async (t, node) => {
+    await becomeFollower(node);
+    node.network.fromClients.push({ client: BOB, frames: [put(1)] });
+    await node.request(ALICE, put(2));
+    const forwarded = node.peers.drain(2, 'Forward');
+    t.deepEqual(
+      forwarded.map(({ items }) => items.map(({ frame }) => Buffer.from(frame))),
+      [[put(1), put(2)]],
+    );
+  },
+);
+
 const WITH_CLUSTER_ID = { configuration: { version: 3, history: 77 } };
 
 testBothRuntimes(

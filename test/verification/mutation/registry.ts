@@ -2,6 +2,7 @@ import { resolveDeprecatedNames } from './deprecated.ts';
 import type { Mutation } from './inject.ts';
 import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
 import {
+  BATCHING,
   CLIENTS,
   DATABASE,
   DISK,
@@ -41,6 +42,7 @@ const GROUPS: readonly (readonly [
   ['nodes', 'sim', NODES],
   ['origins', 'origins sim', ORIGINS],
   ['clients', 'requests sim', CLIENTS],
+  ['batching', 'requests', BATCHING],
   ['failover', 'failover sim', FAILOVER],
   ['wire', 'requests sim', WIRE],
   ['database', 'database sim', DATABASE],

@@ -19,6 +19,7 @@ import {
 const LONG_TIMEOUT_MS = 10 * ELECTION_MS_MAX;
 /** Enough random messages to include every kind of invalid one. */
 const INVALID_MESSAGES = 60;
+const ATTEMPTS = 10;
 
 function stallDisks(cluster: ScriptedCluster, ids: readonly NodeId[], ms: number): void {
   for (const id of ids) cluster.node(id).storage.injectFaults({ stalledUntil: cluster.now + ms });
@@ -26,6 +27,30 @@ function stallDisks(cluster: ScriptedCluster, ids: readonly NodeId[], ms: number
 
 /** Requests that are in flight during a fault, and input that a node must reject. */
 export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  async 'writes share a batch while another is in flight, but do not wait for a slow quorum'(seed) {
+    // The leader holds writes for 10 ms at this interval.
+    const settings = { heartbeatMs: 100, electionMsMin: 600, electionMsMax: 1200 };
+    const { cluster, leader, followers } = await startCluster(3, seed, { settings });
+    const lastIndex = (): number => cluster.node(leader).state?.log.last.index ?? 0;
+    const counts = { held: 0, released: 0 };
+    for (let i = 0; i < ATTEMPTS; i += 1) {
+      stallDisks(cluster, followers, 60);
+      cluster.send(leader, cluster.command());
+      await cluster.run(20);
+      const before = lastIndex();
+      const id = cluster.send(leader, cluster.command());
+      await cluster.run(6);
+      if (lastIndex() === before) counts.held += 1;
+      await cluster.run(12);
+      if (lastIndex() > before) counts.released += 1;
+      await cluster.waitForResult(id);
+    }
+    // A heartbeat starts a turn too, which ends some of the waits early.
+    expect(counts.held > ATTEMPTS / 2, 'most writes wait for the batch in flight');
+    expect(counts.released === ATTEMPTS, 'every write is appended before that batch commits');
+    checkHistory(cluster);
+  },
+
   async 'a write that the next leader commits is not reported as rejected'(seed) {
     const { cluster, healed, leader, followers } = await startCluster(3, seed);
     const resumes = followers.map((id) => silence(cluster, id, leader));

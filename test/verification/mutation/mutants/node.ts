@@ -385,3 +385,13 @@ export const WATCH = {
     },
   ),
 };
+
+/** Bugs in how long proposals wait for the batch in flight. */
+export const BATCHING = {
+  'proposals-never-wait': replace(() => import('../../../../lib/raft/input-priority.ts'), {
+    maxDelayMs: (real, state, input) => (input.kind === 'Proposed' ? 0 : real(state, input)),
+  }),
+  'proposals-wait-without-limit': replace(() => import('../../../../lib/raft/input-priority.ts'), {
+    maxDelayMs: (real, state, input) => (real(state, input) > 0 ? Number.POSITIVE_INFINITY : 0),
+  }),
+};

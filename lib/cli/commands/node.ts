@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
 import type { Config } from '../../../config/schema.ts';
 import { isHttpAddress } from '../../../config/values.ts';
 import type { MemberOptions } from '../../../streams/join.ts';
@@ -18,6 +17,7 @@ import { printError, toErrorReport } from '../errors.ts';
 import { isPretty, openLogger } from '../format/log.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
 import { handleSignals } from '../signals.ts';
+import { optimizeSooner, tuneGarbageCollector } from '../v8-flags.ts';
 
 /** A graceful shutdown normally takes far less time, so a node that exceeds this is stuck. */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
@@ -47,25 +47,21 @@ export async function run(args: ParsedArgs): Promise<number> {
     onIgnored: (signal) => logger.info('signal.ignored', { signal }),
   });
   const start = async () => {
-    setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
+    tuneGarbageCollector();
     preloadRxjsBundle();
     // The node's modules are slow to load, so import them only after the arguments are validated.
     const { runMember } = await import('../../../streams/join.ts');
     const starting = new AbortController();
     const { signal } = starting;
     void signals.stopRequested.then(() => starting.abort());
-    return await runMember({ config, id, logger, signal, ...endpointOptions }).catch(
+    const node = await runMember({ config, id, logger, signal, ...endpointOptions }).catch(
       (error: unknown) => (error === signal.reason ? null : Promise.reject(error)),
     );
+    optimizeSooner();
+    return node;
   };
   return await serve(start, logger, signals, onError);
 }
-
-/**
- * How much the heap may grow before V8 runs a full collection. By default V8 runs one for every 8
- * MB of messages, which under load is a 20 ms pause twice a second.
- */
-const HEAP_GROWTH_PERCENT = 200;
 
 /**
  * Substitutes the single-file RxJS bundle for its 220 modules, which take about 100 ms to load on

@@ -36,6 +36,8 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'db.historyBytes': 'The maximum total size of the keys and values in the retained changes.',
   'db.quotaBytes':
     'The limit on the total size of all keys and values, or 0 for no limit. A write that would exceed it is rejected with `NO_SPACE`.',
+  'db.memtableBytes':
+    'The memory for recent writes to keys. A larger value speeds up writes to a large database and lengthens restarts. 0 selects 1/32 of the memory of the host or container, from 64 to 256 MiB.',
   'snapshot.everyEntries':
     'A node takes a snapshot after this many log entries, or less often if its database exceeds 4 MiB.',
   'snapshot.everyBytes':

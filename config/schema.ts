@@ -48,6 +48,7 @@ const SCHEMA = {
     historyRevs: integer(0, 1_000_000_000),
     historyBytes: integer(0, 1024 * GIB, 'bytes'),
     quotaBytes: integer(0, 1024 * 1024 * GIB, 'bytes'),
+    memtableBytes: integer(0, 4 * GIB, 'bytes'),
   },
   snapshot: {
     everyEntries: integer(1, 1_000_000_000),

@@ -29,7 +29,7 @@ export type OpenedDatabase = {
  * Opens the key-value database on disk. The database is derived from the log, so it can always be
  * rebuilt.
  *
- * LMDB is not synced, because a sync per transaction costs a tenth of the throughput and blocks the
+ * LMDB does not sync its transactions, because that costs a tenth of the throughput and blocks the
  * event loop. The file therefore survives a process crash, but not a host crash or a remount. It is
  * trusted in two cases:
  *

@@ -1,3 +1,4 @@
+import { totalmem } from 'node:os';
 import { type Config, MESSAGE_BYTES_MAX, VALUE_BYTES_MAX } from '../../config/schema.ts';
 import type { KvLimits } from '../kv/state-machine.ts';
 import { REQUEST_OVERHEAD_BYTES } from '../protocol/client/request.ts';
@@ -45,4 +46,17 @@ export function computeDatabaseLimits({ client, db }: Config): KvLimits {
     sessions: client.sessions,
     leases: client.leases,
   };
+}
+
+/**
+ * Returns the size that `db.memtableBytes: 0` stands for. A node holds two memtables while it
+ * flushes one, and their indexes add a third to their size.
+ */
+export function defaultMemtableBytes(memoryBytes = availableMemoryBytes()): number {
+  return Math.min(256 << 20, Math.max(64 << 20, Math.floor(memoryBytes / 32)));
+}
+
+/** Without a container limit, `constrainedMemory` is 0, undefined or huge, depending on the version. */
+function availableMemoryBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 }

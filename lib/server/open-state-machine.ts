@@ -5,7 +5,7 @@ import { Volume } from '../storage/space/volume.ts';
 import type { StateMachine } from '../storage/state-machine.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';
-import { computeDatabaseLimits } from './limits.ts';
+import { computeDatabaseLimits, defaultMemtableBytes } from './limits.ts';
 
 /**
  * Opens an application's custom state machine.
@@ -28,6 +28,7 @@ export function createDatabaseOpener(config: Config): OpenStateMachine {
     const space = {
       volume: new Volume(dirname(directory)),
       countsStoredBytes: config.db.quotaBytes > 0,
+      memtableBytes: config.db.memtableBytes || defaultMemtableBytes(),
     };
     const { machine, notes } = await openDatabase({ directory, lastLogIndex, limits, ...space });
     for (const note of notes) logger.warn('database.note', { note });

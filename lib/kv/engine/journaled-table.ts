@@ -130,14 +130,14 @@ export class JournaledTable extends OverlayTable {
   }
 
   /**
-   * Starts flushing the current contents. A memtable that is at most half full stays in use, so
-   * that frequently written rows remain in memory. Otherwise a new generation starts, and the old
-   * one is released after its flush.
+   * Starts flushing the current contents. A memtable that is at most three quarters full stays in
+   * use, so that frequently written rows remain in memory. Otherwise a new generation starts, and
+   * the old one is released after its flush.
    */
   startFlush(): void {
     const { memtable } = this.#newest;
     if (memtable.size === 0) return;
-    this.#isFlushDue = memtable.bytes * 2 <= this.#maxBytes;
+    this.#isFlushDue = memtable.bytes * 4 <= this.#maxBytes * 3;
     this.#flush = null;
     memtable.preserveSealed(this.#isFlushDue);
     if (this.#isFlushDue) return;
@@ -158,12 +158,12 @@ export class JournaledTable extends OverlayTable {
       journalBytes,
     };
     const flush = this.#flush;
-    const next = flush.order.subarray(flush.flushed, flush.flushed + maxRows);
+    const { next, end } = selectUnflushed(memtable, flush, maxRows);
     if (next.length > 0) this.#flushRows(memtable, next);
     return () => {
       onTruncated();
       for (const row of next) memtable.markFlushed(row);
-      flush.flushed += next.length;
+      flush.flushed = end;
       if (flush.flushed === flush.order.length) this.#finishFlush(flush);
     };
   }
@@ -211,6 +211,22 @@ export class JournaledTable extends OverlayTable {
   get #oldest(): Generation {
     return this.#generations.at(-1) as Generation;
   }
+}
+
+/** Skipping a row that is already flushed costs less than this fraction of flushing one. */
+const SKIPPED_ROW_COST = 1 / 32;
+
+/** Returns the rows for the next step of a flush, and the position in its order after them. */
+function selectUnflushed(memtable: Memtable, { order, flushed }: Flush, maxRows: number) {
+  const rows = new Int32Array(maxRows);
+  const limit = Math.min(order.length, flushed + maxRows / SKIPPED_ROW_COST);
+  let count = 0;
+  let end = flushed;
+  for (; end < limit && count < maxRows; end += 1) {
+    const row = order[end] as number;
+    if (!memtable.isFlushed(row)) rows[count++] = row;
+  }
+  return { next: rows.subarray(0, count), end };
 }
 
 /** Half of an LMDB page, which is 4 KiB on most hosts. */

@@ -118,6 +118,11 @@ export class Memtable {
     return sealed === NONE ? undefined : this.#sealedValues?.valueOf(sealed);
   }
 
+  /** Whether the row is unchanged since it was last flushed. */
+  isFlushed(row: number): boolean {
+    return this.#field(row, EPOCH) === 0;
+  }
+
   /** Records that the result of `valueToFlush` is in the backing store. */
   markFlushed(row: number): void {
     if (this.#field(row, EPOCH) < this.#epoch) this.#metadata[row * FIELD_COUNT + EPOCH] = 0;

@@ -12,21 +12,29 @@ export type WriteBackLimits = {
   readonly bytes: number;
   /** The memtable size of a journaled table. The table uses little more memory than this. */
   readonly generationBytes: number;
+  /** The most that stays in memory while the disk is full. The default is `generationBytes`. */
+  readonly deferredBytes?: number;
 };
 
 /**
- * A generation is one memtable of a journaled table. The larger it is, the more of its rows share a
- * page when they are flushed. This size
- * holds all writes between two snapshots of a large database, so they are flushed only once, for
- * the next snapshot.
+ * A generation is one memtable of a journaled table. The larger it is, the more writes to a row or
+ * a page share one flush. A node sets its size with `db.memtableBytes`.
  */
-const DEFAULT_LIMITS: WriteBackLimits = { rows: 1024, bytes: 1 << 20, generationBytes: 64 << 20 };
+export const DEFAULT_LIMITS: WriteBackLimits = {
+  rows: 1024,
+  bytes: 1 << 20,
+  generationBytes: 64 << 20,
+  deferredBytes: 64 << 20,
+};
 
 /**
- * The number of rows flushed per row written. At this rate a generation is released long before the
- * next one is full, so one generation can use nearly the whole memory budget.
+ * The number of rows flushed per row written, up to `WriteBackLimits.rows` per transaction. At this
+ * rate a generation is released before the next one is full.
  */
 const FLUSH_RATIO = 8;
+
+/** A journal is large if it exceeds the size of this many write-backs. */
+const LARGE_JOURNAL_WRITE_BACKS = 16;
 
 /** The disk space that any transaction of the backing store may need, for its inner pages. */
 const COMMIT_BYTES = 256 << 10;
@@ -43,7 +51,7 @@ const WRITE_BACK_OVERHEAD = 1.5;
  * backing store lags behind, but is always consistent. After a crash, the missing writes are
  * replayed from the Raft log.
  *
- * While the disk is too full for a write-back, up to one generation of writes stays in memory, so
+ * While the disk is too full for a write-back, up to `deferredBytes` of writes stay in memory, so
  * that the node keeps applying entries and serving reads.
  *
  * A transaction that throws is not rolled back. Instead, the store rejects all further writes and
@@ -89,6 +97,11 @@ export class WriteBackStore implements Tables {
     return this.#journaledTables.reduce((sum, table) => sum + table.journalBytes, 0);
   }
 
+  /** Whether a checkpoint would take long enough for `flushAhead` to be worthwhile. */
+  get hasLargeJournal(): boolean {
+    return this.journalBytes > LARGE_JOURNAL_WRITE_BACKS * this.#limits.bytes;
+  }
+
   /** Whether rows were removed from a journaled table since the last checkpoint. */
   get hasUnflushedDeletes(): boolean {
     return this.#journaledTables.some((table) => table.hasDeletes);
@@ -117,7 +130,8 @@ export class WriteBackStore implements Tables {
     this.#flushSome((rows - before) * FLUSH_RATIO);
     if (rows < this.#limits.rows && bytes < this.#limits.bytes) return;
     const hasSpace = this.#freeBytes >= this.#writeBackBytes;
-    if (hasSpace || bytes >= this.#limits.generationBytes) this.#writeBack();
+    const { generationBytes, deferredBytes = generationBytes } = this.#limits;
+    if (hasSpace || bytes >= deferredBytes) this.#writeBack();
   }
 
   /**
@@ -136,18 +150,38 @@ export class WriteBackStore implements Tables {
       for (const table of this.#journaledTables) {
         table.hasDeletes = false;
         table.startFlush();
-        while (table.isFlushing) {
-          const rows = this.#affordableRows(this.#flushBatchRows);
-          if (rows === 0) this.#requireSpace(flushBytes(SMALL_FLUSH_ROWS));
-          this.#flush(table, rows || SMALL_FLUSH_ROWS);
-          await pause();
-          if (this.#isClosed)
-            throw new InvariantViolation('the database was closed during a checkpoint');
-        }
+        await this.#finishFlush(table, pause);
       }
       return onReady();
     } finally {
       this.#pauses -= 1;
+    }
+  }
+
+  /**
+   * Flushes the current state while new writes are still written back. A `checkpoint` that
+   * follows is then short. A long one would hold so many writes in memory that writing them back
+   * would block the event loop.
+   *
+   * @param pause Awaited between steps.
+   * @throws {StorageError} FULL, like `checkpoint`.
+   */
+  async flushAhead(pause: () => Promise<void>): Promise<void> {
+    if (this.#freeBytes < this.#writeBackBytes) return;
+    for (const table of this.#journaledTables) {
+      this.#writeBack();
+      table.startFlush();
+      await this.#finishFlush(table, pause);
+    }
+  }
+
+  async #finishFlush(table: JournaledTable, pause: () => Promise<void>): Promise<void> {
+    while (table.isFlushing) {
+      const rows = this.#affordableRows(this.#flushBatchRows);
+      if (rows === 0) this.#requireSpace(flushBytes(SMALL_FLUSH_ROWS));
+      this.#flush(table, rows || SMALL_FLUSH_ROWS);
+      await pause();
+      if (this.#isClosed) throw new InvariantViolation('the database was closed during a flush');
     }
   }
 

@@ -1,23 +1,20 @@
-import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import type { Disk } from '../../storage/fs/disk.ts';
-import { withFile } from '../../storage/fs/files.ts';
 import { realDisk, removeFile } from '../../storage/fs/node-disk.ts';
 import type { FreeSpace } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
-import { StorageError } from '../../util/errors.ts';
 import { CountedTable } from '../engine/counted-table.ts';
 import type { Tables } from '../engine/store.ts';
 import { U48_BYTES } from '../engine/u48.ts';
-import { WriteBackStore } from '../engine/write-back-store.ts';
+import { DEFAULT_LIMITS, WriteBackStore } from '../engine/write-back-store.ts';
 import type { DatabaseFile, WriteBytes } from '../snapshot-support.ts';
 import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
 import { COPY_NAMES, LmdbMaintenance, type OpenFile } from './maintenance.ts';
+import { MarkedLmdbStore } from './marked-store.ts';
 import type { PageCacheId } from './page-cache.ts';
-import { FORMAT, MARKER_NAME, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
-import { LmdbStore } from './store.ts';
+import { FORMAT, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
 
 export const FILE_NAME = 'data.mdb';
 
@@ -32,6 +29,8 @@ export type SpaceOptions = {
   readonly volume?: FreeSpace;
   /** Whether to keep the total size of the keys and values, which a quota needs. */
   readonly countsStoredBytes?: boolean;
+  /** The memory for recent writes, which is also the size limit of their journal. */
+  readonly memtableBytes?: number;
 };
 
 /**
@@ -64,8 +63,9 @@ export class LmdbDatabaseFile implements DatabaseFile {
     const marker = await this.#markOpening();
     // This process owns the directory, so any lock file is stale.
     await removeFile(join(this.#directory, `${FILE_NAME}-lock`));
-    const file = new MarkedLmdbStore(this.#disk, marker);
-    const tables = new WriteBackStore(file, undefined, this.#space.volume);
+    const file = new MarkedLmdbStore(this.#disk, FILE_NAME, marker);
+    const { volume, memtableBytes: generationBytes = DEFAULT_LIMITS.generationBytes } = this.#space;
+    const tables = new WriteBackStore(file, { ...DEFAULT_LIMITS, generationBytes }, volume);
     try {
       const { stateMachine, keys } = this.#openStateMachine(tables);
       await keys?.count(setImmediate);
@@ -112,8 +112,11 @@ export class LmdbDatabaseFile implements DatabaseFile {
 
   async #copy(write: WriteBytes): Promise<SnapshotPoint> {
     const { file, tables, stateMachine } = this.#requireOpenFile();
+    const pause = (): Promise<void> => file.pause();
+    // Without a large journal, the copy starts synchronously.
+    if (tables.hasLargeJournal) await tables.flushAhead(pause);
     const { applied: index, appliedTerm: term, rev } = stateMachine;
-    const copying = await tables.checkpoint(() => ({ done: file.copy(write) }), setImmediate);
+    const copying = await tables.checkpoint(() => ({ done: file.copy(write) }), pause);
     await copying.done;
     return { applied: { index, term }, rev };
   }
@@ -153,56 +156,5 @@ export class LmdbDatabaseFile implements DatabaseFile {
   #requireOpenFile() {
     assert(this.#openFile !== null, 'the database must be open');
     return this.#openFile;
-  }
-}
-
-/** An LMDB store that updates the shutdown marker when it is closed cleanly. */
-class MarkedLmdbStore extends LmdbStore {
-  readonly #disk: Disk;
-  readonly #marker: ShutdownMarker;
-  #isAbandoned = false;
-
-  constructor(disk: Disk, marker: ShutdownMarker) {
-    super(join(disk.path, FILE_NAME), () => removeMarker(disk.path));
-    this.#disk = disk;
-    this.#marker = marker;
-  }
-
-  /** Syncs the file, which may take seconds, and only then marks it as closed. */
-  override async close(): Promise<void> {
-    // The path may now refer to a different, incomplete file.
-    if (this.#isAbandoned) return;
-    await super.close();
-    // The marker was removed because corruption was detected, so the file must stay untrusted.
-    const disk = this.#disk;
-    if (!existsSync(join(disk.path, MARKER_NAME))) return;
-    await withFile(disk, FILE_NAME, async (file) => {
-      try {
-        await file.sync();
-      } catch (error) {
-        // Some data did not reach the disk, and the page cache may drop it at any time.
-        removeMarker(disk.path);
-        throw error;
-      }
-    });
-    await writeMarker(disk, { ...this.#marker, state: 'closed' }).catch((error: unknown) => {
-      // The marker still says `open`, which is safe: at worst, the next start rebuilds the file.
-      if (!(error instanceof StorageError && error.code === 'FULL')) throw error;
-    });
-  }
-
-  /** Closes the file without syncing it or updating the marker. */
-  abandon(): Promise<void> {
-    this.#isAbandoned = true;
-    return super.close();
-  }
-}
-
-/** Removes the marker, which makes the next start rebuild the database. */
-function removeMarker(directory: string): void {
-  try {
-    rmSync(join(directory, MARKER_NAME), { force: true });
-  } catch {
-    // The caller is about to throw an error that reports the corruption anyway.
   }
 }

@@ -66,7 +66,7 @@ test('the write-back store matches a plain store across checkpoints, restarts an
   const write = fc.record({ key, value: fc.option(value) });
   const step = fc.record({
     writes: fc.array(write, { maxLength: 30 }),
-    next: fc.constantFrom('read', 'write', 'copy', 'open', 'die'),
+    next: fc.constantFrom('read', 'write', 'flush', 'copy', 'open', 'die'),
     bounds: fc.tuple(fc.option(key), fc.option(key)),
   });
   const sizes = fc.constantFrom(150, 1500);
@@ -108,11 +108,13 @@ test('the write-back store matches a plain store across checkpoints, restarts an
           for (const { key } of writes) assertEqual(table.get(key), expected.get(key));
         }
         const all = [...expected.rows(null, null)];
+        const concurrentWrites = writes.map(({ key }, i) => ({
+          key,
+          value: writes[i + 1]?.value ?? null,
+        }));
+        if (next === 'flush')
+          await store.flushAhead(async () => write(concurrentWrites.splice(0, 9)));
         if (next === 'copy') {
-          const concurrentWrites = writes.map(({ key }, i) => ({
-            key,
-            value: writes[i + 1]?.value ?? null,
-          }));
           const copied = new MemoryTables();
           await store.checkpoint(
             () => copied.restore(backing.image()),

@@ -7,6 +7,7 @@ import { OLDEST_VERSION } from '../lib/raft/membership/cluster-version.ts';
 import { isVoter } from '../lib/raft/membership/quorum.ts';
 import type { NodeId } from '../lib/raft/types.ts';
 import type { Endpoints } from '../lib/server/context.ts';
+import { nodeCredentials } from '../lib/server/node-credentials.ts';
 import { isSameEndpoints } from '../lib/server/peers/address-book.ts';
 import { describeUnsupportedVersion } from '../lib/server/peers/exit-messages.ts';
 import {
@@ -77,9 +78,7 @@ export async function runMember(options: MemberOptions): Promise<RunningNode> {
   if (!endpoints) return await startNode(options, { ...INITIAL_MEMBER, listens });
   // Most nodes never join, so they do not pay for loading the client library.
   const { connect } = await import('../lib/client/client.ts');
-  const { keys, plain } = config.access;
-  const credentials = { keys: join(keys, 'cluster.key_secret'), plain: plain !== 'never' };
-  const client = connect({ endpoints, ...(keys !== '' && credentials) });
+  const client = connect({ endpoints, ...nodeCredentials(config.access) });
   const context = { ...options, client, endpoints };
   // Closing the client fails its pending request, which ends the search for the cluster.
   const onAbort = (): void => void client.close();

@@ -1,20 +1,15 @@
 import { takesSessionSeq } from '../protocol/client/operations.ts';
 import type { ErrorReply, RequestRouting } from '../protocol/client/request.ts';
+import { SESSION_WINDOW } from '../protocol/client/request.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { scanMap } from '../protocol/msgpack/scan.ts';
 import { RaftmqError } from './error.ts';
 import type { ClientRequest } from './pending-request.ts';
+import { TIMER_MS_MAX } from './recipes/clock.ts';
 import type { Arguments, RequestOptions, Result } from './request.ts';
 import { warn } from './warning.ts';
 
-/**
- * The number of replies that a node keeps per session. A write is held back while it is further
- * than this ahead of the oldest unanswered one.
- */
-const REPLY_WINDOW = 1024;
 const RENEWALS_PER_TTL = 3;
-/** Node.js fires a timer with a longer delay immediately. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
 const OPEN_RETRY_MS = 50;
 /** The maximum time that closing the client waits for the session to close. */
 const CLOSE_TIMEOUT_MS = 500;
@@ -75,7 +70,7 @@ export class SessionManager {
       return null;
     }
     const { id: session, reportedAcked, acked } = current;
-    if (current.nextSeq > acked + REPLY_WINDOW) return null;
+    if (current.nextSeq > acked + SESSION_WINDOW) return null;
     const seq = current.nextSeq++;
     if (acked === reportedAcked) return { session, seq };
     current.reportedAcked = acked;
@@ -102,14 +97,14 @@ export class SessionManager {
     const current = this.#current;
     if (current === null || current.id !== session) return;
     if (succeeded) current.wasUsed = true;
-    const wasFull = current.nextSeq > current.acked + REPLY_WINDOW;
+    const wasFull = current.nextSeq > current.acked + SESSION_WINDOW;
     if (seq === current.acked + 1) current.acked = seq;
     else current.settled.add(seq);
     while (current.settled.size > 0 && current.settled.delete(current.acked + 1))
       current.acked += 1;
     // A microtask runs after the whole batch of replies has settled, but before their callers can
     // submit new writes.
-    if (wasFull && current.nextSeq <= current.acked + REPLY_WINDOW)
+    if (wasFull && current.nextSeq <= current.acked + SESSION_WINDOW)
       queueMicrotask(() => this.#assignWaiting());
   }
 

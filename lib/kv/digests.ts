@@ -1,5 +1,6 @@
-import type { Index, NodeId } from '../raft/types.ts';
-import type { DigestComparison, DigestTracker, StateDigest } from '../storage/state-machine.ts';
+import type { Index } from '../raft/types.ts';
+import { DigestComparer } from '../storage/digest-comparer.ts';
+import type { StateDigest } from '../storage/state-machine.ts';
 import { checksum } from '../util/checksum.ts';
 import { u48s } from './engine/u48.ts';
 import type { KvState } from './state.ts';
@@ -39,43 +40,22 @@ export type DigestCounters = readonly number[];
  * The inputs must not change within a cluster version, or nodes that run different releases would
  * report false mismatches.
  */
-export class Digests implements DigestTracker {
+export class Digests extends DigestComparer {
   readonly #state: KvState;
   readonly #interval: number;
   readonly #recent: StateDigest[] = [];
-  readonly #differing = new Set<NodeId>();
   #cursor: Buffer;
 
   constructor(state: KvState, { last, cursor }: DigestState, interval = DIGEST_INTERVAL) {
+    super();
     this.#state = state;
     this.#interval = interval;
     this.#cursor = cursor;
     if (last) this.#recent.push(last);
   }
 
-  /** The retained digests, oldest first. */
   get recent(): readonly StateDigest[] {
     return this.#recent;
-  }
-
-  /** The nodes whose most recently compared digest did not match the local one. */
-  get differing(): readonly NodeId[] {
-    return [...this.#differing];
-  }
-
-  /**
-   * Compares the digests that `node` reported with the local ones.
-   * @returns The result for the newest index that both nodes have, or null if one node lags so far
-   * that they have none in common.
-   */
-  compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
-    const sums = new Map(theirs.map(({ index, sum }) => [index, sum]));
-    const common = this.#recent.findLast(({ index }) => sums.has(index));
-    if (!common) return null;
-    const isSame = sums.get(common.index) === common.sum;
-    if (isSame) this.#differing.delete(node);
-    else this.#differing.add(node);
-    return { index: common.index, isSame };
   }
 
   isDue(index: Index): boolean {
@@ -87,7 +67,7 @@ export class Digests implements DigestTracker {
     this.#state.changeLog.resetSum(0);
     this.#cursor = NO_DIGESTS.cursor;
     this.#recent.length = 0;
-    this.#differing.clear();
+    this.differingNodes.clear();
   }
 
   /** Computes the digest after the entry at `index`, inside the transaction that applies it. */

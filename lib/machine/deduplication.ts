@@ -6,11 +6,10 @@ import {
   errorReply,
   type Reply,
   type Request,
+  SESSION_WINDOW,
 } from '../protocol/client/request.ts';
 import type { Bookkeeping, MachineSession, StoredOutcome } from './replicated.ts';
 
-/** The number of outcomes that a session keeps. The client library stays within this window. */
-const SESSION_WINDOW = 1024;
 /** How long the outcome of a command with an idempotency key is kept. */
 const ONCE_TTL_MS = 3_600_000;
 /** Expired keys are removed in groups, so that each does not need a clock entry of its own. */

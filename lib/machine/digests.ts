@@ -1,5 +1,6 @@
-import type { Index, NodeId } from '../raft/types.ts';
-import type { DigestComparison, DigestTracker, StateDigest } from '../storage/state-machine.ts';
+import type { Index } from '../raft/types.ts';
+import { DigestComparer } from '../storage/digest-comparer.ts';
+import type { StateDigest } from '../storage/state-machine.ts';
 import { checksum } from '../util/checksum.ts';
 import { ExactEncoder } from './codec/encoder.ts';
 
@@ -19,29 +20,15 @@ const RETAINED_INTERVALS = 8;
  * Digests are due at multiples of a power of two, and rounder indexes are retained for longer. Two
  * nodes therefore have an index in common, even if one lags or their states differ in size.
  */
-export class MachineDigests implements DigestTracker {
+export class MachineDigests extends DigestComparer {
   recent: readonly StateDigest[] = [];
-  readonly #differing = new Set<NodeId>();
   readonly #everyEntryBelowTokens: number;
   #interval = 1;
 
   /** @param everyEntryBelowTokens a state up to this size is digested after every entry. */
   constructor(everyEntryBelowTokens = 0) {
+    super();
     this.#everyEntryBelowTokens = everyEntryBelowTokens;
-  }
-
-  get differing(): readonly NodeId[] {
-    return [...this.#differing];
-  }
-
-  compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
-    const sums = new Map(theirs.map(({ index, sum }) => [index, sum]));
-    const common = this.recent.findLast(({ index }) => sums.has(index));
-    if (!common) return null;
-    const isSame = sums.get(common.index) === common.sum;
-    if (isSame) this.#differing.delete(node);
-    else this.#differing.add(node);
-    return { index: common.index, isSame };
   }
 
   isDue(index: Index): boolean {

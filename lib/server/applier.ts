@@ -8,6 +8,7 @@ import { countWithin } from '../util/count-within.ts';
 import { describeException } from '../util/describe-exception.ts';
 import type { ServiceContext } from './context.ts';
 import type { OutputSummary } from './output-summary.ts';
+import { isBuiltIn } from './requests/built-in.ts';
 
 /**
  * The maximum number of entries in one batch. A full batch takes a few milliseconds, so the event
@@ -154,7 +155,7 @@ export class Applier {
     const startedAt = clock.now();
     const isTimeUp = (): boolean => clock.now() - startedAt >= this.#batchMs;
     const budget = { isTimeUp, maxChanges: BATCH_CHANGES_MAX };
-    const applied = stateMachine.keys
+    const applied = isBuiltIn(stateMachine)
       ? this.#apply(batch, budget)
       : this.#applyInSlices(batch, budget);
     this.#queuedBytes -= recordBytes(queued.splice(0, stateMachine.applied + 1 - nextIndex));

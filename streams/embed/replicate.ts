@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { setTimeout as sleep, setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import {
   asapScheduler,
@@ -15,6 +14,7 @@ import type { Client } from '../../lib/client/client.ts';
 import { RaftmqError } from '../../lib/client/error.ts';
 import { type AdapterOptions, MachineAdapter } from '../../lib/machine/adapter.ts';
 import { type AnyMachine, checkDefinition, type Machine } from '../../lib/machine/definition.ts';
+import { nodeCredentials } from '../../lib/server/node-credentials.ts';
 import { rateLimited } from '../../lib/util/logger.ts';
 import { type MemberOptions, runMember } from '../join.ts';
 import type { RunningNode } from '../run-node.ts';
@@ -153,10 +153,7 @@ function createClientOptions({ access, listen }: Config, { endpoints }: RunningN
   return {
     endpoints: [host === '' ? endpoints.client : `tcp://${bracketed}${port}`],
     follow: false,
-    ...(access.keys !== '' && {
-      keys: join(access.keys, 'cluster.key_secret'),
-      plain: access.plain !== 'never',
-    }),
+    ...nodeCredentials(access),
   };
 }
 

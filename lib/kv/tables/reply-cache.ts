@@ -1,9 +1,10 @@
 import { REPLY_BYTES_MAX, writeCachedPutReply } from '../../protocol/client/fast-reply.ts';
+import { SESSION_WINDOW } from '../../protocol/client/request.ts';
 import type { Index } from '../../raft/types.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 
 /** Replies are cached for this many seqs, up to `REPLIES_BYTES_MAX`. The newest is always kept. */
-export const REPLIES_MAX = 1024;
+export const REPLIES_MAX = SESSION_WINDOW;
 export const REPLIES_BYTES_MAX = 256 * 1024;
 
 const ITEM_HEADER_BYTES = U48_BYTES + 4;

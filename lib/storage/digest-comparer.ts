@@ -1,0 +1,29 @@
+import type { NodeId } from '../raft/types.ts';
+import type { DigestComparison, DigestTracker, StateDigest } from './state-machine.ts';
+
+/** Compares a state machine's digests with those of other nodes. Subclasses compute the digests. */
+export abstract class DigestComparer implements DigestTracker {
+  /** The retained digests, oldest first. */
+  abstract readonly recent: readonly StateDigest[];
+  protected readonly differingNodes = new Set<NodeId>();
+
+  /** The nodes whose most recently compared digest did not match the local one. */
+  get differing(): readonly NodeId[] {
+    return [...this.differingNodes];
+  }
+
+  /**
+   * Compares the digests that `node` reported with the local ones.
+   * @returns The result for the newest index that both nodes have, or null if one node lags so far
+   * that they have none in common.
+   */
+  compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
+    const sums = new Map(theirs.map(({ index, sum }) => [index, sum]));
+    const common = this.recent.findLast(({ index }) => sums.has(index));
+    if (!common) return null;
+    const isSame = sums.get(common.index) === common.sum;
+    if (isSame) this.differingNodes.delete(node);
+    else this.differingNodes.add(node);
+    return { index: common.index, isSame };
+  }
+}

@@ -109,6 +109,8 @@ async function interleave<T>(
 async function compareLoad(harness: Harness, all: readonly Cluster[], load: string): Promise<void> {
   const clusters = all.filter(({ system }) => system !== 'zookeeper' || !load.startsWith('get'));
   harness.printInfo(`\n${load}\n${TABLE.header}`);
+  // Each load runs code that the JIT compilers have not optimized yet.
+  for (const cluster of clusters) await takeSample(harness, cluster, load);
   const samples = await interleave(harness, clusters, (cluster) =>
     takeSample(harness, cluster, load),
   );

@@ -5,18 +5,8 @@ import type { Clock } from '../../lib/server/context.ts';
 import { Timer } from '../../lib/server/timer.ts';
 
 /**
- * The node is under load if, on average, more than this many inputs arrive while a turn is already
- * scheduled.
- */
-const LOAD_THRESHOLD = 0.5;
-/** The number of turns in the moving average that is compared with `LOAD_THRESHOLD`. */
-const TURNS_AVERAGED = 16;
-/** An input that arrives this soon after a turn is probably part of a burst. */
-const BURST_GAP_MS = 0.05;
-
-/**
- * Groups inputs into turns. Under load, a turn holds all inputs of one event loop iteration. When
- * inputs arrive one at a time, each gets its turn before any further I/O, which minimizes latency.
+ * Groups inputs into turns. A turn starts before the process waits for I/O again, so it holds the
+ * messages that were already waiting in a socket, and the inputs that could wait for it.
  *
  * Turns are always emitted asynchronously, so a stage can feed an input back at any time, even
  * during a turn. With synchronous delivery, RxJS would process that input depth first, and later
@@ -34,15 +24,13 @@ export function batchInputs(
     new Observable((subscriber) => {
       let queue: Input[] = [];
       let isScheduled = false;
-      let extraInputs = 0;
-      let averageExtraInputs = 1;
-      let idleSince = Number.NEGATIVE_INFINITY;
 
-      const scheduleTurn = (): void => {
+      const scheduleTurn = (isTick = false): void => {
         isScheduled = true;
         timer.stop();
-        if (averageExtraInputs > LOAD_THRESHOLD || clock.now() - idleSince < BURST_GAP_MS)
-          clock.defer(emitTurn);
+        // A timer that was delayed fires before the sockets are read. The messages in them may show
+        // that its deadline no longer applies, so they must be in the same turn.
+        if (isTick) clock.defer(emitTurn);
         else clock.next(emitTurn);
       };
 
@@ -51,25 +39,18 @@ export function batchInputs(
 
       const emitTurn = (): void => {
         isScheduled = false;
-        averageExtraInputs += (extraInputs - averageExtraInputs) / TURNS_AVERAGED;
-        extraInputs = 0;
-        idleSince = Number.POSITIVE_INFINITY;
         const inputs = queue.length <= inputsMax ? queue : queue.slice(0, inputsMax);
         queue = queue.length <= inputsMax ? [] : queue.slice(inputsMax);
         if (queue.length > 0) scheduleTurn();
         subscriber.next({ now: clock.now(), inputs });
-        idleSince = clock.now();
       };
 
       return source.subscribe({
         next: (input) => {
           queue.push(input);
-          if (isScheduled) {
-            extraInputs += 1;
-            return;
-          }
+          if (isScheduled) return;
           const delayMs = maxDelayMs(input);
-          if (delayMs === 0) scheduleTurn();
+          if (delayMs === 0) scheduleTurn(input.kind === 'Tick');
           else if (Number.isFinite(delayMs) && !timer.isPending) timer.start(delayMs);
         },
         error: (reason: unknown) => subscriber.error(reason),

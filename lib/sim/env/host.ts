@@ -179,9 +179,9 @@ export class SimHost {
     defer: (task) => {
       this.after(this.aheadMs + this.#prng.between(0, this.#loopMs), task);
     },
-    // No random delay is added, so that the task runs before other work in this process.
+    // A real process first reads the messages that are already waiting. The delay stands for that.
     next: (task) => {
-      this.after(this.aheadMs, task);
+      this.after(this.aheadMs + Math.max(0, this.#prng.between(-this.#loopMs, this.#loopMs)), task);
     },
     after: (ms, task) => {
       const late = this.aheadMs + this.#prng.between(0, this.#loopMs);

@@ -58,34 +58,22 @@ test('batchInputs limits the size of a turn and keeps the remaining inputs in or
   ]);
 });
 
-test('batchInputs starts a turn before further I/O when idle, and defers it under load', (t) => {
+test('batchInputs starts a turn before further I/O, except that a tick waits for the sockets', (t) => {
   const manual = manualClock();
-  const microtasks: (() => void)[] = [];
-  const clock = { ...manual, next: (task: () => void) => void microtasks.push(task) };
+  const beforeIo: (() => void)[] = [];
+  const clock = { ...manual, next: (task: () => void) => void beforeIo.push(task) };
   const source = new Subject<Input>();
-  source.pipe(batchInputs(clock, 9)).subscribe();
-  const send = (count: number): string => {
-    for (let peer = 1; peer <= count; peer += 1) source.next(unreachable(peer));
-    const isImmediate = microtasks.length > 0;
-    microtasks.pop()?.();
-    manual.runDeferred();
-    return isImmediate ? 'immediately' : 'later';
-  };
-  const idle = (): void => {
-    for (let i = 0; i < 16; i += 1) send(1);
-    manual.advance(1);
-  };
+  const turns: (readonly Input[])[] = [];
+  source.pipe(batchInputs(clock, 9)).subscribe(({ inputs }) => turns.push(inputs));
 
-  t.is(send(1), 'later', 'load is assumed at first');
-  idle();
-  t.is(send(1), 'immediately');
-  t.is(send(1), 'later', 'the input closely follows a turn');
-  manual.advance(1);
-  t.is(send(9), 'immediately');
-  manual.advance(1);
-  t.is(send(1), 'later', 'the previous turn had many inputs');
-  idle();
-  t.is(send(1), 'immediately');
+  source.next(unreachable(1));
+  beforeIo.pop()?.();
+  t.deepEqual(turns.splice(0), [[unreachable(1)]]);
+  source.next(tick);
+  source.next(unreachable(2));
+  t.is(beforeIo.length, 0);
+  manual.runDeferred();
+  t.deepEqual(turns, [[tick, unreachable(2)]]);
 });
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

@@ -87,6 +87,16 @@ export class JournaledTable extends OverlayTable {
     return this.#generations.reduce((sum, { journalBytes }) => sum + journalBytes, 0);
   }
 
+  /** The number of the oldest journal batch. Earlier ones have been flushed and removed. */
+  get journalStart(): number {
+    return this.#journal.first;
+  }
+
+  /** The number of the next journal batch. */
+  get journalEnd(): number {
+    return this.#journal.next;
+  }
+
   /** The size of the rows that the next `write` will store. */
   get pendingBytes(): number {
     const { memtable } = this.#newest;

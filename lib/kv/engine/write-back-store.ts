@@ -10,7 +10,7 @@ export type WriteBackLimits = {
   /** Buffered writes are written back when they reach this many rows, or `bytes` bytes. */
   readonly rows: number;
   readonly bytes: number;
-  /** The memtable size of a journaled table. The table uses little more memory than this. */
+  /** The size of one memtable of a journaled table, which has a second one during a flush. */
   readonly generationBytes: number;
   /** The most that stays in memory while the disk is full. The default is `generationBytes`. */
   readonly deferredBytes?: number;
@@ -176,7 +176,9 @@ export class WriteBackStore implements Tables {
   }
 
   async #finishFlush(table: JournaledTable, pause: () => Promise<void>): Promise<void> {
-    while (table.isFlushing) {
+    // New writes can start one flush after another, so this waits only for the earlier ones.
+    const end = table.journalEnd;
+    while (table.isFlushing && (this.#pauses > 0 || table.journalStart < end)) {
       const rows = this.#affordableRows(this.#flushBatchRows);
       if (rows === 0) this.#requireSpace(flushBytes(SMALL_FLUSH_ROWS));
       this.#flush(table, rows || SMALL_FLUSH_ROWS);

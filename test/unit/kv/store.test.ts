@@ -146,6 +146,22 @@ test('the write-back store matches a plain store across checkpoints, restarts an
   t.pass();
 });
 
+test('flushAhead ends although writes arrive faster than it flushes', async (t) => {
+  const store = new WriteBackStore(new MemoryTables(), { rows: 8, bytes: 99, generationBytes: 99 });
+  const table = store.open('t', KEY_DRAFT_MERGER);
+  let transactions = 0;
+  const write = async (): Promise<void> => {
+    transactions += 1;
+    if (transactions > 200) throw new Error('the flush does not end');
+    store.transaction(() => {
+      for (let i = 0; i < 40; i += 1)
+        putValue(table, Buffer.from(`${transactions}/${i}`), Buffer.of(1), 1);
+    });
+  };
+  await write();
+  await t.notThrowsAsync(store.flushAhead(write));
+});
+
 /** Writes a key and returns its previous lease. Writes after revision 15 use leases. */
 function putValue(table: Table, key: Uint8Array, value: Uint8Array, rev: number): number {
   const isLeased = rev > 15;

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 
-/** The time between two syncs. The pages that are dirtied in this time take a few ms to write. */
-const SYNC_INTERVAL_MS = 40;
+/** A transaction writes a few hundred kB, so one sync takes a few milliseconds. */
+export const TRANSACTIONS_PER_SYNC = 8;
 
 /**
  * Syncs a file in the background while it is being written, so that it has few dirty pages at any
@@ -12,10 +12,9 @@ const SYNC_INTERVAL_MS = 40;
  */
 export class WritebackPacer {
   readonly #sync: () => Promise<void>;
-  #timer: NodeJS.Timeout | null = null;
   /** The sync in progress. The promise never rejects. */
   #syncing: Promise<void> | null = null;
-  #isDirty = false;
+  #unsyncedTransactions = 0;
   #isStopped = false;
   #failure: { readonly error: unknown } | null = null;
 
@@ -23,14 +22,11 @@ export class WritebackPacer {
     this.#sync = sync;
   }
 
-  /** Schedules a sync that covers the writes so far. */
+  /** Counts a transaction, and starts a sync if one is due. */
   onWrite(): void {
-    this.#isDirty = true;
-    if (this.#isStopped || this.#syncing || this.#timer) return;
-    this.#timer = setTimeout(() => {
-      this.#timer = null;
-      this.#syncing = this.#run();
-    }, SYNC_INTERVAL_MS).unref();
+    this.#unsyncedTransactions += 1;
+    if (this.#isStopped || this.#unsyncedTransactions < TRANSACTIONS_PER_SYNC) return;
+    this.#syncing ??= this.#run();
   }
 
   /**
@@ -49,12 +45,11 @@ export class WritebackPacer {
   /** Resolves when no sync is in progress. No further one is started. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    if (this.#timer) clearTimeout(this.#timer);
     await this.#syncing;
   }
 
   async #run(): Promise<void> {
-    this.#isDirty = false;
+    this.#unsyncedTransactions = 0;
     try {
       await this.#sync();
     } catch (error) {
@@ -62,6 +57,5 @@ export class WritebackPacer {
       this.#isStopped = true;
     }
     this.#syncing = null;
-    if (this.#isDirty) this.onWrite();
   }
 }

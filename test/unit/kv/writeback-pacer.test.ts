@@ -1,9 +1,6 @@
-import { setImmediate, setTimeout } from 'node:timers/promises';
+import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { WritebackPacer } from '../../../lib/kv/lmdb/writeback-pacer.ts';
-
-/** Long enough for a scheduled sync to start. */
-const INTERVALS_MS = 150;
+import { TRANSACTIONS_PER_SYNC, WritebackPacer } from '../../../lib/kv/lmdb/writeback-pacer.ts';
 
 /** Creates a pacer whose syncs end when the test says so. */
 function setUp() {
@@ -11,51 +8,46 @@ function setUp() {
   const pacer = new WritebackPacer(
     () => new Promise((resolve, reject) => void syncs.push({ resolve, reject })),
   );
-  const countAfterInterval = async (): Promise<number> => {
-    await setTimeout(INTERVALS_MS);
+  /** Reports transactions, and returns the number of syncs so far. */
+  const write = async (transactions: number): Promise<number> => {
+    await setImmediate();
+    for (let i = 0; i < transactions; i += 1) pacer.onWrite();
     return syncs.length;
   };
-  return { pacer, syncs, countAfterInterval };
+  return { pacer, syncs, write };
 }
 
-test('one sync runs at a time, and another follows only if the file was written meanwhile', async (t) => {
-  const { pacer, syncs, countAfterInterval } = setUp();
-  t.is(await countAfterInterval(), 0);
-  for (let i = 0; i < 1000; i += 1) pacer.onWrite();
-  t.is(await countAfterInterval(), 1);
-  pacer.onWrite();
-  t.is(await countAfterInterval(), 1);
+test('a sync starts after several transactions, and only one runs at a time', async (t) => {
+  const { syncs, write } = setUp();
+  t.is(await write(TRANSACTIONS_PER_SYNC - 1), 0);
+  t.is(await write(1), 1);
+  t.is(await write(1000), 1);
   syncs[0]?.resolve();
-  await setImmediate();
-  t.is(await countAfterInterval(), 2);
+  t.is(await write(1), 2, 'the transactions during a sync count toward the next');
   syncs[1]?.resolve();
-  t.is(await countAfterInterval(), 2);
+  t.is(await write(1), 2);
 });
 
 test('pause and stop wait for the sync in progress, and no sync starts after stop', async (t) => {
-  const { pacer, syncs, countAfterInterval } = setUp();
+  const { pacer, syncs, write } = setUp();
   await pacer.pause();
-  pacer.onWrite();
-  await countAfterInterval();
-  pacer.onWrite();
+  await write(TRANSACTIONS_PER_SYNC);
   let settled = 0;
   const waits = [pacer.pause(), pacer.stop()].map((wait) => wait.then(() => (settled += 1)));
-  await countAfterInterval();
+  await setImmediate();
+  await setImmediate();
   t.is(settled, 0);
   syncs[0]?.resolve();
   await Promise.all(waits);
-  pacer.onWrite();
-  t.is(await countAfterInterval(), 1);
+  t.is(await write(1000), 1);
 });
 
 test('a failed sync is reported to the next writer and is not retried', async (t) => {
-  const { pacer, syncs, countAfterInterval } = setUp();
-  pacer.onWrite();
-  await countAfterInterval();
+  const { pacer, syncs, write } = setUp();
+  await write(TRANSACTIONS_PER_SYNC);
   t.notThrows(() => pacer.throwIfFailed());
   const error = new Error('EIO');
-  pacer.onWrite();
   syncs[0]?.reject(error);
-  t.is(await countAfterInterval(), 1);
+  t.is(await write(1000), 1);
   t.throws(() => pacer.throwIfFailed(), { is: error });
 });

@@ -56,6 +56,8 @@ spec:
             - { name: RAFTMQ_DATA, value: /var/lib/raftmq }
             - { name: RAFTMQ_BOOTSTRAP, value: all }
             - { name: RAFTMQ_LISTEN__HOST, value: "*" }
+            # This fits the memory request below. The default depends on the memory of the host.
+            - { name: RAFTMQ_DB__MEMTABLEBYTES, value: "67108864" }
             # These nodes create the cluster, and further pods join it. Do not edit the list to scale.
             - name: RAFTMQ_NODES
               value: >-

@@ -57,6 +57,8 @@ export class Journal {
       else if (number !== this.next) throw corrupt(`batch ${this.next} is missing`);
       this.next = number + 1;
       replayBatch(number, value, memtable);
+      // Sorting all rows at the first write would block a running node for an election timeout.
+      memtable.updateIndex();
       bytes += value.length;
     }
     return bytes;

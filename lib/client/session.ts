@@ -1,6 +1,9 @@
 import { takesSessionSeq } from '../protocol/client/operations.ts';
-import type { ErrorReply, RequestRouting } from '../protocol/client/request.ts';
-import { SESSION_WINDOW } from '../protocol/client/request.ts';
+import {
+  type ErrorReply,
+  type RequestRouting,
+  SESSION_WINDOW,
+} from '../protocol/client/request.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { scanMap } from '../protocol/msgpack/scan.ts';
 import { RaftmqError } from './error.ts';

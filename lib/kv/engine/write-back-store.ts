@@ -160,8 +160,8 @@ export class WriteBackStore implements Tables {
 
   /**
    * Flushes the current state while new writes are still written back. A `checkpoint` that
-   * follows is then short. A long one would hold so many writes in memory that writing them back
-   * would block the event loop.
+   * follows is then short. A long checkpoint accumulates a large backlog in memory, and writing
+   * that backlog blocks the event loop.
    *
    * @param pause Awaited between steps.
    * @throws {StorageError} FULL, like `checkpoint`.

@@ -3,8 +3,7 @@ import { SESSION_WINDOW } from '../../protocol/client/request.ts';
 import type { Index } from '../../raft/types.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 
-/** Replies are cached for this many seqs, up to `REPLIES_BYTES_MAX`. The newest is always kept. */
-export const REPLIES_MAX = SESSION_WINDOW;
+/** Replies are cached for `SESSION_WINDOW` seqs, up to this size. The newest is always kept. */
 export const REPLIES_BYTES_MAX = 256 * 1024;
 
 const ITEM_HEADER_BYTES = U48_BYTES + 4;
@@ -87,7 +86,7 @@ export class ReplyCache {
     this.#bytes.writeUInt32BE(bytes, at + U48_BYTES);
     this.#end += ITEM_HEADER_BYTES + bytes;
     this.#newest = Math.max(this.#newest, seq);
-    this.evictThrough(this.#newest - REPLIES_MAX);
+    this.evictThrough(this.#newest - SESSION_WINDOW);
     while (this.#isOverLimit()) this.evictThrough(readU48(this.#bytes, this.#start));
   }
 

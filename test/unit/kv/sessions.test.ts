@@ -1,7 +1,8 @@
 import test from 'ava';
 import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { LEASE_KEYS_MAX } from '../../../lib/kv/tables/leases.ts';
-import { REPLIES_BYTES_MAX, REPLIES_MAX } from '../../../lib/kv/tables/reply-cache.ts';
+import { REPLIES_BYTES_MAX } from '../../../lib/kv/tables/reply-cache.ts';
+import { SESSION_WINDOW } from '../../../lib/protocol/client/request.ts';
 import {
   advanceTime,
   apply,
@@ -37,10 +38,11 @@ test('a retried write gets the same values as its first reply', (t) => {
   t.deepEqual(apply(machine, put('a', 0), swap, readTxn).slice(1), first);
 });
 
-test(`a session caches its newest ${REPLIES_MAX} unacknowledged replies`, (t) => {
+test(`a session caches its newest ${SESSION_WINDOW} unacknowledged replies`, (t) => {
   const machine = createMemoryStateMachine();
   const session = openSession(machine);
-  for (let seq = 1; seq <= REPLIES_MAX + 1; seq++) apply(machine, inSession(session, seq, COUNT));
+  for (let seq = 1; seq <= SESSION_WINDOW + 1; seq++)
+    apply(machine, inSession(session, seq, COUNT));
   t.like(apply(machine, inSession(session, 1, COUNT))[0], { ok: false, outcome: 'unknown' });
   t.deepEqual(apply(machine, inSession(session, 2, COUNT)), [
     { ok: true, swapped: false, current: 1, rev: 1, index: 3 },

@@ -357,3 +357,15 @@ test('checksumRange matches zlib for short and long ranges', (t) => {
     t.is(checksumRange(bytes, 3, 3 + length), checksum(bytes.subarray(3, 3 + length)), `${length}`);
   }
 });
+
+test('checksum returns the seed for every kind of empty buffer', (t) => {
+  const empties = [
+    Buffer.alloc(0),
+    Buffer.alloc(0).subarray(),
+    Buffer.alloc(8).subarray(8),
+    new Uint8Array(new ArrayBuffer(0)),
+    new Uint8Array(new SharedArrayBuffer(0)),
+    structuredClone(new Uint8Array(0)),
+  ];
+  for (const empty of empties) t.deepEqual([checksum(empty, 77), checksum(empty)], [77, 0]);
+});

@@ -15,6 +15,13 @@ import type { PendingRequest } from './pending.ts';
 import type { ReadQueue } from './read-queue.ts';
 import type { RequestContext } from './responder.ts';
 
+/**
+ * The reads whose quorum the client may confirm. A client accepts an error without confirming it,
+ * so an outdated state must not cause one. That excludes `lease.get`, which a deposed leader would
+ * answer with `LEASE_EXPIRED` for a lease that its successor has granted.
+ */
+const QUORUM_READ_OPS: ReadonlySet<string> = new Set(['get', 'range', 'changes', 'lease.list']);
+
 type OutgoingRequest = { readonly leader: NodeId; readonly reads: readonly PendingRequest[] };
 
 /** A `ReadIndex` request from another node, with the ID that the reply must carry. */
@@ -193,7 +200,8 @@ function parseQuorum(pending: PendingRequest): readonly number[] {
     return [];
   }
   const quorum = pending.request.args.get('quorum');
-  return (quorum && readQuorum(Span.of(quorum.bytes))) ?? [];
+  if (!quorum || !QUORUM_READ_OPS.has(pending.request.op)) return [];
+  return readQuorum(Span.of(quorum.bytes)) ?? [];
 }
 
 function parseReadMode({ request }: PendingRequest): string {

@@ -49,6 +49,17 @@ test('a leader confirms its own leadership when the nodes named by the client ar
   );
 });
 
+test('a leader confirms its own leadership before it reports that a lease does not exist', async (t) => {
+  const { request, advance, peers, network } = await isolatedLeader({
+    configuration: { members: members.map((member) => ({ ...member, version: 4 })), version: 4 },
+  });
+  const read = encodeRequest(2, 'lease.get', { lease: 7, quorum: [QUORUM_ID_2] });
+  t.deepEqual(await request(ALICE, read), []);
+  peers.isResponding = true;
+  await advance(100);
+  t.like(network.takeReplies(), [{ id: 2, code: 'LEASE_EXPIRED' }]);
+});
+
 test('a quorum read in a joint configuration needs a quorum of both old and new voters', async (t) => {
   const { request, peers, getStatus } = await isolatedLeader();
   peers.isResponding = true;

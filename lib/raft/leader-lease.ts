@@ -1,7 +1,7 @@
 import { isFastFailoverEnabled } from './failover.ts';
-import { quorumValue } from './membership/quorum.ts';
+import { isVoter, quorumValue } from './membership/quorum.ts';
 import type { Leader, LeaderLease, RaftState } from './state/state.ts';
-import type { Millis } from './types.ts';
+import type { Millis, NodeId } from './types.ts';
 
 /**
  * The maximum number of send times recorded per heartbeat interval. Reads can start many more
@@ -64,12 +64,10 @@ export function confirmedRound(state: RaftState, leader: Leader): number {
 
 /** Returns the time of the last contact with a quorum, or of the election if that is later. */
 export function lastQuorumContactAt(state: RaftState, leader: Leader): Millis {
-  return Math.max(leader.lease.electedAt, quorumTime(state, leader.lease.confirmedAt));
-}
-
-/** Returns `time`, or the current time for a leader that is a quorum by itself. */
-function quorumTime(state: RaftState, time: Millis): Millis {
-  return quorumValue(state.configuration, (id) => (id === state.id ? state.now : time));
+  const { electedAt, confirmedAt } = leader.lease;
+  // A leader that is a quorum by itself is always in contact.
+  const contactAt = (id: NodeId): Millis => (id === state.id ? state.now : confirmedAt);
+  return Math.max(electedAt, quorumValue(state.configuration, contactAt));
 }
 
 /**
@@ -77,14 +75,28 @@ function quorumTime(state: RaftState, time: Millis): Millis {
  * recently that, allowing for clock drift, those voters still reject other candidates (thesis
  * §6.4.1).
  *
+ * The quorum must be one of the current configuration, because only such a quorum overlaps every
+ * quorum that can elect a successor. The voters may have changed since the heartbeat was confirmed,
+ * so the grants are counted again for each read.
+ *
+ * A leader that is no longer a voter has no lease. It may have left a single voter behind, which
+ * campaigns immediately after a restart (see `canCampaignImmediately`).
+ *
  * A leadership transfer bypasses that protection, so there is no lease while one is in progress.
  * Once TimeoutNow has been sent, there is no lease for the rest of the term, because the message
  * may still be in flight.
  */
 export function holdsLease(state: RaftState, leader: Leader): boolean {
-  const { now, settings, transfer } = state;
+  const { configuration, now, settings, transfer } = state;
   if (transfer !== null || leader.sentTimeoutNow) return false;
-  const { confirmedRound: round, firstRound, confirmedAt } = leader.lease;
-  const grantedAt = round >= firstRound ? confirmedAt : Number.NEGATIVE_INFINITY;
-  return now < quorumTime(state, grantedAt) + settings.leaseMs;
+  if (!isVoter(configuration, state.id)) return false;
+  const grantedAt = (id: NodeId): Millis => (id === state.id ? now : lastGrantAt(leader, id));
+  return now < quorumValue(configuration, grantedAt) + settings.leaseMs;
+}
+
+/** Returns the start of the lease if `follower` has granted it, and -Infinity otherwise. */
+function lastGrantAt({ lease, progress }: Leader, follower: NodeId): Millis {
+  const { confirmedRound: round, firstRound, confirmedAt } = lease;
+  const hasReplied = (progress.get(follower)?.round ?? 0) >= round;
+  return hasReplied && round >= firstRound ? confirmedAt : Number.NEGATIVE_INFINITY;
 }

@@ -39,7 +39,7 @@ function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn
     node,
     cluster,
     version,
-    /** True if an older raftmq version made the recording, so its turns cannot be verified. */
+    /** True if an older raftmq version made the recording, and not all turns can be verified. */
     older: isOlder,
     from,
     to: from,
@@ -90,12 +90,13 @@ export class RecordingSummary {
     return this.runs.at(-1) as RunSummary;
   }
 
-  addTurn({ segment, turn, number, state, result, hasDigest }: ReplayedTurn): void {
+  addTurn({ segment, turn, number, state, result, hasDigest, isOlder }: ReplayedTurn): void {
     const at = toWallTime(segment, turn.now);
     this.#startTime ??= at;
     const ms = Math.round(at - this.#startTime);
     const run = this.#currentRun;
     run.turns += 1;
+    run.older ||= isOlder;
     this.#lastTurnNumber = number;
     for (const input of turn.inputs) {
       const kind = input.kind === 'Received' ? input.message.kind : INPUT_LABELS[input.kind];
@@ -107,9 +108,9 @@ export class RecordingSummary {
     const alarms = 'outcome' in result ? result.outcome.protocolErrors : [String(result.thrown)];
     for (const what of alarms) run.alarms.push({ turn: number, ms, what });
     if ('thrown' in result) {
-      const subject = segment.isOlder ? 'the replay failed' : 'the node crashed';
+      const subject = isOlder ? 'the replay failed' : 'the node crashed';
       run.end = `${subject} in turn ${number}: ${result.thrown.name}`;
-    } else if (!hasDigest && !segment.isOlder)
+    } else if (!hasDigest && !isOlder)
       run.end = `the node exited in turn ${number}, but the replay of that turn succeeds`;
   }
 }
@@ -165,7 +166,7 @@ function formatEvents(events: readonly TurnEvent[]): readonly string[] {
  * @param startTime the wall-clock time at which the recording started.
  */
 export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
-  const { number, segment, turn, before, state, result, isVerified } = replayed;
+  const { number, segment, turn, before, state, result, isVerified, isOlder } = replayed;
   const at = toWallTime(segment, turn.now);
   const crash = 'thrown' in result ? `the node crashed in this turn: ${result.thrown}` : null;
   return {
@@ -178,7 +179,7 @@ export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
     why: 'outcome' in result ? explainTurn(before, turn, result.outcome) : [crash ?? ''],
     /** False if the node exited before it recorded the turn's digest, or ran an older version. */
     proven: isVerified,
-    older: segment.isOlder,
+    older: isOlder,
   };
 }
 

@@ -10,6 +10,7 @@ import { checkState, summarizeState } from '../invariants.ts';
 import { encodeState } from './codecs.ts';
 import { compareDigest } from './digest.ts';
 import { type RecordedTurn, RecordingError, type RecordingSegment } from './read-recording.ts';
+import { FORMAT } from './segment.ts';
 
 /**
  * One replayed turn. It is valid only until the next turn is replayed, because all turns of a
@@ -19,10 +20,11 @@ export type ReplayedTurn = ReturnType<typeof replayTurn>;
 
 /**
  * Replays every turn of a recording. Each output is compared with the recorded digest, and the
- * state at the end of a segment is compared byte for byte with the start of the next. A recording
- * in a format before 7 is replayed but not verified, because the release that wrote it may have
- * made different decisions.
- * @throws {RecordingError} naming the first turn that differs.
+ * state at the end of a segment is compared byte for byte with the start of the next.
+ *
+ * An older release may have made different decisions. A segment in format 7 or 8 is therefore
+ * verified only up to the first turn that differs, and a segment in an earlier format not at all.
+ * @throws {RecordingError} naming the first turn that differs in a segment of the current format.
  */
 export function* replay(segments: Iterable<RecordingSegment>): Generator<ReplayedTurn> {
   let last: { segment: RecordingSegment; state: RaftState; isVerified: boolean } | null = null;
@@ -33,10 +35,11 @@ export function* replay(segments: Iterable<RecordingSegment>): Generator<Replaye
     if (last && shouldCompareState) assertSameState(last.state, segment, number);
     const state = restoreSegmentState(segment);
     let isVerified = true;
+    let { isOlder } = segment;
     for (const recorded of segment.turns) {
       number += 1;
-      const replayed = replayTurn(segment, state, recorded, number);
-      isVerified = replayed.isVerified;
+      const replayed = replayTurn(segment, state, recorded, number, isOlder);
+      ({ isVerified, isOlder } = replayed);
       yield replayed;
       if ('thrown' in replayed.result) break;
     }
@@ -62,15 +65,19 @@ function restoreSegmentState({ startState, name, format }: RecordingSegment): Ra
 }
 
 /**
- * Replays one turn. The turn is not verified if the recording has an older format, if the node died
- * before it recorded the digest, or if `compareDigest` cannot decide.
+ * Replays one turn. The turn is not verified if an older release decided it, if the node died before
+ * it recorded the digest, or if `compareDigest` cannot decide.
+ *
+ * @param isOlder True if the replay no longer follows the release that wrote the segment.
  */
 function replayTurn(
   segment: RecordingSegment,
   state: RaftState,
   { turn, digest }: RecordedTurn,
   number: number,
+  isOlder: boolean,
 ) {
+  const isCurrentFormat = segment.format === FORMAT;
   const replayed = {
     number,
     segment,
@@ -78,22 +85,25 @@ function replayTurn(
     before: summarizeState(state),
     state,
     hasDigest: digest !== null,
+    isOlder,
   };
   let output: Output;
   try {
     const input = state.settings.usesLegacyRules ? assumeOldestVersion(state, turn) : turn;
-    output = segment.isOlder ? stepLegacy(state, input, segment.format) : step(state, input);
+    output = isOlder ? stepLegacy(state, input, segment.format) : step(state, input);
   } catch (error) {
-    const wasCompleted = digest !== null && !segment.isOlder;
-    if (wasCompleted) throw mismatchError(segment, number, `the replay throws ${error}`);
+    const wasCompleted = digest !== null;
+    if (wasCompleted && isCurrentFormat)
+      throw mismatchError(segment, number, `the replay throws ${error}`);
     const thrown = error instanceof Error ? error : new Error(String(error));
-    return { ...replayed, result: { thrown }, isVerified: false };
+    return { ...replayed, result: { thrown }, isVerified: false, isOlder: isOlder || wasCompleted };
   }
-  if (segment.isOlder) return { ...replayed, result: { outcome: output }, isVerified: false };
-  const comparison = digest === null ? 'unknown' : compareDigest(output, digest);
-  if (comparison === 'mismatch')
+  const result = { outcome: output };
+  const comparison = isOlder || digest === null ? 'unknown' : compareDigest(output, digest);
+  if (comparison !== 'mismatch') return { ...replayed, result, isVerified: comparison === 'match' };
+  if (isCurrentFormat)
     throw mismatchError(segment, number, `the replay results in ${formatState(state)}`);
-  return { ...replayed, result: { outcome: output }, isVerified: comparison === 'match' };
+  return { ...replayed, result, isVerified: false, isOlder: true };
 }
 
 /**

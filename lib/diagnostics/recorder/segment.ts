@@ -10,7 +10,7 @@ import { encodeState, STATE } from './codecs.ts';
 /**
  * The file format of a flight recording. Each segment is one file and can be replayed on its own.
  *
- *     16 bytes     "raftmq flight 8\n", where the number is the format
+ *     16 bytes     "raftmq flight 9\n", where the number is the format
  *     blocks       each: u32 body length, u32 CRC-32 of kind and body, u8 kind, body
  *
  *     'S'  start   one msgpack map: the node's identity, and the state before the first turn
@@ -21,10 +21,10 @@ import { encodeState, STATE } from './codecs.ts';
  * Numbers outside msgpack are little-endian. Blocks are appended and never synced. A killed process
  * leaves complete blocks and no end block. A power failure may leave a partial block.
  */
-export const FORMAT = 8;
+export const FORMAT = 9;
 /**
- * The oldest format whose digests a replay verifies. The core can still follow the rules of that
- * format (`usesLegacyRules`).
+ * The oldest format whose digests a replay can compare. In a format before `FORMAT`, a difference is
+ * not an error, because the release that wrote it followed other rules.
  */
 export const VERIFIED_FORMAT_MIN = 7;
 /**
@@ -33,6 +33,7 @@ export const VERIFIED_FORMAT_MIN = 7;
  * - Format 5 changed the fields that a digest covers.
  * - In format 7, a leader waits longer before it sends the heartbeat of a read round to all nodes.
  * - Format 8 added link checks and fast failover.
+ * - In format 9, a leader lease needs a quorum of the current configuration.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';

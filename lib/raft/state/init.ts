@@ -92,8 +92,9 @@ export function restoreState(saved: SavedState): RaftState {
 }
 
 /**
- * Returns true if this node is the only voter and has voted for itself in the current term. No
- * other leader's lease can then depend on it, so it can campaign without waiting for a timeout.
+ * Returns true if this node is the only voter and has voted for itself in the current term, so it
+ * can campaign without waiting for a timeout. Another node may still lead that term while its own
+ * removal is in progress, but such a leader has no lease (see `holdsLease`).
  */
 function canCampaignImmediately({ id, configuration, hard }: RaftState): boolean {
   return hard.vote === id && votersOf(configuration).every((voter) => voter === id);

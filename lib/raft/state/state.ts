@@ -153,7 +153,10 @@ export type LeaderLease = {
    * they have heard from the leader.
    */
   readonly electedAt: Millis;
-  /** The send time of the newest heartbeat that a quorum acknowledged, or -Infinity if none. */
+  /**
+   * The send time of the newest heartbeat that a quorum acknowledged, or -Infinity if none. The
+   * quorum may be one of an earlier configuration.
+   */
   confirmedAt: Millis;
   /** The round of that heartbeat. */
   confirmedRound: number;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
+import { RecordingSummary } from '../../../lib/cli/format/replay-summary.ts';
 import { formatOutput, formatState } from '../../../lib/diagnostics/format.ts';
 import { decodeTurn, encodeTurn, STATE } from '../../../lib/diagnostics/recorder/codecs.ts';
 import { computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
@@ -294,6 +295,28 @@ for (const [name, format, committed] of [
     t.is(commit, committed, 'the commit index matches the original run');
   });
 }
+
+test('a format 8 recording is verified up to a stale lease read, and then shown to its end', (t) => {
+  const segment = olderSegment(t, 'recording-8.flight.gz') as RecordingSegment;
+  const summary = new RecordingSummary();
+  summary.addSegment(segment);
+  const verified: boolean[] = [];
+  for (const replayed of replay([segment])) {
+    summary.addTurn(replayed);
+    verified.push(replayed.isVerified);
+    t.true('outcome' in replayed.result);
+    t.is(replayed.isOlder, !replayed.isVerified);
+  }
+  const lastRead = segment.turns.findLastIndex(({ turn }) =>
+    turn.inputs.some((input) => input.kind === 'ReadIndexRequested' && input.byLease),
+  );
+  t.is(segment.format, 8);
+  t.deepEqual(
+    verified,
+    segment.turns.map((_, i) => i < lastRead),
+  );
+  t.like(summary.runs, [{ older: true, turns: segment.turns.length, alarms: [] }]);
+});
 
 test('the state of a leader in format 5 is decoded although fields were added later', (t) => {
   const segment = olderSegment(t, 'recording-5.flight.gz');

@@ -182,6 +182,28 @@ test('a lease is not granted by an election, a minority or learners', (t) => {
   t.deepEqual(n1.readByLease(7).readable, []);
 });
 
+test('a lease ends when the remaining voters that granted it are no quorum', (t) => {
+  const n1 = afterHeartbeat();
+  n1.receiveHeartbeatReply(2);
+  t.is(n1.readByLease(7).readable.length, 1);
+  n1.reconfigure(1, { kind: 'remove', id: 2 });
+  t.deepEqual(n1.readByLease(8).readable, []);
+  n1.receiveHeartbeatReply(3);
+  t.deepEqual(n1.readByLease(9).readable, [{ requestIds: [9], index: 1 }]);
+});
+
+test('a single voter loses its lease in the turn in which it promotes a learner', (t) => {
+  const n1 = leader({ voters: [1], learners: [2] });
+  n1.receiveAck(2);
+  n1.after(50);
+  const { readable } = n1.turn(
+    { kind: 'ReconfigureRequested', requestId: 1, changes: [{ kind: 'promote', id: 2 }] },
+    { kind: 'ReadIndexRequested', requestIds: [7], byLease: true },
+  );
+  t.like(n1.status.configuration, { voters: [1, 2], outgoing: [1] });
+  t.deepEqual(readable, []);
+});
+
 test('a transfer suspends the lease, which returns if the transfer is aborted before TimeoutNow', (t) => {
   const n1 = afterHeartbeat();
   n1.receiveHeartbeatReply(2);

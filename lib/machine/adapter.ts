@@ -186,7 +186,7 @@ export class MachineAdapter implements StateMachine {
 
   #digest(index: Index): void {
     const { logger, onDigest } = this.#options;
-    const steps = this.digests.record(index, this.state, this.bookkeeping.outcomeSum);
+    const steps = this.digests.record(this.state, this.bookkeeping);
     this.#runSteps(steps).then(onDigest, (error: unknown) => {
       logger.error('state.unsupported', { index, reason: describeException(error).reason });
     });

@@ -1,8 +1,9 @@
-import type { Index } from '../raft/types.ts';
+import type { Index, NodeId } from '../raft/types.ts';
 import { DigestComparer } from '../storage/digest-comparer.ts';
-import type { StateDigest } from '../storage/state-machine.ts';
+import type { DigestComparison, StateDigest } from '../storage/state-machine.ts';
 import { checksum } from '../util/checksum.ts';
 import { ExactEncoder } from './codec/encoder.ts';
+import type { Bookkeeping } from './replicated.ts';
 
 /** The number of tokens that digests may encode per log entry, on average, in a mature cluster. */
 const TOKENS_PER_ENTRY = 1;
@@ -13,6 +14,9 @@ const OVERHEAD_TOKENS = 128;
 /** A digest is kept for this many times the largest power of two that divides its index. */
 const RETAINED_INTERVALS = 8;
 
+/** `sum` covers the state and the outcomes after `sumStart`, and `stateSum` only the state. */
+type MachineDigest = StateDigest & { readonly sumStart: Index; readonly stateSum: number };
+
 /**
  * Detects non-deterministic handlers. A digest covers the whole state and the outcomes of all
  * commands. A larger state is digested less often, so the cost per entry stays constant.
@@ -21,7 +25,7 @@ const RETAINED_INTERVALS = 8;
  * nodes therefore have an index in common, even if one lags or their states differ in size.
  */
 export class MachineDigests extends DigestComparer {
-  recent: readonly StateDigest[] = [];
+  recent: readonly MachineDigest[] = [];
   readonly #everyEntryBelowTokens: number;
   #interval = 1;
 
@@ -36,16 +40,19 @@ export class MachineDigests extends DigestComparer {
   }
 
   /**
-   * Computes the digest at `index` in steps. The state must not change until the last one.
+   * Computes the digest at the applied index in steps. The state must not change until the last one.
    *
    * @throws {UnsupportedValueError} if a snapshot could not restore the state.
    */
-  *record(index: Index, state: unknown, outcomeSum: number): Generator<undefined, StateDigest> {
+  *record(
+    state: unknown,
+    { index, outcomeSum, sumStart }: Readonly<Bookkeeping>,
+  ): Generator<undefined, StateDigest> {
     const encoder = new ExactEncoder(state, 'state');
-    let sum = outcomeSum;
+    let stateSum = 0;
     try {
       while (!encoder.isDone) {
-        sum = checksum(encoder.nextChunk(), sum);
+        stateSum = checksum(encoder.nextChunk(), stateSum);
         if (!encoder.isDone) yield;
       }
     } finally {
@@ -54,9 +61,23 @@ export class MachineDigests extends DigestComparer {
       const isEveryEntry = entries <= 1 || encoder.tokens < this.#everyEntryBelowTokens;
       this.#interval = isEveryEntry ? 1 : 2 ** Math.ceil(Math.log2(entries));
     }
-    const digest = { index, sum };
+    const digest = { index, sum: (stateSum ^ outcomeSum) >>> 0, sumStart, stateSum };
     this.recent = [...this.recent.filter((old) => isRetained(old.index, index)), digest];
     return digest;
+  }
+
+  /** Ignores the digests of older releases, which have no `sumStart` and are not reliable. */
+  override compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
+    return super.compare(
+      node,
+      theirs.filter((digest) => 'sumStart' in digest),
+    );
+  }
+
+  protected override isSame(ours: MachineDigest, theirs: MachineDigest): boolean {
+    return ours.sumStart === theirs.sumStart
+      ? ours.sum === theirs.sum
+      : ours.stateSum === theirs.stateSum;
   }
 }
 

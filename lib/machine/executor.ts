@@ -28,7 +28,7 @@ import {
   toReply,
 } from './messages.ts';
 import { Rejection } from './rejection.ts';
-import type { Bookkeeping, StoredOutcome } from './replicated.ts';
+import { advanceTo, type Bookkeeping, type StoredOutcome } from './replicated.ts';
 import { TimerQueue } from './timers.ts';
 
 /**
@@ -68,8 +68,7 @@ export class Executor {
    * this node differ from the others.
    */
   apply(entry: Entry): Reply | ErrorReply | null {
-    this.bookkeeping.index = entry.index;
-    this.bookkeeping.term = entry.term;
+    advanceTo(this.bookkeeping, entry);
     if (entry.kind === 'clock') this.#advanceTime(decodeClock(payloadOf(entry)));
     if (entry.kind === 'config') this.#applyConfiguration(payloadOf(entry));
     if (entry.kind !== 'command') return null;

@@ -1,4 +1,4 @@
-import type { Index, Term } from '../raft/types.ts';
+import type { EntryId, Index, Term } from '../raft/types.ts';
 import type { Outcome } from './messages.ts';
 
 /** The outcome of a command, and the index of the entry that ran it. */
@@ -14,7 +14,8 @@ export type MachineSession = {
 
 /**
  * Everything that is replicated besides the application's state. It is plain data, and snapshots
- * store it as it is, so a change to its fields needs a new snapshot format (snapshot.ts).
+ * store it as it is, so a change to its fields needs a new snapshot format (snapshot.ts). Older
+ * releases copy a field that they do not know into their own snapshots, unchanged.
  */
 export type Bookkeeping = {
   readonly name: string;
@@ -28,8 +29,11 @@ export type Bookkeeping = {
   clusterId: number;
   /** Log time in milliseconds. */
   now: number;
-  /** A running checksum of the outcomes of all commands. */
+  /** A running checksum of the outcomes of the commands after the entry at `sumStart`. */
   outcomeSum: number;
+  sumStart: Index;
+  /** Equal to `index`, unless a release that does not know this field wrote the snapshot. */
+  sumEnd: Index;
   readonly sessions: Map<number, MachineSession>;
   /** The outcomes by idempotency key, in the order in which they expire. */
   readonly once: Map<string, StoredOutcome & { readonly expiresAt: number }>;
@@ -38,6 +42,31 @@ export type Bookkeeping = {
 };
 
 export function createBookkeeping(name: string): Bookkeeping {
-  const counters = { index: 0, term: 0, rev: 0, version: 0, clusterId: 0, now: 0, outcomeSum: 0 };
-  return { name, ...counters, sessions: new Map(), once: new Map(), timers: new Map() };
+  const counters = { index: 0, term: 0, rev: 0, version: 0, clusterId: 0, now: 0 };
+  const sum = { outcomeSum: 0, sumStart: 0, sumEnd: 0 };
+  return { name, ...counters, ...sum, sessions: new Map(), once: new Map(), timers: new Map() };
+}
+
+/**
+ * Restarts the outcome checksum if an older release computed it. Those releases reset it on some
+ * nodes and not on others, so continuing from it would make equal replicas differ permanently.
+ */
+export function discardUnreliableSum(bookkeeping: Bookkeeping): void {
+  if (bookkeeping.sumEnd !== bookkeeping.index) restartSum(bookkeeping);
+}
+
+/**
+ * Moves to the entry that is about to be applied. Nodes whose checksums restarted at different
+ * snapshots restart them again after each power of two, which makes them comparable.
+ */
+export function advanceTo(bookkeeping: Bookkeeping, { index, term }: EntryId): void {
+  const { sumStart, sumEnd } = bookkeeping;
+  if (sumStart > 0 && sumEnd === 2 ** Math.round(Math.log2(sumEnd))) restartSum(bookkeeping);
+  bookkeeping.index = bookkeeping.sumEnd = index;
+  bookkeeping.term = term;
+}
+
+function restartSum(bookkeeping: Bookkeeping): void {
+  bookkeeping.outcomeSum = 0;
+  bookkeeping.sumStart = bookkeeping.sumEnd = bookkeeping.index;
 }

@@ -10,7 +10,7 @@
 import { StorageError } from '../util/errors.ts';
 import { ExactDecoder } from './codec/decoder.ts';
 import { ExactEncoder } from './codec/encoder.ts';
-import type { Bookkeeping } from './replicated.ts';
+import { type Bookkeeping, discardUnreliableSum } from './replicated.ts';
 
 const MAGIC = 0x524d514d;
 const FORMAT = 1;
@@ -58,6 +58,7 @@ export async function decodeSnapshot(
   }
   const bookkeeping = (await readSection(reader, pause)) as Bookkeeping;
   if (bookkeeping?.name !== name) throw foreignSnapshot(name, `the machine ${bookkeeping?.name}`);
+  discardUnreliableSum(bookkeeping);
   return { bookkeeping, state: await readSection(reader, pause) };
 }
 

@@ -18,12 +18,16 @@ export abstract class DigestComparer implements DigestTracker {
    * that they have none in common.
    */
   compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
-    const sums = new Map(theirs.map(({ index, sum }) => [index, sum]));
-    const common = this.recent.findLast(({ index }) => sums.has(index));
+    const byIndex = new Map(theirs.map((digest) => [digest.index, digest]));
+    const common = this.recent.findLast(({ index }) => byIndex.has(index));
     if (!common) return null;
-    const isSame = sums.get(common.index) === common.sum;
+    const isSame = this.isSame(common, byIndex.get(common.index) as StateDigest);
     if (isSame) this.differingNodes.delete(node);
     else this.differingNodes.add(node);
     return { index: common.index, isSame };
+  }
+
+  protected isSame(ours: StateDigest, theirs: StateDigest): boolean {
+    return ours.sum === theirs.sum;
   }
 }

@@ -13,6 +13,7 @@ import type { ClientMessage, ClientRoute } from '../../transport/network.ts';
 import { checkReservedName } from '../reserved-operations.ts';
 import type { AdminRequests } from './admin.ts';
 import { isBuiltIn, metricName } from './built-in.ts';
+import { replyToCheck } from './consistency-check.ts';
 import { handleLocalQuery } from './local-queries.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
@@ -159,6 +160,9 @@ export class Admission {
       (status && checkClusterId(request, status)) ??
       checkReservedName(request, stateMachine) ??
       handleLocalQuery(request.op, this.#context, status, principal);
+    if (reply?.ok && request.op === 'digest' && requester.kind === 'node' && stateMachine.digests) {
+      return replyToCheck(stateMachine.digests);
+    }
     if (reply) return reply;
     if (this.#isShuttingDownFor(requester)) {
       return errorReply('SHUTTING_DOWN', 'this node is shutting down; retry on another node');

@@ -1,11 +1,12 @@
-import { decodeReply, encodeRequest } from '../../protocol/client/request.ts';
+import { MachineDigests } from '../../machine/digests.ts';
+import { decodeReply, encodeRequest, type Reply } from '../../protocol/client/request.ts';
 import { isUint } from '../../protocol/codec.ts';
 import { isObject } from '../../protocol/msgpack/decode.ts';
 import { encodeForward, type ForwardReply } from '../../protocol/peer/envelope.ts';
 import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import type { StateDigest } from '../../storage/state-machine.ts';
+import type { DigestTracker, StateDigest } from '../../storage/state-machine.ts';
 import { Timer } from '../timer.ts';
 import type { RequestContext } from './responder.ts';
 
@@ -75,7 +76,8 @@ export class ConsistencyCheck {
       if (this.#outstanding.get(internalId) !== from) continue;
       this.#outstanding.delete(internalId);
       const decoded = decodeReply(frame);
-      const digests = typeof decoded === 'object' && decoded.reply.ok && decoded.reply['digests'];
+      if (typeof decoded !== 'object' || !decoded.reply.ok) continue;
+      const digests = decoded.reply['machineDigests'] ?? decoded.reply['digests'];
       if (Array.isArray(digests)) this.#compare(from, digests.filter(isDigest));
     }
   }
@@ -90,6 +92,15 @@ export class ConsistencyCheck {
       else logger.error('machine.nondeterministic', { peer: node, index });
     }
   }
+}
+
+/**
+ * Returns the reply to another node's check. Older releases compute the digests of embedded machines
+ * differently, so those digests are sent in a field that such a node does not read.
+ */
+export function replyToCheck(digests: DigestTracker): Reply {
+  const field = digests instanceof MachineDigests ? 'machineDigests' : 'digests';
+  return { ok: true, [field]: digests.recent };
 }
 
 function selectPeers({ leader, configuration }: RaftStatus, self: NodeId): readonly NodeId[] {

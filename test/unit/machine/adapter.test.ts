@@ -14,6 +14,7 @@ import {
 } from '../../../lib/protocol/client/request.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
+import { replyToCheck } from '../../../lib/server/requests/consistency-check.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
 import { bank } from './bank.ts';
 
@@ -193,6 +194,69 @@ test('digests differ between nodes only if a handler is not deterministic', (t) 
   };
   t.true(isSameOnReplay((state, _, { random }) => void state.push(random())));
   t.false(isSameOnReplay((state) => void state.push(Math.random())));
+});
+
+/** A machine whose `ignore` returns nothing, and whose `report` returns `result` on this node. */
+const reporting = (result = 1) => ({
+  name: 'n',
+  initial: () => ({}),
+  commands: { ignore: () => {}, report: () => result },
+});
+const isSameAs = (a: ReturnType<typeof setUp>, b: ReturnType<typeof setUp>) =>
+  a.adapter.digests.compare(1, b.adapter.digests.recent)?.isSame;
+
+test('digests stay equal after a snapshot has encoded an empty result', async (t) => {
+  const leader = started(reporting());
+  leader.call('report');
+  leader.call('ignore', undefined, { once: 'a' });
+  await snapshotOf(leader);
+  const follower = setUp(reporting());
+  follower.adapter.apply(leader.log);
+  t.true(isSameAs(leader, follower));
+  t.not(follower.adapter.bookkeeping.outcomeSum, 0);
+});
+
+/** Restores a node from a snapshot at `index`, as an older release with a damaged sum wrote it. */
+async function upgradedAt(index: number, log: readonly Entry[], result?: number) {
+  const [old, node] = [setUp(reporting()), setUp(reporting(result))];
+  old.adapter.apply(log.slice(0, index));
+  // An older release leaves `sumEnd` as it received it from a newer leader, or has none.
+  Object.assign(old.adapter.bookkeeping, { outcomeSum: index, sumEnd: index % 2 ? 1 : undefined });
+  await node.adapter.install(Readable.from([await snapshotOf(old)]));
+  return node;
+}
+
+test('nodes that restart from older snapshots compare states, and later outcomes too', async (t) => {
+  const leader = started(reporting());
+  for (let i = 0; i < 40; i += 1) leader.call('report');
+  const { log } = leader;
+  const nodes = [
+    await upgradedAt(19, log),
+    await upgradedAt(22, log),
+    await upgradedAt(22, log, 2),
+  ] as const;
+  const applyUpTo = (index: number) => {
+    for (const { adapter } of nodes) adapter.apply(log.slice(adapter.applied, index));
+  };
+  applyUpTo(30);
+  t.deepEqual(
+    [leader, ...nodes].map((node) => isSameAs(nodes[0], node)),
+    [true, true, true, true],
+  );
+  applyUpTo(41);
+  t.deepEqual(
+    [leader, ...nodes].map((node) => isSameAs(nodes[0], node)),
+    [true, true, true, false],
+  );
+  const restarted = setUp(reporting());
+  await restarted.adapter.install(Readable.from([await snapshotOf(nodes[0])]));
+  t.deepEqual(restarted.adapter.bookkeeping, nodes[0].adapter.bookkeeping);
+});
+
+test('digests are not exchanged with a node of an older release', (t) => {
+  const { digests } = started().adapter;
+  t.is(digests.compare(2, [{ index: 1, sum: 5 }]), null);
+  t.deepEqual(replyToCheck(digests), { ok: true, machineDigests: digests.recent });
 });
 
 test('a large state is encoded in steps, while applying is paused', async (t) => {

@@ -1,5 +1,6 @@
 import type { StateSummary } from '../diagnostics/invariants.ts';
 import type { Turn } from '../raft/input.ts';
+import { holdsLease } from '../raft/leader-lease.ts';
 import { enabledVersion } from '../raft/membership/cluster-version.ts';
 import type { Output } from '../raft/output.ts';
 import { proposedRequestIds } from '../raft/proposals.ts';
@@ -22,6 +23,7 @@ export const COVERAGE_POINTS = {
   staleLeader: 'a node with a higher term replies to a stale leader',
   busy: 'proposals are rejected because too many bytes are uncommitted',
   leaseRead: 'a read is served under a leader lease, without a heartbeat round',
+  leaseOutvoted: 'a change of voters ends a leader lease early',
   quorumRead: 'a quorum read completes in one round trip',
   quorumRefuted: 'a client discards a quorum read because the leader may have changed',
   readAtNewLeader: 'a read reaches a new leader whose commit index is behind an acknowledged write',
@@ -123,6 +125,12 @@ const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boole
         input.byLease === true &&
         readable.some(({ requestIds }) => requestIds === input.requestIds),
     ),
+  leaseOutvoted: ({ change, state }) => {
+    const { role } = state;
+    if (change === null || role.name !== 'leader') return false;
+    const isHeldBefore = holdsLease({ ...state, configuration: change.previous }, role);
+    return isHeldBefore && !holdsLease(state, role);
+  },
   transferred: ({ transferred, state }) => transferred.some(({ leader }) => leader !== state.id),
   // Requests that arrived in this turn were not yet in flight.
   refusedRead: ({ rejected, lostLeadership, inputs }) => {

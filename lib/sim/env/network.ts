@@ -36,6 +36,8 @@ export class SimNetwork {
   readonly #extraDelayMs = new Map<NodeId, Millis>();
   /** The nodes that lose one more snapshot chunk after the network heals. */
   readonly #dropNextChunk = new Set<NodeId>();
+  /** The nodes that lose every heartbeat, with the time until which they do. */
+  readonly #deafUntil = new Map<NodeId, Millis>();
   #isHealed = false;
 
   constructor(sim: NetworkContext, hosts: readonly SimHost[]) {
@@ -101,6 +103,15 @@ export class SimNetwork {
     this.#extraDelayMs.set(id, ms);
   }
 
+  /** Drops the published and the direct heartbeats to a node for `ms`. Entries still arrive. */
+  dropHeartbeats(to: NodeId, ms: Millis): void {
+    this.#deafUntil.set(to, this.#sim.eventQueue.now + ms);
+  }
+
+  #isDeaf(id: NodeId): boolean {
+    return this.#sim.eventQueue.now < (this.#deafUntil.get(id) ?? 0);
+  }
+
   /**
    * Ends all message faults, so that messages arrive promptly, once and in order. The fault
    * injector heals partitions separately.
@@ -111,6 +122,7 @@ export class SimNetwork {
   heal(): void {
     this.#isHealed = true;
     this.#extraDelayMs.clear();
+    this.#deafUntil.clear();
     if (this.#plan.parts.drop > 0) for (const id of this.#hosts.keys()) this.#dropNextChunk.add(id);
   }
 
@@ -139,6 +151,7 @@ export class SimNetwork {
     const { prng } = link;
     const frames = sent as readonly Buffer[];
     const kind = readOpcode(frames);
+    if (kind === OPCODES.Heartbeat && this.#isDeaf(to)) return true;
     // A message without a data frame only queries the receiver's offset.
     const isChunk = frames.length > 1 && kind === OPCODES.InstallSnapshot;
     const isDroppedChunk = this.#isHealed && isChunk && this.#dropNextChunk.delete(to);
@@ -196,7 +209,7 @@ export class SimNetwork {
       this.#sim.trace('onSend', from, to, frames);
       const isBlackholed = this.#plan.parts.deaf > 0 && from === 1 && to === 2;
       if (isBlackholed) faults.deaf += 1;
-      if (isBlackholed || this.#shouldInject(link.prng, 'beats')) continue;
+      if (isBlackholed || this.#isDeaf(to) || this.#shouldInject(link.prng, 'beats')) continue;
       if (link.unread >= HEARTBEAT_QUEUE_MAX) {
         faults.beats += 1;
         continue;

@@ -174,7 +174,10 @@ export class FaultInjector {
     resetAll: ({ id }, { count, gapMs }) => this.#resetAll(id, count, gapMs),
     rot: (_, { place, bit }) => this.#injectBitRot(place, bit),
     wipe: (_, { place, downMs }) => this.#wipe(place, downMs),
-    reconfigure: (node, { changes }) => this.operator.changeVotes(node, changes),
+    reconfigure: (node, { changes, deafMs }) =>
+      deafMs > 0
+        ? this.#changeToDeafVoters(node, changes, deafMs)
+        : this.operator.changeVotes(node, changes),
     join: (node) => this.operator.join(node),
     remove: (node) => this.operator.remove(node),
     upgrade: (node, { version, downMs }) => {
@@ -208,6 +211,18 @@ export class FaultInjector {
       node.losePower(action);
       this.#restart(node, action.downMs);
     }
+  }
+
+  /** Drops the heartbeats to the voters that `changes` leave in place, until after the change. */
+  #changeToDeafVoters(node: SimNode, changes: readonly { id: NodeId }[], deafMs: Millis): void {
+    const { nodes, network, eventQueue, plan } = this.#sim;
+    for (const { id } of nodes) {
+      if (changes.some((change) => change.id === id)) continue;
+      network.dropHeartbeats(id, deafMs + plan.settings.electionMsMin);
+    }
+    eventQueue.after(deafMs, () => {
+      if (!this.#isStopped) this.operator.changeVotes(this.#sim.leaders[0] ?? node, changes);
+    });
   }
 
   #resetAll(id: NodeId, count: number, gapMs: Millis): void {

@@ -87,7 +87,7 @@ const SCHEDULED_FAULTS = {
   upgrade: weighted(2, ({ prng, crash: { downMs } }) => {
     return { version: prng.happens(0.8) ? NEWEST_VERSION : OLDEST_VERSION, downMs };
   }),
-  reconfigure: weighted(6, ({ prng, size }) => ({ changes: generateVoteChanges(prng, size) })),
+  reconfigure: weighted(6, generateReconfiguration),
   join: weighted(3, () => ({})),
   remove: weighted(4, () => ({})),
 };
@@ -120,10 +120,19 @@ function generateLinks(prng: Prng, size: number): readonly (readonly [NodeId, No
 /**
  * Promotes and demotes only the nodes that may lose their data, so that a majority of the voters
  * can always recover.
+ *
+ * If `deafMs` is not 0, the other nodes first miss all heartbeats for that long. The change then
+ * demotes every voter whose replies the leader has relied on.
  */
-function generateVoteChanges(prng: Prng, size: number) {
-  const ids = new Set([1, 2].map(() => prng.integer(1, maxFailures(size))));
-  return [...ids].map((id) => ({ op: prng.happens(0.6) ? 'demote' : 'promote', id }));
+function generateReconfiguration({ prng, size, randomTimeouts }: GeneratorContext) {
+  const count = maxFailures(size);
+  if (count > 1 && prng.happens(0.4)) {
+    const changes = idsUpTo(count).map((id) => ({ op: 'demote', id }));
+    return { changes, deafMs: randomTimeouts(0.5, 1) };
+  }
+  const ids = new Set([1, 2].map(() => prng.integer(1, count)));
+  const changes = [...ids].map((id) => ({ op: prng.happens(0.6) ? 'demote' : 'promote', id }));
+  return { changes, deafMs: 0 };
 }
 
 function idsUpTo(last: NodeId): readonly NodeId[] {

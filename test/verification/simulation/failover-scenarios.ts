@@ -54,6 +54,26 @@ async function acquireLease(cluster: ScriptedCluster, leader: NodeId): Promise<v
   expect(coverage.leaseRead > before, 'the leader holds a lease two heartbeats after a lease read');
 }
 
+function toChanges(op: 'promote' | 'demote', ids: readonly NodeId[]): readonly object[] {
+  return ids.map((id) => ({ op, id }));
+}
+
+/** Requests promotions and demotions, and waits until the leader has committed the result. */
+async function changeVotes(
+  cluster: ScriptedCluster,
+  leader: NodeId,
+  changes: readonly object[],
+): Promise<void> {
+  const { clients, checker } = cluster.sim;
+  const before = checker.coverage.changed;
+  clients.sendAndForget(leader, 'member.change', { changes });
+  const isCommitted = (): boolean => {
+    const status = cluster.node(leader).state?.status;
+    return checker.coverage.changed > before && status?.commit === status?.last;
+  };
+  await cluster.waitFor(isCommitted, 'the change is committed');
+}
+
 /**
  * Makes a live leader look dead, writes at its successor and reads by lease at the old leader. The
  * checkers fail the run if the old leader still relies on a lease.
@@ -113,6 +133,37 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.sim.network.connections.find('mail', first, leader)?.break();
     await cluster.run(RANK_MS);
     await checkFailover(cluster, leader, HEARTBEAT_MS + RANK_MS);
+  },
+
+  async 'a lease ends when the voters that granted it are replaced'(seed) {
+    const { cluster, leader, followers } = await start(5, seed);
+    const [oldVoters, newVoters] = [followers.slice(0, 2), followers.slice(2)];
+    await changeVotes(cluster, leader, toChanges('demote', newVoters));
+    for (const id of newVoters) silence(cluster, leader, id, ['beats']);
+    await acquireLease(cluster, leader);
+    const changes = [...toChanges('promote', newVoters), ...toChanges('demote', oldVoters)];
+    await changeVotes(cluster, leader, changes);
+    expect(cluster.sim.checker.coverage.leaseOutvoted > 0, 'the change ends the lease');
+    await readAtReplacedLeader(cluster, leader, followers);
+  },
+
+  async 'a demoted leader holds no lease from the only remaining voter'(seed) {
+    const { cluster, leader, followers } = await start(2, seed);
+    const [last] = followers as [NodeId];
+    const { clients, network } = cluster.sim;
+    const { coverage } = cluster.sim.checker;
+    await acquireLease(cluster, leader);
+    clients.sendAndForget(leader, 'member.change', { changes: toChanges('demote', [leader]) });
+    const isAlone = (): boolean => {
+      const configuration = cluster.node(last).state?.configuration;
+      return configuration?.voters.length === 1 && configuration.outgoing.length === 0;
+    };
+    await cluster.waitFor(isAlone, 'the last voter has the final configuration');
+    network.connections.cut([[last, leader]]);
+    // If that voter has voted for itself in this term, a restart makes it campaign without waiting.
+    const leaseReads = coverage.leaseRead;
+    await cluster.request(leader, LEASE_READ);
+    expect(coverage.leaseRead === leaseReads, 'the demoted leader serves no read by lease');
   },
 
   async 'a leader keeps its role when its links are lost one at a time'(seed) {

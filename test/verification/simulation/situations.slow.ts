@@ -15,6 +15,8 @@ type Situation = {
   readonly changes: PlanOverrides;
   /** The coverage points that the run must reach. */
   readonly reaches: readonly CoveragePoint[];
+  /** The number of nodes, by default 3. */
+  readonly size?: number;
   /** The seeds to run, by default only 1. The seed decides whether the target is the leader. */
   readonly seeds?: readonly number[];
 };
@@ -62,6 +64,23 @@ const SITUATIONS: readonly Situation[] = [
       ],
     },
     reaches: ['joined', 'joint', 'changed', 'removed'],
+  },
+  {
+    title: 'lease reads stay linearizable when the voters that granted the lease are demoted',
+    size: 5,
+    changes: {
+      troubleMs: 2500,
+      clients: { hasLeaseReads: true },
+      actions: [
+        faultAt(1000, 1, { fault: 'transfer', to: 5 }),
+        faultAt(1500, 5, {
+          fault: 'reconfigure',
+          changes: [1, 2].map((id) => ({ op: 'demote', id })),
+          deafMs: 1.5 * ELECTION_MS,
+        }),
+      ],
+    },
+    reaches: ['leaseOutvoted'],
   },
   {
     title: 'a rolling upgrade enables the new version, after which an older binary is rejected',
@@ -146,10 +165,10 @@ const SITUATIONS: readonly Situation[] = [
   },
 ];
 
-for (const { title, changes, reaches, seeds = [1] } of SITUATIONS) {
+for (const { title, changes, reaches, size = 3, seeds = [1] } of SITUATIONS) {
   test.serial(title, async (t) => {
     for (const seed of seeds) {
-      const plan = quietPlan(3, { seed, troubleMs: FAULT_PHASE_MS, ...changes });
+      const plan = quietPlan(size, { seed, troubleMs: FAULT_PHASE_MS, ...changes });
       const { violation, coverage } = await runPlan(plan, kvSystem);
       t.is(violation, null, `seed ${seed}`);
       for (const point of reaches) t.true(coverage[point] > 0, `seed ${seed}: ${point}`);

@@ -1,4 +1,4 @@
-import { isMember } from '../../../../lib/raft/membership/quorum.ts';
+import { isMember, isVoter } from '../../../../lib/raft/membership/quorum.ts';
 import type { RaftState } from '../../../../lib/raft/state/state.ts';
 import type { EntryId } from '../../../../lib/raft/types.ts';
 import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
@@ -155,6 +155,22 @@ export const READS = {
   'lease-outlives-timeout-now': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
     holdsLease: (real, state, leader) =>
       real({ ...state, transfer: null }, { ...leader, sentTimeoutNow: false }),
+  }),
+  'lease-outlives-its-voters': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
+    holdsLease: (real, state, leader) => {
+      const { round } = leader;
+      const all = [...leader.progress].map(([id, it]) => [id, patch(it, { round })] as const);
+      return real(state, patch(leader, { progress: new Map(all) }));
+    },
+  }),
+  'removed-leader-keeps-its-lease': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
+    holdsLease: (real, state, leader) => {
+      const { configuration, id } = state;
+      if (isVoter(configuration, id)) return real(state, leader);
+      // As the only outgoing voter, the leader passes the check without changing the quorum.
+      const withLeader = patch(configuration, { outgoing: [id] });
+      return real(patch(state, { configuration: withLeader }), leader);
+    },
   }),
   'restarted-voter-votes-immediately': replace(() => import('../../../../lib/raft/state/init.ts'), {
     createState: (real, boot) => real({ ...boot, lastContactAt: Number.NEGATIVE_INFINITY }),

@@ -5,6 +5,7 @@ import type { RaftState } from '../lib/raft/state/state.ts';
 import type { Index } from '../lib/raft/types.ts';
 import type { NodeSetup } from '../lib/server/boot.ts';
 import type { NodeContext, RaftContext } from '../lib/server/context.ts';
+import { guardInstalls } from '../lib/server/install-guard.ts';
 import { computeLimits } from '../lib/server/limits.ts';
 import { createDatabaseOpener, importStateMachine } from '../lib/server/open-state-machine.ts';
 import { withNameCheck } from '../lib/server/reserved-operations.ts';
@@ -55,7 +56,7 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
     openStateMachine: async (logLast) => {
       const imported = custom instanceof URL ? await importStateMachine(custom.href) : custom;
       const open = imported ? withNameCheck(imported) : createDatabaseOpener(config);
-      stateMachine = await open(directory.dbPath, logLast, logger);
+      stateMachine = guardInstalls(await open(directory.dbPath, logLast, logger));
       return stateMachine;
     },
     open: async (common, cleanup) => {

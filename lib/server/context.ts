@@ -10,6 +10,7 @@ import type { RaftNetwork, ServiceNetwork } from '../transport/network.ts';
 import type { Logger } from '../util/logger.ts';
 import type { DashboardAuth } from './dashboard/auth.ts';
 import type { Reporter } from './dashboard/reporter.ts';
+import type { GuardedStateMachine } from './install-guard.ts';
 import type { RaftMetrics } from './metrics/raft.ts';
 import type { ServiceMetrics } from './metrics/requests.ts';
 import type { PeerStatus } from './peers/peer-status.ts';
@@ -76,7 +77,7 @@ export type RaftContext = CommonContext & {
 export type ServiceContext = CommonContext & {
   readonly network: ServiceNetwork;
   readonly log: Pick<LogStore, 'read' | 'pendingCommit'>;
-  readonly stateMachine: StateMachine;
+  readonly stateMachine: GuardedStateMachine;
   /** The snapshot transfers in progress. Omitted if snapshots are unsupported. */
   readonly snapshots?: Pick<SnapshotOptions, 'traffic'>;
   /**

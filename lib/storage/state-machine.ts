@@ -135,7 +135,8 @@ export interface StateMachine {
   /**
    * Restores a snapshot: replaces the whole state with one that `copy` wrote, including `applied`
    * and `rev`. Chunk boundaries may differ from those that `copy` used, and each chunk is valid
-   * only until the next is requested. No entries are applied and no reads are served meanwhile.
+   * only until the next is requested. Until it has finished, the node uses only `route` and
+   * `logTime.readsClock`, which must depend on nothing but the request.
    *
    * If this fails or the process crashes, the state may be lost, but the next start must not treat
    * a partial state as complete.

@@ -6,6 +6,7 @@ import { randomInt } from 'node:crypto';
 import { dirname } from 'node:path';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
+import { guardInstalls } from '../../lib/server/install-guard.ts';
 import { computeLimits } from '../../lib/server/limits.ts';
 import { ServiceMetrics } from '../../lib/server/metrics/requests.ts';
 import { createDatabaseOpener, importStateMachine } from '../../lib/server/open-state-machine.ts';
@@ -35,7 +36,8 @@ const service = new ServiceHost(port, realClock, () => void close(), {
     const openStateMachine = stateMachineUrl
       ? withNameCheck(await importStateMachine(stateMachineUrl))
       : createDatabaseOpener(config);
-    return service.attach(cleanup.add(await openStateMachine(dbPath, logLast, service.logger)));
+    const stateMachine = await openStateMachine(dbPath, logLast, service.logger);
+    return service.attach(cleanup.add(guardInstalls(stateMachine)));
   },
   serve,
   setPeers: (peers) => network?.setPeers(peers),

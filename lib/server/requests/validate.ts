@@ -5,14 +5,17 @@ import { needsClusterId } from '../../raft/membership/cluster-id.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
-import type { StateMachine } from '../../storage/state-machine.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ServiceContext } from '../context.ts';
+import type { GuardedStateMachine } from '../install-guard.ts';
 import { isRouted } from '../reserved-operations.ts';
 import type { RequestKind } from './pending.ts';
 
-type Validator = Pick<StateMachine, 'route' | 'check' | 'logTime' | 'hasSessions'>;
+type Validator = Pick<
+  GuardedStateMachine,
+  'route' | 'check' | 'logTime' | 'hasSessions' | 'isInstalling'
+>;
 
 /** Validates a request and returns its kind, or an error reply if it is invalid. */
 export function classifyRequest(
@@ -45,6 +48,8 @@ export function classifyRequest(
       'this state machine does not support sessions; omit the session field',
     );
   }
+  // A follower forwards a write to the leader, which checks it too.
+  if (route === 'write' && stateMachine.isInstalling && status?.role !== 'leader') return route;
   return checkVersion(status, (version) => stateMachine.check(request, version)) ?? route;
 }
 

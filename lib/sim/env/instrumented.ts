@@ -44,10 +44,13 @@ export function instrumentLog(
   });
 }
 
-/** Wraps a node's state machine so that the checker sees every apply, snapshot and restore. */
+/**
+ * Wraps a node's state machine so that the checker sees every apply, snapshot and restore, and a
+ * restore takes time.
+ */
 export function instrumentStateMachine(
   sim: InstrumentationContext,
-  id: number,
+  { id, host, storage }: { id: number; host: SimHost; storage: SimStorage },
   stateMachine: StateMachine,
 ): StateMachine {
   const { checker, system } = sim;
@@ -72,11 +75,17 @@ export function instrumentStateMachine(
     }),
     ...(install && {
       install: async (content) => {
-        await install.call(stateMachine, content);
+        const wait = () => new Promise<void>((resolve) => host.after(storage.installMs(), resolve));
+        await install.call(stateMachine, delayed(content, wait));
         sim.observe(() =>
           checker.checkRestore(id, stateMachine.applied, system.digest(stateMachine)),
         );
       },
     }),
   });
+}
+
+async function* delayed<T>(items: AsyncIterable<T>, wait: () => Promise<void>): AsyncGenerator<T> {
+  await wait();
+  yield* items;
 }

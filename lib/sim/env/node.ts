@@ -12,6 +12,7 @@ import type { RaftState } from '../../raft/state/state.ts';
 import type { Index, Member, NodeId } from '../../raft/types.ts';
 import { createInitialState } from '../../server/boot.ts';
 import type { NodeContext } from '../../server/context.ts';
+import { guardInstalls } from '../../server/install-guard.ts';
 import { PeerStatus } from '../../server/peers/peer-status.ts';
 import { ShutdownSignal } from '../../server/shutdown-signal.ts';
 import { SnapshotTransfers } from '../../server/snapshots/transfers.ts';
@@ -180,8 +181,14 @@ export class SimNode {
     if (!this.#directory.hasLog) await createLog(wal, identity, segmentBytes);
     if (!this.#directory.hasLog && this.setup.restore) await this.setup.restore(snapshots);
     if (this.host.generation !== generation) return;
+    // The checkers inspect the state machine itself.
+    let unguarded: StateMachine | null = null;
+    const openStateMachine = async (): Promise<StateMachine> => {
+      unguarded = this.#openStateMachine();
+      return guardInstalls(unguarded);
+    };
     const recovered = await recoverNode(
-      { wal, snapshots, openStateMachine: async () => this.#openStateMachine() },
+      { wal, snapshots, openStateMachine },
       {
         owner: identity,
         segmentBytes,
@@ -194,7 +201,7 @@ export class SimNode {
     if (this.host.generation !== generation) return;
     await this.#checkRecovery(recovered);
     if (this.host.generation !== generation) return;
-    this.stateMachine = recovered.stateMachine;
+    this.stateMachine = unguarded;
     const boot = this.#createInitialState(recovered);
     this.#directory.hasLog = true;
     checkVersionSupported('the log', enabledVersion(boot.configuration), version);
@@ -210,7 +217,7 @@ export class SimNode {
   #openStateMachine(): StateMachine {
     const { plan, system } = this.#sim;
     const stateMachine = system.openMachine(this.storage.openTables(), plan);
-    return instrumentStateMachine(this.#sim, this.id, stateMachine);
+    return instrumentStateMachine(this.#sim, this, stateMachine);
   }
 
   async #checkRecovery({ log }: RecoveredNode): Promise<void> {

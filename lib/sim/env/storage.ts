@@ -33,9 +33,17 @@ type DiskFaults = {
   readonly fullUntil: Millis;
   /** The factor by which syncs are slowed down. */
   readonly slowness: number;
+  /** The extra time that installing a snapshot takes. */
+  readonly installDelayMs: Millis;
 };
 
-const NO_FAULTS: DiskFaults = { failure: null, stalledUntil: 0, fullUntil: 0, slowness: 1 };
+const NO_FAULTS: DiskFaults = {
+  failure: null,
+  stalledUntil: 0,
+  fullUntil: 0,
+  slowness: 1,
+  installDelayMs: 0,
+};
 
 /** The storage of one host, which outlives its processes: log, snapshots and database. */
 export class SimStorage {
@@ -161,6 +169,11 @@ export class SimStorage {
     const { syncMs, lateReadMs } = this.#sim.plan.disk;
     const isSlow = !this.#isHealed && this.#prng.happens(SLOW_READ_PROBABILITY);
     return this.#prng.between(0, isSlow ? lateReadMs : syncMs);
+  }
+
+  /** Returns the time that installing a snapshot takes, which may also outlast a leader change. */
+  installMs(): Millis {
+    return this.readMs() + this.#faults.installDelayMs;
   }
 
   #syncMs(): Millis {

@@ -76,6 +76,12 @@ export class MemoryTables implements Tables {
     return true;
   }
 
+  /** Discards all contents, like removing the LMDB file. The open tables throw from now on. */
+  abandon(): void {
+    for (const table of this.#tables.values()) table.isClosed = true;
+    this.#tables.clear();
+  }
+
   async close(): Promise<void> {
     assert(this.#undo === null, 'cannot close the tables inside a transaction');
   }
@@ -89,6 +95,7 @@ class MemoryTable implements Table {
   readonly #values = new Map<string, Buffer>();
   /** The sorted keys, or null after a key was added or removed. */
   #sortedKeys: readonly string[] | null = null;
+  isClosed = false;
 
   /** @param recordUndo receives, for each write, a function that reverts it. */
   constructor(recordUndo: (undo: () => void) => void) {
@@ -96,6 +103,7 @@ class MemoryTable implements Table {
   }
 
   get(key: Uint8Array): Buffer | null {
+    this.#assertOpen();
     return this.#values.get(encodeKey(key)) ?? null;
   }
 
@@ -135,13 +143,19 @@ class MemoryTable implements Table {
     this.#sortedKeys = null;
   }
 
+  #assertOpen(): void {
+    assert(!this.isClosed, 'cannot use a table of a closed database');
+  }
+
   #write(name: string, value: Buffer | undefined): void {
+    this.#assertOpen();
     const before = this.#values.get(name);
     this.#recordUndo(() => this.set(name, before));
     this.set(name, value);
   }
 
   #between(from: Uint8Array | null, to: Uint8Array | null, order?: ScanOrder): readonly string[] {
+    this.#assertOpen();
     this.#sortedKeys ??= [...this.#values.keys()].sort();
     const low = from === null ? '' : latin1(from);
     const high = to === null ? null : latin1(to);
@@ -178,6 +192,7 @@ export function openInMemory(tables: MemoryTables, limits: KvLimits): Snapshotta
       return { applied: { index, term }, rev };
     },
     replace: async (content) => {
+      tables.abandon();
       const parts: Uint8Array[] = [];
       for await (const part of content) parts.push(Uint8Array.from(part));
       if (!tables.restore(Buffer.concat(parts))) {

@@ -1,3 +1,4 @@
+import type { NodeId } from '../../../lib/raft/types.ts';
 import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { ELECTION_MS } from './cluster.ts';
 import { checkHistory, expect, type Scenario, startCluster } from './scenario.ts';
@@ -37,8 +38,50 @@ function withDatabase(
   };
 }
 
+/** Transfers leadership to a node whose database is closed, and sends it requests of every kind. */
+async function electDuringInstall(seed: number, threadedPart: number): Promise<void> {
+  const changes = { threadedPart, snapshots: { everyEntries: 5 }, settings: { keepEntries: 0 } };
+  const { cluster, healed, leader, followers } = await startCluster(3, seed, changes);
+  const node = cluster.node(followers[0] as NodeId);
+  // After a power failure, the node has no deadlines in memory and must look them up.
+  cluster.powerCut(node.id);
+  for (let i = 0; i < 10; i += 1) await cluster.replicate(2);
+  const index = await cluster.replicate(2, {
+    op: 'put',
+    key: 'kt',
+    value: 'expires',
+    ttl: 4 * TTL_MS,
+  });
+  node.storage.injectFaults({ installDelayMs: 5 * ELECTION_MS });
+  cluster.start(node.id);
+  await cluster.waitFor(() => (node.state?.commit ?? 0) >= index, 'the node receives a snapshot');
+  await cluster.run(ELECTION_MS / 4);
+  const requests = (): KvRequest[] => [{ op: 'range', prefix: 'k' }, cluster.command()];
+  for (const request of requests()) {
+    const { kind } = await cluster.request(node.id, request, 2 * TTL_MS);
+    expect(kind === 'ok', `the installing follower has the leader serve ${request.op}`);
+  }
+  cluster.sim.clients.sendAndForget(leader, 'transfer', { to: node.id });
+  await cluster.waitFor(() => node.isLeader, 'the node is elected');
+  expect(cluster.countApplied(index) === 2, 'the node is still installing the snapshot');
+  for (const request of requests()) cluster.send(node.id, request);
+  cluster.send(node.id, { op: 'get', key: 'k1', read: 'stale' }, 10 * TTL_MS);
+  await cluster.run(10 * TTL_MS);
+  const result = await cluster.request(node.id, { op: 'get', key: 'kt' });
+  expect(
+    node.isLeader && result.kind === 'ok' && result.reply['found'] === false,
+    'the new leader expires the key',
+  );
+  await healed.checkDatabasesEqual();
+  checkHistory(cluster);
+}
+
 /** Sequences of requests that a random workload rarely sends without another write in between. */
 export const DATABASE_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  async 'a node that is elected while it installs a snapshot serves clients afterwards'(seed) {
+    for (const threadedPart of [0, 1]) await electDuringInstall(seed, threadedPart);
+  },
+
   'a put clears the TTL of a key, and an increment keeps it': withDatabase(
     async ({ send, wait }) => {
       await send({ op: 'put', key: 'k1', value: 'expires', ttl: TTL_MS });

@@ -235,6 +235,12 @@ export const WIRE = {
 
 /** Bugs in keys, sessions and leases: nondeterminism, repeated writes and early expiry. */
 export const DATABASE = {
+  'database-used-while-it-is-replaced': replace(
+    () => import('../../../../lib/server/install-guard.ts'),
+    {
+      guardInstalls: (_, stateMachine) => stateMachine,
+    },
+  ),
   'applied-index-one-entry-behind': replace(() => import('../../../../lib/kv/tables/meta.ts'), {
     writeMeta: (real, table, meta) => {
       const { index, term } = meta.applied;

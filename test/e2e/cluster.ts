@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
@@ -11,6 +12,7 @@ import { type Client, type ClientOptions, connect, RaftmqError } from '../../lib
 import { EventWaiter } from './events.ts';
 
 const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));
+const HOST = '127.0.0.1';
 /** Timeouts that only a hang exceeds. */
 const START_MS = 60_000;
 const EXIT_MS = 60_000;
@@ -31,6 +33,22 @@ export type ClusterOptions = {
   readonly deferStart?: boolean;
   /** The path of the main.js that nodes run initially. Defaults to this build. */
   readonly binary?: string;
+  /** The host of the peer and event endpoints, if a proxy listens there. Nodes bind 127.0.0.1. */
+  readonly proxyHost?: string | undefined;
+  /** Replaces `events` and `leader`, whose subscription to every change is costly under load. */
+  readonly observer?: NodeObserver;
+};
+
+export type NodeExit = {
+  readonly code: number | null;
+  readonly signal: NodeJS.Signals | null;
+  /** The signal with which the test stopped the process, or null if the process exited by itself. */
+  readonly requested: NodeJS.Signals | null;
+};
+
+export type NodeObserver = {
+  onLine(id: number, line: string): void;
+  onExit(id: number, exit: NodeExit): void;
 };
 
 /**
@@ -46,12 +64,15 @@ export class TestCluster {
   readonly #logs = new Map<number, string[]>();
   /** Per-node overrides of `#binary`. */
   readonly #binaries = new Map<number, string>();
+  readonly #stopSignals = new WeakMap<ChildProcess, NodeJS.Signals>();
+  readonly #observer: NodeObserver | undefined;
   #binary = MAIN;
 
-  private constructor(directory: string, addresses: readonly Address[]) {
+  private constructor(directory: string, addresses: readonly Address[], observer?: NodeObserver) {
     this.directory = directory;
     this.addresses = addresses;
-    this.events = new EventWaiter(addresses.map(({ events }) => events));
+    this.#observer = observer;
+    this.events = new EventWaiter(observer ? [] : addresses.map(({ events }) => events));
   }
 
   /** Starts all nodes without waiting for a leader. */
@@ -61,26 +82,22 @@ export class TestCluster {
     settings = {},
     deferStart = false,
     binary = MAIN,
+    proxyHost,
+    observer,
   }: ClusterOptions): Promise<TestCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'raftmq-e2e-'));
-    const ports = await freePorts((nodes + reserve) * 4);
-    const endpoint = (i: number): string => `tcp://127.0.0.1:${ports[i]}`;
-    const addresses = Array.from({ length: nodes + reserve }, (_, i) => ({
-      id: i + 1,
-      peer: endpoint(i * 4),
-      client: endpoint(i * 4 + 1),
-      events: endpoint(i * 4 + 2),
-      http: endpoint(i * 4 + 3).replace('tcp:', 'http:'),
-    }));
+    const addresses: Address[] = [];
+    for (let id = 1; id <= nodes + reserve; id++) addresses.push(await freeAddress(id, proxyHost));
     const config = {
       cluster: 'e2e',
       data: join(directory, 'data'),
       wal: { segmentBytes: 4 << 20 },
+      ...(proxyHost && { listen: { host: HOST } }),
       ...settings,
       nodes: addresses.slice(0, nodes),
     };
     await writeFile(join(directory, 'config.json'), JSON.stringify(config));
-    const cluster = new TestCluster(directory, addresses);
+    const cluster = new TestCluster(directory, addresses, observer);
     cluster.#binary = binary;
     if (!deferStart) for (const { id } of addresses.slice(0, nodes)) cluster.boot(id);
     return cluster;
@@ -103,7 +120,22 @@ export class TestCluster {
   boot(id: number, ...options: readonly string[]): void {
     const log = this.#logs.get(id) ?? [];
     this.#logs.set(id, log);
-    this.#children.set(id, this.#spawn(id, log, options));
+    const child = this.#spawn(id, log, options);
+    this.#children.set(id, child);
+    const observer = this.#observer;
+    if (!observer) return;
+    for (const input of [child.stdout, child.stderr]) {
+      if (input) createInterface({ input }).on('line', (line) => observer.onLine(id, line));
+    }
+    child.once('exit', (code, signal) => {
+      observer.onExit(id, { code, signal, requested: this.#stopSignals.get(child) ?? null });
+    });
+  }
+
+  /** Returns the process ID of node `id`, or null if the node is not running. */
+  pid(id: number): number | null {
+    const child = this.#children.get(id);
+    return child?.exitCode === null && child.signalCode === null ? (child.pid ?? null) : null;
   }
 
   /** Starts or resumes these nodes, whatever state the previous test left them in. */
@@ -194,7 +226,9 @@ export class TestCluster {
     if (!child) throw new Error(`node ${id} was never started`);
     if (child.exitCode !== null || child.signalCode !== null) return child.exitCode;
     child.kill(signal);
-    return signal === 'SIGSTOP' || signal === 'SIGCONT' ? null : exit(child);
+    if (signal === 'SIGSTOP' || signal === 'SIGCONT') return null;
+    this.#stopSignals.set(child, signal);
+    return exit(child);
   }
 
   /** Crashes the node with SIGKILL. */
@@ -263,6 +297,21 @@ export class TestCluster {
     }
     this.events.close();
     await rm(this.directory, { recursive: true, force: true });
+  }
+}
+
+/** Reserves four ports in a row, because an embedded node derives its ports from the first one. */
+async function freeAddress(id: number, proxyHost = HOST): Promise<Address> {
+  for (;;) {
+    const [port = 0, ...others] = await freePorts(4);
+    if (others.some((other, i) => other !== port + i + 1)) continue;
+    return {
+      id,
+      peer: `tcp://${proxyHost}:${port}`,
+      client: `tcp://${HOST}:${port + 1}`,
+      events: `tcp://${proxyHost}:${port + 2}`,
+      http: `http://${HOST}:${port + 3}`,
+    };
   }
 }
 

@@ -60,11 +60,4 @@ export class RollingUpgrade {
     await until(description, () => client.status({ timeoutMs: 2000 }), predicate);
     await client.close();
   }
-
-  /** Returns the node IDs in restart order, with the leader first or last. */
-  async restartOrder(leaderFirst: boolean): Promise<readonly number[]> {
-    const { leader } = await this.cluster.leader();
-    const others = this.cluster.ids.filter((id) => id !== leader);
-    return leaderFirst ? [leader, ...others] : [...others, leader];
-  }
 }

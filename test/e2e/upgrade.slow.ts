@@ -5,8 +5,8 @@ import { testCluster } from './cluster.ts';
 import { RollingUpgrade } from './rolling.ts';
 
 /**
- * Three nodes pinned to cluster version 1, so that they behave like the first release. upgrade.ts
- * tests against a real older build.
+ * Three nodes pinned to cluster version 1, so that they behave like the first release. `npm run
+ * upgrade` tests against a real older build.
  */
 const started = testCluster(fileContext(), {
   nodes: 3,

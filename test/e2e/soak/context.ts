@@ -1,0 +1,94 @@
+import { readdirSync } from 'node:fs';
+import type { Prng } from '../../../lib/sim/prng.ts';
+import type { Links } from './links.ts';
+import type { Load } from './load.ts';
+import type { Report } from './report.ts';
+import type { Requests } from './requests.ts';
+import type { SupervisedCluster } from './supervised-cluster.ts';
+
+/** A cluster under test. */
+export type Target = {
+  readonly cluster: SupervisedCluster;
+  readonly requests: Requests;
+  /** The nodes that a fault is working on. Other faults do not stop or remove them. */
+  readonly claimed: Set<number>;
+};
+
+export type Soak = {
+  readonly report: Report;
+  readonly load: Load;
+  /** The cluster that runs the key-value database. */
+  readonly kv: Target;
+  /** The cluster that runs the embedded machine. */
+  readonly machine: Target;
+  /** The connections between the nodes of `kv`. */
+  readonly links: Links;
+  /** The path of the `raftmq` command that is tested. */
+  readonly binary: string;
+};
+
+/** A final check after each phase. It runs on a healthy cluster, while the load is held. */
+export type Audit = () => Promise<void>;
+
+/**
+ * Each file in workloads/ exports one of these as `start`. It prepares its data, registers its steps
+ * with `soak.load.every`, and may return an audit. A step or an audit throws to report a finding.
+ * The data of a workload must stay bounded, both in the cluster and in the harness.
+ */
+export type Workload = (soak: Soak, random: Prng) => Promise<Audit | undefined>;
+
+/** Each file in faults/ exports a list of these as `faults`. */
+export type Fault = {
+  readonly name: string;
+  /**
+   * The faults of one lane run one after another, and lanes overlap. A fault that waits for the
+   * cluster while it keeps a node down belongs in `members`, because two of them could deadlock.
+   */
+  readonly lane: 'processes' | 'links' | 'members' | 'operations' | 'clients';
+  /** Makes the other lanes wait, for a fault that aims at a window which they would close. */
+  readonly isExclusive?: boolean;
+  /** The log events that this fault may cause as warnings, besides those of any outage. */
+  readonly warnings?: readonly string[];
+  /**
+   * Injects the fault and undoes it. It throws to report a finding.
+   *
+   * @returns what it did, or null if it could not take effect and should be tried again.
+   */
+  inject(soak: Soak, random: Prng): Promise<string | null>;
+};
+
+/** Imports every module of a folder. The sources are listed, so that stale output is not loaded. */
+export async function importAll<Module>(folder: string): Promise<ReadonlyMap<string, Module>> {
+  const sources = new URL(`../../../../test/e2e/soak/${folder}/`, import.meta.url);
+  const modules = new Map<string, Module>();
+  for (const file of readdirSync(sources).sort()) {
+    const name = file.replace(/\.ts$/, '');
+    modules.set(name, await import(`./${folder}/${name}.js`));
+  }
+  return modules;
+}
+
+/** Runs `task` with these nodes claimed. Returns null if another fault has claimed one of them. */
+export async function withNodes<T>(
+  { claimed }: Target,
+  ids: readonly number[],
+  task: () => Promise<T>,
+): Promise<T | null> {
+  if (ids.some((id) => claimed.has(id))) return null;
+  for (const id of ids) claimed.add(id);
+  try {
+    return await task();
+  } finally {
+    for (const id of ids) claimed.delete(id);
+  }
+}
+
+/** Picks a member, with the leader more likely than any follower. */
+export async function pickNode({ cluster }: Target, random: Prng): Promise<number> {
+  return random.happens(1 / 3) ? await cluster.leader() : random.pick(cluster.members);
+}
+
+/** Picks a cluster. The database gets most faults, because most workloads use it. */
+export function pickTarget({ kv, machine }: Soak, random: Prng): Target {
+  return random.happens(0.7) ? kv : machine;
+}

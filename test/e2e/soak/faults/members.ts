@@ -1,0 +1,72 @@
+import { type Fault, pickNode, withNodes } from '../context.ts';
+
+const MEMBERSHIP_WARNINGS: readonly string[] = [
+  'join.refused',
+  'join.waiting',
+  'removed',
+  // A learner may fail to catch up over a cut link.
+  'raft.notice',
+  // A node that has missed a change rejects the messages of the new member.
+  'beat.refused',
+  'mail.refused',
+];
+
+function replace(name: string, cluster: 'kv' | 'machine'): Fault {
+  return {
+    name,
+    lane: 'members',
+    warnings: MEMBERSHIP_WARNINGS,
+    async inject({ [cluster]: target }, random) {
+      const [old, spare] = [await pickNode(target, random), target.cluster.spare];
+      return withNodes(target, [old, spare], async () => {
+        await target.cluster.add(spare);
+        await target.cluster.remove(old);
+        return `added ${cluster} node ${spare}, and removed node ${old}`;
+      });
+    },
+  };
+}
+
+export const faults: readonly Fault[] = [
+  replace('replacement', 'kv'),
+  replace('replacement of an embedded node', 'machine'),
+  {
+    name: 'lost disk',
+    lane: 'members',
+    warnings: MEMBERSHIP_WARNINGS,
+    async inject({ kv }, random) {
+      const id = await pickNode(kv, random);
+      return withNodes(kv, [id], async () => {
+        await kv.cluster.nodes.kill(id);
+        await kv.cluster.remove(id);
+        await kv.cluster.add(id);
+        return `killed and removed kv node ${id}, and added it again without its data`;
+      });
+    },
+  },
+  {
+    name: 'leader kill in a joint configuration',
+    lane: 'members',
+    warnings: MEMBERSHIP_WARNINGS,
+    async inject({ kv }) {
+      const { cluster } = kv;
+      const { spare } = cluster;
+      return withNodes(kv, [spare], async () => {
+        // The leader appends the configuration, so it is the first to log it.
+        const joint = cluster.nextEntry((_, { event, outgoing }) => {
+          return event === 'members' && Array.isArray(outgoing) && outgoing.length > 0;
+        }, 20_000);
+        const killLeader = async (): Promise<string | null> => {
+          const id = Number((await joint)?.['node'] ?? spare);
+          return withNodes(kv, [id], async () => {
+            await cluster.restart(id, 'SIGKILL');
+            return `killed kv node ${id} during the promotion of node ${spare}, which then left`;
+          });
+        };
+        const [, outcome] = await Promise.all([cluster.add(spare), killLeader()]);
+        await cluster.remove(spare);
+        return outcome;
+      });
+    },
+  },
+];

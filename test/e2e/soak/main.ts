@@ -1,0 +1,102 @@
+/**
+ * The soak test: two clusters of real processes under a steady load, through calm phases and phases
+ * of overlapping faults. docs/testing.md describes its checks.
+ *
+ *     npm run soak -- --minutes N [--seed S] [--build DIR] [--ignore-timing]
+ */
+import { randomInt } from 'node:crypto';
+import { fileURLToPath } from 'node:url';
+import { derivePrng } from '../../../lib/sim/prng.ts';
+import { until } from '../members.ts';
+import {
+  type Audit,
+  type Fault,
+  importAll,
+  type Soak,
+  type Target,
+  type Workload,
+} from './context.ts';
+import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from './harness.ts';
+import { Links, PROXY_HOST } from './links.ts';
+import { Load } from './load.ts';
+import { Nemesis } from './nemesis.ts';
+import { INITIAL_MEMBERS, Phases } from './phases.ts';
+import { readProcess } from './process-usage.ts';
+import { Requests } from './requests.ts';
+import type { SupervisedCluster } from './supervised-cluster.ts';
+
+const THIS_BUILD = fileURLToPath(new URL('../../../..', import.meta.url));
+const LEDGER_NODE = fileURLToPath(new URL('./programs/ledger-node.js', import.meta.url));
+/** The workloads use operations that this cluster version added. */
+const REQUIRED_VERSION = 4;
+
+const flags = parseFlags({
+  minutes: { type: 'string', default: '10' },
+  seed: { type: 'string', default: `${randomInt(1_000_000)}` },
+  build: { type: 'string', default: THIS_BUILD },
+  'ignore-timing': { type: 'boolean', default: false },
+});
+const minutes = parsePositive('--minutes', flags.minutes);
+const binary = findBinary('--build', flags.build);
+const seed = Number(flags.seed);
+if (!/^\d{1,9}$/.test(flags.seed)) {
+  exitWithUsage(`--seed must be an integer from 0 to 999999999, but it is "${flags.seed}"`);
+}
+if (process.platform !== 'linux')
+  exitWithUsage('the soak test needs Linux, because it reads /proc');
+
+async function startTarget(cluster: SupervisedCluster): Promise<Target> {
+  await cluster.startAll();
+  await until(
+    `cluster version ${REQUIRED_VERSION}`,
+    () => Promise.all(cluster.members.map((id) => cluster.status(id))),
+    (all) => all.every((status) => (status?.clusterVersion ?? 1) >= REQUIRED_VERSION),
+  );
+  return { cluster, requests: new Requests(), claimed: new Set() };
+}
+
+async function startClusters(harness: Harness): Promise<Soak> {
+  const { report } = harness;
+  // An empty `wal` restores the default segment size, which `TestCluster` reduces.
+  const shape = { nodes: INITIAL_MEMBERS.length, reserve: 1, settings: { wal: {} } };
+  process.env['SOAK_BINARY'] = binary;
+  const kv = await harness.createCluster({ name: 'kv', binary, proxyHost: PROXY_HOST, ...shape });
+  const machine = await harness.createCluster({ name: 'machine', binary: LEDGER_NODE, ...shape });
+  const links = await Links.open(kv.nodes);
+  const targets = { kv: await startTarget(kv), machine: await startTarget(machine) };
+  return { report, load: new Load(report), links, binary, ...targets };
+}
+
+async function startWorkloads(soak: Soak): Promise<ReadonlyMap<string, Audit>> {
+  const audits = new Map<string, Audit>();
+  for (const [name, { start }] of await importAll<{ start: Workload }>('workloads')) {
+    const audit = await start(soak, derivePrng(seed, 'workload', name));
+    if (audit) audits.set(name, audit);
+  }
+  return audits;
+}
+
+await Harness.run(async (harness) => {
+  const { report } = harness;
+  report.print(`soak test of ${binary}: --minutes ${minutes} --seed ${seed}`);
+  report.print(`logs: ${report.directory}`);
+  const soak = await startClusters(harness);
+  const modules = await importAll<{ faults: readonly Fault[] }>('faults');
+  const phases = new Phases(soak, {
+    durationMs: minutes * 60_000,
+    checksTiming: !flags['ignore-timing'],
+    audits: await soak.load.hold(() => startWorkloads(soak)),
+    nemesis: new Nemesis(
+      soak,
+      seed,
+      [...modules.values()].flatMap(({ faults }) => faults),
+    ),
+  });
+  harness.addSummary(() => {
+    phases.printTables();
+    const { memoryMib = 0, cpuMs = 0 } = readProcess(process.pid) ?? {};
+    const percent = Math.round((cpuMs * 100) / report.elapsedMs);
+    report.print(`The harness itself used ${percent}% of a core, and ends with ${memoryMib} MiB.`);
+  });
+  await phases.run();
+});

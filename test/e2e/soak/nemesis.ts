@@ -1,0 +1,104 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
+import type { Fault, Soak } from './context.ts';
+
+/** The range of the pause between two faults of a lane, which lets the cluster make progress. */
+const REST_MS = [1000, 7000] as const;
+const POLL_INTERVAL_MS = 50;
+/** A fault that has not taken effect in this many attempts is a finding. */
+const ATTEMPTS_MAX = 20;
+
+/** The warnings that any fault may cause, because it interrupts nodes or their connections. */
+const OUTAGE_WARNINGS: readonly string[] = [
+  'leader.left',
+  'leader.lost',
+  'link.slow',
+  'peer.down',
+  'reply.undelivered',
+  'snapshot.again',
+  'snapshot.retaining',
+];
+
+type Lane = { readonly faults: readonly Fault[]; readonly random: Prng; deck: Fault[] };
+
+/** Injects overlapping faults. Each lane deals its faults in a random order, and then starts over. */
+export class Nemesis {
+  readonly expectedWarnings: ReadonlySet<string>;
+  /** How often each fault has taken effect. */
+  readonly counts: Map<string, number>;
+  readonly #soak: Soak;
+  readonly #seed: number;
+  readonly #lanes: readonly Lane[];
+  readonly #attempts = new Map<string, number>();
+  #active = 0;
+  #hasExclusive = false;
+
+  constructor(soak: Soak, seed: number, faults: readonly Fault[]) {
+    this.#soak = soak;
+    this.#seed = seed;
+    this.counts = new Map(faults.map(({ name }) => [name, 0]));
+    const warnings = faults.flatMap((fault) => fault.warnings ?? []);
+    this.expectedWarnings = new Set([...OUTAGE_WARNINGS, ...warnings]);
+    this.#lanes = [...new Set(faults.map(({ lane }) => lane))].map((name) => ({
+      faults: faults.filter(({ lane }) => lane === name),
+      random: derivePrng(seed, 'lane', name),
+      deck: [],
+    }));
+  }
+
+  /**
+   * Injects faults for `ms`, and waits until they are undone.
+   *
+   * @param mustFinish continues with the faults that have not taken effect yet, however short the run.
+   */
+  async run(ms: number, mustFinish: boolean): Promise<void> {
+    const end = performance.now() + ms;
+    const runLane = async (lane: Lane): Promise<void> => {
+      while (performance.now() < end) {
+        await sleep(Math.min(lane.random.between(...REST_MS), end - performance.now()));
+        if (lane.deck.length === 0) lane.deck = [...lane.faults];
+        const fault = lane.random.pick(lane.deck);
+        const isDone = await this.#inject(fault, end);
+        if (isDone) lane.deck = lane.deck.filter((other) => other !== fault);
+      }
+      if (mustFinish) for (const fault of lane.faults) await this.#ensureInjected(fault);
+    };
+    await Promise.all(this.#lanes.map(runLane));
+  }
+
+  async #ensureInjected(fault: Fault): Promise<void> {
+    for (let attempt = 0; this.counts.get(fault.name) === 0; attempt++) {
+      if (attempt === ATTEMPTS_MAX) {
+        return this.#soak.report.fail('harness', `the fault "${fault.name}" never took effect`);
+      }
+      await sleep(attempt === 0 ? 0 : REST_MS[0]);
+      await this.#inject(fault, Number.POSITIVE_INFINITY);
+    }
+  }
+
+  /** Returns false if the fault did not take effect, or if its turn did not come before `end`. */
+  async #inject(fault: Fault, end: number): Promise<boolean> {
+    const { name, isExclusive = false } = fault;
+    while (this.#hasExclusive) await sleep(POLL_INTERVAL_MS);
+    if (performance.now() >= end) return false;
+    this.#hasExclusive = isExclusive;
+    while (isExclusive && this.#active > 0) await sleep(POLL_INTERVAL_MS);
+    const attempt = (this.#attempts.get(name) ?? 0) + 1;
+    this.#attempts.set(name, attempt);
+    const { report } = this.#soak;
+    const startedAt = performance.now();
+    let outcome: string | null = 'failed';
+    this.#active += 1;
+    report.record(`starting attempt ${attempt} of the fault: ${name}`);
+    await report.attempt(name, async () => {
+      outcome = await fault.inject(this.#soak, derivePrng(this.#seed, name, attempt));
+    });
+    this.#active -= 1;
+    if (isExclusive) this.#hasExclusive = false;
+    if (outcome === null) return false;
+    this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
+    const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
+    report.progress(`${name}, for the last ${seconds} s: ${outcome}`);
+    return true;
+  }
+}

@@ -1,0 +1,123 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
+import { retryUntilDone, type TestCluster } from '../../cluster.ts';
+import { RollingUpgrade } from '../../rolling.ts';
+import { auditWrites } from '../checks/replicas.ts';
+import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from '../harness.ts';
+import type { Report } from '../report.ts';
+import type { SupervisedCluster } from '../supervised-cluster.ts';
+
+/**
+ * Tests a rolling upgrade from another build of raftmq, with real processes under load. Three nodes
+ * start with the build at PATH and are restarted one at a time with this build. One node is rolled
+ * back along the way, which must work until the cluster enables the new version and must fail
+ * afterwards. Finally, every acknowledged write must be on every node.
+ *
+ *     npm run upgrade -- --from PATH [--leader first|last] [--outstanding 16]
+ */
+const flags = parseFlags({
+  from: { type: 'string' },
+  leader: { type: 'string', default: 'last' },
+  outstanding: { type: 'string', default: '16' },
+});
+const older = findBinary('--from', flags.from);
+const outstanding = parsePositive('--outstanding', flags.outstanding);
+if (flags.leader !== 'first' && flags.leader !== 'last')
+  exitWithUsage('--leader must be first or last');
+
+await Harness.run(async (harness) => {
+  const { report } = harness;
+  // Frequent snapshots make a restarted node install one that the other build created.
+  const settings = { snapshot: { everyEntries: 200, keepEntries: 0 } };
+  const cluster = await harness.createCluster({ name: 'kv', nodes: 3, binary: older, settings });
+  await cluster.startAll();
+  const { nodes } = cluster;
+  const rolling = new RollingUpgrade(nodes, nodes.load(outstanding, nodes.client(), 5));
+  await upgrade(report, cluster, rolling);
+  await checkRollbackRejected(report, rolling);
+  await auditWrites(report, cluster, rolling.load);
+});
+
+/** Upgrades each node in turn. The first is rolled back and upgraded again. */
+async function upgrade(
+  report: Report,
+  supervised: SupervisedCluster,
+  rolling: RollingUpgrade,
+): Promise<void> {
+  const { cluster } = rolling;
+  const leader = await supervised.leader();
+  const followers = cluster.ids.filter((id) => id !== leader);
+  const order = flags.leader === 'first' ? [leader, ...followers] : [...followers, leader];
+  const [first = 1] = order;
+  let lastAt = 0;
+  const restart = async (label: string, id: number, program?: string): Promise<void> => {
+    const gap = await rolling.restart(id, () => {
+      cluster.setBinary(id, program);
+      lastAt = performance.now();
+    });
+    report.printFields(label, {
+      node: id,
+      gap_ms: Math.round(gap),
+      versions: await fetchVersions(supervised),
+    });
+  };
+  for (const id of order) {
+    await restart('upgraded', id);
+    if (id !== first) continue;
+    await restart('rolled back', id, older);
+    await restart('upgraded again', id);
+    await retryUntilDone(() => cluster.client().transfer(id));
+    const last = order.at(-1) ?? id;
+    await restart('old build restarted under an upgraded leader', last, older);
+    report.printFields('snapshots', {
+      installed: cluster.ids.map((node) => countSnapshotInstalls(cluster, node)),
+    });
+  }
+  for (const id of cluster.ids) await rolling.waitForVersion(id, NEWEST_VERSION);
+  report.printFields('new version enabled', {
+    after_start_of_the_last_ms: Math.round(performance.now() - lastAt),
+    versions: await fetchVersions(supervised),
+  });
+}
+
+/**
+ * Checks that neither the old build nor a version-pinned new build starts or changes the node's
+ * identity file.
+ */
+async function checkRollbackRejected(report: Report, rolling: RollingUpgrade): Promise<void> {
+  const { cluster, load } = rolling;
+  const [id = 1] = cluster.ids;
+  await cluster.signal(id, 'SIGTERM');
+  const identity = (): string => readFileSync(join(cluster.dataOf(id), 'identity.json'), 'utf8');
+  const before = identity();
+  cluster.setBinary(id, older);
+  const old = await cluster.runSecondProcess(id);
+  report.printFields('old build', { code: old.code, output: lastLine(old.output) });
+  cluster.setBinary(id);
+  const pinned = await cluster.runSecondProcess(id, '--clusterVersion', `${OLDEST_VERSION}`);
+  report.printFields('new build with a pinned version', {
+    code: pinned.code,
+    output: lastLine(pinned.output),
+  });
+  if (old.code === 0 || pinned.code === 0)
+    report.fail('late rollback', 'a node did not refuse to start');
+  if (identity() !== before) report.fail('late rollback', `identity.json changed from ${before}`);
+  cluster.boot(id);
+  await rolling.waitForCatchUp(id);
+  await load.waitForAcks(100);
+}
+
+/** Returns the number of snapshots that a node has installed. */
+function countSnapshotInstalls(cluster: TestCluster, id: number): number {
+  return cluster.log(id).split('"event":"snapshot.install"').length - 1;
+}
+
+function lastLine(output: string): string {
+  return output.trim().split('\n').at(-1) ?? '';
+}
+
+async function fetchVersions(cluster: SupervisedCluster): Promise<readonly (number | null)[]> {
+  const all = await Promise.all(cluster.members.map((id) => cluster.status(id)));
+  return all.map((status) => (status ? (status.clusterVersion ?? OLDEST_VERSION) : null));
+}

@@ -1,0 +1,42 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+
+export const MIB = 1 << 20;
+/** Linux reports CPU time in ticks of this length on every architecture that Node.js supports. */
+const TICK_MS = 10;
+
+export type ProcessUsage = {
+  /** Anonymous memory. It excludes the mapped pages of the database, which the kernel can evict. */
+  readonly memoryMib: number;
+  readonly files: number;
+  readonly threads: number;
+  readonly cpuMs: number;
+};
+
+/** Returns the resource usage of a process, or null if it is not running. */
+export function readProcess(pid: number | null): ProcessUsage | null {
+  try {
+    const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+    const field = (name: string): number =>
+      Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(status)?.[1] ?? 0);
+    const times = readFileSync(`/proc/${pid}/stat`, 'utf8').replace(/.*\) /s, '').split(' ');
+    return {
+      memoryMib: Math.round(field('RssAnon') / 1024),
+      files: readdirSync(`/proc/${pid}/fd`).length,
+      threads: field('Threads'),
+      cpuMs: (Number(times[11]) + Number(times[12])) * TICK_MS,
+    };
+  } catch {
+    return null;
+  }
+}
+
+/** Returns the allocated size of a directory, whose files may disappear meanwhile. */
+export async function measureDiskMib(directory: string): Promise<number> {
+  let bytes = 0;
+  for (const path of await readdir(directory, { recursive: true }).catch(() => [])) {
+    bytes += ((await stat(join(directory, path)).catch(() => null))?.blocks ?? 0) * 512;
+  }
+  return Math.round(bytes / MIB);
+}

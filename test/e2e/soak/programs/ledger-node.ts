@@ -1,0 +1,47 @@
+/**
+ * A process that embeds the ledger machine. It accepts the command line that `TestCluster` gives to
+ * `raftmq node`, and loads raftmq from the build whose command is in SOAK_BINARY.
+ */
+import { readFileSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
+import { parseArgs } from 'node:util';
+import type * as Raftmq from '../../../../streams/index.ts';
+import { ledger } from '../ledger.ts';
+
+type ConfigFile = {
+  readonly data: string;
+  readonly nodes: readonly { readonly id: number; readonly peer: string; readonly http: string }[];
+};
+
+const names = ['id', 'config', 'runtime', 'join', 'peer', 'client', 'events', 'http'];
+const options = Object.fromEntries(names.map((name) => [name, { type: 'string' } as const]));
+const flags = parseArgs({ options, allowPositionals: true }).values;
+const { data, nodes }: ConfigFile = JSON.parse(readFileSync(String(flags['config']), 'utf8'));
+const id = Number(flags['id']);
+
+/** Returns the address of an embedded node, given the endpoint that is `offset` ports after it. */
+function toAddress(endpoint: string, offset = 0): string {
+  const { hostname, port } = new URL(endpoint);
+  return `${hostname}:${Number(port) - offset}`;
+}
+
+const membership = flags['join']
+  ? {
+      listen: toAddress(String(flags['peer'])),
+      join: flags['join'].split(',').map((client) => toAddress(client, 1)),
+    }
+  : { members: Object.fromEntries(nodes.map(({ id, peer }) => [id, toAddress(peer)])) };
+
+process.once('disconnect', () => process.exit(1));
+const entry = new URL('../../streams/index.js', pathToFileURL(String(process.env['SOAK_BINARY'])));
+const { defineMachine, replicate }: typeof Raftmq = await import(entry.href);
+const node = await replicate(defineMachine(ledger), {
+  id,
+  data,
+  ...membership,
+  http: flags['http'] ?? nodes.find((member) => member.id === id)?.http,
+  settings: { 'log.level': 'info', 'log.format': 'json' },
+});
+process.once('SIGTERM', () => void node.stop());
+await node.closed;
+process.exit(0);

@@ -114,8 +114,15 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
 
 function createNetworkOptions(
   { config, identity, logger, keyringWatcher }: NodeSetup,
-  { endpoints }: BaseContext,
+  { endpoints, serviceMetrics }: BaseContext,
 ) {
   const self = { id: identity.node, ...endpoints, listenHost: config.listen.host };
-  return { self, limits: computeLimits(config), logger, access: keyringWatcher?.access };
+  const slowConsumers = serviceMetrics?.slowConsumers;
+  return {
+    self,
+    limits: computeLimits(config),
+    logger,
+    access: keyringWatcher?.access,
+    slowConsumers,
+  };
 }

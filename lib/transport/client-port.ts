@@ -1,17 +1,16 @@
 import { type Context, Router } from 'zeromq';
 import { scanMap } from '../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../protocol/msgpack/walk.ts';
-import { type Logger, rateLimited } from '../util/logger.ts';
 import type { Authenticator } from './authenticator.ts';
 import { listenAt } from './listen.ts';
 import type { ClientMessage, Network, NodeEndpoints } from './network.ts';
 import { receiveMessages } from './receive.ts';
-import { clientPortOptions, type NetworkLimits } from './sockets.ts';
+import { ReplyQueues, type ReplyQueuesOptions } from './reply-queues.ts';
+import { clientPortOptions, LINGER_MS, type NetworkLimits } from './sockets.ts';
 
-type ClientPortOptions = {
+type ClientPortOptions = ReplyQueuesOptions & {
   readonly self: NodeEndpoints;
   readonly limits: NetworkLimits;
-  readonly logger: Logger;
   readonly authenticator: Authenticator | null;
 };
 
@@ -19,10 +18,8 @@ type ClientPortOptions = {
  * Opens the ROUTER socket that receives client requests and sends the replies.
  * @throws {TransportError} if the port cannot be bound.
  */
-export function openClientPort(
-  context: Context,
-  { self, limits, logger, authenticator }: ClientPortOptions,
-) {
+export function openClientPort(context: Context, options: ClientPortOptions) {
+  const { self, limits, authenticator } = options;
   const [socket, close] = listenAt(
     Router,
     context,
@@ -31,13 +28,7 @@ export function openClientPort(
     'client',
     authenticator,
   );
-  const rateLimitedLogger = rateLimited(logger, { by: ['reason'] });
-  // Dropping replies to a disconnected client is harmless. A connected client that is not reading
-  // will wait for the dropped replies until it times out, so that case is a warning.
-  const onSendError = ({ code }: NodeJS.ErrnoException): void => {
-    if (code === 'EHOSTUNREACH') rateLimitedLogger.debug('reply.undelivered', { reason: 'gone' });
-    else rateLimitedLogger.warn('reply.undelivered', { reason: 'full' });
-  };
+  const replies = new ReplyQueues(socket, options);
   return {
     fromClients: receiveMessages(socket, (frames) => {
       const message = readClientMessage(frames);
@@ -46,12 +37,15 @@ export function openClientPort(
       const principal = authenticator.findPrincipal(route);
       return { client: { route, envelope, principal }, frames: message.frames };
     }),
-    toClient: ({ route, envelope }, frames) => {
-      if (socket.closed || frames.length === 0) return;
-      socket.send([route, ...envelope, ...frames]).catch(onSendError);
+    toClient: (client, frames) => replies.send(client, frames),
+    isSlowClient: (client, unsentBytes) => replies.isSlow(client, unsentBytes),
+    close: async () => {
+      const deadline = performance.now() + LINGER_MS;
+      await replies.flush(deadline);
+      if (!socket.closed) socket.linger = Math.max(0, Math.ceil(deadline - performance.now()));
+      await close();
     },
-    close,
-  } satisfies Pick<Network, 'fromClients' | 'toClient' | 'close'>;
+  } satisfies Pick<Network, 'fromClients' | 'toClient' | 'isSlowClient' | 'close'>;
 }
 
 /** Splits a message into its routing ID, optional envelope and request frames. */

@@ -1,22 +1,57 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Context, XPublisher } from 'zeromq';
+import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
+import { type Logger, rateLimited } from '../util/logger.ts';
 import type { Authenticator } from './authenticator.ts';
 import { ListenError, listenAt } from './listen.ts';
 import type { NodeEndpoints } from './network.ts';
 import { receiveMessages } from './receive.ts';
+import { detach, RetainedBytes, sumBytes } from './retained-bytes.ts';
+import type { SlowConsumerAction, SlowConsumerMetrics } from './slow-consumers.ts';
 import { EVENT_PORT_OPTIONS } from './sockets.ts';
 import { Subscriptions } from './subscriptions.ts';
 
-/** The delay between attempts to bind the port again. */
-const RETRY_MS = 100;
+/** The limit on unread events. Subscribers share one copy of an event, so it is also the total. */
+const UNREAD_BYTES_MAX = 64 << 20;
+/** When the port is reset, subscribers have this long to read the events that are queued. */
+const RESET_LINGER_MS = 250;
+/** New events then wait this long. By default, a SUB socket reconnects within 200 ms. */
+const RESUBSCRIBE_MS = 400;
+/** A small event may retain a shared buffer of up to this size. */
+const SHARED_BYTES_MAX = 16 << 10;
+/** The longest delay between attempts to bind the port again. */
+const RETRY_MS_MAX = 100;
 
-/** The XPUB socket on which a node publishes heartbeats and events. */
+export type EventPortOptions = {
+  readonly self: NodeEndpoints;
+  readonly logger: Logger;
+  readonly authenticator: Authenticator | null;
+  readonly slowConsumers?: SlowConsumerMetrics | undefined;
+};
+
+type Event = [topic: string, body: Uint8Array];
+
+/**
+ * The XPUB socket on which a node publishes heartbeats and events.
+ *
+ * ZeroMQ can neither limit a subscriber's queue in bytes nor disconnect one subscriber. When unread
+ * events exceed the limit, the port is therefore reset. That frees the queues of slow subscribers,
+ * while the others reconnect and receive the events that were published in the meantime.
+ */
 export class EventPort {
-  readonly #open: () => void;
+  readonly #context: Context;
+  readonly #options: EventPortOptions;
+  readonly #logger: Logger;
   readonly #onError: (error: unknown) => void;
   #socket!: XPublisher;
   #closeSocket!: () => Promise<void>;
-  subscriptions!: Subscriptions;
+  #inSocket!: RetainedBytes<null>;
+  subscriptions: Subscriptions;
+  /** The events that wait for an earlier send to settle, or for the end of a reset. */
+  #outbox: Event[] = [];
+  #heldBytes = 0;
+  #isHolding = false;
+  #sending: Promise<void> | null = null;
   #isClosed = false;
   #reopening = Promise.resolve();
 
@@ -24,71 +59,154 @@ export class EventPort {
    * @param onError called if reading the socket fails, which indicates a bug.
    * @throws {TransportError} if the port cannot be bound.
    */
-  constructor(
-    context: Context,
-    self: NodeEndpoints,
-    onError: (error: unknown) => void,
-    authenticator: Authenticator | null,
-  ) {
+  constructor(context: Context, options: EventPortOptions, onError: (error: unknown) => void) {
+    this.#context = context;
+    this.#options = options;
+    this.#logger = rateLimited(options.logger, { by: ['action'] });
     this.#onError = onError;
-    this.#open = () => {
-      const opened = listenAt(
-        XPublisher,
-        context,
-        EVENT_PORT_OPTIONS,
-        self,
-        'events',
-        authenticator,
-      );
-      [this.#socket, this.#closeSocket] = opened;
-      this.subscriptions = new Subscriptions();
-      this.#read(this.#socket).catch(onError);
-    };
-    this.#open();
+    this.subscriptions = this.#open();
+  }
+
+  /** Binds a new socket, and returns its subscriptions. */
+  #open(): Subscriptions {
+    const { self, authenticator } = this.#options;
+    const [socket, close] = listenAt(
+      XPublisher,
+      this.#context,
+      EVENT_PORT_OPTIONS,
+      self,
+      'events',
+      authenticator,
+    );
+    this.#socket = socket;
+    this.#closeSocket = close;
+    this.#inSocket = new RetainedBytes((retained) => {
+      if (!socket.closed) this.#checkUnread(sumBytes(retained));
+    });
+    const subscriptions = new Subscriptions();
+    readSubscriptions(socket, subscriptions).catch(this.#onError);
+    return subscriptions;
   }
 
   /**
-   * Disconnects all subscribers by reopening the port, because ZeroMQ cannot disconnect a single
-   * one. Subscribers that are still authorized reconnect immediately and catch up.
+   * Disconnects all subscribers by reopening the port. Subscribers that are still authorized
+   * reconnect immediately and catch up.
    */
   disconnectAll(): void {
-    this.#reopening = this.#reopening.then(() => this.#reopen()).catch(this.#onError);
+    this.#reopening = this.#reopening.then(() => this.#reopen(0, 0)).catch(this.#onError);
   }
 
-  async #reopen(): Promise<void> {
+  #checkUnread(bytes: number): void {
+    if (bytes <= UNREAD_BYTES_MAX || this.#isHolding) return;
+    this.#report('reset-subscribers', { bytes });
+    this.#isHolding = true;
+    this.#reopening = this.#reopening
+      .then(() => this.#reopen(RESET_LINGER_MS, RESUBSCRIBE_MS))
+      .then(() => this.#stopHolding())
+      .catch(this.#onError);
+  }
+
+  /** The old subscriptions apply for `resubscribeMs` longer, so that their events are built. */
+  async #reopen(lingerMs: number, resubscribeMs: number): Promise<void> {
     if (this.#isClosed) return;
-    this.#socket.linger = 0;
-    await this.#closeSocket();
-    while (!this.#isClosed) {
+    this.#socket.linger = lingerMs;
+    // The port is free long before the socket has closed, and peers need their heartbeats.
+    const closed = this.#closeSocket();
+    const subscriptions = await this.#bindAgain();
+    if (resubscribeMs > 0) await sleep(resubscribeMs);
+    if (subscriptions) this.subscriptions = subscriptions;
+    await closed;
+  }
+
+  async #bindAgain(): Promise<Subscriptions | null> {
+    for (let delayMs = 1; ; delayMs = Math.min(2 * delayMs, RETRY_MS_MAX)) {
+      await sleep(delayMs);
+      if (this.#isClosed) return null;
       try {
         return this.#open();
       } catch (error) {
-        // The kernel may have assigned the freed port to an outgoing connection, so retry.
+        // The old socket may still have the port, or the kernel may have given it to a connection.
         if (!(error instanceof ListenError)) throw error;
       }
-      await sleep(RETRY_MS);
     }
   }
 
   publish(topic: string, body: Uint8Array): void {
+    if (this.#isClosed) return;
+    if (this.#isHolding && topic === HEARTBEAT_TOPIC) return this.#sendOrDrop([topic, body]);
+    this.#outbox.push([topic, detach(body, SHARED_BYTES_MAX)]);
+    if (!this.#isHolding) this.#sending ??= this.#sendOutbox();
+    else {
+      this.#heldBytes += body.length;
+      if (this.#heldBytes > UNREAD_BYTES_MAX) this.#stopHolding();
+    }
+  }
+
+  #stopHolding(): void {
+    this.#isHolding = false;
+    this.#heldBytes = 0;
+    if (this.#outbox.length > 0) this.#sending ??= this.#sendOutbox();
+  }
+
+  /** Sends one event at a time, because ZeroMQ reports a full queue asynchronously. */
+  async #sendOutbox(): Promise<void> {
+    while (this.#outbox.length > 0 && !this.#isHolding) {
+      const events = this.#outbox;
+      this.#outbox = [];
+      for (const [topic, body] of events) {
+        const event: Event = [topic, this.#inSocket.track(body, body.length, null)];
+        try {
+          await (this.#socket.closed ? null : this.#socket.send(event));
+        } catch (error) {
+          if ((error as NodeJS.ErrnoException).code === 'EAGAIN') this.#report('drop-events', {});
+          this.#sendOrDrop(event);
+        }
+      }
+    }
+    this.#sending = null;
+  }
+
+  /**
+   * Sends an event to the subscribers that have room for it. ZeroMQ then skips the others until
+   * they have read half of their queue, so they do not make further sends fail.
+   */
+  #sendOrDrop(event: Event): void {
     if (this.#socket.closed) return;
-    // An XPUB never rejects a message, so `send` can fail only while the process exits.
-    this.#socket.send([topic, body]).catch(() => {});
+    setNoDrop(this.#socket, false);
+    // Without `noDrop`, `send` can fail only while the process exits.
+    this.#socket.send(event).catch(() => {});
+    setNoDrop(this.#socket, true);
+  }
+
+  #report(action: SlowConsumerAction, fields: { readonly bytes?: number }): void {
+    this.#options.slowConsumers?.count(action);
+    this.#logger.warn('consumer.slow', { action, ...fields });
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#stopHolding();
+    if (this.#sending) await this.#sending;
     await this.#closeSocket();
     await this.#reopening;
   }
+}
 
-  /**
-   * Reads subscriptions, which have one frame. Other messages come from an XSUB and are ignored.
-   */
-  async #read(socket: XPublisher): Promise<void> {
-    const received = receiveMessages(socket, ([message, ...extraFrames]) =>
-      message && extraFrames.length === 0 ? message : null,
-    );
-    for await (const message of received) this.subscriptions.handleMessage(message);
+/** zeromq.js warns that the option needs a new `bind`, although libzmq applies it immediately. */
+function setNoDrop(socket: XPublisher, noDrop: boolean): void {
+  const { emitWarning } = process;
+  process.emitWarning = () => {};
+  try {
+    socket.noDrop = noDrop;
+  } finally {
+    process.emitWarning = emitWarning;
   }
+}
+
+/** Reads subscriptions, which have one frame. Other messages come from an XSUB and are ignored. */
+async function readSubscriptions(socket: XPublisher, subscriptions: Subscriptions): Promise<void> {
+  const received = receiveMessages(socket, ([message, ...extraFrames]) =>
+    message && extraFrames.length === 0 ? message : null,
+  );
+  for await (const message of received) subscriptions.handleMessage(message);
 }

@@ -41,10 +41,17 @@ export interface Network {
    */
   toPeer(peer: number, frames: readonly Uint8Array[]): boolean;
   /**
-   * Sends replies to a client without blocking. They are dropped if the client has disconnected or
-   * is not reading. ZeroMQ reports that asynchronously, so it is logged instead of returned.
+   * Sends replies to a client without blocking. They wait for a client that reads late. They are
+   * dropped, and that is logged, if it has disconnected or is far beyond its limit.
    */
   toClient(client: ClientRoute, frames: readonly Uint8Array[]): void;
+  /**
+   * Returns true, and reports a slow consumer, if a client has reached its limit on unread replies.
+   * The caller must then reject its request. A network without queues omits this function.
+   *
+   * @param unsentBytes the size of the replies that the caller still holds for this client.
+   */
+  readonly isSlowClient?: ((client: ClientRoute, unsentBytes: number) => boolean) | undefined;
   /** Returns whether a subscription may match `topic`. If not, the caller can skip the event. */
   hasSubscriber(topic: string): boolean;
   /** Returns whether a subscription may match any topic that starts with `prefix`. */
@@ -94,7 +101,7 @@ export type ClientMessage = { readonly client: ClientRoute; readonly frames: rea
 export type LinkEvent = { readonly peer: number; readonly up: boolean };
 
 /** The part of the network that Raft needs: everything except the client port. */
-export type RaftNetwork = Omit<Network, 'fromClients' | 'toClient'>;
+export type RaftNetwork = Omit<Network, 'fromClients' | 'toClient' | 'isSlowClient'>;
 
 /** A network whose authorized keys can change while it is open. */
 export type KeyringTarget = {
@@ -113,5 +120,5 @@ export type ServiceThreadNetwork = ServiceNetwork &
  */
 export type ServiceNetwork = Pick<
   Network,
-  'fromClients' | 'toClient' | 'toPeer' | 'links' | 'close'
+  'fromClients' | 'toClient' | 'isSlowClient' | 'toPeer' | 'links' | 'close'
 >;

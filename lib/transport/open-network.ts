@@ -17,6 +17,7 @@ import type {
 import { PeerLinks } from './peer-links.ts';
 import { PORTS } from './ports.ts';
 import { receiveMessages } from './receive.ts';
+import type { SlowConsumerMetrics } from './slow-consumers.ts';
 import { CopyingContext, type NetworkLimits, peerPortOptions } from './sockets.ts';
 
 export type NetworkOptions = {
@@ -29,6 +30,8 @@ export type NetworkOptions = {
   readonly bindTimeoutMs?: number;
   /** The authentication settings. If omitted, every connection is accepted. */
   readonly access?: AuthOptions | undefined;
+  /** Omitted if the node does not serve metrics. */
+  readonly slowConsumers?: SlowConsumerMetrics | undefined;
 };
 
 /** The options and state of one attempt to open a network. */
@@ -118,10 +121,8 @@ function createContext({ logger, authenticator, resources }: OpenAttempt): Conte
   return context;
 }
 
-function openRaftSockets(
-  { self, limits, authenticator, resources }: OpenAttempt,
-  context: Context,
-): RaftNetwork & KeyringTarget {
+function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & KeyringTarget {
+  const { self, limits, authenticator, resources } = attempt;
   const [peerSocket, close] = listenAt(
     Router,
     context,
@@ -132,7 +133,7 @@ function openRaftSockets(
   );
   resources.add({ close });
   const links = resources.add(new PeerLinks(context, limits, authenticator));
-  const events = resources.add(new EventPort(context, self, links.fail, authenticator));
+  const events = resources.add(new EventPort(context, attempt, links.fail));
   // A cluster key may have been revoked after the peer connected.
   const isAuthorized = (route: Buffer): boolean =>
     !authenticator?.serverKeyPair || authenticator.isNode(route);

@@ -14,8 +14,8 @@ import { HANDSHAKE_TIMEOUT_MS } from './dial.ts';
 import type { Port } from './ports.ts';
 
 /**
- * The size limits of a node's sockets. Together with the high-water marks below, they bound its
- * memory use. A high-water mark counts messages, per connection and per side.
+ * The size limits of a node's sockets. The high-water marks below count messages, per connection
+ * and per side. The limits in bytes are in reply-queues.ts and event-port.ts.
  */
 export type NetworkLimits = {
   /** The largest frame from a peer. ZeroMQ silently closes a connection that exceeds it. */
@@ -85,12 +85,18 @@ export function peerPortOptions({ peerFrameBytes }: NetworkLimits): Partial<Rout
 /** The time allowed at shutdown for the last replies and events to be sent. */
 export const LINGER_MS = 2000;
 
+/**
+ * The number of reply messages that ZeroMQ queues for one client. Further ones wait in
+ * reply-queues.ts. A lower number costs CPU time, because ZeroMQ wakes the node each time it has
+ * written half that many.
+ */
+export const REPLY_MESSAGES_MAX = 16;
+
 export function clientPortOptions({ clientFrameBytes }: NetworkLimits): Partial<Router> {
   return {
     ...SENDER_OPTIONS,
     linger: LINGER_MS,
-    // Once a client has this many unread reply messages, further replies to it are dropped.
-    sendHighWaterMark: 1024,
+    sendHighWaterMark: REPLY_MESSAGES_MAX,
     // This high-water mark is large so that libzmq 4.3.5 rarely pauses reading small requests.
     // libzmq aborts the process (`!_io_error`) if a client that uses ZMTP heartbeats dies while
     // reading is paused and one of its heartbeats follows the blocked message in the same 8 KiB
@@ -117,8 +123,9 @@ export const EVENT_PORT_OPTIONS: Partial<XPublisher> = {
   sendHighWaterMark: 4096,
   // The port receives only subscriptions, each of which is one byte and a topic.
   maxMessageSize: 4096,
-  // Drop events for slow subscribers. Otherwise one stalled subscriber would block all others.
-  noDrop: false,
+  // Make `send` fail if a subscriber's queue is full, so that the loss can be reported. The event
+  // port then sends the event again without this option.
+  noDrop: true,
   zapDomain: 'events' satisfies Port,
 };
 

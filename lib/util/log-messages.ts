@@ -264,9 +264,16 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'operation.reserved':
     'the state machine defines the operations {ops}, which never reach it because the node handles ' +
     'them itself; rename them',
+  'consumer.slow': {
+    by: 'action',
+    'reject-requests': 'rejecting the requests of a client until it reads its replies',
+    'drop-events': 'dropping events for a subscriber that is not reading them',
+    otherwise: 'reset the connections of all subscribers to free the events that one has not read',
+  },
   'reply.undelivered': {
     by: 'reason',
     full: 'dropped replies because a client is not reading them',
+    peer: 'dropped replies to forwarded requests because the other node is not receiving them',
     otherwise: 'dropped replies because a client disconnected',
   },
 };

@@ -61,6 +61,8 @@ export const METRICS = {
   raftmq_pending_requests_limit:
     'Maximum number of pending client requests. Further requests are rejected with BUSY.',
   raftmq_pending_request_bytes: 'Total size of the client requests waiting for a reply, in bytes.',
+  raftmq_slow_consumers_total:
+    'Total number of times that a client or subscriber exceeded a limit on unread data, by action taken.',
   raftmq_sessions: 'Number of open client sessions.',
   raftmq_leases: 'Number of active leases.',
   raftmq_apply_duration_seconds:

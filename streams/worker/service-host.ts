@@ -124,6 +124,7 @@ export class ServiceHost {
         links: network.links,
         toPeer: (peer, frames) => network.toPeer(peer, frames),
         toClient: (client, frames) => network.toClient(client, frames),
+        isSlowClient: network.isSlowClient,
         close: () => network.close(),
       },
       log: {

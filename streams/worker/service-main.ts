@@ -61,7 +61,10 @@ async function serve(options: ServeOptions): Promise<void> {
     : undefined;
   if (serviceMetrics) cleanup.add({ close: serviceMetrics.loops.service.monitor() });
   cleanup.add({ close: parkIfProcessIsExiting });
-  network = cleanup.add(await openServiceNetwork({ self, limits, logger: service.logger, access }));
+  const slowConsumers = serviceMetrics?.slowConsumers;
+  network = cleanup.add(
+    await openServiceNetwork({ self, limits, logger: service.logger, access, slowConsumers }),
+  );
   const local = {
     clock: realClock,
     network,

@@ -20,6 +20,8 @@ export class FakeNetwork implements Network {
   readonly peerMessages: SentMessage[] = [];
   readonly replies: { readonly client: ClientRoute; readonly frames: readonly Uint8Array[] }[] = [];
   readonly published: { readonly topic: string; readonly body: Uint8Array }[] = [];
+  /** A client is slow once it has this many bytes in `replies`. */
+  unreadBytesMax = Number.POSITIVE_INFINITY;
   readonly unreachable = new Set<number>();
   /** The topic prefix that counts as subscribed: '' for every topic, or null for none. */
   subscribedPrefix: string | null = '';
@@ -42,6 +44,13 @@ export class FakeNetwork implements Network {
   toClient(client: ClientRoute, frames: readonly Uint8Array[]): void {
     this.replies.push({ client, frames: [...frames] });
   }
+
+  isSlowClient = (client: ClientRoute, unsentBytes: number): boolean => {
+    if (this.unreadBytesMax === Number.POSITIVE_INFINITY) return false;
+    const unread = this.replies.filter((sent) => sent.client.route.equals(client.route));
+    const frames = unread.flatMap((sent) => sent.frames);
+    return frames.reduce((sum, { length }) => sum + length, unsentBytes) >= this.unreadBytesMax;
+  };
 
   hasSubscriber(topic: string): boolean {
     return this.subscribedPrefix !== null && topic.startsWith(this.subscribedPrefix);

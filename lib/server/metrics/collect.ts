@@ -65,6 +65,7 @@ function collectServiceMetrics({ limits }: RaftContext, metrics: ServiceMetrics)
   const threads = Object.entries(metrics.loops).filter(([, loop]) => loop.isMonitored);
   return {
     ...metrics.requests.metrics,
+    ...metrics.slowConsumers.metrics,
     raftmq_pending_requests: metrics.gauge('pendingRequests'),
     raftmq_pending_requests_limit: limits.pendingRequests,
     raftmq_pending_request_bytes: metrics.gauge('pendingBytes'),

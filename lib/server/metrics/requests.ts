@@ -2,6 +2,7 @@ import { MACHINE_OPERATIONS } from '../../protocol/client/machine-operations.ts'
 import { findOperation, OPERATIONS } from '../../protocol/client/operations.ts';
 import { ERROR_CODES, type ErrorReply, type Reply } from '../../protocol/client/request.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
+import { SlowConsumerMetrics } from '../../transport/slow-consumers.ts';
 import { Histogram, type HistogramData, type MetricValues } from '../../util/metrics.ts';
 import { EventLoopMetrics } from './event-loop.ts';
 
@@ -77,7 +78,12 @@ class RequestMetrics {
 
 const GAUGES = ['pendingRequests', 'pendingBytes', 'sessions', 'leases'] as const;
 type Gauge = (typeof GAUGES)[number];
-const SLOTS = RequestMetrics.SLOTS + 2 * EventLoopMetrics.SLOTS + Histogram.SLOTS + GAUGES.length;
+const SLOTS =
+  RequestMetrics.SLOTS +
+  2 * EventLoopMetrics.SLOTS +
+  Histogram.SLOTS +
+  SlowConsumerMetrics.SLOTS +
+  GAUGES.length;
 
 /**
  * Metrics of the client service. They are in shared memory, and each value is written by only one
@@ -90,6 +96,7 @@ export class ServiceMetrics {
   readonly loops: { readonly raft: EventLoopMetrics; readonly service: EventLoopMetrics };
   /** The duration of each database transaction, which applies one batch of entries. */
   readonly applies: Histogram;
+  readonly slowConsumers: SlowConsumerMetrics;
   readonly #gauges: Float64Array;
 
   /** @param memory The `memory` of an instance on another thread, to share its values. */
@@ -104,6 +111,7 @@ export class ServiceMetrics {
     this.requests = new RequestMetrics(allocate);
     this.loops = { raft: new EventLoopMetrics(allocate), service: new EventLoopMetrics(allocate) };
     this.applies = new Histogram(allocate(Histogram.SLOTS));
+    this.slowConsumers = new SlowConsumerMetrics(allocate(SlowConsumerMetrics.SLOTS));
     this.#gauges = allocate(GAUGES.length);
   }
 

@@ -14,6 +14,7 @@ import { checkReservedName } from '../reserved-operations.ts';
 import type { AdminRequests } from './admin.ts';
 import { isBuiltIn, metricName } from './built-in.ts';
 import { replyToCheck } from './consistency-check.ts';
+import { UNREAD_REPLIES } from './errors.ts';
 import { handleLocalQuery } from './local-queries.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
@@ -105,6 +106,7 @@ export class Admission {
         stateMachine.keys !== undefined &&
         this.#context.pending.hasCapacity(ids.length, bytes) &&
         !this.#isShuttingDownFor(requester) &&
+        !this.#context.replies.isSlowConsumer(requester) &&
         (!principal || this.#authorizer.isAllowed(principal, op)) &&
         (status === null || checkClusterId(request, status) === null) &&
         (op === 'get' || this.#context.spaceManager?.guard.admitBatch(batch) !== false)
@@ -170,6 +172,7 @@ export class Admission {
     if (!pending.hasCapacity(1, 0)) {
       return errorReply('BUSY', 'too many pending requests on this node; retry with backoff');
     }
+    if (this.#context.replies.isSlowConsumer(requester)) return UNREAD_REPLIES;
     const kind = classifyRequest(request, stateMachine, status);
     return (kind === 'write' && this.#context.spaceManager?.guard.admit(request)) || kind;
   }
@@ -202,6 +205,6 @@ function createRequester(
 ): Requester {
   const key = client.route.toString('latin1') + (isMultiRequest ? '+' : '');
   const reqSocketReplies =
-    client.envelope.length > 0 ? { remaining: requestCount, frames: [] } : null;
+    client.envelope.length > 0 ? { remaining: requestCount, bytes: 0, frames: [] } : null;
   return { kind: 'client', client, key, reqSocketReplies, isMultiRequest };
 }

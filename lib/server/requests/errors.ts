@@ -36,3 +36,12 @@ export function notLeader(status: RaftStatus | null, leader: NodeId | null): Err
     client,
   });
 }
+
+/** The reply to a slow consumer. It is short, because it adds to the unread replies. */
+export const UNREAD_REPLIES = errorReply('BUSY', 'too many unread replies; read them and retry');
+
+/** Replaces a large result for a slow consumer, if the request has already had its effect. */
+export const RESULT_DISCARDED = errorReply(
+  'TIMEOUT',
+  'the result was discarded because of too many unread replies; the request may have taken effect',
+);

@@ -4,6 +4,7 @@ import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { Index, Millis } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { toSendableReply } from './check-reply.ts';
+import { UNREAD_REPLIES } from './errors.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 import { SteppedReads } from './stepped-reads.ts';
@@ -77,6 +78,10 @@ export class ReadQueue {
     let served = 0;
     while (served < this.#ready.length && this.#replyBytes < REPLY_BYTES_MAX) {
       const pending = this.#ready[served] as PendingRequest;
+      // The size of a read is unknown at admission, so the limit is checked again.
+      if (pending.remaining > 0 && this.#context.replies.isSlowConsumer(pending.requester)) {
+        this.#context.responder.reply(pending, UNREAD_REPLIES);
+      }
       const isStepped = pending.remaining > 0 && this.#stepped.accept(pending);
       if (pending.remaining > 0 && !isStepped) this.#serveOne(pending);
       if (pending.remaining === 0 || isStepped) served += 1;

@@ -9,6 +9,7 @@ import { encodeForwardReply } from '../../protocol/peer/envelope.ts';
 import type { ForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { ClientRoute } from '../../transport/network.ts';
+import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ServiceContext } from '../context.ts';
 
 /** The source of a request: a client of this node, or a node that forwarded it. */
@@ -23,7 +24,11 @@ export type ClientRequester = {
    * The replies held for a REQ socket, which expects exactly one reply message per request message.
    * Null for other socket types.
    */
-  readonly reqSocketReplies: { remaining: number; readonly frames: Uint8Array[] } | null;
+  readonly reqSocketReplies: {
+    remaining: number;
+    bytes: number;
+    readonly frames: Uint8Array[];
+  } | null;
   /** True if the client sent a multi-request frame, and so gets multi-reply frames. */
   readonly isMultiRequest: boolean;
 };
@@ -35,7 +40,7 @@ export type NodeRequester = {
   readonly internalId: number;
 };
 
-type ReplyBufferContext = Pick<ServiceContext, 'network' | 'identity'> & {
+type ReplyBufferContext = Pick<ServiceContext, 'network' | 'identity' | 'logger' | 'clock'> & {
   readonly connectedPeers: ReadonlySet<NodeId>;
 };
 
@@ -44,6 +49,11 @@ type ReplyBufferContext = Pick<ServiceContext, 'network' | 'identity'> & {
  * dropped, and their requests time out on that node with the outcome `unknown`.
  */
 const RETRY_QUEUE_MAX = 256;
+/** The maximum size of those messages, and of the replies to other nodes from one event. */
+const NODE_BYTES_MAX = 64 << 20;
+
+/** A client's replies are sent early at this size, so that they count toward its limit. */
+const CLIENT_MESSAGE_BYTES = 1 << 20;
 
 type ClientReplies = Pick<ClientRequester, 'client' | 'isMultiRequest'> & {
   readonly frames: Uint8Array[];
@@ -55,12 +65,16 @@ type ClientReplies = Pick<ClientRequester, 'client' | 'isMultiRequest'> & {
  */
 export class ReplyBuffer {
   readonly #context: ReplyBufferContext;
-  readonly #toClients = new Map<string, ClientReplies>();
+  readonly #toClients = new Map<string, ClientReplies & { bytes: number }>();
   readonly #toNodes = new Map<NodeId, ForwardedItem[]>();
   readonly #retryQueues = new Map<NodeId, (readonly Uint8Array[])[]>();
+  /** The size of the replies in `#toNodes`. */
+  #nodeBytes = 0;
+  readonly #logger: Logger;
 
   constructor(context: ReplyBufferContext) {
     this.#context = context;
+    this.#logger = rateLimited(context.logger, { by: ['peer'], now: context.clock.now });
   }
 
   /** Encodes and buffers a reply, and returns its size in bytes. */
@@ -82,6 +96,7 @@ export class ReplyBuffer {
   addEncoded(requester: Requester, frame: Uint8Array, count = 1, position = 0): void {
     if (requester.kind === 'node') {
       const items = this.#toNodes.get(requester.node);
+      this.#nodeBytes += frame.length;
       const item = { internalId: requester.internalId + position, frame };
       if (items) items.push(item);
       else this.#toNodes.set(requester.node, [item]);
@@ -90,15 +105,31 @@ export class ReplyBuffer {
     const { client, isMultiRequest, key, reqSocketReplies } = requester;
     if (reqSocketReplies) {
       reqSocketReplies.frames.push(frame);
+      reqSocketReplies.bytes += frame.length;
       reqSocketReplies.remaining -= count;
       if (reqSocketReplies.remaining === 0) {
         this.#sendToClient({ client, isMultiRequest, frames: reqSocketReplies.frames });
       }
       return;
     }
-    const buffered = this.#toClients.get(key);
-    if (buffered) buffered.frames.push(frame);
-    else this.#toClients.set(key, { client, isMultiRequest, frames: [frame] });
+    let buffered = this.#toClients.get(key);
+    if (buffered) {
+      buffered.frames.push(frame);
+      buffered.bytes += frame.length;
+    } else {
+      buffered = { client, isMultiRequest, frames: [frame], bytes: frame.length };
+      this.#toClients.set(key, buffered);
+    }
+    if (buffered.bytes < CLIENT_MESSAGE_BYTES) return;
+    this.#toClients.delete(key);
+    this.#sendToClient(buffered);
+  }
+
+  /** Returns true if the request must be rejected, because the requester has too much unread. */
+  isSlowConsumer(requester: Requester): boolean {
+    if (requester.kind === 'node') return this.#nodeBytes >= NODE_BYTES_MAX;
+    const { client, reqSocketReplies } = requester;
+    return this.#context.network.isSlowClient?.(client, reqSocketReplies?.bytes ?? 0) === true;
   }
 
   #sendToClient({ client, isMultiRequest, frames }: ClientReplies): void {
@@ -128,6 +159,7 @@ export class ReplyBuffer {
       }
     }
     this.#toNodes.clear();
+    this.#nodeBytes = 0;
   }
 
   #resend(node: NodeId): void {
@@ -145,7 +177,11 @@ export class ReplyBuffer {
   send(node: NodeId, frames: readonly Uint8Array[]): void {
     if (this.#context.network.toPeer(node, frames)) return;
     const queue = this.#retryQueues.get(node) ?? [];
-    if (queue.length < RETRY_QUEUE_MAX) queue.push(frames);
+    const hasRoom =
+      queue.length < RETRY_QUEUE_MAX &&
+      queue.flat().reduce((bytes, { length }) => bytes + length, 0) < NODE_BYTES_MAX;
+    if (hasRoom) queue.push(frames);
+    else this.#logger.warn('reply.undelivered', { reason: 'peer', peer: node });
     this.#retryQueues.set(node, queue);
   }
 }

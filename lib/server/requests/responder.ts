@@ -1,7 +1,12 @@
 import type { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import { FastGetResult, FastReplyWriter } from '../../protocol/client/fast-reply.ts';
 import { MULTI_FRAME_BYTES_MAX } from '../../protocol/client/multi-request.ts';
-import { type ErrorReply, peekReply, type Reply } from '../../protocol/client/request.ts';
+import {
+  type ErrorReply,
+  encodeReply,
+  peekReply,
+  type Reply,
+} from '../../protocol/client/request.ts';
 import type { ForwardReply } from '../../protocol/peer/envelope.ts';
 import type { Input } from '../../raft/input.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
@@ -11,6 +16,7 @@ import type { ServiceContext } from '../context.ts';
 import type { SnapshotService } from '../snapshots/manager.ts';
 import type { SpaceManager } from '../space/manager.ts';
 import { metricName } from './built-in.ts';
+import { RESULT_DISCARDED, UNREAD_REPLIES } from './errors.ts';
 import type { PendingRequest, PendingTable } from './pending.ts';
 import type { ReplyBuffer, Requester } from './reply-buffer.ts';
 import type { RequestExceptions } from './request-exceptions.ts';
@@ -35,6 +41,9 @@ export type RequestContext = ServiceContext & {
 const OK: Reply = { ok: true };
 /** Fast-path replies are flushed at about this size, to stay within the frame size limit. */
 const FLUSH_THRESHOLD_BYTES = MULTI_FRAME_BYTES_MAX / 2;
+
+/** A slow consumer still gets results of up to this size, since an error is not much smaller. */
+const SMALL_REPLY_BYTES = 1024;
 
 /** Replies to pending requests, each at most once. The first reply to a request wins. */
 export class Responder {
@@ -67,13 +76,19 @@ export class Responder {
    * (exclusive). Returns the number of bytes encoded.
    */
   reply(pending: PendingRequest, reply: Reply | ErrorReply, from = 0, to = pending.count): number {
-    const { remaining } = pending;
+    let { remaining } = pending;
     let bytes = 0;
     for (let position = from; position < to; position += 1) {
       const id = pending.idAt(position);
       if (id === null) continue;
       // Encoding comes first: if it throws, the request is still open for an error reply.
-      bytes += this.#replies.reply(pending.requester, id, reply, position);
+      const frame = encodeReply(id, reply);
+      if (reply.ok && this.#rejectIfSlow(pending, position, frame)) {
+        remaining -= 1;
+        continue;
+      }
+      bytes += frame.length;
+      this.#replies.addEncoded(pending.requester, frame, 1, position);
       this.#pending.markReplied(pending, position);
     }
     this.#recordMetrics(pending, reply, remaining - pending.remaining);
@@ -138,11 +153,23 @@ export class Responder {
       // The request may already have timed out.
       if (pending?.forwardedTo !== from) continue;
       const position = internalId - pending.internalId;
-      if (pending.idAt(position) === null) continue;
+      if (pending.idAt(position) === null || this.#rejectIfSlow(pending, position, frame)) continue;
       this.#pending.markReplied(pending, position);
       if (this.#context.serviceMetrics) this.#recordMetrics(pending, peekReply(frame), 1);
       this.#replies.addEncoded(pending.requester, frame);
     }
+  }
+
+  /**
+   * Sends an error instead of a large result, and returns true, if the requester has too much unread.
+   * Admission cannot prevent that, because a small request such as a `txn` can have a large result.
+   */
+  #rejectIfSlow(pending: PendingRequest, position: number, { length }: Uint8Array): boolean {
+    if (length <= SMALL_REPLY_BYTES || !this.#replies.isSlowConsumer(pending.requester))
+      return false;
+    const error = pending.kind === 'read' ? UNREAD_REPLIES : RESULT_DISCARDED;
+    this.reply(pending, error, position, position + 1);
+    return true;
   }
 
   /**

@@ -1,0 +1,92 @@
+/** One message is tracked for each this many bytes that are sent, and stands for all of them. */
+const SAMPLE_BYTES = 512 << 10;
+/** A message that is younger than this may simply be in transit, so it does not count. */
+const TRANSIT_MS = 50;
+/** zeromq.js copies a frame up to this size, and references a larger one. */
+const COPIED_BYTES_MAX = 128;
+
+type Sample<Owner> = { readonly owner: Owner; readonly bytes: number; isReleased: boolean };
+
+/** The bytes of one owner that ZeroMQ still held at the last garbage collection. */
+export type Retained<Owner> = Readonly<Sample<Owner>>;
+
+/**
+ * Measures the memory of sent messages that ZeroMQ still holds. ZeroMQ limits its queues in
+ * messages and does not report their size, but zeromq.js references a frame until it is written or
+ * dropped. A frame that outlives an unreferenced object of the same age is therefore still queued.
+ *
+ * The measurement is updated by each full garbage collection. V8 starts one whenever buffers have
+ * grown by some tens of megabytes, so it is current while the queues grow, and may be too high
+ * after they have drained.
+ */
+export class RetainedBytes<Owner> {
+  readonly #onChange: (retained: ReadonlySet<Retained<Owner>>) => void;
+  readonly #retained = new Set<Sample<Owner>>();
+  readonly #registry = new FinalizationRegistry<() => void>((onCollected) => {
+    onCollected();
+    this.#reportLater();
+  });
+  #unsampledBytes = 0;
+  #isReportScheduled = false;
+
+  /** @param onChange called after each garbage collection that may have changed the result. */
+  constructor(onChange: (retained: ReadonlySet<Retained<Owner>>) => void) {
+    this.#onChange = onChange;
+  }
+
+  /**
+   * Returns the frame to send in place of `frame`.
+   * @param frame the largest frame of a message.
+   * @param bytes the size of the whole message.
+   */
+  track(frame: Uint8Array, bytes: number, owner: Owner): Uint8Array {
+    this.#unsampledBytes += bytes;
+    if (this.#unsampledBytes < SAMPLE_BYTES || frame.length <= COPIED_BYTES_MAX) return frame;
+    const sample = { owner, bytes: Math.min(this.#unsampledBytes, bytes + SAMPLE_BYTES) };
+    this.#unsampledBytes = 0;
+    // Only ZeroMQ references this view, whatever else references the frame.
+    const view = frame.subarray();
+    this.#registry.register(view, this.#watch({ ...sample, isReleased: false }));
+    return view;
+  }
+
+  /** Returns the function to call once the frame is collected. It must not capture the frame. */
+  #watch(sample: Sample<Owner>): () => void {
+    const onOutlived = (): void => {
+      if (!sample.isReleased) this.#retained.add(sample);
+    };
+    setTimeout(() => this.#registry.register({}, onOutlived), TRANSIT_MS).unref();
+    return () => {
+      sample.isReleased = true;
+      this.#retained.delete(sample);
+    };
+  }
+
+  /** Excludes samples that are known to be released before the next garbage collection. */
+  release(samples: readonly Retained<Owner>[]): void {
+    for (const sample of samples) this.#retained.delete(sample);
+  }
+
+  /** Waits for the other callbacks of the same collection, which come in any order. */
+  #reportLater(): void {
+    if (this.#isReportScheduled) return;
+    this.#isReportScheduled = true;
+    setImmediate(() => {
+      this.#isReportScheduled = false;
+      this.#onChange(this.#retained);
+    });
+  }
+}
+
+/** Returns the total size of samples. */
+export function sumBytes(samples: Iterable<{ readonly bytes: number }>): number {
+  let total = 0;
+  for (const { bytes } of samples) total += bytes;
+  return total;
+}
+
+/** Copies a frame that is a small part of a shared buffer, so that it does not retain the rest. */
+export function detach(frame: Uint8Array, sharedBytesMax = 0): Uint8Array {
+  const isSmallPart = frame.buffer.byteLength > Math.max(sharedBytesMax, 3 * frame.length);
+  return isSmallPart ? new Uint8Array(frame) : frame;
+}

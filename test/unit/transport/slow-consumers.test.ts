@@ -39,6 +39,7 @@ async function openNode(t: ExecutionContext) {
   return {
     self,
     network,
+    requests,
     logged,
     counted: () =>
       slowConsumers.metrics.raftmq_slow_consumers_total.flatMap(([{ action }, count]) =>
@@ -104,6 +105,8 @@ test.serial(
     await measureUntil(areAllSlow);
     t.true(areAllSlow());
     t.false(node.isSlow(healthy.route));
+    // ZeroMQ frees the queue of a closed connection only while the node is receiving.
+    node.requests.next().catch(() => {});
     for (const { socket } of stalled) socket.close();
     node.reply(healthy.route, 40);
     await measureUntil(() => !node.isSlow(healthy.route));

@@ -25,7 +25,7 @@ export function coalesce(
   hard: HardState,
   last: EntryId,
 ): CoalescedWrite | null {
-  let entries: readonly Entry[] = [];
+  const entries: Entry[] = [];
   let base: EntryId | null = null;
   let hasHardState = false;
   for (const write of writes) {
@@ -39,9 +39,9 @@ export function coalesce(
     }
     if (write.base) {
       base = write.base;
-      entries = [];
+      entries.length = 0;
     }
-    entries = splice(entries, write.entries);
+    append(entries, write.entries);
   }
   if (!hasHardState && entries.length === 0 && base === null) return null;
   checkEntries(entries, hard, base ?? last);
@@ -49,17 +49,16 @@ export function coalesce(
 }
 
 /**
- * Appends `added` to `entries`, replacing any entries from the first added index on. Usually one
- * list is empty, and nothing is copied.
+ * Appends `added` to `entries`, replacing any entries from the first added index on. It works in
+ * place, because thousands of writes can pile up behind a slow sync.
  */
-function splice(entries: readonly Entry[], added: readonly Entry[]): readonly Entry[] {
+function append(entries: Entry[], added: readonly Entry[]): void {
   const [first] = added;
-  const [oldest] = entries;
-  if (first === undefined) return entries;
-  if (oldest === undefined) return added;
-  const keptCount = first.index - oldest.index;
+  if (first === undefined) return;
+  const keptCount = first.index - (entries[0] ?? first).index;
   assert(keptCount <= entries.length, `entry ${first.index} does not follow the previous write`);
-  return keptCount <= 0 ? added : [...entries.slice(0, keptCount), ...added];
+  entries.length = Math.max(0, keptCount);
+  for (const entry of added) entries.push(entry);
 }
 
 /** Returns whether `next` lowers the term, or changes a vote within the same term. */

@@ -4,6 +4,9 @@ import type { EntryId, Index, Term } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { HEADER_BYTES } from './batch.ts';
 
+/** Limits one read, because decoding costs much more per byte for small entries than for large. */
+const EXTENT_ENTRIES_MAX = 8192;
+
 /** The location of consecutive entries within one segment. */
 export type Extent = {
   readonly segment: number;
@@ -177,7 +180,8 @@ export class EntryIndex {
     const start = from - segmentIndex.first;
     const limit = (offsets[start] as number) + bytes;
     let next = start + 1;
-    while (next < count && endOf(next) <= limit) next += 1;
+    const stop = Math.min(count, start + EXTENT_ENTRIES_MAX);
+    while (next < stop && endOf(next) <= limit) next += 1;
     return { segment, offsets: offsets.slice(start, next), end: endOf(next - 1) };
   }
 }

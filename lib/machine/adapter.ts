@@ -169,19 +169,26 @@ export class MachineAdapter implements StateMachine {
 
   async copy(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint> {
     const { index, term, rev } = this.bookkeeping;
-    for (const part of await this.#runSteps(encodeSnapshot(this.#executor))) await write(part);
+    for (const part of await this.#runSteps(this.#encode())) await write(part);
     return { applied: { index, term }, rev };
   }
 
   async install(content: AsyncIterable<Uint8Array>): Promise<void> {
     const { logger, pause = async () => {}, onChange } = this.#options;
     const { bookkeeping, state } = await decodeSnapshot(this.machineName, content, pause);
-    this.#executor = new Executor(this.#machine, logger, bookkeeping, state);
+    const executor = new Executor(this.#machine, logger, bookkeeping, state);
+    for (const _ of executor.load()) await pause();
+    this.#executor = executor;
     onChange?.();
   }
 
   async close(): Promise<void> {
     await this.applyPausedUntil;
+  }
+
+  *#encode(): Generator<undefined, readonly Buffer[]> {
+    yield* this.#executor.deduplication.purge();
+    return yield* encodeSnapshot(this.#executor);
   }
 
   #digest(index: Index): void {

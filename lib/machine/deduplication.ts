@@ -14,6 +14,8 @@ import type { Bookkeeping, MachineSession, StoredOutcome } from './replicated.ts
 const ONCE_TTL_MS = 3_600_000;
 /** Expired keys are removed in groups, so that each does not need a clock entry of its own. */
 const ONCE_EXPIRY_SLACK_MS = 10_000;
+/** The number of expired keys that are removed at a time. The others wait, and count as absent. */
+const ONCE_REMOVALS_MAX = 4096;
 
 /**
  * Makes commands take effect once: by session and sequence number for retries of the client library
@@ -72,7 +74,9 @@ export class Deduplication {
   runOnce(key: string, run: () => StoredOutcome): StoredOutcome {
     const { once, now } = this.#bookkeeping;
     const earlier = once.get(key);
-    if (earlier) return earlier;
+    if (earlier && earlier.expiresAt > now) return earlier;
+    // A key that is stored again must move to the end of the order.
+    if (earlier) once.delete(key);
     const outcome = run();
     if (outcome.field === 'rejected') return outcome;
     const expiresAt = expiryTime(now, ONCE_TTL_MS);
@@ -84,13 +88,28 @@ export class Deduplication {
 
   /** Removes what has expired. It runs at every clock entry, so that all nodes do it together. */
   expire(): void {
-    const { sessions, once, now } = this.#bookkeeping;
+    const { sessions, now } = this.#bookkeeping;
     for (const [id, { expiresAt }] of sessions) if (expiresAt <= now) sessions.delete(id);
+    this.#removeExpiredKeys();
+    this.#findNextExpiry();
+  }
+
+  /** Removes all expired keys in steps. An older release would honor any that a snapshot holds. */
+  *purge(): Generator<undefined, void> {
+    while (this.#removeExpiredKeys()) yield;
+  }
+
+  /** Returns true if expired keys remain. */
+  #removeExpiredKeys(): boolean {
+    const { once, now } = this.#bookkeeping;
+    let removed = 0;
     for (const [key, { expiresAt }] of once) {
       if (expiresAt > now) break;
+      if (removed === ONCE_REMOVALS_MAX) return true;
       once.delete(key);
+      removed += 1;
     }
-    this.#findNextExpiry();
+    return false;
   }
 
   #findNextExpiry(): void {

@@ -57,6 +57,11 @@ export class Executor {
     this.#requireVersion(bookkeeping.version);
   }
 
+  /** Prepares a restored state in steps, which must be run before the first entry is applied. */
+  load(): Generator<undefined, void> {
+    return this.#timers.load();
+  }
+
   /** The earliest log time at which a timer is due or something may expire. */
   get nextDue(): number | null {
     const [timerAt, expiry] = [this.#timers.first?.at ?? null, this.deduplication.nextExpiry];

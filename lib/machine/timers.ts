@@ -1,68 +1,94 @@
 type Timer = { readonly key: string; readonly at: number };
 
+/** A longer page is split, so that adding or removing a timer moves few others. */
+const PAGE_TIMERS_MAX = 512;
+/** The number of timers that `load` orders in one step, which takes a few milliseconds. */
+const LOAD_STEP_TIMERS = 2048;
+
 /**
  * Orders replicated timers by due time, and by key at equal times, so that all nodes fire them in
- * the same order. The heap keeps cancelled and moved timers until they reach its top.
+ * the same order. It is a sorted list in pages, so no operation visits all timers.
  */
 export class TimerQueue {
   readonly #dueTimes: Map<string, number>;
-  #heap: Timer[] = [];
+  /** No page is empty. */
+  readonly #pages: Timer[][] = [];
 
-  /** @param dueTimes the log time of each timer, which is part of the replicated state. */
+  /**
+   * @param dueTimes the log time of each timer, which is part of the replicated state. If it is not
+   * empty, run `load` before any other method.
+   */
   constructor(dueTimes: Map<string, number>) {
     this.#dueTimes = dueTimes;
-    this.#rebuild();
+  }
+
+  /** Orders the timers of a snapshot in steps. */
+  *load(): Generator<undefined, void> {
+    let count = 0;
+    for (const [key, at] of this.#dueTimes) {
+      this.#insert({ key, at });
+      count += 1;
+      if (count % LOAD_STEP_TIMERS === 0) yield;
+    }
   }
 
   /** The timer that is due first. */
   get first(): Timer | undefined {
-    for (let [top] = this.#heap; top !== undefined; [top] = this.#heap) {
-      if (this.#dueTimes.get(top.key) === top.at) return top;
-      this.#removeTop();
-    }
-    return undefined;
+    return this.#pages[0]?.[0];
   }
 
   set(key: string, at: number): void {
+    this.#remove(key);
     this.#dueTimes.set(key, at);
-    if (this.#heap.length > 2 * this.#dueTimes.size + 64) this.#rebuild();
-    else this.#push({ key, at });
+    this.#insert({ key, at });
   }
 
   cancel(key: string): void {
+    this.#remove(key);
     this.#dueTimes.delete(key);
   }
 
-  #rebuild(): void {
-    this.#heap = [];
-    for (const [key, at] of this.#dueTimes) this.#push({ key, at });
+  #insert(timer: Timer): void {
+    const pageIndex = this.#findPage(timer);
+    const page = this.#pages[pageIndex];
+    if (page === undefined) return void this.#pages.push([timer]);
+    page.splice(
+      countWhile(page, (other) => isBefore(other, timer)),
+      0,
+      timer,
+    );
+    if (page.length <= PAGE_TIMERS_MAX) return;
+    this.#pages.splice(pageIndex + 1, 0, page.splice(PAGE_TIMERS_MAX / 2));
   }
 
-  #push(timer: Timer): void {
-    const heap = this.#heap;
-    let position = heap.length;
-    for (; position > 0; position = (position - 1) >> 1) {
-      const parent = heap[(position - 1) >> 1] as Timer;
-      if (!isBefore(timer, parent)) break;
-      heap[position] = parent;
-    }
-    heap[position] = timer;
+  #remove(key: string): void {
+    const at = this.#dueTimes.get(key);
+    if (at === undefined) return;
+    const timer = { key, at };
+    const pageIndex = this.#findPage(timer);
+    const page = this.#pages[pageIndex] as Timer[];
+    page.splice(
+      countWhile(page, (other) => isBefore(other, timer)),
+      1,
+    );
+    if (page.length === 0) this.#pages.splice(pageIndex, 1);
   }
 
-  #removeTop(): void {
-    const heap = this.#heap;
-    const last = heap.pop() as Timer;
-    if (heap.length === 0) return;
-    let position = 0;
-    for (let child = 1; child < heap.length; child = 2 * position + 1) {
-      const sibling = heap[child + 1];
-      if (sibling !== undefined && isBefore(sibling, heap[child] as Timer)) child += 1;
-      if (!isBefore(heap[child] as Timer, last)) break;
-      heap[position] = heap[child] as Timer;
-      position = child;
-    }
-    heap[position] = last;
+  /** Returns the position of the last page that does not start after `timer`, or 0. */
+  #findPage(timer: Timer): number {
+    return Math.max(0, countWhile(this.#pages, (page) => !isBefore(timer, page[0] as Timer)) - 1);
   }
+}
+
+/** Counts the leading items that match, by binary search. No item after them may match. */
+function countWhile<T>(items: readonly T[], matches: (item: T) => boolean): number {
+  let [low, high] = [0, items.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (matches(items[middle] as T)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 function isBefore(a: Timer, b: Timer): boolean {

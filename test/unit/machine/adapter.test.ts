@@ -259,6 +259,22 @@ test('digests are not exchanged with a node of an older release', (t) => {
   t.deepEqual(replyToCheck(digests), { ok: true, machineDigests: digests.recent });
 });
 
+test('a clock entry removes a bounded number of idempotency keys, and none outlives its time', async (t) => {
+  const node = started({
+    name: 'n',
+    initial: () => ({ runs: 0 }),
+    commands: { run: (state: { runs: number }) => ++state.runs },
+  });
+  const { once } = node.adapter.bookkeeping;
+  for (let i = 0; i < 10_000; i += 1) node.call('run', undefined, { once: `${i}` });
+  node.tick(4_000_000);
+  t.is(once.size, 10_000 - 4096);
+  t.like(node.call('run', undefined, { once: '5000' }), { result: 10_001 });
+  t.like(node.call('run', undefined, { once: '5000' }), { result: 10_001 });
+  await snapshotOf(node);
+  t.deepEqual([...once.keys()], ['3:run5000']);
+});
+
 test('a large state is encoded in steps, while applying is paused', async (t) => {
   const node = started({ name: 'n', initial: () => Array(20_000).fill(0), commands: {} });
   await node.adapter.applyPausedUntil;

@@ -6,7 +6,7 @@ import type {
   KeyQuery,
   KeyVersion,
 } from '../../protocol/dashboard-events.ts';
-import { toText } from '../../protocol/msgpack/to-text.ts';
+import { formatPreview } from './preview.ts';
 
 const MAX_KEYS = 50;
 /** The number of characters shown for a value in a list. */
@@ -45,7 +45,7 @@ export class KeyReader {
         limit: MAX_KEYS,
       });
       const keys = entries.map(
-        ({ key, value, rev }) => [key, rev, truncate(value, MAX_PREVIEW_LENGTH)] as const,
+        ({ key, value, rev }) => [key, rev, formatPreview(value, MAX_PREVIEW_LENGTH)] as const,
       );
       if (key === null) return { prefix, keys, more, chosen: null, versions: [] };
       const [chosen, versions] = await Promise.all([this.#readKey(key), this.#readVersions(key)]);
@@ -62,7 +62,14 @@ export class KeyReader {
     const result = await this.#client.get(key, LOCAL_READ);
     if (!result.found) return { key, found: false };
     const { value, rev, created, version } = result;
-    return { key, found: true, value: truncate(value, MAX_VALUE_LENGTH), rev, created, version };
+    return {
+      key,
+      found: true,
+      value: formatPreview(value, MAX_VALUE_LENGTH),
+      rev,
+      created,
+      version,
+    };
   }
 
   /** Returns the versions of a key, as far back as the change log retains them. */
@@ -72,7 +79,10 @@ export class KeyReader {
       const next = await this.#readChanges(key, upTo);
       const changes = next.changes.filter((change) => change.key === key);
       const newVersions = changes.map((change): KeyVersion => {
-        return [change.rev, 'value' in change ? truncate(change.value, MAX_PREVIEW_LENGTH) : null];
+        return [
+          change.rev,
+          'value' in change ? formatPreview(change.value, MAX_PREVIEW_LENGTH) : null,
+        ];
       });
       versions = [...versions, ...newVersions].slice(-MAX_VERSIONS);
       more = next.more;
@@ -96,10 +106,4 @@ export class KeyReader {
   async close(): Promise<void> {
     await this.#client.close();
   }
-}
-
-function truncate(value: unknown, maxLength: number): string {
-  const text = toText(value);
-  if (text.length <= maxLength) return text;
-  return `${text.slice(0, maxLength)}… (${text.length} characters)`;
 }

@@ -88,6 +88,8 @@ export class PendingTable {
   #finishedCount = 0;
   /** The requests that are in the log, sorted by log index. */
   readonly #byIndex: PendingRequest[] = [];
+  /** The number of dropped requests at the start of `#byIndex`. `shift` would copy a long array. */
+  #droppedCount = 0;
   /** The number of requests without a reply. */
   size = 0;
   /** The total size of the frames of unfinished requests. */
@@ -153,6 +155,7 @@ export class PendingTable {
   assignIndex(pending: PendingRequest, index: Index): void {
     // Requests at these indexes were overwritten in the log, and have already been failed.
     while ((this.#byIndex.at(-1)?.index ?? 0) >= index) this.#byIndex.pop();
+    this.#droppedCount = Math.min(this.#droppedCount, this.#byIndex.length);
     pending.index = index;
     pending.end = index + pending.count;
     this.#byIndex.push(pending);
@@ -163,9 +166,19 @@ export class PendingTable {
    * from the index, so callers must look up indexes in ascending order.
    */
   findFromIndex(index: Index): PendingRequest | null {
-    const byIndex = this.#byIndex;
-    while (byIndex[0] && byIndex[0].end <= index) byIndex.shift();
-    return byIndex[0] ?? null;
+    while (this.#oldestInLog && this.#oldestInLog.end <= index) this.#dropOldest();
+    return this.#oldestInLog ?? null;
+  }
+
+  get #oldestInLog(): PendingRequest | undefined {
+    return this.#byIndex[this.#droppedCount];
+  }
+
+  #dropOldest(): void {
+    this.#droppedCount += 1;
+    if (this.#droppedCount * 2 < this.#byIndex.length) return;
+    this.#byIndex.splice(0, this.#droppedCount);
+    this.#droppedCount = 0;
   }
 
   markReplied(pending: PendingRequest, position: number): void {
@@ -173,7 +186,7 @@ export class PendingTable {
     this.size -= 1;
     if (pending.remaining > 0) return;
     this.bytes -= pending.bytes;
-    while (this.#byIndex[0]?.remaining === 0) this.#byIndex.shift();
+    while (this.#oldestInLog?.remaining === 0) this.#dropOldest();
     this.#finishedCount += 1;
     if (this.#finishedCount * 2 < this.#byId.length) return;
     this.#byId = this.#byId.filter(({ remaining }) => remaining > 0);

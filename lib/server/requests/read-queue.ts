@@ -13,6 +13,8 @@ import { SteppedReads } from './stepped-reads.ts';
  * The limit on reply bytes per event loop iteration, so that large reads do not block other work.
  */
 const REPLY_BYTES_MAX = 1 << 20;
+/** The limit on their time, because a read with a small reply can be slow, or one of thousands. */
+const BUSY_MS_MAX = 10;
 
 type WaitingRead = {
   readonly pending: PendingRequest;
@@ -33,6 +35,8 @@ export class ReadQueue {
   #pausedUntilIndex: Index = 0;
   /** The size of the replies produced since the queue last yielded to the event loop. */
   #replyBytes = 0;
+  /** The time that those replies took. */
+  #busyMs = 0;
 
   constructor(context: RequestContext) {
     this.#context = context;
@@ -71,12 +75,12 @@ export class ReadQueue {
     return delayed;
   }
 
-  /** Serves ready reads in arrival order, yielding to the event loop after `REPLY_BYTES_MAX`. */
+  /** Serves ready reads in arrival order, yielding to the event loop at either limit. */
   serve(): void {
     if (this.#context.stateMachine.applied < this.#pausedUntilIndex) return;
     this.#promoteReady();
     let served = 0;
-    while (served < this.#ready.length && this.#replyBytes < REPLY_BYTES_MAX) {
+    while (served < this.#ready.length && !this.#mustYield) {
       const pending = this.#ready[served] as PendingRequest;
       // The size of a read is unknown at admission, so the limit is checked again.
       if (pending.remaining > 0 && this.#context.replies.isSlowConsumer(pending.requester)) {
@@ -90,9 +94,14 @@ export class ReadQueue {
     this.#stepped.run();
   }
 
+  get #mustYield(): boolean {
+    return this.#replyBytes >= REPLY_BYTES_MAX || this.#busyMs >= BUSY_MS_MAX;
+  }
+
   #serveOne(pending: PendingRequest): void {
     const { responder, stateMachine, clock } = this.#context;
     const { request } = pending;
+    const startedAt = clock.now();
     if (request instanceof FastPathBatch) {
       assert(
         stateMachine.keys !== undefined,
@@ -105,9 +114,10 @@ export class ReadQueue {
         REPLY_BYTES_MAX - this.#replyBytes,
       );
     } else this.#replyBytes += this.#read(pending, request);
-    if (this.#replyBytes < REPLY_BYTES_MAX) return;
+    this.#busyMs += clock.now() - startedAt;
+    if (!this.#mustYield) return;
     clock.defer(() => {
-      this.#replyBytes = 0;
+      this.#replyBytes = this.#busyMs = 0;
       this.serve();
       this.#context.replies.flush();
     });

@@ -291,6 +291,24 @@ testBothRuntimes(
   },
 );
 
+testBothRuntimes('slow reads are spread over several event loop iterations', async (t, node) => {
+  const { becomeLeader, network, clock, stateMachine } = node;
+  await becomeLeader();
+  stateMachine.read = () => {
+    clock.advance(4);
+    return { ok: true };
+  };
+  const reads = [1, 2, 3, 4, 5, 6, 7].map((id) => get(id, { read: 'stale' }));
+  network.fromClients.push({ client: ALICE, frames: [Buffer.concat(reads)] });
+  const perIteration: number[] = [];
+  for (let i = 0; i < 20; i += 1) {
+    await new Promise(setImmediate);
+    clock.runDeferred();
+    perIteration.push(network.takeReplies().length);
+  }
+  t.deepEqual(perIteration.filter(Boolean), [3, 3, 1]);
+});
+
 testBothRuntimes(
   'requests are rejected with NO_LEADER when no leader is known',
   async (t, { request }) => {

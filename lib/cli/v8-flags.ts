@@ -13,12 +13,3 @@ export function tuneGarbageCollector(): void {
   // So little survives a minor collection that waking helper threads costs more than the work.
   setFlagsFromString('--no-parallel-scavenge');
 }
-
-/**
- * Makes V8 optimize code after fewer calls. Most functions run once per turn, so by default they stay
- * unoptimized for minutes under load. Call it after startup, whose code is not worth optimizing.
- */
-export function optimizeSooner(): void {
-  // Later versions of V8 do not have this flag, and have a mid-tier compiler instead.
-  if (process.versions.v8.startsWith('11.')) setFlagsFromString('--interrupt-budget=4000');
-}

@@ -17,7 +17,7 @@ import { printError, toErrorReport } from '../errors.ts';
 import { isPretty, openLogger } from '../format/log.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
 import { handleSignals } from '../signals.ts';
-import { optimizeSooner, tuneGarbageCollector } from '../v8-flags.ts';
+import { tuneGarbageCollector } from '../v8-flags.ts';
 
 /** A graceful shutdown normally takes far less time, so a node that exceeds this is stuck. */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
@@ -54,11 +54,9 @@ export async function run(args: ParsedArgs): Promise<number> {
     const starting = new AbortController();
     const { signal } = starting;
     void signals.stopRequested.then(() => starting.abort());
-    const node = await runMember({ config, id, logger, signal, ...endpointOptions }).catch(
+    return await runMember({ config, id, logger, signal, ...endpointOptions }).catch(
       (error: unknown) => (error === signal.reason ? null : Promise.reject(error)),
     );
-    optimizeSooner();
-    return node;
   };
   return await serve(start, logger, signals, onError);
 }

@@ -6,10 +6,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { integer } from '../config/values.ts';
 import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
+import { BenchError } from '../lib/cli/bench/errors.ts';
 import { median } from '../lib/cli/bench/stats.ts';
 import { createTable } from '../lib/cli/bench/table.ts';
 import { BENCH } from '../lib/cli/options.ts';
-import { connect } from '../lib/client/client.ts';
+import { type Client, connect } from '../lib/client/client.ts';
+import { isFeatureEnabled } from '../lib/raft/membership/cluster-version.ts';
 import { throwConfigError } from '../lib/util/config-errors.ts';
 import { runStandalone } from './standalone.ts';
 import { WriteTracker } from './write-tracker.ts';
@@ -35,6 +37,8 @@ const TOTALS = createTable(
 
 /** The time that the cluster gets to stabilize after an election and after a restart. */
 const STABILIZE_MS = 1_000;
+const VERSION_POLL_MS = 50;
+const VERSION_TIMEOUT_MS = 30_000;
 /** Generous, because a busy host may still be working through a backlog of writes. */
 const FINAL_WRITE_TIMEOUT_MS = 60_000;
 
@@ -65,6 +69,7 @@ await runStandalone(
     const client = harness.use(connect({ endpoints }));
     const writes = harness.use(new WriteTracker(client).startOpenLoop(rate));
     await writes.waitForAcks(1);
+    await waitForFastFailover(client);
     const results: FailoverResult[] = [];
     for (let i = 0; i < kills; i++) {
       const result = await measureFailover(cluster, writes, clean);
@@ -90,6 +95,25 @@ await runStandalone(
     return true;
   },
 );
+
+/**
+ * A new cluster's heartbeats request a lease until it has enabled fast failover, and followers do not
+ * fail over before the last such lease has ended.
+ */
+async function waitForFastFailover(client: Client): Promise<void> {
+  const deadline = performance.now() + VERSION_TIMEOUT_MS;
+  while (
+    !isFeatureEnabled({ version: (await client.status()).clusterVersion ?? 1 }, 'fastFailover')
+  ) {
+    if (performance.now() > deadline) {
+      throw new BenchError(
+        `the cluster has not enabled fast failover within ${VERSION_TIMEOUT_MS / 1000} s; check the nodes' logs`,
+      );
+    }
+    await sleep(VERSION_POLL_MS);
+  }
+  await sleep(STABILIZE_MS);
+}
 
 async function measureFailover(
   cluster: RaftmqCluster,

@@ -7,7 +7,7 @@ import type { ExternalCluster } from './external-cluster.ts';
 
 const RETRY_INTERVAL_MS = 5;
 const TIMEOUT_MS = 20_000;
-/** Lets a restarted member catch up, and lets any vote that it owes to an old leader expire. */
+/** Lets a restarted member catch up, and outlasts the lease that a member grants when it starts. */
 const SETTLE_MS = 4_000;
 
 /**

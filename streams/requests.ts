@@ -3,15 +3,17 @@ import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
 import type { OutputSummary } from '../lib/server/output-summary.ts';
+import type { Intake } from '../lib/server/requests/intake-queue.ts';
 import { RequestHandler } from '../lib/server/requests/request-handler.ts';
 import type { RequestContext } from '../lib/server/requests/responder.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
-import type { LinkEvent } from '../lib/transport/network.ts';
+import type { ClientMessage, LinkEvent } from '../lib/transport/network.ts';
 import { bufferBurst } from './operators/buffer-burst.ts';
 import { effect, stage } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';
+import { paceIntake } from './operators/pace-intake.ts';
 
 /** The interval at which request deadlines are checked. */
 const DEADLINE_CHECK_INTERVAL_MS = 50;
@@ -21,6 +23,8 @@ const DRAIN_TIMEOUT_MS = 2000;
  * After draining, the node keeps rejecting late requests for up to this long, so they get a reply.
  */
 const LINGER_MS = 250;
+/** The client socket is read much faster than requests are admitted, so that it stays empty. */
+const READ_BYTES_MAX = 64 << 20;
 
 /**
  * Serves client requests. Emits inputs for the Raft core, and sends replies as a side effect.
@@ -40,10 +44,8 @@ export function serveRequests(
       snapshotter,
       spaceManager: context.spaceManager,
     });
-    const { network, clock } = context;
-    const clientMessages$ = fromSocket(network.fromClients, clock, undefined, (message) =>
-      totalBytes(message.frames),
-    ).pipe(bufferBurst(clock));
+    const { clock } = context;
+    const intake$ = readClients(context);
     let shutdownAt = Number.POSITIVE_INFINITY;
     let drainedAt = Number.POSITIVE_INFINITY;
     /** True if no client message has arrived since the last tick or the start of the shutdown. */
@@ -80,9 +82,10 @@ export function serveRequests(
     return merge(
       handle(output$, (output) => handler.onOutput(output)),
       handle(applied$, (batch) => handler.onApplied(batch)),
-      handle(clientMessages$, (messages) => {
+      handle(intake$, ({ burst, rejected }) => {
         isQuiet = false;
-        handler.onClientMessages(messages);
+        if (rejected.length > 0) handler.rejectClientMessages(rejected);
+        if (burst.length > 0) handler.onClientMessages(burst);
       }),
       handle(peerMessage$, (message) => handler.onPeerMessage(message)),
       handle(link$, (link) => handler.onLink(link)),
@@ -98,4 +101,12 @@ export function serveRequests(
       }),
     );
   });
+}
+
+function readClients({ network, clock }: ServiceContext): Observable<Intake> {
+  const bytesOf = ({ frames }: ClientMessage): number => totalBytes(frames);
+  return fromSocket(network.fromClients, clock, undefined, bytesOf, READ_BYTES_MAX).pipe(
+    bufferBurst(clock),
+    paceIntake(clock),
+  );
 }

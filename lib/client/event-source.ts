@@ -7,8 +7,6 @@ export type EventSourceOptions = {
   readonly endpoint: string;
   readonly topics: readonly string[];
   readonly auth: ClientAuth;
-  /** The maximum number of unread messages. The node drops events beyond that. */
-  readonly receiveQueueMax?: number;
   readonly onMessage: (frames: readonly Buffer[]) => void;
   readonly onUp?: () => void;
   /** Called when the connection is lost or cannot be established. It is retried automatically. */
@@ -17,18 +15,18 @@ export type EventSourceOptions = {
   readonly onAuthRejected?: (cause: string) => void;
 };
 
+/**
+ * The number of events that ZeroMQ receives while this thread is blocked. It is low because each can
+ * hold a large value. Further events wait in the kernel and at the node, which limit them in bytes.
+ */
+const RECEIVE_QUEUE_MAX = 128;
+
 /** A subscription to the events of one node. It reconnects automatically until it is closed. */
 export class EventSource {
   readonly #topics: Set<string>;
   readonly #dial: Dial<Subscriber>;
 
-  constructor({
-    endpoint,
-    topics,
-    auth,
-    receiveQueueMax = 10_000,
-    ...callbacks
-  }: EventSourceOptions) {
+  constructor({ endpoint, topics, auth, ...callbacks }: EventSourceOptions) {
     const { onMessage, onUp, onDisconnected, onAuthRejected } = callbacks;
     const strategy = auth.strategyFor(endpoint);
     this.#topics = new Set(topics);
@@ -38,7 +36,7 @@ export class EventSource {
       {
         reconnectInterval: 50,
         reconnectMaxInterval: 1000,
-        receiveHighWaterMark: receiveQueueMax,
+        receiveHighWaterMark: RECEIVE_QUEUE_MAX,
         tcpKeepaliveIdle: 5,
         tcpKeepaliveInterval: 2,
       },

@@ -7,6 +7,7 @@ import type { NodeLimits } from './context.ts';
 
 /** The send queue limit per peer, in messages. It exceeds the leader's in-flight limit. */
 const PEER_QUEUE_MESSAGES_MAX = 1024;
+const PEER_REPLY_BYTES = 64 << 20;
 /**
  * An oversized client frame up to this size gets an error reply. A client that sends a larger frame
  * is disconnected.
@@ -30,6 +31,8 @@ export function computeLimits({ client, raft }: Config): NodeLimits & NetworkLim
     peerFrameBytes: 2 * MESSAGE_BYTES_MAX,
     clientFrameBytes: Math.max(CLIENT_FRAME_BYTES_MAX, 2 * maxRecordBytes(client.valueBytes)),
     peerMessages: PEER_QUEUE_MESSAGES_MAX,
+    // A healthy link carries entries, forwarded requests, and replies or snapshot chunks.
+    peerQueueBytes: raft.inflightBytes + client.pendingBytes + PEER_REPLY_BYTES,
   };
 }
 

@@ -154,7 +154,7 @@ export class EventPort {
       const events = this.#outbox;
       this.#outbox = [];
       for (const [topic, body] of events) {
-        const event: Event = [topic, this.#inSocket.track(body, body.length, null)];
+        const event: Event = [topic, this.#inSocket.track([body], null)[0] as Uint8Array];
         try {
           await (this.#socket.closed ? null : this.#socket.send(event));
         } catch (error) {

@@ -70,10 +70,10 @@ export function openRaftNetwork(options: NetworkOptions): Promise<RaftNetwork & 
  */
 export function openServiceNetwork(options: NetworkOptions): Promise<ServiceThreadNetwork> {
   return open(options, (attempt) => {
-    const { limits, authenticator, resources } = attempt;
+    const { authenticator, resources } = attempt;
     const context = createContext(attempt);
     const clientPort = resources.add(openClientPort(context, attempt));
-    const links = resources.add(new PeerLinks(context, limits, authenticator, false));
+    const links = resources.add(new PeerLinks(context, attempt, false));
     return {
       ...clientPort,
       links: links.links,
@@ -132,7 +132,7 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
     authenticator,
   );
   resources.add({ close });
-  const links = resources.add(new PeerLinks(context, limits, authenticator));
+  const links = resources.add(new PeerLinks(context, attempt));
   const events = resources.add(new EventPort(context, attempt, links.fail));
   // A cluster key may have been revoked after the peer connected.
   const isAuthorized = (route: Buffer): boolean =>

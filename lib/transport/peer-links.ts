@@ -1,10 +1,12 @@
 import type { Context, Dealer, Subscriber } from 'zeromq';
 import { HostResolver } from '../util/hosts.ts';
+import type { Logger } from '../util/logger.ts';
 import { type Authenticator, PeerDialStrategy } from './authenticator.ts';
 import { Dial, type DialOptions } from './dial.ts';
 import { isIpv6, namedEndpoint, validateNamedEndpoint } from './listen.ts';
 import type { LinkEvent, PeerEndpoints } from './network.ts';
 import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from './receive.ts';
+import { type Retained, RetainedBytes, sumBytes } from './retained-bytes.ts';
 import {
   type ConnectOptions,
   createHeartbeatSocket,
@@ -27,6 +29,12 @@ type PeerConnections = {
   readonly heartbeats: Dial<Subscriber> | null;
 };
 
+type PeerLinksOptions = {
+  readonly limits: NetworkLimits;
+  readonly authenticator: Authenticator | null;
+  readonly logger: Logger;
+};
+
 /** Manages the connections to all peers: one to send messages, and one to receive heartbeats. */
 export class PeerLinks {
   readonly heartbeats = new AsyncQueue<readonly Buffer[]>(HEARTBEAT_QUEUE_MAX);
@@ -34,7 +42,9 @@ export class PeerLinks {
   readonly #context: Context;
   readonly #limits: NetworkLimits;
   readonly #authenticator: Authenticator | null;
+  readonly #logger: Logger;
   readonly #receivesHeartbeats: boolean;
+  readonly #inSockets = new RetainedBytes<Dealer>((retained) => this.#resetFullLinks(retained));
   readonly #connections = new Map<number, PeerConnections>();
   /** Resolves when ZeroMQ has released the sockets of removed peers. */
   #closing: Promise<void> = Promise.resolve();
@@ -42,13 +52,13 @@ export class PeerLinks {
   /** @param receivesHeartbeats false if another thread receives the heartbeats. */
   constructor(
     context: Context,
-    limits: NetworkLimits,
-    authenticator: Authenticator | null,
+    { limits, authenticator, logger }: PeerLinksOptions,
     receivesHeartbeats = true,
   ) {
     this.#context = context;
     this.#limits = limits;
     this.#authenticator = authenticator;
+    this.#logger = logger;
     this.#receivesHeartbeats = receivesHeartbeats;
   }
 
@@ -88,10 +98,24 @@ export class PeerLinks {
     if (!socket?.writable) return false;
     // The send fails only if the connection broke after the check above. If it broke between two
     // frames, ZeroMQ would drop the next message as the rest of this one, so replace the socket.
-    socket.send(frames as Uint8Array[]).catch(() => {
+    socket.send(this.#inSockets.track(frames, socket) as Uint8Array[]).catch(() => {
       if (socket === messages?.socket) messages.redial();
     });
     return true;
+  }
+
+  /**
+   * Frees the queue of a peer that has stopped reading. Raft limits the entries in transit, but
+   * forwarded requests and their replies have no such window.
+   */
+  #resetFullLinks(retained: ReadonlySet<Retained<Dealer>>): void {
+    const { peerQueueBytes = Number.POSITIVE_INFINITY } = this.#limits;
+    for (const [peer, { messages }] of this.#connections) {
+      const bytes = sumBytes([...retained].filter(({ owner }) => owner === messages.socket));
+      if (bytes <= peerQueueBytes) continue;
+      this.#logger.warn('link.reset', { peer, bytes });
+      messages.redial();
+    }
   }
 
   /** Reconnects every link whose credentials are no longer in the keyring. */

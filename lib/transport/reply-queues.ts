@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Router } from 'zeromq';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import type { ClientRoute } from './network.ts';
-import { detach, type Retained, RetainedBytes, sumBytes } from './retained-bytes.ts';
+import { detach, type Retained, RetainedBytes, sumBytes, totalLength } from './retained-bytes.ts';
 import type { SlowConsumerMetrics } from './slow-consumers.ts';
 import { REPLY_MESSAGES_MAX } from './sockets.ts';
 
@@ -24,7 +24,7 @@ const RETRY_MS_MAX = 50;
 
 type Message = {
   /** The routing ID, the envelope and the replies. */
-  readonly frames: Uint8Array[];
+  frames: readonly Uint8Array[];
   readonly bytes: number;
   readonly isOverflow: boolean;
   next: Message | null;
@@ -129,8 +129,7 @@ export class ReplyQueues {
   }
 
   #enqueue(backlog: Backlog, frames: Uint8Array[]): void {
-    let bytes = frames.length * FRAME_OVERHEAD_BYTES;
-    for (const { length } of frames) bytes += length;
+    const bytes = totalLength(frames) + frames.length * FRAME_OVERHEAD_BYTES;
     const message = {
       frames: backlog.retryMs > 0 ? frames.map((frame) => detach(frame)) : frames,
       bytes,
@@ -163,19 +162,11 @@ export class ReplyQueues {
     const message = backlog.first;
     backlog.isSending = message !== null;
     if (!message) return this.#removeIfEmpty(backlog);
-    if (backlog.retryMs === 0) this.#track(backlog, message);
-    this.#socket.send(message.frames).then(
+    if (backlog.retryMs === 0) message.frames = this.#inSocket.track(message.frames, backlog.key);
+    this.#socket.send(message.frames as Uint8Array[]).then(
       () => this.#onAccepted(backlog, message),
       (error: NodeJS.ErrnoException) => this.#onRefused(backlog, error),
     );
-  }
-
-  #track({ key }: Backlog, { frames, bytes }: Message): void {
-    let largest = 0;
-    for (let i = 1; i < frames.length; i += 1) {
-      if ((frames[i] as Uint8Array).length > (frames[largest] as Uint8Array).length) largest = i;
-    }
-    frames[largest] = this.#inSocket.track(frames[largest] as Uint8Array, bytes, key);
   }
 
   #onAccepted(backlog: Backlog, message: Message): void {

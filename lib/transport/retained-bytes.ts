@@ -34,20 +34,19 @@ export class RetainedBytes<Owner> {
     this.#onChange = onChange;
   }
 
-  /**
-   * Returns the frame to send in place of `frame`.
-   * @param frame the largest frame of a message.
-   * @param bytes the size of the whole message.
-   */
-  track(frame: Uint8Array, bytes: number, owner: Owner): Uint8Array {
+  /** Returns the frames to send in place of `frames`. */
+  track(frames: readonly Uint8Array[], owner: Owner): readonly Uint8Array[] {
+    const bytes = totalLength(frames);
     this.#unsampledBytes += bytes;
-    if (this.#unsampledBytes < SAMPLE_BYTES || frame.length <= COPIED_BYTES_MAX) return frame;
-    const sample = { owner, bytes: Math.min(this.#unsampledBytes, bytes + SAMPLE_BYTES) };
+    if (this.#unsampledBytes < SAMPLE_BYTES) return frames;
+    const index = frames.findIndex(({ length }) => length > COPIED_BYTES_MAX);
+    if (index === -1) return frames;
+    const sampleBytes = Math.min(this.#unsampledBytes, bytes + SAMPLE_BYTES);
     this.#unsampledBytes = 0;
     // Only ZeroMQ references this view, whatever else references the frame.
-    const view = frame.subarray();
-    this.#registry.register(view, this.#watch({ ...sample, isReleased: false }));
-    return view;
+    const view = (frames[index] as Uint8Array).subarray();
+    this.#registry.register(view, this.#watch({ owner, bytes: sampleBytes, isReleased: false }));
+    return frames.map((frame, i) => (i === index ? view : frame));
   }
 
   /** Returns the function to call once the frame is collected. It must not capture the frame. */
@@ -76,6 +75,12 @@ export class RetainedBytes<Owner> {
       this.#onChange(this.#retained);
     });
   }
+}
+
+export function totalLength(frames: readonly Uint8Array[]): number {
+  let total = 0;
+  for (const { length } of frames) total += length;
+  return total;
 }
 
 /** Returns the total size of samples. */

@@ -30,6 +30,8 @@ export type NetworkLimits = {
    * leader's in-flight window, so that Raft's flow control applies first.
    */
   readonly peerMessages: number;
+  /** The size of the messages queued for one peer at which its link is reset. */
+  readonly peerQueueBytes?: number;
 };
 
 /** A context option of libzmq that zeromq.js has no property for. */

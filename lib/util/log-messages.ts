@@ -264,6 +264,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'operation.reserved':
     'the state machine defines the operations {ops}, which never reach it because the node handles ' +
     'them itself; rename them',
+  'link.reset': 'reset the connection to a node that is not reading its messages',
   'consumer.slow': {
     by: 'action',
     'reject-requests': 'rejecting the requests of a client until it reads its replies',

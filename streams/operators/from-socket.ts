@@ -17,6 +17,7 @@ export function fromSocket<T, R = T>(
   clock: Clock,
   decode: (message: T) => R | null = (message) => message as unknown as R,
   bytesOf: (message: T) => number = () => 0,
+  burstBytesMax = BURST_BYTES_MAX,
 ): Observable<R> {
   return new Observable((subscriber) => {
     const loop = async (): Promise<void> => {
@@ -28,7 +29,7 @@ export function fromSocket<T, R = T>(
         if (value !== null) subscriber.next(value);
         burstMessages += 1;
         bytes += bytesOf(message);
-        if (burstMessages < BURST_MESSAGES_MAX && bytes < BURST_BYTES_MAX) continue;
+        if (burstMessages < BURST_MESSAGES_MAX && bytes < burstBytesMax) continue;
         burstMessages = 0;
         bytes = 0;
         await new Promise<void>((resume) => clock.defer(resume));

@@ -46,8 +46,6 @@ const REDIAL_MS_MAX = 4000;
 const CHECK_GAP_MS_MAX = 400;
 /** The interval of `NODE_PROGRESS_TOPIC`. */
 const NODE_PROGRESS_MS = 100;
-/** The maximum number of unread messages. Watches fetch any changes that the node drops. */
-const RECEIVE_QUEUE_MAX = 1000;
 
 /**
  * Receives events from one healthy node for all watches of a client. The first node is chosen at
@@ -148,7 +146,6 @@ export class EventSubscriber {
       endpoint: next.events,
       topics: [NODE_PROGRESS_TOPIC, ...prefixTopics],
       auth: this.#options.auth,
-      receiveQueueMax: RECEIVE_QUEUE_MAX,
       onMessage: ([topic, body]) => topic && body && this.#onEvent(topic, body),
       // Do not rely on a reconnect, because another cluster may be listening there by then.
       onDisconnected: () => {

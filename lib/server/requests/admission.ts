@@ -19,8 +19,21 @@ import { handleLocalQuery } from './local-queries.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
 import type { RequestContext } from './responder.ts';
-import { type FramePart, recoverId, splitForwarded, splitFrames } from './split-requests.ts';
+import {
+  type FramePart,
+  readIds,
+  recoverId,
+  splitForwarded,
+  splitFrames,
+} from './split-requests.ts';
 import { Authorizer, checkClusterId, classifyRequest } from './validate.ts';
+
+/** A rejected message with more requests than this gets one error, without an ID. */
+const REJECTED_IDS_MAX = 64;
+const INTAKE_FULL = errorReply(
+  'BUSY',
+  'too many unprocessed requests, so this whole message was rejected; wait for replies and retry',
+);
 
 /**
  * Splits incoming messages into requests, validates them, and adds them to the pending table.
@@ -47,6 +60,13 @@ export class Admission {
       this.#admitAll(parts, createRequester(client, count, count > frames.length), admitted);
     }
     return admitted;
+  }
+
+  /** Rejects a message with little work, because such messages arrive faster than any others. */
+  reject({ client, frames }: ClientMessage): void {
+    const ids = readIds(frames, REJECTED_IDS_MAX) ?? [null];
+    const requester = createRequester(client, ids.length, ids.length > frames.length);
+    for (const id of ids) this.#reply(requester, id, '', INTAKE_FULL);
   }
 
   /**

@@ -114,6 +114,11 @@ export class RequestHandler {
     this.#dispatch(this.#admission.fromClients(messages));
   }
 
+  /** Replies `BUSY` to the requests of messages for which the intake queue has no room. */
+  rejectClientMessages(messages: readonly ClientMessage[]): void {
+    for (const message of messages) this.#admission.reject(message);
+  }
+
   /** Handles messages from other nodes' request handlers, and ignores all other peer messages. */
   onPeerMessage(message: PeerMessage): void {
     if (message.kind === 'Forward') this.#dispatch(this.#admission.fromNode(message));

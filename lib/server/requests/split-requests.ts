@@ -6,7 +6,7 @@ import {
 } from '../../protocol/client/multi-request.ts';
 import type { InvalidRequest, RequestId } from '../../protocol/client/request.ts';
 import { errorReply, readRequestId } from '../../protocol/client/request.ts';
-import { asBuffer } from '../../protocol/msgpack/walk.ts';
+import { asBuffer, MESSAGE_DEPTH_MAX, valueEnd } from '../../protocol/msgpack/walk.ts';
 import type { RequestContext } from './responder.ts';
 
 /** A fast-path batch, one request that is not parsed yet, or one that is already rejected. */
@@ -84,6 +84,21 @@ function hasSameBoundaries(
     }
   }
   return itemIndex === items.length;
+}
+
+/** Returns the IDs of the requests in a message, or null if there are more than `countMax`. */
+export function readIds(frames: readonly Buffer[], countMax: number): (RequestId | null)[] | null {
+  const ids: (RequestId | null)[] = [];
+  for (const frame of frames) {
+    let start = 0;
+    do {
+      const found = valueEnd(frame, start, MESSAGE_DEPTH_MAX);
+      const end = found < 0 ? frame.length : found;
+      if (ids.push(recoverId(frame.subarray(start, end))) > countMax) return null;
+      start = end;
+    } while (start < frame.length);
+  }
+  return ids;
 }
 
 /** Returns the ID of a request that made a parser throw, or null if reading the ID throws too. */

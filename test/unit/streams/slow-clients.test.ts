@@ -53,3 +53,26 @@ for (const isThreaded of [false, true]) {
     ]);
   });
 }
+
+test('a flood of large requests gets one reply each, or one per message of many', async (t) => {
+  const node = createNodeFixture();
+  await node.becomeLeader();
+  const padding = Buffer.alloc(1 << 20);
+  const ids = Array.from({ length: 70 }, (_, i) => i + 1);
+  for (const id of ids)
+    node.network.fromClients.push({ client: BOB, frames: [get(id, { padding })] });
+  node.network.fromClients.push({ client: BOB, frames: [Buffer.concat([get(71), get(72)])] });
+  node.network.fromClients.push({ client: BOB, frames: ids.map((id) => get(100 + id)) });
+  for (let i = 0; i < 5; i++) await node.settle();
+  const replies = node.network.takeReplies() as { id: number | null; code: string }[];
+  const sorted = replies.map(({ id }) => id).sort((a, b) => Number(a) - Number(b));
+  t.deepEqual(sorted, [null, ...ids, 71, 72]);
+  t.like(
+    replies.find(({ id }) => id === 72),
+    { code: 'BUSY', outcome: 'rejected' },
+  );
+  t.like(
+    replies.find(({ id }) => id === null),
+    { code: 'BUSY', outcome: 'rejected' },
+  );
+});

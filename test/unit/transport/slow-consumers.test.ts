@@ -7,7 +7,16 @@ import type { ClientRoute, NodeEndpoints } from '../../../lib/transport/network.
 import { openNetwork } from '../../../lib/transport/open-network.ts';
 import { SlowConsumerMetrics } from '../../../lib/transport/slow-consumers.ts';
 import { createRecordingLogger, type LoggedEvents } from './auth-fixture.ts';
-import { addresses, eventually, LIMITS, reader, withTimeout } from './network-fixture.ts';
+import {
+  addresses,
+  down,
+  eventually,
+  LIMITS,
+  open,
+  reader,
+  up,
+  withTimeout,
+} from './network-fixture.ts';
 import { dialAndHandshake } from './zmtp.ts';
 
 setFlagsFromString('--expose-gc');
@@ -174,4 +183,24 @@ test.serial('events that a stalled subscriber loses are reported once', async (t
   t.deepEqual(node.counted(), ['drop-events 1']);
   t.like(node.logged, [['consumer.slow', { action: 'drop-events' }]]);
   t.deepEqual(warnings, []);
+});
+
+test.serial('the link to a peer that does not read is reset at its limit in bytes', async (t) => {
+  const nodes = await addresses(2);
+  const logged: LoggedEvents = [];
+  const network = await openNetwork({
+    self: nodes[0] as NodeEndpoints,
+    limits: { ...LIMITS, peerMessages: 1024, peerQueueBytes: 32 << 20 },
+    logger: createRecordingLogger(logged),
+  });
+  t.teardown(() => network.close());
+  await open(t, nodes, 2);
+  network.setPeers(nodes.slice(1));
+  const links = reader(network.links);
+  t.deepEqual(await links.next(), up(2));
+  // The peer's ZeroMQ takes 64 messages, and the kernel takes some more.
+  for (let i = 0; i < 200; i++) t.true(network.toPeer(2, [MIB]));
+  await measureUntil(() => logged.length > 0);
+  t.like(logged, [['link.reset', { peer: 2 }]]);
+  t.deepEqual(await links.take(2), [down(2), up(2)]);
 });

@@ -36,10 +36,10 @@ function calmPhase(
 }
 
 for (const [figure, perMinute, name] of [
-  ['memoryMib', 8, /^memory/],
+  ['memoryMib', 9, /^memory/],
   ['files', 2, /^file descriptors/],
   ['threads', 0.25, /^threads/],
-  ['diskMib', 12, /^disk use/],
+  ['diskMib', 14, /^disk use/],
   ['cpuMs', 150, /^CPU time/],
   ['p99Ms', 5, /^p99/],
 ] as const) {
@@ -54,7 +54,7 @@ for (const [figure, perMinute, name] of [
 }
 
 test('the level check reports growth that only shows across restarts', (t) => {
-  const later = calmPhase(1, () => ({ diskMib: 900 }));
+  const later = calmPhase(1, () => ({ diskMib: 1500 }));
   t.regex(String(checkLevels([calmPhase(3), later], TIMED)), /^disk use .* since the first calm/);
 });
 

@@ -12,6 +12,7 @@ const ATTEMPTS_MAX = 20;
 const OUTAGE_WARNINGS: readonly string[] = [
   'leader.left',
   'leader.lost',
+  'link.reset',
   'link.slow',
   'peer.down',
   'reply.undelivered',

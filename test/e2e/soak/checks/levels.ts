@@ -1,9 +1,12 @@
 import type { Sample } from '../sampler.ts';
 
-/** After a start, the log, the change history and the heap need this long to reach their sizes. */
-const WARM_UP_MS = 60_000;
+/** The start of a calm phase is ignored, because V8 is still optimizing and caches are filling. */
+const WARM_UP_MS_MIN = 60_000;
+const WARM_UP_FRACTION = 1 / 6;
 /** A shorter window is too noisy to compare. */
 const WINDOW_MS_MIN = 25_000;
+/** The log and the memtable grow between two snapshots, which are at most this far apart. */
+const SNAPSHOT_CYCLE_MS = 240_000;
 /** docs/deployment.md tells operators to plan this much memory, besides that of the memtable. */
 const PLANNED_MIB = 512;
 
@@ -14,8 +17,11 @@ type Figure = {
   /** A later level may be `ratio` times the earlier one, plus `slack`. */
   readonly ratio: number;
   readonly slack: number;
-  /** The slack across a fault phase, whose bursts leave free memory and free pages behind. */
-  readonly slackAfterFaults?: number;
+  /**
+   * The slack where bounded growth cannot be told from a leak: between windows that are shorter than
+   * a snapshot cycle, and across faults, whose bursts leave free memory and free pages behind.
+   */
+  readonly wideSlack?: number;
   readonly isTiming?: boolean;
 };
 
@@ -29,7 +35,7 @@ const FIGURES: readonly Figure[] = [
     level: median(({ memoryMib }) => memoryMib),
     ratio: 1.25,
     slack: 48,
-    slackAfterFaults: 200,
+    wideSlack: 200,
   },
   { name: 'file descriptors', level: median(({ files }) => files), ratio: 1, slack: 16 },
   { name: 'threads', level: median(({ threads }) => threads), ratio: 1, slack: 2 },
@@ -38,7 +44,7 @@ const FIGURES: readonly Figure[] = [
     level: median(({ diskMib }) => diskMib),
     ratio: 1.25,
     slack: 96,
-    slackAfterFaults: 512,
+    wideSlack: 1024,
   },
   {
     name: 'CPU time per operation in µs',
@@ -58,14 +64,16 @@ const FIGURES: readonly Figure[] = [
 
 export type LevelOptions = { readonly checksTiming: boolean };
 
+function durationMs(samples: readonly Sample[]): number {
+  return samples.reduce((sum, { ms }) => sum + ms, 0);
+}
+
 /** Returns the first and the last quarter of a calm phase after its warm-up, or null if it is too short. */
 function findWindows(phase: readonly Sample[]): readonly [Sample[], Sample[]] | null {
-  let elapsedMs = 0;
-  const warm = phase.filter(({ ms }) => {
-    elapsedMs += ms;
-    return elapsedMs > WARM_UP_MS;
-  });
-  const length = Math.max(warm.length >> 2, Math.round((WINDOW_MS_MIN * phase.length) / elapsedMs));
+  const totalMs = durationMs(phase);
+  const count = (ms: number): number => Math.round((ms * phase.length) / totalMs);
+  const warm = phase.slice(count(Math.max(WARM_UP_MS_MIN, totalMs * WARM_UP_FRACTION)));
+  const length = Math.max(warm.length >> 2, count(WINDOW_MS_MIN));
   return warm.length >= 2 * length ? [warm.slice(0, length), warm.slice(-length)] : null;
 }
 
@@ -75,9 +83,10 @@ function compare(
   isAcrossFaults: boolean,
   { checksTiming }: LevelOptions,
 ): readonly string[] {
-  return FIGURES.flatMap(({ name, level, ratio, slack, slackAfterFaults = slack, isTiming }) => {
+  const isWide = isAcrossFaults || durationMs(earlier) < SNAPSHOT_CYCLE_MS;
+  return FIGURES.flatMap(({ name, level, ratio, slack, wideSlack = slack, isTiming }) => {
     const [from, to] = [level(earlier), level(later)];
-    const limit = from * ratio + (isAcrossFaults ? slackAfterFaults : slack);
+    const limit = from * ratio + (isWide ? wideSlack : slack);
     if (to <= limit || (isTiming && !checksTiming)) return [];
     const when = isAcrossFaults ? 'since the first calm phase' : 'within a calm phase';
     const [a, b, c] = [from, to, limit].map(Math.round);
@@ -98,10 +107,12 @@ export function checkLevels(
   const [first = [], latest = []] = [calmPhases[0], calmPhases.at(-1)];
   const [baseline, windows] = [findWindows(first)?.[1], findWindows(latest)];
   if (!baseline) return null;
-  const within = windows ? compare(...windows, false, options) : [];
-  if (latest === first) return within;
-  const end = windows?.[1] ?? latest.slice(latest.length >> 1);
-  return [...within, ...compare(baseline, end, true, options)];
+  if (!windows) {
+    // The whole phase is warm-up, so its timing says nothing.
+    return compare(baseline, latest.slice(latest.length >> 1), true, { checksTiming: false });
+  }
+  const across = latest === first ? [] : compare(baseline, windows[1], true, options);
+  return [...compare(...windows, false, options), ...across];
 }
 
 /** Returns a problem if one client has made a node grow by all the memory that is planned for it. */

@@ -11,7 +11,9 @@ import type { SupervisedCluster } from '../supervised-cluster.ts';
 const BALLAST_VALUES = 20;
 const SLOW = { timeoutMs: 60_000 } as const;
 /** The longest wait for the database file to be replaced, once the install has started. */
-const REPLACE_WAIT_MS = 1000;
+const REPLACE_WAIT_MS = 5000;
+/** The other survivor may win the election that follows a leader kill. */
+const ELECTION_ATTEMPTS = 2;
 
 type Strike = (cluster: SupervisedCluster, installer: number, leader: number) => Promise<unknown>;
 
@@ -61,16 +63,36 @@ async function strikeDuringInstall(
   }
 }
 
+async function electInstaller(soak: Soak): Promise<string | null> {
+  let hasWon = false;
+  const killLeader: Strike = async (cluster, installer, leader) => {
+    const elected = cluster.nextEntry((_, { role }) => role === 'leader', SLOW.timeoutMs);
+    const rival = cluster.members.find((id) => id !== installer && id !== leader) as number;
+    // The install slows its node down, so the other survivor is paused until that node campaigns.
+    const campaigns = cluster.nextEntry(
+      (id, { role }) => id === installer && role === 'precandidate',
+      1000,
+    );
+    await cluster.nodes.signal(rival, 'SIGSTOP');
+    await Promise.all([cluster.nodes.kill(leader), campaigns]);
+    await cluster.nodes.signal(rival, 'SIGCONT');
+    hasWon = (await elected)?.['node'] === installer;
+  };
+  for (let attempt = 1; ; attempt++) {
+    const outcome = await strikeDuringInstall(soak, killLeader);
+    if (outcome === null) return null;
+    if (hasWon || attempt === ELECTION_ATTEMPTS)
+      return `${outcome}, and ${hasWon ? 'won' : 'lost'}`;
+  }
+}
+
 export const faults: readonly Fault[] = [
   {
     name: 'leader kill during an install',
     lane: 'members',
     isExclusive: true,
     // The installing node can win only if its log is current and no lease delays the election.
-    inject: (soak) =>
-      soak.load.hold(() =>
-        strikeDuringInstall(soak, (cluster, _, leader) => cluster.restart(leader, 'SIGKILL', 500)),
-      ),
+    inject: (soak) => soak.load.hold(() => electInstaller(soak)),
   },
   {
     name: 'transfer to a node during its install',

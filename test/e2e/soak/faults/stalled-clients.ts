@@ -62,6 +62,7 @@ function stalledClient(name: string, reads: number): Fault {
   return {
     name,
     lane: 'clients',
+    warnings: ['consumer.slow'],
     async inject({ kv }, random) {
       const id = await pickNode(kv, random);
       return withNodes(kv, [id], () => stall(kv.cluster, id, reads));

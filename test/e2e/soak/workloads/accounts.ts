@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import type { TxnOp } from '../../../../lib/client/client.ts';
+import { retryUntilDone } from '../../cluster.ts';
 import { until } from '../../members.ts';
 import type { Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
@@ -17,7 +18,7 @@ function verifyTotal(source: string, balances: readonly unknown[]): void {
 /** Transfers amounts between accounts in transactions. Reads and a mirror must see a total of 0. */
 export const start: Workload = async ({ kv: { cluster, requests }, load, report }, random) => {
   const { client } = cluster;
-  await settleAll(ACCOUNTS.map((key) => client.put(key, 0)));
+  await settleAll(ACCOUNTS.map((key) => retryUntilDone(() => client.increment(key, 0))));
   const mirror = await cluster.nodes.client().mirror<number>(PREFIX);
   void report.attempt('mirror', async () => {
     for await (const rev of mirror.updates())
@@ -46,7 +47,7 @@ export const start: Workload = async ({ kv: { cluster, requests }, load, report 
   // Two transfers race, so that some conditions fail.
   load.every('transactions', INTERVAL_MS, () => settleAll([transfer(), transfer()]));
   return async () => {
-    const { entries } = await client.prefix(PREFIX);
+    const { entries } = await retryUntilDone(() => client.prefix(PREFIX));
     const rev = Math.max(...entries.map((entry) => entry.rev));
     await until(
       `the mirror to reach rev ${rev}`,

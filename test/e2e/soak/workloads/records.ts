@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Client, KeyValue, ReadOptions } from '../../../../lib/client/client.ts';
+import { retryUntilDone } from '../../cluster.ts';
 import type { Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
 
@@ -67,7 +68,7 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }, rando
     for (const entry of entries) verify(entry.key, entry);
   }
 
-  await settleAll(Array.from({ length: KEYS }, (_, i) => write(toKey(i))));
+  await settleAll(Array.from({ length: KEYS }, (_, i) => retryUntilDone(() => write(toKey(i)))));
   load.every('records', INTERVAL_MS, async () => {
     const first = random.integer(0, KEYS - PAGE);
     const key = toKey(first);
@@ -89,5 +90,5 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }, rando
       verifyPage(await send(() => reader.readAll({ prefix: PREFIX, ...options })), 0, KEYS);
   });
   return async () =>
-    verifyPage(await client.readAll({ prefix: PREFIX, timeoutMs: 30_000 }), 0, KEYS);
+    verifyPage(await retryUntilDone(() => client.readAll({ prefix: PREFIX })), 0, KEYS);
 };

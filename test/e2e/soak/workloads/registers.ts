@@ -11,6 +11,7 @@ import type { Workload } from '../context.ts';
 import { isOutage, settleAll } from '../load.ts';
 import type { Requests } from '../requests.ts';
 
+const PREFIX = 'registers/';
 const INTERVAL_MS = 250;
 const OPERATIONS_PER_CLIENT = 8;
 const OPTIONS = { timeoutMs: 3000 } as const;
@@ -77,14 +78,16 @@ class Window {
 export const start: Workload = async ({ kv: { cluster, requests }, load }, random) => {
   let count = 0;
   load.every('registers', INTERVAL_MS, async () => {
-    const window = new Window(`registers/${count++}`, requests, random);
+    const key = `${PREFIX}${String(count++).padStart(8, '0')}`;
+    const window = new Window(key, requests, random);
     const clients = [cluster.client, ...cluster.members.map((id) => cluster.nodeClient(id))];
     const finished = settleAll(clients.map((client, i) => window.runClient(client, i)));
     await Promise.allSettled([finished]);
     const problem = checkRegisters(window.history);
     assert.ok(problem === null, String(problem));
     await finished;
-    await requests.write(() => cluster.client.deletePrefix('registers/'));
+    // A delete that timed out may take effect later, so it must not cover the next key.
+    await requests.write(() => cluster.client.deleteRange(PREFIX, `${key}\0`));
   });
   return undefined;
 };

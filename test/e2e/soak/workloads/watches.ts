@@ -60,14 +60,14 @@ export const start: Workload = async ({ kv: { cluster, requests }, load, report 
         throw error;
       });
     const [low, high] = [acknowledged + 1, acknowledged + 1 + unknown];
-    [acknowledged, unknown] = [value, Math.max(0, high - value)];
+    [acknowledged, unknown] = [value, load.toleratesOutages ? Math.max(0, high - value) : 0];
     assert.ok(
       value >= low && value <= high,
       `an increment returned ${value} instead of ${low} to ${high}`,
     );
   });
   return async () => {
-    const { at, value = 0 } = await client.get<number>(COUNTER);
+    const { at, value = 0 } = await retryUntilDone(() => client.get<number>(COUNTER));
     await until(
       `the watch of all keys to reach rev ${at}`,
       async () => revs.last,

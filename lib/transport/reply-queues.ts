@@ -7,7 +7,7 @@ import type { SlowConsumerMetrics } from './slow-consumers.ts';
 import { REPLY_MESSAGES_MAX } from './sockets.ts';
 
 /** The limits on unread replies, in bytes (docs/protocol.md#unread-replies). */
-export const REPLY_LIMITS = {
+const LIMITS = {
   /** The requests of a client with this much unread are rejected. */
   client: 64 << 20,
   /** Once all clients together have this much unread, `reserved` replaces `client`. */
@@ -54,7 +54,6 @@ class Backlog {
 export type ReplyQueuesOptions = {
   readonly logger: Logger;
   readonly slowConsumers?: SlowConsumerMetrics | undefined;
-  readonly replyLimits?: typeof REPLY_LIMITS;
 };
 
 /**
@@ -65,7 +64,6 @@ export class ReplyQueues {
   readonly #socket: Pick<Router, 'send' | 'closed'>;
   readonly #logger: Logger;
   readonly #metrics: SlowConsumerMetrics | undefined;
-  readonly #limits: typeof REPLY_LIMITS;
   /** By routing ID. A client that reads its replies has an entry only during a send. */
   readonly #backlogs = new Map<string, Backlog>();
   readonly #inSocket = new RetainedBytes<string>((retained) => this.#setRetained(retained));
@@ -76,7 +74,6 @@ export class ReplyQueues {
     this.#socket = socket;
     this.#logger = rateLimited(options.logger, { by: ['reason', 'action'] });
     this.#metrics = options.slowConsumers;
-    this.#limits = options.replyLimits ?? REPLY_LIMITS;
   }
 
   /** See `Network.toClient`. */
@@ -85,12 +82,12 @@ export class ReplyQueues {
     const backlog = this.#backlogOf(route.toString('latin1'));
     this.#enqueue(backlog, [route, ...envelope, ...replies]);
     if (!backlog.isSending) this.#sendNext(backlog);
-    while (this.#overflowBytes > this.#limits.overflow) this.#dropLargestOverflow();
+    while (this.#overflowBytes > LIMITS.overflow) this.#dropLargestOverflow();
   }
 
   /** See `Network.isSlowClient`. */
   isSlow({ route, principal }: ClientRoute, unsentBytes: number): boolean {
-    if (this.#bytes + unsentBytes < this.#limits.reserved) return false;
+    if (this.#bytes + unsentBytes < LIMITS.reserved) return false;
     const key = route.toString('latin1');
     const bytes = (this.#backlogs.get(key)?.bytes ?? 0) + unsentBytes;
     if (!this.#isOverLimit(bytes)) return false;
@@ -115,8 +112,9 @@ export class ReplyQueues {
   }
 
   #isOverLimit(bytes: number): boolean {
-    const { client, total, reserved } = this.#limits;
-    return bytes >= (this.#bytes >= total ? reserved : client);
+    const { client, total, reserved } = LIMITS;
+    // The overflow does not count, so that one client cannot use up the total.
+    return bytes >= (this.#bytes - this.#overflowBytes >= total ? reserved : client);
   }
 
   #backlogOf(key: string): Backlog {

@@ -127,7 +127,9 @@ test.serial('only the client that overflows the queue loses its replies', async 
   const node = await openNode(t);
   const [late, hog] = [await node.connectClient(), await node.connectClient()];
   node.reply(late.route, 50);
-  node.reply(hog.route, 140);
+  node.reply(hog.route, 120);
+  t.false(node.isSlow(late.route), 'one client cannot use up the total');
+  node.reply(hog.route, 20);
   t.deepEqual(node.counted(), ['drop-replies 1']);
   t.like(node.logged, [['reply.undelivered', { reason: 'full' }]]);
   for (let i = 0; i < 50; i++) await withTimeout(late.socket.receive(), 'no reply');

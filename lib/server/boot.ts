@@ -134,7 +134,14 @@ export function restoreConfigurations(
   return [{ index: Math.min(index, base.index), configuration }, ...configurations];
 }
 
-function createRaftSettings({ raft, snapshot }: Config): RaftSettings {
+/** The part of the configuration that the settings of the Raft core are derived from. */
+export type RaftConfig = {
+  readonly raft: Config['raft'];
+  readonly snapshot: Pick<Config['snapshot'], 'keepEntries'>;
+};
+
+/** Derives the timeouts and limits of the Raft core, for a real node and for a simulated one. */
+export function createRaftSettings({ raft, snapshot }: RaftConfig): RaftSettings {
   return {
     heartbeatMs: raft.heartbeat,
     electionMsMin: raft.election[0],

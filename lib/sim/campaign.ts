@@ -84,10 +84,11 @@ export class Campaign {
   /**
    * Runs seeds until one fails or a limit is reached.
    *
+   * @param selectSystem returns the system that a seed tests.
    * @param onResult is called after each run, and before a failing run is shrunk.
    */
-  async run<A>(
-    system: SystemUnderTest<A>,
+  async run(
+    selectSystem: (seed: number) => SystemUnderTest<unknown>,
     options: SimulateOptions,
     onResult: (result: RunResult) => void = () => {},
   ): Promise<SimulationFailure | null> {
@@ -95,7 +96,7 @@ export class Campaign {
     const { shrinkSeconds = SHRINK_SECONDS } = options;
     for (let seed = firstSeed; seed < firstSeed + seeds && this.seconds < seconds; seed += 1) {
       const runWith = (changed: PlanChanges): Promise<RunResult> =>
-        runPlan(generatePlan(seed, changed), system);
+        runPlan(generatePlan(seed, changed), selectSystem(seed));
       const result = await runWith(changes);
       this.#add(result);
       const isSame = !twice || result.violation || (await runWith(changes)).hash === result.hash;

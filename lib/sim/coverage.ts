@@ -5,6 +5,7 @@ import { enabledVersion } from '../raft/membership/cluster-version.ts';
 import type { Output } from '../raft/output.ts';
 import { proposedRequestIds } from '../raft/proposals.ts';
 import type { Configuration } from '../raft/types.ts';
+import type { CommittedEntry, KvRequest } from './history/operation.ts';
 import { isSpare } from './identity.ts';
 
 /** Rare situations that a campaign must reach to be meaningful, each with its description. */
@@ -54,6 +55,10 @@ export const COVERAGE_POINTS = {
   snapshotDropped: 'a snapshot transfer fails and is restarted',
   logReplaced: 'a snapshot replaces a log that has conflicting entries',
   installed: 'a state machine is restored from a snapshot, received or local',
+  flushOverlapped: 'writes continue while the memtable is partly flushed',
+  snapshotOverlapped: 'writes are applied while the database is flushed for a snapshot',
+  sessionReordered: 'a write is committed after a later write of the same session',
+  machineCalled: 'a command of an embedded machine is committed',
   sessionExpired: 'a client writes in an expired session',
   leaseExpired: 'a client writes with an expired lease',
   overtaken: 'a paused lock holder finds that another client has taken over',
@@ -186,6 +191,24 @@ export function countCoverage(
     change,
   };
   for (const [name, isHit] of DETECTOR_ENTRIES) if (isHit(observed)) counts[name] += 1;
+}
+
+/** Counts the coverage points that the committed requests of a run have reached. */
+export function countLogCoverage(
+  counts: Record<CoveragePoint, number>,
+  committed: readonly CommittedEntry<unknown>[],
+): void {
+  const sessions = new Map<number, { newest: number; readonly seen: Set<number> }>();
+  for (const { ask } of committed) {
+    const { op, session: id, seq } = (ask ?? {}) as Partial<KvRequest>;
+    if (op === 'call') counts.machineCalled += 1;
+    if (id === undefined || seq === undefined) continue;
+    const session = sessions.get(id) ?? { newest: 0, seen: new Set() };
+    sessions.set(id, session);
+    if (seq < session.newest && !session.seen.has(seq)) counts.sessionReordered += 1;
+    session.newest = Math.max(session.newest, seq);
+    session.seen.add(seq);
+  }
 }
 
 function getRequestIds(input: Turn['inputs'][number]): readonly number[] {

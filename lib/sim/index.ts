@@ -54,7 +54,7 @@ export async function simulate<A>(
   options: SimulateOptions,
 ): Promise<SimulationResult> {
   const campaign = new Campaign();
-  const failed = await campaign.run(system, options);
+  const failed = await campaign.run(() => system, options);
   return { failed, summary: campaign.summary() };
 }
 

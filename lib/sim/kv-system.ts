@@ -8,24 +8,20 @@ import type {
   OperationResult,
 } from './history/operation.ts';
 import { checkWitness } from './history/witness.ts';
-import type { ClientsPlan } from './plan.ts';
+import type { ClientsPlan, Plan } from './plan.ts';
 import type { Prng } from './prng.ts';
-import type { SessionWorkload, SystemUnderTest, Workload } from './system-under-test.ts';
+import type { SystemUnderTest, Workload } from './system-under-test.ts';
+import { generateColdKeyRequest } from './workloads/cold-keys.ts';
+import { SharedSessions } from './workloads/shared-sessions.ts';
 import { generateVersion4Request } from './workloads/version-4-requests.ts';
 
-/** The change log is kept short, so that clients run into compaction. */
-const LIMITS = {
-  valueBytes: 1 << 16,
-  history: { revs: 50, bytes: 1 << 20 },
-  sessions: 1000,
-  leases: 1000,
-  digestEvery: 16,
-};
+const LIMITS = { valueBytes: 1 << 16, sessions: 1000, leases: 1000, digestEvery: 16 };
 
 /** raftmq's key-value database as a system under test. */
 export const kvSystem: SystemUnderTest<KvRequest> = {
-  openMachine: (tables) => openInMemory(tables, LIMITS),
-  asking: ({ clients }) => new KvWorkload(clients),
+  openMachine: (tables, { database: { historyRevs: revs, writeBack } }) =>
+    openInMemory(tables, { ...LIMITS, history: { revs, bytes: 1 << 20 } }, writeBack),
+  asking: (plan) => new KvWorkload(plan),
   checkHistory: (history) => {
     const [violation] = checkWitness(history, new DatabaseModel());
     return violation ? `${violation.rule}: ${violation.sentence}` : null;
@@ -51,25 +47,33 @@ const WRITES: readonly string[] = [
   'lease.keep',
 ];
 
+const COLD_KEY_PROBABILITY = 0.4;
+
 /**
  * The key-value workload. Half of its requests are reads, and each written value identifies its
  * request.
  */
 class KvWorkload implements Workload<KvRequest> {
-  readonly sessions?: SessionWorkload<KvRequest>;
+  readonly sessions?: SharedSessions<KvRequest>;
   readonly #plan: ClientsPlan;
+  readonly #coldKeys: number;
   /** The last rev and value that any client has seen for each key. */
   readonly #lastSeen = new Map<string, { rev: number; value: string | null }>();
   /** The granted leases, newest first. */
   readonly #leases: number[] = [];
 
-  constructor(plan: ClientsPlan) {
-    this.#plan = plan;
-    if (plan.hasSessions) this.sessions = createSessionWorkload(plan);
+  constructor({ clients, database }: Plan) {
+    this.#plan = clients;
+    this.#coldKeys = database.coldKeys;
+    if (!clients.hasSessions) return;
+    const open = { op: 'session.open', ttl: clients.ttlMs };
+    this.sessions = new SharedSessions<KvRequest>(open, ({ op }) => WRITES.includes(op));
   }
 
   draw(prng: Prng, id: number): KvRequest {
     const { hasTransactions, hasLeases, paddingBytes } = this.#plan;
+    if (this.#coldKeys > 0 && prng.happens(COLD_KEY_PROBABILITY))
+      return generateColdKeyRequest(prng, id, this.#coldKeys);
     const roll = prng.between(0, 1);
     const key = this.#generateKey(prng);
     const value = `${id}:${'.'.repeat(prng.integer(0, paddingBytes))}`;
@@ -156,6 +160,7 @@ class KvWorkload implements Workload<KvRequest> {
   }
 
   learn(_: number, request: KvRequest, result: OperationResult): void {
+    this.sessions?.onComplete(request);
     if (result.kind !== 'ok') return;
     const { rev, value, found, deleted, swapped, lease } = result.reply;
     const { op, key } = request;
@@ -165,24 +170,4 @@ class KvWorkload implements Workload<KvRequest> {
     const written = String(op === 'get' ? value : request.value);
     this.#lastSeen.set(key, { rev, value: isAbsent ? null : written });
   }
-}
-
-const ACKED_EVERY = 8;
-
-/** Creates the session logic for clients that have one write in flight at a time. */
-function createSessionWorkload({ ttlMs }: ClientsPlan): SessionWorkload<KvRequest> {
-  return {
-    open: { op: 'session.open', ttl: ttlMs },
-    opened: (result) =>
-      result.kind === 'ok' ? { id: Number(result.reply['session']), next: 1 } : null,
-    within: (request, session) => {
-      if (!WRITES.includes(request.op)) return request;
-      const seq = session.next;
-      session.next += 1;
-      // Acknowledge only occasionally, so that late duplicates can still find their cached reply.
-      const acked = seq % ACKED_EVERY === 0 ? { acked: seq - 1 } : {};
-      return { ...request, session: session.id, seq, ...acked };
-    },
-    hasPlace: ({ seq }) => seq !== undefined,
-  };
 }

@@ -23,6 +23,7 @@ import type { History, Operation } from './history/operation.ts';
 import type { Plan } from './plan.ts';
 import type { Prng } from './prng.ts';
 import type { SystemUnderTest, Workload } from './system-under-test.ts';
+import { SharedSessions } from './workloads/shared-sessions.ts';
 
 /** A call of the command or query `name`. */
 export type GeneratedCall = { readonly name: string; readonly input?: unknown };
@@ -101,6 +102,7 @@ function createWorkload(
     version,
     state: encodeExact(machine.initial(), 'state'),
   };
+  const sessions = new SharedSessions<MachineRequest>(OPEN_SESSION, ({ op }) => op === 'call');
   let isEnabled = false;
   return {
     draw: (prng) => {
@@ -119,20 +121,14 @@ function createWorkload(
         ...encodeInput(input),
       };
     },
-    learn: (_, { op }, result) => {
-      if (result.kind === 'ok' && op === enable.op) isEnabled = true;
+    learn: (_, request, result) => {
+      sessions.onComplete(request);
+      if (result.kind === 'ok' && request.op === enable.op) isEnabled = true;
       // Some scenarios replace the cluster with a new one.
       if (result.kind === 'rejected' && result.code === 'NOT_READY') isEnabled = false;
     },
     isLocal: () => false,
-    sessions: {
-      open: OPEN_SESSION,
-      opened: (result) =>
-        result.kind === 'ok' ? { id: Number(result.reply['session']), next: 1 } : null,
-      within: (request, session) =>
-        request.op === 'call' ? { ...request, session: session.id, seq: session.next++ } : request,
-      hasPlace: (request) => 'seq' in request,
-    },
+    sessions,
   };
 }
 

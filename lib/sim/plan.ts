@@ -1,6 +1,6 @@
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
-import type { RaftSettings } from '../raft/settings.ts';
 import type { NodeId } from '../raft/types.ts';
+import { createRaftSettings, type RaftConfig } from '../server/boot.ts';
 import { FAULT_NAMES, type Fault } from './faults/kinds.ts';
 import { generateSchedule } from './faults/schedule.ts';
 import { isSpare, SPARES } from './identity.ts';
@@ -55,7 +55,8 @@ function generateBasePlan(
   without: readonly Fault[],
   changes: PlanChanges,
 ) {
-  const settings = generateSettings(prng);
+  const config = generateConfig(prng);
+  const settings = createRaftSettings(config);
   const { electionMsMax } = settings;
   const randomSize = prng.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 5, 7]);
   const size = changes.size ?? randomSize;
@@ -69,6 +70,9 @@ function generateBasePlan(
     size,
     /** The nodes that are added during the run. */
     spares: SPARES.filter((id) => actions.some(({ whom }) => whom.id === id)),
+    /** The Raft settings as an operator would write them. */
+    config,
+    /** What a starting node derives from `config`. */
     settings,
     /** The duration of the fault phase. */
     troubleMs: changes.troubleMs ?? troubleMs,
@@ -79,6 +83,7 @@ function generateBasePlan(
     network: generateNetwork(prng, electionMsMax),
     disk: generateDisk(prng, electionMsMax),
     snapshots: generateSnapshots(prng),
+    database: generateDatabase(derivePrng(seed, 'database')),
     /** The maximum relative clock drift, in either direction. */
     drift: prng.pick([0.001, 0.02, 0.1]),
     clients: generateClients(prng, electionMsMax),
@@ -101,12 +106,14 @@ export function applyPlanChanges(
   { without = [], keep, connections, calm = 1 }: PlanChanges,
 ): Plan {
   const { network, clients, actions } = plan;
-  const { electionMsMin } = plan.settings;
   const has = (fault: Fault): boolean => !without.includes(fault);
   const kept = (keep?.flatMap((index) => actions[index] ?? []) ?? actions).filter(({ fault }) =>
     has(fault),
   );
   const drift = has('drift') ? plan.drift : 0;
+  // The smallest `raft.clockDrift` that covers the slowest and the fastest clock.
+  const clockDrift = 100 * ((1 + drift) / (1 - drift) - 1);
+  const config = { ...plan.config, raft: { ...plan.config.raft, clockDrift } };
   const parts = Object.fromEntries(
     Object.entries(network.parts).map(([fault, probability]) => [
       fault,
@@ -115,8 +122,8 @@ export function applyPlanChanges(
   ) as NetworkPlan['parts'];
   return {
     ...plan,
-    // The longest lease that is safe between the slowest and the fastest clock.
-    settings: { ...plan.settings, leaseMs: (electionMsMin * (1 - drift)) / (1 + drift) },
+    config,
+    settings: createRaftSettings(config),
     drift,
     network: { ...network, parts },
     clients: {
@@ -131,21 +138,22 @@ export function applyPlanChanges(
   };
 }
 
-function generateSettings(prng: Prng): RaftSettings {
-  const heartbeatMs = prng.pick([10, 20, 50]);
-  const electionMsMin = heartbeatMs * prng.pick([4, 6]);
+function generateConfig(prng: Prng): RaftConfig {
+  const heartbeat = prng.pick([10, 20, 50]);
+  const election = heartbeat * prng.pick([4, 6]);
   return {
-    heartbeatMs,
-    electionMsMin,
-    electionMsMax: electionMsMin * 2,
-    leaseMs: electionMsMin,
-    diskStallMs: electionMsMin * prng.pick([2, 5, 15]),
-    inflightMessagesMax: prng.pick([1, 2, 8, 64]),
-    inflightBytesMax: prng.pick([200, 2000, 1 << 20]),
-    messageBytesMax: prng.pick([100, 600, 1 << 16]),
-    windowBytesMax: prng.pick([0, 500, 4000, 1 << 20]),
-    uncommittedBytesMax: prng.pick([400, 4000, 1 << 20]),
-    keepEntries: prng.pick([0, 5, 50]),
+    raft: {
+      heartbeat,
+      election: [election, 2 * election],
+      clockDrift: 0,
+      diskStall: election * prng.pick([2, 5, 15]),
+      inflightMessages: prng.pick([1, 2, 8, 64]),
+      inflightBytes: prng.pick([200, 2000, 1 << 20]),
+      messageBytes: prng.pick([100, 600, 1 << 16]),
+      windowBytes: prng.pick([0, 500, 4000, 1 << 20]),
+      uncommittedBytes: prng.pick([400, 4000, 1 << 20]),
+    },
+    snapshot: { keepEntries: prng.pick([0, 5, 50]) },
   };
 }
 
@@ -178,7 +186,7 @@ function generateClients(prng: Prng, electionMsMax: number) {
     /** Whether clients contend for locks and elections. */
     hasPrograms: prng.happens(0.3),
     /** Whether nodes publish all events, and some keys are watched. */
-    isWatched: prng.happens(0.3),
+    isWatched: prng.happens(0.4),
   };
 }
 
@@ -215,6 +223,21 @@ function generateDisk(prng: Prng, electionMsMax: number) {
     segmentBytes: prng.pick([2048, 8192, 65_536]),
     /** The idle time after which the log writes a marker to confirm its last batch. */
     idleMs: prng.pick([5, 50]),
+  };
+}
+
+/** Generates limits that are small enough for a short run to reach. */
+function generateDatabase(prng: Prng) {
+  return {
+    /** The number of rarely written keys, besides the few that the clients contend for. */
+    coldKeys: prng.pick([0, 60, 300]),
+    /** The number of changes that are kept for watches. */
+    historyRevs: prng.pick([3, 10, 50]),
+    writeBack: {
+      rows: prng.pick([4, 8, 32]),
+      bytes: 64 * 1024,
+      generationBytes: prng.pick([1024, 4096]),
+    },
   };
 }
 

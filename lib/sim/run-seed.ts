@@ -1,8 +1,9 @@
+import { selectSystem } from './built-in-systems.ts';
 import { runLivenessPhase } from './checkers/liveness.ts';
+import { countLogCoverage } from './coverage.ts';
 import { FaultInjector } from './faults/injector.ts';
 import { checkOrigins } from './faults/origins.ts';
 import { checkRebootstrap } from './faults/rebootstrap.ts';
-import { kvSystem } from './kv-system.ts';
 import { generatePlan, type Plan, type PlanChanges } from './plan.ts';
 import { Simulation } from './simulation.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
@@ -13,15 +14,15 @@ import { Violation } from './violation.ts';
 export type RunResult = Readonly<Awaited<ReturnType<typeof runPlan>>>;
 
 /**
- * Runs one seed against the key-value database. The cluster must stay safe during the fault phase,
- * and converge during the liveness phase that follows.
+ * Runs one seed against its built-in system. The cluster must stay safe during the fault phase, and
+ * converge during the liveness phase that follows.
  */
 export function runSeed(
   seed: number,
   changes: PlanChanges = {},
   tracers: readonly Tracer[] = [],
 ): Promise<RunResult> {
-  return runPlan(generatePlan(seed, changes), kvSystem, tracers);
+  return runPlan(generatePlan(seed, changes), selectSystem(seed), tracers);
 }
 
 /** Runs a plan against any system under test. */
@@ -42,7 +43,9 @@ export async function runPlan(
     injector.stop();
     await runLivenessPhase(sim, injector.operator);
     const { operations } = sim.clients;
-    const problem = system.checkHistory({ operations, committed: sim.committed }, plan);
+    const { committed } = sim;
+    countLogCoverage(sim.checker.coverage, committed);
+    const problem = system.checkHistory({ operations, committed }, plan);
     if (problem !== null) throw new Violation('history', problem);
     await checkRebootstrap(sim);
     await checkOrigins(sim);

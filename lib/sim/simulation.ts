@@ -23,7 +23,7 @@ import type { LifetimeChecker, SystemUnderTest } from './system-under-test.ts';
 import { Fingerprint, type Tracer } from './trace/tracer.ts';
 import { invariant, Violation } from './violation.ts';
 import { SimClients } from './workloads/clients.ts';
-import { NewLeaderReads } from './workloads/new-leader-reads.ts';
+import { LeaderReads } from './workloads/leader-reads.ts';
 import { RECIPE_KINDS, RecipeWorkload } from './workloads/recipes.ts';
 import { WatchWorkload } from './workloads/watches.ts';
 
@@ -63,7 +63,7 @@ export class Simulation implements SimContext {
     this.plan = plan;
     this.system = system;
     this.#checkLifetimes = system.watchLives?.(plan);
-    this.#tracers = [this.fingerprint, new NewLeaderReads(this), ...tracers];
+    this.#tracers = [this.fingerprint, new LeaderReads(this), ...tracers];
     const spares = [...plan.spares, ...(plan.endings.includes('twin') ? [DUPLICATE_ID] : [])];
     this.offline = new Set(spares);
     const ids = [...Array.from({ length: plan.size }, (_, i) => i + 1), ...spares];

@@ -1,7 +1,7 @@
+import { selectSystem } from '../../sim/built-in-systems.ts';
 import { Campaign, type SimulationFailure } from '../../sim/campaign.ts';
 import { COVERAGE_POINT_NAMES, COVERAGE_POINTS } from '../../sim/coverage.ts';
 import { FAULT_NAMES, type Fault } from '../../sim/faults/kinds.ts';
-import { kvSystem } from '../../sim/kv-system.ts';
 import { generatePlan, type PlanChanges } from '../../sim/plan.ts';
 import { runSeed } from '../../sim/run-seed.ts';
 import { formatReplayFlags } from '../../sim/shrink.ts';
@@ -41,7 +41,7 @@ async function simulate(options: SimulateOptions): Promise<number> {
   const { json } = options;
   const campaign = new Campaign();
   let lastProgressAt = performance.now();
-  const failed = await campaign.run(kvSystem, options, ({ seed, violation }) => {
+  const failed = await campaign.run(selectSystem, options, ({ seed, violation }) => {
     if (json) return;
     if (violation)
       return printLine(`seed ${seed} violates an invariant: ${violation.message}\nshrinking…`);

@@ -192,7 +192,7 @@ export class SimNode {
       {
         owner: identity,
         segmentBytes,
-        tailBytes: plan.settings.windowBytesMax,
+        tailBytes: plan.config.raft.windowBytes,
         timer: this.host.clock,
         inThreadBytes: plan.disk.inThreadBytes,
         idleMs: plan.disk.idleMs,

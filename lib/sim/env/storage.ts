@@ -52,7 +52,7 @@ export class SimStorage {
   readonly #prng: Prng;
   disk: MemoryDisk;
   snapshots: MemoryDisk;
-  #tables = new MemoryTables();
+  #tables: MemoryTables;
   /** True if the database was closed cleanly, and is therefore durable. */
   #isClosed = false;
   #faults = NO_FAULTS;
@@ -70,6 +70,16 @@ export class SimStorage {
     this.#prng = derivePrng(sim.plan.seed, 'disk', host.id);
     this.disk = new MemoryDisk(this.#options());
     this.snapshots = new MemoryDisk(this.#options());
+    this.#tables = this.#createTables();
+  }
+
+  #createTables(): MemoryTables {
+    return new MemoryTables({
+      pause: () => new Promise((resolve) => this.#host.clock.defer(resolve)),
+      count: (point) => {
+        this.#sim.checker.coverage[point] += 1;
+      },
+    });
   }
 
   onProcessStart(): void {
@@ -80,7 +90,7 @@ export class SimStorage {
   clear(): void {
     this.disk = new MemoryDisk(this.#options());
     this.snapshots = new MemoryDisk(this.#options());
-    this.#tables = new MemoryTables();
+    this.#tables = this.#createTables();
   }
 
   /** Copies the log and snapshots of another storage. The database is rebuilt from them. */
@@ -113,7 +123,7 @@ export class SimStorage {
     const random = (): number => this.#prng.between(0, 1);
     this.disk = this.disk.crash(random, crash, this.#options());
     this.snapshots = this.snapshots.crash(random, crash, this.#options());
-    if (!this.#isClosed) this.#tables = new MemoryTables();
+    if (!this.#isClosed) this.#tables = this.#createTables();
   }
 
   get isFull(): boolean {

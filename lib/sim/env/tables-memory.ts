@@ -17,6 +17,15 @@ import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
 import { StorageError } from '../../util/errors.ts';
 
+/** The simulated process in which the tables are open. */
+export type TablesHost = {
+  /** Lets other events run between two steps of a flush. */
+  pause(): Promise<void>;
+  count(point: 'flushOverlapped' | 'snapshotOverlapped'): void;
+};
+
+const NO_HOST: TablesHost = { pause: async () => {}, count: () => {} };
+
 /**
  * An in-memory replacement for LMDB that returns the same results in the same order. It is suitable
  * for up to about 100,000 keys per table.
@@ -25,6 +34,16 @@ export class MemoryTables implements Tables {
   readonly #tables = new Map<string, MemoryTable>();
   /** The undo log of the current transaction, or null outside a transaction. */
   #undo: (() => void)[] | null = null;
+  readonly host: TablesHost;
+
+  constructor(host: TablesHost = NO_HOST) {
+    this.host = host;
+  }
+
+  /** Returns the number of writes to a table so far. */
+  countWrites(name: string): number {
+    return this.#tables.get(name)?.writeCount ?? 0;
+  }
 
   open(name: string): Table {
     assert(this.#undo === null, 'cannot open a table inside a transaction');
@@ -96,6 +115,7 @@ class MemoryTable implements Table {
   /** The sorted keys, or null after a key was added or removed. */
   #sortedKeys: readonly string[] | null = null;
   isClosed = false;
+  writeCount = 0;
 
   /** @param recordUndo receives, for each write, a function that reverts it. */
   constructor(recordUndo: (undo: () => void) => void) {
@@ -149,6 +169,7 @@ class MemoryTable implements Table {
 
   #write(name: string, value: Buffer | undefined): void {
     this.#assertOpen();
+    this.writeCount += 1;
     const before = this.#values.get(name);
     this.#recordUndo(() => this.set(name, before));
     this.set(name, value);
@@ -176,19 +197,46 @@ function latin1(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
 }
 
+/** The stored name of the table of keys and values. */
+const KEY_TABLE = 'keys';
+
 /** Small limits, so that even short runs use both the memtable and the backing store. */
 const WRITE_BACK_LIMITS: WriteBackLimits = { rows: 32, bytes: 64 * 1024, generationBytes: 4096 };
 
-const NO_PAUSE = async (): Promise<void> => {};
+/** Counts the transactions that leave a flush half done, so that the next writes overlap it. */
+class ObservedStore extends WriteBackStore {
+  readonly #tables: MemoryTables;
+
+  constructor(tables: MemoryTables, limits: WriteBackLimits) {
+    super(tables, limits);
+    this.#tables = tables;
+  }
+
+  override transaction(...args: Parameters<WriteBackStore['transaction']>): void {
+    const { journalBytes } = this;
+    const writes = this.#tables.countWrites(KEY_TABLE);
+    super.transaction(...args);
+    // Only a flush writes to the key table, and its last step shortens the journal.
+    const hasFlushed = this.#tables.countWrites(KEY_TABLE) > writes;
+    if (hasFlushed && this.journalBytes >= journalBytes) this.#tables.host.count('flushOverlapped');
+  }
+}
 
 /** Opens the key-value database in memory. `tables` lacks the latest writes until it is closed. */
-export function openInMemory(tables: MemoryTables, limits: KvLimits): SnapshottableKvStateMachine {
-  let store = new WriteBackStore(tables, WRITE_BACK_LIMITS);
+export function openInMemory(
+  tables: MemoryTables,
+  limits: KvLimits,
+  writeBack: WriteBackLimits = WRITE_BACK_LIMITS,
+): SnapshottableKvStateMachine {
+  const { host } = tables;
+  let store = new ObservedStore(tables, writeBack);
   let stateMachine = openKvStateMachine(store, limits);
   const image: DatabaseFile = {
     copy: async (write): Promise<SnapshotPoint> => {
       const { applied: index, appliedTerm: term, rev } = stateMachine;
-      await write(await store.checkpoint(() => tables.image(), NO_PAUSE));
+      const bytes = await store.checkpoint(() => tables.image(), host.pause);
+      if (stateMachine.rev > rev) host.count('snapshotOverlapped');
+      await write(bytes);
       return { applied: { index, term }, rev };
     },
     replace: async (content) => {
@@ -198,7 +246,7 @@ export function openInMemory(tables: MemoryTables, limits: KvLimits): Snapshotta
       if (!tables.restore(Buffer.concat(parts))) {
         throw new StorageError('CORRUPT', 'the snapshot does not contain serialized tables');
       }
-      store = new WriteBackStore(tables, WRITE_BACK_LIMITS);
+      store = new ObservedStore(tables, writeBack);
       stateMachine = openKvStateMachine(store, limits);
       return stateMachine;
     },

@@ -176,7 +176,7 @@ export class FaultInjector {
     wipe: (_, { place, downMs }) => this.#wipe(place, downMs),
     reconfigure: (node, { changes, deafMs }) =>
       deafMs > 0
-        ? this.#changeToDeafVoters(node, changes, deafMs)
+        ? this.#changeToDeafVoters(changes, deafMs)
         : this.operator.changeVotes(node, changes),
     join: (node) => this.operator.join(node),
     remove: (node) => this.operator.remove(node),
@@ -213,15 +213,24 @@ export class FaultInjector {
     }
   }
 
-  /** Drops the heartbeats to the voters that `changes` leave in place, until after the change. */
-  #changeToDeafVoters(node: SimNode, changes: readonly { id: NodeId }[], deafMs: Millis): void {
-    const { nodes, network, eventQueue, plan } = this.#sim;
-    for (const { id } of nodes) {
-      if (changes.some((change) => change.id === id)) continue;
-      network.dropHeartbeats(id, deafMs + plan.settings.electionMsMin);
+  /**
+   * Drops the heartbeats to the voters that `changes` leave in place, until after the change. The
+   * fault waits until one of those voters leads.
+   */
+  #changeToDeafVoters(changes: readonly { readonly id: NodeId }[], deafMs: Millis): void {
+    if (this.#isStopped) return;
+    const { nodes, network, eventQueue, plan, leaders, clients } = this.#sim;
+    const { electionMsMin } = plan.settings;
+    const remaining = nodes.filter(({ id }) => changes.every((change) => change.id !== id));
+    const leader = remaining.find(({ state }) => state?.status.hasCommitted);
+    if (!leader) {
+      for (const { id } of leaders) clients.sendAndForget(id, 'transfer', { to: plan.size });
+      eventQueue.after(electionMsMin, () => this.#changeToDeafVoters(changes, deafMs));
+      return;
     }
+    for (const { id } of remaining) network.dropHeartbeats(id, deafMs + electionMsMin);
     eventQueue.after(deafMs, () => {
-      if (!this.#isStopped) this.operator.changeVotes(this.#sim.leaders[0] ?? node, changes);
+      if (!this.#isStopped) this.operator.changeVotes(leader, changes);
     });
   }
 

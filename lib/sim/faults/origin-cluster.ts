@@ -115,6 +115,9 @@ export function formatNodes(ids: readonly NodeId[]): string {
   return ids.map((id) => `n${id}`).join(', ');
 }
 
+/** The deadline for copying the state machine. */
+const BACKUP_MS = 1000;
+
 /**
  * Runs a single node for a few terms, and returns its state. Returns null if the state machine has
  * no snapshots.
@@ -125,7 +128,9 @@ export async function takeBackup(
   prng: Prng,
 ): Promise<Backup | null> {
   const seed = prng.integer(1, 0xffff_fffe);
-  const cluster = new OriginCluster({ ...plan, seed, size: 1 }, system, prng);
+  // The node takes no snapshots of its own, because only one copy may be in progress at a time.
+  const snapshots = { ...plan.snapshots, everyEntries: Infinity, everyBytes: Infinity };
+  const cluster = new OriginCluster({ ...plan, seed, snapshots, size: 1 }, system, prng);
   const node = cluster.sim.node(1);
   for (let terms = prng.pick([1, 1, 4]); terms > 0; terms -= 1) {
     node.kill();
@@ -133,9 +138,17 @@ export async function takeBackup(
     await cluster.checkServes([node], prng.integer(1, 8));
   }
   const chunks: Buffer[] = [];
-  const point = await node.stateMachine?.copy?.(async (bytes) => {
-    chunks.push(Buffer.from(bytes));
-  });
+  let isDone = false;
+  const copying = node.stateMachine?.copy?.(async (bytes) => void chunks.push(Buffer.from(bytes)));
+  const finish = (): boolean => (isDone = true);
+  Promise.resolve(copying).then(finish, finish);
+  // A copy pauses between its steps, so the simulation must keep running.
+  await cluster.sim.waitFor(
+    BACKUP_MS,
+    () => isDone,
+    () => 'the backup did not finish',
+  );
+  const point = await copying;
   const { changes } = cluster.sim.watches;
   return point ? { ...point, content: Buffer.concat(chunks), changes } : null;
 }

@@ -110,6 +110,7 @@ export function createFaultFreePlan(plan: Plan): Plan {
   const faultFree = applyPlanChanges(plan, { keep: [], without });
   return {
     ...faultFree,
+    settings: plan.settings,
     seed: (plan.seed ^ 0x5bd1e995) >>> 0,
     spares: [],
     disksBefore: plan.disksBefore + 1,

@@ -59,9 +59,10 @@ export class QuorumReads {
     const read: Read = { id, awaited: 0, terms: new Set(), reply: null };
     const { size } = this.#sim.plan;
     const first = prng.integer(1, size);
-    const others = Array.from({ length: size }, (_, i) => ((first + i) % size) + 1).filter(
-      (other) => other !== node,
-    );
+    const initialMembers = Array.from({ length: size }, (_, i) => ((first + i) % size) + 1);
+    // The other clients never learn of membership changes, and no client knows the outgoing voters.
+    const voters = usesFullQuorum ? this.#sim.node(node).state?.configuration.voters : undefined;
+    const others = (voters ?? initialMembers).filter((other) => other !== node);
     // Prefer the nodes with the newest term. A reply from an older term makes the client discard
     // the read, and a discarded read tests nothing.
     const getTerm = (id: NodeId): number => this.#sim.node(id).state?.hard.term ?? 0;

@@ -1,4 +1,5 @@
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
+import { createRaftSettings, type RaftConfig } from '../../../lib/server/boot.ts';
 import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import type { KvRequest, Operation } from '../../../lib/sim/history/operation.ts';
@@ -15,25 +16,29 @@ export const ELECTION_MS_MAX = 2 * ELECTION_MS;
 
 const BASE_PLAN = generatePlan(1, { keep: [], without: FAULT_NAMES });
 
+const CONFIG: RaftConfig = {
+  raft: {
+    heartbeat: HEARTBEAT_MS,
+    election: [ELECTION_MS, ELECTION_MS_MAX],
+    clockDrift: 10,
+    diskStall: 5 * ELECTION_MS,
+    inflightMessages: 64,
+    inflightBytes: 1 << 20,
+    messageBytes: 1 << 16,
+    windowBytes: 1 << 16,
+    uncommittedBytes: 1 << 20,
+  },
+  snapshot: { keepEntries: 10 },
+};
+
 const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
   ...BASE_PLAN,
   spares: [],
   troubleMs: 0,
   loopMs: 0.2,
   threadedPart: 0,
-  settings: {
-    heartbeatMs: HEARTBEAT_MS,
-    electionMsMin: ELECTION_MS,
-    electionMsMax: ELECTION_MS_MAX,
-    leaseMs: 0.9 * ELECTION_MS,
-    diskStallMs: 5 * ELECTION_MS,
-    inflightMessagesMax: 64,
-    inflightBytesMax: 1 << 20,
-    messageBytesMax: 1 << 16,
-    windowBytesMax: 1 << 16,
-    uncommittedBytesMax: 1 << 20,
-    keepEntries: 10,
-  },
+  config: CONFIG,
+  settings: createRaftSettings(CONFIG),
   network: {
     ...BASE_PLAN.network,
     delayMs: 2,
@@ -47,6 +52,11 @@ const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
     everyBytes: Number.POSITIVE_INFINITY,
     keepBytes: Number.POSITIVE_INFINITY,
     chunkBytes: 500,
+  },
+  database: {
+    coldKeys: 0,
+    historyRevs: 50,
+    writeBack: { rows: 32, bytes: 64 * 1024, generationBytes: 4096 },
   },
   clients: {
     connections: 1,
@@ -66,7 +76,7 @@ const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
   },
 };
 
-type Section = 'settings' | 'network' | 'disk' | 'snapshots' | 'clients';
+type Section = 'settings' | 'network' | 'disk' | 'snapshots' | 'database' | 'clients';
 
 /** Overrides for the fault-free plan. */
 export type PlanOverrides = Partial<Omit<Plan, 'size' | Section>> & {
@@ -83,6 +93,7 @@ export function quietPlan(size: number, changes: PlanOverrides = {}): Plan {
     network: { ...FAULT_FREE_PLAN.network, ...changes.network },
     disk: { ...FAULT_FREE_PLAN.disk, ...changes.disk },
     snapshots: { ...FAULT_FREE_PLAN.snapshots, ...changes.snapshots },
+    database: { ...FAULT_FREE_PLAN.database, ...changes.database },
     clients: { ...FAULT_FREE_PLAN.clients, ...changes.clients },
   };
 }

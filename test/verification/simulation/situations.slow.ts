@@ -69,11 +69,9 @@ const SITUATIONS: readonly Situation[] = [
     title: 'lease reads stay linearizable when the voters that granted the lease are demoted',
     size: 5,
     changes: {
-      troubleMs: 2500,
       clients: { hasLeaseReads: true },
       actions: [
-        faultAt(1000, 1, { fault: 'transfer', to: 5 }),
-        faultAt(1500, 5, {
+        faultAt(600, 5, {
           fault: 'reconfigure',
           changes: [1, 2].map((id) => ({ op: 'demote', id })),
           deafMs: 1.5 * ELECTION_MS,
@@ -117,6 +115,43 @@ const SITUATIONS: readonly Situation[] = [
       network: { parts: { ...quietPlan(1).network.parts, beats: 0.3 } },
     },
     reaches: ['watchGap'],
+  },
+  {
+    title: 'a watch that falls behind compaction rereads its keys',
+    changes: {
+      clients: { isWatched: true, connections: 3 },
+      database: { historyRevs: 3 },
+      network: { parts: { ...quietPlan(1).network.parts, beats: 0.3 } },
+    },
+    reaches: ['compacted', 'watchReread'],
+  },
+  {
+    title: 'reads and snapshots are correct while writes overlap a flush',
+    changes: {
+      clients: { connections: 2, perConnection: 2 },
+      database: { coldKeys: 300, writeBack: { rows: 4, bytes: 1 << 16, generationBytes: 1024 } },
+      snapshots: { everyEntries: 60 },
+    },
+    reaches: ['flushOverlapped', 'snapshotOverlapped'],
+  },
+  {
+    title: 'the writes of a session take effect once although they are committed out of order',
+    changes: {
+      clients: { hasSessions: true, connections: 3 },
+      actions: [faultAt(800, 1, { fault: 'commitCut', ms: ELECTION_MS_MAX })],
+    },
+    reaches: ['sessionReordered'],
+  },
+  {
+    title: 'a client discards the quorum reads of a leader that has been replaced',
+    changes: {
+      troubleMs: 10 * ELECTION_MS_MAX,
+      clients: { thinkMs: 20 },
+      actions: [2, 4, 6, 8].map((n) =>
+        faultAt(n * ELECTION_MS_MAX, 1, { fault: 'commitCut', ms: 2 * ELECTION_MS_MAX }),
+      ),
+    },
+    reaches: ['quorumRead', 'quorumRefuted'],
   },
   {
     title: 'a watch with a very slow consumer catches up after the fault phase',

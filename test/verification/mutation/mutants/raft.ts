@@ -172,6 +172,10 @@ export const READS = {
       return real(patch(state, { configuration: withLeader }), leader);
     },
   }),
+  'lease-ignores-clock-drift': replace(() => import('../../../../lib/server/boot.ts'), {
+    createRaftSettings: (real, config) =>
+      real(patch(config, { raft: patch(config.raft, { clockDrift: 0 }) })),
+  }),
   'restarted-voter-votes-immediately': replace(() => import('../../../../lib/raft/state/init.ts'), {
     createState: (real, boot) => real({ ...boot, lastContactAt: Number.NEGATIVE_INFINITY }),
   }),

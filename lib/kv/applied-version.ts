@@ -1,5 +1,9 @@
 import type { Equality } from '../protocol/msgpack/equal.ts';
-import { enabledVersion, isFeatureEnabled } from '../raft/membership/cluster-version.ts';
+import {
+  enabledVersion,
+  type Feature,
+  isFeatureEnabled,
+} from '../raft/membership/cluster-version.ts';
 import type { Configuration } from '../raft/types.ts';
 import { StorageError } from '../util/errors.ts';
 import type { Table } from './engine/store.ts';
@@ -38,11 +42,16 @@ export function parsingVersion({ appliedVersion }: KvDatabase): number {
   return appliedVersion ?? LAST_UNRECORDED_VERSION;
 }
 
+/** Returns true if the entries applied so far have enabled a feature of version 4 or later. */
+export function hasApplied({ appliedVersion: version }: KvDatabase, feature: Feature): boolean {
+  return version !== null && isFeatureEnabled({ version }, feature);
+}
+
 /** Returns the rules by which the next entry compares values. */
-export function equalityRules({ appliedVersion: version, clusterId }: KvDatabase): Equality {
-  if (version !== null && isFeatureEnabled({ version }, 'canonicalEquality')) return 'canonical';
+export function equalityRules(database: KvDatabase): Equality {
+  if (hasApplied(database, 'canonicalEquality')) return 'canonical';
   // The rules of version 3 start at the entry that assigns the cluster ID.
-  return clusterId === 0 ? 'basic' : 'timestamps';
+  return database.clusterId === 0 ? 'basic' : 'timestamps';
 }
 
 export function writeAppliedVersion(meta: Table, { appliedVersion, state }: KvDatabase): void {

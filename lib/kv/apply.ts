@@ -11,7 +11,7 @@ import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Index } from '../raft/types.ts';
-import type { Applied } from '../storage/state-machine.ts';
+import type { Applied, ApplyBudget } from '../storage/state-machine.ts';
 import { applyClusterVersion, parsingVersion } from './applied-version.ts';
 import { AppliedPuts, applyFastPut, READ_AHEAD_ENTRIES, readAhead } from './apply-fast-put.ts';
 import { advanceLogTime, type KvDatabase, renewSession } from './expiry.ts';
@@ -25,16 +25,17 @@ import { executeWrite } from './writes.ts';
  * Applies consecutive log entries. An invalid command has no effect and produces the same error
  * reply on every node.
  *
- * @param maxChanges Once this many changes are made, the remaining entries may be left unapplied.
+ * @param budget Once it is used up, the remaining entries are left unapplied.
  */
 export function applyEntries(
   database: KvDatabase,
   entries: readonly Entry[],
-  maxChanges = Number.POSITIVE_INFINITY,
+  budget?: ApplyBudget,
 ): readonly Applied[] {
   const { state } = database;
   const applied: Applied[] = [];
-  const endRev = state.rev + maxChanges;
+  const endRev = state.rev + (budget?.maxChanges ?? Number.POSITIVE_INFINITY);
+  let isTimeUp = false;
   let first = 0;
   /** Reports the fast-path puts before the entry at `end` as a single result. */
   const flushPuts = (end: number): void => {
@@ -43,12 +44,14 @@ export function applyEntries(
     first = end + 1;
   };
   let i = 0;
-  for (; i < entries.length && state.rev < endRev; i += 1) {
+  for (; i < entries.length && state.rev < endRev && !isTimeUp; i += 1) {
     const entry = entries[i] as Entry;
     if (i % READ_AHEAD_ENTRIES === 0) readAhead(database, entries, i);
     if (!applyFastPut(database, entry, i % READ_AHEAD_ENTRIES)) {
       flushPuts(i);
       applied.push(applyEntry(database, entry));
+      // An entry can be slow without changing anything, as when a txn reads many ranges.
+      isTimeUp = budget?.isTimeUp() ?? false;
     }
     if (database.digests.isDue(entry.index)) recordDigest(database, entry.index);
   }

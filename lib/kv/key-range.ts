@@ -33,6 +33,12 @@ export function toBounds({ from, to, prefix }: KeyRange): [Buffer | null, Buffer
  */
 export const RANGE_KEYS_MAX = 10_000;
 
+/**
+ * The approximate limit on key and value bytes in one reply. The item that reaches the limit is the
+ * last, and the client continues after its key or rev.
+ */
+export const MAX_REPLY_BYTES = 1 << 20;
+
 /** Returns the keys in a range in byte order, or null if there are more than `max`. */
 export function listKeys(state: KvState, range: KeyRange, max: number): readonly Buffer[] | null {
   const keys: Buffer[] = [];

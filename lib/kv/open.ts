@@ -36,9 +36,9 @@ export type OpenedDatabase = {
  * - It was last written during this boot and on this mount, so the page cache has all of it.
  * - It was closed cleanly, which syncs it and records that in the shutdown marker.
  *
- * Otherwise, or if it is unreadable, it is discarded. The database then starts empty, with
- * `applied` 0, and the caller replays the log. LMDB cannot validate the file itself: it has no
- * checksums, and a file torn by a power failure can return wrong values or crash the process.
+ * Otherwise, or if it fails verification, it is discarded. The database then starts empty, with
+ * `applied` 0, and the caller replays the log. Verification alone would not be enough, because a
+ * power failure can leave intact pages from different transactions.
  *
  * @throws {StorageError} CORRUPT if the database is ahead of the log, which means that the log has
  * lost acknowledged entries and must not be appended to. Also TOO_NEW, IO or FULL.

@@ -1,29 +1,19 @@
 import type { ReadCommand } from '../protocol/client/command.ts';
 import type { Key, ParsedOperation, TxnStep } from '../protocol/client/operations.ts';
-import {
-  type ErrorReply,
-  errorReply,
-  type Reply,
-  STORED_NUMBER_MAX,
-} from '../protocol/client/request.ts';
-import { Raw } from '../protocol/msgpack/raw.ts';
+import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../protocol/client/request.ts';
+import type { Raw } from '../protocol/msgpack/raw.ts';
+import { ChangesRead } from './changes-read.ts';
 import { type KvDatabase, remainingMs } from './expiry.ts';
-import { type KeyRange, toBounds } from './key-range.ts';
+import { type KeyRange, MAX_REPLY_BYTES, toBounds } from './key-range.ts';
 import type { KvState } from './state.ts';
 import { leaseExpired, rewordForClient } from './stored-errors.ts';
-import type { RetainedChange } from './tables/change-log.ts';
-import type { StoredKeyValue } from './tables/keys.ts';
+import type { StoredMetadata } from './tables/keys.ts';
 import type { Lease } from './tables/leases.ts';
 import { expiryOf, leaseOf, PERMANENT } from './tables/lifetime.ts';
 
 /** The operation-specific fields of a reply. */
 export type ResultFields = { readonly [field: string]: unknown };
 
-/**
- * The approximate limit on key and value bytes in one reply. The item that reaches the limit is the
- * last, and the client continues after its key or rev.
- */
-const MAX_REPLY_BYTES = 1 << 20;
 /** The limit for a range inside a txn. It is lower because a txn can contain many ranges. */
 export const STEP_REPLY_BYTES = 64 * 1024;
 
@@ -41,7 +31,7 @@ const READ_HANDLERS: {
     command.countOnly
       ? executeCount(state, command)
       : executeRange(state, command, MAX_REPLY_BYTES, true),
-  changes: ({ state }, command) => executeChanges(state, command),
+  changes: ({ state }, command) => new ChangesRead(state, command).finish(),
   'lease.get'(database, { lease: id }) {
     const { leases, rev } = database.state;
     // A larger ID would be truncated to that of another lease.
@@ -97,12 +87,12 @@ export function executeGet(
   return { found: true, value: found.value, ...keyMetadata(found, withLease), at: state.rev };
 }
 
-type KeyMetadata = Pick<StoredKeyValue, 'rev' | 'created' | 'version'> & {
+type KeyMetadata = Pick<StoredMetadata, 'rev' | 'created' | 'version'> & {
   readonly lease?: number;
 };
 
 function keyMetadata(
-  { rev, created, version, lifetime }: StoredKeyValue,
+  { rev, created, version, lifetime }: StoredMetadata,
   withLease: boolean,
 ): KeyMetadata {
   const lease = withLease ? leaseOf(lifetime) : 0;
@@ -119,8 +109,8 @@ export type RangePage = {
 };
 
 /**
- * With `keysOnly`, the values are read although they are not returned. This limits the work of a
- * page, as a multiple of its size limit.
+ * With `keysOnly`, a value counts toward the size of a page with this fraction of its bytes. The
+ * results of a txn must be the same on all nodes, so changing it requires a new cluster version.
  */
 const SKIPPED_BYTES_RATIO = 64;
 
@@ -132,17 +122,23 @@ export function executeRange(
   withLease: boolean,
 ): RangePage {
   const { limit, reverse, keysOnly } = range;
+  const bounds = [...toBounds(range), reverse ? 'falling' : 'rising'] as const;
   const entries: RangeEntry[] = [];
   let more = false;
   let bytes = 0;
-  for (const found of state.values.between(...toBounds(range), reverse ? 'falling' : 'rising')) {
+  const { values } = state;
+  for (const found of keysOnly ? values.metadataBetween(...bounds) : values.between(...bounds)) {
     more = entries.length === limit || bytes >= maxBytes;
     if (more) break;
-    const { value } = found;
     const key = found.key.toString('utf8');
     const metadata = keyMetadata(found, withLease);
-    entries.push(keysOnly ? { key, ...metadata } : { key, value, ...metadata });
-    bytes += found.key.length + value.bytes.length / (keysOnly ? SKIPPED_BYTES_RATIO : 1);
+    if ('value' in found) {
+      entries.push({ key, value: found.value, ...metadata });
+      bytes += found.key.length + found.value.bytes.length;
+    } else {
+      entries.push({ key, ...metadata });
+      bytes += found.key.length + found.valueBytes / SKIPPED_BYTES_RATIO;
+    }
   }
   return { entries, more, at: state.rev };
 }
@@ -151,42 +147,4 @@ export function executeCount(state: KvState, range: KeyRange): ResultFields {
   let count = 0;
   for (const _ of state.values.keys(...toBounds(range))) count += 1;
   return { count, at: state.rev };
-}
-
-function executeChanges(
-  state: KvState,
-  command: ParsedOperation<'changes'>,
-): ResultFields | ErrorReply {
-  const { rev, changeLog, version4Rev } = state;
-  if (command.since >= rev) return { changes: [], at: rev, more: false };
-  const oldest = changeLog.oldest(rev) - 1;
-  if (command.since < oldest) {
-    const message =
-      `the changes after rev ${command.since} have been compacted; read the current keys, ` +
-      'then resume from the rev of that read';
-    return { ...errorReply('COMPACTED', message), oldest };
-  }
-  const prefix = Buffer.from(command.prefix ?? '');
-  const changes: Record<string, unknown>[] = [];
-  let more = false;
-  let bytes = 0;
-  for (const change of changeLog.changesFrom(command.since + 1, prefix)) {
-    // This comes first, because the entry may continue on the next page.
-    const previous = changes.at(-1);
-    if (previous && change.isSameEntry) previous['continues'] = true;
-    more = changes.length === command.limit || bytes >= MAX_REPLY_BYTES;
-    if (more) break;
-    changes.push(describeChange(change, command.withLeases));
-    bytes += change.key.length + (change.value?.length ?? 0);
-  }
-  const hasBoundaries = version4Rev !== null && Number(changes[0]?.['rev']) > version4Rev;
-  return { changes, at: rev, more, ...(hasBoundaries && { boundaries: true }) };
-}
-
-function describeChange(change: RetainedChange, withLease: boolean): Record<string, unknown> {
-  const { rev, value, lifetime } = change;
-  const key = change.key.toString('utf8');
-  if (!value) return { rev, key, deleted: true };
-  const lease = withLease ? leaseOf(lifetime) : 0;
-  return { rev, key, value: new Raw(value), ...(lease !== 0 && { lease }) };
 }

@@ -5,6 +5,7 @@ import {
   isWrite,
   parseCommand,
 } from '../protocol/client/command.ts';
+import type { ParsedOperation } from '../protocol/client/operations.ts';
 import {
   type ErrorReply,
   errorReply,
@@ -26,6 +27,7 @@ import type {
 import { assert } from '../util/assert.ts';
 import { readAppliedVersion, writeAppliedVersion } from './applied-version.ts';
 import { applyEntries } from './apply.ts';
+import { ChangesRead } from './changes-read.ts';
 import { checkStoredNumbers } from './check-numbers.ts';
 import { Digests } from './digests.ts';
 import type { Table, Tables } from './engine/store.ts';
@@ -76,7 +78,11 @@ export type KvLimits = {
 export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMachine {
   const keys = tables.open('keys', KEY_DRAFT_MERGER);
   const meta = tables.open('meta');
-  const { applied, rev, changeLogBytes, logTime, clusterId, digests } = readMeta(meta, keys);
+  const hasKeys = (): boolean => {
+    const [first] = keys.keys(null, null);
+    return first !== undefined;
+  };
+  const { applied, rev, changeLogBytes, logTime, clusterId, digests } = readMeta(meta, hasKeys);
   const deadlineTable = tables.open('deadlines');
   const deadlines = new ExpiryIndex(deadlineTable);
   const keyDeadlines = new KeyDeadlines(deadlineTable, readTtlKeyCount(meta));
@@ -167,6 +173,10 @@ export class KvStateMachine implements StateMachine {
     return this.#state;
   }
 
+  get applyPausedUntil(): Promise<unknown> | null {
+    return this.context.tables.busyUntil ?? null;
+  }
+
   route(op: string): 'write' | 'read' | null {
     return classifyOperation(op);
   }
@@ -187,7 +197,7 @@ export class KvStateMachine implements StateMachine {
     }
     let results: readonly Applied[] = [];
     this.context.tables.transaction(() => {
-      results = applyEntries(this.#database, entries, budget?.maxChanges);
+      results = applyEntries(this.#database, entries, budget);
       const count = results.reduce((sum, result) => sum + (result.count ?? 1), 0);
       const { index, term } = entries[count - 1] ?? last;
       this.context.applied = { index, term };
@@ -221,10 +231,26 @@ export class KvStateMachine implements StateMachine {
   }
 
   readInSteps(request: Request): ReadSteps | null {
-    if (!request.args.has('countOnly')) return null;
+    const { op, args } = request;
+    if (!args.has('countOnly') && !(op === 'changes' && args.has('prefix'))) return null;
     const command = parseCommand(request);
-    const isCount = !('ok' in command) && command.op === 'range' && command.countOnly;
-    return isCount ? this.#countInSteps(command) : null;
+    if ('ok' in command) return null;
+    if (command.op === 'range' && command.countOnly) return this.#countInSteps(command);
+    const isLong = command.op === 'changes' && !this.#state.changeLog.isRecent(command.since + 1);
+    return isLong ? this.#readChangesInSteps(command) : null;
+  }
+
+  *#readChangesInSteps(command: ParsedOperation<'changes'>): ReadSteps {
+    // The read starts again if a snapshot replaces the state.
+    for (;;) {
+      const state = this.#state;
+      const read = new ChangesRead(state, command);
+      while (state === this.#state) {
+        const reply = read.step();
+        if (reply !== null) return reply;
+        yield;
+      }
+    }
   }
 
   *#countInSteps(range: KeyRange): ReadSteps {

@@ -1,9 +1,8 @@
 import type { ByteSlice } from './byte-slice.ts';
-import type { RangeBounds, Row, RowUpdate, Table } from './store.ts';
+import type { RangeBounds, Row, RowUpdate, Table, ValueHead } from './store.ts';
 
-/** The initial count pauses after reading this many bytes, or `ROW_COST_BYTES` per row if more. */
-const STEP_BYTES = 4 << 20;
-const ROW_COST_BYTES = 2048;
+/** The initial count pauses after this many rows. */
+const STEP_ROWS = 1024;
 
 /**
  * A table that keeps the exact total size of its rows. Every write reads the previous row, which
@@ -35,18 +34,18 @@ export class CountedTable implements Table {
 
   /** Counts some rows, and returns the first key that it did not count, if any. */
   #countFrom(from: Buffer | null): Buffer | null {
-    let cost = 0;
-    for (const { key, value } of this.#table.rows(from, null)) {
-      if (cost >= STEP_BYTES) return key;
-      this.#bytes += this.#sizeOf(key, value.length);
-      cost += Math.max(ROW_COST_BYTES, value.length);
+    let rows = 0;
+    for (const key of this.#table.keys(from, null)) {
+      if (rows === STEP_ROWS) return key;
+      this.#bytes += this.rowBytes(key);
+      rows += 1;
     }
     return null;
   }
 
   /** Returns the counted size of the row with this key, or 0 if there is none. */
   rowBytes(key: Uint8Array): number {
-    const value = this.#table.get(key);
+    const value = this.#table.peek(key);
     return value === null ? 0 : this.#sizeOf(key, value.length);
   }
 
@@ -71,6 +70,10 @@ export class CountedTable implements Table {
 
   get(key: Uint8Array): Buffer | null {
     return this.#table.get(key);
+  }
+
+  peek(key: Uint8Array): ValueHead | null {
+    return this.#table.peek(key);
   }
 
   expect(hashes: Int32Array): void {

@@ -1,28 +1,33 @@
 import { StorageError } from '../../util/errors.ts';
-import type { Arena, Memtable } from './memtable.ts';
+import type { Arena } from './arena.ts';
+import type { Memtable } from './memtable.ts';
 import type { OnCommit } from './overlay-table.ts';
 import { KEY_BYTES_MAX, type Table } from './store.ts';
 import { readU48, U48_BYTES, u48, writeU48 } from './u48.ts';
 
 const HEADER_BYTES = 6;
-const TOMBSTONE = 0xffff_ffff;
-/** Marks a row whose value was written directly to the backing table. */
-const WRITTEN_THROUGH = 0xffff_fffe;
-/**
- * LMDB stores values of at least this size on their own pages, so journaling them would only write
- * them twice.
- */
-const LARGE_VALUE_BYTES = 8192;
+
+/** Stands for the value of a row that was removed. */
+export const REMOVED = 0xffff_ffff;
+/** Stands for a value that was written to the backing table in the same transaction. */
+export const WRITTEN_THROUGH = 0xffff_fffe;
+type Marker = typeof REMOVED | typeof WRITTEN_THROUGH;
+
+/** A row of the journal. The buffers are views of its batch. */
+export type JournalRow = { readonly key: Buffer; readonly value: Buffer | Marker };
 
 /** Consecutive journal rows, stored as one LMDB value. */
 type JournalBatch = { readonly block: Buffer; bytes: number };
+
+/** Limits the batches removed per transaction, to keep transactions short. */
+const MAX_BATCHES_REMOVED = 8;
 
 /**
  * An append-only record of the writes that have not been flushed to the backing table. It consists
  * of batches, keyed by consecutive numbers. Each row is appended as it is written, while it is
  * still in the CPU cache:
  *
- *     u16 key length   u32 value length, TOMBSTONE or WRITTEN_THROUGH   key   value
+ *     u16 key length   u32 value length, REMOVED or WRITTEN_THROUGH   key   value
  */
 export class Journal {
   readonly #table: Table;
@@ -32,6 +37,8 @@ export class Journal {
   /** The numbers of the oldest stored batch and of the next batch. Only this class sets them. */
   first = 1;
   next = 1;
+  /** The total size of the batches that this object has replayed or stored. */
+  totalBytes = 0;
 
   constructor(table: Table, arena: Arena) {
     this.#table = table;
@@ -39,51 +46,54 @@ export class Journal {
   }
 
   /** The number of bytes that the next `write` will store. */
-  get bytes(): number {
+  get pendingBytes(): number {
     return this.#batches.reduce((sum, batch) => sum + batch.bytes, 0);
   }
 
   /**
-   * Replays the stored batches into a memtable, and returns their size in bytes.
+   * Yields the stored rows, oldest first. No cursor stays open, so the caller may pause.
    *
-   * @throws {StorageError} CORRUPT if a batch is malformed or missing. LMDB has no checksums.
+   * @throws {StorageError} CORRUPT if a batch is malformed or missing.
    */
-  replay(memtable: Memtable): number {
-    let bytes = 0;
-    for (const { key, value } of this.#table.rows(null, null)) {
+  *replay(): Iterable<JournalRow> {
+    for (let from: Buffer | null = null; ; from = u48(this.next)) {
+      const [batch] = this.#table.rows(from, null);
+      if (!batch) return;
+      const { key, value } = batch;
       if (key.length !== U48_BYTES) throw corrupt(`a batch has a key of ${key.length} bytes`);
       const number = readU48(key, 0);
-      if (bytes === 0) this.first = number;
+      if (from === null) this.first = number;
       else if (number !== this.next) throw corrupt(`batch ${this.next} is missing`);
       this.next = number + 1;
-      replayBatch(number, value, memtable);
-      // Sorting all rows at the first write would block a running node for an election timeout.
-      memtable.updateIndex();
-      bytes += value.length;
+      this.totalBytes += value.length;
+      yield* decodeBatch(number, value);
     }
-    return bytes;
   }
 
-  /**
-   * Appends a row.
-   * @returns false if the value is too large to journal. The caller must then write it to the
-   * backing table in the same transaction as the journal.
-   */
-  add(memtable: Memtable, row: number): boolean {
+  /** Appends a row of a memtable, which must have a value. */
+  add(memtable: Memtable, row: number): void {
     const [keyBytes, valueBytes] = [memtable.keyBytes(row), memtable.valueBytes(row)];
-    const isLarge = valueBytes >= LARGE_VALUE_BYTES;
-    const length = HEADER_BYTES + keyBytes + (isLarge ? 0 : Math.max(0, valueBytes));
+    const bytes = keyBytes + valueBytes;
+    const batch = this.#append(keyBytes, valueBytes, bytes);
+    memtable.copy(row, batch.block, batch.bytes - bytes, bytes);
+  }
+
+  addMarker(key: Uint8Array, marker: Marker): void {
+    const batch = this.#append(key.length, marker, key.length);
+    batch.block.set(key, batch.bytes - key.length);
+  }
+
+  /** Appends the header of a row and space for its `bytes` bytes, and returns its batch. */
+  #append(keyBytes: number, valueLength: number, bytes: number): JournalBatch {
+    const length = HEADER_BYTES + bytes;
     let batch = this.#batches.at(-1);
     if (!batch || batch.bytes + length > batch.block.length) {
       batch = { block: this.#arena.allocate(length), bytes: 0 };
       this.#batches.push(batch);
     }
-    const { block, bytes: at } = batch;
-    const valueLength = isLarge ? WRITTEN_THROUGH : valueBytes < 0 ? TOMBSTONE : valueBytes;
-    writeU48(block, keyBytes * 2 ** 32 + valueLength, at); // Writes both lengths.
-    memtable.copy(row, block, at + HEADER_BYTES, length - HEADER_BYTES);
+    writeU48(batch.block, keyBytes * 2 ** 32 + valueLength, batch.bytes); // Writes both lengths.
     batch.bytes += length;
-    return !isLarge;
+    return batch;
   }
 
   /** Stores the pending batches. Must be called inside a transaction of the backing store. */
@@ -93,6 +103,7 @@ export class Journal {
     }
     return () => {
       this.next += this.#batches.length;
+      this.totalBytes += this.pendingBytes;
       this.#arena.release(this.#batches.map(({ block }) => block));
       this.#batches = [];
     };
@@ -112,23 +123,20 @@ export class Journal {
   }
 }
 
-/** Limits the batches removed per transaction, to keep transactions short. */
-const MAX_BATCHES_REMOVED = 4;
-
-function replayBatch(number: number, batch: Buffer, memtable: Memtable): void {
+function* decodeBatch(number: number, batch: Buffer): Iterable<JournalRow> {
   for (let at = 0; at < batch.length; ) {
     const keyAt = at + HEADER_BYTES;
     if (keyAt > batch.length) throw corrupt(`batch ${number} ends inside a row header`);
     const keyEnd = keyAt + batch.readUInt16BE(at);
     const bytes = batch.readUInt32BE(at + 2);
+    const isMarker = bytes === REMOVED || bytes === WRITTEN_THROUGH;
     const key = batch.subarray(keyAt, keyEnd);
-    at = bytes >= WRITTEN_THROUGH ? keyEnd : keyEnd + bytes;
+    at = isMarker ? keyEnd : keyEnd + bytes;
     if (at > batch.length) throw corrupt(`batch ${number} ends inside a row`);
     if (key.length < 1 || key.length > KEY_BYTES_MAX) {
       throw corrupt(`batch ${number} has a row with a key of ${key.length} bytes`);
     }
-    if (bytes === WRITTEN_THROUGH) memtable.markWrittenThrough(key);
-    else memtable.write(key, bytes === TOMBSTONE ? null : batch.subarray(keyEnd, at));
+    yield { key, value: isMarker ? bytes : batch.subarray(keyEnd, at) };
   }
 }
 

@@ -1,55 +1,58 @@
-import { Journal } from './journal.ts';
-import { type Arena, Memtable } from './memtable.ts';
+import type { Arena } from './arena.ts';
+import { NO_ROW } from './hash-index.ts';
+import { Journal, REMOVED, WRITTEN_THROUGH } from './journal.ts';
+import { checkKeyLength, Memtable } from './memtable.ts';
+import { MemtableFlush } from './memtable-flush.ts';
 import { type OnCommit, OverlayTable, type WriteBackState } from './overlay-table.ts';
-import type { DraftMerger, Row, Table } from './store.ts';
+import type { DraftMerger, Table } from './store.ts';
 
-/** A memtable and the part of the journal that is needed until the memtable is flushed. */
-type Generation = {
-  readonly memtable: Memtable;
-  firstBatch: number;
-  /** The size of its journal batches. This exceeds the memtable size if rows were overwritten. */
-  journalBytes: number;
-};
+/**
+ * LMDB stores values of at least this size on their own pages, so journaling them would only write
+ * them twice.
+ */
+const LARGE_VALUE_BYTES = 8192;
+/** A memtable that is fuller than this is replaced when it is flushed. */
+const RETAINED_FILL_MAX = 3 / 4;
+/** Deleted rows may take this share of the size limit, or as much as the other rows if more. */
+const GARBAGE_FILL_MAX = 1 / 32;
+/** How far the new journal may fill ahead of the progress of a flush. */
+const FLUSH_LAG_MAX = 1 / 4;
+/** The number of rows that one step of the replay handles. */
+const REPLAY_STEP_ROWS = 1024;
 
-/** The progress of flushing the oldest generation. */
-type Flush = {
-  /** The row numbers in key order. The first `flushed` of them are in the backing table. */
-  readonly order: Int32Array;
-  flushed: number;
-  /** After the flush, the journal is needed from this batch on, and `journalBytes` are obsolete. */
-  readonly firstBatch: number;
-  readonly journalBytes: number;
-};
+/** A position in the journal: the number of a batch, and `Journal.totalBytes` before that batch. */
+type JournalPosition = { readonly batch: number; readonly bytes: number };
 
 /**
  * A write buffer for a large table with random writes. Writing straight to LMDB would dirty one
- * page per row, so rows go to a memtable and an append-only journal, which is stored with each
- * transaction of the backing store.
+ * page per row, so every write goes to an append-only journal, which is stored with each
+ * transaction of the backing store. Until the row reaches the backing table, it is in one of three
+ * kinds of memtable:
  *
- * The rows are later flushed in key order, a few per transaction. A flush starts when the memtable
- * or the journal is full, or for a checkpoint. Opening the table replays the journal, whose rows
- * take precedence over those in the backing table.
+ * - Small values stay until the memtable or the journal is full, or until a checkpoint. They are
+ *   then flushed in key order, a few per transaction.
+ * - Large values are written with the next transaction.
+ * - Tombstones are flushed as soon as possible, because every scan has to pass them. A key that the
+ *   backing table does not have needs none.
  */
 export class JournaledTable extends OverlayTable {
   readonly #journal: Journal;
   readonly #arena: Arena;
+  readonly #drafts: DraftMerger;
   readonly #maxBytes: number;
-  /** Newest first. All but the newest are being flushed or waiting to be flushed. */
-  #generations: Generation[];
-  #flush: Flush | null = null;
-  /** Whether the newest generation must be flushed too. */
-  #isFlushDue = false;
-  /**
-   * Rows with large values, which are written through to the backing table in the next transaction.
-   */
-  readonly #largeRows = new Set<number>();
-  /** Cleared memtables, kept so that their grown arrays can be reused. */
-  readonly #spareMemtables: Memtable[] = [];
-  /** Whether a row was removed since this was last reset. A replayed journal may hold tombstones. */
-  hasDeletes: boolean;
+  #current: Memtable;
+  readonly #largeValues: Memtable;
+  readonly #tombstones: Memtable;
   protected layers: readonly [Memtable, ...Memtable[]];
+  /** The flush of `#current`, or of the memtable that it has replaced. */
+  #flush: MemtableFlush | null = null;
+  /** The end of the journal when the latest flush started, and when the latest complete one did. */
+  #flushStart: JournalPosition = { batch: 1, bytes: 0 };
+  #flushed: JournalPosition = this.#flushStart;
+  /** Whether a row was removed since this was last reset. */
+  hasDeletes = false;
 
-  /** @param maxBytes The size limit of one generation. */
+  /** @param maxBytes The size limit of one memtable, and of its part of the journal. */
   constructor(
     backing: Table,
     journal: Table,
@@ -60,31 +63,72 @@ export class JournaledTable extends OverlayTable {
     super(backing, shared, drafts);
     this.#journal = new Journal(journal, shared.arena);
     this.#arena = shared.arena;
+    this.#drafts = drafts;
     this.#maxBytes = maxBytes;
-    const memtable = new Memtable(shared.arena, drafts);
-    const journalBytes = this.#journal.replay(memtable);
-    this.#generations = [{ memtable, firstBatch: this.#journal.first, journalBytes }];
-    this.hasDeletes = journalBytes > 0;
-    memtable.seal();
-    this.layers = [memtable];
-    // Flush the replayed rows as they are. Some may already be in the backing table, and updating
-    // such a draft in place would count its earlier writes twice.
-    this.startFlush();
+    this.#current = new Memtable(shared.arena, drafts);
+    this.#largeValues = new Memtable(shared.arena);
+    this.#tombstones = new Memtable(shared.arena);
+    this.layers = this.#listLayers();
   }
 
-  protected override onWrite(row: number): void {
-    if (!this.#journal.add(this.layers[0], row)) this.#largeRows.add(row);
-    else if (this.#largeRows.size > 0) this.#largeRows.delete(row);
+  /** Rebuilds the memtables from the journal, and yields between steps. It must run first. */
+  *replay(): Iterable<undefined> {
+    let rows = 0;
+    for (const { key, value } of this.#journal.replay()) {
+      if (value === REMOVED) this.#removeRow(key, true);
+      else if (value === WRITTEN_THROUGH) this.#evict(key, null);
+      else {
+        this.#evict(key, this.#current);
+        this.#current.write(key, value);
+      }
+      rows += 1;
+      if (rows % REPLAY_STEP_ROWS === 0) yield;
+    }
+    this.#flushed = { batch: this.#journal.first, bytes: 0 };
+    // A replayed draft may be in the backing table already. Updating it in place would count its
+    // earlier writes twice, so new writes go to a new memtable.
+    if (rows > 0) this.#startFlush(false);
   }
 
-  override remove(key: Uint8Array): void {
+  protected selectLayer(key: Uint8Array, length: number): Memtable {
+    const layer = length < LARGE_VALUE_BYTES ? this.#current : this.#largeValues;
+    this.#evict(key, layer);
+    return layer;
+  }
+
+  protected override onWrite(layer: Memtable, row: number): void {
+    if (layer === this.#current) this.#journal.add(layer, row);
+    else this.#journal.addMarker(layer.keyOf(row), WRITTEN_THROUGH);
+  }
+
+  remove(key: Uint8Array): void {
+    checkKeyLength(key.length);
+    this.countWrite(key.length);
+    this.#removeRow(key, false);
+    this.#journal.addMarker(key, REMOVED);
+  }
+
+  #removeRow(key: Uint8Array, isReplayed: boolean): void {
     this.hasDeletes = true;
-    super.remove(key);
+    // A key that is removed and was not in memory is in the backing table, which saves a lookup.
+    const isKnownToBeStored = !this.#evict(key, null) && !isReplayed;
+    if (isKnownToBeStored || this.backing.peek(key) !== null) this.#tombstones.write(key, null);
+  }
+
+  /** Removes a key from the memtables other than `kept`. Returns whether one of them had it. */
+  #evict(key: Uint8Array, kept: Memtable | null): boolean {
+    for (const layer of this.layers) {
+      const row = layer === kept ? NO_ROW : layer.find(key);
+      if (row === NO_ROW) continue;
+      layer.delete(row);
+      return true;
+    }
+    return false;
   }
 
   /** The size of the journaled rows that have yet to be flushed. */
   get journalBytes(): number {
-    return this.#generations.reduce((sum, { journalBytes }) => sum + journalBytes, 0);
+    return this.#journal.totalBytes - this.#flushed.bytes;
   }
 
   /** The number of the oldest journal batch. Earlier ones have been flushed and removed. */
@@ -97,168 +141,108 @@ export class JournaledTable extends OverlayTable {
     return this.#journal.next;
   }
 
-  /** The size of the rows that the next `write` will store. */
+  /** The size of the rows that the next `write` will store, apart from those that it flushes. */
   get pendingBytes(): number {
-    const { memtable } = this.#newest;
-    let { bytes } = this.#journal;
-    for (const row of this.#largeRows) bytes += memtable.valueBytes(row);
-    return bytes;
+    return this.#journal.pendingBytes + this.#largeValues.bytes;
   }
 
-  /** Whether `flush` has work left. */
+  get tombstoneCount(): number {
+    return this.#tombstones.size;
+  }
+
+  /** Whether a memtable is being flushed, or its part of the journal is being removed. */
   get isFlushing(): boolean {
-    const hasObsoleteBatches = this.#journal.first < this.#oldest.firstBatch;
-    return this.#generations.length > 1 || this.#isFlushDue || hasObsoleteBatches;
+    return this.#flush !== null || this.#journal.first < this.#flushed.batch;
+  }
+
+  /** Whether new writes would fill a memtable long before the flush in progress is complete. */
+  get isFlushBehind(): boolean {
+    if (this.#flush === null) return false;
+    return this.#newJournalBytes / this.#maxBytes > this.#flush.progress + FLUSH_LAG_MAX;
   }
 
   /**
-   * Stores recent writes in the journal. Must be called inside a transaction of the backing store.
+   * Stores recent writes in the journal, and flushes up to `flushRows` rows. Must be called inside
+   * a transaction of the backing store. Doing both in one transaction ensures that the backing
+   * table is never ahead of the journal.
    */
-  write(): OnCommit {
-    const { memtable } = this.#newest;
-    const { bytes } = this.#journal;
-    const onCommit = this.#journal.write();
-    for (const row of this.#largeRows) {
+  write(flushRows: number): OnCommit {
+    const callbacks = [this.#journal.write(), this.#writeLargeValues()];
+    // A flush gets its turn only after the last tombstone, so it never ends before they are gone.
+    const rowsLeft = flushRows - this.#tombstones.size;
+    callbacks.push(this.#flushTombstones(flushRows));
+    if (rowsLeft > 0) callbacks.push(this.#journal.truncate(this.#flushed.batch));
+    if (rowsLeft > 0 && this.#flush) callbacks.push(this.#flush.step(rowsLeft));
+    return () => {
+      for (const onCommit of callbacks) onCommit();
+      if (this.#flush?.isDone) this.#finishFlush(this.#flush.memtable);
+      // The journal size counts too: an overwritten row is flushed once, but every write to it is
+      // replayed at startup.
+      const bytes = Math.max(this.#current.footprint, this.#newJournalBytes);
+      if (bytes >= this.#maxBytes || this.#isMostlyGarbage) this.startFlush();
+    };
+  }
+
+  /**
+   * Starts flushing the current contents, unless a flush is in progress. If the memtable has enough
+   * room left, it stays in use, so that frequently written rows remain in memory.
+   */
+  startFlush(): void {
+    if (this.#flush !== null) return;
+    const hasRoom = this.#current.footprint <= this.#maxBytes * RETAINED_FILL_MAX;
+    this.#startFlush(hasRoom && !this.#isMostlyGarbage);
+  }
+
+  #startFlush(isRetained: boolean): void {
+    this.#flush = new MemtableFlush(this.#current, this.backing, this.#drafts);
+    this.#flushStart = { batch: this.#journal.next, bytes: this.#journal.totalBytes };
+    if (isRetained) return;
+    const replaced = this.#current;
+    this.#current = new Memtable(this.#arena, this.#drafts);
+    this.layers = [...this.#listLayers(), replaced];
+  }
+
+  #finishFlush(memtable: Memtable): void {
+    this.#flush = null;
+    this.#flushed = this.#flushStart;
+    if (memtable !== this.#current) memtable.clear();
+    this.layers = this.#listLayers();
+  }
+
+  #writeLargeValues(): OnCommit {
+    const memtable = this.#largeValues;
+    for (const row of memtable.between(null, null)) {
       const key = memtable.keyOf(row);
       this.backing.put(key, this.resolveDraft(key, memtable.valueOf(row)) as Buffer);
     }
-    return () => {
-      onCommit();
-      this.#newest.journalBytes += bytes;
-      for (const row of [...this.#largeRows].reverse()) {
-        const key = Buffer.from(memtable.keyOf(row));
-        for (const layer of this.layers) layer.markWrittenThrough(key);
-      }
-      this.#largeRows.clear();
-      memtable.seal();
-      memtable.updateIndex();
-      // The journal size counts too: an overwritten row is flushed once, but every write to it is
-      // replayed at startup.
-      const isFull = Math.max(memtable.bytes, this.#newest.journalBytes) >= this.#maxBytes;
-      if (isFull && this.#generations.length === 1 && !this.#isFlushDue) this.startFlush();
-    };
+    return () => memtable.clear();
   }
 
-  /**
-   * Starts flushing the current contents. A memtable that is at most three quarters full stays in
-   * use, so that frequently written rows remain in memory. Otherwise a new generation starts, and
-   * the old one is released after its flush.
-   */
-  startFlush(): void {
-    const { memtable } = this.#newest;
-    if (memtable.size === 0) return;
-    this.#isFlushDue = memtable.bytes * 4 <= this.#maxBytes * 3;
-    this.#flush = null;
-    memtable.preserveSealed(this.#isFlushDue);
-    if (this.#isFlushDue) return;
-    const next = this.#spareMemtables.pop() ?? new Memtable(this.#arena, this.drafts);
-    this.#generations.unshift({ memtable: next, firstBatch: this.#journal.next, journalBytes: 0 });
-    this.layers = [next, ...this.layers];
-  }
-
-  /** Flushes up to `maxRows` rows. Must be called inside a transaction of the backing store. */
-  flush(maxRows: number): OnCommit {
-    const { memtable, firstBatch, journalBytes } = this.#oldest;
-    const onTruncated = this.#journal.truncate(firstBatch);
-    if (this.#generations.length === 1 && !this.#isFlushDue) return onTruncated;
-    this.#flush ??= {
-      order: memtable.sortedRows,
-      flushed: 0,
-      firstBatch: this.#journal.next,
-      journalBytes,
-    };
-    const flush = this.#flush;
-    const { next, end } = selectUnflushed(memtable, flush, maxRows);
-    if (next.length > 0) this.#flushRows(memtable, next);
-    return () => {
-      onTruncated();
-      for (const row of next) memtable.markFlushed(row);
-      flush.flushed = end;
-      if (flush.flushed === flush.order.length) this.#finishFlush(flush);
-    };
-  }
-
-  /** Writes the given rows, which are in key order, to the backing table. */
-  #flushRows(memtable: Memtable, rowIds: Int32Array): void {
-    const { backing, drafts } = this;
-    const [first, last] = [rowIds[0], rowIds.at(-1)] as [number, number];
-    const following = rowsAfterGap(backing, memtable.keyOf(first), memtable.keyOf(last));
-    for (const { key } of following ?? []) backing.remove(key);
-    memtable.prefetchRows(rowIds);
-    for (const row of rowIds) {
-      const value = memtable.valueToFlush(row);
-      if (value === undefined) continue;
-      const key = memtable.keyOf(row);
-      if (value && drafts?.isDraft(value, 0))
-        drafts.finish(value, following ? null : backing.get(key));
-      if (value) backing.put(key, value);
-      else backing.remove(key);
+  #flushTombstones(maxRows: number): OnCommit {
+    const memtable = this.#tombstones;
+    const rows: number[] = [];
+    for (const row of memtable.between(null, null)) {
+      if (rows.length === maxRows) break;
+      this.backing.remove(memtable.keyOf(row));
+      rows.push(row);
     }
-    for (const { key, value } of following ?? []) backing.put(key, value);
+    return () => {
+      if (rows.length === memtable.size) memtable.clear();
+      else for (const row of rows) memtable.delete(row);
+    };
   }
 
-  #finishFlush({ firstBatch, journalBytes }: Flush): void {
-    const oldest = this.#oldest;
-    this.#flush = null;
-    if (this.#generations.length === 1) {
-      this.#isFlushDue = false;
-      oldest.memtable.preserveSealed(false);
-      oldest.firstBatch = firstBatch;
-      oldest.journalBytes -= journalBytes;
-      return;
-    }
-    this.#generations.pop();
-    oldest.memtable.clear();
-    this.#spareMemtables.push(oldest.memtable);
-    const [newest, ...older] = this.layers;
-    this.layers = [newest, ...older.slice(0, -1)];
+  #listLayers(): readonly [Memtable, ...Memtable[]] {
+    return [this.#current, this.#largeValues, this.#tombstones];
   }
 
-  get #newest(): Generation {
-    return this.#generations[0] as Generation;
+  /** The growth of the journal since the latest flush started. */
+  get #newJournalBytes(): number {
+    return this.#journal.totalBytes - this.#flushStart.bytes;
   }
 
-  get #oldest(): Generation {
-    return this.#generations.at(-1) as Generation;
+  get #isMostlyGarbage(): boolean {
+    const { footprint, liveFootprint } = this.#current;
+    return footprint - liveFootprint > Math.max(liveFootprint, this.#maxBytes * GARBAGE_FILL_MAX);
   }
-}
-
-/** Skipping a row that is already flushed costs less than this fraction of flushing one. */
-const SKIPPED_ROW_COST = 1 / 32;
-
-/** Returns the rows for the next step of a flush, and the position in its order after them. */
-function selectUnflushed(memtable: Memtable, { order, flushed }: Flush, maxRows: number) {
-  const rows = new Int32Array(maxRows);
-  const limit = Math.min(order.length, flushed + maxRows / SKIPPED_ROW_COST);
-  let count = 0;
-  let end = flushed;
-  for (; end < limit && count < maxRows; end += 1) {
-    const row = order[end] as number;
-    if (!memtable.isFlushed(row)) rows[count++] = row;
-  }
-  return { next: rows.subarray(0, count), end };
-}
-
-/** Half of an LMDB page, which is 4 KiB on most hosts. */
-const MAX_FOLLOWING_BYTES = 2048;
-
-/**
- * Returns the rows that follow the range `first` to `last`, or null if the table has a key in that
- * range.
- *
- * LMDB fills a page completely when rows are appended to it, but splits it in half on any other
- * insert. Sequential keys would therefore leave every page half empty, unless the following rows
- * are removed during the insert.
- */
-function rowsAfterGap(table: Table, first: Buffer, last: Buffer): readonly Row[] | null {
-  const [next] = table.keys(first, null);
-  if (next && next.compare(last) <= 0) return null;
-  const following: Row[] = [];
-  let bytes = 0;
-  for (const row of table.rows(first, null)) {
-    bytes += row.key.length + row.value.length;
-    if (bytes > MAX_FOLLOWING_BYTES) break;
-    following.push(row);
-  }
-  return following;
 }

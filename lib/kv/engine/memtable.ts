@@ -1,81 +1,54 @@
 import { assert } from '../../util/assert.ts';
+import type { Arena } from './arena.ts';
 import { type ByteSlice, copyBytes, hashKey } from './byte-slice.ts';
+import { HashIndex, NO_ROW } from './hash-index.ts';
+import { RowFields } from './row-fields.ts';
 import { SortedIndex } from './sorted-index.ts';
 import { type DraftMerger, KEY_BYTES_MAX, type RowUpdate } from './store.ts';
 
-/** The fields that `#metadata` holds for each row. */
+/** The fields of each row. */
 const BLOCK = 0;
 const OFFSET = 1;
 const KEY_BYTES = 2;
-/** The value length, TOMBSTONE or WRITTEN_THROUGH. */
+/** The value length, or TOMBSTONE. */
 const VALUE_BYTES = 3;
 /** The longest value that fits without moving the row. */
 const CAPACITY = 4;
-/** The epoch in which the row was last written, or 0 if it has been flushed since. */
+/** The epoch in which the row was last written, or FLUSHED. */
 const EPOCH = 5;
 const FIELD_COUNT = 6;
 
 const TOMBSTONE = -1;
-/** The value is in the backing store. */
-const WRITTEN_THROUGH = -2;
-const NONE = -1;
-const BLOCK_BYTES = 1 << 20;
-const MAX_FREE_BLOCKS = 64;
+const FLUSHED = 0;
+/** The fields and indexes take about 60 bytes per row, so tiny rows count as this size. */
+const ROW_BYTES_MIN = 128;
 /** The number of bytes prefetched per row: three cache lines. */
 const PREFETCH_BYTES = 192;
-
-/**
- * A pool of memory blocks that tables share. Blocks are reused because frequent allocation outside
- * the V8 heap triggers full garbage collections.
- */
-export class Arena {
-  readonly #free: Buffer[] = [];
-
-  allocate(bytes: number): Buffer {
-    if (bytes > BLOCK_BYTES) return Buffer.allocUnsafeSlow(bytes);
-    return this.#free.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES);
-  }
-
-  release(blocks: readonly Buffer[]): void {
-    const standard = blocks.filter(({ length }) => length === BLOCK_BYTES);
-    this.#free.push(...standard.slice(0, MAX_FREE_BLOCKS - this.#free.length));
-  }
-}
 
 /**
  * An in-memory table with a hash index for lookups and a sorted index for scans. A row holds a
  * value or a tombstone, and is identified by its number.
  *
  * Keys and values are packed into large blocks, and all other data is in typed arrays, so the
- * number of rows does not affect garbage collection.
+ * number of rows does not affect garbage collection. Only `clear` releases memory.
  */
 export class Memtable {
   readonly #arena: Arena;
   readonly #drafts: DraftMerger | null;
   #blocks: Buffer[] = [];
-  /** The index of the block that receives new rows. */
-  #currentBlock = 0;
-  /** The offset of the first free byte in the current block. */
+  /** The offset of the first free byte in the last block. */
   #blockEnd = 0;
-  #bytes = 0;
-  #count = 0;
-  #metadata = new Int32Array(64 * FIELD_COUNT);
-  /**
-   * An open-addressing hash table with linear probing. Each slot holds two numbers: the key hash,
-   * and the row number plus one (0 marks an empty slot).
-   */
-  #slots = new Int32Array(256);
-  readonly #index = new SortedIndex((row, key) => {
-    const at = this.#field(row, OFFSET);
-    return key.set(this.#blockOf(row), at, at + this.#field(row, KEY_BYTES));
-  });
-  /** Increases with each `seal`. */
+  /** The bytes and rows that were allocated, including those that are no longer in use. */
+  #allocatedBytes = 0;
+  #allocatedRows = 0;
+  #liveBytes = 0;
   #epoch = 1;
-  /**
-   * The sealed, unflushed values of rows that were overwritten since `seal`. Null unless
-   * `preserveSealed` is enabled.
-   */
-  #sealedValues: Memtable | null = null;
+  readonly #fields = new RowFields(FIELD_COUNT);
+  readonly #hashes = new HashIndex();
+  readonly #order = new SortedIndex((row, key) => {
+    const at = this.#fields.get(row, OFFSET);
+    return key.set(this.#blockOf(row), at, at + this.keyBytes(row));
+  });
 
   constructor(arena: Arena, drafts: DraftMerger | null = null) {
     this.#arena = arena;
@@ -84,73 +57,42 @@ export class Memtable {
 
   /** The number of rows, including tombstones. */
   get size(): number {
-    return this.#count;
+    return this.#hashes.size;
   }
 
-  /** The memory used by keys and values, including values that were replaced by longer ones. */
+  /** The size of the keys and values. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#liveBytes;
   }
 
-  /** Ends the current epoch, so that a flush writes all rows with their current values. */
+  /** The memory in use, including that of deleted rows and of values that had to move. */
+  get footprint(): number {
+    return Math.max(this.#allocatedBytes, this.#allocatedRows * ROW_BYTES_MIN);
+  }
+
+  /** The part of `footprint` that the current rows need. */
+  get liveFootprint(): number {
+    return Math.max(this.#liveBytes, this.size * ROW_BYTES_MIN);
+  }
+
+  /** Starts a new epoch, which makes the rows that have been written so far due for a flush. */
   seal(): void {
     this.#epoch += 1;
-    if (this.#sealedValues?.size) this.#sealedValues.clear();
   }
 
-  /**
-   * Sets whether a sealed value is preserved when its row is overwritten. It may only be enabled
-   * when nothing has been written since `seal`.
-   */
-  preserveSealed(isEnabled: boolean): void {
-    this.#sealedValues = isEnabled ? new Memtable(this.#arena) : null;
+  /** Whether the row has been neither flushed nor written again since `seal`. */
+  isDue(row: number): boolean {
+    const epoch = this.#fields.get(row, EPOCH);
+    return epoch !== FLUSHED && epoch < this.#epoch;
   }
 
-  /**
-   * Returns the sealed value of a row, null to remove the row, or undefined if there is nothing to
-   * flush.
-   */
-  valueToFlush(row: number): Buffer | null | undefined {
-    const epoch = this.#field(row, EPOCH);
-    if (epoch === 0) return undefined;
-    if (epoch < this.#epoch) return this.isWrittenThrough(row) ? undefined : this.valueOf(row);
-    const sealed = this.#sealedValues?.size ? this.#sealedValues.find(this.keyOf(row)) : NONE;
-    return sealed === NONE ? undefined : this.#sealedValues?.valueOf(sealed);
-  }
-
-  /** Whether the row is unchanged since it was last flushed. */
-  isFlushed(row: number): boolean {
-    return this.#field(row, EPOCH) === 0;
-  }
-
-  /** Records that the result of `valueToFlush` is in the backing store. */
   markFlushed(row: number): void {
-    if (this.#field(row, EPOCH) < this.#epoch) this.#metadata[row * FIELD_COUNT + EPOCH] = 0;
-  }
-
-  /** All row numbers, in key order. */
-  get sortedRows(): Int32Array {
-    this.updateIndex();
-    return this.#index.sortedRows;
+    this.#fields.set(row, EPOCH, FLUSHED);
   }
 
   /** Prefetches the rows whose keys have these hashes, where they exist. */
   prefetch(hashes: Int32Array): void {
-    const slots = this.#slots;
-    const mask = slots.length - 1;
-    const rows = new Int32Array(hashes.length);
-    // Read all the first slots in a separate loop, so that their cache misses overlap too.
-    for (let i = 0; i < rows.length; i += 1) {
-      rows[i] = (slots[((2 * (hashes[i] as number)) & mask) + 1] as number) - 1;
-    }
-    for (let i = 0; i < rows.length; i += 1) {
-      if (rows[i] === NONE) continue;
-      const hash = hashes[i] as number;
-      let slot = (2 * hash) & mask;
-      while (slots[slot] !== hash && slots[slot + 1] !== 0) slot = (slot + 2) & mask;
-      rows[i] = (slots[slot + 1] as number) - 1;
-    }
-    this.prefetchRows(rows);
+    this.prefetchRows(this.#hashes.firstOfEach(hashes));
   }
 
   /**
@@ -159,11 +101,11 @@ export class Memtable {
    */
   prefetchRows(rows: Int32Array): number {
     let sum = 0;
-    for (const row of rows) if (row !== NONE) sum ^= this.#field(row, OFFSET);
+    for (const row of rows) if (row !== NO_ROW) sum ^= this.#fields.get(row, OFFSET);
     for (const row of rows) {
-      if (row === NONE) continue;
+      if (row === NO_ROW) continue;
       const block = this.#blockOf(row);
-      const at = this.#field(row, OFFSET);
+      const at = this.#fields.get(row, OFFSET);
       for (let i = at; i < at + PREFETCH_BYTES && i < block.length; i += 64)
         sum ^= block[i] as number;
     }
@@ -171,59 +113,38 @@ export class Memtable {
     return sum;
   }
 
-  /** Returns the row number for a key, or -1. */
+  /** Returns the row number for a key, or NO_ROW. */
   find(key: Uint8Array): number {
-    checkKeyLength(key.length);
-    const row = this.#find(key, 0, key.length, hashKey(key, 0, key.length));
-    return row === NONE || this.isWrittenThrough(row) ? NONE : row;
-  }
-
-  /** Whether the value is in the backing store, in which case the row counts as absent here. */
-  isWrittenThrough(row: number): boolean {
-    return this.#field(row, VALUE_BYTES) === WRITTEN_THROUGH;
-  }
-
-  /**
-   * Records that the backing store has the value, and reclaims its space if it was allocated last.
-   */
-  markWrittenThrough(key: Uint8Array): void {
-    const row = this.#find(key, 0, key.length, hashKey(key, 0, key.length));
-    if (row === NONE) return;
-    this.#metadata[row * FIELD_COUNT + VALUE_BYTES] = WRITTEN_THROUGH;
-    const valueAt = this.#field(row, OFFSET) + key.length;
-    const isLast = valueAt + this.#field(row, CAPACITY) === this.#blockEnd;
-    if (!isLast || this.#field(row, BLOCK) !== this.#currentBlock) return;
-    this.#bytes -= this.#blockEnd - valueAt;
-    this.#blockEnd = valueAt;
-    this.#metadata[row * FIELD_COUNT + CAPACITY] = 0;
+    if (this.size === 0) return NO_ROW;
+    return this.#find(key, 0, key.length, hashKey(key, 0, key.length));
   }
 
   /** Returns a view that is valid until the next write, or null for a tombstone. */
   valueOf(row: number): Buffer | null {
-    const bytes = this.#field(row, VALUE_BYTES);
-    if (bytes < 0) return null;
-    const at = this.#field(row, OFFSET) + this.#field(row, KEY_BYTES);
+    const bytes = this.valueBytes(row);
+    if (bytes === TOMBSTONE) return null;
+    const at = this.#valueAt(row);
     return this.#blockOf(row).subarray(at, at + bytes);
   }
 
   /** Returns a view of the key. */
   keyOf(row: number): Buffer {
-    const at = this.#field(row, OFFSET);
-    return this.#blockOf(row).subarray(at, at + this.#field(row, KEY_BYTES));
+    const at = this.#fields.get(row, OFFSET);
+    return this.#blockOf(row).subarray(at, at + this.keyBytes(row));
   }
 
   keyBytes(row: number): number {
-    return this.#field(row, KEY_BYTES);
+    return this.#fields.get(row, KEY_BYTES);
   }
 
-  /** Returns the value length, which is negative if the row has no value. */
+  /** Returns the value length, which is negative for a tombstone. */
   valueBytes(row: number): number {
-    return this.#field(row, VALUE_BYTES);
+    return this.#fields.get(row, VALUE_BYTES);
   }
 
   /** Copies the first `bytes` bytes of a row, which is the key followed by the value. */
   copy(row: number, target: Buffer, at: number, bytes: number): void {
-    const start = this.#field(row, OFFSET);
+    const start = this.#fields.get(row, OFFSET);
     copyBytes(this.#blockOf(row), start, start + bytes, target, at);
   }
 
@@ -231,171 +152,137 @@ export class Memtable {
    * Copies a key and value into the memtable and returns the row number. Null writes a tombstone.
    */
   write(key: Uint8Array, value: Uint8Array | null): number {
-    const row = this.#reserve(key, value?.length ?? 0);
-    this.#metadata[row * FIELD_COUNT + VALUE_BYTES] = value?.length ?? TOMBSTONE;
+    const row = this.#reserve(key, value?.length ?? TOMBSTONE);
     if (value !== null) this.#blockOf(row).set(value, this.#valueAt(row));
     return row;
   }
 
-  /** Adds new rows to the sorted index. Ordered reads call this first. */
-  updateIndex(): void {
-    this.#index.extend(this.#count);
-  }
-
   /**
    * Writes the value that `update` derives from `previous`, and returns the row number. If
-   * `previous` is omitted, the value is a draft.
+   * `previous` is undefined, the value is a draft.
    */
   insertUpdated(
     key: Uint8Array,
     length: number,
     update: RowUpdate,
-    previous?: Buffer | null,
+    previous: Buffer | null | undefined,
   ): number {
     const row = this.#reserve(key, length);
-    this.#metadata[row * FIELD_COUNT + VALUE_BYTES] = length;
     update.revise(previous, 0, this.#blockOf(row), this.#valueAt(row));
     return row;
   }
 
   /**
-   * Updates a value in place and returns the row number. Returns -1, with no effect, if the caller
-   * must use `insertUpdated` instead.
+   * Updates a value in place and returns the row number. Returns NO_ROW, with no effect, if the
+   * caller must use `insertUpdated` instead.
    */
   updateInPlace({ bytes, start, end }: ByteSlice, length: number, update: RowUpdate): number {
     const row = this.#find(bytes, start, end, hashKey(bytes, start, end));
-    if (row === NONE || this.#field(row, VALUE_BYTES) < 0) return NONE;
-    if (length > this.#field(row, CAPACITY)) return NONE;
+    if (row === NO_ROW || this.valueBytes(row) === TOMBSTONE) return NO_ROW;
+    if (length > this.#fields.get(row, CAPACITY)) return NO_ROW;
     const block = this.#blockOf(row);
     const at = this.#valueAt(row);
-    // A draft cannot hold a lease, and cannot account for a flush of this memtable that is in
-    // progress.
-    const canKeepDraft = update.mayDraft && this.#sealedValues === null;
-    if (!canKeepDraft && this.#drafts?.isDraft(block, at)) return NONE;
-    this.#markDirty(row);
-    this.#metadata[row * FIELD_COUNT + VALUE_BYTES] = length;
+    // A draft cannot hold a lease.
+    if (!update.mayDraft && this.#drafts?.isDraft(block, at)) return NO_ROW;
+    this.#markWritten(row, length);
     update.revise(block, at, block, at);
     return row;
   }
 
+  /** Removes a row without leaving a tombstone. Views of its key and value remain valid. */
+  delete(row: number): void {
+    this.#order.remove(row);
+    this.#hashes.remove(row);
+    this.#liveBytes -= this.keyBytes(row) + Math.max(0, this.valueBytes(row));
+  }
+
   /** Yields the row numbers from `from` (inclusive) to `to` (exclusive). Null means unbounded. */
-  *between(from: Uint8Array | null, to: Uint8Array | null, descending: boolean): Iterable<number> {
-    this.updateIndex();
-    for (const row of this.#index.between(from, to, descending))
-      if (!this.isWrittenThrough(row)) yield row;
+  between(from: Uint8Array | null, to: Uint8Array | null, descending = false): Iterable<number> {
+    return this.#order.between(from, to, descending);
   }
 
   /** Removes all rows and returns their blocks to the arena. */
   clear(): void {
+    if (this.#allocatedRows === 0) return;
     this.#arena.release(this.#blocks);
     this.#blocks = [];
-    [this.#currentBlock, this.#blockEnd, this.#bytes, this.#count] = [0, 0, 0, 0];
-    this.#slots.fill(0);
-    this.#index.clear();
+    this.#blockEnd = this.#allocatedBytes = this.#allocatedRows = this.#liveBytes = 0;
+    this.#hashes.clear();
+    this.#order.clear();
   }
 
-  #field(row: number, field: number): number {
-    return this.#metadata[row * FIELD_COUNT + field] as number;
-  }
-
-  /** Finds or adds the row for a key, with capacity for a value of `length` bytes. */
+  /** Finds or adds the row for a key, and prepares it for a value of `length` bytes. */
   #reserve(key: Uint8Array, length: number): number {
     checkKeyLength(key.length);
     const hash = hashKey(key, 0, key.length);
-    const row = this.#find(key, 0, key.length, hash);
-    if (row === NONE) return this.#add(key, length, hash);
-    this.#markDirty(row);
-    if (length > this.#field(row, CAPACITY)) this.#allocate(row, key, length);
+    let row = this.#find(key, 0, key.length, hash);
+    if (row === NO_ROW) row = this.#add(key, Math.max(0, length), hash);
+    else if (length > this.#fields.get(row, CAPACITY)) this.#allocate(row, key, length);
+    this.#markWritten(row, length);
     return row;
   }
 
-  /** Prepares a row for being overwritten, preserving its sealed value if required. */
-  #markDirty(row: number): void {
-    const epoch = this.#field(row, EPOCH);
-    if (epoch > 0 && epoch < this.#epoch && this.#sealedValues && !this.isWrittenThrough(row)) {
-      this.#sealedValues.write(this.keyOf(row), this.valueOf(row));
-    }
-    this.#metadata[row * FIELD_COUNT + EPOCH] = this.#epoch;
+  #markWritten(row: number, length: number): void {
+    this.#liveBytes += Math.max(0, length) - Math.max(0, this.valueBytes(row));
+    this.#fields.set(row, VALUE_BYTES, length);
+    this.#fields.set(row, EPOCH, this.#epoch);
   }
 
   #valueAt(row: number): number {
-    return this.#field(row, OFFSET) + this.#field(row, KEY_BYTES);
+    return this.#fields.get(row, OFFSET) + this.keyBytes(row);
   }
 
   #blockOf(row: number): Buffer {
-    return this.#blocks[this.#field(row, BLOCK)] as Buffer;
+    return this.#blocks[this.#fields.get(row, BLOCK)] as Buffer;
   }
 
   /** Looks up the key that occupies `bytes` from `start` to `end`. */
   #find(bytes: Uint8Array, start: number, end: number, hash: number): number {
-    const slots = this.#slots;
-    const mask = slots.length - 1;
-    for (let slot = (2 * hash) & mask; ; slot = (slot + 2) & mask) {
-      const row = (slots[slot + 1] as number) - 1;
-      if (row === NONE) return NONE;
-      if (slots[slot] === hash && this.#keyEquals(row, bytes, start, end)) return row;
+    let row = this.#hashes.first(hash);
+    while (row !== NO_ROW && !this.#keyEquals(row, bytes, start, end)) {
+      row = this.#hashes.next(row, hash);
     }
-  }
-
-  #add(key: Uint8Array, length: number, hash: number): number {
-    const row = this.#count;
-    if ((row + 1) * FIELD_COUNT > this.#metadata.length) {
-      const grown = new Int32Array(this.#metadata.length * 2);
-      grown.set(this.#metadata);
-      this.#metadata = grown;
-    }
-    if ((row + 1) * 4 > this.#slots.length) this.#rehash();
-    this.#count += 1;
-    this.#metadata[row * FIELD_COUNT + EPOCH] = this.#epoch;
-    this.#allocate(row, key, length);
-    this.#insertSlot(row, hash);
     return row;
   }
 
-  #insertSlot(row: number, hash: number): void {
-    const mask = this.#slots.length - 1;
-    let slot = (2 * hash) & mask;
-    while (this.#slots[slot + 1] !== 0) slot = (slot + 2) & mask;
-    this.#slots[slot] = hash;
-    this.#slots[slot + 1] = row + 1;
+  #add(key: Uint8Array, capacity: number, hash: number): number {
+    const row = this.#allocatedRows;
+    this.#allocatedRows += 1;
+    this.#liveBytes += key.length;
+    this.#fields.extendTo(row);
+    this.#fields.set(row, KEY_BYTES, key.length);
+    this.#fields.set(row, VALUE_BYTES, TOMBSTONE);
+    this.#allocate(row, key, capacity);
+    this.#hashes.insert(row, hash);
+    this.#order.insert(row);
+    return row;
   }
 
-  #rehash(): void {
-    const oldSlots = this.#slots;
-    this.#slots = new Int32Array(oldSlots.length * 2);
-    for (let slot = 0; slot < oldSlots.length; slot += 2) {
-      const row = (oldSlots[slot + 1] as number) - 1;
-      if (row !== NONE) this.#insertSlot(row, oldSlots[slot] as number);
-    }
-  }
-
-  /** Allocates space for a key and a value of `length` bytes, and copies the key into it. */
-  #allocate(row: number, key: Uint8Array, length: number): void {
-    const bytes = key.length + length;
-    if (this.#blockEnd + bytes > (this.#blocks[this.#currentBlock]?.length ?? 0)) {
-      this.#currentBlock = this.#blocks.push(this.#arena.allocate(bytes)) - 1;
+  /** Allocates space for a key and a value of `capacity` bytes, and copies the key into it. */
+  #allocate(row: number, key: Uint8Array, capacity: number): void {
+    const bytes = key.length + capacity;
+    if (this.#blockEnd + bytes > (this.#blocks.at(-1)?.length ?? 0)) {
+      this.#blocks.push(this.#arena.allocate(bytes));
       this.#blockEnd = 0;
     }
-    const start = row * FIELD_COUNT;
-    this.#metadata[start + BLOCK] = this.#currentBlock;
-    this.#metadata[start + OFFSET] = this.#blockEnd;
-    this.#metadata[start + KEY_BYTES] = key.length;
-    this.#metadata[start + CAPACITY] = length;
-    (this.#blocks[this.#currentBlock] as Buffer).set(key, this.#blockEnd);
+    this.#fields.set(row, BLOCK, this.#blocks.length - 1);
+    this.#fields.set(row, OFFSET, this.#blockEnd);
+    this.#fields.set(row, CAPACITY, capacity);
+    this.#blockOf(row).set(key, this.#blockEnd);
     this.#blockEnd += bytes;
-    this.#bytes += bytes;
+    this.#allocatedBytes += bytes;
   }
 
   #keyEquals(row: number, bytes: Uint8Array, start: number, end: number): boolean {
-    if (this.#field(row, KEY_BYTES) !== end - start) return false;
+    if (this.keyBytes(row) !== end - start) return false;
     const block = this.#blockOf(row);
-    let at = this.#field(row, OFFSET);
+    let at = this.#fields.get(row, OFFSET);
     for (let i = start; i < end; i += 1, at += 1) if (bytes[i] !== block[at]) return false;
     return true;
   }
 }
 
-function checkKeyLength(bytes: number): void {
+export function checkKeyLength(bytes: number): void {
   if (bytes < 1 || bytes > KEY_BYTES_MAX)
     assert(false, `a key must have 1 to ${KEY_BYTES_MAX} bytes`);
 }

@@ -1,7 +1,18 @@
 import { assert } from '../../util/assert.ts';
+import type { Arena } from './arena.ts';
 import type { ByteSlice } from './byte-slice.ts';
-import type { Arena, Memtable } from './memtable.ts';
-import type { DraftMerger, RangeBounds, Row, RowUpdate, Table } from './store.ts';
+import { NO_ROW } from './hash-index.ts';
+import { checkKeyLength, type Memtable } from './memtable.ts';
+import {
+  type DraftMerger,
+  headOf,
+  type RangeBounds,
+  type Row,
+  type RowUpdate,
+  readRows,
+  type Table,
+  type ValueHead,
+} from './store.ts';
 
 /** Updates in-memory state after the transaction of the backing store has committed. */
 export type OnCommit = () => void;
@@ -17,7 +28,8 @@ export type WriteBackState = {
 };
 
 /**
- * A table that consists of memtables layered over a backing table. Newer layers take precedence.
+ * A table that consists of memtables over a backing table. A key is in at most one of the
+ * memtables, and that row takes precedence over the backing table.
  */
 export abstract class OverlayTable implements Table {
   protected readonly backing: Table;
@@ -30,127 +42,107 @@ export abstract class OverlayTable implements Table {
     this.#shared = shared;
   }
 
-  /** Newest first. Writes go to the first layer. */
+  /** The first memtable is the one that most writes go to. */
   protected abstract readonly layers: readonly [Memtable, ...Memtable[]];
+
+  /** Returns the memtable for a value of `length` bytes, after removing the key from the others. */
+  protected abstract selectLayer(key: Uint8Array, length: number): Memtable;
+
+  /** Called after a value was written to a row. */
+  protected onWrite(_layer: Memtable, _row: number): void {}
+
+  abstract remove(key: Uint8Array): void;
 
   get(key: Uint8Array): Buffer | null {
     const value = this.#findInMemory(key);
     return value === undefined ? this.backing.get(key) : value;
   }
 
+  peek(key: Uint8Array): ValueHead | null {
+    const value = this.#findInMemory(key);
+    return value === undefined ? this.backing.peek(key) : headOf(value);
+  }
+
   /** Returns the value, null for a tombstone, or undefined if no memtable has the key. */
   #findInMemory(key: Uint8Array): Buffer | null | undefined {
+    checkKeyLength(key.length);
     for (const memtable of this.layers) {
       const row = memtable.find(key);
-      if (row >= 0) return this.resolveDraft(key, memtable.valueOf(row));
+      if (row !== NO_ROW) return this.resolveDraft(key, memtable.valueOf(row));
     }
     return undefined;
   }
 
-  /**
-   * If `value` is a draft, merges it with the row in the backing table. A draft is only created
-   * when no older layer has its key.
-   */
+  /** If `value` is a draft, merges it with the row in the backing table. */
   protected resolveDraft(key: Uint8Array, value: Buffer | null): Buffer | null {
-    if (value && this.drafts?.isDraft(value, 0)) this.drafts.finish(value, this.backing.get(key));
+    if (value && this.drafts?.isDraft(value, 0)) {
+      this.drafts.finish(value, this.backing.peek(key)?.head ?? null);
+    }
     return value;
   }
 
-  /** Called after each write, with the row number in the newest layer. */
-  protected onWrite(_row: number): void {}
-
   put(key: Uint8Array, value: Uint8Array): void {
-    this.#write(key, value);
+    this.countWrite(key.length + value.length);
+    const layer = this.selectLayer(key, value.length);
+    this.onWrite(layer, layer.write(key, value));
   }
 
   revise(key: ByteSlice, length: number, update: RowUpdate): void {
-    const newest = this.layers[0];
-    this.#countWrite(key.length + length);
-    let row = newest.updateInPlace(key, length, update);
-    if (row < 0) {
+    this.countWrite(key.length + length);
+    let layer = this.layers[0];
+    let row = layer.updateInPlace(key, length, update);
+    if (row === NO_ROW) {
       const { view } = key;
-      const previous = update.mayDraft && this.drafts ? this.#findInMemory(view) : this.get(view);
-      row = newest.insertUpdated(view, length, update, previous);
+      const mayDraft = update.mayDraft && this.drafts !== null;
+      const previous = mayDraft ? this.#findInMemory(view) : (this.peek(view)?.head ?? null);
+      layer = this.selectLayer(view, length);
+      row = layer.insertUpdated(view, length, update, previous);
     }
-    this.onWrite(row);
+    this.onWrite(layer, row);
   }
 
   expect(hashes: Int32Array): void {
-    for (const memtable of this.layers) memtable.prefetch(hashes);
-  }
-
-  remove(key: Uint8Array): void {
-    this.#write(key, null);
+    for (const memtable of this.layers) if (memtable.size > 0) memtable.prefetch(hashes);
   }
 
   rows(...bounds: RangeBounds): Iterable<Row> {
-    return this.layers.reduceRight(
-      (older, layer) => (layer.size === 0 ? older : merge(older, layer, bounds, this.#wholeRows)),
-      this.backing.rows(...bounds),
-    );
+    return readRows(this, bounds);
   }
 
   keys(...bounds: RangeBounds): Iterable<Buffer> {
-    return this.layers.reduceRight(
-      (older, layer) => (layer.size === 0 ? older : merge(older, layer, bounds, KEYS_ONLY)),
+    return this.layers.reduce(
+      (keys, layer) => (layer.size === 0 ? keys : merge(keys, layer, bounds)),
       this.backing.keys(...bounds),
     );
   }
 
-  readonly #wholeRows: Projection<Row> = {
-    keyOf: ({ key }) => key,
-    copy: (memtable, row) => this.#copyRow(memtable, row),
-  };
-
-  /** Returns an empty list for a tombstone. */
-  #copyRow(memtable: Memtable, row: number): readonly Row[] {
-    const key = Buffer.from(memtable.keyOf(row));
-    const value = this.resolveDraft(key, memtable.valueOf(row));
-    return value ? [{ key, value: Buffer.from(value) }] : [];
-  }
-
-  #write(key: Uint8Array, value: Uint8Array | null): void {
-    this.#countWrite(key.length + (value?.length ?? 0));
-    this.onWrite(this.layers[0].write(key, value));
-  }
-
-  #countWrite(bytes: number): void {
+  protected countWrite(bytes: number): void {
     assert(this.#shared.inTransaction, 'a write requires a transaction');
     this.#shared.rows += 1;
     this.#shared.bytes += bytes;
   }
 }
 
-/** Determines what a scan yields for each row. */
-type Projection<T> = {
-  keyOf(item: T): Buffer;
-  /** Copies a row out of a memtable. Returns an empty list for a tombstone. */
-  copy(memtable: Memtable, row: number): readonly T[];
-};
-
-const KEYS_ONLY: Projection<Buffer> = {
-  keyOf: (key) => key,
-  copy: (memtable, row) => (memtable.valueOf(row) ? [Buffer.from(memtable.keyOf(row))] : []),
-};
-
-/** Merges two sorted sequences. For equal keys, the row or tombstone in `newer` wins. */
-function* merge<T>(
-  older: Iterable<T>,
-  newer: Memtable,
+/** Adds the keys of a memtable to a sorted sequence, and removes those that have a tombstone. */
+function* merge(
+  keys: Iterable<Buffer>,
+  memtable: Memtable,
   [from, to, order]: RangeBounds,
-  { keyOf, copy }: Projection<T>,
-): Iterable<T> {
+): Iterable<Buffer> {
   const sign = order === 'falling' ? -1 : 1;
-  const newerRows = newer.between(from, to, order === 'falling')[Symbol.iterator]();
-  let next = newerRows.next();
-  for (const item of older) {
+  const rows = memtable.between(from, to, order === 'falling')[Symbol.iterator]();
+  let next = rows.next();
+  for (const key of keys) {
     let comparison = 1;
-    for (; !next.done && comparison > 0; next = newerRows.next()) {
-      comparison = sign * keyOf(item).compare(newer.keyOf(next.value));
+    for (; !next.done && comparison > 0; next = rows.next()) {
+      const other = memtable.keyOf(next.value);
+      comparison = sign * key.compare(other);
       if (comparison < 0) break;
-      yield* copy(newer, next.value);
+      if (memtable.valueBytes(next.value) >= 0) yield Buffer.from(other);
     }
-    if (comparison !== 0) yield item;
+    if (comparison !== 0) yield key;
   }
-  for (; !next.done; next = newerRows.next()) yield* copy(newer, next.value);
+  for (; !next.done; next = rows.next()) {
+    if (memtable.valueBytes(next.value) >= 0) yield Buffer.from(memtable.keyOf(next.value));
+  }
 }

@@ -25,6 +25,12 @@ export interface Tables {
    */
   transaction(work: () => undefined, flush?: () => undefined): void;
 
+  /**
+   * Backpressure: while this is set, the caller should start no transaction, or the store's
+   * backlog may grow without limit. The promise never rejects.
+   */
+  readonly busyUntil?: Promise<unknown> | null;
+
   close(): Promise<void>;
 }
 
@@ -36,12 +42,18 @@ export interface Table {
    */
   get(key: Uint8Array): Buffer | null;
 
+  /**
+   * Like `get`, but returns only the start of the value, so its cost does not depend on the size.
+   * Unlike `get`, it may miss a row whose key is damaged.
+   */
+  peek(key: Uint8Array): ValueHead | null;
+
   /** Stores a copy of the key and the value. Requires a transaction. */
   put(key: Uint8Array, value: Uint8Array): void;
 
   /**
-   * Updates a value in place: `update` writes a new value of `length` bytes based on the previous
-   * one, and neither is copied. Requires a transaction.
+   * Updates a value in place: `update` writes a new value of `length` bytes based on the first
+   * PEEK_BYTES of the previous one, and neither is copied. Requires a transaction.
    */
   revise(key: ByteSlice, length: number, update: RowUpdate): void;
 
@@ -86,7 +98,10 @@ export interface RowUpdate {
 export interface DraftMerger {
   isDraft(value: Buffer, at: number): boolean;
 
-  /** Merges the previous value into a draft. `previous` may be this same write, already flushed. */
+  /**
+   * Merges the first PEEK_BYTES of the previous value into a draft. `previous` may be this same
+   * write, already flushed.
+   */
   finish(draft: Buffer, previous: Buffer | null): void;
 }
 
@@ -100,6 +115,13 @@ export function updateByCopy(
   const value = Buffer.allocUnsafe(length);
   update.revise(table.get(key), 0, value, 0);
   table.put(key, value);
+}
+
+/** Implements `Table.rows` with `keys` and `get`. */
+export function* readRows(table: Pick<Table, 'keys' | 'get'>, bounds: RangeBounds): Iterable<Row> {
+  for (const key of table.keys(...bounds)) {
+    yield { key, value: Buffer.from(table.get(key) as Buffer) };
+  }
 }
 
 /** A key range and a scan order. Null means unbounded. */
@@ -120,3 +142,13 @@ export type Row = { readonly key: Buffer; readonly value: Buffer };
 
 /** The longest key that every implementation accepts. LMDB's own limit is 1978 bytes. */
 export const KEY_BYTES_MAX = 1536;
+
+/** The least part of a value that `Table.peek` provides. */
+export const PEEK_BYTES = 32;
+
+/** The length of a value, and a buffer with at least its first PEEK_BYTES. */
+export type ValueHead = { readonly head: Buffer; readonly length: number };
+
+export function headOf(value: Buffer | null): ValueHead | null {
+  return value && { head: value, length: value.length };
+}

@@ -1,9 +1,10 @@
 import { type FreeSpace, noSpaceError } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, StorageError } from '../../util/errors.ts';
+import { Arena } from './arena.ts';
+import { BufferedTable } from './buffered-table.ts';
 import { JournaledTable } from './journaled-table.ts';
-import { Arena, Memtable } from './memtable.ts';
-import { type OnCommit, OverlayTable, type WriteBackState } from './overlay-table.ts';
+import type { OnCommit, WriteBackState } from './overlay-table.ts';
 import type { DraftMerger, Table, Tables } from './store.ts';
 
 export type WriteBackLimits = {
@@ -27,14 +28,13 @@ export const DEFAULT_LIMITS: WriteBackLimits = {
   deferredBytes: 64 << 20,
 };
 
-/**
- * The number of rows flushed per row written, up to `WriteBackLimits.rows` per transaction. At this
- * rate a generation is released before the next one is full.
- */
-const FLUSH_RATIO = 8;
+/** Yields to the event loop between the steps of a long job. */
+export type Pause = () => Promise<void>;
 
-/** A journal is large if it exceeds the size of this many write-backs. */
-const LARGE_JOURNAL_WRITE_BACKS = 16;
+/** The number of rows flushed per row written, up to `WriteBackLimits.rows` per transaction. */
+const FLUSH_RATIO = 8;
+/** A transaction is large if it writes this many times `WriteBackLimits.rows`. */
+const LARGE_TRANSACTION_FACTOR = 2;
 
 /** The disk space that any transaction of the backing store may need, for its inner pages. */
 const COMMIT_BYTES = 256 << 10;
@@ -51,6 +51,9 @@ const WRITE_BACK_OVERHEAD = 1.5;
  * backing store lags behind, but is always consistent. After a crash, the missing writes are
  * replayed from the Raft log.
  *
+ * Each write-back also flushes a limited number of rows of the journaled table. If writes outrun
+ * that, the store applies backpressure (`busyUntil`) and catches up in separate tasks.
+ *
  * While the disk is too full for a write-back, up to `deferredBytes` of writes stay in memory, so
  * that the node keeps applying entries and serving reads.
  *
@@ -61,30 +64,44 @@ export class WriteBackStore implements Tables {
   readonly #backing: Tables;
   readonly #limits: WriteBackLimits;
   readonly #space: FreeSpace | null;
-  readonly #bufferedTables: BufferedTable[] = [];
-  readonly #journaledTables: JournaledTable[] = [];
+  readonly #pause: Pause | null;
+  readonly #tables = new Map<string, BufferedTable | JournaledTable>();
+  /** At most one table has a journal. */
+  #journaled: JournaledTable | null = null;
   readonly #shared: WriteBackState = {
     inTransaction: false,
     rows: 0,
     bytes: 0,
     arena: new Arena(),
   };
-  /** The number of rows to flush, accumulated since the last flush step. */
+  /** The number of rows to flush, accumulated since the last write-back. */
   #rowsDue = 0;
   /** The latest `flush` callback passed to `transaction`. It runs before the next write-back. */
   #beforeWriteBack: (() => undefined) | null = null;
   #hasFailed = false;
-  /** The error with which a transaction of the backing store failed, if one did. */
-  #commitError: unknown = null;
-  /** The number of checkpoints in progress. New writes must stay in memory during them. */
-  #pauses = 0;
+  /** The error with which the backing store failed, if it did. */
+  #failure: unknown = null;
+  #busyUntil: Promise<unknown> | null = null;
   #isClosed = false;
 
-  /** @param space The disk of the backing store. If omitted, writes are never deferred. */
-  constructor(backing: Tables, limits = DEFAULT_LIMITS, space: FreeSpace | null = null) {
-    this.#space = space;
+  /**
+   * @param space The disk of the backing store. If omitted, writes are never deferred.
+   * @param pause Awaited between the steps of catching up. If omitted, the store never catches up.
+   */
+  constructor(
+    backing: Tables,
+    limits = DEFAULT_LIMITS,
+    space: FreeSpace | null = null,
+    pause: Pause | null = null,
+  ) {
     this.#backing = backing;
     this.#limits = limits;
+    this.#space = space;
+    this.#pause = pause;
+  }
+
+  get busyUntil(): Promise<unknown> | null {
+    return this.#busyUntil;
   }
 
   /** The size of the writes that are held only in memory. */
@@ -94,125 +111,166 @@ export class WriteBackStore implements Tables {
 
   /** The size of the journaled rows that have yet to be flushed. */
   get journalBytes(): number {
-    return this.#journaledTables.reduce((sum, table) => sum + table.journalBytes, 0);
+    return this.#journaled?.journalBytes ?? 0;
   }
 
-  /** Whether a checkpoint would take long enough for `flushAhead` to be worthwhile. */
-  get hasLargeJournal(): boolean {
-    return this.journalBytes > LARGE_JOURNAL_WRITE_BACKS * this.#limits.bytes;
-  }
-
-  /** Whether rows were removed from a journaled table since the last checkpoint. */
+  /** Whether rows were removed from the journaled table since the last `flush`. */
   get hasUnflushedDeletes(): boolean {
-    return this.#journaledTables.some((table) => table.hasDeletes);
+    return this.#journaled?.hasDeletes ?? false;
   }
 
   open(name: string, drafts?: DraftMerger): Table {
-    const backing = this.#backing.open(name);
-    if (!drafts) {
-      const table = new BufferedTable(backing, this.#shared);
-      this.#bufferedTables.push(table);
-      return table;
+    if (!this.#tables.has(name)) {
+      if (drafts) for (const _ of this.#openJournaled(name, drafts).replay());
+      else this.#tables.set(name, new BufferedTable(this.#backing.open(name), this.#shared));
     }
-    const journal = this.#backing.open(`${name} journal`);
+    return this.#tables.get(name) as Table;
+  }
+
+  /** Replays the journal of a table in steps, so that a later `open` does not block. */
+  async prepare(name: string, drafts: DraftMerger, pause: Pause): Promise<void> {
+    for (const _ of this.#openJournaled(name, drafts).replay()) await pause();
+    // An earlier release may have left a journal with any number of tombstones.
+    await this.#catchUp(pause);
+  }
+
+  #openJournaled(name: string, drafts: DraftMerger): JournaledTable {
+    assert(this.#journaled === null, 'only one table can have a journal');
+    const [backing, journal] = [this.#backing.open(name), this.#backing.open(`${name} journal`)];
     const { generationBytes } = this.#limits;
-    const table = new JournaledTable(backing, journal, this.#shared, drafts, generationBytes);
-    this.#journaledTables.push(table);
-    return table;
+    this.#journaled = new JournaledTable(backing, journal, this.#shared, drafts, generationBytes);
+    this.#tables.set(name, this.#journaled);
+    return this.#journaled;
   }
 
   transaction(work: () => undefined, flush?: () => undefined): void {
-    const before = this.#shared.rows;
+    const [limits, before] = [this.#limits, this.#shared.rows];
     this.#write(work);
     this.#beforeWriteBack = flush ?? this.#beforeWriteBack;
-    if (this.#pauses > 0) return;
     const { rows, bytes } = this.#shared;
-    this.#flushSome((rows - before) * FLUSH_RATIO);
-    if (rows < this.#limits.rows && bytes < this.#limits.bytes) return;
-    const hasSpace = this.#freeBytes >= this.#writeBackBytes;
-    const { generationBytes, deferredBytes = generationBytes } = this.#limits;
-    if (hasSpace || bytes >= deferredBytes) this.#writeBack();
+    if (this.#journaled?.isFlushing) this.#rowsDue += (rows - before) * FLUSH_RATIO;
+    if (rows < limits.rows && bytes < limits.bytes && this.#rowsDue < limits.rows / 2) return;
+    const pause = this.#busyUntil === null ? this.#pause : null;
+    // A large transaction has used up the time of this task, so it is written back in the next one.
+    const isDeferred = pause !== null && rows - before >= LARGE_TRANSACTION_FACTOR * limits.rows;
+    if (!isDeferred) this.#tryStep(this.#rowsDue);
+    if (pause && (isDeferred || this.#isBehind)) this.#applyBackpressure(this.#catchUp(pause));
   }
 
   /**
-   * Flushes the current state to the backing store in small steps, and calls `onReady` when the
-   * backing store holds exactly that state. Later writes stay in memory until then.
+   * Flushes the writes so far to the backing table in small steps, and removes them from the
+   * journal. New writes may continue between the steps.
    *
-   * @param pause Awaited between steps.
    * @throws {StorageError} FULL if the disk has no space for the next step. The store remains usable.
    */
-  async checkpoint<T>(onReady: () => T, pause: () => Promise<void>): Promise<T> {
-    if (this.#freeBytes < this.#writeBackBytes) this.#recountBufferedBytes();
-    this.#requireSpace(this.#writeBackBytes);
-    this.#writeBack();
-    this.#pauses += 1;
-    try {
-      for (const table of this.#journaledTables) {
-        table.hasDeletes = false;
-        table.startFlush();
-        await this.#finishFlush(table, pause);
-      }
-      return onReady();
-    } finally {
-      this.#pauses -= 1;
-    }
-  }
-
-  /**
-   * Flushes the current state while new writes are still written back. A `checkpoint` that
-   * follows is then short. A long checkpoint accumulates a large backlog in memory, and writing
-   * that backlog blocks the event loop.
-   *
-   * @param pause Awaited between steps.
-   * @throws {StorageError} FULL, like `checkpoint`.
-   */
-  async flushAhead(pause: () => Promise<void>): Promise<void> {
-    if (this.#freeBytes < this.#writeBackBytes) return;
-    for (const table of this.#journaledTables) {
-      this.#writeBack();
-      table.startFlush();
-      await this.#finishFlush(table, pause);
-    }
-  }
-
-  async #finishFlush(table: JournaledTable, pause: () => Promise<void>): Promise<void> {
-    // New writes can start one flush after another, so this waits only for the earlier ones.
-    const end = table.journalEnd;
-    while (table.isFlushing && (this.#pauses > 0 || table.journalStart < end)) {
-      const rows = this.#affordableRows(this.#flushBatchRows);
-      if (rows === 0) this.#requireSpace(flushBytes(SMALL_FLUSH_ROWS));
-      this.#flush(table, rows || SMALL_FLUSH_ROWS);
+  async flush(pause: Pause): Promise<void> {
+    this.#writeBackOrThrow();
+    const table = this.#journaled;
+    if (table === null) return;
+    table.hasDeletes = false;
+    for (const end = table.journalEnd; table.journalStart < end; ) {
+      if (!table.isFlushing) table.startFlush();
+      // A step is about a millisecond of LMDB work on a large database.
+      const rows = this.#affordableRows(Math.ceil(this.#limits.rows / 2));
+      if (rows === 0) this.#requireSpace(SMALL_FLUSH_ROWS);
+      this.#writeBack(rows || SMALL_FLUSH_ROWS);
       await pause();
       if (this.#isClosed) throw new InvariantViolation('the database was closed during a flush');
     }
   }
 
-  /** Like `checkpoint`, but leaves the backing store unchanged until `work` has settled. */
-  async freeze<T>(work: () => Promise<T>, pause: () => Promise<void>): Promise<T> {
-    await this.checkpoint(() => (this.#pauses += 1), pause);
-    try {
-      return await work();
-    } finally {
-      this.#pauses -= 1;
-    }
+  /**
+   * Flushes, and calls `onReady` when the backing store holds exactly the current state.
+   *
+   * @param allowsJournal Whether the writes that arrive during the flush may remain in the journal.
+   * If not, they are flushed too, while backpressure holds up further ones.
+   * @throws {StorageError} FULL, like `flush`.
+   */
+  async checkpoint<T>(onReady: () => T, pause: Pause, allowsJournal = false): Promise<T> {
+    await this.flush(pause);
+    const finish = async (): Promise<T> => {
+      const table = allowsJournal ? null : this.#journaled;
+      this.#writeBackOrThrow();
+      while (table && table.journalStart < table.journalEnd) {
+        await this.flush(pause);
+        this.#writeBackOrThrow();
+      }
+      return onReady();
+    };
+    const result = finish();
+    this.#applyBackpressure(result);
+    return result;
+  }
+
+  /** Stops using the backing store without writing anything back. The caller closes that store. */
+  abandon(): void {
+    this.#isClosed = true;
   }
 
   async close(): Promise<void> {
+    const wasOpen = !this.#isClosed;
     this.#isClosed = true;
     try {
       // Writes that do not fit on the disk are replayed from the log at the next start.
-      if (!this.#hasFailed && this.#freeBytes >= this.#writeBackBytes) this.#writeBack();
+      if (wasOpen && !this.#hasFailed && this.#freeBytes >= this.#neededBytes(0))
+        this.#writeBack(0);
     } finally {
       await this.#backing.close();
     }
+  }
+
+  get #isBehind(): boolean {
+    const table = this.#journaled;
+    return table !== null && (table.tombstoneCount > this.#limits.rows || table.isFlushBehind);
+  }
+
+  async #catchUp(pause: Pause): Promise<void> {
+    do await pause();
+    while (!this.#isClosed && this.#tryStep(this.#limits.rows) && this.#isBehind);
+  }
+
+  /** Sets `busyUntil` until `job` has ended. If a write-back fails, the next write reports that. */
+  #applyBackpressure(job: Promise<unknown>): void {
+    const ended = Promise.allSettled([this.#busyUntil, job]).then(() => {
+      if (this.#busyUntil === ended) this.#busyUntil = null;
+    });
+    this.#busyUntil = ended;
+  }
+
+  /**
+   * Writes back, and flushes the tombstones and `rows` further rows, as far as the limit of one step
+   * and the free space allow. Returns whether there was space to flush any.
+   */
+  #tryStep(rows: number): boolean {
+    const { generationBytes, deferredBytes = generationBytes } = this.#limits;
+    if (this.#freeBytes < this.#neededBytes(0) && this.#shared.bytes < deferredBytes) return false;
+    const wanted = Math.min(this.#limits.rows, rows + (this.#journaled?.tombstoneCount ?? 0));
+    const affordable = this.#affordableRows(wanted);
+    this.#writeBack(affordable);
+    return affordable > 0;
   }
 
   get #freeBytes(): number {
     return this.#space?.freeBytes ?? Number.POSITIVE_INFINITY;
   }
 
-  get #writeBackBytes(): number {
-    return COMMIT_BYTES + this.#shared.bytes * WRITE_BACK_OVERHEAD;
+  /** Returns the disk space for a write-back that also flushes this many rows. */
+  #neededBytes(flushRows: number): number {
+    return COMMIT_BYTES + this.#shared.bytes * WRITE_BACK_OVERHEAD + flushRows * FLUSHED_ROW_BYTES;
+  }
+
+  /** Returns how many of `rows` the disk has space to flush in one step. */
+  #affordableRows(rows: number): number {
+    const free = this.#freeBytes;
+    if (free >= this.#neededBytes(rows)) return rows;
+    return free >= this.#neededBytes(SMALL_FLUSH_ROWS) ? SMALL_FLUSH_ROWS : 0;
+  }
+
+  #requireSpace(flushRows: number): void {
+    if (this.#freeBytes < this.#neededBytes(flushRows)) this.#recountBufferedBytes();
+    if (this.#space?.ensureFree(this.#neededBytes(flushRows), 'database') === false) {
+      throw noSpaceError('flush the database', this.#space);
+    }
   }
 
   /**
@@ -221,119 +279,56 @@ export class WriteBackStore implements Tables {
    */
   #recountBufferedBytes(): void {
     if (this.#beforeWriteBack) this.#write(this.#beforeWriteBack);
-    const tables = [...this.#bufferedTables, ...this.#journaledTables];
-    this.#shared.bytes = tables.reduce((sum, table) => sum + table.pendingBytes, 0);
-  }
-
-  /** Returns how many of `rows` the disk has space to flush in one step. */
-  #affordableRows(rows: number): number {
-    const free = this.#freeBytes;
-    if (free >= flushBytes(rows)) return rows;
-    return free >= flushBytes(SMALL_FLUSH_ROWS) ? SMALL_FLUSH_ROWS : 0;
-  }
-
-  #requireSpace(bytes: number): void {
-    if (this.#space?.ensureFree(bytes, 'database') === false) {
-      throw noSpaceError('flush the database', this.#space);
-    }
-  }
-
-  #writeBack(): void {
-    if (this.#beforeWriteBack) this.#write(this.#beforeWriteBack);
-    this.#beforeWriteBack = null;
-    if (this.#shared.rows === 0) return;
-    this.#commit(
-      [...this.#bufferedTables, ...this.#journaledTables].map((table) => () => table.write()),
-    );
-    this.#shared.rows = 0;
     this.#shared.bytes = 0;
+    for (const table of this.#tables.values()) this.#shared.bytes += table.pendingBytes;
   }
 
-  /**
-   * The number of rows per flush step. A step is about a millisecond of LMDB work on a large
-   * database, which keeps the event loop responsive.
-   */
-  get #flushBatchRows(): number {
-    return this.#limits.rows / 2;
-  }
-
-  #flushSome(rows: number): void {
-    const table = this.#journaledTables.find(({ isFlushing }) => isFlushing);
-    this.#rowsDue = table ? this.#rowsDue + rows : 0;
-    if (!table || this.#rowsDue < this.#flushBatchRows) return;
-    const affordable = this.#affordableRows(Math.min(this.#rowsDue, this.#limits.rows));
-    if (affordable > 0) this.#flush(table, affordable);
-    this.#rowsDue = 0;
-  }
-
-  #flush(table: JournaledTable, rows: number): void {
-    this.#commit([() => table.flush(rows)]);
+  #writeBackOrThrow(): void {
+    this.#requireSpace(0);
+    this.#writeBack(0);
   }
 
   /** Runs one transaction of the backing store. After a failure, nothing more is written back. */
-  #commit(writes: readonly (() => OnCommit)[]): void {
-    if (this.#commitError !== null) throw this.#commitError;
+  #writeBack(flushRows: number): void {
+    if (this.#failure !== null) throw this.#failure;
+    assert(!this.#hasFailed, 'cannot write back after a failed transaction');
+    if (this.#beforeWriteBack) this.#write(this.#beforeWriteBack);
+    this.#beforeWriteBack = null;
+    this.#rowsDue = 0;
+    const table = this.#journaled;
+    const hasRowsToFlush = table !== null && (table.isFlushing || table.tombstoneCount > 0);
+    if (this.#shared.rows === 0 && !(flushRows > 0 && hasRowsToFlush)) return;
     let callbacks: readonly OnCommit[] = [];
     this.#hasFailed = true;
     try {
       this.#backing.transaction(() => {
-        callbacks = writes.map((work) => work());
+        callbacks = [...this.#tables.values()].map((each) => each.write(flushRows));
       });
     } catch (error) {
-      this.#commitError = error;
+      this.#failure = error;
       throw error;
     }
     this.#hasFailed = false;
     for (const onCommit of callbacks) onCommit();
+    this.#shared.rows = 0;
+    this.#shared.bytes = 0;
   }
 
   #write(work: () => undefined): void {
     assert(!this.#shared.inTransaction, 'transactions cannot be nested');
-    // The caller of a failed checkpoint may have carried on, so the cause is reported again.
-    if (this.#commitError instanceof StorageError) throw this.#commitError;
+    // The write-back may have failed in another task, so the cause is reported again.
+    if (this.#failure instanceof StorageError) throw this.#failure;
     assert(!this.#hasFailed, 'cannot write after a failed transaction');
     this.#hasFailed = true;
     this.#shared.inTransaction = true;
     try {
       work();
       this.#hasFailed = false;
+    } catch (error) {
+      if (error instanceof StorageError) this.#failure = error;
+      throw error;
     } finally {
       this.#shared.inTransaction = false;
     }
-  }
-}
-
-function flushBytes(rows: number): number {
-  return COMMIT_BYTES + rows * FLUSHED_ROW_BYTES;
-}
-
-/** A table that buffers its writes in memory until the next write-back. */
-class BufferedTable extends OverlayTable {
-  protected readonly layers: readonly [Memtable];
-
-  constructor(backing: Table, shared: WriteBackState) {
-    super(backing, shared);
-    this.layers = [new Memtable(shared.arena)];
-  }
-
-  /** The size of the rows that the next `write` will store. */
-  get pendingBytes(): number {
-    const [memtable] = this.layers;
-    const sizeOf = (row: number): number =>
-      memtable.keyBytes(row) + Math.max(0, memtable.valueBytes(row));
-    return memtable.sortedRows.reduce((sum, row) => sum + sizeOf(row), 0);
-  }
-
-  /** Writes the buffered rows. Must be called inside a transaction of the backing store. */
-  write(): OnCommit {
-    const [memtable] = this.layers;
-    for (const row of memtable.sortedRows) {
-      const value = memtable.valueOf(row);
-      if (value) this.backing.put(memtable.keyOf(row), value);
-      else this.backing.remove(memtable.keyOf(row));
-    }
-    return () => {
-      if (memtable.size > 0) memtable.clear();
-    };
   }
 }

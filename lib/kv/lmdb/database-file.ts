@@ -5,16 +5,21 @@ import { realDisk, removeFile } from '../../storage/fs/node-disk.ts';
 import type { FreeSpace } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
+import { hasApplied } from '../applied-version.ts';
 import { CountedTable } from '../engine/counted-table.ts';
 import type { Tables } from '../engine/store.ts';
 import { U48_BYTES } from '../engine/u48.ts';
 import { DEFAULT_LIMITS, WriteBackStore } from '../engine/write-back-store.ts';
 import type { DatabaseFile, WriteBytes } from '../snapshot-support.ts';
 import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
-import { COPY_NAMES, LmdbMaintenance, type OpenFile } from './maintenance.ts';
+import { KEY_DRAFT_MERGER } from '../tables/keys.ts';
+import { COPY_NAMES } from './defragment.ts';
+import { corruptionError } from './errors.ts';
+import { LmdbMaintenance, type OpenFile } from './maintenance.ts';
 import { MarkedLmdbStore } from './marked-store.ts';
 import type { PageCacheId } from './page-cache.ts';
 import { FORMAT, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
+import { verifyFile } from './verify-file.ts';
 
 export const FILE_NAME = 'data.mdb';
 
@@ -23,6 +28,9 @@ const KEY_METADATA_BYTES = 4 * U48_BYTES;
 
 /** The space for the marker and LMDB's lock file. Using that file on a full disk raises SIGBUS. */
 const OPENING_BYTES = 64 << 10;
+
+/** The space for one step of `LmdbStore.addChecksums`. */
+const CONVERSION_STEP_BYTES = 4 << 20;
 
 export type SpaceOptions = {
   /** The disk of the directory. If omitted, the database writes without checking for space. */
@@ -45,7 +53,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
   readonly #limits: KvLimits;
   readonly #space: SpaceOptions;
   readonly storage: LmdbMaintenance;
-  #openFile: (OpenFile & { readonly file: MarkedLmdbStore }) | null = null;
+  #openFile: OpenFile | null = null;
 
   constructor(directory: string, cache: PageCacheId, limits: KvLimits, space: SpaceOptions = {}) {
     this.#directory = directory;
@@ -63,10 +71,18 @@ export class LmdbDatabaseFile implements DatabaseFile {
     const marker = await this.#markOpening();
     // This process owns the directory, so any lock file is stale.
     await removeFile(join(this.#directory, `${FILE_NAME}-lock`));
+    const path = join(this.#directory, FILE_NAME);
+    await verifyFile({ path, damaged: (reason) => corruptionError(path, reason) });
     const file = new MarkedLmdbStore(this.#disk, FILE_NAME, marker);
     const { volume, memtableBytes: generationBytes = DEFAULT_LIMITS.generationBytes } = this.#space;
-    const tables = new WriteBackStore(file, { ...DEFAULT_LIMITS, generationBytes }, volume);
+    const limits = { ...DEFAULT_LIMITS, generationBytes };
+    const tables = new WriteBackStore(file, limits, volume, setImmediate);
     try {
+      for (const _ of file.addChecksums()) {
+        volume?.ensureFree(CONVERSION_STEP_BYTES, 'startup');
+        await file.pause();
+      }
+      await tables.prepare('keys', KEY_DRAFT_MERGER, setImmediate);
       const { stateMachine, keys } = this.#openStateMachine(tables);
       await keys?.count(setImmediate);
       await writeMarker(this.#disk, { ...marker, state: 'open' });
@@ -83,19 +99,16 @@ export class LmdbDatabaseFile implements DatabaseFile {
     if (!this.#space.countsStoredBytes) {
       return { stateMachine: openKvStateMachine(tables, limits), keys: null };
     }
-    let keys: CountedTable | null = null;
+    const keys = new CountedTable(tables.open('keys'), KEY_METADATA_BYTES);
     const counting: Tables = {
-      open(name, drafts) {
-        const table = tables.open(name, drafts);
-        if (name !== 'keys') return table;
-        keys = new CountedTable(table, KEY_METADATA_BYTES);
-        return keys;
-      },
+      open: (name) => (name === 'keys' ? keys : tables.open(name)),
       transaction: (work, flush) => tables.transaction(work, flush),
+      get busyUntil() {
+        return tables.busyUntil;
+      },
       close: () => tables.close(),
     };
-    const stateMachine = openKvStateMachine(counting, limits);
-    return { stateMachine, keys };
+    return { stateMachine: openKvStateMachine(counting, limits), keys };
   }
 
   copy(write: WriteBytes): Promise<SnapshotPoint> {
@@ -112,22 +125,26 @@ export class LmdbDatabaseFile implements DatabaseFile {
 
   async #copy(write: WriteBytes): Promise<SnapshotPoint> {
     const { file, tables, stateMachine } = this.#requireOpenFile();
-    const pause = (): Promise<void> => file.pause();
-    // Without a large journal, the copy starts synchronously.
-    if (tables.hasLargeJournal) await tables.flushAhead(pause);
-    const { applied: index, appliedTerm: term, rev } = stateMachine;
-    const copying = await tables.checkpoint(() => ({ done: file.copy(write) }), pause);
-    await copying.done;
-    return { applied: { index, term }, rev };
+    const { database } = stateMachine.context;
+    const start = (): { readonly done: Promise<SnapshotPoint> } => {
+      const { applied: index, appliedTerm: term, rev } = stateMachine;
+      const withChecksums = hasApplied(database, 'snapshotChecksums');
+      const copying = file.copy(write, { withChecksums });
+      return { done: copying.then(() => ({ applied: { index, term }, rev })) };
+    };
+    const allowsJournal = hasApplied(database, 'snapshotJournal');
+    const { done } = await tables.checkpoint(start, () => file.pause(), allowsJournal);
+    return done;
   }
 
   async #replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine> {
     // If the process dies before the new file is complete, the marker makes the next start discard
     // it.
     await this.#markOpening();
-    const previous = this.#requireOpenFile().file;
+    const previous = this.#requireOpenFile();
     this.#openFile = null;
-    await previous.abandon();
+    previous.tables.abandon();
+    await previous.file.abandon();
     await removeFile(join(this.#directory, FILE_NAME));
     const file = await this.#disk.create(FILE_NAME);
     try {

@@ -7,7 +7,7 @@ import {
   statSync,
   truncateSync,
 } from 'node:fs';
-import { isSupportedLayout, pageCountOf } from './page-format.ts';
+import { isSupportedLayout, newestMeta, pageCountOf } from './page-format.ts';
 
 /**
  * Checks an LMDB file before LMDB maps it. LMDB trusts the page size and the page count in the
@@ -59,6 +59,18 @@ export function findHeaderError(path: string): string | null {
   }
 }
 
+/** Returns the current meta page of a file that has passed `findHeaderError`. */
+export function readMetaPage(path: string): Buffer {
+  const fd = openSync(path, 'r');
+  try {
+    const head = Buffer.alloc(2 * readHeader(fd, 0).readUInt32LE(PAGE_BYTES_AT));
+    readInto(fd, head, 0);
+    return newestMeta(head);
+  } finally {
+    closeSync(fd);
+  }
+}
+
 /** Bytes past the end of the file read as zeros. */
 function readHeader(fd: number, offset: number): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
@@ -70,7 +82,7 @@ function readHeader(fd: number, offset: number): Buffer {
  * Fills `target`, or reads to the end of the file. A single read may return fewer bytes than
  * requested.
  */
-export function readInto(fd: number, target: Buffer, offset: number): void {
+function readInto(fd: number, target: Buffer, offset: number): void {
   let filled = 0;
   while (filled < target.length) {
     const bytes = readSync(fd, target, filled, target.length - filled, offset + filled);
@@ -84,9 +96,5 @@ export function readInto(fd: number, target: Buffer, offset: number): void {
  * pages in use are missing, LMDB reports the zeros as corruption.
  */
 export function extendFile(path: string, bytes: number): void {
-  if (isShorter(path, bytes)) truncateSync(path, bytes);
-}
-
-export function isShorter(path: string, bytes: number): boolean {
-  return statSync(path).size < bytes;
+  if (statSync(path).size < bytes) truncateSync(path, bytes);
 }

@@ -1,41 +1,25 @@
-import { open } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { setImmediate } from 'node:timers/promises';
 import type { Request } from '../../protocol/client/request.ts';
-import { realDisk, removeFile, withStorageError } from '../../storage/fs/node-disk.ts';
 import type { ManagedStorage, StorageUsage } from '../../storage/space/managed-storage.ts';
-import { type FreeSpace, leavingSpace, noSpaceError } from '../../storage/space/volume.ts';
+import type { FreeSpace } from '../../storage/space/volume.ts';
 import type { CountedTable } from '../engine/counted-table.ts';
 import type { WriteBackStore } from '../engine/write-back-store.ts';
 import { estimateGrowth } from '../growth.ts';
 import type { KvStateMachine } from '../state-machine.ts';
 import type { ChangeLogLimits } from '../tables/change-log.ts';
-import type { LmdbStore } from './store.ts';
+import { Defragmentation, Interrupted } from './defragment.ts';
+import type { MarkedLmdbStore } from './marked-store.ts';
 
-const COPY_NAME = 'defrag.mdb';
-/** The files of a defragmentation in progress. They are removed when the database is opened. */
-export const COPY_NAMES = [COPY_NAME, `${COPY_NAME}-lock`] as const;
-
-/** The copy is synced in steps of this size, so that log syncs do not queue behind it. */
-const SYNC_BYTES = 4 << 20;
-/** A defragmentation is abandoned once the writes that wait for it take this much memory. */
-const BUFFERED_BYTES_MAX = 64 << 20;
-/** The space that a defragmentation needs in addition to the pages of the tables. */
-const COPY_OVERHEAD_BYTES = 512 << 10;
 /** The ratio of the pages that flushed rows occupy to the size of the rows, in the worst case. */
 const PAGE_OVERHEAD = 2;
 
 export type OpenFile = {
-  readonly file: LmdbStore;
+  readonly file: MarkedLmdbStore;
   /** The write-back cache in front of `file`. */
   readonly tables: WriteBackStore;
   readonly stateMachine: KvStateMachine;
   /** The table of keys, if its size is counted. */
   readonly keys: CountedTable | null;
 };
-
-/** Unwinds maintenance that must give way to other work. */
-class Interrupted extends Error {}
 
 /** Measures the LMDB file and reclaims its space. It also serializes all work on the whole file. */
 export class LmdbMaintenance implements ManagedStorage {
@@ -47,7 +31,7 @@ export class LmdbMaintenance implements ManagedStorage {
   #maintenance: Promise<unknown> = Promise.resolve();
   /** The number of reasons for which maintenance must stop. */
   #interruptions = 0;
-  #copyBytes = 0;
+  #defragmentation: Defragmentation | null = null;
   #historyBytesMax = Number.POSITIVE_INFINITY;
 
   constructor(path: string, volume: FreeSpace | undefined, getOpenFile: () => OpenFile | null) {
@@ -61,7 +45,7 @@ export class LmdbMaintenance implements ManagedStorage {
     if (openFile === null) return null;
     const { bufferedBytes, journalBytes, hasUnflushedDeletes } = openFile.tables;
     const unflushedBytes = bufferedBytes + journalBytes * PAGE_OVERHEAD;
-    const copyBytes = this.#copyBytes;
+    const copyBytes = this.#defragmentation?.copyBytes ?? 0;
     return { ...openFile.file.measure(), unflushedBytes, copyBytes, hasUnflushedDeletes };
   }
 
@@ -89,67 +73,31 @@ export class LmdbMaintenance implements ManagedStorage {
   }
 
   async flush(): Promise<void> {
-    await this.#maintain(async ({ tables, stateMachine }) => {
+    await this.#maintain(async ({ file, tables, stateMachine }) => {
+      const pause = (): Promise<void> => this.#interruptAfter(file.pause());
       const { changeLog } = stateMachine.context.database.state;
       let previousBytes: number;
       do {
         previousBytes = changeLog.bytes;
         // An empty batch makes the next write-back trim a part of the change log.
         stateMachine.apply([]);
-        await tables.checkpoint(() => {}, this.#pause);
-        await this.#pause();
+        await tables.flush(pause);
+        await pause();
       } while (changeLog.bytes > this.#historyBytesMax && changeLog.bytes < previousBytes);
     });
   }
 
-  /**
-   * New writes stay in memory while the file is copied, so both files hold the same rows when one is
-   * renamed over the other. Either is therefore valid after a process crash. After a host crash, the
-   * shutdown marker makes the node rebuild the database, as it always does.
-   */
   defragment(): Promise<boolean> {
-    return this.#maintain(({ file, tables }) =>
-      tables.freeze(async () => {
-        const bytes = file.measure().usedBytes + COPY_OVERHEAD_BYTES;
-        if (this.#volume?.ensureFree(bytes, 'database') === false) {
-          throw noSpaceError(`copy the ${bytes} bytes in use of ${this.#path}`, this.#volume);
-        }
-        const directory = dirname(this.#path);
-        // The last close of a large file frees its blocks, which must not block the event loop.
-        const oldFile = await withStorageError('open', this.#path, open(this.#path, 'r'));
-        try {
-          await this.#writeCopy(file, tables);
-          await file.switchTo(join(directory, COPY_NAME));
-          // A later clean shutdown marks the new file as valid, so its name must be durable.
-          await realDisk(directory).syncDirectory();
-        } finally {
-          for (const name of COPY_NAMES) await removeFile(join(directory, name));
-          await oldFile.close();
-          this.#copyBytes = 0;
-        }
-      }, this.#pause),
-    );
-  }
-
-  async #writeCopy(file: LmdbStore, tables: WriteBackStore): Promise<void> {
-    const disk = realDisk(dirname(this.#path));
-    const copy = await (this.#volume ? leavingSpace(disk, this.#volume) : disk).create(COPY_NAME);
-    try {
-      let syncedBytes = 0;
-      await file.copy(async (bytes) => {
-        if (this.#interruptions > 0 || tables.bufferedBytes > BUFFERED_BYTES_MAX) {
-          throw new Interrupted();
-        }
-        copy.write(this.#copyBytes, [bytes]);
-        this.#copyBytes += bytes.length;
-        if (this.#copyBytes - syncedBytes < SYNC_BYTES) return;
-        syncedBytes = this.#copyBytes;
-        await copy.sync();
-      });
-      await copy.sync();
-    } finally {
-      await copy.close();
-    }
+    return this.#maintain(async ({ file, tables }) => {
+      await tables.flush(() => this.#interruptAfter(file.pause()));
+      const isInterrupted = (): boolean => this.#interruptions > 0;
+      this.#defragmentation = new Defragmentation(file, this.#path, this.#volume, isInterrupted);
+      try {
+        await this.#defragmentation.run();
+      } finally {
+        this.#defragmentation = null;
+      }
+    });
   }
 
   /** Runs `job` after all earlier ones. If there are none, it starts synchronously. */
@@ -194,8 +142,8 @@ export class LmdbMaintenance implements ManagedStorage {
     });
   }
 
-  readonly #pause = async (): Promise<void> => {
-    await setImmediate();
+  async #interruptAfter(pause: Promise<void>): Promise<void> {
+    await pause;
     if (this.#interruptions > 0) throw new Interrupted();
-  };
+  }
 }

@@ -1,9 +1,10 @@
 /**
- * The parts of the LMDB file format that a compacting copy needs. They are defined in `mdb.c` of
- * lmdb 3, and change only with the version number in the file.
+ * The parts of the LMDB file format that are needed to verify and copy a file. They are defined in
+ * `mdb.c` of lmdb 3, and change only with the version number in the file.
  *
  *     page   0  u64  page number   8  u64  transaction   18  u16  flags
- *           20  u16  2 × nodes    24  u16  offset of each node, relative to 24
+ *           20  u16  2 × nodes    22  u16  offset of the lowest node, relative to 24
+ *           24  u16  offset of each node, relative to 24
  *           20  u32  overflow page: page count; the following pages have no header
  *     node   0  u48  branch: child page          0  u32  leaf: value length
  *            4  u16  leaf: value flags           6  u16  key length    8  key, value
@@ -13,25 +14,29 @@
  *           48  free page tree     96  main tree       144  u64  last page
  *          152  u64  transaction  160  u64  boot
  */
-const HEADER_BYTES = 24;
+export const HEADER_BYTES = 24;
 const KIND_AT = 18;
 const COUNT_AT = 20;
-const BRANCH = 1;
-const LEAF = 2;
-const OVERFLOW = 4;
+const LOWEST_NODE_AT = 22;
+export const BRANCH = 1;
+export const LEAF = 2;
+export const OVERFLOW = 4;
 
 /** The offset of the ID of the transaction that wrote a page. */
 const PAGE_TRANSACTION_AT = 8;
 
 const NODE_HEADER_BYTES = 8;
-const IS_OVERFLOW = 1;
-const IS_TREE = 2;
+/** The kinds of value in a leaf. */
+export const INLINE_VALUE = 0;
+export const OVERFLOW_VALUE = 1;
+export const TREE_VALUE = 2;
 /** A leaf refers to an overflow value by its first page, its transaction and its page count. */
 const OVERFLOW_REFERENCE_BYTES = 24;
 
-const TREE_BYTES = 48;
+export const TREE_BYTES = 48;
+const FLAGS_AT = 4;
 const DEPTH_AT = 6;
-const OVERFLOW_PAGES_AT = 24;
+const ROWS_AT = 32;
 const ROOT_AT = 40;
 const NO_ROOT = 0xffff_ffff_ffff_ffffn;
 
@@ -42,34 +47,26 @@ const MAIN_TREE_AT = 96;
 const LAST_PAGE_AT = 144;
 const TRANSACTION_AT = 152;
 
+/** Pages 0 and 1 are the meta pages. */
+export const FIRST_DATA_PAGE = 2;
+
 /**
  * The transaction ID of all pages in a copy. With a higher ID, lmdb 3.5.9 looks for pages that
  * earlier transactions freed, and crashes if there never were any (`mdb_page_alloc`).
  */
 const FIRST_TRANSACTION = 1n;
 
-/** A page contains an offset or a count that points outside the page. */
+/** The file is damaged. */
 export class PageError extends Error {}
 
-/** A B+ tree: either a table or the main tree, which lists the tables. */
+/** A B+ tree: a table, the main tree that lists the tables, or the tree of free pages. */
 export type Tree = {
   /** Null if the tree is empty. */
   readonly root: number | null;
   /** The number of levels, including the leaves. */
   readonly depth: number;
-  /** Whether its leaves reference other pages, that is, tables or overflow values. */
-  readonly hasLeafReferences: boolean;
-};
-
-/**
- * Receives each page number that a page references, and returns the number to write in its place.
- */
-export type ReferenceVisitor = {
-  /** A child of a branch page. */
-  readonly page: (number: number) => number;
-  /** The first of the `count` pages of an overflow value. */
-  readonly value: (number: number, count: number) => number;
-  readonly tree: (tree: Tree) => number;
+  readonly rows: number;
+  readonly flags: number;
 };
 
 /** Whether the file that starts with `head` has the layout described above. */
@@ -83,25 +80,41 @@ export function newestMeta(head: Buffer): Buffer {
   return transactionOf(first) >= transactionOf(second) ? first : second;
 }
 
-function transactionOf(meta: Buffer): bigint {
-  return meta.readBigUInt64LE(TRANSACTION_AT);
+export function transactionOf(meta: Buffer): number {
+  return readU64(meta, TRANSACTION_AT);
 }
 
 /** Returns the number of pages that a meta page claims for its file, including free pages. */
 export function pageCountOf(meta: Buffer): number {
-  return Number(meta.readBigUInt64LE(LAST_PAGE_AT)) + 1;
+  return readU64(meta, LAST_PAGE_AT) + 1;
 }
 
-/** Returns the main tree, whose leaves reference the tables. */
 export function mainTree(meta: Buffer): Tree {
-  return { ...readTree(meta, MAIN_TREE_AT), hasLeafReferences: true };
+  return readTree(meta, MAIN_TREE_AT);
+}
+
+export function freeTree(meta: Buffer): Tree {
+  return readTree(meta, FREE_TREE_AT);
+}
+
+export function readTree(page: Buffer, at: number): Tree {
+  const root = page.readBigUInt64LE(at + ROOT_AT);
+  return {
+    root: root === NO_ROOT ? null : Number(root),
+    depth: page.readUInt16LE(at + DEPTH_AT),
+    rows: readU64(page, at + ROWS_AT),
+    flags: page.readUInt16LE(at + FLAGS_AT),
+  };
 }
 
 /**
- * Builds the two meta pages of a file with `pages` pages, no free pages, and its main tree at
- * `root`.
+ * Builds the two meta pages of a file with `pages` pages, no free pages, and a main tree that
+ * starts at `root` and lists `tables` tables.
  */
-export function buildMetaPages(meta: Buffer, root: number | null, pages: number): Buffer {
+export function buildMetaPages(
+  meta: Buffer,
+  { root, tables, pages }: { root: number | null; tables: number; pages: number },
+): Buffer {
   const head = Buffer.alloc(2 * meta.length);
   const [empty, full] = [head.subarray(0, meta.length), head.subarray(meta.length)];
   for (const page of [empty, full]) {
@@ -116,68 +129,167 @@ export function buildMetaPages(meta: Buffer, root: number | null, pages: number)
   if (root === null) return head;
   meta.copy(full, MAIN_TREE_AT, MAIN_TREE_AT, MAIN_TREE_AT + TREE_BYTES);
   full.writeBigUInt64LE(BigInt(root), MAIN_TREE_AT + ROOT_AT);
+  full.writeBigUInt64LE(BigInt(tables), MAIN_TREE_AT + ROWS_AT);
   full.writeBigUInt64LE(BigInt(pages - 1), LAST_PAGE_AT);
   full.writeBigUInt64LE(FIRST_TRANSACTION, TRANSACTION_AT);
   return head;
 }
 
-/** Changes the number in a page header to `to`. Returns false if the old one was not `number`. */
-export function renumber(page: Buffer, number: number, to: number): boolean {
-  const matches = page.readUIntLE(0, 6) === number;
-  page.writeUIntLE(to, 0, 6);
-  page.writeBigUInt64LE(FIRST_TRANSACTION, PAGE_TRANSACTION_AT);
-  return matches;
+export function kindOf(page: Buffer): number {
+  return readU16(page, KIND_AT);
+}
+
+/** Whether a page has the expected number and kind, and is not newer than the meta page. */
+export function hasValidHeader(page: Buffer, number: number, kind: number, meta: Buffer): boolean {
+  const isCommitted = readU64(page, PAGE_TRANSACTION_AT) <= transactionOf(meta);
+  return isCommitted && readU64(page, 0) === number && kindOf(page) === kind;
 }
 
 /**
  * Returns the page count of the overflow value that starts at this page, or 1 for any other page.
  */
 export function pageSpan(page: Buffer): number {
-  return page.readUInt16LE(KIND_AT) & OVERFLOW ? page.readUInt32LE(COUNT_AT) : 1;
+  return kindOf(page) === OVERFLOW ? page.readUInt32LE(COUNT_AT) : 1;
+}
+
+/** Reads the nodes of a branch or leaf page, one at a time. The offsets are within the page. */
+export class NodeReader {
+  readonly page: Buffer;
+  readonly count: number;
+  readonly #isBranch: boolean;
+  at = 0;
+  keyAt = 0;
+  keyEnd = 0;
+  /** The end of the node. An inline value or a reference extends from `keyEnd` to here. */
+  end = 0;
+  valueKind = INLINE_VALUE;
+  valueBytes = 0;
+
+  constructor(page: Buffer) {
+    this.page = page;
+    this.count = readU16(page, COUNT_AT) >> 1;
+    this.#isBranch = kindOf(page) === BRANCH;
+    this.#checkInside(HEADER_BYTES + 2 * this.count);
+  }
+
+  /** @throws {PageError} if the node extends beyond the page. */
+  moveTo(index: number): this {
+    const { page } = this;
+    const at = HEADER_BYTES + readU16(page, HEADER_BYTES + 2 * index);
+    this.#checkInside(at + NODE_HEADER_BYTES);
+    this.at = at;
+    this.keyAt = at + NODE_HEADER_BYTES;
+    this.end = this.keyEnd = this.keyAt + readU16(page, at + 6);
+    if (!this.#isBranch) {
+      this.valueKind = readU16(page, at + 4);
+      this.valueBytes = readU16(page, at) + readU16(page, at + 2) * 2 ** 16;
+      this.end += this.valueKind === OVERFLOW_VALUE ? OVERFLOW_REFERENCE_BYTES : this.valueBytes;
+    }
+    this.#checkInside(this.end);
+    return this;
+  }
+
+  get key(): Buffer {
+    return this.page.subarray(this.keyAt, this.keyEnd);
+  }
+
+  get childPage(): number {
+    return this.page.readUIntLE(this.at, 6);
+  }
+
+  get overflowPages(): { readonly first: number; readonly count: number } {
+    return { first: readU64(this.page, this.keyEnd), count: readU64(this.page, this.keyEnd + 16) };
+  }
+
+  /** The space that the node takes. Nodes start at even offsets. */
+  get bytes(): number {
+    return (this.end - this.at + 1) & ~1;
+  }
+
+  /** The space that all nodes take according to the header. LMDB leaves no gaps between them. */
+  get totalBytes(): number {
+    return this.page.length - HEADER_BYTES - readU16(this.page, LOWEST_NODE_AT);
+  }
+
+  #checkInside(end: number): void {
+    if (end <= this.page.length) return;
+    throw new PageError(`a node ends at offset ${end} of a ${this.page.length}-byte page`);
+  }
+}
+
+/** Gives a page the number `number`, and replaces the page numbers that its nodes contain. */
+export function renumber(page: Buffer, number: number, newNumber: (old: number) => number): void {
+  page.writeUIntLE(number, 0, 6);
+  page.writeBigUInt64LE(FIRST_TRANSACTION, PAGE_TRANSACTION_AT);
+  const kind = kindOf(page);
+  if (kind === OVERFLOW) return;
+  const replace = (at: number): number =>
+    page.writeUIntLE(newNumber(page.readUIntLE(at, 6)), at, 6);
+  const node = new NodeReader(page);
+  for (let i = 0; i < node.count; i += 1) {
+    const { at, keyEnd, valueKind } = node.moveTo(i);
+    if (kind === BRANCH) replace(at);
+    else if (valueKind === OVERFLOW_VALUE) {
+      replace(keyEnd);
+      page.writeBigUInt64LE(FIRST_TRANSACTION, keyEnd + PAGE_TRANSACTION_AT);
+    } else if (valueKind === TREE_VALUE && readTree(page, keyEnd).root !== null) {
+      replace(keyEnd + ROOT_AT);
+    }
+  }
+}
+
+/** Builds a leaf page anew, from nodes that are added in key order. */
+export class LeafWriter {
+  readonly #page: Buffer;
+  #count = 0;
+  #lowest: number;
+
+  /** @param page Keeps its number and kind, and loses its nodes. */
+  constructor(page: Buffer) {
+    this.#page = page.fill(0, COUNT_AT);
+    this.#lowest = page.length;
+  }
+
+  /** Copies a node, optionally with another key, and without the last `trimmed` value bytes. */
+  add(node: NodeReader, trimmed: number, key: Buffer = node.key): void {
+    const page = this.#page;
+    const valueEnd = node.valueKind === OVERFLOW_VALUE ? node.end : node.end - trimmed;
+    const bytes = NODE_HEADER_BYTES + key.length + valueEnd - node.keyEnd;
+    const at = this.#lowest - ((bytes + 1) & ~1);
+    page.writeUInt32LE(node.valueBytes - trimmed, at);
+    page.writeUInt16LE(node.valueKind, at + 4);
+    page.writeUInt16LE(key.length, at + 6);
+    page.set(key, at + NODE_HEADER_BYTES);
+    node.page.copy(page, at + NODE_HEADER_BYTES + key.length, node.keyEnd, valueEnd);
+    page.writeUInt16LE(at - HEADER_BYTES, HEADER_BYTES + 2 * this.#count);
+    this.#count += 1;
+    this.#lowest = at;
+    page.writeUInt16LE(2 * this.#count, COUNT_AT);
+    page.writeUInt16LE(at - HEADER_BYTES, LOWEST_NODE_AT);
+  }
 }
 
 /**
- * Replaces each page number in `page` with the number that `visitor` returns for it.
- * @throws {PageError} if the page is malformed.
+ * Yields the runs of pages in a value of the free page tree. The value is a count and that many
+ * i64 entries. An entry is zero, a page, or the negated length of a run followed by its first page.
  */
-export function rewriteReferences(page: Buffer, visitor: ReferenceVisitor): void {
-  const kind = page.readUInt16LE(KIND_AT);
-  if (!(kind & (BRANCH | LEAF))) return;
-  const count = page.readUInt16LE(COUNT_AT) >> 1;
-  checkInside(page, HEADER_BYTES + 2 * count);
-  for (let i = 0; i < count; i += 1) {
-    const node = HEADER_BYTES + page.readUInt16LE(HEADER_BYTES + 2 * i);
-    checkInside(page, node + NODE_HEADER_BYTES);
-    if (kind & BRANCH) page.writeUIntLE(visitor.page(page.readUIntLE(node, 6)), node, 6);
-    else if (page[node + 4] !== 0) rewriteLeafReference(page, node, visitor);
-  }
-}
-
-function rewriteLeafReference(page: Buffer, node: number, visitor: ReferenceVisitor): void {
-  const kind = page.readUInt16LE(node + 4);
-  const value = node + NODE_HEADER_BYTES + page.readUInt16LE(node + 6);
-  if (kind === IS_OVERFLOW) {
-    checkInside(page, value + OVERFLOW_REFERENCE_BYTES);
-    const [number, count] = [page.readUIntLE(value, 6), page.readUIntLE(value + 16, 6)];
-    page.writeUIntLE(visitor.value(number, count), value, 6);
-    page.writeBigUInt64LE(FIRST_TRANSACTION, value + PAGE_TRANSACTION_AT);
-  } else if (kind === IS_TREE) {
-    checkInside(page, value + TREE_BYTES);
-    const tree = readTree(page, value);
-    if (tree.root !== null) page.writeUIntLE(visitor.tree(tree), value + ROOT_AT, 6);
-  }
-}
-
-function checkInside(page: Buffer, end: number): void {
-  if (end > page.length)
-    throw new PageError(`a node ends at offset ${end} of a ${page.length}-byte page`);
-}
-
-function readTree(page: Buffer, at: number): Tree {
-  const root = page.readBigUInt64LE(at + ROOT_AT);
-  return {
-    root: root === NO_ROOT ? null : Number(root),
-    depth: page.readUInt16LE(at + DEPTH_AT),
-    hasLeafReferences: page.readUIntLE(at + OVERFLOW_PAGES_AT, 6) > 0,
+export function* freeRuns(value: Buffer): Iterable<{ first: number; count: number }> {
+  const entry = (index: number): number => {
+    if (8 * index + 8 > value.length) throw new PageError('a list of free pages is truncated');
+    return Number(value.readBigInt64LE(8 * index));
   };
+  for (let i = 1, last = entry(0); i <= last; i += 1) {
+    const first = entry(i);
+    if (first > 0) yield { first, count: 1 };
+    else if (first < 0) yield { first: entry(++i), count: -first };
+  }
+}
+
+function readU16(bytes: Buffer, at: number): number {
+  return (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
+}
+
+/** A number above 2^53 is rounded, which is enough to reject it. */
+function readU64(bytes: Buffer, at: number): number {
+  return bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32;
 }

@@ -34,10 +34,11 @@ export async function readMarker(disk: Disk): Promise<ShutdownMarker | string | 
 /**
  * The older table layouts that this version reads. Format 3 adds the journal of the keys table
  * (`JournaledTable`), and format 4 adds drafts (`DraftMerger`). A database that uses neither is the
- * same in all three. Formats before 2 are not converted; the database is rebuilt from the log.
+ * same in all three. Format 5 adds checksums (row-checksum.ts), and older files get them when they
+ * are opened. Formats before 2 are not converted; the database is rebuilt from the log.
  */
-const OLDER_FORMATS: readonly unknown[] = [2, 3];
-export const FORMAT = 4;
+const OLDER_FORMATS: readonly unknown[] = [2, 3, 4];
+export const FORMAT = 5;
 
 function parseMarker(text: string): ShutdownMarker | null {
   let marker: unknown;

@@ -110,7 +110,7 @@ export class ChangeLog {
     for (const next of this.#blockFirstRevs.slice(1, MAX_TRIMMED_BLOCKS + 1)) {
       if (next > oldestAllowed && this.#bytes <= this.#limits.bytes) break;
       const block = u48(this.#blockFirstRevs[dropped] as number);
-      this.#bytes -= this.#table.get(block)?.length ?? 0;
+      this.#bytes -= this.#table.peek(block)?.length ?? 0;
       this.#table.remove(block);
       dropped += 1;
     }
@@ -139,13 +139,22 @@ export class ChangeLog {
   }
 
   /**
-   * Yields the changes to keys with `prefix`, starting at revision `first`, which must be retained.
+   * Yields the next changes that match a scan, and advances it. Its next revision must be retained.
+   *
+   * @param maxBytes The scan stops after the block with which it has read this much.
    */
-  *changesFrom(first: number, prefix: Uint8Array): Iterable<RetainedChange> {
-    const scan = { first, prefix, isSameEntry: false };
-    for (const [block, blockFirst] of this.#blocksFrom(first)) {
+  *continueScan(scan: ChangeScan, maxBytes: number): Iterable<RetainedChange> {
+    let bytes = 0;
+    for (const [block, blockFirst] of this.#blocksFrom(scan.next)) {
       yield* decodeBlock(block, blockFirst, scan);
+      bytes += block.length;
+      if (bytes >= maxBytes) return;
     }
+  }
+
+  /** Whether revision `rev` is in one of the last few blocks, so that a scan from there is short. */
+  isRecent(rev: number): boolean {
+    return rev >= (this.#blockFirstRevs.at(-RECENT_BLOCKS) ?? 0);
   }
 
   /** Yields the block that holds revision `first` and all later ones. */
@@ -175,17 +184,23 @@ export class ChangeLog {
   }
 }
 
-type Scan = {
-  readonly first: number;
+export type ChangeScan = {
+  /** The first revision that has not been scanned. */
+  next: number;
   readonly prefix: Uint8Array;
   /** Whether no log entry has started since the last change that was yielded. */
   isSameEntry: boolean;
 };
 
-/** Yields the changes in a block that match the scan's prefix, from its first revision on. */
-function* decodeBlock(block: Buffer, blockFirst: number, scan: Scan): Iterable<RetainedChange> {
+/** Yields the changes in a block that match the scan's prefix, from its next revision on. */
+function* decodeBlock(
+  block: Buffer,
+  blockFirst: number,
+  scan: ChangeScan,
+): Iterable<RetainedChange> {
   for (let at = 0, rev = blockFirst; at < block.length; at = changeEnd(block, at), rev++) {
-    if (rev < scan.first) continue;
+    if (rev < scan.next) continue;
+    scan.next = rev + 1;
     const flags = block.readUInt16BE(at);
     const keyAt = at + headerBytes(flags);
     const keyEnd = keyAt + (flags & KEY_LENGTH_MASK);
@@ -229,6 +244,7 @@ function startsWith(block: Buffer, keyAt: number, keyEnd: number, prefix: Uint8A
  * block.
  */
 const BLOCK_BYTES = 64 * 1024;
+const RECENT_BLOCKS = 4;
 const HEADER_BYTES = 6;
 const SAME_ENTRY = 0x8000;
 const HAS_LIFETIME = 0x4000;

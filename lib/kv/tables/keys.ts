@@ -1,13 +1,23 @@
 import type { FastGetResult } from '../../protocol/client/fast-reply.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { ByteSlice } from '../engine/byte-slice.ts';
-import type { DraftMerger, RangeBounds, Row, RowUpdate, Table } from '../engine/store.ts';
+import type {
+  DraftMerger,
+  RangeBounds,
+  Row,
+  RowUpdate,
+  Table,
+  ValueHead,
+} from '../engine/store.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 import { type Lifetime, leaseOf } from './lifetime.ts';
 
 /** The current value and metadata of a key. */
-export type StoredKeyValue = {
-  readonly value: Raw;
+export type StoredKeyValue = StoredMetadata & { readonly value: Raw };
+
+type KeyMetadataRow = StoredMetadata & { readonly key: Buffer; readonly valueBytes: number };
+
+export type StoredMetadata = {
   /** The revision of the last write. */
   readonly rev: number;
   /** The revision at which the key was created. */
@@ -53,7 +63,8 @@ export class KeyTable {
 
   /** Returns null if the key does not exist. */
   lifetimeOf(key: Uint8Array): Lifetime | null {
-    const row = this.#table.get(key);
+    // Only `get` proves that a key is absent.
+    const row = this.#table.peek(key)?.head ?? this.#table.get(key);
     return row && readU48(row, LIFETIME_AT);
   }
 
@@ -93,7 +104,15 @@ export class KeyTable {
     for (const { key, value } of this.#table.rows(...bounds)) yield { key, ...readRow(value) };
   }
 
-  /** Like `between`, but does not read the values. */
+  /** Like `between`, but yields the size of each value instead of reading it. */
+  *metadataBetween(...bounds: RangeBounds): Iterable<KeyMetadataRow> {
+    for (const key of this.#table.keys(...bounds)) {
+      const { head, length } = this.#table.peek(key) as ValueHead;
+      yield { key, valueBytes: length - VALUE_AT, ...readMetadata(head) };
+    }
+  }
+
+  /** Yields the keys within `bounds`. */
   keys(...bounds: RangeBounds): Iterable<Buffer> {
     return this.#table.keys(...bounds);
   }
@@ -166,8 +185,12 @@ class KeyRowUpdate implements RowUpdate {
 }
 
 function readRow(row: Buffer): StoredKeyValue {
+  const { rev, created, version, lifetime } = readMetadata(row);
+  return { value: new Raw(row.subarray(VALUE_AT)), rev, created, version, lifetime };
+}
+
+function readMetadata(row: Buffer): StoredMetadata {
   return {
-    value: new Raw(row.subarray(VALUE_AT)),
     rev: readU48(row, 0),
     created: readU48(row, CREATED_AT),
     version: readU48(row, VERSION_AT),

@@ -45,10 +45,10 @@ export function writeMeta(table: Table, meta: Meta): void {
 }
 
 /** @throws {StorageError} CORRUPT if the row is malformed, or is missing although keys exist. */
-export function readMeta(meta: Table, keys: Table): Meta {
+export function readMeta(meta: Pick<Table, 'get'>, hasKeys: () => boolean): Meta {
   const row = meta.get(STATE_KEY);
   if (row === null) {
-    for (const _ of keys.keys(null, null)) throw corrupt('has keys but no applied index');
+    if (hasKeys()) throw corrupt('has keys but no applied index');
     return { applied: ORIGIN, rev: 0, changeLogBytes: 0, logTime: 0, ...NO_CLUSTER_FIELDS };
   }
   if (row.length !== META_BYTES && row.length < CURSOR_AT)

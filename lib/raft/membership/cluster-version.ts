@@ -14,7 +14,7 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 /** The version assumed for a member or configuration that does not specify one. */
 export const OLDEST_VERSION = 1;
 /** The highest cluster version that this release supports. */
-export const NEWEST_VERSION = 4;
+export const NEWEST_VERSION = 5;
 
 /** The cluster version that introduced each feature. Entries are never removed. */
 const FEATURES = {
@@ -36,6 +36,10 @@ const FEATURES = {
   canonicalEquality: 4,
   /** Heartbeats can waive the lease, and followers act on closed connections (see failover.ts). */
   fastFailover: 4,
+  /** A snapshot of the database may have rows in its journal (see lib/kv/engine/journal.ts). */
+  snapshotJournal: 4,
+  /** A snapshot of the database keeps the checksums of its rows (see lib/kv/lmdb/row-checksum.ts). */
+  snapshotChecksums: 5,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,12 +1,15 @@
+import { hasApplied } from '../../kv/applied-version.ts';
 import type { ByteSlice } from '../../kv/engine/byte-slice.ts';
 import {
   KEY_BYTES_MAX,
+  PEEK_BYTES,
   type Row,
   type RowUpdate,
   type ScanOrder,
   type Table,
   type Tables,
   updateByCopy,
+  type ValueHead,
 } from '../../kv/engine/store.ts';
 import { type WriteBackLimits, WriteBackStore } from '../../kv/engine/write-back-store.ts';
 import { type DatabaseFile, SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
@@ -127,6 +130,12 @@ class MemoryTable implements Table {
     return this.#values.get(encodeKey(key)) ?? null;
   }
 
+  /** Returns no more than LMDB does for a long value, so that tests notice a use of the rest. */
+  peek(key: Uint8Array): ValueHead | null {
+    const value = this.get(key);
+    return value && { head: value.subarray(0, PEEK_BYTES), length: value.length };
+  }
+
   put(key: Uint8Array, value: Uint8Array): void {
     this.#write(encodeKey(key), Buffer.from(value));
   }
@@ -208,7 +217,7 @@ class ObservedStore extends WriteBackStore {
   readonly #tables: MemoryTables;
 
   constructor(tables: MemoryTables, limits: WriteBackLimits) {
-    super(tables, limits);
+    super(tables, limits, null, tables.host.pause);
     this.#tables = tables;
   }
 
@@ -233,13 +242,19 @@ export function openInMemory(
   let stateMachine = openKvStateMachine(store, limits);
   const image: DatabaseFile = {
     copy: async (write): Promise<SnapshotPoint> => {
-      const { applied: index, appliedTerm: term, rev } = stateMachine;
-      const bytes = await store.checkpoint(() => tables.image(), host.pause);
-      if (stateMachine.rev > rev) host.count('snapshotOverlapped');
-      await write(bytes);
-      return { applied: { index, term }, rev };
+      const startRev = stateMachine.rev;
+      const capture = (): readonly [Buffer, SnapshotPoint] => {
+        const { applied: index, appliedTerm: term, rev } = stateMachine;
+        return [tables.image(), { applied: { index, term }, rev }];
+      };
+      const allowsJournal = hasApplied(stateMachine.context.database, 'snapshotJournal');
+      const [content, point] = await store.checkpoint(capture, host.pause, allowsJournal);
+      if (point.rev > startRev) host.count('snapshotOverlapped');
+      await write(content);
+      return point;
     },
     replace: async (content) => {
+      store.abandon();
       tables.abandon();
       const parts: Uint8Array[] = [];
       for await (const part of content) parts.push(Uint8Array.from(part));

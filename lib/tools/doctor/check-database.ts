@@ -1,20 +1,21 @@
-import { existsSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
+import { corruptionError } from '../../kv/lmdb/errors.ts';
 import { readPageCacheId } from '../../kv/lmdb/page-cache.ts';
-import { LmdbStore } from '../../kv/lmdb/store.ts';
+import { verifyFile } from '../../kv/lmdb/verify-file.ts';
 import { checkAheadOfLog, findRebuildReason, isUnreadable } from '../../kv/open.ts';
 import { readMeta } from '../../kv/tables/meta.ts';
 import type { Index } from '../../raft/types.ts';
+import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type CheckResult, fatal, isSystemError, note, ok, warning } from './finding.ts';
 
 /**
- * Checks whether a starting node would trust the database, and whether it is consistent with the
- * log.
+ * Checks whether a starting node would trust the database, and whether it is intact and consistent
+ * with the log.
  *
  * @returns the applied index, 0 if the node would rebuild the database, or null if it could not be
  * checked.
@@ -38,19 +39,24 @@ export async function* checkDatabase(
     return 0;
   }
   try {
-    const applied = await readAppliedIndex(directory);
+    const applied = await verifyDatabase(directory);
     const error = logLast === null ? null : checkAheadOfLog(directory, applied, logLast);
     if (error !== null) yield fatal(error);
     else yield ok(`${directory}/${FILE_NAME}: applied up to entry ${applied}`);
     return applied;
   } catch (thrown) {
+    if (lockHolder(root) !== null) {
+      yield note(`${directory}: not checked, because the node started during the check`);
+      return null;
+    }
     if (isUnreadable(thrown)) {
-      yield note(describeRebuild(directory, thrown.message));
+      // No crash explains damage to a trusted file, so the operator has to look for the cause.
+      yield warning(`${describeRebuild(directory, thrown.message)}; check the disk for errors`);
       return 0;
     }
     if (thrown instanceof StorageError || isSystemError(thrown)) {
-      // The check can fail for reasons that do not affect a starting node, such as a full temporary
-      // directory.
+      // The check can fail for reasons that do not affect a starting node, such as the permissions
+      // of the user who runs it.
       yield warning(`${directory}: not checked: ${thrown.message}`);
       return null;
     }
@@ -64,29 +70,17 @@ function describeRebuild(directory: string, cause: string): string {
 
 const NOT_A_DIRECTORY = { code: 'ENOTDIR', message: 'ENOTDIR: not a directory' };
 
-/**
- * Reads the applied index of a database that is not in use. The file is opened through a symlink in
- * a temporary directory, because LMDB creates its lock file next to the path that it is given. The
- * caller must first check that the database can be trusted, because a torn file can crash LMDB.
- */
-async function readAppliedIndex(directory: string): Promise<Index> {
-  const file = resolve(directory, FILE_NAME);
-  const size = statSync(file, { throwIfNoEntry: false })?.size ?? 0;
-  if (size === 0) return 0;
-  const scratch = mkdtempSync(join(tmpdir(), 'raftmq-doctor-'));
-  try {
-    const link = join(scratch, FILE_NAME);
-    symlinkSync(file, link);
-    const tables = new LmdbStore(link, () => {}, true);
-    try {
-      return readMeta(tables.open('meta'), tables.open('keys')).applied.index;
-    } finally {
-      await tables.close();
-    }
-  } catch (thrown) {
-    if (!(thrown instanceof StorageError)) throw thrown;
-    throw new StorageError(thrown.code, thrown.message.replaceAll(scratch, directory));
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
-  }
+/** Verifies the file of a database that is not in use, and returns its applied index. */
+async function verifyDatabase(directory: string): Promise<Index> {
+  const path = join(directory, FILE_NAME);
+  const meta = new Map<string, Buffer>();
+  let hasKeys = false;
+  const damaged = (reason: string): Error => corruptionError(path, reason);
+  await verifyFile({ path, damaged }, (table, key, value) => {
+    if (table === 'meta') meta.set(key.view.toString('hex'), Buffer.from(value.view));
+    hasKeys ||= table === 'keys';
+  });
+  const get = (key: Uint8Array): Buffer | null =>
+    meta.get(Buffer.from(key).toString('hex')) ?? null;
+  return readMeta({ get }, () => hasKeys).applied.index;
 }

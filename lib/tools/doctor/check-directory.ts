@@ -200,7 +200,7 @@ async function* checkRecoverable(
   log: { readonly base: Index; readonly preallocatedBytes: number } | null,
   snapshots: readonly SnapshotFile[],
 ): AsyncGenerator<CheckResult> {
-  // Check the lock again: a node may have started since, and its LMDB would not see this reader.
+  // Check the lock again: a node may have started since, and would overwrite the pages being read.
   if (lockHolder(root) !== null) return;
   const applied = yield* checkDatabase(root, last);
   const { base = 0, preallocatedBytes = 0 } = log ?? {};

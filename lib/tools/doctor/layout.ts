@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { segmentId as recordingSegmentId } from '../../diagnostics/recorder/segment.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
-import { COPY_NAMES } from '../../kv/lmdb/maintenance.ts';
+import { COPY_NAMES } from '../../kv/lmdb/defragment.ts';
 import { MARKER_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';

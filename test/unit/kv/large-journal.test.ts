@@ -57,7 +57,7 @@ for (const memtableBytes of [256 * MIB, 18 * MIB, 1]) {
       }
       cpSync(join(root, 'source'), join(root, 'killed'), { recursive: true });
       const { index } = (await copying).applied;
-      t.is(index > 19_000, memtableBytes > 1, 'only a large journal is flushed ahead');
+      t.true(index > 19_000, 'the snapshot includes the writes that arrived during its flush');
 
       const restored = await openIn(join(root, 'restored'));
       await restored.install(Readable.from(chunks));

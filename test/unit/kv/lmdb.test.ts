@@ -105,6 +105,7 @@ test.serial(
     for (const [count, message, code, isCorruption] of LMDB_ERRORS) {
       let corruptions = 0;
       const tables = new LmdbStore(join(temporaryDirectory(t), 'db'), () => corruptions++);
+      tables.open('t');
       failCommits(t, count, message, code);
       const error = t.throws(() => putOne(tables), { instanceOf: StorageError });
       t.deepEqual([error?.code, corruptions], isCorruption ? ['CORRUPT', 1] : ['IO', 0], message);

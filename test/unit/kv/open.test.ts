@@ -108,6 +108,18 @@ for (const format of [3, 4]) {
   });
 }
 
+test('a format 4 database with long values and deletes in its journal is converted', async (t) => {
+  const directory = temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', 'test/fixtures/database-4-deletes.tar.gz', '-C', directory]);
+  const digest = 'c8210b9d6657adc0fc32e0a8bb81a34b638ec08bc1dfe7d06e0e1441ffe3e87c';
+  for (const start of ['first', 'second']) {
+    const options = { directory: join(directory, 'db'), lastLogIndex: 3012, limits: LIMITS };
+    const { machine, notes } = await openDatabase(options);
+    t.deepEqual([notes, machine.applied, machine.digest()], [[], 3012, digest], `${start} start`);
+    await machine.close();
+  }
+});
+
 test('a database that is reopened after a clean close is discarded after a crash and reboot', async (t) => {
   const directory = await copyTemplate(t, 'closed');
   const { machine } = await reopen(directory, { ...CURRENT_CACHE, boot: 'second boot' });
@@ -167,14 +179,13 @@ test('corruption found at run time throws, and the next start rebuilds the datab
   // A snapshot flushes all rows from the journal to the table.
   await whole.machine.copy(async () => {});
   await whole.machine.close();
+  const opened = await reopen(directory);
   const file = join(directory, 'data.mdb');
   const bytes = readFileSync(file);
   for (let at = 2 * 4096; at < bytes.length; at += 4096) {
     if (isLeafWith(bytes.subarray(at, at + 4096), 'k123')) bytes.fill(0, at, at + 4096);
   }
-  writeFileSync(file, bytes);
-  const opened = await reopen(directory);
-  t.deepEqual(opened.notes, [], 'LMDB has no checksums');
+  writeFileSync(file, bytes, { flag: 'r+' });
   const thrown = t.throws(() => read(opened.machine, { op: 'get', key: 'k123' }), {
     instanceOf: StorageError,
   });

@@ -26,20 +26,28 @@ for (const [kind, keyOf] of Object.entries(KINDS)) {
       }));
       const keys = insertions.sort((a, b) => a.at - b.at).map(({ i }) => Buffer.from(keyOf(i)));
       const order = new SortedIndex((row, key) => key.set(keys[row] as Buffer));
-      const sorted = (count: number): number[] =>
-        [...keys.slice(0, count).keys()].sort((a, b) => Buffer.compare(at(a), at(b)));
       const at = (row: number): Buffer => keys[row] as Buffer;
+      const present = new Set<number>();
 
       for (let count = 0; count < COUNT; ) {
-        count = Math.min(COUNT, count + 1 + Math.floor(1500 * random() ** 3));
-        order.extend(count);
-        const [from, to] = [Math.floor(count / 3), Math.floor(count / 2)];
-        const expected = sorted(count);
+        const end = Math.min(COUNT, count + 1 + Math.floor(1500 * random() ** 3));
+        for (; count < end; count += 1) {
+          order.insert(count);
+          present.add(count);
+        }
+        const expected = [...present].sort((a, b) => Buffer.compare(at(a), at(b)));
+        const [from, to] = [Math.floor(present.size / 3), Math.floor(present.size / 2)];
         const bounds = [at(expected[from] as number), at(expected[to] as number)] as const;
-        t.deepEqual([...order.between(...bounds, false)], expected.slice(from, to));
-        t.deepEqual([...order.between(...bounds, true)], expected.slice(from, to).reverse());
+        t.is(`${[...order.between(null, null, false)]}`, `${expected}`);
+        t.is(`${[...order.between(...bounds, false)]}`, `${expected.slice(from, to)}`);
+        t.is(`${[...order.between(...bounds, true)]}`, `${expected.slice(from, to).reverse()}`);
+        // Removing a run of rows empties whole chunks, sometimes the first or the last.
+        const first = random() < 0.3 ? 0 : Math.floor(random() * present.size);
+        for (const row of random() < 0.4 ? expected.slice(first, first + 700) : []) {
+          order.remove(row);
+          present.delete(row);
+        }
       }
-      t.deepEqual([...order.sortedRows], sorted(COUNT));
     });
   }
 }

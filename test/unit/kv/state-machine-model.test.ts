@@ -375,6 +375,7 @@ class CrashingTables implements Tables {
     const table = this.#tables.open(name);
     return {
       get: (key) => table.get(key),
+      peek: (key) => table.peek(key),
       put: (key, value) => {
         this.#step();
         table.put(key, value);

@@ -112,15 +112,15 @@ test('the write-back store matches a plain store across checkpoints, restarts an
           key,
           value: writes[i + 1]?.value ?? null,
         }));
-        if (next === 'flush')
-          await store.flushAhead(async () => write(concurrentWrites.splice(0, 9)));
+        if (next === 'flush') await store.flush(async () => write(concurrentWrites.splice(0, 9)));
         if (next === 'copy') {
           const copied = new MemoryTables();
-          await store.checkpoint(
-            () => copied.restore(backing.image()),
+          const atCheckpoint = await store.checkpoint(
+            () => copied.restore(backing.image()) && [...expected.rows(null, null)],
             async () => write(concurrentWrites.splice(0, 3)),
           );
-          assertEqual([...copied.open('t').rows(null, null)], all);
+          assertEqual([...copied.open('t').rows(null, null)], atCheckpoint);
+          assertEqual([...copied.open('t journal').rows(null, null)], []);
           assertEqual([...table.rows(null, null)], [...expected.rows(null, null)]);
         }
         if (next === 'open' || next === 'die') {
@@ -146,7 +146,7 @@ test('the write-back store matches a plain store across checkpoints, restarts an
   t.pass();
 });
 
-test('flushAhead ends although writes arrive faster than it flushes', async (t) => {
+test('a flush ends although writes arrive faster than it flushes', async (t) => {
   const store = new WriteBackStore(new MemoryTables(), { rows: 8, bytes: 99, generationBytes: 99 });
   const table = store.open('t', KEY_DRAFT_MERGER);
   let transactions = 0;
@@ -159,7 +159,7 @@ test('flushAhead ends although writes arrive faster than it flushes', async (t) 
     });
   };
   await write();
-  await t.notThrowsAsync(store.flushAhead(write));
+  await t.notThrowsAsync(store.flush(write));
 });
 
 /** Writes a key and returns its previous lease. Writes after revision 15 use leases. */

@@ -4,7 +4,6 @@ import { gunzipSync } from 'node:zlib';
 import test from 'ava';
 import { RecordingError, readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { encodeBlock, MAGIC_BYTES, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
-import { Arena, Memtable } from '../../../lib/kv/engine/memtable.ts';
 import { u48 } from '../../../lib/kv/engine/u48.ts';
 import { copyFile } from '../../../lib/kv/lmdb/compacting-copy.ts';
 import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
@@ -148,9 +147,8 @@ test('readSegment does not retain the entries that a short run expands to', (t) 
 test('the database journal rejects malformed and missing runs', (t) => {
   const row = Buffer.from('0001000000016162', 'hex');
   const run = (key: Buffer, value = row) => [key, value] as const;
-  const rows = new Memtable(new Arena());
-  readJournal([run(u48(1)), run(u48(2))], rows);
-  t.is(rows.size, 1);
+  const decoded = { key: Buffer.from('a'), value: Buffer.from('b') };
+  t.deepEqual(readJournal([run(u48(1)), run(u48(2))]), [decoded, decoded]);
   const journals = [
     [run(u48(1), row.subarray(0, 3))],
     [run(u48(1), row.subarray(0, 7))],
@@ -158,7 +156,7 @@ test('the database journal rejects malformed and missing runs', (t) => {
     [run(Buffer.of(1))],
     [run(u48(1)), run(u48(3))],
   ];
-  for (const runs of journals) t.throws(() => readJournal(runs, rows), CORRUPT);
+  for (const runs of journals) t.throws(() => readJournal(runs), CORRUPT);
 });
 
 test('copyFile reports a B-tree node outside its page and an invalid page count', async (t) => {
@@ -166,7 +164,7 @@ test('copyFile reports a B-tree node outside its page and an invalid page count'
   const file = await createLmdbFile(path);
   const pageBytes = file.readUInt32LE(48);
   const damaged = (detail: string) => new StorageError('CORRUPT', detail);
-  const source = { path, pageBytes, pages: file.length / pageBytes, damaged };
+  const source = { path, damaged };
   const cases = [
     { kind: 2, offset: 24, value: 0xfff0, message: /a node ends at offset/ },
     { kind: 4, offset: 20, value: 0, message: /invalid length of 0 pages/ },
@@ -190,12 +188,4 @@ test('LmdbStore rejects a header that claims far more pages than the file has', 
   for (const meta of [0, file.readUInt32LE(48)]) file.writeUIntLE(2 ** 40, meta + 144, 6);
   writeFileSync(path, file);
   t.throws(() => new LmdbStore(path, () => {}), { ...CORRUPT, message: /header claims/ });
-});
-
-test('a read-only LmdbStore reports a missing table as corruption', async (t) => {
-  const path = join(temporaryDirectory(t), 'data.mdb');
-  await createLmdbFile(path);
-  const tables = new LmdbStore(path, () => {}, true);
-  t.throws(() => tables.open('meta'), { ...CORRUPT, message: /table meta is missing/ });
-  await tables.close();
 });

@@ -264,6 +264,7 @@ const FIXTURES = [
   { name: 'version-1', lease: 9, session: 16, sessionWriteIndex: 18 },
   { name: 'version-2', lease: 11, session: 19, sessionWriteIndex: 21 },
   { name: 'version-3', lease: 146241398818648, session: 146241398818655, sessionWriteIndex: 22 },
+  { name: 'version-4', lease: 148311934695603, session: 148311934695613, sessionWriteIndex: 26 },
 ];
 
 for (const { name, lease, session, sessionWriteIndex } of FIXTURES) {

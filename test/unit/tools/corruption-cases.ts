@@ -105,6 +105,10 @@ const noteCase = (part: string, message: string, damage: Damage): CorruptionCase
 };
 const rebuildCase = (message: string, damage: Damage): CorruptionCase =>
   noteCase('database', message, damage);
+/** A case in which the node rebuilds a database file that it had reason to trust. */
+const damagedDatabaseCase = (message: string, damage: Damage): CorruptionCase => {
+  return { damage, findings: [['warning', 'database', message]] };
+};
 
 /** A case in which the node fails to start with the given error. */
 const fatalCase = (
@@ -280,15 +284,15 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
   // The database, which a starting node rebuilds from the newest snapshot and the log.
   'a missing database': rebuildCase('there is no database', remove('db')),
   'a database without its file': rebuildCase('data.mdb is missing', remove('db/data.mdb')),
-  'a database file that contains text': rebuildCase(
+  'a database file that contains text': damagedDatabaseCase(
     'not start like',
     writeText('db/data.mdb', 'text\n'.repeat(9000)),
   ),
-  'a database file that contains only zeros': rebuildCase(
+  'a database file that contains only zeros': damagedDatabaseCase(
     'not start like',
     writeText('db/data.mdb', '\0'.repeat(90_000)),
   ),
-  'a truncated database file': rebuildCase('the file is truncated', (root) =>
+  'a truncated database file': damagedDatabaseCase('the file is truncated', (root) =>
     truncateSync(join(root, 'db/data.mdb'), 12_288),
   ),
   'a database without its shutdown marker': rebuildCase(
@@ -322,8 +326,8 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
   'a database in a newer format': fatalCase(
     'database',
     'TOO_NEW',
-    'has format 5',
-    editJson('db/stamp.json', { format: 5 }),
+    'has format 6',
+    editJson('db/stamp.json', { format: 6 }),
   ),
   'a database without its log': {
     damage: remove('identity.json', 'wal'),

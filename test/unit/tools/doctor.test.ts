@@ -289,19 +289,16 @@ test('doctor ignores a recording that the node removes during the check', (t) =>
   );
 });
 
-test.serial(
-  'doctor skips the database with a warning if there is no temporary directory',
-  async (t) => {
-    const root = await copyTemplate(t, 'closed');
-    process.env['TMPDIR'] = '/no/where';
-    const found = (await runDoctor(root)).filter(({ level }) => level !== 'ok');
-    delete process.env['TMPDIR'];
-    t.deepEqual(
-      found.map(({ level, part }) => [level, part]),
-      [['warning', 'database']],
-    );
-  },
-);
+test.serial('doctor checks the database without a temporary directory', async (t) => {
+  const root = await copyTemplate(t, 'closed');
+  process.env['TMPDIR'] = '/no/where';
+  const found = await runDoctor(root);
+  delete process.env['TMPDIR'];
+  t.like(
+    found.find(({ part }) => part === 'database'),
+    { level: 'ok' },
+  );
+});
 
 /**
  * Wraps a disk so that `appendEntries` runs just before a reader searches past the end of the log.

@@ -2,13 +2,13 @@ import { ok } from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Journal } from '../../../../../lib/kv/engine/journal.ts';
-import { Arena, Memtable } from '../../../../../lib/kv/engine/memtable.ts';
+import { Arena } from '../../../../../lib/kv/engine/arena.ts';
+import { Journal, type JournalRow } from '../../../../../lib/kv/engine/journal.ts';
 import { u48 } from '../../../../../lib/kv/engine/u48.ts';
 import { copyFile } from '../../../../../lib/kv/lmdb/compacting-copy.ts';
-import { findHeaderError } from '../../../../../lib/kv/lmdb/file-checks.ts';
 import { MARKER_NAME, readMarker } from '../../../../../lib/kv/lmdb/shutdown-marker.ts';
 import { LmdbStore } from '../../../../../lib/kv/lmdb/store.ts';
+import { verifyFile } from '../../../../../lib/kv/lmdb/verify-file.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
 import type { Prng } from '../../../../../lib/sim/prng.ts';
@@ -31,14 +31,14 @@ const stamp: FuzzTarget = {
   }),
 };
 
-/** Reads a journal that consists of the given runs, by their keys, into `rows`. */
-export function readJournal(runs: readonly (readonly [Buffer, Buffer])[], rows: Memtable): void {
+/** Reads a journal that consists of the given runs, by their keys. */
+export function readJournal(runs: readonly (readonly [Buffer, Buffer])[]): JournalRow[] {
   const tables = new MemoryTables();
   const table = tables.open('journal');
   tables.transaction(() => {
     for (const [key, run] of runs) table.put(key, run);
   });
-  new Journal(table, new Arena()).replay(rows);
+  return [...new Journal(table, new Arena()).replay()];
 }
 
 /** A row with a value, a removed row, and a row whose value is in the table. */
@@ -47,14 +47,15 @@ const RUN = Buffer.from('000100000002617879' + '0001ffffffff62' + '0001fffffffe6
 const journal: FuzzTarget = {
   name: 'database-journal',
   start() {
-    const rows = new Memtable(new Arena());
     return {
       samples: [RUN],
       check: (input) =>
         allowError(StorageError, 'journal', () => {
-          rows.clear();
-          readJournal([[u48(1), input]], rows);
-          ok(rows.bytes <= input.length, 'the rows are no larger than the run');
+          let bytes = 0;
+          for (const { key, value } of readJournal([[u48(1), input]])) {
+            bytes += key.length + (typeof value === 'number' ? 0 : value.length);
+          }
+          ok(bytes <= input.length, 'the rows are no larger than the run');
         }),
     };
   },
@@ -83,7 +84,7 @@ function withDamagedPage(file: Buffer, pageBytes: number, random: Prng): Buffer 
   return copy;
 }
 
-/** Covers the parser that copies pages into a snapshot. LMDB itself never opens the damaged file. */
+/** Covers the parser that verifies pages and copies them. LMDB itself never opens the damaged file. */
 const pages: FuzzTarget = {
   name: 'lmdb-pages',
   quickInputs: 60,
@@ -93,13 +94,13 @@ const pages: FuzzTarget = {
     const file = await createLmdbFile(path);
     const pageBytes = file.readUInt32LE(48);
     const damaged = (what: string) => new StorageError('CORRUPT', `${path}: ${what}`);
-    const source = { path, pageBytes, pages: file.length / pageBytes, damaged };
+    const source = { path, damaged };
     return {
       samples: [file],
       generate: (random) => withDamagedPage(file, pageBytes, random),
       async check(input) {
         writeFileSync(path, input);
-        findHeaderError(path);
+        await allowError(StorageError, path, () => verifyFile(source));
         let copied = 0;
         const count = async ({ length }: Uint8Array): Promise<void> => {
           copied += length;

@@ -1,0 +1,82 @@
+import type { ParsedOperation } from '../protocol/client/operations.ts';
+import { type ErrorReply, errorReply, type Reply } from '../protocol/client/request.ts';
+import { Raw } from '../protocol/msgpack/raw.ts';
+import { assert } from '../util/assert.ts';
+import { MAX_REPLY_BYTES } from './key-range.ts';
+import type { KvState } from './state.ts';
+import type { ChangeScan, RetainedChange } from './tables/change-log.ts';
+import { leaseOf } from './tables/lifetime.ts';
+
+/** The amount of history that one step reads, which takes a millisecond or two. */
+const STEP_BYTES = 2 << 20;
+
+/**
+ * Collects one page of the `changes` operation in steps, between which writes continue. If few
+ * changes match the prefix, a short page has to read the whole history.
+ */
+export class ChangesRead {
+  readonly #state: KvState;
+  readonly #command: ParsedOperation<'changes'>;
+  readonly #scan: ChangeScan;
+  readonly #changes: Record<string, unknown>[] = [];
+  #bytes = 0;
+
+  constructor(state: KvState, command: ParsedOperation<'changes'>) {
+    this.#state = state;
+    this.#command = command;
+    const prefix = Buffer.from(command.prefix ?? '');
+    this.#scan = { next: command.since + 1, prefix, isSameEntry: false };
+  }
+
+  /** Runs all remaining steps. */
+  finish(): Reply | ErrorReply {
+    for (;;) {
+      const reply = this.step();
+      if (reply) return reply;
+    }
+  }
+
+  /** Reads more of the history. Returns the reply if it is complete, and otherwise null. */
+  step(): Reply | ErrorReply | null {
+    const { rev, changeLog } = this.#state;
+    const [changes, scan] = [this.#changes, this.#scan];
+    if (scan.next > rev) return this.#page(false);
+    const oldest = changeLog.oldest(rev) - 1;
+    if (scan.next <= oldest) return compactedError(this.#command.since, oldest);
+    const first = scan.next;
+    for (const change of changeLog.continueScan(scan, STEP_BYTES)) {
+      // This comes first, because the entry may continue on the next page.
+      const previous = changes.at(-1);
+      if (previous && change.isSameEntry) previous['continues'] = true;
+      const isFull = changes.length === this.#command.limit || this.#bytes >= MAX_REPLY_BYTES;
+      if (isFull) return this.#page(true);
+      changes.push(describeChange(change, this.#command.withLeases));
+      this.#bytes += change.key.length + (change.value?.length ?? 0);
+    }
+    assert(scan.next > first, 'the change log must hold every revision after its oldest');
+    return scan.next > rev ? this.#page(false) : null;
+  }
+
+  #page(more: boolean): Reply {
+    const { rev, version4Rev } = this.#state;
+    const changes = this.#changes;
+    const hasBoundaries = version4Rev !== null && Number(changes[0]?.['rev']) > version4Rev;
+    return { ok: true, changes, at: rev, more, ...(hasBoundaries && { boundaries: true }) };
+  }
+}
+
+function compactedError(since: number, oldest: number): ErrorReply {
+  const message =
+    `the changes after rev ${since} have been compacted; read the current keys, ` +
+    'then resume from the rev of that read';
+  return { ...errorReply('COMPACTED', message), oldest };
+}
+
+function describeChange(change: RetainedChange, withLease: boolean): Record<string, unknown> {
+  const { rev, value, lifetime } = change;
+  const key = change.key.toString('utf8');
+  if (!value) return { rev, key, deleted: true };
+  const lease = withLease ? leaseOf(lifetime) : 0;
+  // The copy keeps a page of scattered changes from retaining all their blocks.
+  return { rev, key, value: new Raw(Buffer.from(value)), ...(lease !== 0 && { lease }) };
+}

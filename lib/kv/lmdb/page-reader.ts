@@ -1,0 +1,113 @@
+import { statSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import type { DiskFile } from '../../storage/fs/disk.ts';
+import { withFile } from '../../storage/fs/files.ts';
+import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
+import { findHeaderError, readMetaPage } from './file-checks.ts';
+import { PageError, pageCountOf } from './page-format.ts';
+
+/** The amount read at a time. Processing it takes a few milliseconds. */
+const CHUNK_BYTES = 1 << 20;
+/**
+ * Pages that are at most this far apart are fetched in a single read. On a busy node, each read waits
+ * for an event loop iteration.
+ */
+const MAX_GAP_PAGES = 32;
+
+/**
+ * An LMDB file. LMDB may write to it while it is being read, but not to the pages that are in use
+ * at the start.
+ */
+export type PageSource = {
+  readonly path: string;
+  /** Creates the error to throw if the file is corrupt. */
+  readonly damaged: (reason: string) => Error;
+  /** Called before each read. It throws in order to abort the work. */
+  readonly throwIfAborted?: () => void;
+};
+
+/**
+ * Opens a file for `work`. The meta page is read synchronously, so `work` sees the state at the
+ * time of the call.
+ */
+export async function readPages<T>(
+  { path, damaged, throwIfAborted = () => {} }: PageSource,
+  work: (reader: PageReader) => Promise<T>,
+): Promise<T> {
+  const headerError = findHeaderError(path);
+  if (headerError !== null) throw damaged(headerError);
+  const meta = readMetaPage(path);
+  try {
+    const disk = readOnlyDisk(dirname(path));
+    return await withFile(disk, basename(path), (file) =>
+      work(new PageReader(file, meta, throwIfAborted)),
+    );
+  } catch (error) {
+    if (!(error instanceof PageError)) throw error;
+    // An intact file can be short too, because LMDB may leave free pages at its end unwritten.
+    const isShort = statSync(path).size < pageCountOf(meta) * meta.length;
+    throw damaged(isShort ? `the file is truncated: ${error.message}` : error.message);
+  }
+}
+
+/** Reads the pages of an LMDB file without LMDB, which would crash on a damaged one. */
+export class PageReader {
+  readonly meta: Buffer;
+  readonly pageBytes: number;
+  /** The number of pages, including free ones. */
+  readonly pageCount: number;
+  readonly chunkPages: number;
+  readonly #file: DiskFile;
+  readonly #throwIfAborted: () => void;
+  #chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+
+  constructor(file: DiskFile, meta: Buffer, throwIfAborted: () => void) {
+    this.#file = file;
+    this.#throwIfAborted = throwIfAborted;
+    this.meta = meta;
+    this.pageBytes = meta.length;
+    this.pageCount = pageCountOf(meta);
+    this.chunkPages = CHUNK_BYTES / this.pageBytes;
+  }
+
+  /**
+   * Reads pages into a buffer that is valid until the next read. LMDB may leave the last pages
+   * unwritten, so data past the end of the file reads as zeros.
+   */
+  async read(first: number, count: number): Promise<Buffer> {
+    this.#throwIfAborted();
+    const bytes = count * this.pageBytes;
+    if (bytes > this.#chunk.length) this.#chunk = Buffer.allocUnsafeSlow(bytes);
+    const { length } = await this.#file.read(first * this.pageBytes, bytes, this.#chunk);
+    return this.#chunk.subarray(0, bytes).fill(0, length);
+  }
+
+  /**
+   * Visits runs of pages in file order, and reads nearby ones together.
+   *
+   * @param runs The runs by their first page. They must not overlap.
+   */
+  async forEach<Run extends { readonly count: number }>(
+    runs: ReadonlyMap<number, Run>,
+    visit: (bytes: Buffer, first: number, run: Run) => void,
+  ): Promise<void> {
+    const firsts = Uint32Array.from(runs.keys()).sort();
+    const endOf = (first: number): number => first + (runs.get(first) as Run).count;
+    for (let i = 0; i < firsts.length; ) {
+      const start = firsts[i] as number;
+      let [next, end] = [i + 1, endOf(start)];
+      for (; next < firsts.length; next += 1) {
+        const first = firsts[next] as number;
+        if (first - end > MAX_GAP_PAGES || endOf(first) - start > this.chunkPages) break;
+        end = endOf(first);
+      }
+      const bytes = await this.read(start, end - start);
+      for (const first of firsts.subarray(i, next)) {
+        const [from, to] = [first - start, endOf(first) - start];
+        const run = bytes.subarray(from * this.pageBytes, to * this.pageBytes);
+        visit(run, first, runs.get(first) as Run);
+      }
+      i = next;
+    }
+  }
+}

@@ -1,0 +1,167 @@
+import type { Database, RangeOptions } from 'lmdb';
+import type { ByteSlice } from '../engine/byte-slice.ts';
+import {
+  headOf,
+  PEEK_BYTES,
+  type RangeBounds,
+  type Row,
+  type RowUpdate,
+  readRows,
+  type Table,
+  updateByCopy,
+  type ValueHead,
+} from '../engine/store.ts';
+import { CHECKSUM_BYTES, isIntact, withChecksum } from './row-checksum.ts';
+
+export type LmdbDatabase = Database<Buffer, Buffer>;
+
+export type TableDatabases = {
+  readonly rows: LmdbDatabase;
+  /** For each long value: its first PEEK_BYTES, and its length as a u32. */
+  readonly heads: LmdbDatabase;
+  /** False only if `heads` is empty. */
+  hasHeads: boolean;
+};
+
+export type TableContext = {
+  readonly beforeWrite: (key: Uint8Array, value: Uint8Array | null) => void;
+  readonly translateError: (error: unknown) => unknown;
+  /** Creates the error to throw if the table is corrupt. */
+  readonly damaged: (reason: string) => Error;
+};
+
+const LONG_VALUE_BYTES = 4096;
+const EMPTY = Buffer.alloc(0);
+
+/**
+ * A table in LMDB that verifies the checksum of every row that it reads. Damage to a key can also
+ * hide a row, so a result that depends on the absence of rows is checked against its neighbors.
+ *
+ * The lmdb package copies the whole value on every read. The head of each long value is therefore
+ * stored a second time, so that deleting or counting such rows does not read all their bytes.
+ */
+export class LmdbTable implements Table {
+  /** Replaced by `LmdbStore.switchTo`. */
+  databases: TableDatabases;
+  readonly #context: TableContext;
+  /** The key that a scan has just yielded and its value, so that it is not read twice. */
+  #scanned: { readonly key: Uint8Array; readonly value: ValueHead } | null = null;
+
+  constructor(databases: TableDatabases, context: TableContext) {
+    this.databases = databases;
+    this.#context = context;
+  }
+
+  get(key: Uint8Array): Buffer | null {
+    const scanned = this.#scanned?.key === key ? this.#scanned.value : null;
+    if (scanned && scanned.head.length === scanned.length) return scanned.head;
+    const value = this.#read(this.databases.rows, key);
+    // This empty scan verifies the rows on both sides of the key.
+    if (value === null) for (const _ of this.keys(key, key));
+    return value;
+  }
+
+  peek(key: Uint8Array): ValueHead | null {
+    if (this.#scanned?.key === key) return this.#scanned.value;
+    const { rows, heads, hasHeads } = this.databases;
+    const stored = hasHeads ? this.#read(heads, key) : null;
+    if (stored === null) return headOf(this.#read(rows, key));
+    return { head: stored.subarray(0, PEEK_BYTES), length: stored.readUInt32LE(PEEK_BYTES) };
+  }
+
+  put(key: Uint8Array, value: Uint8Array): void {
+    this.#write(key, value);
+  }
+
+  revise(key: ByteSlice, length: number, update: RowUpdate): void {
+    updateByCopy(this, key, length, update);
+  }
+
+  remove(key: Uint8Array): void {
+    this.#write(key, null);
+  }
+
+  rows(...bounds: RangeBounds): Iterable<Row> {
+    return readRows(this, bounds);
+  }
+
+  /**
+   * The scan verifies the row before its start and the row after its end. If those and the rows
+   * between them are intact and in order, the search cannot have been misled.
+   */
+  *keys(...[from, to, order]: RangeBounds): Iterable<Buffer> {
+    if (to?.length === 0) return;
+    const isFalling = order === 'falling';
+    const start = isFalling ? to : from;
+    const isBeforeStart = (key: Buffer): boolean => !!start && key.compare(start) < 0 !== isFalling;
+    const end = isFalling ? from : to;
+    if (start?.length) {
+      const [previous] = this.#scan(start, !isFalling);
+      if (previous && !isBeforeStart(previous)) throw this.#context.damaged('keys out of order');
+    }
+    let isFirst = true;
+    for (const key of this.#scan(start ?? EMPTY, isFalling)) {
+      if (isFirst && isBeforeStart(key)) throw this.#context.damaged('keys out of order');
+      isFirst = false;
+      if (end && key.compare(end) < 0 === isFalling) return;
+      yield key;
+    }
+  }
+
+  /** Yields the verified keys from `start` on, or those below it. An empty key is unbounded. */
+  *#scan(start: Uint8Array, isFalling: boolean): Iterable<Buffer> {
+    const options: RangeOptions = isFalling
+      ? { reverse: true, start, end: EMPTY, exclusiveStart: true }
+      : { start };
+    try {
+      for (const key of this.databases.rows.getKeys(options)) {
+        const value = this.peek(key);
+        if (value === null) throw this.#context.damaged('a row that a search cannot find');
+        this.#scanned = { key, value: { head: Buffer.from(value.head), length: value.length } };
+        yield key;
+      }
+    } catch (error) {
+      throw this.#context.translateError(error);
+    }
+  }
+
+  #read(database: LmdbDatabase, key: Uint8Array): Buffer | null {
+    let stored: Buffer | undefined;
+    try {
+      // LMDB returns its scratch buffer with an overridden `length`, or a part of the memory map.
+      stored = database.getBinaryFast(key as Buffer);
+    } catch (error) {
+      throw this.#context.translateError(error);
+    }
+    if (!stored) return null;
+    const { buffer, byteOffset, length } = stored;
+    const bytes = Buffer.from(buffer, byteOffset, length);
+    if (isIntact(key, 0, key.length, bytes, 0, length)) {
+      return Buffer.from(buffer, byteOffset, length - CHECKSUM_BYTES);
+    }
+    throw this.#context.damaged('a row that does not match its checksum');
+  }
+
+  #write(key: Uint8Array, value: Uint8Array | null): void {
+    this.#context.beforeWrite(key, value);
+    this.#scanned = null;
+    const { rows, heads, hasHeads } = this.databases;
+    try {
+      if (value === null) rows.removeSync(key as Buffer);
+      else rows.putSync(key as Buffer, withChecksum(key, value));
+      if (value !== null && value.length >= LONG_VALUE_BYTES) {
+        this.databases.hasHeads = true;
+        heads.putSync(key as Buffer, withChecksum(key, encodeHead(value)));
+      } else if (hasHeads) heads.removeSync(key as Buffer);
+    } catch (error) {
+      throw this.#context.translateError(error);
+    }
+  }
+}
+
+function encodeHead(value: Uint8Array): Buffer {
+  const stored = Buffer.allocUnsafe(PEEK_BYTES + 4);
+  stored.set(value.subarray(0, PEEK_BYTES));
+  stored.writeUInt32LE(value.length, PEEK_BYTES);
+  return stored;
+}

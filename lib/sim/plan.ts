@@ -230,11 +230,11 @@ function generateDisk(prng: Prng, electionMsMax: number) {
 function generateDatabase(prng: Prng) {
   return {
     /** The number of rarely written keys, besides the few that the clients contend for. */
-    coldKeys: prng.pick([0, 60, 300]),
+    coldKeys: prng.pick([0, 60, 60, 300]),
     /** The number of changes that are kept for watches. */
     historyRevs: prng.pick([3, 10, 50]),
     writeBack: {
-      rows: prng.pick([4, 8, 32]),
+      rows: prng.pick([4, 4, 16]),
       bytes: 64 * 1024,
       generationBytes: prng.pick([1024, 4096]),
     },

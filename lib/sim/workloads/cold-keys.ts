@@ -11,6 +11,14 @@ export function generateColdKeyRequest(prng: Prng, id: number, count: number): K
   const number = prng.integer(1, count);
   const key = toKey(number);
   const roll = prng.between(0, 1);
+  if (roll < 0.25) {
+    // A bulk write fills the memtable and the change log even if few requests succeed.
+    const steps = Array.from({ length: prng.integer(4, 12) }, (_, i): KvRequest => {
+      return { op: 'put', key: toKey(prng.integer(1, count)), value: `${id}:${i}` };
+    });
+    // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
+    return { op: 'txn', then: steps };
+  }
   if (roll < 0.65) return { op: 'put', key, value: `${id}:cold` };
   if (roll < 0.77) return { op: 'delete', key };
   if (roll < 0.8) return { op: 'delete.range', from: key, to: toKey(number + 5) };

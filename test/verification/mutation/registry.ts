@@ -61,7 +61,6 @@ const FIRST_DETECTOR: Readonly<Record<string, string>> = {
   'leader-counts-its-unpersisted-entries': 'explore',
   'entries-not-written-on-term-change': 'explore',
   'election-timeout-uses-math-random': 'sim',
-  'lease-ignores-clock-drift': 'sim',
   'learner-is-never-promoted': 'membership',
   'constant-cluster-id': 'membership',
   'past-membership-lost-in-compaction': 'membership',

@@ -3,7 +3,14 @@ import { sendUnansweredPreVotes } from '../../../lib/sim/checkers/link-failures.
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 import type { ScriptedCluster } from './cluster.ts';
-import { checkLeaderStays, expect, type Scenario, silence, startCluster } from './scenario.ts';
+import {
+  checkLeaderStays,
+  expect,
+  isolate,
+  type Scenario,
+  silence,
+  startCluster,
+} from './scenario.ts';
 
 const HEARTBEAT_MS = 100;
 const ELECTION_MS = 600;
@@ -52,6 +59,14 @@ async function acquireLease(cluster: ScriptedCluster, leader: NodeId): Promise<v
     await cluster.run(HEARTBEAT_MS / 4);
   }
   expect(coverage.leaseRead > before, 'the leader holds a lease two heartbeats after a lease read');
+}
+
+async function findSlowestClock(cluster: ScriptedCluster): Promise<NodeId> {
+  const readClocks = (): Millis[] => cluster.ids.map((id) => cluster.node(id).host.now());
+  const before = readClocks();
+  await cluster.run(HEARTBEAT_MS);
+  const elapsed = readClocks().map((now, i) => now - Number(before[i]));
+  return cluster.ids[elapsed.indexOf(Math.min(...elapsed))] as NodeId;
 }
 
 function toChanges(op: 'promote' | 'demote', ids: readonly NodeId[]): readonly object[] {
@@ -133,6 +148,26 @@ export const FAILOVER_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.sim.network.connections.find('mail', first, leader)?.break();
     await cluster.run(RANK_MS);
     await checkFailover(cluster, leader, HEARTBEAT_MS + RANK_MS);
+  },
+
+  async 'the lease of the leader with the slowest clock ends before the others may vote'(seed) {
+    // The fastest possible clock is just within `raft.clockDrift` of the slowest.
+    const { cluster } = await startCluster(3, seed, {
+      drift: 0.047,
+      network: { delayMs: 0.2 },
+      clients: { hasLeaseReads: true },
+    });
+    const slowest = await findSlowestClock(cluster);
+    cluster.sim.clients.sendAndForget(await cluster.leader(), 'transfer', { to: slowest });
+    const hasCommitted = (): boolean => cluster.node(slowest).state?.status.hasCommitted === true;
+    await cluster.waitFor(hasCommitted, 'the node with the slowest clock leads');
+    await acquireLease(cluster, slowest);
+    isolate(cluster, slowest);
+    // The checkers test the lease in each turn of the leader.
+    for (let ms = 0; ms < 1.1 * cluster.sim.plan.settings.electionMsMin; ms += 2) {
+      cluster.send(slowest, LEASE_READ);
+      await cluster.run(2);
+    }
   },
 
   async 'a lease ends when the voters that granted it are replaced'(seed) {

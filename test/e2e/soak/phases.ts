@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { retryUntilDone } from '../cluster.ts';
-import { untilChanged, untilVoters } from '../members.ts';
+import { untilVoters } from '../members.ts';
 import { checkLevels } from './checks/levels.ts';
 import { checkElection, type LogEntry } from './checks/logs.ts';
 import { auditReplicas } from './checks/replicas.ts';
@@ -138,10 +138,7 @@ export class Phases {
 async function restore(cluster: SupervisedCluster): Promise<void> {
   const { client, members } = cluster;
   for (const id of members) cluster.start(id);
-  // A removal that failed may have left a member behind.
-  const listed = (await retryUntilDone(() => client.members())).members.map(({ id }) => id);
-  for (const id of listed)
-    if (!members.includes(id)) await untilChanged(() => client.removeMember(id));
+  await cluster.removeStrays();
   await untilVoters(client, members);
   for (const id of INITIAL_MEMBERS) if (!members.includes(id)) await cluster.add(id);
   for (const id of [...members]) if (!INITIAL_MEMBERS.includes(id)) await cluster.remove(id);

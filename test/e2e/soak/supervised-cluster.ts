@@ -2,7 +2,7 @@ import { EventEmitter, on } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, Status } from '../../../lib/client/client.ts';
-import { type ClusterOptions, type NodeExit, TestCluster } from '../cluster.ts';
+import { type ClusterOptions, type NodeExit, retryUntilDone, TestCluster } from '../cluster.ts';
 import { orNull, until, untilChanged, untilVoters } from '../members.ts';
 import { checkExit, checkLogEntry, type LogEntry, parseLogLine } from './checks/logs.ts';
 import type { Report } from './report.ts';
@@ -114,11 +114,26 @@ export class SupervisedCluster {
 
   /** Adds a node with an empty data directory, and waits until it is a voter. */
   async add(id: number): Promise<void> {
+    await this.removeStrays();
     await rm(this.nodes.dataOf(id), { recursive: true, force: true });
     this.members.push(id);
     this.#joined.add(id);
     this.start(id);
-    await untilVoters(this.client, this.members);
+    try {
+      await untilVoters(this.client, this.members);
+    } catch (error) {
+      this.members.splice(this.members.indexOf(id), 1);
+      await this.nodes.kill(id);
+      throw error;
+    }
+  }
+
+  /** Removes the members that a failed change has left behind, so that later changes can succeed. */
+  async removeStrays(): Promise<void> {
+    const { members } = await retryUntilDone(() => this.client.members());
+    for (const { id } of members) {
+      if (!this.members.includes(id)) await untilChanged(() => this.client.removeMember(id));
+    }
   }
 
   /** Removes a member, and waits until its process has ended. */

@@ -15,8 +15,9 @@ export async function until<T>(
   description: string,
   request: () => Promise<T>,
   predicate: (reply: T) => boolean,
+  timeoutMs = TIMEOUT_MS,
 ): Promise<T> {
-  const deadlineMs = performance.now() + TIMEOUT_MS;
+  const deadlineMs = performance.now() + timeoutMs;
   for (;;) {
     const reply = await orNull(request());
     if (reply !== null && predicate(reply)) return reply;
@@ -44,17 +45,17 @@ function untilMembers(
   return until(description, () => client.members({ timeoutMs: 2000 }), predicate);
 }
 
-/**
- * Waits until the committed configuration has exactly these voters and no learners, and is not
- * joint.
- */
+/** Whether the configuration is committed, is not joint, and has exactly these voters and no learners. */
+export function hasVoters(
+  { members, joint, committed }: MembersResult,
+  ids: readonly number[],
+): boolean {
+  const isListed = members.every(({ id, role }) => role === 'voter' && ids.includes(id));
+  return isListed && members.length === ids.length && !joint && committed;
+}
+
 export function untilVoters(client: Client, ids: readonly number[]): Promise<MembersResult> {
-  const wanted = [...ids].sort().join();
-  return untilMembers(client, `voters ${wanted}`, ({ members, joint, committed }) => {
-    const voters = members.filter(({ role }) => role === 'voter').map(({ id }) => id);
-    const isSame = voters.sort().join() === wanted && voters.length === members.length;
-    return isSame && !joint && committed;
-  });
+  return untilMembers(client, `voters ${ids}`, (members) => hasVoters(members, ids));
 }
 
 /** Waits until the leader has recorded the member's incarnation. */

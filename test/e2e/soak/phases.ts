@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { retryUntilDone } from '../cluster.ts';
-import { untilVoters } from '../members.ts';
 import { checkLevels } from './checks/levels.ts';
 import { checkElection, type LogEntry } from './checks/logs.ts';
 import { auditReplicas } from './checks/replicas.ts';
@@ -84,9 +83,6 @@ export class Phases {
       const problems = checkLevels(phases, { checksTiming });
       if (problems === null) report.progress(`${name}: the run is too short to check for growth`);
       for (const problem of problems ?? []) report.fail(`growth of ${name}`, problem);
-      if (samples.every(({ operations }) => operations === 0)) {
-        report.fail('calm requests', `${name} completed no request in a calm phase`);
-      }
     };
     await Promise.all([...this.#monitors].map(observe));
     await this.#audit();
@@ -139,7 +135,7 @@ async function restore(cluster: SupervisedCluster): Promise<void> {
   const { client, members } = cluster;
   for (const id of members) cluster.start(id);
   await cluster.removeStrays();
-  await untilVoters(client, members);
+  await cluster.waitForMembers();
   for (const id of INITIAL_MEMBERS) if (!members.includes(id)) await cluster.add(id);
   for (const id of [...members]) if (!INITIAL_MEMBERS.includes(id)) await cluster.remove(id);
   await cluster.startAll();

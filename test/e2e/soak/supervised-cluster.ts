@@ -3,13 +3,16 @@ import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, Status } from '../../../lib/client/client.ts';
 import { type ClusterOptions, type NodeExit, retryUntilDone, TestCluster } from '../cluster.ts';
-import { orNull, until, untilChanged, untilVoters } from '../members.ts';
+import { hasVoters, orNull, until, untilChanged } from '../members.ts';
 import { checkExit, checkLogEntry, type LogEntry, parseLogLine } from './checks/logs.ts';
 import type { Report } from './report.ts';
 
 const RESTART_DELAY_MS = 1000;
 /** A removed node that is cut off cannot learn of its removal, so it is killed after this time. */
 const REMOVAL_EXIT_MS = 3000;
+/** Other faults may interrupt the snapshot for a new member several times. */
+const CHANGE_TIMEOUT_MS = 120_000;
+const PROMOTE_INTERVAL_MS = 10_000;
 const STATUS_TIMEOUT_MS = 1000;
 
 export type SupervisedOptions = Omit<ClusterOptions, 'observer' | 'deferStart'> & {
@@ -36,6 +39,8 @@ export class SupervisedCluster {
   readonly #report: Report;
   readonly #joined = new Set<number>();
   readonly #nodeClients = new Map<number, Client>();
+  /** The log index of the configuration that the latest change resulted in. */
+  #membersIndex = 0;
 
   private constructor(report: Report, nodes: TestCluster, options: SupervisedOptions) {
     this.name = options.name;
@@ -119,13 +124,32 @@ export class SupervisedCluster {
     this.members.push(id);
     this.#joined.add(id);
     this.start(id);
+    // After ten slow rounds of catching up, the leader leaves the promotion to the operator.
+    const promote = setInterval(
+      () => void orNull(this.client.promoteMember(id)),
+      PROMOTE_INTERVAL_MS,
+    );
     try {
-      await untilVoters(this.client, this.members);
+      await this.waitForMembers();
     } catch (error) {
       this.members.splice(this.members.indexOf(id), 1);
       await this.nodes.kill(id);
       throw error;
+    } finally {
+      clearInterval(promote);
     }
+  }
+
+  /** Waits until `members` are the voters. */
+  async waitForMembers(): Promise<void> {
+    const { index } = await until(
+      `voters ${this.members} in ${this.name}`,
+      () => this.client.members({ timeoutMs: STATUS_TIMEOUT_MS }),
+      // A node that replays its log passes through older configurations, maybe with the same voters.
+      (reply) => reply.index >= this.#membersIndex && hasVoters(reply, this.members),
+      CHANGE_TIMEOUT_MS,
+    );
+    this.#membersIndex = index;
   }
 
   /** Removes the members that a failed change has left behind, so that later changes can succeed. */
@@ -141,7 +165,7 @@ export class SupervisedCluster {
     this.members.splice(this.members.indexOf(id), 1);
     try {
       await untilChanged(() => this.client.removeMember(id));
-      await untilVoters(this.client, this.members);
+      await this.waitForMembers();
       await Promise.race([this.nodes.waitForExit(id), sleep(REMOVAL_EXIT_MS)]);
     } finally {
       await this.nodes.kill(id);

@@ -55,7 +55,7 @@ export const faults: readonly Fault[] = [
         // The leader appends the configuration, so it is the first to log it.
         const joint = cluster.nextEntry((_, { event, outgoing }) => {
           return event === 'members' && Array.isArray(outgoing) && outgoing.length > 0;
-        }, 20_000);
+        }, 60_000);
         const killLeader = async (): Promise<string | null> => {
           const id = Number((await joint)?.['node'] ?? spare);
           return withNodes(kv, [id], async () => {

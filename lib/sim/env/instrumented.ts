@@ -55,6 +55,10 @@ export function instrumentStateMachine(
 ): StateMachine {
   const { checker, system } = sim;
   const { copy, install } = stateMachine;
+  /** True while a copy has written nothing, so that it may still capture a later state. */
+  let isCopyPending = false;
+  const recordState = (): void =>
+    checker.recordSnapshot(stateMachine.applied, system.digest(stateMachine));
   return withOverrides(stateMachine, {
     apply: (entries) => {
       const results = stateMachine.apply(entries);
@@ -62,15 +66,18 @@ export function instrumentStateMachine(
         sim.counters.applied += entries.length;
         checker.forNode(id)?.checkApply(entries, results);
         sim.watches.changes.addApplied(results);
+        if (isCopyPending) recordState();
       });
       return results;
     },
     ...(copy && {
       copy: (write) => {
-        sim.observe(() =>
-          checker.recordSnapshot(stateMachine.applied, system.digest(stateMachine)),
-        );
-        return copy.call(stateMachine, write);
+        sim.observe(recordState);
+        isCopyPending = true;
+        return copy.call(stateMachine, (bytes) => {
+          isCopyPending = false;
+          return write(bytes);
+        });
       },
     }),
     ...(install && {

@@ -13,7 +13,7 @@ type Ledger = ReturnType<
   >
 >;
 
-const INTERVAL_MS = 100;
+const INTERVAL_MS = 200;
 const BATCH = 30;
 
 /** Calls the commands and queries of the embedded machine, whose timers remove what was appended. */

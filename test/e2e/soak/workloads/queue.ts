@@ -3,10 +3,10 @@ import type { Workload } from '../context.ts';
 import { isOutage, settleAll } from '../load.ts';
 
 const PREFIX = 'queue/';
-const INTERVAL_MS = 100;
-const BATCH_KEYS = 250;
+const INTERVAL_MS = 200;
+const BATCH_KEYS = 400;
 /** The keys of each batch that are deleted one by one. A range delete removes the others. */
-const SINGLE_DELETES = 25;
+const SINGLE_DELETES = 40;
 /** The number of batches in the queue. A key waits this long, so it may outlive a failover. */
 const BACKLOG = 10;
 

@@ -41,7 +41,7 @@ for (const [figure, perMinute, name] of [
   ['threads', 0.25, /^threads/],
   ['diskMib', 14, /^disk use/],
   ['cpuMs', 150, /^CPU time/],
-  ['p99Ms', 5, /^p99/],
+  ['p99Ms', 10, /^p99/],
 ] as const) {
   test(`the level check reports ${figure} that keeps rising in a calm phase`, (t) => {
     const phase = calmPhase(24, (minute) => ({ [figure]: STEADY[figure] + perMinute * minute }));

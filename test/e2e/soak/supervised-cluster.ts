@@ -10,8 +10,8 @@ import type { Report } from './report.ts';
 const RESTART_DELAY_MS = 1000;
 /** A removed node that is cut off cannot learn of its removal, so it is killed after this time. */
 const REMOVAL_EXIT_MS = 3000;
-/** Other faults may interrupt the snapshot for a new member several times. */
-const CHANGE_TIMEOUT_MS = 120_000;
+/** A restart or a new member may need a large snapshot, which other faults can interrupt. */
+const RECOVERY_TIMEOUT_MS = 120_000;
 const PROMOTE_INTERVAL_MS = 10_000;
 const STATUS_TIMEOUT_MS = 1000;
 
@@ -104,6 +104,7 @@ export class SupervisedCluster {
       `a leader that all members of ${this.name} follow`,
       () => Promise.all(this.members.map(async (id) => (await this.status(id))?.leader ?? null)),
       (leaders) => leaders.every((leader) => leader !== null && leader === leaders[0]),
+      RECOVERY_TIMEOUT_MS,
     );
   }
 
@@ -114,7 +115,7 @@ export class SupervisedCluster {
     this.start(id);
     const isBack = async (): Promise<boolean> =>
       !this.members.includes(id) || (await this.status(id)) !== null;
-    await until(`the restart of ${this.name} node ${id}`, isBack, Boolean);
+    await until(`the restart of ${this.name} node ${id}`, isBack, Boolean, RECOVERY_TIMEOUT_MS);
   }
 
   /** Adds a node with an empty data directory, and waits until it is a voter. */
@@ -147,7 +148,7 @@ export class SupervisedCluster {
       () => this.client.members({ timeoutMs: STATUS_TIMEOUT_MS }),
       // A node that replays its log passes through older configurations, maybe with the same voters.
       (reply) => reply.index >= this.#membersIndex && hasVoters(reply, this.members),
-      CHANGE_TIMEOUT_MS,
+      RECOVERY_TIMEOUT_MS,
     );
     this.#membersIndex = index;
   }

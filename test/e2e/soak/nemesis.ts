@@ -5,8 +5,8 @@ import type { Fault, Soak } from './context.ts';
 /** The range of the pause between two faults of a lane, which lets the cluster make progress. */
 const REST_MS = [1000, 7000] as const;
 const POLL_INTERVAL_MS = 50;
-/** A fault that has not taken effect in this many attempts is a finding. */
-const ATTEMPTS_MAX = 20;
+/** The time for which a fault is retried at the end, while others may still claim its nodes. */
+const RETRY_MS = 300_000;
 
 /** The warnings that any fault may cause, because it interrupts nodes or their connections. */
 const OUTAGE_WARNINGS: readonly string[] = [
@@ -68,8 +68,9 @@ export class Nemesis {
   }
 
   async #ensureInjected(fault: Fault): Promise<void> {
+    const deadline = performance.now() + RETRY_MS;
     for (let attempt = 0; this.counts.get(fault.name) === 0; attempt++) {
-      if (attempt === ATTEMPTS_MAX) {
+      if (performance.now() > deadline) {
         return this.#soak.report.fail('harness', `the fault "${fault.name}" never took effect`);
       }
       await sleep(attempt === 0 ? 0 : REST_MS[0]);

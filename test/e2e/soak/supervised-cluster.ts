@@ -166,6 +166,7 @@ export class SupervisedCluster {
     this.members.splice(this.members.indexOf(id), 1);
     try {
       await untilChanged(() => this.client.removeMember(id));
+      await this.removeStrays();
       await this.waitForMembers();
       await Promise.race([this.nodes.waitForExit(id), sleep(REMOVAL_EXIT_MS)]);
     } finally {

@@ -14,7 +14,8 @@ type Ledger = ReturnType<
 >;
 
 const INTERVAL_MS = 200;
-const BATCH = 30;
+/** At this rate, the log reaches its first snapshot within the warm-up of an hour's run. */
+const BATCH = 100;
 
 /** Calls the commands and queries of the embedded machine, whose timers remove what was appended. */
 export const start: Workload = async ({ machine: { cluster, requests }, load }, random) => {

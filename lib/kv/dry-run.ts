@@ -87,7 +87,7 @@ class DryRun {
   #scan(range: KeyRange): readonly string[] | null {
     const stored = listKeys(this.#database.state, range, this.#rangeKeysLeft);
     if (stored === null) return null;
-    const keys = new Set(stored.map((key) => key.toString('utf8')));
+    const keys = new Set(stored.map(({ key }) => key.toString('utf8')));
     for (const { text, bytes } of this.#putKeys.values())
       if (isInRange(bytes, range)) keys.add(text);
     this.#rangeKeysLeft -= keys.size;

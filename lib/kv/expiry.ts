@@ -100,7 +100,7 @@ export function advanceLogTime(database: KvDatabase, ms: number): void {
     if (kind === 'session') expireSession(sessions, id, now);
     else budget -= expireLease(state, id, now);
   }
-  if (budget > 0) state.deleteAll(state.keyDeadlines.due(now, budget));
+  if (budget > 0) state.expireKeys(now, budget);
 }
 
 function expireSession(sessions: SessionTable, id: number, now: number): void {

@@ -1,4 +1,5 @@
-import type { KvState } from './state.ts';
+import type { KvState, LiveKey } from './state.ts';
+import type { Lifetime } from './tables/lifetime.ts';
 
 /**
  * The keys from `from` (inclusive) to `to` (exclusive) that start with `prefix`. Null means
@@ -40,9 +41,13 @@ export const RANGE_KEYS_MAX = 10_000;
 export const MAX_REPLY_BYTES = 1 << 20;
 
 /** Returns the keys in a range in byte order, or null if there are more than `max`. */
-export function listKeys(state: KvState, range: KeyRange, max: number): readonly Buffer[] | null {
-  const keys: Buffer[] = [];
-  for (const key of state.values.keys(...toBounds(range))) if (keys.push(key) > max) return null;
+export function listKeys(state: KvState, range: KeyRange, max: number): readonly LiveKey[] | null {
+  const keys: LiveKey[] = [];
+  for (const key of state.values.keys(...toBounds(range))) {
+    // The table has just read this row, so this needs no second lookup.
+    const lifetime = state.values.lifetimeOf(key) as Lifetime;
+    if (keys.push({ key, lifetime }) > max) return null;
+  }
   return keys;
 }
 

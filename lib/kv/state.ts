@@ -9,6 +9,9 @@ import type { KeyTable, StoredKeyValue } from './tables/keys.ts';
 import type { Lease, LeaseTable } from './tables/leases.ts';
 import { expiryOf, type Lifetime, PERMANENT } from './tables/lifetime.ts';
 
+/** A key that exists, and its lifetime. */
+export type LiveKey = { readonly key: Buffer; readonly lifetime: Lifetime };
+
 /**
  * Keeps the keys, the change log, the leases, the TTLs and the revision consistent. Each write
  * increments the revision and adds one change. A key has the lease or TTL of its latest write.
@@ -97,8 +100,16 @@ export class KvState implements FastPath {
   }
 
   /** Deletes the keys in order. Each deletion is a separate change. */
-  deleteAll(keys: readonly Buffer[]): void {
-    for (const bytes of keys) this.delete(toKey(bytes));
+  deleteAll(keys: readonly LiveKey[]): void {
+    for (const { key, lifetime } of keys) {
+      this.#release(key, lifetime);
+      this.#remove(toKey(key));
+    }
+  }
+
+  /** Deletes up to `max` keys whose TTL has ended, earliest first. */
+  expireKeys(now: number, max: number): void {
+    for (const bytes of this.keyDeadlines.due(now, max)) this.delete(toKey(bytes));
   }
 
   /** Removes a lease and deletes its keys. Each deletion is a separate change. */

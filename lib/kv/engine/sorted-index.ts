@@ -35,9 +35,10 @@ export class SortedIndex {
   /** Adds a row whose key is not in the index. */
   insert(row: number): void {
     const key = this.#keyAt(row, this.#wanted);
-    const index = this.#findChunk(key);
+    const isLast = this.#isAfterLast(key);
+    const index = isLast ? this.#chunks.length - 1 : this.#findChunk(key);
     const chunk = this.#chunk(index);
-    const at = 2 * this.#lowerBound(chunk, key);
+    const at = 2 * (isLast ? chunk.size : this.#lowerBound(chunk, key));
     if (at < 2 * chunk.size) chunk.items.copyWithin(at + 2, at, 2 * chunk.size);
     chunk.items[at] = abbreviate(key, chunk.prefixBytes);
     chunk.items[at + 1] = row;
@@ -85,6 +86,13 @@ export class SortedIndex {
 
   #chunk(index: number): Chunk {
     return this.#chunks[index] as Chunk;
+  }
+
+  /** Ascending keys are common, and the last chunk has no prefix that would make a search cheap. */
+  #isAfterLast(key: ByteSlice): boolean {
+    const { items, size } = this.#chunk(this.#chunks.length - 1);
+    if (size === 0) return false;
+    return compareSlices(key, this.#keyAt(items[2 * size - 1] as number, this.#other)) > 0;
   }
 
   #locate(key: Uint8Array): readonly [chunk: number, position: number] {

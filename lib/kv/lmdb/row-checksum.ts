@@ -39,13 +39,15 @@ export function isIntact(
   key: Uint8Array,
   keyAt: number,
   keyEnd: number,
-  stored: Buffer,
+  stored: Uint8Array,
   at: number,
   end: number,
 ): boolean {
   const valueEnd = end - CHECKSUM_BYTES;
   if (valueEnd < at) return false;
-  return rowChecksum(key, keyAt, keyEnd, stored, at, valueEnd) === stored.readInt32LE(valueEnd);
+  let sum = 0;
+  for (let i = end - 1; i >= valueEnd; i -= 1) sum = (sum << 8) | (stored[i] as number);
+  return rowChecksum(key, keyAt, keyEnd, stored, at, valueEnd) === sum;
 }
 
 const HEADS_SUFFIX = ' heads';

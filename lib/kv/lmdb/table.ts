@@ -56,9 +56,10 @@ export class LmdbTable implements Table {
     const scanned = this.#scanned?.key === key ? this.#scanned.value : null;
     if (scanned && scanned.head.length === scanned.length) return scanned.head;
     const value = this.#read(this.databases.rows, key);
-    // This empty scan verifies the rows on both sides of the key.
-    if (value === null) for (const _ of this.keys(key, key));
-    return value;
+    if (value !== null) return value;
+    this.#verifyNeighbor(key, true);
+    this.#verifyNeighbor(key, false);
+    return null;
   }
 
   peek(key: Uint8Array): ValueHead | null {
@@ -92,37 +93,52 @@ export class LmdbTable implements Table {
   *keys(...[from, to, order]: RangeBounds): Iterable<Buffer> {
     if (to?.length === 0) return;
     const isFalling = order === 'falling';
-    const start = isFalling ? to : from;
-    const isBeforeStart = (key: Buffer): boolean => !!start && key.compare(start) < 0 !== isFalling;
-    const end = isFalling ? from : to;
-    if (start?.length) {
-      const [previous] = this.#scan(start, !isFalling);
-      if (previous && !isBeforeStart(previous)) throw this.#context.damaged('keys out of order');
-    }
+    const [start, end] = isFalling ? [to, from] : [from, to];
     let isFirst = true;
-    for (const key of this.#scan(start ?? EMPTY, isFalling)) {
-      if (isFirst && isBeforeStart(key)) throw this.#context.damaged('keys out of order');
-      isFirst = false;
-      if (end && key.compare(end) < 0 === isFalling) return;
-      yield key;
-    }
-  }
-
-  /** Yields the verified keys from `start` on, or those below it. An empty key is unbounded. */
-  *#scan(start: Uint8Array, isFalling: boolean): Iterable<Buffer> {
-    const options: RangeOptions = isFalling
-      ? { reverse: true, start, end: EMPTY, exclusiveStart: true }
-      : { start };
     try {
-      for (const key of this.databases.rows.getKeys(options)) {
-        const value = this.peek(key);
-        if (value === null) throw this.#context.damaged('a row that a search cannot find');
-        this.#scanned = { key, value: { head: Buffer.from(value.head), length: value.length } };
+      if (start?.length) this.#verifyNeighbor(start, !isFalling);
+      for (const key of this.#openCursor(start ?? EMPTY, isFalling)) {
+        const { head, length } = this.#verifyFound(key);
+        if (isFirst && start?.length) this.#checkSide(key, start, isFalling);
+        isFirst = false;
+        if (end && key.compare(end) < 0 === isFalling) return;
+        this.#scanned = { key, value: { head: Buffer.from(head), length } };
         yield key;
       }
     } catch (error) {
       throw this.#context.translateError(error);
     }
+  }
+
+  /** Verifies the last row below `key`, or the first one that is not below it. */
+  #verifyNeighbor(key: Uint8Array, isBelow: boolean): void {
+    try {
+      const [neighbor] = this.#openCursor(key, isBelow);
+      if (!neighbor) return;
+      this.#verifyFound(neighbor);
+      this.#checkSide(neighbor, key, isBelow);
+    } catch (error) {
+      throw this.#context.translateError(error);
+    }
+  }
+
+  #checkSide(found: Buffer, key: Uint8Array, isBelow: boolean): void {
+    if (found.compare(key) < 0 !== isBelow) throw this.#context.damaged('keys out of order');
+  }
+
+  /** Iterates over the keys from `start` on, or over those below it. An empty key is unbounded. */
+  #openCursor(start: Uint8Array, isFalling: boolean): Iterable<Buffer> {
+    const options: RangeOptions = isFalling
+      ? { reverse: true, start, end: EMPTY, exclusiveStart: true }
+      : { start };
+    return this.databases.rows.getKeys(options);
+  }
+
+  /** Verifies the row of a key that a cursor has returned. */
+  #verifyFound(key: Buffer): ValueHead {
+    const found = this.peek(key);
+    if (found === null) throw this.#context.damaged('a row that a search cannot find');
+    return found;
   }
 
   #read(database: LmdbDatabase, key: Uint8Array): Buffer | null {
@@ -134,12 +150,11 @@ export class LmdbTable implements Table {
       throw this.#context.translateError(error);
     }
     if (!stored) return null;
-    const { buffer, byteOffset, length } = stored;
-    const bytes = Buffer.from(buffer, byteOffset, length);
-    if (isIntact(key, 0, key.length, bytes, 0, length)) {
-      return Buffer.from(buffer, byteOffset, length - CHECKSUM_BYTES);
+    const { length } = stored;
+    if (!isIntact(key, 0, key.length, stored, 0, length)) {
+      throw this.#context.damaged('a row that does not match its checksum');
     }
-    throw this.#context.damaged('a row that does not match its checksum');
+    return Buffer.from(stored.buffer, stored.byteOffset, length - CHECKSUM_BYTES);
   }
 
   #write(key: Uint8Array, value: Uint8Array | null): void {

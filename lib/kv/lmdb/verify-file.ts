@@ -73,7 +73,7 @@ export async function verifyTable(
     await walker.walk(tree, (key, value, valueKind) => {
       const { bytes, start, end } = value;
       if (valueKind > OVERFLOW_VALUE) throw new PageError('a row has invalid flags');
-      if (hasChecksums && !isIntact(key.bytes, key.start, key.end, bytes as Buffer, start, end)) {
+      if (hasChecksums && !isIntact(key.bytes, key.start, key.end, bytes, start, end)) {
         throw new PageError('a row does not match its checksum');
       }
       onRow?.(name, key, value.set(bytes, start, hasChecksums ? end - CHECKSUM_BYTES : end));

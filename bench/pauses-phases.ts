@@ -13,7 +13,9 @@ export type Phase = readonly [name: string, run: (context: PhaseContext) => Prom
 
 const SLOW = { timeoutMs: 120_000 };
 const OUTSTANDING = 1000;
-const RANGE_KEYS = 10_000;
+/** The default page of a range, and the most keys that one request may read or delete. */
+const PAGE_KEYS = 1000;
+const RANGE_KEYS_MAX = 10_000;
 /** A million values of this size fill a journal of 256 MiB. */
 const VALUE = 'v'.repeat(240);
 const LARGE_VALUE = 'v'.repeat(500_000);
@@ -48,10 +50,10 @@ async function churn({ client, size }: PhaseContext): Promise<void> {
   }
 }
 
-async function scan({ client }: PhaseContext): Promise<void> {
+async function scan({ client }: PhaseContext, limit: number): Promise<void> {
   await client.count('keys/', SLOW);
   for (const options of [{}, { reverse: true }, { keysOnly: true }]) {
-    await client.request('range', { prefix: 'keys/', limit: RANGE_KEYS, ...options }, SLOW);
+    await client.request('range', { prefix: 'keys/', limit, ...options }, SLOW);
   }
 }
 
@@ -68,9 +70,10 @@ async function defragmentUnderLoad({ client, size }: PhaseContext): Promise<void
   await Promise.all([write(), defragmented]);
 }
 
-async function deleteAll({ client, size }: PhaseContext): Promise<void> {
-  for (let first = 0; first < size; first += RANGE_KEYS) {
-    await client.deleteRange(keyOf('keys', first), keyOf('keys', first + RANGE_KEYS), SLOW);
+/** Deletes the first or the second half of the keys, `step` at a time. */
+async function deleteHalf({ client, size }: PhaseContext, half: 0 | 1, step: number) {
+  for (let first = (half * size) / 2; first < ((half + 1) * size) / 2; first += step) {
+    await client.deleteRange(keyOf('keys', first), keyOf('keys', first + step), SLOW);
     await client.request('range', { prefix: 'keys/', limit: 1 }, SLOW);
   }
 }
@@ -96,14 +99,17 @@ async function expire({ client, size }: PhaseContext): Promise<void> {
 }
 
 export const PHASES: readonly Phase[] = [
+  ['start and warm up', (context) => churn({ ...context, size: 20_000 })],
   ['put and delete new keys', churn],
   ['fill the journal', putAll],
   ['restart and replay', ({ restart }) => restart()],
   ['overwrite during flushes', putAll],
   ['snapshot', ({ client }) => client.snapshot(SLOW)],
-  ['count and read ranges', scan],
+  ['count, and read 1,000 keys', (context) => scan(context, PAGE_KEYS)],
+  ['read 10,000 keys', (context) => scan(context, RANGE_KEYS_MAX)],
   ['defragment under load', defragmentUnderLoad],
-  ['delete the stored keys', deleteAll],
+  ['delete ranges of 1,000', (context) => deleteHalf(context, 0, PAGE_KEYS)],
+  ['delete ranges of 10,000', (context) => deleteHalf(context, 1, RANGE_KEYS_MAX)],
   ['large values', useLargeValues],
   ['expire keys at once', expire],
 ];

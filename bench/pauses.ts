@@ -52,12 +52,12 @@ await runStandalone(
       await cluster.waitUntilWritable();
     };
     for (const [name, run] of PHASES) {
-      longestMs = 0;
       const startedAt = performance.now();
       await Promise.race([run({ client, size: harness.options.keys, restart }), cluster.crashed]);
       const seconds = (performance.now() - startedAt) / 1000;
       const text = `${name.padEnd(26)} ${longestMs.toFixed(0).padStart(5)} ms in ${seconds.toFixed(1)} s`;
       harness.printResult({ name, longestMs, seconds }, text);
+      longestMs = 0;
     }
     return true;
   },

@@ -232,12 +232,20 @@ export class KvStateMachine implements StateMachine {
 
   readInSteps(request: Request): ReadSteps | null {
     const { op, args } = request;
-    if (!args.has('countOnly') && !(op === 'changes' && args.has('prefix'))) return null;
+    const waits = op === 'range' && this.context.tables.isCatchingUp === true;
+    if (!waits && !args.has('countOnly') && !(op === 'changes' && args.has('prefix'))) return null;
     const command = parseCommand(request);
     if ('ok' in command) return null;
     if (command.op === 'range' && command.countOnly) return this.#countInSteps(command);
+    if (waits) return this.#readAfterCatchUp(request);
     const isLong = command.op === 'changes' && !this.#state.changeLog.isRecent(command.since + 1);
     return isLong ? this.#readChangesInSteps(command) : null;
+  }
+
+  /** Right after a large range delete, even a short range may have to pass all its tombstones. */
+  *#readAfterCatchUp(request: Request): ReadSteps {
+    while (this.context.tables.isCatchingUp) yield;
+    return this.read(request);
   }
 
   *#readChangesInSteps(command: ParsedOperation<'changes'>): ReadSteps {
@@ -260,7 +268,7 @@ export class KvStateMachine implements StateMachine {
       const running = new RunningCount(state, range);
       try {
         while (state === this.#state) {
-          const count = running.step();
+          const count = this.context.tables.isCatchingUp ? null : running.step();
           if (count !== null) return { ok: true, count, at: state.rev };
           yield;
         }

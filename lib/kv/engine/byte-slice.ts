@@ -66,6 +66,16 @@ export function compareSlices(a: ByteSlice, b: ByteSlice): number {
   return a.length - b.length;
 }
 
+/** Like `Buffer.compare`, which is slower for short keys because it is a native call. */
+export function compareKeys(a: Uint8Array, b: Uint8Array): number {
+  const common = Math.min(a.length, b.length);
+  for (let i = 0; i < common; i += 1) {
+    const difference = (a[i] as number) - (b[i] as number);
+    if (difference !== 0) return difference;
+  }
+  return a.length - b.length;
+}
+
 /** Up to this length, copying byte by byte is faster than creating a view. */
 const LOOP_COPY_MAX_BYTES = 32;
 const EMPTY = new Uint8Array(0);

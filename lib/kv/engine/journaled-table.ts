@@ -110,18 +110,18 @@ export class JournaledTable extends OverlayTable {
 
   #removeRow(key: Uint8Array, isReplayed: boolean): void {
     this.hasDeletes = true;
-    // A key that is removed and was not in memory is in the backing table, which saves a lookup.
+    // Callers remove keys that exist, so only an unflushed one may be missing from the backing table.
     const isKnownToBeStored = !this.#evict(key, null) && !isReplayed;
     if (isKnownToBeStored || this.backing.peek(key) !== null) this.#tombstones.write(key, null);
   }
 
-  /** Removes a key from the memtables other than `kept`. Returns whether one of them had it. */
+  /** Removes a key from the memtables other than `kept`. Returns whether it was unflushed. */
   #evict(key: Uint8Array, kept: Memtable | null): boolean {
     for (const layer of this.layers) {
       const row = layer === kept ? NO_ROW : layer.find(key);
       if (row === NO_ROW) continue;
       layer.delete(row);
-      return true;
+      return !layer.isFlushed(row);
     }
     return false;
   }

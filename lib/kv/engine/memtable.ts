@@ -86,6 +86,11 @@ export class Memtable {
     return epoch !== FLUSHED && epoch < this.#epoch;
   }
 
+  /** Whether the backing table has the row as it is here. */
+  isFlushed(row: number): boolean {
+    return this.#fields.get(row, EPOCH) === FLUSHED;
+  }
+
   markFlushed(row: number): void {
     this.#fields.set(row, EPOCH, FLUSHED);
   }

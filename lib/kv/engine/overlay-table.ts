@@ -1,6 +1,6 @@
 import { assert } from '../../util/assert.ts';
 import type { Arena } from './arena.ts';
-import type { ByteSlice } from './byte-slice.ts';
+import { type ByteSlice, compareKeys } from './byte-slice.ts';
 import { NO_ROW } from './hash-index.ts';
 import { checkKeyLength, type Memtable } from './memtable.ts';
 import {
@@ -136,9 +136,9 @@ function* merge(
     let comparison = 1;
     for (; !next.done && comparison > 0; next = rows.next()) {
       const other = memtable.keyOf(next.value);
-      comparison = sign * key.compare(other);
+      comparison = sign * compareKeys(key, other);
       if (comparison < 0) break;
-      if (memtable.valueBytes(next.value) >= 0) yield Buffer.from(other);
+      if (memtable.valueBytes(next.value) >= 0) yield comparison === 0 ? key : Buffer.from(other);
     }
     if (comparison !== 0) yield key;
   }

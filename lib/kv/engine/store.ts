@@ -31,6 +31,12 @@ export interface Tables {
    */
   readonly busyUntil?: Promise<unknown> | null;
 
+  /**
+   * True while the store works off a backlog that makes scans slow. It turns false at least one
+   * event loop iteration before `busyUntil` resolves, so a reader that waits for it gets a turn.
+   */
+  readonly isCatchingUp?: boolean;
+
   close(): Promise<void>;
 }
 

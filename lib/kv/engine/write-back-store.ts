@@ -82,6 +82,7 @@ export class WriteBackStore implements Tables {
   /** The error with which the backing store failed, if it did. */
   #failure: unknown = null;
   #busyUntil: Promise<unknown> | null = null;
+  #isCatchingUp = false;
   #isClosed = false;
 
   /**
@@ -102,6 +103,10 @@ export class WriteBackStore implements Tables {
 
   get busyUntil(): Promise<unknown> | null {
     return this.#busyUntil;
+  }
+
+  get isCatchingUp(): boolean {
+    return this.#isCatchingUp;
   }
 
   /** The size of the writes that are held only in memory. */
@@ -225,8 +230,14 @@ export class WriteBackStore implements Tables {
   }
 
   async #catchUp(pause: Pause): Promise<void> {
-    do await pause();
-    while (!this.#isClosed && this.#tryStep(this.#limits.rows) && this.#isBehind);
+    this.#isCatchingUp = true;
+    try {
+      do await pause();
+      while (!this.#isClosed && this.#tryStep(this.#limits.rows) && this.#isBehind);
+    } finally {
+      this.#isCatchingUp = false;
+    }
+    await pause();
   }
 
   /** Sets `busyUntil` until `job` has ended. If a write-back fails, the next write reports that. */

@@ -106,6 +106,9 @@ export class LmdbDatabaseFile implements DatabaseFile {
       get busyUntil() {
         return tables.busyUntil;
       },
+      get isCatchingUp() {
+        return tables.isCatchingUp;
+      },
       close: () => tables.close(),
     };
     return { stateMachine: openKvStateMachine(counting, limits), keys };

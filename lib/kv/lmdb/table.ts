@@ -1,5 +1,5 @@
 import type { Database, RangeOptions } from 'lmdb';
-import type { ByteSlice } from '../engine/byte-slice.ts';
+import { type ByteSlice, compareKeys } from '../engine/byte-slice.ts';
 import {
   headOf,
   PEEK_BYTES,
@@ -101,7 +101,7 @@ export class LmdbTable implements Table {
         const { head, length } = this.#verifyFound(key);
         if (isFirst && start?.length) this.#checkSide(key, start, isFalling);
         isFirst = false;
-        if (end && key.compare(end) < 0 === isFalling) return;
+        if (end && compareKeys(key, end) < 0 === isFalling) return;
         this.#scanned = { key, value: { head: Buffer.from(head), length } };
         yield key;
       }
@@ -123,7 +123,7 @@ export class LmdbTable implements Table {
   }
 
   #checkSide(found: Buffer, key: Uint8Array, isBelow: boolean): void {
-    if (found.compare(key) < 0 !== isBelow) throw this.#context.damaged('keys out of order');
+    if (compareKeys(found, key) < 0 !== isBelow) throw this.#context.damaged('keys out of order');
   }
 
   /** Iterates over the keys from `start` on, or over those below it. An empty key is unbounded. */

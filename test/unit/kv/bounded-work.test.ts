@@ -199,6 +199,23 @@ test('listing, counting and deleting keys does not read their values', (t) => {
   t.true(backing.bytesRead < 1000, `${backing.bytesRead} bytes`);
 });
 
+test('a range waits until the tombstones of a large delete are flushed', async (t) => {
+  const backing = new CountingTables();
+  const store = new WriteBackStore(backing, STORE_LIMITS, null, setImmediate);
+  const machine = enableVersion4(openKvStateMachine(store, LIMITS));
+  apply(machine, ...Array.from({ length: 2000 }, (_, i) => put(`${keyOf(i)}`, i)));
+  await store.flush(setImmediate);
+  await machine.applyPausedUntil;
+  apply(machine, { op: 'delete.range', to: `${keyOf(1999)}` });
+  const steps = machine.readInSteps(request({ op: 'range', limit: 1 }));
+  backing.keysScanned = 0;
+  let step = steps?.next();
+  for (; step?.done === false; step = steps?.next()) await setImmediate();
+  t.like(step?.value, { entries: [{ key: `${keyOf(1999)}` }] });
+  t.true(backing.keysScanned <= 2 * ROWS, `${backing.keysScanned} keys`);
+  t.truthy(machine.applyPausedUntil, 'the read comes before the next write');
+});
+
 function createLongHistory() {
   const machine = createMemoryStateMachine({ ...LIMITS, history: { revs: 1000, bytes: 9 << 20 } });
   const addNoise = (count: number): void => {

@@ -47,12 +47,13 @@ export function applyEntries(
   for (; i < entries.length && state.rev < endRev && !isTimeUp; i += 1) {
     const entry = entries[i] as Entry;
     if (i % READ_AHEAD_ENTRIES === 0) readAhead(database, entries, i);
-    if (!applyFastPut(database, entry, i % READ_AHEAD_ENTRIES)) {
+    const isFastPut = applyFastPut(database, entry, i % READ_AHEAD_ENTRIES);
+    if (!isFastPut) {
       flushPuts(i);
       applied.push(applyEntry(database, entry));
-      // An entry can be slow without changing anything, as when a txn reads many ranges.
-      isTimeUp = budget?.isTimeUp() ?? false;
     }
+    // An entry can be slow without changing anything, as when a txn reads many ranges.
+    if (!isFastPut || (i + 1) % READ_AHEAD_ENTRIES === 0) isTimeUp = budget?.isTimeUp() ?? false;
     if (database.digests.isDue(entry.index)) recordDigest(database, entry.index);
   }
   flushPuts(i);

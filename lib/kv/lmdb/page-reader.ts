@@ -50,6 +50,11 @@ export async function readPages<T>(
   }
 }
 
+/** Returns the page numbers in a map in ascending order. */
+export function sortedKeys(pages: ReadonlyMap<number, unknown>): Uint32Array {
+  return new Uint32Array([...pages.keys()]).sort();
+}
+
 /** Reads the pages of an LMDB file without LMDB, which would crash on a damaged one. */
 export class PageReader {
   readonly meta: Buffer;
@@ -91,7 +96,7 @@ export class PageReader {
     runs: ReadonlyMap<number, Run>,
     visit: (bytes: Buffer, first: number, run: Run) => void,
   ): Promise<void> {
-    const firsts = Uint32Array.from(runs.keys()).sort();
+    const firsts = sortedKeys(runs);
     const endOf = (first: number): number => first + (runs.get(first) as Run).count;
     for (let i = 0; i < firsts.length; ) {
       const start = firsts[i] as number;

@@ -12,7 +12,7 @@ import {
   pageSpan,
   type Tree,
 } from './page-format.ts';
-import type { PageReader } from './page-reader.ts';
+import { type PageReader, sortedKeys } from './page-reader.ts';
 
 /**
  * Receives a row. The slices are valid only during the call.
@@ -26,7 +26,7 @@ type ChildPage = { readonly count: 1; readonly low: string | null; readonly high
 type OverflowValue = { readonly count: number; readonly key: Buffer; readonly bytes: number };
 
 /** The pages are visited in groups of about this size, which limits the memory for their keys. */
-const GROUP_PAGES = 64 * 1024;
+const GROUP_PAGES = 32 * 1024;
 const GROUP_KEY_BYTES = 16 << 20;
 /** The most pages whose references are collected before the size of the group is checked. */
 const SLICE_PAGES = 1024;
@@ -68,7 +68,7 @@ export class TreeWalker {
 
   async #visitLevel(pages: ReadonlyMap<number, ChildPage>, depth: number): Promise<void> {
     const kind = depth < this.#tree.depth ? BRANCH : LEAF;
-    const numbers = Uint32Array.from(pages.keys()).sort();
+    const numbers = sortedKeys(pages);
     let children = new Map<number, ChildPage>();
     let keyBytes = 0;
     for (let i = 0; i < numbers.length; i += SLICE_PAGES) {

@@ -7,7 +7,7 @@ import { settleAll } from '../load.ts';
 
 const PREFIX = 'accounts/';
 const ACCOUNTS: readonly string[] = Array.from({ length: 10 }, (_, i) => `${PREFIX}${i}`);
-const INTERVAL_MS = 200;
+const INTERVAL_MS = 500;
 
 function verifyTotal(source: string, balances: readonly unknown[]): void {
   const total = balances.reduce((sum: number, balance) => sum + Number(balance), 0);

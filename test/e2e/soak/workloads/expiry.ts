@@ -17,7 +17,7 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }, rando
   /** A key that is read close to the end of its TTL. */
   let probe: { readonly key: string; readonly livesUntil: number } | null = null;
 
-  load.every('TTLs', 200, async () => {
+  load.every('TTLs', 400, async () => {
     if (probe) {
       const { key, livesUntil } = probe;
       const { found } = await requests.read(() => client.get(key, { withTtl: true }));

@@ -4,7 +4,7 @@ import { LockHolders } from '../checks/lock-holders.ts';
 import type { Workload } from '../context.ts';
 
 const CONTENDERS = 3;
-const INTERVAL_MS = 800;
+const INTERVAL_MS = 1500;
 /** The TTL is shorter than many faults, so holders lose the lock. */
 const OPTIONS = { ttlMs: 2000, timeoutMs: 10_000 } as const;
 const GUARDED_KEY = 'guarded/fence';

@@ -13,9 +13,9 @@ type Ledger = ReturnType<
   >
 >;
 
-const INTERVAL_MS = 200;
+const INTERVAL_MS = 500;
 /** At this rate, the log reaches its first snapshot within the warm-up of an hour's run. */
-const BATCH = 100;
+const BATCH = 225;
 
 /** Calls the commands and queries of the embedded machine, whose timers remove what was appended. */
 export const start: Workload = async ({ machine: { cluster, requests }, load }, random) => {

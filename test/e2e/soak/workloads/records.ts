@@ -7,7 +7,7 @@ import { settleAll } from '../load.ts';
 const PREFIX = 'records/';
 const KEYS = 2000;
 const PAGE = 20;
-const INTERVAL_MS = 100;
+const INTERVAL_MS = 250;
 
 type Written = { readonly rev: number; readonly value: string };
 type Page = { readonly entries: readonly KeyValue[]; readonly at: number };

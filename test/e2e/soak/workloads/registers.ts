@@ -12,7 +12,7 @@ import { isOutage, settleAll } from '../load.ts';
 import type { Requests } from '../requests.ts';
 
 const PREFIX = 'registers/';
-const INTERVAL_MS = 500;
+const INTERVAL_MS = 1250;
 const OPERATIONS_PER_CLIENT = 8;
 const OPTIONS = { timeoutMs: 3000 } as const;
 

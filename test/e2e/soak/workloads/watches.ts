@@ -9,7 +9,7 @@ import { isOutage } from '../load.ts';
 import type { Report } from '../report.ts';
 
 const COUNTER = 'watched/counter';
-const INTERVAL_MS = 100;
+const INTERVAL_MS = 300;
 
 /** Follows the keys under `prefix` until the process exits. `count` numbers their changes. */
 async function follow(

@@ -185,6 +185,7 @@ test('a count in steps is exact although keys change between its steps', async (
       numbered(3 * COUNT_STEP_KEYS, (key) => put(key, 1)),
     ),
   );
+  await machine.applyPausedUntil;
   const fields = { op: 'range', prefix: 'k/', countOnly: true };
   const steps = machine.readInSteps(request(fields));
   t.like(steps?.next(), { done: false });

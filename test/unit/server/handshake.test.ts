@@ -271,10 +271,10 @@ test('a node rejected for its version exits only if it really lacks that version
   const { peerMessage$, errors } = setUp();
   peerMessage$.next(rejection('outdated', { version: 2 }));
   t.deepEqual(errors, [], 'the node supports version 2, so its advertisement must have been lost');
-  peerMessage$.next(rejection('outdated', { version: 5 }));
+  peerMessage$.next(rejection('outdated', { version: 6 }));
   t.regex(
     String(errors[0]),
-    /switched to version 5, but this node supports at most version 2; upgrade raftmq .* version 5/,
+    /switched to version 6, but this node supports at most version 2; upgrade raftmq .* version 6/,
   );
 });
 

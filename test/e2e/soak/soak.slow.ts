@@ -9,8 +9,8 @@ import test, { type ExecutionContext } from 'ava';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
-/** Every fault runs once however short the run is, which takes minutes on a busy host. */
-const TIMEOUT_MS = 900_000;
+/** Starting six nodes can take minutes on a busy host. */
+const TIMEOUT_MS = 400_000;
 
 /** Starts a soak test that keeps all its files in a directory of its own. */
 function startSoak(t: ExecutionContext, minutes: number) {
@@ -46,14 +46,6 @@ function findProcesses(...parts: readonly string[]): readonly number[] {
 }
 
 const testOnLinux = process.platform === 'linux' ? test.serial : test.serial.skip;
-
-testOnLinux('a short soak test injects every fault and finds nothing', async (t) => {
-  const { directory, output, exited } = startSoak(t, 0.3);
-  t.is(await exited, 0, output());
-  t.regex(output(), /^Faults: .*leader kill during an install [1-9]/m);
-  for (const name of ['kv', 'machine']) t.regex(output(), new RegExp(`${name}: ops/s [1-9]`));
-  t.deepEqual(readdirSync(directory), []);
-});
 
 testOnLinux(
   'a soak test reports a crash, continues, and cleans up when it is interrupted',

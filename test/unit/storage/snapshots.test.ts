@@ -55,6 +55,7 @@ for (const kind of KINDS) {
       const next = sender.stateMachine.applied + 1;
       sender.stateMachine.apply(generatedEntries(next, next));
       await new Promise((resolve) => setImmediate(resolve));
+      await sender.stateMachine.applyPausedUntil;
     }
     const snapshot = await creating;
     t.true(snapshot !== null && snapshot.index >= before);

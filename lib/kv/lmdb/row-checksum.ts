@@ -1,37 +1,39 @@
 import { checksum, checksumRange } from '../../util/checksum.ts';
+import { xxhash32 } from '../../util/xxhash.ts';
 
 /**
  * LMDB has no checksums, so database format 5 adds its own:
  *
- * - Each stored value ends with a u32 checksum of the key and the rest of the value.
+ * - Each stored value ends with a u32 checksum: the XXH32 of the rest of the value, seeded with the
+ *   CRC-32 of the key.
  * - The stored name of a table ends with `#` and the checksum of the name. That distinguishes it
  *   from a table of an older format, and a damaged name cannot pass for a missing table.
  * - Each table has a second one with the heads of its long values (see `LmdbTable`).
  */
 export const CHECKSUM_BYTES = 4;
 
-/** Returns the checksum of the key from `keyAt` to `keyEnd` and the value from `at` to `end`. */
-function rowChecksum(
-  key: Uint8Array,
-  keyAt: number,
-  keyEnd: number,
-  value: Uint8Array,
-  at: number,
-  end: number,
-): number {
-  return (Math.imul(checksumRange(key, keyAt, keyEnd), 31) + checksumRange(value, at, end)) | 0;
-}
-
 /** Longer values get a buffer of their own, so that this one stays small. */
 const SCRATCH = Buffer.allocUnsafeSlow((1 << 20) + (64 << 10));
 
+let viewed: Uint8Array = SCRATCH;
+let view: DataView = new DataView(SCRATCH.buffer);
+
+/** Consecutive rows are nearly always in the same buffer, and a new view costs more than a row. */
+function viewOf(bytes: Uint8Array): DataView {
+  if (bytes !== viewed) view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  viewed = bytes;
+  return view;
+}
+
 /** Returns a value as it is stored. The buffer is valid until the next call. */
 export function withChecksum(key: Uint8Array, value: Uint8Array): Buffer {
-  const bytes = value.length + CHECKSUM_BYTES;
-  const stored = bytes > SCRATCH.length ? Buffer.allocUnsafe(bytes) : SCRATCH.subarray(0, bytes);
+  const { length } = value;
+  const bytes = length + CHECKSUM_BYTES;
+  const stored = bytes > SCRATCH.length ? Buffer.allocUnsafe(bytes) : SCRATCH;
+  const words = viewOf(stored);
   stored.set(value);
-  stored.writeInt32LE(rowChecksum(key, 0, key.length, value, 0, value.length), value.length);
-  return stored;
+  words.setInt32(length, xxhash32(words, 0, length, checksumRange(key, 0, key.length) | 0), true);
+  return stored.subarray(0, bytes);
 }
 
 /** Checks a row whose stored value, including its checksum, extends from `at` to `end`. */
@@ -45,9 +47,9 @@ export function isIntact(
 ): boolean {
   const valueEnd = end - CHECKSUM_BYTES;
   if (valueEnd < at) return false;
-  let sum = 0;
-  for (let i = end - 1; i >= valueEnd; i -= 1) sum = (sum << 8) | (stored[i] as number);
-  return rowChecksum(key, keyAt, keyEnd, stored, at, valueEnd) === sum;
+  const words = viewOf(stored);
+  const seed = checksumRange(key, keyAt, keyEnd) | 0;
+  return xxhash32(words, at, valueEnd, seed) === words.getInt32(valueEnd, true);
 }
 
 const HEADS_SUFFIX = ' heads';

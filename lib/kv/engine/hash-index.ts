@@ -1,11 +1,7 @@
-import { RowFields } from './row-fields.ts';
+import { HASH, NEXT, type RowFields } from './row-fields.ts';
 
 /** The row number that stands for no row. */
 export const NO_ROW = -1;
-
-const HASH = 0;
-/** The next row in the same bucket, or NO_ROW. */
-const NEXT = 1;
 
 const FIRST_BUCKETS = 128;
 const BUCKETS_PER_ROW = 2;
@@ -15,13 +11,17 @@ const BUCKETS_PER_ROW = 2;
  * one bucket at a time. Rehashing a million rows at once would block the event loop.
  */
 export class HashIndex {
-  readonly #fields = new RowFields(2);
+  readonly #fields: RowFields;
   /** The first row of each bucket. */
   #buckets = new Int32Array(2 * FIRST_BUCKETS).fill(NO_ROW);
   /** A power of two. The buckets from here on were split off the first `#splitCount` ones. */
   #baseCount = FIRST_BUCKETS;
   #splitCount = 0;
   #size = 0;
+
+  constructor(fields: RowFields) {
+    this.#fields = fields;
+  }
 
   get size(): number {
     return this.#size;
@@ -40,18 +40,22 @@ export class HashIndex {
   /** Returns the first row for each hash. Separate loops let the CPU overlap the cache misses. */
   firstOfEach(hashes: Int32Array): Int32Array {
     const rows = new Int32Array(hashes.length);
+    if (this.#size === 0) return rows.fill(NO_ROW);
     for (let i = 0; i < rows.length; i += 1) {
       rows[i] = this.#buckets[this.#bucketOf(hashes[i] as number)] as number;
     }
+    const found = new Int32Array(rows.length);
     for (let i = 0; i < rows.length; i += 1) {
-      rows[i] = this.#skipOthers(rows[i] as number, hashes[i] as number);
+      found[i] = this.#fields.get(Math.max(0, rows[i] as number), HASH);
+    }
+    for (let i = 0; i < rows.length; i += 1) {
+      if (found[i] !== hashes[i])
+        rows[i] = this.#skipOthers(rows[i] as number, hashes[i] as number);
     }
     return rows;
   }
 
-  /** Adds the row after the highest one so far. */
   insert(row: number, hash: number): void {
-    this.#fields.extendTo(row);
     this.#fields.set(row, HASH, hash);
     this.#link(row);
     this.#size += 1;

@@ -20,7 +20,7 @@ export type JournalRow = { readonly key: Buffer; readonly value: Buffer | Marker
 type JournalBatch = { readonly block: Buffer; bytes: number };
 
 /** Limits the batches removed per transaction, to keep transactions short. */
-const MAX_BATCHES_REMOVED = 8;
+const MAX_BATCHES_REMOVED = 32;
 
 /**
  * An append-only record of the writes that have not been flushed to the backing table. It consists

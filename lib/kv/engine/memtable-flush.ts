@@ -11,8 +11,8 @@ const MAX_FOLLOWING_BYTES = 2048;
 
 /**
  * Writes the rows that a memtable holds now to the backing table, in key order and in steps. The
- * memtable may change between the steps. A row that is written again meanwhile is skipped, because
- * a newer part of the journal has it.
+ * memtable may change between the steps. A row that is written again meanwhile is flushed with its
+ * latest value. Skipping it would leave a gap, and filling that later would split a full page.
  */
 export class MemtableFlush {
   readonly memtable: Memtable;

@@ -2,21 +2,9 @@ import { assert } from '../../util/assert.ts';
 import type { Arena } from './arena.ts';
 import { type ByteSlice, copyBytes, hashKey } from './byte-slice.ts';
 import { HashIndex, NO_ROW } from './hash-index.ts';
-import { RowFields } from './row-fields.ts';
+import { BLOCK, CAPACITY, EPOCH, KEY_BYTES, OFFSET, RowFields, VALUE_BYTES } from './row-fields.ts';
 import { SortedIndex } from './sorted-index.ts';
 import { type DraftMerger, KEY_BYTES_MAX, type RowUpdate } from './store.ts';
-
-/** The fields of each row. */
-const BLOCK = 0;
-const OFFSET = 1;
-const KEY_BYTES = 2;
-/** The value length, or TOMBSTONE. */
-const VALUE_BYTES = 3;
-/** The longest value that fits without moving the row. */
-const CAPACITY = 4;
-/** The epoch in which the row was last written, or FLUSHED. */
-const EPOCH = 5;
-const FIELD_COUNT = 6;
 
 const TOMBSTONE = -1;
 const FLUSHED = 0;
@@ -43,8 +31,8 @@ export class Memtable {
   #allocatedRows = 0;
   #liveBytes = 0;
   #epoch = 1;
-  readonly #fields = new RowFields(FIELD_COUNT);
-  readonly #hashes = new HashIndex();
+  readonly #fields = new RowFields();
+  readonly #hashes = new HashIndex(this.#fields);
   readonly #order = new SortedIndex((row, key) => {
     const at = this.#fields.get(row, OFFSET);
     return key.set(this.#blockOf(row), at, at + this.keyBytes(row));
@@ -80,7 +68,7 @@ export class Memtable {
     this.#epoch += 1;
   }
 
-  /** Whether the row has been neither flushed nor written again since `seal`. */
+  /** Whether the row was written before `seal`, and has not been flushed since. */
   isDue(row: number): boolean {
     const epoch = this.#fields.get(row, EPOCH);
     return epoch !== FLUSHED && epoch < this.#epoch;
@@ -230,7 +218,7 @@ export class Memtable {
   #markWritten(row: number, length: number): void {
     this.#liveBytes += Math.max(0, length) - Math.max(0, this.valueBytes(row));
     this.#fields.set(row, VALUE_BYTES, length);
-    this.#fields.set(row, EPOCH, this.#epoch);
+    if (this.isFlushed(row)) this.#fields.set(row, EPOCH, this.#epoch);
   }
 
   #valueAt(row: number): number {
@@ -257,6 +245,7 @@ export class Memtable {
     this.#fields.extendTo(row);
     this.#fields.set(row, KEY_BYTES, key.length);
     this.#fields.set(row, VALUE_BYTES, TOMBSTONE);
+    this.#fields.set(row, EPOCH, this.#epoch);
     this.#allocate(row, key, capacity);
     this.#hashes.insert(row, hash);
     this.#order.insert(row);

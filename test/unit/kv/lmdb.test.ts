@@ -298,6 +298,28 @@ test('a copy omits the pages of deleted rows', async (t) => {
   t.true(empty <= 4 * PAGE_BYTES, `${empty} bytes`);
 });
 
+test('keys that are written again during their first flush do not split its pages', async (t) => {
+  const file = open(t);
+  const tables = new WriteBackStore(file);
+  const values = new KeyTable(tables.open('short', KEY_DRAFT_MERGER));
+  const value = new ByteSlice(Buffer.alloc(100, 'v'));
+  let rev = 0;
+  const putEvery = (step: number): void =>
+    tables.transaction(() => {
+      for (let i = 0; i < 10_000; i += step) {
+        values.put(new ByteSlice(Buffer.from(`${10_000 + i}`)), value, ++rev, 0, true);
+      }
+    });
+  putEvery(1);
+  await tables.checkpoint(
+    () => {},
+    async () => (rev === 10_000 ? putEvery(20) : undefined),
+  );
+  const { length } = await copyOf(file);
+  await tables.close();
+  t.true(length < 1.4 * 10_000 * 129, `${length} bytes`);
+});
+
 for (const following of [0, 1, 3000]) {
   test(`sequential keys fill their pages when ${following} other keys follow them`, async (t) => {
     const file = open(t);

@@ -8,6 +8,12 @@ const POLL_INTERVAL_MS = 50;
 /** The time for which a fault is retried at the end, while others may still claim its nodes. */
 const RETRY_MS = 300_000;
 
+/**
+ * No fault starts while another has lasted this long. A snapshot transfer starts again with each new
+ * leader, so a fault that waits for one could otherwise miss its deadline on a correct cluster.
+ */
+const OVERDUE_MS = 30_000;
+
 /** The warnings that any fault may cause, because it interrupts nodes or their connections. */
 const OUTAGE_WARNINGS: readonly string[] = [
   'leader.left',
@@ -31,7 +37,8 @@ export class Nemesis {
   readonly #seed: number;
   readonly #lanes: readonly Lane[];
   readonly #attempts = new Map<string, number>();
-  #active = 0;
+  /** The start time of each fault in progress. */
+  readonly #active = new Map<Fault, number>();
   #hasExclusive = false;
 
   constructor(soak: Soak, seed: number, faults: readonly Fault[]) {
@@ -78,24 +85,28 @@ export class Nemesis {
     }
   }
 
+  get #hasOverdue(): boolean {
+    return performance.now() - Math.min(...this.#active.values()) > OVERDUE_MS;
+  }
+
   /** Returns false if the fault did not take effect, or if its turn did not come before `end`. */
   async #inject(fault: Fault, end: number): Promise<boolean> {
     const { name, isExclusive = false } = fault;
-    while (this.#hasExclusive) await sleep(POLL_INTERVAL_MS);
+    while (this.#hasExclusive || this.#hasOverdue) await sleep(POLL_INTERVAL_MS);
     if (performance.now() >= end) return false;
     this.#hasExclusive = isExclusive;
-    while (isExclusive && this.#active > 0) await sleep(POLL_INTERVAL_MS);
+    while (isExclusive && this.#active.size > 0) await sleep(POLL_INTERVAL_MS);
     const attempt = (this.#attempts.get(name) ?? 0) + 1;
     this.#attempts.set(name, attempt);
     const { report } = this.#soak;
     const startedAt = performance.now();
     let outcome: string | null = 'failed';
-    this.#active += 1;
+    this.#active.set(fault, startedAt);
     report.record(`starting attempt ${attempt} of the fault: ${name}`);
     await report.attempt(name, async () => {
       outcome = await fault.inject(this.#soak, derivePrng(this.#seed, name, attempt));
     });
-    this.#active -= 1;
+    this.#active.delete(fault);
     if (isExclusive) this.#hasExclusive = false;
     if (outcome === null) return false;
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1);

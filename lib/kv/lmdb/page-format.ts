@@ -238,7 +238,7 @@ export function renumber(page: Buffer, number: number, newNumber: (old: number) 
   }
 }
 
-/** Builds a leaf page anew, from nodes that are added in key order. */
+/** Rebuilds a leaf page from nodes that are added in key order. */
 export class LeafWriter {
   readonly #page: Buffer;
   #count = 0;

@@ -7,7 +7,7 @@ const WARM_UP_FRACTION = 1 / 6;
 const WINDOW_MS_MIN = 25_000;
 /** The log and the memtable grow between two snapshots, which are at most this far apart. */
 const SNAPSHOT_CYCLE_MS = 240_000;
-/** docs/deployment.md tells operators to plan this much memory, besides that of the memtable. */
+/** The memory that docs/deployment.md recommends for a node, not counting the memtable. */
 const PLANNED_MIB = 512;
 
 type Figure = {
@@ -18,7 +18,7 @@ type Figure = {
   readonly ratio: number;
   readonly slack: number;
   /**
-   * The slack where bounded growth cannot be told from a leak: between windows that are shorter than
+   * The slack for cases in which bounded growth looks like a leak: between windows shorter than
    * a snapshot cycle, and across faults, whose bursts leave free memory and free pages behind.
    */
   readonly wideSlack?: number;
@@ -98,7 +98,7 @@ function compare(
  * Checks that the figures of the latest calm phase have leveled off: within that phase, which finds
  * what a restart would reset, and since the first one, which finds what survives restarts.
  *
- * @returns the problems, or null if the phases are too short to tell.
+ * @returns the problems, or null if the phases are too short to compare.
  */
 export function checkLevels(
   calmPhases: readonly (readonly Sample[])[],

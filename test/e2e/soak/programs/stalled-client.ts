@@ -1,6 +1,6 @@
 /**
  * A client that watches KEY, requests it many times, and then suspends itself without reading. When
- * it is resumed and told the last revision, it exits with 0 if no change and no reply is missing.
+ * it resumes and receives the last revision, it exits with 0 if no change or reply is missing.
  *
  *     stalled-client.js CLIENT_ENDPOINT EVENT_ENDPOINT KEY READS
  */

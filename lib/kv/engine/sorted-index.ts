@@ -1,11 +1,10 @@
 import { ByteSlice, compareSlices } from './byte-slice.ts';
+import { abbreviate, ChunkBounds } from './chunk-bounds.ts';
 
 const CHUNK_ROWS = 256;
 
-/** The rows whose keys are at least `lowest`, and less than `lowest` of the next chunk. */
+/** The rows whose keys are at least the bound of the chunk, and less than the next bound. */
 type Chunk = {
-  /** A key as a Latin-1 string. It is empty for the first chunk. */
-  lowest: string;
   /** The length of the prefix that all keys within the bounds of the chunk share. */
   prefixBytes: number;
   size: number;
@@ -23,7 +22,8 @@ type Chunk = {
  */
 export class SortedIndex {
   readonly #keyAt: (row: number, key: ByteSlice) => ByteSlice;
-  readonly #chunks: Chunk[] = [emptyChunk('')];
+  readonly #chunks: Chunk[] = [emptyChunk()];
+  readonly #bounds = new ChunkBounds();
   readonly #wanted = new ByteSlice();
   readonly #other = new ByteSlice();
 
@@ -36,7 +36,7 @@ export class SortedIndex {
   insert(row: number): void {
     const key = this.#keyAt(row, this.#wanted);
     const isLast = this.#isAfterLast(key);
-    const index = isLast ? this.#chunks.length - 1 : this.#findChunk(key);
+    const index = isLast ? this.#chunks.length - 1 : this.#bounds.find(key);
     const chunk = this.#chunk(index);
     const at = 2 * (isLast ? chunk.size : this.#lowerBound(chunk, key));
     if (at < 2 * chunk.size) chunk.items.copyWithin(at + 2, at, 2 * chunk.size);
@@ -49,14 +49,14 @@ export class SortedIndex {
   /** Removes a row that is in the index. */
   remove(row: number): void {
     const key = this.#keyAt(row, this.#wanted);
-    const index = this.#findChunk(key);
+    const index = this.#bounds.find(key);
     const chunk = this.#chunk(index);
     const at = 2 * this.#lowerBound(chunk, key);
     chunk.items.copyWithin(at, at + 2, 2 * chunk.size);
     chunk.size -= 1;
     if (chunk.size > 0 || this.#chunks.length === 1) return;
     this.#chunks.splice(index, 1);
-    this.#chunk(0).lowest = '';
+    this.#bounds.remove(Math.max(1, index));
     this.#updatePrefix(Math.max(0, index - 1));
   }
 
@@ -80,6 +80,7 @@ export class SortedIndex {
   }
 
   clear(): void {
+    this.#bounds.remove(1, this.#chunks.length - 1);
     this.#chunks.length = 1;
     Object.assign(this.#chunk(0), { size: 0, prefixBytes: 0 });
   }
@@ -96,20 +97,8 @@ export class SortedIndex {
   }
 
   #locate(key: Uint8Array): readonly [chunk: number, position: number] {
-    const index = this.#findChunk(this.#wanted.set(key));
+    const index = this.#bounds.find(this.#wanted.set(key));
     return [index, this.#lowerBound(this.#chunk(index), this.#wanted)];
-  }
-
-  /** Returns the index of the chunk whose bounds include `key`. */
-  #findChunk(key: ByteSlice): number {
-    let low = 0;
-    let high = this.#chunks.length - 1;
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1;
-      if (isLess(key, this.#chunk(middle).lowest)) high = middle - 1;
-      else low = middle;
-    }
-    return low;
   }
 
   /** Returns the position of the first row in a chunk whose key is not less than `key`. */
@@ -133,8 +122,8 @@ export class SortedIndex {
   #split(index: number): void {
     const chunk = this.#chunk(index);
     const half = CHUNK_ROWS / 2;
-    const { view } = this.#keyAt(chunk.items[2 * half + 1] as number, this.#other);
-    const upper = emptyChunk(view.toString('latin1'));
+    this.#bounds.insert(index + 1, this.#keyAt(chunk.items[2 * half + 1] as number, this.#other));
+    const upper = emptyChunk();
     upper.items.set(chunk.items.subarray(2 * half));
     upper.prefixBytes = chunk.prefixBytes;
     upper.size = chunk.size = half;
@@ -146,12 +135,8 @@ export class SortedIndex {
   /** Abbreviates the keys of a chunk again after its bounds have changed. */
   #updatePrefix(index: number): void {
     const chunk = this.#chunk(index);
-    const { lowest, items, size } = chunk;
-    const next = this.#chunks[index + 1]?.lowest ?? '';
-    let prefixBytes = 0;
-    while (prefixBytes < lowest.length && lowest[prefixBytes] === next[prefixBytes]) {
-      prefixBytes += 1;
-    }
+    const { items, size } = chunk;
+    const prefixBytes = this.#bounds.sharedBytes(index);
     if (prefixBytes === chunk.prefixBytes) return;
     chunk.prefixBytes = prefixBytes;
     for (let at = 0; at < 2 * size; at += 2) {
@@ -160,25 +145,6 @@ export class SortedIndex {
   }
 }
 
-function emptyChunk(lowest: string): Chunk {
-  return { lowest, prefixBytes: 0, size: 0, items: new Int32Array(2 * CHUNK_ROWS) };
-}
-
-/** Returns the four bytes after the prefix, padded with zeros, as an int32 that sorts like them. */
-function abbreviate({ bytes, start, end }: ByteSlice, prefixBytes: number): number {
-  const from = start + prefixBytes;
-  let abbreviation = 0;
-  for (let i = from; i < from + 4; i += 1) {
-    abbreviation = (abbreviation << 8) | (i < end ? (bytes[i] as number) : 0);
-  }
-  return abbreviation ^ (1 << 31);
-}
-
-function isLess({ bytes, start, length }: ByteSlice, other: string): boolean {
-  const common = Math.min(length, other.length);
-  for (let i = 0; i < common; i += 1) {
-    const difference = (bytes[start + i] as number) - other.charCodeAt(i);
-    if (difference !== 0) return difference < 0;
-  }
-  return length < other.length;
+function emptyChunk(): Chunk {
+  return { prefixBytes: 0, size: 0, items: new Int32Array(2 * CHUNK_ROWS) };
 }

@@ -15,6 +15,13 @@ const BINARY_ENCODING = { encoding: 'binary', keyEncoding: 'binary' } as const;
 /** Each table takes two named databases, and a third while it is converted. */
 const MAX_DATABASES = 32;
 
+/**
+ * The most runs of free pages that LMDB keeps in memory. Every commit checks that list in quadratic
+ * time, which takes 100 ms at the default limit after many deletes. Pages beyond the limit may stay
+ * unused until the file is defragmented.
+ */
+const FREE_LIST_LIMITS = { maxFreeSpaceToLoad: 3000, maxFreeSpaceToRetain: 3000 };
+
 /** The limits of one step of the conversion of an older file. */
 const CONVERSION_STEP = { rows: 1024, bytes: 1 << 20 };
 
@@ -62,7 +69,12 @@ export class LmdbStore implements Tables {
       if (error !== null) throw this.#corruptionError(error);
       // The type declarations of lmdb lack `permissionsMode`, which applies to both files.
       const options = { path, noSubdir: true, noSync: true, permissionsMode: 0o600 };
-      this.#env = open({ ...options, maxDbs: MAX_DATABASES, ...BINARY_ENCODING });
+      this.#env = open({
+        ...options,
+        maxDbs: MAX_DATABASES,
+        ...FREE_LIST_LIMITS,
+        ...BINARY_ENCODING,
+      });
       const { root, lastPageNumber } = this.#env.getStats() as Stats;
       extendFile(path, (lastPageNumber + 1) * root.pageSize);
     } catch (error) {

@@ -15,6 +15,8 @@ const GAIN_BYTES_MIN = MIB / 4;
 const GAIN_SHARE = 1 / 8;
 /** With ample space, the file is defragmented once more than half of it, and this much, is free. */
 const IDLE_GAIN_BYTES_MIN = 16 * MIB;
+/** A busy node waits for this much, which is more than flushes and trimming free and soon reuse. */
+const BUSY_GAIN_BYTES_MIN = 1024 * MIB;
 /** A node is idle if it applies fewer than `IDLE_ENTRIES` in this time. */
 const IDLE_MS = 5000;
 const IDLE_ENTRIES = 1000;
@@ -42,7 +44,7 @@ export type DefragResult = { readonly before: number; readonly after: number };
 /**
  * Returns unused space to the file system. Deleted data lingers in four places: the change history,
  * the free pages of the database file, the log and the snapshots. On a nearly full disk, the
- * reclaimer clears all four. Otherwise it only defragments a mostly empty file, when the node is idle.
+ * reclaimer clears all four. Otherwise it only defragments a mostly empty file.
  */
 export class Reclaimer {
   readonly #context: ReclaimerContext;
@@ -89,6 +91,9 @@ export class Reclaimer {
     if (!isLow) {
       this.#lastRound = null;
       if (this.#isIdle()) this.#start(() => this.#tidy());
+      else if (isMostlyFree(storage?.usage, BUSY_GAIN_BYTES_MIN)) {
+        this.#start(() => this.#defragmentFile());
+      }
     } else if (last?.applied !== applied || Math.abs(free - last.free) >= GAIN_BYTES_MIN) {
       this.#lastRound = { applied, free };
       this.#start(() => this.#reclaim());
@@ -131,7 +136,7 @@ export class Reclaimer {
     return this.#idleCheck.applied - applied < IDLE_ENTRIES;
   }
 
-  #start(round: () => Promise<void>): void {
+  #start(round: () => Promise<unknown>): void {
     this.#run(() => ignoreFullDisk(round())).catch(this.#context.onError);
   }
 
@@ -155,10 +160,7 @@ export class Reclaimer {
     const before = storage?.usage;
     if (!storage || !before || before.fileBytes < IDLE_GAIN_BYTES_MIN) return;
     if (before.hasUnflushedDeletes) await storage.flush();
-    const { usage } = storage;
-    if (usage && freePageBytes(usage) > Math.max(IDLE_GAIN_BYTES_MIN, usage.usedBytes)) {
-      await this.#defragmentFile();
-    }
+    if (isMostlyFree(storage.usage, IDLE_GAIN_BYTES_MIN)) await this.#defragmentFile();
   }
 
   /** Makes space on a nearly full disk. A step that does not fit may fit after the next one. */
@@ -220,6 +222,10 @@ export class Reclaimer {
 
 function freePageBytes({ fileBytes, usedBytes }: StorageUsage): number {
   return fileBytes - usedBytes;
+}
+
+function isMostlyFree(usage: StorageUsage | null | undefined, bytesMin: number): boolean {
+  return !!usage && freePageBytes(usage) > Math.max(bytesMin, usage.usedBytes);
 }
 
 export function isFullDisk(reason: unknown): reason is StorageError {

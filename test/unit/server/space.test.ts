@@ -53,9 +53,9 @@ async function open(t: ExecutionContext, options: Partial<DatabaseOptions> = {})
   };
 }
 
-/** The space manager of a node in a cluster of two, on a fake disk of 1 GiB. Node 1 leads. */
+/** The space manager of a node in a cluster of two, on a fake disk. Node 1 leads. */
 class Node {
-  readonly disk = { ...EMPTY_DISK, free: 900 * MIB, size: GIB };
+  readonly disk: typeof EMPTY_DISK & { free: number; size: number };
   readonly clock = manualClock();
   readonly gauges = new SpaceGauges();
   readonly manager: SpaceManager;
@@ -65,8 +65,9 @@ class Node {
 
   constructor(
     machine: StateMachine,
-    { id = 1, quotaBytes = 0, leader = null as Node | null } = {},
+    { id = 1, quotaBytes = 0, leader = null as Node | null, size = GIB } = {},
   ) {
+    this.disk = { ...EMPTY_DISK, free: size - 124 * MIB, size };
     const identity = { cluster: 'test', node: id, incarnation: 1 };
     const toPeer = (node: number, frames: Uint8Array[]): boolean => {
       const message = decodePeerMessage(frames, { ...identity, node }, { recordBytes: MIB });
@@ -267,6 +268,30 @@ test('defragmenting shrinks the file and keeps the writes that arrive meanwhile'
     [reference.digest(), storedBytes],
   );
   t.deepEqual(readdirSync(directory).sort(), ['data.mdb', 'data.mdb-lock', 'stamp.json']);
+});
+
+test('a busy node defragments a mostly free file only if that gains over 1 GiB', async (t) => {
+  for (const [usedBytes, fileBytes, expected] of [
+    [100 * MIB, 900 * MIB, 0],
+    [2 * GIB, 3.5 * GIB, 0],
+    [100 * MIB, 1200 * MIB, 1],
+  ] as const) {
+    let defragmentations = 0;
+    const usage = { usedBytes, fileBytes, unflushedBytes: 0, copyBytes: 0 };
+    const defragment = async (): Promise<boolean> => {
+      defragmentations += 1;
+      usage.fileBytes = usedBytes;
+      return true;
+    };
+    const machine = { applied: 0, managedStorage: { usage, defragment, limitHistory: () => {} } };
+    const node = new Node(machine as unknown as StateMachine, { size: 100 * GIB });
+    for (let i = 0; i < 4; i += 1) {
+      machine.applied += 10_000;
+      node.setFree(50 * GIB);
+      await setImmediate();
+    }
+    t.is(defragmentations, expected, `${usedBytes} of ${fileBytes} bytes in use`);
+  }
 });
 
 test('installing a snapshot or closing interrupts a defragmentation', async (t) => {

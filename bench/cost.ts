@@ -3,7 +3,6 @@
  * this build with the one in DIR. On a busy host, CPU time per operation is more stable than
  * throughput.
  */
-import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { matching } from '../config/values.ts';
@@ -11,12 +10,10 @@ import type { Harness } from '../lib/cli/bench/harness.ts';
 import { compareInterleaved, type Side } from '../lib/cli/bench/interleaved.ts';
 import type { BenchWorkload } from '../lib/cli/bench/workload.ts';
 import { BENCH } from '../lib/cli/options.ts';
-import { spawnNode } from '../lib/cli/processes.ts';
-import { throwConfigError } from '../lib/util/config-errors.ts';
+import { spawnFrom } from './other-build.ts';
 import { runStandalone } from './standalone.ts';
 
 const THIS_CHECKOUT = join(import.meta.dirname, '../..');
-const CLI_PATH = 'dist/lib/cli/main.js';
 const LIBRARY_PATH = 'dist/lib/client/client.js';
 
 await runStandalone(
@@ -52,12 +49,9 @@ async function startSides(harness: Harness, other: string | undefined): Promise<
       await startSide(harness, 'library', THIS_CHECKOUT, true),
     ];
   }
-  const main = resolve(other, CLI_PATH);
-  if (!existsSync(main))
-    throwConfigError(`--other ${other}: ${main} not found; build that checkout first`);
   const useLibrary = harness.options.library !== undefined;
   return [
-    await startSide(harness, 'other', resolve(other), useLibrary),
+    await startSide(harness, 'other', other, useLibrary),
     await startSide(harness, 'this', THIS_CHECKOUT, useLibrary),
   ];
 }
@@ -68,9 +62,7 @@ async function startSide(
   checkout: string,
   useLibrary: boolean,
 ): Promise<Side> {
-  const cluster = await harness.startCluster(name, {
-    spawn: (id, argv, onLine) => spawnNode(id, argv, onLine, join(checkout, CLI_PATH)),
-  });
-  const library = useLibrary ? pathToFileURL(join(checkout, LIBRARY_PATH)).href : undefined;
+  const cluster = await harness.startCluster(name, { spawn: spawnFrom(checkout) });
+  const library = useLibrary ? pathToFileURL(resolve(checkout, LIBRARY_PATH)).href : undefined;
   return { name, cluster, library };
 }

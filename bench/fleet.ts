@@ -16,6 +16,7 @@ import { throwConfigError } from '../lib/util/config-errors.ts';
 import { detectEtcdVersion, startEtcd } from './etcd-cluster.ts';
 import type { ExternalCluster } from './external-cluster.ts';
 import { measureFailover } from './fleet-failover.ts';
+import { spawnFrom } from './other-build.ts';
 import { runStandalone } from './standalone.ts';
 import { isZooKeeperInstalled, startZooKeeper } from './zookeeper-cluster.ts';
 
@@ -49,6 +50,7 @@ await runStandalone(
         `the systems to measure (default: ${SYSTEMS})`,
         matching(`a list such as ${SYSTEMS}`, listOf(SYSTEM_PATTERN)),
       ],
+      other: ['DIR', 'also measure the built raftmq checkout in DIR, as the system "other"'],
       rounds: ['N', 'number of samples of each system and load (default: 3)', BENCH.rounds[2]],
       seconds: BENCH.seconds,
       data: BENCH.data,
@@ -56,9 +58,13 @@ await runStandalone(
     },
     defaults: { rounds: 3, keys: [10_000] },
   },
-  async (harness, { loads = LOADS, systems = SYSTEMS }) => {
+  async (harness, { loads = LOADS, systems = SYSTEMS, other }) => {
     const clusters: Cluster[] = [];
     for (const system of new Set(systems.split(','))) clusters.push(await start(harness, system));
+    if (other !== undefined) {
+      const cluster = await harness.startCluster('other', { spawn: spawnFrom(other) });
+      clusters.push(Object.assign(cluster, { system: 'other' }));
+    }
     for (const cluster of clusters) {
       await harness.preload(withTarget(cluster), {});
       for (let i = 0; i < WARM_UP_SAMPLES; i += 1) await takeSample(harness, cluster, 'put:64');

@@ -57,7 +57,11 @@ export class RollingUpgrade {
     predicate: (status: Status) => boolean,
   ): Promise<void> {
     const client = this.cluster.singleNodeClient(id);
-    await until(description, () => client.status({ timeoutMs: 2000 }), predicate);
+    await until(description, () => client.status({ timeoutMs: 2000 }), predicate).catch((cause) => {
+      throw new Error(`node ${id} did not reach ${description}:\n${this.cluster.allLogs()}`, {
+        cause,
+      });
+    });
     await client.close();
   }
 }

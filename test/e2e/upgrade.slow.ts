@@ -21,6 +21,8 @@ test.serial(
     const cluster = await started;
     const rolling = new RollingUpgrade(cluster, cluster.load(16));
     const { leader } = await cluster.leader();
+    // Two nodes elect a leader, while the third may still be starting.
+    for (const id of OLD) await rolling.waitForVersion(id, 1);
     for (const id of [...OLD.filter((node) => node !== leader), leader]) {
       const client = cluster.singleNodeClient(id);
       t.is(

@@ -1,5 +1,7 @@
 import {
+  accessSync,
   closeSync,
+  constants,
   existsSync,
   fstatSync,
   openSync,
@@ -107,8 +109,18 @@ export function checkPermissions(path: string, stats: Stats, isSecret: boolean):
       `run chmod 600 ${shellQuote(path)}`
     );
   }
-  if ((mode & 0o002) === 0) return null;
+  if ((mode & 0o002) === 0 || isOnReadOnlyMount(path)) return null;
   return `${path} controls access and is writable by all users: run chmod o-w ${shellQuote(path)}`;
+}
+
+/** Kubernetes mounts a Secret read-only, but gives its directory the mode 1777. */
+function isOnReadOnlyMount(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK);
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EROFS';
+  }
 }
 
 export function shellQuote(path: string): string {

@@ -180,6 +180,7 @@ export function readClientFile(path: string): { readonly publicKey: string; read
  *
  * - the new keyring, if it changed or a previous error has been fixed;
  * - an error, the first time it occurs, in which case the last valid keyring stays in effect;
+ * - that keyring without the keys that were revoked, even while the directory has an error;
  * - null, if there is nothing new.
  *
  * @param keyring the last keyring that was read successfully.
@@ -200,12 +201,49 @@ export function createKeyringPoller(path: string, keyring: Keyring) {
       return hasChanged ? keyring : null;
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;
+      lastFingerprint = '';
+      const previous = keyring;
+      keyring = withoutRevoked(keyring, path);
+      if (!isDeepStrictEqual(keyring, previous)) return keyring;
       const isRepeated = lastError === error.message;
       lastError = error.message;
-      lastFingerprint = '';
       return isRepeated ? null : error;
     }
   };
+}
+
+/**
+ * Removes the keys whose file is gone, or now has another key or a lower role, so that an error in
+ * one file cannot keep another key valid. A file that cannot be read may be in the middle of a copy,
+ * so it revokes nothing.
+ */
+function withoutRevoked(keyring: Keyring, directory: string): Keyring {
+  const names = unlessInvalid(() => listClientNames(directory));
+  const secrets = [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES]
+    .map((name) => join(directory, `${name}.key_secret`))
+    .filter((path) => existsSync(path));
+  if (names === null || secrets.length === 0) return keyring;
+  const clients = [...keyring.clients].flatMap(([key, { name, role }]) => {
+    const path = join(directory, CLIENTS_DIRECTORY, `${name}.key`);
+    const file = unlessInvalid(() => readClientFile(path)) ?? { publicKey: key, role };
+    if (!names.includes(name) || file.publicKey !== key) return [];
+    const lower = ROLES.find((known) => known === role || known === file.role) as Role;
+    return [[key, { name, role: lower }] as const];
+  });
+  const stored = unlessInvalid(() => secrets.map((path) => readKeyPair(path).publicKey));
+  const rotationPairs = keyring.rotationPairs.filter(
+    ({ publicKey }) => stored?.includes(publicKey) ?? true,
+  );
+  return { ...keyring, rotationPairs, clients: new Map(clients) };
+}
+
+function unlessInvalid<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof ConfigError) return null;
+    throw error;
+  }
 }
 
 /** Returns a string that changes whenever a file is added, removed or modified, or '' on error. */

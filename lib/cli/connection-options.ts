@@ -4,6 +4,7 @@ import type { Config } from '../../config/schema.ts';
 import { checkEndpoints } from '../client/options.ts';
 import { isTimeout, TIMEOUT_RANGE } from '../client/request.ts';
 import { throwConfigError } from '../util/config-errors.ts';
+import { ConfigError } from '../util/errors.ts';
 import { type ParsedArgs, resolveConfig } from './arguments.ts';
 
 /**
@@ -32,11 +33,23 @@ export function resolveCredentials(args: ParsedArgs): {
   const { keys = process.env['RAFTMQ_KEYS'], plain, endpoints } = args.options;
   if (keys) return { keys, plain: plain !== undefined };
   if (plain !== undefined) throwConfigError('--plain requires --keys FILE');
-  // With explicit endpoints, the configuration is not needed and is not loaded.
-  const skipsConfig =
-    (endpoints ?? endpointsFromEnvironment()) !== undefined &&
-    args.settings['access.keys'] === undefined;
-  return skipsConfig ? {} : nodeCredentials(resolveConfig(args));
+  const hasEndpoints = (endpoints ?? endpointsFromEnvironment()) !== undefined;
+  if (!hasEndpoints || args.settings['access.keys'] !== undefined) {
+    return nodeCredentials(resolveConfig(args));
+  }
+  // With explicit endpoints, the configuration provides only keys, so it need not be valid.
+  if (args.configFile === null && !process.env['RAFTMQ_ACCESS__KEYS']) return {};
+  const config = resolveConfigOrNull(args);
+  return config ? nodeCredentials(config) : {};
+}
+
+function resolveConfigOrNull(args: ParsedArgs): Config | null {
+  try {
+    return resolveConfig(args);
+  } catch (reason) {
+    if (reason instanceof ConfigError) return null;
+    throw reason;
+  }
 }
 
 /** Returns the credentials that a node uses: the cluster key, if `access.keys` is set. */

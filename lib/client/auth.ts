@@ -1,4 +1,5 @@
 import { statSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
 import { capability } from 'zeromq';
 import { type ClientCredentials, readClientCredentials } from '../auth/keyring.ts';
 import type * as Dial from '../transport/dial.ts';
@@ -13,10 +14,11 @@ export type ClientAuthOptions = {
   readonly plain?: boolean | undefined;
 };
 
-/** Holds the client's CURVE credentials and the dial strategy of each endpoint. */
+/** Holds the client's CURVE credentials. */
 export class ClientAuth {
   readonly #options: ClientAuthOptions;
-  readonly #strategies = new Map<string, ClientDialStrategy>();
+  /** The cluster key that each endpoint accepted last, with which a new socket starts. */
+  readonly acceptedKeys = new Map<string, string | null>();
   keys: ClientCredentials | null;
 
   /** @throws {ConfigError} If the key file cannot be used. */
@@ -41,10 +43,9 @@ export class ClientAuth {
     return this.#options.file ?? '';
   }
 
+  /** Each socket needs its own strategy, or two would skip the right key by both moving on. */
   strategyFor(endpoint: string): ClientDialStrategy {
-    const strategy = this.#strategies.get(endpoint) ?? new ClientDialStrategy(this, endpoint);
-    this.#strategies.set(endpoint, strategy);
-    return strategy;
+    return new ClientDialStrategy(this, endpoint);
   }
 
   /** Reads the key file again, because the cluster key or the client key may have been rotated. */
@@ -52,7 +53,10 @@ export class ClientAuth {
     const { file } = this.#options;
     try {
       // A pipe can be read only once.
-      if (file !== null && statSync(file).isFile()) this.keys = readClientCredentials(file);
+      if (file !== null && statSync(file).isFile()) {
+        const keys = readClientCredentials(file);
+        if (!isDeepStrictEqual(keys, this.keys)) this.keys = keys;
+      }
     } catch {
       // Keep using the keys that were loaded before.
     }
@@ -79,18 +83,24 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   readonly endpoint: string;
   readonly #auth: ClientAuth;
   /** The index in `ClientAuth.serverKeys` of the key being tried. */
-  #keyIndex = 0;
+  #keyIndex: number;
+  /** The keys with which the current socket was created. */
+  #dialedKeys: ClientCredentials | null;
   /** The number of consecutive handshakes that the node closed early. */
   #earlyCloses = 0;
 
   constructor(auth: ClientAuth, endpoint: string) {
     this.#auth = auth;
     this.endpoint = endpoint;
+    this.#dialedKeys = auth.keys;
+    const accepted = auth.acceptedKeys.get(endpoint);
+    this.#keyIndex = accepted === undefined ? 0 : Math.max(0, auth.serverKeys.indexOf(accepted));
   }
 
   /** The CURVE options for a new socket. Empty for a plaintext connection. */
   get credentials() {
     const { keys } = this.#auth;
+    this.#dialedKeys = keys;
     const curveServerKey = this.#serverKey;
     if (keys === null || curveServerKey === null) return {};
     const { publicKey: curvePublicKey, secretKey: curveSecretKey } = keys.pair;
@@ -103,13 +113,21 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   }
 
   onAccepted(): void {
+    this.#auth.acceptedKeys.set(this.endpoint, this.#serverKey);
     this.authError = null;
     this.#earlyCloses = 0;
   }
 
   /** Diagnoses a failed handshake, and returns the redial delay in milliseconds. */
   async onRejected({ status, code }: Dial.HandshakeError, tookMs: number): Promise<number> {
+    // An error ends watches, so it is reported only for the keys that are in the files now.
+    this.#auth.reloadKeys();
     const { keys, file } = this.#auth;
+    if (keys !== this.#dialedKeys) {
+      this.authError = null;
+      this.#earlyCloses = 0;
+      return REDIAL_MS.nextKey;
+    }
     if (keys === null) {
       if (code !== 'ERR_ZMTP_MECHANISM_MISMATCH') return REDIAL_MS.starting;
       return this.#recordAuthError(KEY_REQUIRED);
@@ -140,7 +158,6 @@ export class ClientDialStrategy implements Dial.DialStrategy {
   #recordAuthError(message: string): number {
     this.authError = message;
     this.#earlyCloses = 0;
-    this.#auth.reloadKeys();
     return REDIAL_MS.rejected;
   }
 }

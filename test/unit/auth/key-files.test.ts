@@ -229,6 +229,30 @@ test('the keyring poller reports added and removed keys, and reports an error on
   t.is(await poll(), null);
 });
 
+test('a broken key file does not keep a revoked key or role valid', async (t) => {
+  const { outputDirectory, keys } = createKeys(t);
+  for (const name of ['bob', 'carol'])
+    addClient(keys, name, 'admin', { publicFile: null, outputDirectory });
+  createClusterKeys(keys, 'next');
+  const poll = createKeyringPoller(keys, readKeyring(keys));
+  writeFileSync(join(keys, 'clients/carol.key'), 'half of a file');
+  t.true((await poll()) instanceof ConfigError);
+  removeKeys(keys, 'alice');
+  rmSync(join(keys, 'next.key_secret'));
+  const bob = join(keys, 'clients/bob.key');
+  writeFileSync(bob, readFileSync(bob, 'utf8').replace('"admin"', '"read"'));
+  const { clients, rotationPairs } = (await poll()) as Keyring;
+  t.deepEqual(
+    [...clients.values()],
+    [
+      { name: 'bob', role: 'read' },
+      { name: 'carol', role: 'admin' },
+    ],
+  );
+  t.deepEqual(rotationPairs, []);
+  t.is(await poll(), null);
+});
+
 test('the keyring is valid at every step of a cluster key rotation', (t) => {
   const { keys, clientFile } = createKeys(t);
   const before = readKeyring(keys).cluster;

@@ -1,0 +1,112 @@
+/** Runs the procedures of docs/security.md with the commands that it gives. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { copyFileSync, cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import test, { type ExecutionContext } from 'ava';
+import { readKeyring } from '../../../lib/auth/keyring.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { retryUntilDone, testCluster } from '../cluster.ts';
+import { until } from '../members.ts';
+
+const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
+const WAIT = { timeoutMs: 60_000 };
+
+/** Follows "Enable authentication", and connects as the client. */
+async function setUp(t: ExecutionContext) {
+  const cwd = temporaryDirectory(t);
+  const keys = join(cwd, 'keys');
+  const raftmq = (line: string, env = {}): number | null => {
+    const options = { cwd, env: { ...process.env, ...env } };
+    return spawnSync(process.execPath, [MAIN, ...line.split(' ')], options).status;
+  };
+  t.is(raftmq('keys new'), 0);
+  t.is(raftmq('keys add shop --role write'), 0);
+  const cluster = await testCluster(t, { nodes: 1, settings: { access: { keys } } });
+  const endpoints = [cluster.address(1).client];
+  const connect = (file: string) => cluster.connect({ endpoints, keys: join(cwd, file), ...WAIT });
+  const client = connect('shop.key_secret');
+  await retryUntilDone(() => client.put('settings/color', 'red'));
+  const waitForKeys = (): Promise<unknown> =>
+    until(
+      'the same keys',
+      async () => raftmq(`keys list --endpoints ${endpoints}`),
+      (code) => code === 0,
+    );
+  return { cwd, keys, raftmq, cluster, endpoints, connect, client, waitForKeys };
+}
+
+test.serial('mirrors and watches survive a rotation of the cluster key', async (t) => {
+  const { cwd, keys, raftmq, cluster, connect, client, waitForKeys } = await setUp(t);
+  // A client on a node's host loses its own key pair in the last step.
+  const clients = [client, connect('keys/cluster.key_secret')];
+  const mirrors = await Promise.all(clients.map((each) => each.mirror('settings/')));
+  const events = client.events();
+  await events.ready;
+  const restartAndCheck = async (color: string): Promise<void> => {
+    await cluster.signal(1, 'SIGTERM');
+    cluster.boot(1);
+    await retryUntilDone(() => client.put('settings/color', color));
+    const read = async () => mirrors.map((mirror) => mirror.get('settings/color'));
+    t.deepEqual(await until(color, read, (all) => all.every((found) => found === color)), [
+      color,
+      color,
+    ]);
+  };
+  t.is(raftmq('keys new --next'), 0);
+  copyFileSync(join(keys, 'next.key'), join(cwd, 'next.key'));
+  await waitForKeys();
+  t.is(raftmq('keys switch'), 0);
+  await restartAndCheck('green');
+  copyFileSync(join(keys, 'cluster.key'), join(cwd, 'cluster.key'));
+  rmSync(join(cwd, 'next.key'));
+  t.is(raftmq('keys remove previous'), 0);
+  await waitForKeys();
+  await restartAndCheck('blue');
+});
+
+test.serial('a stolen key is revoked, even while another key file is broken', async (t) => {
+  const { cwd, keys, raftmq, connect, client, waitForKeys } = await setUp(t);
+  writeFileSync(join(keys, 'clients/broken.key'), 'half of a file');
+  t.is(raftmq('keys remove shop'), 0);
+  const put = () =>
+    client.put('a', 1).then(
+      () => 'accepted',
+      ({ code }) => code,
+    );
+  t.is(await until('the revocation', put, (result) => result !== 'accepted'), 'UNAUTHORIZED');
+  await client.close();
+  rmSync(join(keys, 'clients/broken.key'));
+  rmSync(join(cwd, 'shop.key_secret'));
+  t.is(raftmq('keys add shop --role write'), 0);
+  await waitForKeys();
+  await t.notThrowsAsync(connect('shop.key_secret').put('a', 2));
+});
+
+test.serial("commands on a node's host use its keys, also with --endpoints", async (t) => {
+  const { keys, raftmq, cluster, endpoints } = await setUp(t);
+  const defrag = `defrag --endpoints ${endpoints}`;
+  t.is(raftmq(`${defrag} --config ${cluster.configFile}`), 0);
+  t.is(raftmq(defrag, { RAFTMQ_CONFIG: cluster.configFile }), 0);
+  t.is(raftmq(defrag, { RAFTMQ_ACCESS__KEYS: keys }), 0);
+  t.is(raftmq(defrag), 1);
+});
+
+const canMount = spawnSync('unshare', ['-m', 'true']).status === 0;
+
+(canMount ? test.serial : test.serial.skip)('keys are read from a mounted Secret', (t) => {
+  const cwd = temporaryDirectory(t);
+  execFileSync(process.execPath, [MAIN, 'keys', 'new'], { cwd });
+  const secret = join(cwd, 'secret');
+  mkdirSync(secret);
+  // Like the kubelet's, this tmpfs has the mode 1777.
+  execFileSync('mount', ['-t', 'tmpfs', 'none', secret]);
+  try {
+    cpSync(join(cwd, 'keys'), secret, { recursive: true });
+    t.throws(() => readKeyring(secret), { message: /writable by all users/ });
+    execFileSync('mount', ['-o', 'remount,ro', secret]);
+    t.deepEqual(readKeyring(secret), readKeyring(join(cwd, 'keys')));
+  } finally {
+    execFileSync('umount', [secret]);
+  }
+});

@@ -89,7 +89,12 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'than snapshot.keepEntries and snapshot.keepBytes allow; watch the free disk space',
   'snapshot.sent': 'finished sending the snapshot at entry {index} to node {to}',
   'snapshot.lost':
-    'the snapshot at entry {index} was deleted while being sent to node {to}; sending a newer one',
+    'stopped sending the snapshot at entry {index} to node {to}, because it was deleted or the ' +
+    'node had no space for it; sending a newer one',
+  'snapshot.no-space':
+    'no space for the snapshot at entry {index} ({bytes} bytes): receiving and installing it ' +
+    'needs {required} bytes, but {free} are free; this node waits until you free up space',
+  'snapshot.interrupted': 'paused receiving the snapshot at entry {index}: {reason}',
   'snapshot.received': 'received the snapshot at entry {index} from node {from}',
   'snapshot.damaged':
     'the snapshot at entry {index} from node {from} arrived damaged; requesting it again',
@@ -100,8 +105,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'database.note': 'database: {note}',
   'database.defragmented': 'defragmented the database file from {before} to {after} bytes',
   'space.full':
-    'the disk is nearly full ({free} bytes free, {required} required), so the cluster rejects ' +
-    'growing writes with NO_SPACE; delete keys or free up space',
+    'the disk is nearly full ({free} bytes free, {required} required), so this node may fall ' +
+    'behind, and growing writes get NO_SPACE unless a quorum has space; free up space or delete keys',
   'space.available': 'the disk has space again ({free} bytes free, {required} required)',
   'quota.reached':
     'the stored data ({stored} bytes) has reached the quota of {quota} bytes, so writes that add ' +
@@ -134,7 +139,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
       ...(added === undefined ? [] : ['added or changed: {added}']),
       ...(removed === undefined ? [] : ['removed: {removed}']),
     ].join('; '),
-  'access.fault': 'cannot reload access.keys, so the previous keys stay in use: {problem}',
+  'access.fault':
+    'cannot reload access.keys, so the previous keys stay in use, except those that were removed: {problem}',
   'access.moving': {
     by: 'plain',
     listen:
@@ -215,6 +221,10 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'cluster ID mismatch: node {id} belongs to a different cluster with the same name, and rejects ' +
     'this node. One of the two clusters was re-created, restored or recovered; give it a ' +
     'different name or different addresses, or stop it',
+  'peer.former':
+    'two clusters are accepting writes: this node runs alone, but node {id} is in a cluster that ' +
+    'knows member {self} with a different data directory. If this node has lost its data, stop ' +
+    'it, keep its directory, run raftmq remove {self} in that cluster, and start it with --join',
   'bootstrap.waiting':
     'waiting for node {nodes} before creating the cluster: with bootstrap = all, every listed ' +
     'node must be running with an empty data directory. If the cluster already exists, start ' +

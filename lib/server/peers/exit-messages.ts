@@ -53,6 +53,10 @@ export function describeClusterIdMismatch(self: NodeId, peer: NodeId): string {
   return `cluster ID mismatch: node ${peer} belongs to a different cluster with the same name. Either this node's data predates a re-creation, restore or recovery, or the two clusters were created separately. If node ${peer} is in the correct cluster, move the data directory of node ${self} aside and start it with --join.`;
 }
 
+export function describeLostData(self: NodeId, peer: NodeId): string {
+  return `lost data directory: node ${self} started empty and created a cluster of its own, but node ${peer} is in a running cluster that knows member ${self} with a different data directory. Restart this node with its original directory. If that is lost, remove the member in the running cluster (raftmq remove ${self}), move the new directory aside, and start this node with --join.`;
+}
+
 export function describeMachineMismatch(self: NodeId, { kind, problem }: MachineMismatch): string {
   if (kind === 'selfOutdated') return `${problem}. Upgrade the application on node ${self}.`;
   return `${problem}. Start node ${self} with the same program as the other nodes. If it was added by mistake, remove it (raftmq remove ${self}).`;

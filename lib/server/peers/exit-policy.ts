@@ -11,6 +11,7 @@ import type { ClusterIdCheck } from './cluster-id-check.ts';
 import type { DuplicateCheck } from './duplicate-check.ts';
 import {
   describeClusterIdMismatch,
+  describeLostData,
   describeMachineMismatch,
   describeOriginMismatch,
   describeRejection,
@@ -18,7 +19,7 @@ import {
   describeUnsupportedVersion,
 } from './exit-messages.ts';
 import type { MachineMismatch } from './machine-check.ts';
-import { isSameSource } from './origin-check.ts';
+import { isBackup, isSameSource } from './origin-check.ts';
 import type { VersionNegotiation } from './version-negotiation.ts';
 
 /** After this long without a leader, a node accepts evidence that its own data is stale. */
@@ -28,7 +29,7 @@ const STARTUP_TIMEOUT_MS = 30_000;
 
 type ExitContext = Pick<
   RaftContext,
-  'clock' | 'identity' | 'isJoining' | 'logger' | 'persistIdentity'
+  'clock' | 'identity' | 'isJoining' | 'logger' | 'persistIdentity' | 'stateMachine'
 > & {
   readonly addressBook: AddressBook;
   readonly versions: Pick<VersionNegotiation, 'maxSupported'>;
@@ -98,14 +99,32 @@ export class ExitPolicy {
    * Handles the report of a node from another cluster. Nodes without a leader send no rejections,
    * so a node must notice by itself that it is in the minority.
    *
-   * @throws {IdentityError} if a quorum of the members agrees on a different origin.
+   * @throws {IdentityError} if a quorum of the members agrees on a different origin, or if this node
+   * has lost its data.
    */
   onOtherCluster(report: ClusterInfo): void {
     const { clusterIds } = this.#context;
+    this.#checkFormerCluster(report);
     if (clusterIds.clusterId !== null) return;
     const agrees = (other: ClusterInfo): boolean =>
       isSameSource(other.origin, report.origin) && clusterIds.checkMismatch(other);
     if (this.#isOutnumbered(report, agrees)) throw this.#createOtherClusterError(report);
+  }
+
+  /**
+   * A node that is listed alone needs nobody to create a cluster, so it does that after losing its
+   * data too. Its former cluster then still has another incarnation on record for it. The node exits
+   * unless it has accepted writes, because only an operator can choose between two sets of data.
+   */
+  #checkFormerCluster(report: ClusterInfo): void {
+    const { clusterIds, addressBook, identity, stateMachine, logger } = this.#context;
+    const { members } = addressBook.status.configuration;
+    const isAlone = members.length === 1 && members[0]?.id === identity.node;
+    const isMissed = report.hasLeader && clusterIds.expectsOtherIncarnation(report);
+    if (!isAlone || !isMissed || isBackup(clusterIds.origin)) return;
+    if (stateMachine.rev === 0)
+      throw new IdentityError(describeLostData(identity.node, report.from));
+    logger.error('peer.former', { id: report.from, self: identity.node });
   }
 
   /** @throws {IdentityError} if it is this node, and not the peer, that runs the wrong machine. */

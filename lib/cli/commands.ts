@@ -124,6 +124,7 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     summary: 'show each member, and exit with 0 if the cluster can commit a write',
     options: {
       ...CONNECTION_OPTIONS,
+      without: ['N', 'exit with 0 only if the cluster could commit at once with node N stopped'],
       timeout: ['MS', 'the time limit for the whole check (default: 5000)'],
       json: jsonOption('the result'),
     },

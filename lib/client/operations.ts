@@ -254,6 +254,8 @@ export type Status = {
   }[];
   /** The nodes that `bootstrap: all` is waiting for. Absent if there are none. */
   readonly awaited?: readonly number[];
+  /** The members from which no direct message has arrived lately. Absent if there are none. */
+  readonly silent?: readonly number[];
   /** The node's disk space in bytes, and the limit that `node` has reached (docs/disk-space.md). */
   readonly space?: {
     readonly free?: number;

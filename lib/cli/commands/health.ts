@@ -1,8 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
+import { MAX_STALENESS_MS } from '../../server/metrics/health.ts';
 import { printable } from '../../util/characters.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { findLagging } from '../health/catch-up.ts';
 import { type ProbeMethod, probeCommit } from '../health/probe.ts';
 import {
   describeMembers,
@@ -11,6 +14,7 @@ import {
   type MemberHealth,
 } from '../health/report.ts';
 import { compareKnowledge, isReached, Surveyor } from '../health/survey.ts';
+import { findProblemWithout } from '../health/without.ts';
 import { formatTable, printLine, warn } from '../terminal.ts';
 
 /** A node gets this share of the time limit to report its status, up to `NODE_TIMEOUT_MS_MAX`. */
@@ -28,35 +32,47 @@ type ClusterHealth = {
   readonly members: readonly MemberHealth[];
 };
 
+type Check = {
+  readonly endpoints: readonly string[];
+  readonly nodeTimeoutMs: number;
+  readonly deadline: number;
+  /** The node that the cluster must be able to do without, or null. */
+  readonly without: number | null;
+};
+
 /**
  * `raftmq health`: prints one line per member. It retries until the time limit, so an election does
  * not count as a failure.
  *
- * @returns 0 if the cluster can commit a write, and otherwise 1.
+ * @returns 0 if the cluster can commit a write, also without the node that `--without` names, and
+ * otherwise 1.
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const endpoints = resolveEndpoints(args, 'client');
   const { timeoutMs = TIMEOUT_MS_DEFAULT } = parseTimeout(args);
   const deadline = performance.now() + timeoutMs;
   const nodeTimeoutMs = Math.ceil(Math.min(timeoutMs * NODE_TIMEOUT_SHARE, NODE_TIMEOUT_MS_MAX));
+  const check = { endpoints, nodeTimeoutMs, deadline, without: parseWithout(args) };
   await using surveyor = new Surveyor(resolveCredentials(args));
-  let health = await checkHealth(surveyor, endpoints, nodeTimeoutMs, deadline);
+  let health = await checkHealth(surveyor, check);
   // A survey can take two node timeouts.
   while (!health.healthy && performance.now() + RETRY_DELAY_MS + 2 * nodeTimeoutMs < deadline) {
     await sleep(RETRY_DELAY_MS);
-    health = await checkHealth(surveyor, endpoints, nodeTimeoutMs, deadline);
+    health = await checkHealth(surveyor, check);
   }
-  if (args.options['json'] === undefined) printHealth(health);
+  if (args.options['json'] === undefined) printHealth(health, check);
   else printLine(JSON.stringify(health));
   return health.healthy ? 0 : 1;
 }
 
-async function checkHealth(
-  surveyor: Surveyor,
-  endpoints: readonly string[],
-  nodeTimeoutMs: number,
-  deadline: number,
-): Promise<ClusterHealth> {
+function parseWithout({ options: { without } }: ParsedArgs): number | null {
+  if (without === undefined) return null;
+  if (/^[1-9]\d{0,9}$/.test(without)) return Number(without);
+  throwConfigError(`--without ${printable(without)}: expected a node ID, such as 3`);
+}
+
+async function checkHealth(surveyor: Surveyor, check: Check): Promise<ClusterHealth> {
+  const { endpoints, nodeTimeoutMs, deadline, without } = check;
   const survey = await surveyor.survey(endpoints, nodeTimeoutMs);
   const members = describeMembers(survey);
   const reason = findClusterProblem(survey);
@@ -64,21 +80,25 @@ async function checkHealth(
   if (reason !== null || !best) return { healthy: false, reason, probe: null, members };
   const timeoutMs = Math.min(deadline - performance.now(), 2 * nodeTimeoutMs);
   const { method, error } = await probeCommit(surveyor.client(best.endpoint), timeoutMs);
-  return { healthy: error === null, reason: error, probe: method, members };
+  if (error !== null) return { healthy: false, reason: error, probe: method, members };
+  const caughtUpBy = Math.min(deadline, performance.now() + MAX_STALENESS_MS);
+  const lagging = await findLagging(surveyor, survey, caughtUpBy);
+  const checked = describeMembers(survey, lagging);
+  const problem = without === null ? null : findProblemWithout(without, survey, lagging);
+  return { healthy: problem === null, reason: problem, probe: method, members: checked };
 }
 
 /** Prints the members to standard output, and the verdict to standard error. */
-function printHealth({ healthy, reason, members }: ClusterHealth): void {
+function printHealth({ healthy, reason, members }: ClusterHealth, { without }: Check): void {
   const rows = members.map((member) => {
     const { id, role, state, endpoint } = member;
     return [`node ${id}`, state, role, printable(endpoint), printable(describeDetails(member))];
   });
   for (const line of formatTable(rows)) printLine(line);
-  warn(
-    healthy
-      ? 'the cluster can commit writes'
-      : `raftmq: the cluster is unhealthy: ${printable(`${reason}`)}`,
-  );
+  const condition = without === null ? '' : ` without node ${without}`;
+  const failure = without === null ? 'the cluster is unhealthy' : `do not stop node ${without}`;
+  if (healthy) warn(`the cluster can commit writes${condition}`);
+  else warn(`raftmq: ${failure}: ${printable(`${reason}`)}`);
 }
 
 function describeDetails({ id, state, leader, problems }: MemberHealth): string {

@@ -1,6 +1,10 @@
 import type { Member, Status } from '../../client/operations.ts';
 import type { PeerConflict } from '../../server/peers/peer-status.ts';
+import { majority } from '../../util/majority.ts';
 import { isOtherCluster, isReached, type Reached, type Survey, type Unreached } from './survey.ts';
+
+/** A leader that supports only an older cluster version rejects writes if any disk is full. */
+const QUORUM_SPACE_VERSION = 5;
 
 /** One member in the output of `raftmq health --json`. */
 export type MemberHealth = {
@@ -15,13 +19,17 @@ export type MemberHealth = {
   readonly problems: readonly string[];
 };
 
-export function describeMembers({ members }: Survey): readonly MemberHealth[] {
+/** @param lagging The problem of each member that has not caught up with the leader. */
+export function describeMembers(
+  { members }: Survey,
+  lagging: ReadonlyMap<number, string> = new Map(),
+): readonly MemberHealth[] {
   return members.map(({ member: { id, role }, contact }) => {
     const { endpoint } = contact;
     if (!isReached(contact)) {
       return { id, role, endpoint, state: 'unreachable', leader: null, problems: [contact.error] };
     }
-    const problems = findNodeProblems(contact.status);
+    const problems = findNodeProblems(contact.status, lagging.get(id));
     const state = problems.length === 0 ? 'healthy' : 'unhealthy';
     return { id, role, endpoint, state, leader: contact.status.leader, problems };
   });
@@ -33,13 +41,25 @@ const CONFLICTS: Readonly<Record<PeerConflict['reason'], string>> = {
   machine: 'runs a different or outdated state machine',
 };
 
-function findNodeProblems(status: Status): readonly string[] {
-  const { leader, awaited = [], differing = [], conflicts = [] } = status;
+/** Returns the reasons for which a node cannot help to commit a write at once. */
+export function findCommitProblems(status: Status, lag: string | undefined): readonly string[] {
+  const { node, leader, silent = [], space } = status;
   return [
     leader === null ? 'knows no leader' : null,
+    leader !== null && silent.includes(leader)
+      ? 'the leader cannot connect to its peer port'
+      : null,
+    lag ?? null,
+    space?.node === node ? describeSpace(status) : null,
+  ].filter((problem) => problem !== null);
+}
+
+function findNodeProblems(status: Status, lag: string | undefined): readonly string[] {
+  const { awaited = [], differing = [], conflicts = [] } = status;
+  return [
+    ...findCommitProblems(status, lag),
     awaited.length > 0 ? `waits for node ${awaited.join(', ')} to create the cluster` : null,
     differing.length > 0 ? `its database differs from node ${differing.join(', ')}` : null,
-    status.space?.node === status.node ? describeSpace(status) : null,
     ...conflicts.map(({ node, reason }) => `node ${node} ${CONFLICTS[reason] ?? 'is rejected'}`),
   ].filter((problem) => problem !== null);
 }
@@ -68,7 +88,25 @@ export function findClusterProblem(survey: Survey): string | null {
   if (split !== null) return split;
   if ([...seeds, ...members].every(({ status }) => status.leader === null))
     return 'there is no leader';
-  return members.map(({ status }) => describeSpace(status)).find(Boolean) ?? null;
+  return findSpaceProblem(survey);
+}
+
+/** Returns a problem if growing writes are rejected. A minority of full disks does not cause that. */
+function findSpaceProblem(survey: Survey): string | null {
+  const statuses = listReached(survey).map(({ status }) => status);
+  const limited = statuses.filter(({ space }) => space?.limit);
+  const overQuota = limited.find(({ space }) => space?.limit === 'quota');
+  const [first] = limited;
+  if (overQuota || !first) return overQuota ? describeSpace(overQuota) : null;
+  const members = survey.members.map(({ member }) => member);
+  const leader = statuses.find(({ role }) => role === 'leader');
+  const { version = 1 } = members.find(({ id }) => id === first.leader) ?? {};
+  // A node reports a peer that is down as silent.
+  const unusable = new Set([...limited.map(({ space }) => space?.node), ...(leader?.silent ?? [])]);
+  const voters = members.filter(({ role }) => role === 'voter');
+  const hasQuorum = voters.filter(({ id }) => !unusable.has(id)).length >= majority(voters.length);
+  const isAccepting = hasQuorum && !unusable.has(first.leader) && version >= QUORUM_SPACE_VERSION;
+  return isAccepting ? null : describeSpace(first);
 }
 
 /** @param nodes the nodes that know a leader. */

@@ -6,6 +6,8 @@ export type Reached = {
   readonly endpoint: string;
   readonly status: Status;
   readonly members: readonly Member[];
+  /** Whether the node's latest configuration is joint or uncommitted. */
+  readonly isChanging: boolean;
 };
 
 export type Unreached = { readonly endpoint: string; readonly error: string };
@@ -72,11 +74,11 @@ export class Surveyor {
   async #contact(endpoint: string, timeoutMs: number): Promise<Reached | Unreached> {
     const client = this.client(endpoint);
     try {
-      const [status, { members }] = await Promise.all([
+      const [status, { members, joint, committed }] = await Promise.all([
         client.status({ timeoutMs }),
         client.members({ timeoutMs }),
       ]);
-      return { endpoint, status, members };
+      return { endpoint, status, members, isChanging: joint || !committed };
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
       return { endpoint, error: reason.reply.message };

@@ -59,8 +59,8 @@ export class AdminServer {
     this.#readDiskMetrics = createDiskMetricsReader(directory);
     cleanup.add(await openHttp(this.#address, this.#routes, logger));
     const sample = (now: number): void => {
-      if (this.#context)
-        this.metrics.raftMetrics.updateFreshness(now, this.#context.stateMachine.applied);
+      const { state, freshness } = this.metrics.raftMetrics;
+      if (this.#context && state) freshness.sample(now, state, this.#context.stateMachine.applied);
     };
     cleanup.add({ close: this.metrics.serviceMetrics.loops.raft.monitor(sample) });
   }

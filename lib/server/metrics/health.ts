@@ -4,8 +4,8 @@ import { labelBy, type MetricValues } from '../../util/metrics.ts';
 import type { Clock, RaftContext } from '../context.ts';
 import type { HealthCheck } from '../http/routes.ts';
 
-/** How far the database may lag behind the commit index. Under load it always lags a little. */
-const MAX_STALENESS_MS = 3000;
+/** How far the database may lag behind the leader. Under load it always lags a little. */
+export const MAX_STALENESS_MS = 3000;
 
 /** How long a leader may wait for its next commit, unless elections are configured to be slower. */
 const MAX_COMMIT_WAIT_MS = 3000;
@@ -99,7 +99,7 @@ const READINESS_CHECKS: Readonly<Record<string, ReadinessCheck>> = {
   leader: (state, { identity, raftMetrics, peerStatus }, now) => {
     const { leader } = state.status;
     if (leader === identity.node) return findCommitFailure(state, raftMetrics, now);
-    const { awaited = [], isLeaderSilent = false } = peerStatus?.current ?? {};
+    const { awaited = [], silent = [] } = peerStatus?.current ?? {};
     if (leader === null && awaited.length > 0) {
       return `waiting for node ${awaited.join(', ')} before creating the cluster (bootstrap = all)`;
     }
@@ -112,7 +112,7 @@ const READINESS_CHECKS: Readonly<Record<string, ReadinessCheck>> = {
     }
     // A link that has never been up has no record.
     if (!raftMetrics?.links.get(leader)?.up) return `not connected to the leader (node ${leader})`;
-    if (!isLeaderSilent) return null;
+    if (!silent.includes(leader)) return null;
     return `only heartbeats arrive from the leader (node ${leader}): it cannot connect to this node's peer port`;
   },
 
@@ -123,15 +123,20 @@ const READINESS_CHECKS: Readonly<Record<string, ReadinessCheck>> = {
     return `node ${nodes.join(', ')} belongs to another running cluster with the same name`;
   },
 
-  database: ({ commit, leaderCommit, log }, { stateMachine, raftMetrics }, now) => {
-    const stalenessMs = now - (raftMetrics?.freshAt ?? now);
+  database: ({ commit, leaderCommit, log, status }, { stateMachine, raftMetrics }, now) => {
+    const stalenessMs = now - (raftMetrics?.freshness.freshAt ?? now);
     if (stalenessMs <= MAX_STALENESS_MS) return null;
     const { applied } = stateMachine;
-    if (stalenessMs === Number.POSITIVE_INFINITY) {
+    const isStarting = stalenessMs === Number.POSITIVE_INFINITY;
+    const knownCommit = Math.max(commit, leaderCommit.index);
+    if (isStarting && applied < log.last.index && knownCommit <= log.last.index) {
       return `replaying the log: applied ${applied} of ${log.last.index} entries`;
     }
-    const knownCommit = Math.max(commit, leaderCommit.index);
-    return `${formatSeconds(stalenessMs)} behind: applied ${applied} of ${knownCommit} committed entries`;
+    const lag = isStarting ? 'catching up' : `${formatSeconds(stalenessMs)} behind`;
+    if (applied < knownCommit)
+      return `${lag}: applied ${applied} of ${knownCommit} committed entries`;
+    // The check `leader` reports a missing leader.
+    return status.leader === null ? null : "waiting to compare the database with the leader's";
   },
 
   thread: (_, { serviceMetrics }) => {

@@ -9,6 +9,7 @@ import type { LinkEvent } from '../../transport/network.ts';
 import { majority } from '../../util/majority.ts';
 import { Histogram, labelBy, type MetricValues } from '../../util/metrics.ts';
 import type { SnapshotEvent } from '../snapshots/events.ts';
+import { Freshness } from './freshness.ts';
 
 type SnapshotEventKind = SnapshotEvent['kind'];
 
@@ -37,14 +38,7 @@ export class RaftMetrics {
   leaderlessSince: Millis | null = null;
   /** On a leader with uncommitted entries, when it began to wait for the next commit. */
   commitPendingSince: Millis | null = null;
-  /**
-   * The database has applied everything that was known to be committed at this time. It is
-   * -Infinity until the entries that were in the log at startup have been applied.
-   */
-  freshAt: Millis = Number.NEGATIVE_INFINITY;
-  /** When this index has been applied, `freshAt` advances to `#targetSetAt`. */
-  #targetIndex: Index | null = null;
-  #targetSetAt: Millis = Number.NEGATIVE_INFINITY;
+  readonly freshness = new Freshness();
   #status: RaftStatus | null = null;
   #lastKnownLeader: NodeId | null = null;
   /** The last index and the append time of each uncommitted batch, oldest first. */
@@ -72,20 +66,6 @@ export class RaftMetrics {
   onLink({ peer, up }: LinkEvent): void {
     const breaks = this.links.get(peer)?.breaks ?? 0;
     this.links.set(peer, { up, breaks: up ? breaks : breaks + 1 });
-  }
-
-  /** Advances `freshAt`. The caller must call this periodically with the applied index. */
-  updateFreshness(now: Millis, applied: Index): void {
-    if (this.state === null) return;
-    const { log, commit, leaderCommit } = this.state;
-    this.#targetIndex ??= log.last.index;
-    // The log may have been truncated since startup.
-    const isStartingUp = this.freshAt === Number.NEGATIVE_INFINITY;
-    if (applied < (isStartingUp ? Math.min(this.#targetIndex, log.last.index) : this.#targetIndex))
-      return;
-    this.freshAt = isStartingUp ? now : this.#targetSetAt;
-    this.#targetIndex = Math.max(commit, leaderCommit.index);
-    this.#targetSetAt = now;
   }
 
   #timeCommits({ last, commit }: RaftStatus, previous: RaftStatus | null, now: Millis): void {

@@ -9,7 +9,7 @@ const CONFLICT_TTL_MS = 10_000;
 /** The maximum number of conflicts to track. A new one evicts the oldest. */
 const CONFLICTS_MAX = 32;
 /**
- * The leader sends a handshake in every interval, so it is silent after this many intervals without
+ * A member sends a handshake in every interval, so it is silent after this many intervals without
  * a message. Counting intervals instead of time ignores a pause of this process.
  */
 const SILENT_INTERVALS = 3;
@@ -22,8 +22,8 @@ export class FindingsTracker {
   readonly #addressBook: AddressBook;
   readonly #conflicts = new Map<NodeId, PeerConflict & { readonly until: Millis }>();
   readonly #machineVersions = new Map<NodeId, number>();
-  #leader: NodeId | null = null;
-  #silentIntervals = 0;
+  /** The intervals since the last message of each node that is not silent. All start as silent. */
+  readonly #quietIntervals = new Map<NodeId, number>();
 
   constructor(context: TrackerContext, addressBook: AddressBook) {
     this.#context = context;
@@ -47,38 +47,36 @@ export class FindingsTracker {
   }
 
   onMessage(from: NodeId): void {
-    if (from === this.#leader) this.#resetSilence();
+    const intervals = this.#quietIntervals.get(from);
+    if (intervals === 0 || this.#addressBook.member(from) === null) return;
+    this.#quietIntervals.set(from, 0);
+    if (intervals === undefined) this.#publish();
   }
 
-  onLeader(leader: NodeId | null): void {
-    const other = leader === this.#context.identity.node ? null : leader;
-    if (other === this.#leader) return;
-    this.#leader = other;
-    this.#silentIntervals = 0;
+  onMembersChanged(): void {
     this.#publish();
   }
 
   onInterval(): void {
     const now = this.#context.clock.now();
     for (const [node, { until }] of this.#conflicts) if (until <= now) this.#conflicts.delete(node);
-    if (this.#leader !== null) this.#silentIntervals += 1;
+    for (const [node, intervals] of this.#quietIntervals) {
+      if (intervals + 1 < SILENT_INTERVALS) this.#quietIntervals.set(node, intervals + 1);
+      else this.#quietIntervals.delete(node);
+    }
     this.#publish();
   }
 
-  #resetSilence(): void {
-    const wasSilent = this.#silentIntervals >= SILENT_INTERVALS;
-    this.#silentIntervals = 0;
-    if (wasSilent) this.#publish();
-  }
-
   #publish(): void {
-    const { peerStatus } = this.#context;
+    const { peerStatus, identity } = this.#context;
     if (!peerStatus) return;
     const conflicts = [...this.#conflicts.values()].map(({ node, reason }) => ({ node, reason }));
     const findings = {
       conflicts: conflicts.sort((a, b) => a.node - b.node),
       awaited: this.#addressBook.awaitedNodes,
-      isLeaderSilent: this.#silentIntervals >= SILENT_INTERVALS,
+      silent: this.#addressBook.status.configuration.members
+        .map(({ id }) => id)
+        .filter((id) => id !== identity.node && !this.#quietIntervals.has(id)),
       machineVersions: new Map(this.#machineVersions),
     };
     if (!isDeepStrictEqual(findings, peerStatus.current)) peerStatus.update(findings);

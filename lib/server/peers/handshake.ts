@@ -92,7 +92,6 @@ export class Handshake {
       this.#onConfigurationChanged(status);
     }
     this.#exitPolicy.onStatus(status);
-    this.#findings.onLeader(status.leader);
     this.#memberUpdater.onOutput(output);
     for (const regression of output.logRegressions) this.#sendLogRegression(regression);
   }
@@ -148,6 +147,7 @@ export class Handshake {
     this.#exitPolicy.exitIfVersionUnsupported(status);
     this.#versions.onConfigurationChanged(status);
     this.#clusterIds.onConfigurationChanged(status);
+    this.#findings.onMembersChanged();
   }
 
   #onAdvertisement(advertisement: VersionInfo): void {

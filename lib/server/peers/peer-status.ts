@@ -19,8 +19,8 @@ export type PeerFindings = {
   readonly conflicts: readonly PeerConflict[];
   /** The nodes for which `bootstrap: all` is waiting before it creates the cluster. */
   readonly awaited: readonly NodeId[];
-  /** True if the leader's heartbeats arrive, but its direct messages do not. */
-  readonly isLeaderSilent: boolean;
+  /** The members whose direct messages do not arrive, although their heartbeats may. */
+  readonly silent: readonly NodeId[];
   /** For each connected peer that runs this node's state machine, its `machineVersion`. */
   readonly machineVersions: ReadonlyMap<NodeId, number>;
 };
@@ -30,7 +30,7 @@ export class PeerStatus {
   #current: PeerFindings = {
     conflicts: [],
     awaited: [],
-    isLeaderSilent: false,
+    silent: [],
     machineVersions: new Map(),
   };
   readonly #listeners = new Set<(findings: PeerFindings) => void>();

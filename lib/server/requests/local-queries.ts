@@ -86,7 +86,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
   const { role, term, leader, commit, last, first, snapshot } = status;
   const { configuration, configurationIndex } = status;
   const { outgoing, incoming } = context.snapshots?.traffic ?? new SnapshotTransfers();
-  const { conflicts = [], awaited = [] } = context.peerStatus?.current ?? {};
+  const { conflicts = [], awaited = [], silent = [] } = context.peerStatus?.current ?? {};
   const clusterId = committedClusterId(status) ?? identity.clusterId ?? null;
   return {
     node: identity.node,
@@ -109,6 +109,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
     differing: stateMachine.digests?.differing ?? [],
     ...(conflicts.length > 0 && { conflicts }),
     ...(awaited.length > 0 && { awaited }),
+    ...(silent.length > 0 && { silent }),
     ...(context.space && { space: context.space.gauges.status }),
     uptime: Math.round(clock.now() - context.startedAt),
     version,

@@ -78,6 +78,21 @@ test.serial('health follows the quorum, and changes no data', async (t) => {
   t.like(await health(endpoint(1), '--timeout', '1500'), { code: 1, healthy: false });
 });
 
+test.serial('health --without passes only if the other voters can commit', async (t) => {
+  const { start, endpoint } = await setUp(t);
+  const [, , third] = await Promise.all([1, 2, 3].map((id) => start(id)));
+  for (const id of ['1', '2', '3'])
+    t.is((await health(endpoint(1), '--without', id, ...PATIENT)).code, 0);
+  await third?.stop();
+  const without = (id: string) => health(endpoint(1), '--without', id, '--timeout', '8000');
+  t.is((await without('3')).code, 0);
+  const { code, reason } = await without('2');
+  t.is(code, 1);
+  t.regex(reason, /^2 of the 3 voters are needed, and 1 would be ready; node 3: no reply/);
+  t.like(await without('7'), { code: 1, reason: 'node 7 is not a member' });
+  t.is((await command('health', '--without', 'two').finish()).code, 2);
+});
+
 test.serial('health falls back to a read with a read-only key', async (t) => {
   const { config, data, start, endpoint } = await setUp(t);
   const keys = join(data, 'keys');

@@ -17,7 +17,8 @@ function createFixture() {
   const shutdown = new ShutdownSignal();
   const stateMachine = { applied: 0, rev: 0 };
   const health = new NodeHealth(clock);
-  const { state, status } = idleOutput({ leader: 2 });
+  const { state: idle, status } = idleOutput({ leader: 2, term: 1, hasCommitted: true });
+  const state = { ...idle, leaderCommit: { index: 0, term: 1 } };
   const configuration = { ...state.configuration, members: MEMBERS };
   const turn = (
     change: Partial<RaftState>,
@@ -26,7 +27,9 @@ function createFixture() {
   ): void => {
     const changed = { ...state, configuration, ...change, status: { ...status, leader, ...more } };
     raftMetrics.onTurn({ state: changed, status: changed.status });
-    raftMetrics.updateFreshness(changed.now, stateMachine.applied);
+    for (const now of [changed.now - 200, changed.now]) {
+      raftMetrics.freshness.sample(now, changed, stateMachine.applied);
+    }
   };
   raftMetrics.onLink({ peer: 2, up: true });
   const peerStatus = new PeerStatus();
@@ -46,7 +49,17 @@ function createFixture() {
     health
       .ready()
       .flatMap(({ name, failure }) => (failure === null ? [] : [`${name}: ${failure}`]));
-  return { health, peerStatus, service, raftMetrics, shutdown, turn, attach, failures };
+  return {
+    health,
+    stateMachine,
+    peerStatus,
+    service,
+    raftMetrics,
+    shutdown,
+    turn,
+    attach,
+    failures,
+  };
 }
 
 const COMMITTED = { leaderCommit: { index: 9, term: 1 } };
@@ -82,6 +95,31 @@ test('a node is not ready when its database lags behind the commit index for too
   t.deepEqual(failures(), ['database: 6.0 s behind: applied 0 of 9 committed entries']);
 });
 
+test('a restarted node is ready only when it has what the leader committed lately', (t) => {
+  const { stateMachine, turn, attach, failures } = createFixture();
+  attach();
+  turn({ now: 1000, leaderCommit: { index: 0, term: 0 } });
+  t.regex(failures().join(), /^database: waiting to compare/, 'no heartbeat has arrived yet');
+  turn({ now: 2000, ...COMMITTED });
+  t.deepEqual(failures(), ['database: catching up: applied 0 of 9 committed entries']);
+  stateMachine.applied = 9;
+  turn({ now: 9000, leaderCommit: { index: 50, term: 1 } });
+  t.deepEqual(failures(), ['database: 8.0 s behind: applied 9 of 50 committed entries']);
+  stateMachine.applied = 50;
+  turn({ now: 9900, leaderCommit: { index: 55, term: 1 } });
+  t.deepEqual(failures(), []);
+});
+
+test('a node that returns from an outage is not ready before it has caught up', (t) => {
+  const { turn, attach, failures } = createFixture();
+  attach();
+  turn({ now: 1000 });
+  turn({ now: 9000 }, null);
+  t.regex(failures().join(), /^leader: no leader[^,]*, or [^,]*$/, 'the database is not to blame');
+  turn({ now: 9900, ...COMMITTED });
+  t.deepEqual(failures(), ['database: 9.0 s behind: applied 0 of 9 committed entries']);
+});
+
 test('a leader is unhealthy while its entries do not reach a quorum or stay uncommitted', (t) => {
   const { health, turn, attach, failures } = createFixture();
   attach();
@@ -103,7 +141,7 @@ test('a follower is unhealthy unless its connections to and from the leader both
   t.false(health.isHealthy);
   turn({ now: 9900 });
   t.true(health.isHealthy);
-  peerStatus.update({ ...peerStatus.current, isLeaderSilent: true });
+  peerStatus.update({ ...peerStatus.current, silent: [2] });
   t.regex(failures().join(), /^leader: only heartbeats arrive from the leader \(node 2\)/);
   t.false(health.isHealthy);
 });

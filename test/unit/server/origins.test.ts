@@ -171,13 +171,38 @@ test('a second cluster is reported until it has been gone for ten seconds', (t) 
   t.deepEqual(fixture.peerStatus.current.conflicts, []);
 });
 
-test('a leader is reported as silent while it sends no direct messages', (t) => {
+test('a member is silent until it sends a direct message, and again when those stop', (t) => {
   const { clock, peerMessage$, peerStatus } = setUp();
+  t.deepEqual(peerStatus.current.silent, [2, 3]);
+  peerMessage$.next(hello(2));
+  t.deepEqual(peerStatus.current.silent, [3]);
   for (let i = 0; i < 3; i += 1) clock.advance(2000);
   peerMessage$.next(hello(3));
-  t.true(peerStatus.current.isLeaderSilent);
+  t.deepEqual(peerStatus.current.silent, [2]);
   peerMessage$.next(hello(2));
-  t.false(peerStatus.current.isLeaderSilent);
+  t.deepEqual(peerStatus.current.silent, []);
+});
+
+test('a lone node exits if its former cluster calls, unless it has data of its own', (t) => {
+  const FORMER = { clusterId: 6, receiverIncarnation: 99 };
+  const meet = (report: Partial<ClusterInfo>, rev: number, origin: number | null = null) => {
+    const logged: string[] = [];
+    const fixture = setUp({
+      version: 4,
+      members: [member(1, 11)],
+      identity: { clusterId: 5, origin },
+      initialStatus: { leader: 1, role: 'leader' },
+      logger: { ...SILENT, error: (event) => void logged.push(event) },
+      options: { stateMachine: { rev } as never },
+    });
+    greet(fixture, 2, report);
+    return `${fixture.errors}${logged}`;
+  };
+  t.regex(meet(FORMER, 0), /lost data directory: .*raftmq remove 1/);
+  t.is(meet(FORMER, 1), 'peer.former');
+  t.is(meet(FORMER, 0, BACKUP), '', 'a recovered node has replaced that cluster');
+  t.is(meet({ ...FORMER, hasLeader: false }, 0), '');
+  t.is(meet({ ...FORMER, receiverIncarnation: null }, 0), '');
 });
 
 const HEARTBEAT = { kind: 'Heartbeat' } as Message;

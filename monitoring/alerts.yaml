@@ -201,10 +201,11 @@ groups:
         expr: raftmq_no_space == 1
         labels: { severity: critical }
         annotations:
-          summary: 'Writes are rejected because {{ $labels.instance }} has reached its {{ $labels.limit }} limit'
+          summary: '{{ $labels.instance }} has reached its {{ $labels.limit }} limit'
           runbook: >-
-            Reads and deletes still work. Delete keys, free up space on the disk of this node, or raise db.quotaBytes.
-            Writes resume by themselves. See docs/disk-space.md.
+            A node with a full disk falls behind. At the quota, or if too few voters have space, growing writes are
+            rejected. Free up space on this disk, delete keys, or raise db.quotaBytes. The cluster recovers by itself.
+            See docs/disk-space.md.
 
       - alert: RaftmqSpaceLow
         expr: >-
@@ -225,7 +226,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free'
           runbook: >-
-            The cluster rejects growing writes before a node runs out of space. Free space or enlarge the volume
+            A node that runs out of space falls behind, and a majority of them stops growing writes. Free space or enlarge the volume
             immediately, because nodes with equal disks fill up at the same time. raftmq_disk_used_bytes shows how
             much the node itself uses.
 

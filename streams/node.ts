@@ -99,7 +99,7 @@ export function raftLoop(
 
   // The order matters: messages leave first, then the disk write starts, then entries are applied.
   const effects$ = merge(
-    sendMessages(context, publisher, output$, durable$),
+    sendMessages(context, publisher, output$, durable$, applied$),
     acknowledgeWrites(durable$),
     log.failed ? from(log.failed) : NEVER,
     serviceInput$,

@@ -8,12 +8,13 @@ import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { NodeId } from '../lib/raft/types.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import type { EventPublisher } from '../lib/server/events/publisher.ts';
+import { LearnerAcks } from '../lib/server/learner-acks.ts';
 import { effect, stage } from './operators/effect.ts';
 import type { Durable } from './persist.ts';
 
 /**
  * Sends the core's messages. `messages` and heartbeats leave immediately, and `messagesAfterSync`
- * leave once their output is durable. If a message cannot be queued, this stage emits `Unreachable`
+ * leave once their output is durable, or later on a learner (see `LearnerAcks`). If a message cannot be queued, this stage emits `Unreachable`
  * so that the core does not assume that it was delivered.
  */
 export function sendMessages(
@@ -21,6 +22,7 @@ export function sendMessages(
   publisher: EventPublisher,
   output$: Observable<Output>,
   durable$: Observable<readonly Durable<Output>[]>,
+  applied$: Observable<unknown>,
 ): Observable<Input> {
   const { identity, network } = context;
   return stage((out) => {
@@ -37,18 +39,29 @@ export function sendMessages(
       }
       for (const peer of unreachable) out.next({ kind: 'Unreachable', peer });
     };
+    const acks = new LearnerAcks(context);
+    let latest: RaftStatus | null = null;
+    const releaseAcks = (): void => {
+      if (latest) send(acks.release(latest), latest);
+    };
     return merge(
       output$.pipe(
         effect(({ messages, heartbeat, status }) => {
           send(messages, status);
           if (heartbeat) publisher.publishHeartbeat(heartbeat);
+          latest = status;
+          releaseAcks();
         }),
       ),
       durable$.pipe(
         effect((outputs) => {
-          for (const { messagesAfterSync, status } of outputs) send(messagesAfterSync, status);
+          for (const { messagesAfterSync, status } of outputs) {
+            send(acks.filter(messagesAfterSync, status), status);
+          }
+          releaseAcks();
         }),
       ),
+      applied$.pipe(effect(releaseAcks)),
     );
   });
 }

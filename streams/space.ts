@@ -1,5 +1,6 @@
 import { defer, finalize, merge, NEVER, type Observable, Subject } from 'rxjs';
 import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
+import type { Input } from '../lib/raft/input.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
 import type { OutputSummary } from '../lib/server/output-summary.ts';
 import { type SpaceContext, SpaceManager } from '../lib/server/space/manager.ts';
@@ -9,7 +10,8 @@ import { effect } from './operators/effect.ts';
 
 /**
  * Watches the node's disk space. Returns the manager, which the request handler consults, and a
- * stream that runs it and fails if reclaiming space hits a disk error.
+ * stream that runs it. That emits inputs for the Raft core, and fails if reclaiming space hits a
+ * disk error.
  */
 export function manageSpace(
   context: ServiceContext,
@@ -18,16 +20,17 @@ export function manageSpace(
   output$: Observable<OutputSummary>,
   applied$: Observable<readonly Applied[]>,
   snapshotter: SpaceContext['snapshotter'],
-): { readonly spaceManager?: SpaceManager; readonly space$: Observable<never> } {
+): { readonly spaceManager?: SpaceManager; readonly space$: Observable<Input> } {
   const { space } = context;
   if (!space) return { space$: NEVER };
-  const failure$ = new Subject<never>();
-  const onError = (reason: unknown): void => failure$.error(reason);
-  const spaceManager = new SpaceManager({ ...context, space, snapshotter, onError });
+  const input$ = new Subject<Input>();
+  const submit = (input: Input): void => input$.next(input);
+  const onError = (reason: unknown): void => input$.error(reason);
+  const spaceManager = new SpaceManager({ ...context, space, snapshotter, submit, onError });
   const space$ = defer(() => {
     spaceManager.check();
     return merge(
-      failure$,
+      input$,
       output$.pipe(effect((output) => spaceManager.onOutput(output))),
       applied$.pipe(effect(() => spaceManager.checkSoon())),
       peerMessage$.pipe(effect((message) => spaceManager.onPeerMessage(message))),

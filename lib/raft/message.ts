@@ -58,7 +58,8 @@ type Messages = {
   InstallSnapshot: { snapshot: Snapshot; offset: number; chunk: Uint8Array };
   /**
    * Reports that the follower has `offset` bytes of the snapshot with this `index` and `checksum`,
-   * and that the leader may send up to byte offset `granted` (flow control).
+   * and that the leader may send up to byte offset `granted` (flow control). A follower without
+   * disk space grants nothing beyond `offset`.
    *
    * - `continue`: the leader should keep sending.
    * - `resume`: a chunk was out of order, so the leader must go back to `offset`.

@@ -131,6 +131,11 @@ export class JournaledTable extends OverlayTable {
     return this.#journal.totalBytes - this.#flushed.bytes;
   }
 
+  /** The size of the keys and values in the memtables. */
+  get memtableBytes(): number {
+    return this.layers.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
   /** The number of the oldest journal batch. Earlier ones have been flushed and removed. */
   get journalStart(): number {
     return this.#journal.first;

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type FreeSpace, noSpaceError } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, StorageError } from '../../util/errors.ts';
@@ -44,6 +45,7 @@ const FLUSHED_ROW_BYTES = 20 << 10;
 const SMALL_FLUSH_ROWS = 16;
 /** The ratio of the disk space that a write-back needs to the size of its rows. */
 const WRITE_BACK_OVERHEAD = 1.5;
+const SPACE_POLL_MS = 100;
 
 /**
  * A write-back cache that combines many transactions into one transaction of the backing store. A
@@ -55,7 +57,8 @@ const WRITE_BACK_OVERHEAD = 1.5;
  * that, the store applies backpressure (`busyUntil`) and catches up in separate tasks.
  *
  * While the disk is too full for a write-back, up to `deferredBytes` of writes stay in memory, so
- * that the node keeps applying entries and serving reads.
+ * that the node keeps applying entries and serving reads. After that, backpressure lasts until the
+ * disk has space.
  *
  * A transaction that throws is not rolled back. Instead, the store rejects all further writes and
  * writes nothing back.
@@ -119,6 +122,10 @@ export class WriteBackStore implements Tables {
     return this.#journaled?.journalBytes ?? 0;
   }
 
+  get memtableBytes(): number {
+    return this.#journaled?.memtableBytes ?? 0;
+  }
+
   /** Whether rows were removed from the journaled table since the last `flush`. */
   get hasUnflushedDeletes(): boolean {
     return this.#journaled?.hasDeletes ?? false;
@@ -159,7 +166,8 @@ export class WriteBackStore implements Tables {
     // A large transaction has used up the time of this task, so it is written back in the next one.
     const isDeferred = pause !== null && rows - before >= LARGE_TRANSACTION_FACTOR * limits.rows;
     if (!isDeferred) this.#tryStep(this.#rowsDue);
-    if (pause && (isDeferred || this.#isBehind)) this.#applyBackpressure(this.#catchUp(pause));
+    if (this.#isWaitingForSpace) this.#applyBackpressure(this.#waitForSpace());
+    else if (pause && (isDeferred || this.#isBehind)) this.#applyBackpressure(this.#catchUp(pause));
   }
 
   /**
@@ -229,6 +237,15 @@ export class WriteBackStore implements Tables {
     return table !== null && (table.tombstoneCount > this.#limits.rows || table.isFlushBehind);
   }
 
+  get #isWaitingForSpace(): boolean {
+    const { generationBytes, deferredBytes = generationBytes } = this.#limits;
+    return this.#shared.bytes >= deferredBytes && this.#freeBytes < this.#neededBytes(0);
+  }
+
+  async #waitForSpace(): Promise<void> {
+    while (!this.#isClosed && this.#isWaitingForSpace) await sleep(SPACE_POLL_MS);
+  }
+
   async #catchUp(pause: Pause): Promise<void> {
     this.#isCatchingUp = true;
     try {
@@ -253,8 +270,7 @@ export class WriteBackStore implements Tables {
    * and the free space allow. Returns whether there was space to flush any.
    */
   #tryStep(rows: number): boolean {
-    const { generationBytes, deferredBytes = generationBytes } = this.#limits;
-    if (this.#freeBytes < this.#neededBytes(0) && this.#shared.bytes < deferredBytes) return false;
+    if (this.#freeBytes < this.#neededBytes(0)) return false;
     const wanted = Math.min(this.#limits.rows, rows + (this.#journaled?.tombstoneCount ?? 0));
     const affordable = this.#affordableRows(wanted);
     this.#writeBack(affordable);

@@ -31,6 +31,7 @@ export class LmdbMaintenance implements ManagedStorage {
   #maintenance: Promise<unknown> = Promise.resolve();
   /** The number of reasons for which maintenance must stop. */
   #interruptions = 0;
+  #isStopped = false;
   #defragmentation: Defragmentation | null = null;
   #historyBytesMax = Number.POSITIVE_INFINITY;
 
@@ -42,11 +43,17 @@ export class LmdbMaintenance implements ManagedStorage {
 
   get usage(): StorageUsage | null {
     const openFile = this.#getOpenFile();
-    if (openFile === null) return null;
-    const { bufferedBytes, journalBytes, hasUnflushedDeletes } = openFile.tables;
-    const unflushedBytes = bufferedBytes + journalBytes * PAGE_OVERHEAD;
-    const copyBytes = this.#defragmentation?.copyBytes ?? 0;
-    return { ...openFile.file.measure(), unflushedBytes, copyBytes, hasUnflushedDeletes };
+    if (openFile === null || this.#isStopped) return null;
+    const { bufferedBytes, journalBytes, memtableBytes, hasUnflushedDeletes } = openFile.tables;
+    return {
+      ...openFile.file.measure(),
+      journalBytes,
+      historyBytes: openFile.stateMachine.context.database.state.changeLog.bytes,
+      // The journal has every write to a key, but only the last one is flushed.
+      unflushedBytes: bufferedBytes + Math.min(journalBytes, memtableBytes) * PAGE_OVERHEAD,
+      copyBytes: this.#defragmentation?.copyBytes ?? 0,
+      hasUnflushedDeletes,
+    };
   }
 
   get storedBytes(): number | null {
@@ -121,6 +128,7 @@ export class LmdbMaintenance implements ManagedStorage {
 
   /** Interrupts maintenance permanently, and resolves once it no longer uses the files. */
   async stop(): Promise<void> {
+    this.#isStopped = true;
     this.#interruptions += 1;
     await this.#maintenance;
   }

@@ -13,8 +13,8 @@ import { buildMembersReply } from './local-queries.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
-/** The request ID of the leadership transfer that a node starts itself when it shuts down. */
-const SHUTDOWN_TRANSFER_ID = 0;
+/** The request ID of a transfer that a leader starts itself, to shut down or for lack of space. */
+export const OWN_TRANSFER_ID = 0;
 
 /**
  * Handles administrative requests: leadership transfers and membership changes.
@@ -49,13 +49,17 @@ export class AdminRequests {
     }
     const changes = parseMembershipChanges(request as Request);
     if (changes === null || 'ok' in changes) return;
+    const full = changes.find((change) => {
+      return change.kind === 'promote' && this.#context.spaceManager?.isFullLearner(change.id);
+    });
+    if (full) return this.#settle(requestId, LEARNER_FULL);
     this.#submittedChanges.add(requestId);
     this.#context.submit({ kind: 'ReconfigureRequested', requestId, changes });
   }
 
   transferForShutdown(): void {
     this.isTransferring = true;
-    this.#context.submit({ kind: 'TransferRequested', requestId: SHUTDOWN_TRANSFER_ID, to: null });
+    this.#context.submit({ kind: 'TransferRequested', requestId: OWN_TRANSFER_ID, to: null });
   }
 
   onOutput({ reconfigured, transferred, status }: OutputSummary): void {
@@ -66,7 +70,7 @@ export class AdminRequests {
     }
     for (const { requestIds, leader, term } of transferred) {
       for (const requestId of requestIds) {
-        if (requestId === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
+        if (requestId === OWN_TRANSFER_ID) this.isTransferring = false;
         else this.#settle(requestId, { ok: true, leader, term });
       }
     }
@@ -74,7 +78,7 @@ export class AdminRequests {
 
   /** Handles a rejection from the core. Returns true if the request will be retried instead. */
   deferIfBlocked(requestId: number, { reason }: RejectedRequests): boolean {
-    if (requestId === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
+    if (requestId === OWN_TRANSFER_ID) this.isTransferring = false;
     const isBlocked = this.#submittedChanges.delete(requestId) && reason === 'ConfigInProgress';
     const pending = this.#context.pending.find(requestId);
     if (!isBlocked || !pending || this.#submittedChanges.size > 0) return false;
@@ -107,4 +111,8 @@ export class AdminRequests {
 const CHANGE_TIMED_OUT = errorReply(
   'CONFIG_IN_PROGRESS',
   'the membership change timed out waiting for other changes to finish; retry it',
+);
+const LEARNER_FULL = errorReply(
+  'NOT_READY',
+  'cannot promote a learner whose disk is full; free up space on that disk, and retry',
 );

@@ -9,7 +9,7 @@ export type SnapshotEvent = { readonly inputs: readonly Input[] } & (
   | { readonly kind: 'failed'; readonly reason: string }
   /** `damaged`: the received file failed verification, so the leader sends it again. */
   | { readonly kind: 'received' | 'damaged'; readonly snapshot: Snapshot; readonly from: NodeId }
-  /** `sent`: the follower has the whole file. `lost`: the file is gone, so another one is sent. */
+  /** `sent`: the follower has the whole file. `lost`: the file is gone or outdated, so another is sent. */
   | { readonly kind: 'sent' | 'lost'; readonly snapshot: Snapshot; readonly to: NodeId }
 );
 

@@ -1,12 +1,18 @@
 import { isSameSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
-import type { NodeId } from '../../raft/types.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
+import { isFullDisk } from '../space/reclaimer.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { SnapshotEvent } from './events.ts';
 
 /** The flow control window: the number of chunks that the leader may have in flight. */
 const CREDIT_CHUNKS = 8;
+/** An install also needs a new log segment, and may add checksums to the rows of the database. */
+const INSTALL_OVERHEAD_BYTES = 2 << 20;
+const DATABASE_GROWTH = 1.1;
+/** The wait after a write has failed for lack of space. Resuming rewrites the partial file. */
+const RETRY_MS = 5000;
 
 /** A snapshot chunk from this node's current leader. */
 export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'InstallSnapshot'> };
@@ -15,10 +21,16 @@ export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'
  * Writes the chunks of a leader's snapshot in order, and acknowledges the offset reached. A chunk
  * at any other offset (after a loss, or because it is a duplicate, late, or from another snapshot)
  * is not written, and the reply asks the leader to resume at the expected offset.
+ *
+ * While the disk has no room for the snapshot and the database that is built from it, the replies
+ * grant no credit. The leader then sends only probes, and the transfer continues once there is room.
  */
 export class SnapshotReceiver {
   readonly #context: SnapshotContext;
   #current: { readonly snapshot: Snapshot; readonly download: SnapshotDownload } | null = null;
+  /** The index of the last snapshot for which a lack of space was logged. */
+  #reportedIndex = 0;
+  #retryAt: Millis = Number.NEGATIVE_INFINITY;
 
   constructor(context: SnapshotContext) {
     this.#context = context;
@@ -46,21 +58,60 @@ export class SnapshotReceiver {
   }
 
   async receive({ from, message }: SnapshotChunk): Promise<SnapshotEvent | null> {
-    const { snapshot, offset, chunk } = message;
+    const { snapshot } = message;
     if (snapshot.index <= this.#context.getStatus().commit) {
       await this.#abandon();
       this.#reply(from, snapshot, snapshot.bytes, 'complete');
       return null;
     }
-    const download = await this.#open(snapshot, from);
-    const isNext = chunk.length > 0 && offset === download.offset;
-    if (isNext) await download.write(chunk);
-    const receivedBytes = download.offset;
+    const outcome = await this.#write({ from, message });
+    const current = this.#current;
+    const download =
+      current && isSameSnapshot(current.snapshot, snapshot) ? current.download : null;
+    const receivedBytes = download?.offset ?? 0;
     const { incoming } = this.#context.traffic;
     if (incoming) incoming.done = receivedBytes;
-    if (receivedBytes === snapshot.bytes) return this.#finish(download, snapshot, from);
-    this.#reply(from, snapshot, receivedBytes, isNext ? 'continue' : 'resume');
+    if (outcome === 'no-room') this.#reply(from, snapshot, receivedBytes, 'resume', false);
+    else if (download?.offset === snapshot.bytes) return this.#finish(download, snapshot, from);
+    else this.#reply(from, snapshot, receivedBytes, outcome);
     return null;
+  }
+
+  /** Writes the chunk if it is the next one, and if the disk has room for the rest. */
+  async #write({ from, message }: SnapshotChunk): Promise<'continue' | 'resume' | 'no-room'> {
+    const { snapshot, offset, chunk } = message;
+    const { clock, logger } = this.#context;
+    if (clock.now() < this.#retryAt) return 'no-room';
+    try {
+      const download = await this.#open(snapshot, from);
+      if (!(await this.#checkRoom(snapshot, download.offset))) return 'no-room';
+      if (chunk.length === 0 || offset !== download.offset) return 'resume';
+      await download.write(chunk);
+      return 'continue';
+    } catch (reason) {
+      if (!isFullDisk(reason)) throw reason;
+      this.#retryAt = clock.now() + RETRY_MS;
+      logger.warn('snapshot.interrupted', { index: snapshot.index, reason: reason.message });
+      await this.#abandon();
+      return 'no-room';
+    }
+  }
+
+  async #checkRoom({ index, bytes }: Snapshot, receivedBytes: number): Promise<boolean> {
+    const { space, store, logger, isBuiltInMachine } = this.#context;
+    if (!space) return true;
+    // The install removes the current database file first.
+    const database = isBuiltInMachine ? bytes * DATABASE_GROWTH - space.gauges.get('fileBytes') : 0;
+    const required =
+      bytes - receivedBytes + Math.ceil(Math.max(0, database)) + INSTALL_OVERHEAD_BYTES;
+    const { free } = space.measure();
+    space.gauges.set({ awaitedBytes: free < required ? required : 0 });
+    if (free >= required) return true;
+    if (index === this.#reportedIndex) return false;
+    this.#reportedIndex = index;
+    logger.error('snapshot.no-space', { index, bytes, free, required });
+    await store.removeFallback();
+    return false;
   }
 
   async #open(snapshot: Snapshot, from: NodeId): Promise<SnapshotDownload> {
@@ -97,6 +148,7 @@ export class SnapshotReceiver {
   #clear(): void {
     this.#current = null;
     this.#context.traffic.incoming = null;
+    this.#context.space?.gauges.set({ awaitedBytes: 0 });
   }
 
   #reply(
@@ -104,9 +156,10 @@ export class SnapshotReceiver {
     { index, checksum }: Snapshot,
     offset: number,
     result: Message<'InstallSnapshotReply'>['result'],
+    hasRoom = true,
   ): void {
     const { chunkBytes, getStatus } = this.#context;
-    const granted = offset + CREDIT_CHUNKS * chunkBytes;
+    const granted = offset + (hasRoom ? CREDIT_CHUNKS * chunkBytes : 0);
     const { term } = getStatus();
     const kind = 'InstallSnapshotReply';
     // If this reply is lost, the leader probes again.

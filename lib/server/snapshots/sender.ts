@@ -86,6 +86,9 @@ export class SnapshotSender {
     const { snapshot } = this.action;
     if (this.#isStopped || index !== snapshot.index || checksum !== snapshot.checksum) return;
     if (result === 'complete') return this.#finish(true);
+    // The log is kept for a transfer, so one that waits for disk space must not hold it back.
+    const isOutdated = (this.#context.store.newest?.index ?? 0) > snapshot.index;
+    if (granted <= offset && isOutdated) return this.#finish(false);
     if (offset > this.#progress.done) this.#acknowledge(offset, result === 'continue');
     // The follower has discarded data, after a failed checksum or a restart.
     else if (result === 'resume' && offset < this.#progress.done) this.#rewind(offset);

@@ -7,6 +7,9 @@ const MARGIN_SHARE = 1 / 8;
 const MARGIN_BYTES_MIN = 2 * MIB;
 const MARGIN_BYTES_MAX = 64 * MIB;
 
+/** On a nearly full disk, the change history keeps this share of the free space, at least 1 MiB. */
+const HISTORY_SHARE = 1 / 64;
+
 /** A written byte is stored at once in the log, the table of keys and the change history. */
 const IMMEDIATE_COPIES = 3;
 /**
@@ -43,30 +46,40 @@ export type Budget = {
   readonly isExhausted: boolean;
 };
 
+/** Returns the size to which a node that is low on space trims its change history. */
+export function historyBytesWhenLow(free: number): number {
+  return Math.max(MIB, free * HISTORY_SHARE);
+}
+
 /**
  * Computes a node's budget.
  *
  * @param database null for a custom state machine, whose next snapshot is assumed to be as large as
  * its last one.
  * @param neighbors the `working` space of each other node on the same file system.
+ * @param awaited the free space that a snapshot from the leader is waiting for.
  */
 export function computeBudget(
   disk: DiskUsage,
   database: StorageUsage | null,
   neighbors: readonly number[],
+  awaited = 0,
 ): Budget {
   const { free, newestSnapshot, reserve } = disk;
   const unflushed = database?.unflushedBytes ?? 0;
-  const snapshot = database ? database.usedBytes + unflushed / 2 : newestSnapshot;
+  const trimmable = Math.max(0, (database?.historyBytes ?? 0) - historyBytesWhenLow(free));
+  // A snapshot flushes the journal first, and the history is trimmed before space runs out.
+  const snapshot = database
+    ? Math.max(0, database.usedBytes - database.journalBytes - trimmable) + unflushed / 2
+    : newestSnapshot;
   // An older snapshot can be removed first, and a copy in progress already holds its space.
   const available = disk.snapshots - newestSnapshot + (database?.copyBytes ?? 0);
   // The snapshot replaces a smaller one, and there must be space for another one afterwards.
   const snapshotGrowth = Math.max(0, snapshot - newestSnapshot);
   const working = Math.ceil(unflushed + Math.max(0, snapshot - available) + snapshotGrowth);
   const margin = Math.min(MARGIN_BYTES_MAX, Math.max(MARGIN_BYTES_MIN, disk.size * MARGIN_SHARE));
-  const required = Math.ceil(
-    neighbors.reduce((sum, bytes) => sum + bytes + margin / 4, working + margin),
-  );
+  const shared = neighbors.reduce((sum, bytes) => sum + bytes + margin / 4, working + margin);
+  const required = Math.ceil(Math.max(shared, awaited));
   const headroom = free - required;
   const nodes = neighbors.length + 1;
   return {
@@ -78,8 +91,9 @@ export function computeBudget(
     writable: Math.max(0, Math.ceil(headroom / (TOTAL_COPIES * nodes))),
     largestWrite: Math.max(0, Math.floor((free - margin / 4) / (IMMEDIATE_COPIES * nodes))),
     // The other nodes on this file system, if any, are not known until they report.
-    isTight: free < AMPLE_BYTES + TOTAL_COPIES * working,
-    isLow: headroom < 2 * margin,
+    isTight: free < AMPLE_BYTES + TOTAL_COPIES * (working + trimmable) + awaited,
+    // Until it is trimmed, the history takes space in two snapshots of each node.
+    isLow: headroom < 2 * (margin + trimmable * nodes),
     isExhausted: reserve !== null && free + reserve < EXHAUSTED_BYTES,
   };
 }

@@ -1,14 +1,14 @@
 import type { NodeId } from '../../raft/types.ts';
 import type { MetricValues } from '../../util/metrics.ts';
 
-/** The limit because of which growing writes are rejected. */
+/** A limit that a node has reached. */
 export type SpaceLimit = 'disk' | 'quota';
 
 /** The `space` field of the `status` reply. All sizes are in bytes. */
 export type SpaceStatus = {
   /** Omitted if the file system does not report its size. */
   readonly free?: number;
-  /** The free space below which this node needs growing writes to be rejected. */
+  /** The free space below which this node's disk counts as full. */
   readonly required: number;
   /** `stored` and `quota` are omitted if no quota is set. */
   readonly stored?: number;
@@ -29,6 +29,10 @@ const GAUGES = [
   'overQuotaNode',
   /** 1 while snapshots must keep as little of the log as possible. */
   'isReclaiming',
+  /** The highest applied index at which the disk is known to have room. */
+  'roomAtIndex',
+  /** The free space that a snapshot from the leader is waiting for, or 0. The Raft thread sets it. */
+  'awaitedBytes',
   'fileBytes',
   'usedBytes',
   'defragmentations',

@@ -1,9 +1,11 @@
 import type { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
+import { isQuorum, quorumValue, votersOf } from '../../raft/membership/quorum.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
 import type { ServiceContext } from '../context.ts';
 import type { OutputSummary } from '../output-summary.ts';
 import { WriteLedger } from './ledger.ts';
+import { type ClusterSpace, findSuccessors } from './quorum.ts';
 import type { SpaceReport } from './reports.ts';
 
 /** The space that a write takes in addition to its request, for headers in the log and database. */
@@ -13,15 +15,15 @@ const WRITE_OVERHEAD_BYTES = 64;
  * its state, because it may be a delete.
  */
 const SMALL_REQUEST_BYTES = 1024;
+/** The ledger does not wait longer for a node that falls behind, as one with a full disk does. */
+const LEDGER_ENTRIES_MAX = 100_000;
 /** After a rejection, every write is examined individually for this long. */
 const EXAMINE_MS = 1000;
 /** A rejection marks the quota as reached for this long, unless the stored data shrinks. */
 const QUOTA_REACHED_MS = 60_000;
 
 /** The latest measurements on which the guard bases its decisions. */
-export type SpaceLimits = {
-  /** The report of this node, and of each other member that is short of space. */
-  readonly reports: ReadonlyMap<NodeId, SpaceReport>;
+export type SpaceLimits = ClusterSpace & {
   /** Whether this node has no space for a write of any kind. */
   readonly isExhausted: boolean;
 };
@@ -39,13 +41,14 @@ export type GuardContext = Pick<ServiceContext, 'clock' | 'identity' | 'stateMac
  * Decides on the leader whether there is space for a write, before the write is proposed. Applying
  * an entry therefore never depends on a disk or a setting.
  *
- * A write that does not fit gets `NO_SPACE`, which is final. A write that may fit once the writes in
- * progress are measured gets `BUSY`, which clients retry.
+ * A write must fit on the disks of the leader and of a quorum of voters. If it does not, it gets
+ * `NO_SPACE`, which is final. If it may fit once the writes in progress are measured, or under
+ * another leader, it gets `BUSY`, which clients retry.
  */
 export class SpaceGuard {
   readonly #context: GuardContext;
   readonly #ledger = new WriteLedger();
-  #limits: SpaceLimits = { reports: new Map(), isExhausted: false };
+  #limits: SpaceLimits | null = null;
   /** The term in which this node is the leader, or null. */
   #term: Term | null = null;
   /** The last log index when this node became the leader. */
@@ -77,13 +80,13 @@ export class SpaceGuard {
   update(limits: SpaceLimits): void {
     const { clock, stateMachine, quotaBytes } = this.#context;
     const { applied } = stateMachine;
-    const reports = [...limits.reports.values()];
+    const { self, configuration, running, reports } = limits;
     const ledger = this.#ledger;
     this.#limits = limits;
-    ledger.forget(Math.min(applied, ...reports.map((report) => report.applied)));
-    const ends = reports.map((report) => {
-      return report.isFull ? 0 : ledger.totalAt(report.applied) + report.writable;
-    });
+    const measured = [...reports.values()].map((report) => report.applied);
+    ledger.forget(Math.max(Math.min(applied, ...measured), applied - LEDGER_ENTRIES_MAX));
+    const endOf = (id: NodeId): number => (running.has(id) ? this.#endOf(reports.get(id)) : 0);
+    const ends = [endOf(self), quorumValue(configuration, endOf)];
     const stored = this.#storedBytes;
     if (stored !== null) {
       ends.push(applied < this.#inheritedIndex ? 0 : ledger.totalAt(applied) + quotaBytes - stored);
@@ -92,13 +95,19 @@ export class SpaceGuard {
     this.#openUntil = mustExamine ? 0 : Math.min(...ends);
   }
 
+  /** Returns the total of the ledger up to which writes certainly fit on a node's disk. */
+  #endOf(report: SpaceReport | undefined): number {
+    if (!report) return Number.POSITIVE_INFINITY;
+    return report.isFull ? 0 : this.#ledger.totalAt(report.applied) + report.writable;
+  }
+
   onOutput({ status, accepted, rejected }: OutputSummary): void {
     const term = status.leader === this.#context.identity.node ? status.term : null;
     if (term !== this.#term) {
       this.#term = term;
       this.#inheritedIndex = status.last;
       this.#ledger.reset(status.last);
-      this.update(this.#limits);
+      if (this.#limits) this.update(this.#limits);
     }
     for (const { requestIds } of accepted) this.#ledger.settle(requestIds.at(-1) ?? 0, status.last);
     for (const { requestIds } of rejected) this.#ledger.settle(requestIds.at(-1) ?? 0, status.last);
@@ -122,7 +131,7 @@ export class SpaceGuard {
       this.#ledger.add(bytes, write);
       return null;
     }
-    if (error === MEASURING) return error;
+    if (error.code === 'BUSY') return error;
     this.#rejectedAt = clock.now();
     this.#openUntil = 0;
     // `NO_SPACE` would be wrong if an earlier attempt is in the log and has yet to be applied.
@@ -144,18 +153,36 @@ export class SpaceGuard {
   }
 
   #examine(request: Request, bytes: number): ErrorReply | null {
-    const { stateMachine, identity } = this.#context;
-    if (this.#limits.isExhausted) return diskExhausted(identity.node);
+    const limits = this.#limits;
+    if (limits === null) return null;
+    const { stateMachine } = this.#context;
     const mayGrow = stateMachine.mayGrow?.(request) ?? request.frame.length > SMALL_REQUEST_BYTES;
-    if (!mayGrow) return null;
-    let isMeasuring = false;
-    for (const [node, report] of this.#limits.reports) {
-      if (report.isFull) return diskFull(node, report);
-      // One write may exceed `writable`, or else large writes would never use up the headroom.
-      if (this.#bytesAfter(report.applied) >= report.writable) isMeasuring = true;
-      else if (bytes > report.largestWrite) return writeTooLarge(node, report, bytes);
-    }
-    return this.#checkQuota(request) ?? (isMeasuring ? MEASURING : null);
+    if (!mayGrow && !limits.isExhausted) return null;
+    if (findSuccessors(limits).length > 0) return HANDING_OVER;
+    if (limits.isExhausted) return diskExhausted(limits.self);
+    const errors = [this.#checkDisk(limits, limits.self, bytes), this.#checkQuorum(limits, bytes)];
+    const final = errors.find((error) => error !== null && error !== MEASURING);
+    return final ?? this.#checkQuota(request) ?? (errors.includes(MEASURING) ? MEASURING : null);
+  }
+
+  #checkQuorum(limits: SpaceLimits, bytes: number): ErrorReply | null {
+    const { configuration, running } = limits;
+    const voters = votersOf(configuration).filter((id) => running.has(id));
+    const errors = new Map(voters.map((id) => [id, this.#checkDisk(limits, id, bytes)]));
+    if (isQuorum(configuration, (id) => errors.get(id) === null)) return null;
+    const mayFit = (id: NodeId): boolean => errors.get(id) === null || errors.get(id) === MEASURING;
+    if (isQuorum(configuration, mayFit)) return MEASURING;
+    // If no disk is to blame, too few voters are running, which is not for the guard to report.
+    return [...errors].find(([id]) => !mayFit(id))?.[1] ?? null;
+  }
+
+  #checkDisk({ reports }: SpaceLimits, node: NodeId, bytes: number): ErrorReply | null {
+    const report = reports.get(node);
+    if (!report) return null;
+    if (report.isFull) return diskFull(node, report);
+    // One write may exceed `writable`, or else large writes would never use up the headroom.
+    if (this.#bytesAfter(report.applied) >= report.writable) return MEASURING;
+    return bytes > report.largestWrite ? writeTooLarge(node, report, bytes) : null;
   }
 
   #checkQuota(request: Request): ErrorReply | null {
@@ -187,6 +214,11 @@ export class SpaceGuard {
 const MEASURING = errorReply(
   'BUSY',
   'little space is left, and the writes in progress must be stored first; retry with backoff',
+);
+
+const HANDING_OVER = errorReply(
+  'BUSY',
+  "the leader's disk is full, so it is transferring leadership; retry with backoff",
 );
 
 function diskFull(node: NodeId, { free, required }: SpaceReport): ErrorReply {

@@ -6,14 +6,18 @@ import {
   type Request,
 } from '../../protocol/client/request.ts';
 import type { PeerMessage } from '../../protocol/peer/envelope.ts';
+import type { Input } from '../../raft/input.ts';
+import { votersOnly } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import type { ServiceContext } from '../context.ts';
 import type { OutputSummary } from '../output-summary.ts';
+import { OWN_TRANSFER_ID } from '../requests/admin.ts';
 import { Timer } from '../timer.ts';
 import { type Budget, computeBudget } from './budget.ts';
 import { SpaceGuard } from './guard.ts';
+import { type ClusterSpace, findSuccessors } from './quorum.ts';
 import { isFullDisk, Reclaimer, type ReclaimerContext } from './reclaimer.ts';
 import { type SpaceReport, SpaceReports } from './reports.ts';
 
@@ -27,13 +31,19 @@ const TIGHT_CHECK_MS = 25;
  */
 const GRACE_MS_MIN = 250;
 const GRACE_MS_MAX = 2000;
+/** A transfer that fails has blocked all writes meanwhile, so the next attempt waits this long. */
+const TRANSFER_RETRY_MS = 5000;
 
 export type SpaceContext = Pick<ServiceContext, 'identity' | 'network'> &
-  Omit<ReclaimerContext, 'onReclaimed'>;
+  Omit<ReclaimerContext, 'onReclaimed'> & {
+    /** Passes an input to the Raft core. */
+    readonly submit: (input: Input) => void;
+  };
 
 /**
  * Keeps a node from filling its disk (docs/disk-space.md). It measures the free space, exchanges
- * reports with the other nodes, and passes the results to the guard and the reclaimer.
+ * reports with the other nodes, and passes the results to the guard and the reclaimer. A leader that
+ * is out of space transfers leadership if a quorum is not.
  */
 export class SpaceManager {
   readonly guard: SpaceGuard;
@@ -48,6 +58,7 @@ export class SpaceManager {
   #nextCheckAt: Millis = Number.POSITIVE_INFINITY;
   /** The time since which this node has had no headroom, or null if it has some. */
   #shortSince: Millis | null = null;
+  #lastTransfer = { term: 0, at: 0, attempts: 0 };
   #isStopped = false;
 
   constructor(context: SpaceContext) {
@@ -72,14 +83,22 @@ export class SpaceManager {
   }
 
   onOutput(output: OutputSummary): void {
+    const previous = this.#status;
     this.#status = output.status;
     this.guard.onOutput(output);
+    if (output.status.configuration !== previous?.configuration) this.#publish();
   }
 
   onLink({ peer, up }: LinkEvent): void {
     if (up) this.#connectedPeers.add(peer);
     else this.#connectedPeers.delete(peer);
+    this.#publish();
     this.checkSoon();
+  }
+
+  isFullLearner(id: NodeId): boolean {
+    const isLearner = this.#status?.configuration.learners.includes(id) ?? false;
+    return isLearner && this.#reports.byNode.get(id)?.isFull === true;
   }
 
   onPeerMessage(message: PeerMessage): void {
@@ -120,7 +139,7 @@ export class SpaceManager {
     const neighbors = [...this.#reports.byNode.values()]
       .filter((report) => report.volume === volume)
       .map(({ working }) => working);
-    const budget = computeBudget(disk, usage, neighbors);
+    const budget = computeBudget(disk, usage, neighbors, gauges.get('awaitedBytes'));
     const { required, working, writable, largestWrite, headroom, margin } = budget;
     const { free } = disk;
     const wasFull = this.#own?.report.isFull ?? false;
@@ -137,6 +156,8 @@ export class SpaceManager {
     if (!this.#reclaimer.isRunning || disk.reserve === null) space.volume.fillReserve();
     gauges.set({ free, required, fileBytes: usage?.fileBytes ?? 0 });
     gauges.set({ usedBytes: usage?.usedBytes ?? 0 });
+    if (headroom > 0 && !isFull) gauges.set({ roomAtIndex: budget.isTight ? applied : Infinity });
+    else gauges.set({ roomAtIndex: 0 });
     if (isFull && !wasFull) this.#context.logger.error('space.full', { free, required });
     if (wasFull && !isFull) this.#context.logger.info('space.available', { free, required });
   }
@@ -151,10 +172,13 @@ export class SpaceManager {
   #publish(): void {
     if (this.#own === null) return;
     const { identity, space, stateMachine, logger } = this.#context;
-    const members = this.#status?.configuration.members ?? [];
-    this.#reports.prune((node) => members.some(({ id }) => id === node));
+    const configuration = this.#status?.configuration ?? votersOnly([]);
+    this.#reports.prune((node) => configuration.members.some(({ id }) => id === node));
     const reports = new Map([[identity.node, this.#own.report], ...this.#reports.byNode]);
-    this.guard.update({ reports, isExhausted: this.#own.budget.isExhausted });
+    const running = new Set([identity.node, ...this.#connectedPeers]);
+    const cluster = { self: identity.node, configuration, running, reports };
+    this.guard.update({ ...cluster, isExhausted: this.#own.budget.isExhausted });
+    this.#transferIfFull(cluster);
     const [fullNode = 0] = [...reports].find(([, { isFull }]) => isFull) ?? [];
     const stored = stateMachine.managedStorage?.storedBytes ?? space.gauges.get('stored');
     const quota = stateMachine.managedStorage ? space.quotaBytes : 0;
@@ -168,6 +192,20 @@ export class SpaceManager {
     });
     if (isQuotaReached && !wasQuotaReached) logger.error('quota.reached', { stored, quota });
     if (wasQuotaReached && !isQuotaReached) logger.info('quota.available', { stored, quota });
+  }
+
+  #transferIfFull(cluster: ClusterSpace): void {
+    const { clock, submit } = this.#context;
+    if (this.#status?.leader !== cluster.self) return;
+    const [{ term }, last] = [this.#status, this.#lastTransfer];
+    const successors = findSuccessors(cluster);
+    if (successors.length === 0) return;
+    if (term === last.term && clock.now() < last.at + TRANSFER_RETRY_MS) return;
+    this.#lastTransfer = { term, at: clock.now(), attempts: last.attempts + 1 };
+    // Without a target, the core picks the first voter that is ready, which is faster.
+    const isAnySuitable = successors.length === cluster.configuration.voters.length - 1;
+    const to = isAnySuitable ? null : (successors[last.attempts % successors.length] as NodeId);
+    submit({ kind: 'TransferRequested', requestId: OWN_TRANSFER_ID, to });
   }
 
   /** Handles a `defrag` request. The promise never rejects. */

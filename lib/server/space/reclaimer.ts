@@ -4,12 +4,10 @@ import { StorageError } from '../../util/errors.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
 import type { ServiceContext } from '../context.ts';
 import type { Snapshotter } from '../snapshots/snapshotter.ts';
-import { type Budget, computeBudget } from './budget.ts';
+import { type Budget, computeBudget, historyBytesWhenLow } from './budget.ts';
 import type { NodeSpace } from './node-space.ts';
 
 const MIB = 1 << 20;
-/** On a nearly full disk, the change history keeps this share of the free space, at least 1 MiB. */
-const HISTORY_SHARE = 1 / 64;
 /** On a nearly full disk, a copy is worthwhile if it frees this much, and this share of its size. */
 const GAIN_BYTES_MIN = MIB / 4;
 const GAIN_SHARE = 1 / 8;
@@ -81,7 +79,7 @@ export class Reclaimer {
     this.#isLow = isLow;
     this.#publish();
     if (this.#requestedRounds === 0) {
-      storage?.limitHistory(isLow ? Math.max(MIB, free * HISTORY_SHARE) : Infinity);
+      storage?.limitHistory(isLow ? historyBytesWhenLow(free) : Infinity);
     }
     const factor = isFull ? FULL_COOLDOWN_FACTOR : COOLDOWN_FACTOR;
     const cooldownMs = Math.max(COOLDOWN_MS_MIN, factor * this.#lastEnd.durationMs);

@@ -9,8 +9,8 @@ import { pack } from '../../protocol/msgpack/encode.ts';
 import { encodeRaftMessage, OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import type { Entry } from '../../raft/log/entry.ts';
-import { isMember, votersOnly } from '../../raft/membership/quorum.ts';
-import { REQUIRES_SYNC } from '../../raft/message.ts';
+import { isMember, isVoter, votersOnly } from '../../raft/membership/quorum.ts';
+import { type Envelope, REQUIRES_SYNC } from '../../raft/message.ts';
 import type { LogWrite, Output } from '../../raft/output.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -133,6 +133,7 @@ export class ClusterChecker {
       `n${id} restored a snapshot at index ${index} that no node has taken`,
     );
     this.coverage.installed += 1;
+    (this.#nodes.get(id) as NodeChecker).applied = index;
   }
 
   /** Checks that an entry produces the same reply on every node. */
@@ -165,6 +166,14 @@ class NodeChecker implements ObservedNode {
   #clock = new LogTimeChecker();
   /** Messages that are waiting for fsync. They must be sent in this order. */
   #awaitingSync: OutgoingMessage[] = [];
+  /**
+   * The acknowledgements of a learner, which also wait until `index` is applied. Other messages may
+   * overtake them, and a later one may replace them.
+   */
+  #awaitingApply: { readonly outgoing: OutgoingMessage; readonly index: Index }[] = [];
+  /** The last index that the state machine has applied. */
+  applied: Index = 0;
+  #latest = { version: 1, isVoter: false };
   /** The last rev that the current process published, or null before the first. */
   #publishedRev: number | null = null;
   /** The revs of restored snapshots. Published changes may skip ahead to follow any of them. */
@@ -200,6 +209,7 @@ class NodeChecker implements ObservedNode {
     this.disk = isUnchanged ? disk : found;
     this.#pendingWrites = [];
     this.#awaitingSync = [];
+    this.#awaitingApply = [];
     this.#publishedRev = null;
     this.#snapshotRevs = [];
     this.log = this.disk.log.upTo(this.disk.log.last);
@@ -207,6 +217,7 @@ class NodeChecker implements ObservedNode {
 
   onStart(state: RaftState): void {
     checkState(state);
+    this.applied = state.applyingIndex;
     this.#clock = new LogTimeChecker(state.now);
     this.#previousState = summarizeState(state);
   }
@@ -246,35 +257,47 @@ class NodeChecker implements ObservedNode {
     oracle.versions.checkUse(id, version);
     if (state.snapshot) oracle.versions.checkSnapshot(id, state.snapshot);
     for (const envelope of messages) oracle.checkSend(this, { envelope, ackedHash: null });
-    for (const envelope of messagesAfterSync) {
-      const { message: m } = envelope;
-      const isAck =
-        m.kind === 'AppendEntriesReply' && m.result === 'matched' && m.term === state.hard.term;
-      const ackedHash = isAck ? this.log.hashAt(m.index) : null;
-      this.#awaitingSync.push({ envelope, ackedHash, version });
-    }
+    this.#latest = { version, isVoter: isVoter(state.configuration, id) };
+    for (const envelope of messagesAfterSync) this.#expectSend(envelope, state);
+  }
+
+  #expectSend(envelope: Envelope, { hard, commit }: RaftState): void {
+    const { message: m } = envelope;
+    const isAck = m.kind === 'AppendEntriesReply' && m.result === 'matched';
+    const ackedHash = isAck && m.term === hard.term ? this.log.hashAt(m.index) : null;
+    const outgoing = { envelope, ackedHash, version: this.#latest.version };
+    if (!isAck || this.#latest.isVoter) this.#awaitingSync.push(outgoing);
+    else this.#awaitingApply.push({ outgoing, index: Math.min(m.index, commit) });
   }
 
   /** Checks a message as it is sent. If it requires fsync, its data must be durable by now. */
   checkSend(to: NodeId, frames: readonly Uint8Array[]): void {
     const { id } = this;
-    const kind = readOpcode(frames);
-    if (!SYNC_OPCODES.has(kind)) return;
-    const outgoing = this.#awaitingSync.shift();
-    const { envelope } = outgoing ?? {};
-    invariant(
-      outgoing !== undefined && envelope?.to === to && OPCODES[envelope.message.kind] === kind,
-      `n${id} sent n${to} a message that requires fsync out of order, or without deciding it`,
-    );
+    if (!SYNC_OPCODES.has(readOpcode(frames))) return;
     const incarnation = initialIncarnation(id, this.#checker.disksBefore);
     const identity = { cluster: CLUSTER, node: id, incarnation };
-    const [header = Buffer.alloc(0)] = encodeRaftMessage(envelope, identity, outgoing.version);
-    const matchesCoreOutput = frames[0] !== undefined && Buffer.compare(frames[0], header) === 0;
-    invariant(
-      matchesCoreOutput,
-      `n${id} sent n${to} a different message than its Raft core produced`,
+    const isSent = ({ envelope }: OutgoingMessage, version?: number): boolean => {
+      const [header = Buffer.alloc(0)] = encodeRaftMessage(envelope, identity, version);
+      return envelope.to === to && Buffer.compare(frames[0] as Uint8Array, header) === 0;
+    };
+    const [next] = this.#awaitingSync;
+    if (next && isSent(next, next.version)) {
+      this.#awaitingSync.shift();
+      return this.#checker.oracle.checkSend(this, next);
+    }
+    const at = this.#awaitingApply.findIndex(({ outgoing }) =>
+      isSent(outgoing, this.#latest.version),
     );
-    this.#checker.oracle.checkSend(this, outgoing);
+    const delayed = this.#awaitingApply.splice(0, at + 1).at(-1);
+    invariant(
+      delayed !== undefined,
+      `n${id} sent n${to} a message that requires fsync out of order, or without deciding it`,
+    );
+    invariant(
+      this.#latest.isVoter || this.applied >= delayed.index,
+      `n${id} is a learner, but acknowledged entry ${delayed.index} before it applied that`,
+    );
+    this.#checker.oracle.checkSend(this, delayed.outgoing);
   }
 
   /**
@@ -336,6 +359,7 @@ class NodeChecker implements ObservedNode {
       );
       this.#checker.oracle.checkApply(this, result.index);
       this.#checker.checkReply(id, result);
+      this.applied = result.index;
     });
   }
 }

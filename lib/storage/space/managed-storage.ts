@@ -4,8 +4,11 @@ import type { Request } from '../../protocol/client/request.ts';
 export type StorageUsage = {
   /** The size of the database file. */
   readonly fileBytes: number;
-  /** The part of the file that is in use, which is about the size of a snapshot. */
+  /** The part of the file that is in use. */
   readonly usedBytes: number;
+  /** The parts of `usedBytes` that `flush` removes, and that `limitHistory` can reduce. */
+  readonly journalBytes: number;
+  readonly historyBytes: number;
   /** An estimate of the space that flushing the buffered writes needs. */
   readonly unflushedBytes: number;
   /** The size of the copy that a defragmentation in progress has written so far. */
@@ -16,7 +19,7 @@ export type StorageUsage = {
 
 /** The storage of a state machine whose space the node measures and reclaims. */
 export interface ManagedStorage {
-  /** Null while a snapshot is being installed. */
+  /** Null while a snapshot is being installed, and once the state machine is closing. */
   readonly usage: StorageUsage | null;
 
   /** The total size of the keys and values. It is null unless a quota is set. */

@@ -1,4 +1,4 @@
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { appendFileSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +6,9 @@ import { setTimeout } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { Client, RaftmqError } from '../../../lib/client/client.ts';
 import type { SpaceStatus } from '../../../lib/server/space/gauges.ts';
+import { command } from '../../unit/cli/command.ts';
 import { retryUntilDone, TestCluster } from '../cluster.ts';
+import { until, untilVoters } from '../members.ts';
 
 const TIMEOUT = { timeoutMs: 30_000 };
 
@@ -17,7 +19,8 @@ const TIMEOUT = { timeoutMs: 30_000 };
 async function startOnSmallDisk(t: ExecutionContext, nodes: number, mebibytes: number, below = '') {
   const raft = nodes > 1 ? { election: [1500, 3000] } : {};
   const settings = { raft, wal: { segmentBytes: 16 << 20 } };
-  const cluster = await TestCluster.start({ nodes, settings, deferStart: true });
+  const reserve = Number(below) > nodes ? 1 : 0;
+  const cluster = await TestCluster.start({ nodes, reserve, settings, deferStart: true });
   const disk = join(cluster.data, below);
   t.teardown(async () => {
     for (const id of cluster.ids) await cluster.kill(id).catch(() => {}); // It may not have started.
@@ -30,7 +33,7 @@ async function startOnSmallDisk(t: ExecutionContext, nodes: number, mebibytes: n
     t.log('skipped: mounting a tmpfs requires root on Linux');
     return null;
   }
-  const client = cluster.ensureRunning().client();
+  const client = cluster.ensureRunning(cluster.ids.slice(0, nodes)).client();
   await retryUntilDone(() => client.put('stock', 12, TIMEOUT));
   return { cluster, client, disk };
 }
@@ -63,6 +66,10 @@ async function waitForLimit(client: Client, limit: SpaceStatus['limit']): Promis
   throw new Error(`the limit did not become ${limit}`);
 }
 
+function resize(disk: string, mebibytes: number): void {
+  execFileSync('mount', ['-o', `remount,size=${mebibytes}m`, disk]);
+}
+
 function fillDisk(path: string): void {
   for (const bytes of [1 << 20, 4096]) {
     try {
@@ -73,20 +80,17 @@ function fillDisk(path: string): void {
   }
 }
 
-for (const [where, mebibytes, below, valueBytes] of [
-  ['three nodes share a disk', 192, '', 1_000_000],
-  ['one node has a small disk', 32, '3', 20_000],
-] as const) {
-  test.serial(`writes are rejected, and resume after deletes, if ${where}`, async (t) => {
-    const started = await startOnSmallDisk(t, 3, mebibytes, below);
+test.serial(
+  'writes are rejected, and resume after deletes, if three nodes share a disk',
+  async (t) => {
+    const started = await startOnSmallDisk(t, 3, 192);
     if (!started) return;
     const { cluster, client } = started;
     await retryUntilDone(() => client.request('transfer', { to: 1 }));
-    const { keys, errors } = await writeUntilRejected(cluster.singleNodeClient(2), valueBytes);
+    const { keys, errors } = await writeUntilRejected(cluster.singleNodeClient(2), 1_000_000);
     t.deepEqual(errors, ['NO_SPACE rejected']);
-    t.true(keys.length * valueBytes > (mebibytes << 20) / 64, `only ${keys.length} keys fitted`);
-    const { node } = await waitForLimit(cluster.singleNodeClient(1), 'disk');
-    if (below) t.is(node, 3);
+    t.true(keys.length * 1_000_000 > (192 << 20) / 64, `only ${keys.length} keys fitted`);
+    await waitForLimit(cluster.singleNodeClient(1), 'disk');
 
     const newClient = cluster.client();
     t.is((await newClient.get('stock'))?.value, 12);
@@ -97,8 +101,70 @@ for (const [where, mebibytes, below, valueBytes] of [
       await cluster.caughtUp(id, rev);
       t.notRegex(cluster.log(id), /fatal/);
     }
-  });
-}
+  },
+);
+
+test.serial('a leader with a small disk hands over, falls behind, and catches up', async (t) => {
+  const started = await startOnSmallDisk(t, 3, 32, '3');
+  if (!started) return;
+  const { cluster, client, disk } = started;
+  await retryUntilDone(() => client.transfer(3));
+  const value = randomBytes(100_000);
+  const put = (i: number) => client.put(`junk/${i}`, value, TIMEOUT);
+  for (let i = 0; i < 60; i += 1)
+    await Promise.all(Array.from({ length: 10 }, (_, j) => put(10 * i + j)));
+  t.not((await cluster.singleNodeClient(1).status()).leader, 3);
+  t.is((await waitForLimit(cluster.singleNodeClient(3), 'disk')).node, 3);
+  for (const id of [1, 2]) await cluster.singleNodeClient(id).request('defrag', {}, TIMEOUT);
+
+  const endpoints = ['--endpoints', cluster.address(1).client, '--timeout', '12000'];
+  const { code, lines } = await command('health', ...endpoints).finish();
+  t.is(code, 0);
+  t.regex(`${lines[2]}`, /^node 3 +unhealthy .*behind: .*no space: the disk of node 3 is full/);
+  t.is((await command('health', '--without', '2', ...endpoints).finish()).code, 1);
+  t.is((await fetch(`${cluster.address(3).http}/readyz`)).status, 503);
+
+  resize(disk, 1024);
+  await cluster.caughtUp(3, (await put(0)).rev);
+  await waitForLimit(cluster.singleNodeClient(3), null);
+  t.notRegex(cluster.log(3), /fatal/);
+});
+
+test.serial(
+  'a joiner without room for the snapshot waits, and is promoted once it has',
+  async (t) => {
+    const started = await startOnSmallDisk(t, 1, 32, '2');
+    if (!started) return;
+    const { cluster, client, disk } = started;
+    const value = randomBytes(500_000);
+    const grow = async (): Promise<number> => {
+      for (let i = 0; i < 40; i += 1) await client.put(`junk/${i}`, value, TIMEOUT);
+      await client.request('defrag', { dropHistory: true }, TIMEOUT);
+      return (await client.status()).applied;
+    };
+    await grow();
+    cluster.join(2, 1);
+    await cluster.waitForLog(2, /no space for the snapshot .* needs \d+ bytes, but \d+ are free/);
+    await waitForLimit(cluster.singleNodeClient(1), 'disk');
+    // The waiting transfer must neither block writes nor keep the leader from compacting its log.
+    const snapshot = await grow();
+    await until(
+      'compaction',
+      () => client.status(),
+      ({ first }) => first > snapshot - 20,
+    );
+    await t.throwsAsync(client.promoteMember(2), { code: 'NOT_READY' });
+
+    // Now the snapshot and the database fit, but the node's next snapshot does not.
+    resize(disk, 60);
+    await cluster.caughtUp(2, (await client.status()).rev);
+    await setTimeout(1000);
+    t.is((await client.members()).members[1]?.role, 'learner');
+    resize(disk, 512);
+    await untilVoters(client, [1, 2]);
+    t.notRegex(cluster.log(2), /fatal/);
+  },
+);
 
 test.serial(
   'a node serves, restarts and deletes on a disk that another program filled',

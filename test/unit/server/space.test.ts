@@ -4,6 +4,8 @@ import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { type DatabaseOptions, openDatabase } from '../../../lib/kv/open.ts';
 import { decodePeerMessage, type PeerMessage } from '../../../lib/protocol/peer/envelope.ts';
+import type { Input } from '../../../lib/raft/input.ts';
+import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { OutputSummary } from '../../../lib/server/output-summary.ts';
 import { computeBudget } from '../../../lib/server/space/budget.ts';
 import { SpaceGauges } from '../../../lib/server/space/gauges.ts';
@@ -26,6 +28,7 @@ import { entries, hard, ManualTimer, openLog, settled, write } from '../storage/
 
 const MIB = 1 << 20;
 const GIB = 1024 * MIB;
+const HISTORY = { revs: 100_000, bytes: 256 * MIB };
 const EMPTY_DISK = { reserve: 8 * MIB, log: 0, snapshots: 0, newestSnapshot: 0 };
 
 const put = (key: string, bytes = 1): TestRequest => ({ op: 'put', key, value: 'x'.repeat(bytes) });
@@ -53,30 +56,33 @@ async function open(t: ExecutionContext, options: Partial<DatabaseOptions> = {})
   };
 }
 
-/** The space manager of a node in a cluster of two, on a fake disk. Node 1 leads. */
+/** The space manager of a node on a fake disk. Node 1 leads, and node 9 is a learner. */
 class Node {
   readonly disk: typeof EMPTY_DISK & { free: number; size: number };
   readonly clock = manualClock();
   readonly gauges = new SpaceGauges();
   readonly manager: SpaceManager;
+  readonly submitted: Input[] = [];
+  readonly #voters: readonly number[];
   readonly #machine: StateMachine;
   readonly #proposed: TestRequest[] = [];
   #lastId = 0;
 
   constructor(
     machine: StateMachine,
-    { id = 1, quotaBytes = 0, leader = null as Node | null, size = GIB } = {},
+    { id = 1, quotaBytes = 0, leader = null as Node | null, size = GIB, voters = [1, 2] } = {},
   ) {
     this.disk = { ...EMPTY_DISK, free: size - 124 * MIB, size };
     const identity = { cluster: 'test', node: id, incarnation: 1 };
     const toPeer = (node: number, frames: Uint8Array[]): boolean => {
       const message = decodePeerMessage(frames, { ...identity, node }, { recordBytes: MIB });
-      leader?.manager.onPeerMessage(message as PeerMessage);
+      if (node === 1) leader?.manager.onPeerMessage(message as PeerMessage);
       return true;
     };
     const volume = { ensureFree: () => false, fillReserve: () => {} };
     const { gauges, clock } = this;
     this.#machine = machine;
+    this.#voters = voters;
     this.manager = new SpaceManager({
       clock,
       identity,
@@ -85,18 +91,21 @@ class Node {
       stateMachine: machine,
       space: { gauges, quotaBytes, volumeId: `disk ${id}`, volume, measure: () => this.disk },
       snapshotter: null,
+      submit: (input) => this.submitted.push(input),
       onError: (reason) => {
         throw reason;
       },
     });
-    this.manager.onLink({ peer: 3 - id, up: true } as Parameters<SpaceManager['onLink']>[0]);
+    for (const peer of [...voters, 9]) if (peer !== id) this.manager.onLink({ peer, up: true });
     this.#output([]);
     this.manager.check();
   }
 
   #output(requestIds: number[]): void {
     const last = this.#machine.applied + this.#proposed.length;
-    const status = { leader: 1, term: 1, last, configuration: { members: [{ id: 1 }, { id: 2 }] } };
+    const members = [...this.#voters, 9].map((id) => ({ id }));
+    const configuration = { ...votersOnly(this.#voters), learners: [9], members };
+    const status = { leader: 1, term: 1, last, configuration };
     const output = { status, accepted: [{ requestIds }], rejected: [] };
     this.manager.onOutput(output as unknown as OutputSummary);
   }
@@ -181,7 +190,52 @@ test('writes between two measurements get BUSY before they can fill the disk', a
   t.is(node.offer(put('more')), 'ok');
 });
 
-test("a follower's full disk blocks writes until the follower has been silent", async (t) => {
+test('writes are accepted while a quorum of the running voters has room', async (t) => {
+  const { machine } = await open(t);
+  const voters = [1, 2, 3];
+  const leader = new Node(machine, { voters });
+  const fill = (id: number): void => new Node(machine, { id, leader, voters }).setFree(MIB);
+  fill(9);
+  t.true(leader.manager.isFullLearner(9));
+  fill(2);
+  t.is(leader.offer(put('a')), 'ok');
+  leader.manager.onLink({ peer: 3, up: false });
+  t.deepEqual([leader.offer(put('a')), leader.offer(remove('a'))], ['NO_SPACE', 'ok']);
+  leader.manager.onLink({ peer: 3, up: true });
+  t.is(leader.offer(put('a')), 'ok');
+  fill(3);
+  t.is(leader.offer(put('a')), 'NO_SPACE');
+  t.deepEqual(leader.submitted, []);
+});
+
+test('a full leader transfers leadership only if a quorum has room', async (t) => {
+  const { machine } = await open(t);
+  for (const [voters, full, targets] of [
+    [[1, 2, 3], [], [null]],
+    [[1, 2, 3, 4, 5], [2], [3]],
+    [[1, 2, 3], [2], []],
+    [[1, 2], [], []],
+  ] as const) {
+    const leader = new Node(machine, { voters: [...voters] });
+    for (const id of full) new Node(machine, { id, leader }).setFree(MIB);
+    leader.setFree(MIB);
+    const transfers = targets.map((to) => ({ kind: 'TransferRequested', requestId: 0, to }));
+    t.deepEqual(leader.submitted, transfers);
+    t.is(leader.offer(put('a')), targets.length > 0 ? 'BUSY' : 'NO_SPACE');
+    t.is(leader.offer(remove('a')), 'ok');
+  }
+});
+
+test('overwritten values and history that can be trimmed do not count as required', async (t) => {
+  const { machine, storage } = await open(t, { limits: { ...LIMITS, history: HISTORY } });
+  for (let i = 0; i < 400; i += 1) apply(machine, put(`${i % 50}`, 8000), put('large', 100_000));
+  const disk = { ...EMPTY_DISK, size: GIB, free: 200 * MIB };
+  const { required, margin, isLow } = computeBudget(disk, storage.usage, []);
+  t.true(required - margin < 16 * MIB, `${required - margin} bytes`);
+  t.true(isLow, 'the history must be trimmed while snapshots still fit');
+});
+
+test('a full disk in a cluster of two blocks writes until its node has been silent', async (t) => {
   const { machine } = await open(t);
   const leader = new Node(machine);
   new Node(machine, { id: 2, leader }).setFree(MIB);
@@ -277,7 +331,7 @@ test('a busy node defragments a mostly free file only if that gains over 1 GiB',
     [100 * MIB, 1200 * MIB, 1],
   ] as const) {
     let defragmentations = 0;
-    const usage = { usedBytes, fileBytes, unflushedBytes: 0, copyBytes: 0 };
+    const usage = { usedBytes, fileBytes, journalBytes: 0, historyBytes: 0, unflushedBytes: 0 };
     const defragment = async (): Promise<boolean> => {
       defragmentations += 1;
       usage.fileBytes = usedBytes;
@@ -326,6 +380,21 @@ test('the database keeps writes in memory while its disk is full', async (t) => 
   volume.freeBytes = GIB;
   apply(machine, put('d'));
   t.true(fileBytes() > 2 * MIB);
+});
+
+test('applying pauses when the deferred writes reach their limit, until there is space', async (t) => {
+  const volume = fakeVolume(GIB);
+  const { machine } = await open(t, { volume });
+  volume.freeBytes = 0;
+  let count = 0;
+  for (; count < 100 && !machine.applyPausedUntil; count += 1) apply(machine, put(`${count}`, MIB));
+  t.true(count > 16 && count < 100, `paused after ${count} writes`);
+  await setImmediate();
+  t.truthy(machine.applyPausedUntil);
+  volume.freeBytes = GIB;
+  await machine.applyPausedUntil;
+  apply(machine, put('more'));
+  t.like(machine.read(request({ op: 'get', key: '0' })), { found: true });
 });
 
 test('deferred writes can be flushed once their keys are deleted', async (t) => {

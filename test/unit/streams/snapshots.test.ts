@@ -17,6 +17,7 @@ import { RetentionWarning } from '../../../lib/server/snapshots/retention-warnin
 import { SnapshotSender } from '../../../lib/server/snapshots/sender.ts';
 import { Snapshotter } from '../../../lib/server/snapshots/snapshotter.ts';
 import { SnapshotTransfers } from '../../../lib/server/snapshots/transfers.ts';
+import { SpaceGauges } from '../../../lib/server/space/gauges.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { SnapshotStore } from '../../../lib/storage/snapshot/store.ts';
 import type { Applied } from '../../../lib/storage/state-machine.ts';
@@ -74,7 +75,12 @@ function createSender(store: MemorySnapshots, snapshot: Snapshot, chunkBytes = C
 }
 
 /** Creates the snapshot receiver of node 2. */
-function createReceiver(store = new MemorySnapshots(), commit = 0, chunkBytes = CHUNK_BYTES) {
+function createReceiver(
+  store = new MemorySnapshots(),
+  commit = 0,
+  chunkBytes = CHUNK_BYTES,
+  more = {},
+) {
   const network = new FakeNetwork();
   const traffic = new SnapshotTransfers();
   const configurations = [{ index: 0, configuration: bootstrapConfiguration([]) }];
@@ -85,7 +91,9 @@ function createReceiver(store = new MemorySnapshots(), commit = 0, chunkBytes = 
     store,
     chunkBytes,
     traffic,
+    clock: manualClock(),
     getStatus: () => status,
+    ...more,
   } as unknown as SnapshotContext);
   const receive = async (message: Message<'InstallSnapshot'>) => ({
     event: await receiver.receive({ from: 1, message }),
@@ -120,6 +128,36 @@ async function exchange(
   }
   return events;
 }
+
+test('a follower without room gets no chunk until it has room, and reports that once', async (t) => {
+  const source = new MemorySnapshots();
+  const snapshot = source.add(createSnapshotFile(9, 1000));
+  const [disk, gauges, logged] = [{ free: 1000 }, new SpaceGauges(), [] as string[]];
+  const to = createReceiver(undefined, 0, CHUNK_BYTES, {
+    space: { gauges, measure: () => disk },
+    logger: { error: (event: string) => logged.push(event) },
+  });
+  const from = createSender(source, snapshot);
+  const probe = async (): Promise<void> => {
+    await nextTick();
+    from.clock.advance(600);
+    for (const message of from.sent()) {
+      t.is(message.chunk.length, 0);
+      for (const reply of (await to.receive(message)).replies) from.sender.onReply(reply);
+    }
+  };
+  for (let i = 0; i < 5; i += 1) await probe();
+  t.deepEqual([logged, from.sendResults], [['snapshot.no-space'], []]);
+  t.true(gauges.get('awaitedBytes') > disk.free);
+
+  // The leader moves on to a newer snapshot, so that it can compact its log.
+  const newer = source.add(createSnapshotFile(20, 1000));
+  await probe();
+  t.deepEqual(from.sendResults, [false]);
+  disk.free = 1 << 30;
+  t.like(await exchange(createSender(source, newer), to), [{ kind: 'received' }]);
+  t.is(gauges.get('awaitedBytes'), 0);
+});
 
 test('a snapshot sender never exceeds the credit granted by the follower', async (t) => {
   const source = new MemorySnapshots();

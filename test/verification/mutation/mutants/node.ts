@@ -24,7 +24,7 @@ export const NODES = {
   'last-message-of-batch-replaces-earlier-ones': replace(
     () => import('../../../../streams/outbound.ts'),
     {
-      sendMessages: (real, context, publisher, decided$, durable$) => {
+      sendMessages: (real, context, publisher, decided$, durable$, applied$) => {
         const repeated$ = durable$.pipe(
           map((outputs) => {
             const messages = outputs.flatMap(({ messagesAfterSync }) => messagesAfterSync);
@@ -37,8 +37,19 @@ export const NODES = {
             );
           }),
         );
-        return real(context, publisher, decided$, repeated$);
+        return real(context, publisher, decided$, repeated$, applied$);
       },
+    },
+  ),
+  'learner-acknowledges-before-it-applies': replace(
+    () => import('../../../../lib/server/learner-acks.ts'),
+    {
+      LearnerAcks: (LearnerAcks) =>
+        class extends LearnerAcks {
+          override filter(envelopes: readonly Envelope[]) {
+            return envelopes;
+          }
+        },
     },
   ),
   'older-binary-opens-newer-directory': replace(

@@ -6,7 +6,8 @@ metadata:
 spec:
   accessModes: [ReadWriteOnce]
   resources:
-    requests: { storage: 40Gi }
+    # This holds 14 backups of the largest database that fits on a node's volume.
+    requests: { storage: 50Gi }
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -37,14 +38,14 @@ spec:
           containers:
             - name: backup
               image: raftmq:0.1.0
-              # All but the newest 14 backups are deleted, and only after a successful backup.
+              # The oldest backups are deleted first, to make room. The newest 13 are always kept.
               command:
                 - sh
                 - -c
                 - >-
-                  raftmq backup --out /var/lib/raftmq-backups/$(date -u +%Y%m%dT%H%M%SZ).backup
+                  ls /var/lib/raftmq-backups/*.backup 2> /dev/null | head -n -13 | xargs -r rm
+                  && raftmq backup --out /var/lib/raftmq-backups/$(date -u +%Y%m%dT%H%M%SZ).backup
                   --endpoints tcp://raftmq-0.$DOMAIN:7201,tcp://raftmq-1.$DOMAIN:7201,tcp://raftmq-2.$DOMAIN:7201
-                  && ls /var/lib/raftmq-backups/*.backup | head -n -14 | xargs -r rm
               env:
                 - name: POD_NAMESPACE
                   valueFrom: { fieldRef: { fieldPath: metadata.namespace } }

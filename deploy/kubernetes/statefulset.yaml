@@ -16,7 +16,8 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: raftmq, app.kubernetes.io/component: node }
     spec:
-      terminationGracePeriodSeconds: 15
+      # This includes the 120 seconds of the preStop hook.
+      terminationGracePeriodSeconds: 135
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -84,6 +85,14 @@ spec:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
+          # A pod waits to stop until the others can commit without it, for up to two minutes.
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - exec raftmq health --without $((${POD_NAME##*-} + 1)) --timeout 120000
           # There is no CPU limit, because throttling delays heartbeats and causes elections.
           resources:
             requests: { cpu: 500m, memory: 512Mi }

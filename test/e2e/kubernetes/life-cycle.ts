@@ -6,6 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,6 +18,9 @@ import { readBackupContainer, readStatefulSet } from './manifest.ts';
 import { Pods } from './pods.ts';
 
 const TIMEOUT_MS = 90_000;
+/** A failover takes less than this, and waiting for DNS takes more. */
+const WRITE_TIMEOUT_MS = 6000;
+const STALE_DNS_MS = 25_000;
 const FLAG = { type: 'boolean', default: false } as const;
 const { values: flags } = parseArgs({ options: { ipv6: FLAG, curve: FLAG, threaded: FLAG } });
 
@@ -95,6 +99,35 @@ async function untilLogged(ordinal: number, pattern: RegExp): Promise<void> {
   await until(`pod ${ordinal} logs ${pattern}`, () => pattern.test(pods.get(ordinal).log));
 }
 
+/** Replaces each pod as soon as the previous one is ready, while a client keeps writing. */
+async function rollOutOverBadNetwork(): Promise<void> {
+  const endpoints = pods.ordinals.map((ordinal) => `tcp://${pods.hostName(ordinal)}:7201`);
+  await using client = connect({ endpoints, timeoutMs: WRITE_TIMEOUT_MS, ...credentials });
+  let isDone = false;
+  const write = async (): Promise<void> => {
+    for (; !isDone; await sleep(50)) await client.put('rollout', 1);
+  };
+  const roll = async (): Promise<void> => {
+    let dnsUpdated = Promise.resolve();
+    for (const ordinal of [2, 1, 0]) {
+      await pods.delete(ordinal);
+      await dnsUpdated;
+      for (let i = 0; i < 12; i += 1) await client.put('missed', randomBytes(500_000));
+      pods.create(ordinal);
+      pods.throttle(ordinal, '8mbit');
+      // The pod that stays during the next step is the last to find the new one.
+      pods.updateDns((ordinal + 1) % 3);
+      dnsUpdated = sleep(STALE_DNS_MS).then(() => pods.updateDns());
+      await until(`pod ${ordinal} is ready`, () => pods.probe(ordinal, 'readinessProbe'));
+      pods.throttle(ordinal, '10gbit');
+    }
+    await dnsUpdated;
+    isDone = true;
+  };
+  await Promise.all([write(), roll()]);
+  await checkCluster();
+}
+
 const STEPS: Readonly<Record<string, () => Promise<void>>> = {
   'two of three pods do not bootstrap a cluster': async () => {
     for (const ordinal of [0, 1]) pods.create(ordinal);
@@ -118,6 +151,7 @@ const STEPS: Readonly<Record<string, () => Promise<void>>> = {
       await checkCluster();
     }
   },
+  'writes continue during a rolling update with slow links and stale DNS': rollOutOverBadNetwork,
   'two killed pods swap addresses while DNS lags behind': async () => {
     const [first, second] = [pods.get(1).host, pods.get(2).host];
     await Promise.all([1, 2].map((ordinal) => pods.delete(ordinal, 'SIGKILL')));

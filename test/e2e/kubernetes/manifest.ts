@@ -19,6 +19,7 @@ export type Container = {
   readonly volumeMounts: readonly [{ readonly mountPath: string }];
   readonly livenessProbe: Probe;
   readonly readinessProbe: Probe;
+  readonly lifecycle: { readonly preStop: { readonly exec: Pick<Container, 'command'> } };
 };
 
 type PodTemplate = { readonly spec: { readonly containers: readonly [Container] } };

@@ -1,6 +1,6 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -83,6 +83,11 @@ export class Pods {
   async delete(ordinal: number, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     const pod = this.get(ordinal);
     pod.isDeleted = true;
+    // The kubelet runs the hook only for a running container, and ignores its result.
+    if (signal === 'SIGTERM' && pod.child?.exitCode === null) {
+      const hook = this.exec(ordinal, this.#statefulSet.container.lifecycle.preStop.exec.command);
+      await Promise.race([hook, pod.finished]);
+    }
     pod.child?.kill(signal);
     await pod.finished;
     this.#pods.delete(ordinal);
@@ -96,16 +101,26 @@ export class Pods {
     rmSync(this.volumePath(this.#podName(ordinal)), { recursive: true });
   }
 
-  /** Sets a variable for containers that start later, like `kubectl set env`. */
+  /** Sets a variable for containers that start later, like a changed manifest. */
   setVariable(name: string, value: string): void {
     this.#env[name] = value;
   }
 
-  updateDns(): void {
+  /** @param stale A pod that keeps seeing the previous addresses, as if it had cached them. */
+  updateDns(stale?: number): void {
     const lines = [...this.#pods].map(
       ([ordinal, { host }]) => `${this.#address(host)} ${this.hostName(ordinal)}\n`,
     );
-    writeFileSync(join(this.#root, 'hosts'), `127.0.0.1 localhost\n${lines.join('')}`);
+    const current = this.ordinals.filter((ordinal) => ordinal !== stale);
+    for (const name of ['hosts', ...current.map((ordinal) => this.#podName(ordinal))]) {
+      writeFileSync(join(this.#root, name), `127.0.0.1 localhost\n${lines.join('')}`);
+    }
+  }
+
+  /** Limits the rate at which a pod receives, such as `8mbit`. */
+  throttle(ordinal: number, rate: string): void {
+    const device = `pod${this.get(ordinal).host}`;
+    shell(`tc qdisc replace dev ${device} root tbf rate ${rate} burst 64kb latency 100ms`);
   }
 
   async probe(ordinal: number, kind: 'livenessProbe' | 'readinessProbe'): Promise<boolean> {
@@ -144,7 +159,9 @@ export class Pods {
     const { env, command } = resolveContainer(container, podName);
     const [volume, { mountPath }] = [this.volumePath(podName), container.volumeMounts[0]];
     for (const path of [volume, mountPath]) mkdirSync(path, { recursive: true });
-    const mount = `mount --bind '${volume}' '${mountPath}' && exec "$@"`;
+    const hosts = join(this.#root, podName);
+    if (!existsSync(hosts)) copyFileSync(join(this.#root, 'hosts'), hosts);
+    const mount = `mount --bind '${volume}' '${mountPath}' && mount --bind '${hosts}' /etc/hosts && exec "$@"`;
     const argv = [`--net=/run/netns/${host}`, 'unshare', '-m', 'sh', '-c', mount, 'sh', ...command];
     const PATH = `${this.#root}:${process.env['PATH']}`;
     return spawn('nsenter', argv, { cwd: '/', env: { PATH, ...env, ...this.#env } });

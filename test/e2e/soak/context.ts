@@ -25,6 +25,8 @@ export type Soak = {
   readonly links: Links;
   /** The path of the `raftmq` command that is tested. */
   readonly binary: string;
+  /** False if the host may be too busy for any limit on time. */
+  readonly checksTiming: boolean;
 };
 
 /** A final check after each phase. It runs on a healthy cluster, while the load is held. */

@@ -38,6 +38,7 @@ const flags = parseFlags({
 });
 const minutes = parsePositive('--minutes', flags.minutes);
 const binary = findBinary('--build', flags.build);
+const checksTiming = !flags['ignore-timing'];
 const seed = Number(flags.seed);
 if (!/^\d{1,9}$/.test(flags.seed)) {
   exitWithUsage(`--seed must be an integer from 0 to 999999999, but it is "${flags.seed}"`);
@@ -64,7 +65,7 @@ async function startClusters(harness: Harness): Promise<Soak> {
   const machine = await harness.createCluster({ name: 'machine', binary: LEDGER_NODE, ...shape });
   const links = await Links.open(kv.nodes);
   const targets = { kv: await startTarget(kv), machine: await startTarget(machine) };
-  return { report, load: new Load(report), links, binary, ...targets };
+  return { report, load: new Load(report), links, binary, checksTiming, ...targets };
 }
 
 async function startWorkloads(soak: Soak): Promise<ReadonlyMap<string, Audit>> {
@@ -84,7 +85,6 @@ await Harness.run(async (harness) => {
   const modules = await importAll<{ faults: readonly Fault[] }>('faults');
   const phases = new Phases(soak, {
     durationMs: minutes * 60_000,
-    checksTiming: !flags['ignore-timing'],
     audits: await soak.load.hold(() => startWorkloads(soak)),
     nemesis: new Nemesis(
       soak,

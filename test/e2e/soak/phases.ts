@@ -28,7 +28,6 @@ const CALM_LEADER = 1;
 
 export type PhaseOptions = {
   readonly durationMs: number;
-  readonly checksTiming: boolean;
   readonly audits: ReadonlyMap<string, Audit>;
   readonly nemesis: Nemesis;
 };
@@ -71,8 +70,7 @@ export class Phases {
   }
 
   async #runCalm(ms: number): Promise<void> {
-    const { report } = this.#soak;
-    const { checksTiming } = this.#options;
+    const { report, checksTiming } = this.#soak;
     const stopWatching = checksTiming ? this.#clusters.map((c) => this.#forbidElections(c)) : [];
     this.#expectOutages(!checksTiming);
     const elapsed = sleep(ms);

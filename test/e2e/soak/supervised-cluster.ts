@@ -34,6 +34,11 @@ export class SupervisedCluster {
   readonly log = new EventEmitter<{ entry: [id: number, entry: LogEntry] }>();
   /** The log events that may be warnings at present, or null if all may. */
   expectedWarnings: ReadonlySet<string> | null = null;
+  /** For a node that a fault has set up to fail: its extra flags, and the errors that it may log. */
+  readonly overrides = new Map<
+    number,
+    { readonly flags: readonly string[]; readonly expectedErrors: ReadonlySet<string> }
+  >();
   /** The number of leaders that were elected so far. */
   elections = 0;
   readonly #report: Report;
@@ -72,7 +77,7 @@ export class SupervisedCluster {
     this.#report.appendLog(`${this.name}-${id}`, line);
     const entry = parseLogLine(line);
     const problem = checkLogEntry(entry, this.expectedWarnings);
-    if (problem !== null) {
+    if (problem !== null && !this.overrides.get(id)?.expectedErrors.has(entry.event)) {
       this.#report.fail(`log ${entry.event}`, `${this.name} node ${id} ${problem}`);
     }
     if (entry.event === 'role' && entry['role'] === 'leader') this.elections += 1;
@@ -94,7 +99,8 @@ export class SupervisedCluster {
     const others = this.nodes.addresses.filter((address) => address.id !== id);
     const join = others.map(({ client }) => client).join();
     const { http } = this.nodes.address(id);
-    this.nodes.boot(id, '--join', join, ...this.nodes.endpointFlags(id), '--http', http);
+    const flags = [...this.nodes.endpointFlags(id), ...(this.overrides.get(id)?.flags ?? [])];
+    this.nodes.boot(id, '--join', join, '--http', http, ...flags);
   }
 
   /** Starts every member that is not running, and waits until all follow one leader. */
@@ -118,13 +124,18 @@ export class SupervisedCluster {
     await until(`the restart of ${this.name} node ${id}`, isBack, Boolean, RECOVERY_TIMEOUT_MS);
   }
 
-  /** Adds a node with an empty data directory, and waits until it is a voter. */
-  async add(id: number): Promise<void> {
+  /** Starts a new member with an empty data directory. */
+  async join(id: number): Promise<void> {
     await this.removeStrays();
     await rm(this.nodes.dataOf(id), { recursive: true, force: true });
     this.members.push(id);
     this.#joined.add(id);
     this.start(id);
+  }
+
+  /** Adds a node with an empty data directory, and waits until it is a voter. */
+  async add(id: number): Promise<void> {
+    await this.join(id);
     // After ten slow rounds of catching up, the leader leaves the promotion to the operator.
     const promote = setInterval(
       () => void orNull(this.client.promoteMember(id)),

@@ -1,6 +1,6 @@
 import { type Fault, pickNode, withNodes } from '../context.ts';
 
-const MEMBERSHIP_WARNINGS: readonly string[] = [
+export const MEMBERSHIP_WARNINGS: readonly string[] = [
   'join.refused',
   'join.waiting',
   'removed',

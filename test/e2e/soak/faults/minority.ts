@@ -1,0 +1,153 @@
+/** Faults of a single node, during which writes must pause for no longer than a failover. */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmdirSync, statfsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { retryUntilDone } from '../../cluster.ts';
+import { until } from '../../members.ts';
+import type { Fault, Soak } from '../context.ts';
+import type { SupervisedCluster } from '../supervised-cluster.ts';
+import { MEMBERSHIP_WARNINGS } from './members.ts';
+
+/** A silent leader is replaced after up to one maximum election timeout, or two after a split vote. */
+const FAILOVER_MS = 2 * 600;
+const WRITE_INTERVAL_MS = 10;
+const RECOVERY_TIMEOUT_MS = 120_000;
+/** Long enough for the load to use up the reserve and the preallocated log of a full node. */
+const FULL_MS = 15_000;
+const AMPLE_BYTES = 4 * 2 ** 30;
+const TINY_BYTES = 8 << 20;
+const SPACE_ERRORS: ReadonlySet<string> = new Set(['space.full', 'snapshot.no-space']);
+
+/** Runs `task` while writing continuously, and describes the longest pause of those writes. */
+async function measurePause({ kv, checksTiming }: Soak, task: () => Promise<void>) {
+  let isDone = false;
+  let longestMs = 0;
+  const write = async (): Promise<void> => {
+    while (!isDone) {
+      const startedAt = performance.now();
+      await retryUntilDone(() => kv.cluster.client.put('pause', startedAt));
+      longestMs = Math.max(longestMs, Math.round(performance.now() - startedAt));
+      await sleep(WRITE_INTERVAL_MS);
+    }
+  };
+  const finished = task().finally(() => {
+    isDone = true;
+  });
+  await Promise.all([write(), finished]);
+  const outcome = `writes paused for ${longestMs} ms`;
+  assert.ok(!checksTiming || longestMs <= FAILOVER_MS, `${outcome}; the limit is ${FAILOVER_MS}`);
+  return outcome;
+}
+
+async function untilReady({ nodes }: SupervisedCluster, id: number): Promise<void> {
+  const probe = async (): Promise<string> => {
+    const response = await fetch(`${nodes.address(id).http}/readyz`).catch(() => null);
+    return (await response?.text()) ?? 'no response';
+  };
+  await until(`node ${id} to be ready`, probe, (text) => text === 'ok', RECOVERY_TIMEOUT_MS);
+}
+
+/** Runs `task` with the spare node's data on a file system of its own, and then removes that node. */
+async function withSpareDisk(
+  cluster: SupervisedCluster,
+  bytes: number,
+  task: (id: number, path: string) => Promise<string>,
+): Promise<string> {
+  const [id, path] = [cluster.spare, mkdtempSync(join(tmpdir(), 'raftmq-disk-'))];
+  const unmount = (): void => {
+    spawnSync('umount', ['-l', path]);
+    rmdirSync(path);
+  };
+  process.once('exit', unmount);
+  try {
+    const { status } = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${bytes}`, 'none', path]);
+    if (status !== 0) return 'skipped, because mounting a tmpfs requires root';
+    cluster.overrides.set(id, { flags: ['--data', path], expectedErrors: SPACE_ERRORS });
+    return await task(id, path);
+  } finally {
+    if (cluster.members.includes(id)) await cluster.remove(id);
+    cluster.overrides.delete(id);
+    process.off('exit', unmount);
+    unmount();
+  }
+}
+
+/** Resizes the file system, so that `bytes` are free. The node may take some of them meanwhile. */
+function setFreeBytes(path: string, bytes: number): void {
+  const resize = (): boolean => {
+    const { blocks, bfree, bsize } = statfsSync(path);
+    const size = (blocks - bfree) * bsize + bytes;
+    return spawnSync('mount', ['-o', `remount,size=${size}`, path]).status === 0;
+  };
+  assert.ok(Array.from({ length: 20 }).some(resize), `cannot resize ${path}`);
+}
+
+function fillLeaderDisk(soak: Soak): Promise<string> {
+  const { cluster } = soak.kv;
+  return withSpareDisk(cluster, AMPLE_BYTES, async (id, path) => {
+    await cluster.add(id);
+    await untilReady(cluster, id);
+    await retryUntilDone(() => cluster.client.transfer(id));
+    const pause = await measurePause(soak, async () => {
+      // This is far less than the node keeps free, but lets a write in progress finish.
+      setFreeBytes(path, TINY_BYTES);
+      await sleep(FULL_MS);
+      assert.notEqual(await cluster.leader(), id, `node ${id} still leads with a full disk`);
+      setFreeBytes(path, AMPLE_BYTES);
+      await untilReady(cluster, id);
+    });
+    return `kv node ${id} was the leader, and caught up afterwards; ${pause}`;
+  });
+}
+
+function joinWithoutRoom(soak: Soak): Promise<string> {
+  const { cluster } = soak.kv;
+  return withSpareDisk(cluster, TINY_BYTES, async (id) => {
+    const pause = await measurePause(soak, async () => {
+      const reported = cluster.nextEntry(
+        (node, { event }) => node === id && SPACE_ERRORS.has(event),
+        RECOVERY_TIMEOUT_MS,
+      );
+      await cluster.join(id);
+      assert.ok(await reported, `node ${id} did not report its lack of space`);
+      await cluster.restart(id, 'SIGKILL');
+      await sleep(FULL_MS / 3);
+      const { members } = await retryUntilDone(() => cluster.client.members());
+      assert.equal(members.find((member) => member.id === id)?.role, 'learner');
+    });
+    return `kv node ${id} remained a learner; ${pause}`;
+  });
+}
+
+const SPACE_WARNINGS = [
+  ...MEMBERSHIP_WARNINGS,
+  'database.note',
+  'record.stopped',
+  'snapshot.failed',
+  'snapshot.interrupted',
+  'snapshot.lost',
+];
+const ALONE = { lane: 'members', isExclusive: true } as const;
+
+export const faults: readonly Fault[] = [
+  { name: 'full disk', ...ALONE, warnings: SPACE_WARNINGS, inject: fillLeaderDisk },
+  { name: 'joiner without space', ...ALONE, warnings: SPACE_WARNINGS, inject: joinWithoutRoom },
+  {
+    name: 'rolling restart by /readyz',
+    ...ALONE,
+    async inject(soak) {
+      const { cluster } = soak.kv;
+      for (const id of cluster.members) await untilReady(cluster, id);
+      return measurePause(soak, async () => {
+        for (const id of cluster.members) {
+          await cluster.nodes.signal(id, 'SIGTERM');
+          cluster.start(id);
+          await untilReady(cluster, id);
+        }
+      });
+    },
+  },
+];

@@ -1,6 +1,7 @@
 import { buffer } from 'node:stream/consumers';
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
+import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable, REPLACEMENT, unicodeEscape } from '../../util/characters.ts';
@@ -45,6 +46,7 @@ export async function runRequest(
   // These operations act on one node, so they must not fail over to a discovered member.
   const kind = findOperation(op, request.isBuiltIn)?.kind;
   const follow = kind !== 'snapshot' && kind !== 'local';
+  const isLong = kind === 'snapshot' && connection.timeoutMs === undefined;
   await using client = connect({ endpoints, ...connection, awaitStart: false, rawValues, follow });
   const isJson = cliArgs.options['json'] !== undefined;
   try {
@@ -55,7 +57,7 @@ export async function runRequest(
     const reply: Result =
       ttl && op === 'put'
         ? await client.put(String(args['key']), args['value'], { ttlMs: ttl })
-        : await submitRequest(request, client);
+        : await submitRequest(isLong ? await withLongTimeout(request, client) : request, client);
     // A raw request is sent exactly as written, so it returns a single page.
     const pages = typeof command === 'string' ? [reply] : fetchPages(client, request, reply);
     if (isJson) print(toJson({ id: 1, ...(await mergePages(op, pages)) }));
@@ -68,6 +70,15 @@ export async function runRequest(
     else printFailure(reason, request, cliArgs);
     return 1;
   }
+}
+
+/**
+ * Lets an operation that copies the database take as long as a request may. An unreachable node is
+ * still reported at once, because a status request goes first.
+ */
+async function withLongTimeout(request: CliRequest, client: Client): Promise<CliRequest> {
+  await client.status();
+  return { ...request, args: { timeout: TIMEOUT_MS_MAX, ...request.args } };
 }
 
 function printFailure(

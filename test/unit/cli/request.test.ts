@@ -97,3 +97,17 @@ test('range and changes print every page of a paginated result', async (t) => {
   const { stdout } = await run('{"op":"range","limit":1}', '--json');
   t.like(JSON.parse(stdout), { more: true, entries: [{ key: 'a' }] });
 });
+
+test('defrag may take ten minutes, unless --timeout sets a limit', async (t) => {
+  const node = await startFakeNode(t);
+  const timeouts: number[] = [];
+  node.behaviour = ({ op, timeout }) => {
+    if (op !== 'defrag') return undefined;
+    timeouts.push(Math.round(Number(timeout) / 60_000));
+    return { ok: true, before: 2, after: 1 };
+  };
+  for (const flags of [[], ['--timeout', '60000']]) {
+    t.is((await command('defrag', '--endpoints', node.endpoint, ...flags).finish()).code, 0);
+  }
+  t.deepEqual(timeouts, [10, 1]);
+});

@@ -1,6 +1,7 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
 import type { KeyDetails, KeyListing, KeyVersion } from '../protocol/dashboard-events.ts';
+import { printable, unambiguous } from '../util/characters.ts';
 import { formatCount, formatInteger } from './format.ts';
 import type { DashboardModel } from './model.ts';
 
@@ -19,7 +20,7 @@ export function renderKeys({ keys, changedKeys }: DashboardModel): TemplateResul
     ([key]) => key,
     ([key, rev, value]) => html`<li class=${changedKeys.has(key) ? 'fresh' : ''}>
       <button type="button" data-do="key" data-key=${key} aria-pressed=${selected?.key === key}>
-        <b>${key}</b><span>${value}</span>
+        <b>${unambiguous(key)}</b><span>${printable(value)}</span>
         <small title="Revision of the last write">${formatInteger(rev)}</small>
       </button></li>`,
   );
@@ -38,14 +39,16 @@ function renderSelectedKey(selected: KeyDetails, versions: readonly KeyVersion[]
   const earlier = [...versions].reverse().slice(selected.found ? 1 : 0);
   const rows = earlier.map(([rev, value]) => {
     const content =
-      value === null ? html`<span class="muted">deleted</span>` : html`<span>${value}</span>`;
+      value === null
+        ? html`<span class="muted">deleted</span>`
+        : html`<span>${printable(value)}</span>`;
     return html`<li><small>${formatInteger(rev)}</small>${content}</li>`;
   });
   return html`<article class="selected">
     <div class="head">
-      <h3>${selected.key}</h3><button type="button" data-do="close">Close</button>
+      <h3>${unambiguous(selected.key)}</h3><button type="button" data-do="close">Close</button>
     </div>
-    ${selected.found ? html`<pre tabindex="0">${prettyPrint(selected.value)}</pre>` : nothing}
+    ${selected.found ? html`<pre tabindex="0">${prettyPrint(selected.value).split('\n').map(printable).join('\n')}</pre>` : nothing}
     <p class="muted">${describeKey(selected)}</p>
     ${earlier.length > 0 ? html`<h4>Previous versions</h4><ol>${rows}</ol>` : nothing}
   </article>`;

@@ -75,6 +75,10 @@ test.serial('renders user data as text and contacts only its own node', browserT
   await cluster.client().put(`orders/${MARKUP}`, 'paid');
   await page.locator('.selected li', { hasText: 'item' }).waitFor(WAIT);
   t.is(await page.textContent('.selected pre'), '"paid"');
+  await cluster.client().put('orders/\u202e\u009b', '\u202e');
+  await page.getByRole('button', { name: 'orders/\\u202e\\u009b' }).click(WAIT);
+  await page.locator('.selected h3', { hasText: 'u202e' }).waitFor(WAIT);
+  t.notRegex(`${await page.textContent('body')}`, /[\u202e\u009b]/);
   t.is(await page.locator('img').count(), 0);
   t.deepEqual([...new Set(origins)], [http]);
   t.deepEqual(errors, []);

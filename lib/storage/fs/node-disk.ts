@@ -206,9 +206,22 @@ export function storageError(action: string, path: string, error: unknown): Stor
   if (error instanceof StorageError) return error;
   const { code = '', message } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
-  const remedy = REMEDIES[code] ?? 'check the disk and the kernel log, then restart';
+  const remedy =
+    code === 'ENOSPC' && hasNoInodes(path)
+      ? 'the file system has no free inodes (df -i), so delete files that are not needed, then restart'
+      : (REMEDIES[code] ?? 'check the disk and the kernel log, then restart');
   const text = `cannot ${action} ${path}: ${message}; ${remedy}`;
   return new StorageError(isFull ? 'FULL' : 'IO', text, { cause: error });
+}
+
+function hasNoInodes(path: string): boolean {
+  try {
+    const { files, ffree } = fs.statfsSync(dirname(path));
+    // A file system without a fixed number of inodes reports none at all.
+    return files > 0 && ffree === 0;
+  } catch {
+    return false;
+  }
 }
 
 const REMEDIES: Record<string, string> = {

@@ -14,8 +14,8 @@ import type { Durable } from './persist.ts';
 
 /**
  * Sends the core's messages. `messages` and heartbeats leave immediately, and `messagesAfterSync`
- * leave once their output is durable, or later on a learner (see `LearnerAcks`). If a message cannot be queued, this stage emits `Unreachable`
- * so that the core does not assume that it was delivered.
+ * leave once their output is durable, or later on a learner (see `LearnerAcks`). If a message cannot
+ * be queued, this stage emits `Unreachable` so that the core does not assume that it was delivered.
  */
 export function sendMessages(
   context: RaftContext,

@@ -222,9 +222,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'this node. One of the two clusters was re-created, restored or recovered; give it a ' +
     'different name or different addresses, or stop it',
   'peer.former':
-    'two clusters are accepting writes: this node runs alone, but node {id} is in a cluster that ' +
-    'knows member {self} with a different data directory. If this node has lost its data, stop ' +
-    'it, keep its directory, run raftmq remove {self} in that cluster, and start it with --join',
+    'this node runs as a cluster of its own, but node {id} is in another cluster that knows ' +
+    'member {self} with a different data directory. If this node has lost its data, stop it, keep ' +
+    'the directories of all nodes, and see "Two clusters with one name" in docs/membership.md',
   'bootstrap.waiting':
     'waiting for node {nodes} before creating the cluster: with bootstrap = all, every listed ' +
     'node must be running with an empty data directory. If the cluster already exists, start ' +

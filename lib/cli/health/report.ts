@@ -100,12 +100,13 @@ function findSpaceProblem(survey: Survey): string | null {
   if (overQuota || !first) return overQuota ? describeSpace(overQuota) : null;
   const members = survey.members.map(({ member }) => member);
   const leader = statuses.find(({ role }) => role === 'leader');
-  const { version = 1 } = members.find(({ id }) => id === first.leader) ?? {};
+  const leaderId = leader?.node ?? statuses.find((status) => status.leader !== null)?.leader;
+  const { version = 1 } = members.find(({ id }) => id === leaderId) ?? {};
   // A node reports a peer that is down as silent.
   const unusable = new Set([...limited.map(({ space }) => space?.node), ...(leader?.silent ?? [])]);
   const voters = members.filter(({ role }) => role === 'voter');
   const hasQuorum = voters.filter(({ id }) => !unusable.has(id)).length >= majority(voters.length);
-  const isAccepting = hasQuorum && !unusable.has(first.leader) && version >= QUORUM_SPACE_VERSION;
+  const isAccepting = hasQuorum && !unusable.has(leaderId) && version >= QUORUM_SPACE_VERSION;
   return isAccepting ? null : describeSpace(first);
 }
 

@@ -114,16 +114,18 @@ export class ExitPolicy {
   /**
    * A node that is listed alone needs nobody to create a cluster, so it does that after losing its
    * data too. Its former cluster then still has another incarnation on record for it. The node exits
-   * unless it has accepted writes, because only an operator can choose between two sets of data.
+   * only if that cluster is running and it has accepted no writes itself. Otherwise the sender may be
+   * the stale one, or an operator has to choose between two sets of data.
    */
   #checkFormerCluster(report: ClusterInfo): void {
     const { clusterIds, addressBook, identity, stateMachine, logger } = this.#context;
     const { members } = addressBook.status.configuration;
     const isAlone = members.length === 1 && members[0]?.id === identity.node;
-    const isMissed = report.hasLeader && clusterIds.expectsOtherIncarnation(report);
-    if (!isAlone || !isMissed || isBackup(clusterIds.origin)) return;
-    if (stateMachine.rev === 0)
+    if (!isAlone || !clusterIds.expectsOtherIncarnation(report) || isBackup(clusterIds.origin))
+      return;
+    if (report.hasLeader && stateMachine.rev === 0) {
       throw new IdentityError(describeLostData(identity.node, report.from));
+    }
     logger.error('peer.former', { id: report.from, self: identity.node });
   }
 

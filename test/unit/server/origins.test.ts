@@ -201,7 +201,7 @@ test('a lone node exits if its former cluster calls, unless it has data of its o
   t.regex(meet(FORMER, 0), /lost data directory: .*raftmq remove 1/);
   t.is(meet(FORMER, 1), 'peer.former');
   t.is(meet(FORMER, 0, BACKUP), '', 'a recovered node has replaced that cluster');
-  t.is(meet({ ...FORMER, hasLeader: false }, 0), '');
+  t.is(meet({ ...FORMER, hasLeader: false }, 0), 'peer.former');
   t.is(meet({ ...FORMER, receiverIncarnation: null }, 0), '');
 });
 

@@ -195,12 +195,15 @@ export class Handshake {
     }
     if (!member) this.#addressBook.takeDeferredHello(hello.from);
     if (this.#rejectOtherMachine(hello)) return;
+    if (member && !matchesIncarnation(member, hello.incarnation)) {
+      return this.#onIncarnationMismatch(hello);
+    }
     const version = this.#versions.consumeAdvertisement(hello);
+    if (version === null) return;
     if (this.#isTooOld(version)) {
       this.#logRejection(hello, 'outdated', { version, switched: this.#versions.clusterVersion });
     }
     if (!member) this.#onNonMemberHello(hello, version);
-    else if (!matchesIncarnation(member, hello.incarnation)) this.#onIncarnationMismatch(hello);
     else this.#onMemberHello(hello, member, version);
   }
 

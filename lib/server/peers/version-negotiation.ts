@@ -26,6 +26,8 @@ export class VersionNegotiation {
   readonly #advertisements = new Map<NodeId, Advertisement>();
   /** The version that the connected process behind each node ID has advertised. */
   readonly #peerVersions = new Map<NodeId, number>();
+  /** The nodes that have sent a hello, but no `VersionInfo` before it or since. */
+  readonly #unadvertised = new Set<NodeId>();
   #clusterVersion = OLDEST_VERSION;
 
   constructor(context: Pick<RaftContext, 'identity' | 'persistIdentity'>) {
@@ -67,16 +69,22 @@ export class VersionNegotiation {
   /** Records the version to assume for the sender's next hellos. */
   recordAdvertisement({ from, incarnation, version }: VersionInfo): void {
     this.#advertisements.set(from, { incarnation, version, hellosLeft: HELLOS_PER_ADVERTISEMENT });
+    this.#unadvertised.delete(from);
   }
 
   /**
    * Returns the highest version that the sender of a hello supports. Call it once per hello. A
    * sender without a recent `VersionInfo` is assumed to run version 1, which never sends one.
+   *
+   * @returns null if that assumption would reject the sender for the first time. A link that breaks
+   * between the two messages has the same effect, so the next hello decides.
    */
-  consumeAdvertisement({ from, incarnation }: Hello): number {
+  consumeAdvertisement({ from, incarnation }: Hello): number | null {
     const advertisement = this.#advertisements.get(from);
     if (advertisement?.incarnation !== incarnation || advertisement.hellosLeft === 0) {
-      return OLDEST_VERSION;
+      const isCertain = this.#clusterVersion === OLDEST_VERSION || this.#unadvertised.has(from);
+      this.#unadvertised.add(from);
+      return isCertain ? OLDEST_VERSION : null;
     }
     advertisement.hellosLeft -= 1;
     return advertisement.version;

@@ -267,6 +267,21 @@ test('a member that does not support the cluster version is rejected and not rec
   t.deepEqual([sent(), inputs], [[[2, 'outdated']], []]);
 });
 
+test('a member is not rejected as outdated because a link broke before its hello', (t) => {
+  const { peerMessage$, link$, emitOutput, sent } = setUp();
+  emitOutput(statusWithVersion(2, member(1, 11, 2), member(2, 22, 2)));
+  for (let i = 0; i < 3; i += 1) {
+    peerMessage$.next(versionInfo(2, 2));
+    for (const up of [false, true]) link$.next({ peer: 2, up });
+    sent();
+    peerMessage$.next(hello(2));
+    t.deepEqual(sent(), []);
+  }
+  // Version 1 never sends its version.
+  peerMessage$.next(hello(2));
+  t.deepEqual(sent(), [[2, 'outdated']]);
+});
+
 test('a node rejected for its version exits only if it really lacks that version', (t) => {
   const { peerMessage$, errors } = setUp();
   peerMessage$.next(rejection('outdated', { version: 2 }));

@@ -106,14 +106,19 @@ function fillLeaderDisk(soak: Soak): Promise<string> {
 function joinWithoutRoom(soak: Soak): Promise<string> {
   const { cluster } = soak.kv;
   return withSpareDisk(cluster, TINY_BYTES, async (id) => {
-    const pause = await measurePause(soak, async () => {
+    // Clients avoid a node that has not learned the cluster ID, so only its log shows its state.
+    const expectReport = async (start: () => unknown): Promise<void> => {
       const reported = cluster.nextEntry(
         (node, { event }) => node === id && SPACE_ERRORS.has(event),
         RECOVERY_TIMEOUT_MS,
       );
-      await cluster.join(id);
+      await start();
       assert.ok(await reported, `node ${id} did not report its lack of space`);
-      await cluster.restart(id, 'SIGKILL');
+    };
+    const pause = await measurePause(soak, async () => {
+      await expectReport(() => cluster.join(id));
+      await cluster.nodes.signal(id, 'SIGKILL');
+      await expectReport(() => cluster.start(id));
       await sleep(FULL_MS / 3);
       const { members } = await retryUntilDone(() => cluster.client.members());
       assert.equal(members.find((member) => member.id === id)?.role, 'learner');
@@ -126,6 +131,7 @@ const SPACE_WARNINGS = [
   ...MEMBERSHIP_WARNINGS,
   'database.note',
   'record.stopped',
+  'snapshot.again',
   'snapshot.failed',
   'snapshot.interrupted',
   'snapshot.lost',

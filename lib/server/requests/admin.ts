@@ -10,11 +10,8 @@ import type { RejectedRequests } from '../../raft/output.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { OutputSummary } from '../output-summary.ts';
 import { buildMembersReply } from './local-queries.ts';
-import type { PendingRequest } from './pending.ts';
+import { OWN_TRANSFER_ID, type PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
-
-/** The request ID of a transfer that a leader starts itself, to shut down or for lack of space. */
-export const OWN_TRANSFER_ID = 0;
 
 /**
  * Handles administrative requests: leadership transfers and membership changes.

@@ -10,6 +10,9 @@ import type { Requester } from './reply-buffer.ts';
  */
 export type RequestKind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot';
 
+/** The request ID of a transfer that a leader starts itself, to shut down or for lack of space. */
+export const OWN_TRANSFER_ID = 0;
+
 /** Replaces the ID of a request once it has been replied to. */
 const REPLIED = -1;
 

@@ -13,7 +13,7 @@ import type { Millis, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import type { ServiceContext } from '../context.ts';
 import type { OutputSummary } from '../output-summary.ts';
-import { OWN_TRANSFER_ID } from '../requests/admin.ts';
+import { OWN_TRANSFER_ID } from '../requests/pending.ts';
 import { Timer } from '../timer.ts';
 import { type Budget, computeBudget } from './budget.ts';
 import { SpaceGuard } from './guard.ts';

@@ -67,6 +67,8 @@ export class TestCluster {
   readonly #stopSignals = new WeakMap<ChildProcess, NodeJS.Signals>();
   readonly #observer: NodeObserver | undefined;
   #binary = MAIN;
+  /** Resolves once the nodes that `start` has started are running. */
+  #initialStart: Promise<unknown> = Promise.resolve();
 
   private constructor(directory: string, addresses: readonly Address[], observer?: NodeObserver) {
     this.directory = directory;
@@ -100,6 +102,7 @@ export class TestCluster {
     const cluster = new TestCluster(directory, addresses, observer);
     cluster.#binary = binary;
     if (!deferStart) for (const { id } of addresses.slice(0, nodes)) cluster.boot(id);
+    cluster.#initialStart = Promise.all([...cluster.#children.values()].map(untilRunning));
     return cluster;
   }
 
@@ -264,6 +267,8 @@ export class TestCluster {
     const event = await this.events.next(isHeartbeat, START_MS).catch((reason: unknown) => {
       throw new Error(`no leader after term ${term}: ${reason}\n${this.allLogs()}`);
     });
+    // A quorum elects a leader while the other nodes may still be starting.
+    await this.#initialStart;
     return { leader: event['leader'] as number, term: event['term'] as number };
   }
 
@@ -298,6 +303,15 @@ export class TestCluster {
     this.events.close();
     await rm(this.directory, { recursive: true, force: true });
   }
+}
+
+/** Resolves once a node has opened its ports and logged its first role, or has exited. */
+function untilRunning(child: ChildProcess): Promise<unknown> {
+  return new Promise((resolve) => {
+    child.stdout?.on('data', (text: string) => text.includes('"event":"role"') && resolve(null));
+    child.once('exit', resolve);
+    setTimeout(resolve, START_MS).unref();
+  });
 }
 
 /** Reserves four ports in a row, because an embedded node derives its ports from the first one. */

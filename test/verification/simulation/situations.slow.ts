@@ -15,6 +15,8 @@ type Situation = {
   readonly changes: PlanOverrides;
   /** The coverage points that the run must reach. */
   readonly reaches: readonly CoveragePoint[];
+  /** The coverage points that the run must not reach. */
+  readonly avoids?: readonly CoveragePoint[];
   /** The number of nodes, by default 3. */
   readonly size?: number;
   /** The seeds to run, by default only 1. The seed decides whether the target is the leader. */
@@ -178,13 +180,25 @@ const SITUATIONS: readonly Situation[] = [
     reaches: ['readAtNewLeader'],
   },
   {
-    title: 'writes are rejected while a disk is full, and succeed again afterwards',
+    title: 'writes are rejected while two of three disks are full, and succeed again afterwards',
+    changes: {
+      troubleMs: 3000,
+      clients: { thinkMs: 30 },
+      actions: [1, 2].map((id) => faultAt(800, id, { fault: 'full', ms: 1500 })),
+    },
+    reaches: ['noSpace'],
+    // With this seed, the nodes measure their free space.
+    seeds: [5],
+  },
+  {
+    title: 'writes are accepted while one of three disks is full',
     changes: {
       troubleMs: 3000,
       clients: { thinkMs: 30 },
       actions: [faultAt(800, 1, { fault: 'full', ms: 1500 })],
     },
-    reaches: ['noSpace'],
+    reaches: [],
+    avoids: ['noSpace'],
     // With this seed, the nodes measure their free space.
     seeds: [5],
   },
@@ -200,13 +214,14 @@ const SITUATIONS: readonly Situation[] = [
   },
 ];
 
-for (const { title, changes, reaches, size = 3, seeds = [1] } of SITUATIONS) {
+for (const { title, changes, reaches, avoids = [], size = 3, seeds = [1] } of SITUATIONS) {
   test.serial(title, async (t) => {
     for (const seed of seeds) {
       const plan = quietPlan(size, { seed, troubleMs: FAULT_PHASE_MS, ...changes });
       const { violation, coverage } = await runPlan(plan, kvSystem);
       t.is(violation, null, `seed ${seed}`);
       for (const point of reaches) t.true(coverage[point] > 0, `seed ${seed}: ${point}`);
+      for (const point of avoids) t.is(coverage[point], 0, `seed ${seed}: ${point}`);
     }
   });
 }

@@ -1,4 +1,4 @@
-import { readdirSync, rmSync, statSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
@@ -6,7 +6,7 @@ import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { createConfig, runNode, SILENT } from '../../../streams/index.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/temporary.ts';
 import { raftmq } from '../../unit/cli/process.ts';
 import { BLOB_BYTES } from './blob-machine.ts';
 
@@ -68,7 +68,7 @@ for (const runtime of ['async', 'threaded'] as const) {
   test.serial(`a node fails when its data directory is deleted (${runtime})`, async (t) => {
     const { node, data, client } = await startNode(t, runtime);
     await client.request('backup');
-    rmSync(data, { recursive: true });
+    removeDirectory(data);
     await t.throwsAsync(node.closed, { message: /deleted or moved while the node was running/ });
   });
 }

@@ -1,11 +1,9 @@
 import { deepEqual, equal, ok } from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
 import { startProcess } from '../../unit/cli/process.ts';
 import { allocateMachineAddress } from '../package/cluster.ts';
 import { eventually } from '../package/project.ts';
@@ -26,8 +24,7 @@ const SETTINGS = {
 type Queue = Awaited<ReturnType<typeof createQueue>>;
 
 async function createQueue(t: ExecutionContext) {
-  const data = mkdtempSync(join(tmpdir(), 'raftmq-job-queue-'));
-  t.teardown(() => rmSync(data, { recursive: true, force: true, maxRetries: 5 }));
+  const data = temporaryDirectory(t);
   const addresses: string[] = [];
   for (const id of IDS) addresses[id] = await allocateMachineAddress();
   const ports = await freePorts(IDS.length);

@@ -1,7 +1,8 @@
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { resolve } from 'node:path';
 import { type ParseArgsConfig, parseArgs } from 'node:util';
+import { removeDirectory } from '../../support/temporary.ts';
 import { describeError, Report } from './report.ts';
 import { SupervisedCluster, type SupervisedOptions } from './supervised-cluster.ts';
 
@@ -53,7 +54,7 @@ export class Harness {
     this.report.progress(signal ? `interrupted by ${signal}: ${verdict}` : verdict);
     this.report.close();
     for (const { nodes } of this.#clusters) {
-      rmSync(nodes.directory, { recursive: true, force: true, maxRetries: 10 });
+      removeDirectory(nodes.directory);
     }
     if (hasFindings) process.exit(1);
     process.exit(signal ? 128 + constants.signals[signal] : 0);

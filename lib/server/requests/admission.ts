@@ -189,7 +189,7 @@ export class Admission {
     if (this.#isShuttingDownFor(requester)) {
       return errorReply('SHUTTING_DOWN', 'this node is shutting down; retry on another node');
     }
-    if (!pending.hasCapacity(1, 0)) {
+    if (!pending.hasCapacityFor(request)) {
       return errorReply('BUSY', 'too many pending requests on this node; retry with backoff');
     }
     if (this.#context.replies.isSlowConsumer(requester)) return UNREAD_REPLIES;

@@ -13,6 +13,12 @@ export type RequestKind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot';
 /** The request ID of a transfer that a leader starts itself, to shut down or for lack of space. */
 export const OWN_TRANSFER_ID = 0;
 
+/** The number of renewals and releases that a node admits beyond its limits on pending requests. */
+const UPKEEP_RESERVE = 4096;
+/** Such requests are smaller than this, so the reserve is also limited in bytes. */
+const UPKEEP_BYTES_MAX = 256;
+const UPKEEP_OPERATIONS: readonly string[] = ['lease.keep', 'lease.revoke', 'session.keep'];
+
 /** Replaces the ID of a request once it has been replied to. */
 const REPLIED = -1;
 
@@ -116,6 +122,13 @@ export class PendingTable {
     const { pendingRequests, pendingBytes } = this.#limits;
     const neededBytes = count === 1 ? 1 : bytes;
     return this.size + count <= pendingRequests && this.bytes + neededBytes <= pendingBytes;
+  }
+
+  /** Like `hasCapacity`, but a backlog of other requests must not make leases and sessions expire. */
+  hasCapacityFor({ op, frame }: Request): boolean {
+    if (this.hasCapacity(1, 0)) return true;
+    const isUpkeep = UPKEEP_OPERATIONS.includes(op) && frame.length <= UPKEEP_BYTES_MAX;
+    return isUpkeep && this.size < this.#limits.pendingRequests + UPKEEP_RESERVE;
   }
 
   /** Reserves `count` consecutive internal IDs and returns the first. */

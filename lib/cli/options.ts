@@ -112,6 +112,11 @@ export const REQUEST_OPTIONS = {
 
 /** An index, turn, term, count or duration. */
 const POSITIVE_INTEGER = integer(1, Number.MAX_SAFE_INTEGER);
+const COUNTER_TTL = [
+  'MS',
+  'if this creates the key, expire it after this many milliseconds (default: never)',
+  POSITIVE_INTEGER,
+] as const;
 export const TTL = [
   'MS',
   'expire the key after this many milliseconds (default: never)',
@@ -255,6 +260,7 @@ export function requestOptionsFor(command: LineCommand): OptionTable {
     }),
     ...(hasValues(command) && { typed: TYPED }),
     ...((name === 'put' || name === 'cas') && { ttl: TTL }),
+    ...(name === 'increment' && { ttl: COUNTER_TTL }),
     ...flagOptions(command),
   };
 }

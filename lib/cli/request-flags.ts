@@ -9,7 +9,7 @@ const LISTING_FLAGS: Flags = {
   'keys-only': ['keysOnly', 'list the keys without their values'],
 };
 const DELETE_FLAGS: Flags = {
-  all: ['all', 'allow an empty prefix or an unbounded range, which deletes every key'],
+  all: ['all', 'allow an empty P or TO, which deletes every key, or every key from FROM on'],
 };
 
 const FLAGS_BY_COMMAND: Readonly<Record<string, Flags>> = {

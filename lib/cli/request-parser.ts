@@ -72,6 +72,14 @@ const int64: Reader = (words, name) => {
     `${name} must be an integer from ${INT64_MIN} to ${INT64_MAX}, found ${JSON.stringify(digits)}`,
   );
 };
+const ttl: Reader = (words, name) => {
+  const word = words.next()?.text;
+  if (word === undefined || /^\d{1,15}$/.test(word)) return word && Number(word);
+  if (word === 'null') return null;
+  return throwConfigError(
+    `${name} must be a number of milliseconds, or null to keep the key; found ${JSON.stringify(word)}`,
+  );
+};
 const withWord = (word: Word | null, read: (word: Word) => unknown): unknown => {
   return word === null ? undefined : read(word);
 };
@@ -85,11 +93,12 @@ const READERS = {
   endpoint: text,
   uint: integer,
   int64,
+  ttl,
   member: integer,
   expect: (words, _, isTyped) =>
     withWord(words.next(), isTyped ? parseTypedExpectation : parseExpectation),
   value: (words, _, isTyped) => withWord(words.rest(), isTyped ? parseTypedValue : parseJsonOrText),
-} as const satisfies Readonly<Partial<Record<keyof ArgumentValues, Reader>>>;
+} as const satisfies Readonly<Partial<Record<keyof ArgumentValues | 'ttl', Reader>>>;
 
 /**
  * Derives a command from an operation. The command is named after the last part of the operation's
@@ -150,11 +159,19 @@ const CUSTOM_COMMANDS: readonly LineCommand[] = [
     args: (key, by) => ({ key, by }),
   },
   {
+    op: 'expire',
+    name: 'expire',
+    parameters: toParameters({ KEY: 'key', TTL: 'ttl' }),
+    help: 'make KEY expire after TTL ms, or never if TTL is null',
+    args: (key, ttl) => ({ key, ttl }),
+  },
+  {
     op: 'delete.range',
     name: 'delete-range',
     parameters: toParameters({ FROM: 'key', TO: 'bound' }),
-    help: 'delete the keys from FROM up to but excluding TO atomically; "" means unbounded',
-    args: (from, to) => ({ from: from || undefined, to: to || undefined }),
+    help: 'delete the keys from FROM up to but excluding TO atomically; TO may be "" with --all',
+    // `submitRequest` decides what an empty TO means, because that depends on a flag.
+    args: (from, to) => ({ from: from || null, to }),
   },
   {
     op: 'delete.range',
@@ -223,7 +240,7 @@ function toParameters(types: Readonly<Record<string, Parameter['type']>>, option
 const LISTED_AFTER: Readonly<Record<string, OperationName>> = {
   watch: 'changes',
   lease: 'lease.grant',
-  ttl: 'increment',
+  ttl: 'expire',
 };
 
 export const LINE_COMMANDS: readonly LineCommand[] = Object.entries(

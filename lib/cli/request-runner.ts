@@ -1,5 +1,6 @@
 import { type Arguments, type Client, RaftmqError, type Result } from '../client/client.ts';
 import type { ClientErrorReply } from '../client/error.ts';
+import { clientError } from '../client/request.ts';
 import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
 import { unicodeEscape } from '../util/characters.ts';
@@ -16,14 +17,24 @@ export type CliRequest = {
 export type CliResult = CliRequest & { readonly reply: Result | ClientErrorReply };
 
 /** @throws {RaftmqError} if the request fails. */
-export function submitRequest(
+export async function submitRequest(
   { op, args, isBuiltIn }: CliRequest,
   client: Client,
 ): Promise<Result> {
   // In a raw request, `timeout` is always the request timeout, never an argument of the operation.
   const { timeout, ...others } = args;
   const timeoutMs = (timeout ?? undefined) as number | undefined;
-  return client.request(op, others, { timeoutMs, builtIn: isBuiltIn });
+  const own = op === 'delete.range' && isBuiltIn ? resolveEmptyEnd(others) : others;
+  return await client.request(op, own, { timeoutMs, builtIn: isBuiltIn });
+}
+
+/** An unset variable in a script must not extend a deletion to the end of the database. */
+function resolveEmptyEnd(args: Arguments): Arguments {
+  if (args['to'] !== '') return args;
+  if (args['all'] === true) return { ...args, to: null };
+  const message =
+    'TO is empty; to delete every key from FROM on, run raftmq delete-range with --all';
+  throw clientError('delete.range', 'BAD_REQUEST', message);
 }
 
 export async function sendRequest(request: CliRequest, client: Client): Promise<CliResult> {

@@ -6,7 +6,7 @@ import type { KvDatabase } from './expiry.ts';
 import type { StoredKeyValue } from './tables/keys.ts';
 
 /** The part of a key that a condition can test. */
-export type Comparable = Pick<StoredKeyValue, 'value' | 'rev'>;
+export type Comparable = Pick<StoredKeyValue, 'value' | 'rev' | 'created'>;
 
 /** Evaluates the condition of a `cas` or `txn`. `found` is null if the key does not exist. */
 export function conditionHolds(
@@ -18,7 +18,8 @@ export function conditionHolds(
     case 'absent':
       return found === null;
     case 'rev':
-      return found?.rev === expect.rev;
+    case 'created':
+      return found?.[expect.kind] === expect.rev;
     case 'value':
       return found !== null && sameValue(found.value, expect.value, equalityRules(database));
     default:

@@ -5,7 +5,13 @@ import { type Comparable, conditionHolds } from './conditions.ts';
 import { incremented } from './counter.ts';
 import type { KvDatabase } from './expiry.ts';
 import { isInRange, type KeyRange, listKeys, RANGE_KEYS_MAX } from './key-range.ts';
-import { rangeTooLarge } from './stored-errors.ts';
+import { expireTooLarge, rangeTooLarge } from './stored-errors.ts';
+
+/**
+ * The limit on the values that several `expire` steps of one txn write again. Without it,
+ * a 3 KB request could write a 1 MiB value 128 times.
+ */
+const REWRITTEN_BYTES_MAX = 1 << 20;
 
 /**
  * Returns the error that a step of a txn would produce, or null. Whether a step fails can depend on
@@ -23,7 +29,8 @@ export function findStepError(database: KvDatabase, steps: readonly TxnStep[]): 
 }
 
 function canFail(step: TxnStep): boolean {
-  return step.op === 'increment' || step.op === 'delete.range' || isCount(step);
+  const { op } = step;
+  return op === 'increment' || op === 'expire' || op === 'delete.range' || isCount(step);
 }
 
 function isCount(step: TxnStep): step is Extract<TxnStep, { op: 'range' }> {
@@ -39,6 +46,7 @@ class DryRun {
   readonly #putKeys = new Map<string, Key>();
   #rev: number;
   #rangeKeysLeft = RANGE_KEYS_MAX;
+  #rewrittenBytes = 0;
 
   constructor(database: KvDatabase) {
     this.#database = database;
@@ -56,7 +64,8 @@ class DryRun {
       const value = incremented(this.#get(step.key)?.value, step);
       if (!(value instanceof Raw)) return value;
       this.#put(step.key, value);
-    } else if (step.op === 'delete.range' || isCount(step)) {
+    } else if (step.op === 'expire') return this.#rewrite(step.key);
+    else if (step.op === 'delete.range' || isCount(step)) {
       const keys = this.#scan(step);
       if (keys === null) return rangeTooLarge(RANGE_KEYS_MAX);
       if (step.op === 'delete.range') for (const key of keys) this.#delete(key);
@@ -71,8 +80,19 @@ class DryRun {
 
   #put(key: Key, value: Raw): void {
     this.#rev += 1;
-    this.#written.set(key.text, { value, rev: this.#rev });
+    const created = this.#get(key)?.created ?? this.#rev;
+    this.#written.set(key.text, { value, rev: this.#rev, created });
     this.#putKeys.set(key.text, key);
+  }
+
+  #rewrite(key: Key): ErrorReply | null {
+    const value = this.#get(key)?.value;
+    if (value === undefined) return null;
+    const isFirst = this.#rewrittenBytes === 0;
+    this.#rewrittenBytes += value.bytes.length;
+    this.#put(key, value);
+    const fits = isFirst || this.#rewrittenBytes <= REWRITTEN_BYTES_MAX;
+    return fits ? null : expireTooLarge(REWRITTEN_BYTES_MAX);
   }
 
   #delete(key: string): void {

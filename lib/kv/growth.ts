@@ -1,6 +1,7 @@
 import { type Command, parseCommand } from '../protocol/client/command.ts';
 import { findOperation, type TxnStep } from '../protocol/client/operations.ts';
 import type { Request } from '../protocol/client/request.ts';
+import { asBuffer } from '../protocol/msgpack/walk.ts';
 import type { SessionTable } from './tables/sessions.ts';
 
 /**
@@ -48,7 +49,7 @@ export function estimateGrowth(request: Request, sizeOf: (key: Uint8Array) => nu
   const growthOf = (steps: readonly (Command | TxnStep)[]): number => {
     const growthByKey = new Map<string, number>();
     for (const step of steps) {
-      if (!('key' in step) || findOperation(step.op, true)?.kind !== 'write') continue;
+      if (!('key' in step) || step.op === 'get' || step.op === 'expire') continue;
       const { text, bytes } = step.key;
       const valueBytes = 'value' in step ? step.value.bytes.length : COMPUTED_VALUE_BYTES;
       const growth = (isGrowing(step) ? bytes.length + valueBytes : 0) - sizeOf(bytes);
@@ -59,6 +60,23 @@ export function estimateGrowth(request: Request, sizeOf: (key: Uint8Array) => nu
     return [...growthByKey.values()].reduce((sum, growth) => sum + growth, 0);
   };
   return Math.max(0, ...listBranches(request).map(growthOf));
+}
+
+const EXPIRE_NAME = Buffer.from('expire');
+
+/**
+ * Returns the size of the stored values that a write would store again, which its own size does not
+ * show.
+ *
+ * @param sizeOf Returns the size of a key's value, or 0 if the key does not exist.
+ */
+export function estimateRewrite(request: Request, sizeOf: (key: Uint8Array) => number): number {
+  const { op, frame } = request;
+  // Searching the bytes first spares most transactions a second parse.
+  if (op !== 'expire' && (op !== 'txn' || !asBuffer(frame).includes(EXPIRE_NAME))) return 0;
+  const bytesOf = (steps: readonly (Command | TxnStep)[]): number =>
+    steps.reduce((sum, step) => sum + (step.op === 'expire' ? sizeOf(step.key.bytes) : 0), 0);
+  return Math.max(0, ...listBranches(request).map(bytesOf));
 }
 
 /** Returns whether applying a write in a session would only repeat or refuse an earlier reply. */

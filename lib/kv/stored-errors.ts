@@ -41,6 +41,11 @@ export function rangeTooLarge(maxKeys: number): ErrorReply {
   return errorReply('TOO_LARGE', message);
 }
 
+export function expireTooLarge(maxBytes: number): ErrorReply {
+  const message = `the expire steps of this txn cover more than ${maxBytes} bytes of values, so it had no effect; split it into smaller ones`;
+  return errorReply('TOO_LARGE', message);
+}
+
 export function notAWrite(op: string): ErrorReply {
   return errorReply('BAD_REQUEST', `${op} is not a write`);
 }

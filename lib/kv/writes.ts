@@ -61,11 +61,19 @@ const WRITE_HANDLERS: WriteHandlers = {
     state.put(key, value, requestedLifetime(command, now));
     return { swapped, rev: state.rev };
   },
-  increment({ state }, command) {
-    const value = incremented(state.get(command.key)?.value, command);
+  increment({ state, now }, command) {
+    const { key, ttl } = command;
+    const found = state.get(key);
+    const value = incremented(found?.value, command);
     if (!(value instanceof Raw)) return value;
-    state.put(command.key, value, 'keep');
+    state.put(key, value, found === null && ttl !== null ? lifetimeOfTtl(ttl, now) : 'keep');
     return { value, rev: state.rev };
+  },
+  // The lifetime is part of the key's row and of its change, so this writes the value again.
+  expire({ state, now }, { key, ttl }) {
+    const found = state.get(key);
+    if (found) state.put(key, found.value, lifetimeOfTtl(ttl, now));
+    return { found: found !== null, rev: state.rev };
   },
   'delete.range'({ state }, range) {
     const keys = listKeys(state, range, RANGE_KEYS_MAX);
@@ -110,7 +118,11 @@ function requestedLifetime(
   { lease, ttl }: Pick<ParsedOperation<'put'>, 'lease' | 'ttl'>,
   now: number,
 ): Lifetime | 'keep' {
-  return ttl === null ? (lease ?? PERMANENT) : expiringAt(expiryTime(now, ttl));
+  return lease ?? lifetimeOfTtl(ttl, now);
+}
+
+function lifetimeOfTtl(ttl: number | null, now: number): Lifetime {
+  return ttl === null ? PERMANENT : expiringAt(expiryTime(now, ttl));
 }
 
 function withSession(change: (session: KvSession, database: KvDatabase) => void) {

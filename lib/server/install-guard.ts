@@ -205,6 +205,7 @@ function createStorageStandIn(storage: ManagedStorage): ManagedStorage {
     usage: null,
     storedBytes: storage.storedBytes,
     estimateGrowth: () => 0,
+    estimateRewrite: () => 0,
     // The limit is a setting, which outlives the database file.
     limitHistory: (bytes) => storage.limitHistory(bytes),
     flush: async () => {},

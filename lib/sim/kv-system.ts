@@ -13,7 +13,7 @@ import type { Prng } from './prng.ts';
 import type { SystemUnderTest, Workload } from './system-under-test.ts';
 import { generateColdKeyRequest } from './workloads/cold-keys.ts';
 import { SharedSessions } from './workloads/shared-sessions.ts';
-import { generateVersion4Request } from './workloads/version-4-requests.ts';
+import { generateVersionedRequest } from './workloads/versioned-requests.ts';
 
 const LIMITS = { valueBytes: 1 << 16, sessions: 1000, leases: 1000, digestEvery: 16 };
 
@@ -41,6 +41,7 @@ const WRITES: readonly string[] = [
   'delete',
   'cas',
   'increment',
+  'expire',
   'delete.range',
   'txn',
   'lease.grant',
@@ -83,7 +84,7 @@ class KvWorkload implements Workload<KvRequest> {
     else if (hasTransactions && roll > 0.85) {
       const [lease] = this.#leases;
       const parts = { key, value, ttlMs: this.#plan.ttlMs, lease, rev: this.#lastRev };
-      return generateVersion4Request(prng, parts);
+      return generateVersionedRequest(prng, parts);
     }
     return hasLeases && prng.happens(0.3) ? this.#generateLeaseRequest(prng, request, id) : request;
   }

@@ -41,6 +41,7 @@ export function formatReply(
 /** A reply without these fields comes from a custom state machine that uses the same name. */
 const REQUIRED_FIELDS: Readonly<Partial<Record<OperationName, readonly string[]>>> = {
   increment: ['value', 'rev'],
+  expire: ['found', 'rev'],
   'delete.range': ['deleted', 'rev'],
   'lease.get': ['lease', 'ttl', 'remaining', 'keys'],
   'lease.list': ['leases'],
@@ -75,6 +76,8 @@ const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
   },
   increment: ({ value, rev }, paint) =>
     singleLineReply(`${toText(value)}  ${paint('dim', `rev ${rev}`)}`),
+  expire: ({ found, rev }, paint) =>
+    singleLineReply(found === true ? `ok  ${paint('dim', `rev ${rev}`)}` : 'absent'),
   'delete.range': ({ deleted, rev }, paint) =>
     singleLineReply(`deleted ${plural(Number(deleted), 'key')}  ${paint('dim', `rev ${rev}`)}`),
   range: (reply, paint) => {

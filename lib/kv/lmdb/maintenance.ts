@@ -3,7 +3,7 @@ import type { ManagedStorage, StorageUsage } from '../../storage/space/managed-s
 import type { FreeSpace } from '../../storage/space/volume.ts';
 import type { CountedTable } from '../engine/counted-table.ts';
 import type { WriteBackStore } from '../engine/write-back-store.ts';
-import { estimateGrowth } from '../growth.ts';
+import { estimateGrowth, estimateRewrite } from '../growth.ts';
 import type { KvStateMachine } from '../state-machine.ts';
 import type { ChangeLogLimits } from '../tables/change-log.ts';
 import { Defragmentation, Interrupted } from './defragment.ts';
@@ -62,6 +62,11 @@ export class LmdbMaintenance implements ManagedStorage {
 
   estimateGrowth(request: Request): number {
     return estimateGrowth(request, (key) => this.#getOpenFile()?.keys?.rowBytes(key) ?? 0);
+  }
+
+  estimateRewrite(request: Request): number {
+    const values = this.#getOpenFile()?.stateMachine.context.database.state.values;
+    return estimateRewrite(request, (key) => values?.valueBytes(key) ?? 0);
   }
 
   limitHistory(bytes: number): void {

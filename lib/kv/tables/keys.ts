@@ -68,6 +68,11 @@ export class KeyTable {
     return row && readU48(row, LIFETIME_AT);
   }
 
+  /** Returns the size of a key's value without reading it, or 0 if the key does not exist. */
+  valueBytes(key: Uint8Array): number {
+    return (this.#table.peek(key)?.length ?? VALUE_AT) - VALUE_AT;
+  }
+
   /**
    * Writes `value` at revision `rev`.
    *

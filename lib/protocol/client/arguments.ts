@@ -27,13 +27,15 @@ import { type ErrorReply, errorReply, type Request } from './request.ts';
 /** The maximum length of a key in UTF-8 bytes. The minimum is 1. */
 export const KEY_BYTES_MAX = 1024;
 /** A range bound may be one byte longer than a key, so it can start just after the longest key. */
-const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
+export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 /** The maximum number of conditions in a txn, and of steps in each branch. */
-const TXN_ITEMS_MAX = 128;
+export const TXN_ITEMS_MAX = 128;
 /** The maximum number of changes in one `member.change` request. */
 export const CHANGES_MAX = 64;
 /** The cluster version that introduced `lease: "keep"`. */
 const KEEP_LEASE_VERSION = 3;
+/** The cluster version that introduced the condition `{created: n}`. */
+export const CREATED_CONDITION_VERSION = 5;
 export const READ_MODES = ['linearizable', 'lease', 'stale'];
 /** The maximum number of nodes in the `quorum` argument of a read. */
 const QUORUM_MAX = 64;
@@ -75,7 +77,7 @@ const ARGUMENT_TYPES: {
   key: { expected: 'a string (msgpack str, UTF-8)', read: readKey },
   value: { expected: 'any msgpack value', read: readValue },
   expect: {
-    expected: 'one of {value: v}, {rev: n} with n from 1, {absent: true}',
+    expected: 'one of {value: v}, {rev: n} with n from 1, {absent: true}, {created: n}',
     read: readExpectation,
   },
   leaseOption: {
@@ -185,8 +187,11 @@ function readExpectation(span: Span, context: ParseContext): Expectation | null 
   const { name, value } = fields[0] as Field;
   if (name === 'value') return { kind: 'value', value: readValue(value, context) };
   if (name === 'absent' && value.readBoolean() === true) return { kind: 'absent' };
-  const rev = name === 'rev' ? value.readUint() : null;
-  return rev ? { kind: 'rev', rev } : null;
+  if (name === 'created')
+    requireVersion(context, CREATED_CONDITION_VERSION, 'the condition created');
+  else if (name !== 'rev') return null;
+  const rev = value.readUint();
+  return rev ? { kind: name, rev } : null;
 }
 
 /** Parses a node and its endpoints, each of which other nodes must be able to dial. */
@@ -211,13 +216,13 @@ function readNode(
 }
 
 /** The operations allowed in a `txn` branch or in `member.change`, by the `op` of the list item. */
-type OperationLookup = ReadonlyMap<string, OperationSpec & { readonly op: string }>;
+export type OperationLookup = ReadonlyMap<string, OperationSpec & { readonly op: string }>;
 const ALL_OPERATIONS = Object.entries<OperationSpec>(OPERATIONS).map(([op, definition]) => ({
   op,
   ...definition,
 }));
 
-const TXN_OPERATIONS: OperationLookup = new Map(
+export const TXN_OPERATIONS: OperationLookup = new Map(
   ALL_OPERATIONS.filter(({ isStep }) => isStep).map((operation) => {
     const stepArguments = Object.entries(operation.args).filter(
       ([name, { notInStep }]) => !Object.hasOwn(READ_OPTIONS, name) && !notInStep,
@@ -228,7 +233,7 @@ const TXN_OPERATIONS: OperationLookup = new Map(
 );
 
 /** In `member.change`, `id` names the member, because a list item has no request ID. */
-const CHANGE_OPERATIONS: OperationLookup = new Map(
+export const CHANGE_OPERATIONS: OperationLookup = new Map(
   ALL_OPERATIONS.filter(({ kind, args }) => kind === 'change' && !args['changes']).map(
     (operation) => {
       const args = takesMemberIdOnly(operation.op) ? { id: MEMBER } : operation.args;

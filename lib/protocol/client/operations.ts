@@ -164,8 +164,9 @@ export const OPERATIONS = {
   increment: {
     ...WRITE_KEY,
     since: 4,
-    args: { key: KEY, by: { type: 'int64', optional: true } },
+    args: { key: KEY, by: { type: 'int64', optional: true }, ttl: { ...KEY_TTL, since: 5 } },
   },
+  expire: { ...WRITE_KEY, since: 5, args: { key: KEY, ttl: { ...TTL, optional: true } } },
   range: {
     ...READ,
     touches: 'keys',
@@ -391,10 +392,13 @@ export type Key = { readonly text: string; readonly bytes: Uint8Array };
 /** The lease to attach to a key: an ID, `keep` for its current lease or TTL, or null for none. */
 export type LeaseOption = number | 'keep' | null;
 
-/** A condition on a key: it has this value (see `sameValue`), has this revision, or is absent. */
+/**
+ * A condition on a key: it has this value (see `sameValue`), was last written or created at this
+ * revision, or is absent.
+ */
 export type Expectation =
   | { readonly kind: 'value'; readonly value: Raw }
-  | { readonly kind: 'rev'; readonly rev: number }
+  | { readonly kind: 'rev' | 'created'; readonly rev: number }
   | { readonly kind: 'absent' };
 
 /** One step of a `txn`. Steps run in order, and each sees the effects of the earlier ones. */

@@ -121,10 +121,11 @@ export class SpaceGuard {
   /** Admits a valid write and returns null, or returns the reply that rejects it. */
   admit(request: Request): ErrorReply | null {
     const { session, seq, frame } = request;
-    const bytes = frame.length + WRITE_OVERHEAD_BYTES;
+    const { stateMachine, clock } = this.#context;
+    const rewrittenBytes = stateMachine.managedStorage?.estimateRewrite(request) ?? 0;
+    const bytes = frame.length + rewrittenBytes + WRITE_OVERHEAD_BYTES;
     const write = session === null || seq === null ? null : `${session}/${seq}`;
     if (this.#admitUnexamined(bytes, write !== null)) return null;
-    const { stateMachine, clock } = this.#context;
     const error = this.#examine(request, bytes);
     // A retry of an applied write must get its original result, which the log provides.
     if (error === null || (write !== null && (stateMachine.isDuplicate?.(request) ?? true))) {

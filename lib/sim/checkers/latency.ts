@@ -4,7 +4,7 @@ import type { SimNode } from '../env/node.ts';
 import type { Plan } from '../plan.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { Violation } from '../violation.ts';
-import { expectedErrors } from '../workloads/version-4-requests.ts';
+import { expectedErrors } from '../workloads/versioned-requests.ts';
 import type { HealedCluster } from './healed-cluster.ts';
 import { LATENCY_BOUNDS, type LatencyBound } from './latency-bounds.ts';
 import {

@@ -194,8 +194,12 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     if (op === 'increment') {
       if (found && !Number.isInteger(found.value)) return errorReply('BAD_REQUEST');
       const sum = Number(found?.value ?? 0) + by;
-      this.#put(key, sum, { lease: 'keep' });
+      this.#put(key, sum, found ? { lease: 'keep' } : request);
       return { value: sum, rev: this.rev };
+    }
+    if (op === 'expire') {
+      if (found) this.#put(key, found.value, request);
+      return { found: found !== undefined, rev: this.rev };
     }
     const swapped = this.#evaluate(request as KvCondition);
     if (swapped) this.#put(key, value, request);
@@ -207,6 +211,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     const found = this.keys.get(key);
     if (expect.absent) return found === undefined;
     if (expect.rev !== undefined) return found?.rev === expect.rev;
+    if (expect.created !== undefined) return found?.created === expect.created;
     return found !== undefined && isDeepStrictEqual(found.value, expect.value);
   }
 

@@ -1,6 +1,7 @@
 export type KvExpectation = {
   readonly value?: unknown;
   readonly rev?: number;
+  readonly created?: number;
   readonly absent?: true;
 };
 export type KvCondition = { readonly key: string; readonly expect: KvExpectation };

@@ -1,4 +1,6 @@
+import { CREATED_CONDITION_VERSION } from '../../protocol/client/arguments.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
+import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { KvRequest } from '../history/operation.ts';
 import type { Prng } from '../prng.ts';
 
@@ -20,8 +22,8 @@ const COUNTERS = ['kn1', 'kn2'];
 /** Few requests write this key, so that its TTL has time to expire. */
 const QUIET_KEY = 'kq';
 
-/** Generates a request that needs cluster version 4. A cluster below that version rejects it. */
-export function generateVersion4Request(prng: Prng, parts: RequestParts): KvRequest {
+/** Generates a request that needs cluster version 4 or 5. A cluster below that version rejects it. */
+export function generateVersionedRequest(prng: Prng, parts: RequestParts): KvRequest {
   const roll = prng.between(0, 1);
   if (roll < 0.35) return generateRead(prng, parts);
   if (roll < 0.75) return generateWrite(prng, parts);
@@ -41,20 +43,24 @@ export function generateVersion4Request(prng: Prng, parts: RequestParts): KvRequ
 export function expectedErrors(request: unknown, version: number): readonly string[] {
   const fields = (request ?? {}) as KvRequest;
   const parts = Array.isArray(fields.then) ? fields.then : [fields];
-  if (version < 4 && parts.some(needsNewVersion)) return ['NOT_READY', 'BAD_REQUEST'];
+  if (parts.some((part) => version < requiredVersion(part))) return ['NOT_READY', 'BAD_REQUEST'];
   const mayFindString = parts.some(
     ({ op, key = '' }) => op === 'increment' && !COUNTERS.includes(key),
   );
   return mayFindString ? ['BAD_REQUEST'] : [];
 }
 
-function needsNewVersion(request: KvRequest): boolean {
+function requiredVersion(request: KvRequest): number {
   const { since = 0, args = {} } = findOperation(request.op, true) ?? {};
-  const hasNewArgument = Object.keys(request).some((name) => args[name]?.since !== undefined);
-  return since >= 4 || hasNewArgument || request.lease === 'keep';
+  return Math.max(
+    since > OLDEST_VERSION ? since : 0,
+    ...Object.keys(request).map((name) => args[name]?.since ?? 0),
+    request.lease === 'keep' ? 4 : 0,
+    request.expect?.created === undefined ? 0 : CREATED_CONDITION_VERSION,
+  );
 }
 
-function generateWrite(prng: Prng, { key, value, ttlMs }: RequestParts): KvRequest {
+function generateWrite(prng: Prng, { key, value, ttlMs, rev }: RequestParts): KvRequest {
   const counter = prng.pick(COUNTERS);
   const ttl = Math.ceil(ttlMs * prng.between(0.1, 1) ** 3);
   return prng.pick<KvRequest>([
@@ -62,6 +68,9 @@ function generateWrite(prng: Prng, { key, value, ttlMs }: RequestParts): KvReque
     { op: 'put', key: QUIET_KEY, value },
     { op: 'increment', key: counter },
     { op: 'increment', key: counter, by: prng.integer(-5, 5) },
+    { op: 'increment', key: counter, ttl },
+    { op: 'expire', key: prng.pick([key, counter, QUIET_KEY]), ...(prng.happens(0.7) && { ttl }) },
+    { op: 'cas', key, expect: { created: Math.max(1, rev - prng.integer(0, 4)) }, value },
     // This one fails unless the key is absent.
     { op: 'increment', key },
     { op: 'put', key: counter, value: 0, ttl },

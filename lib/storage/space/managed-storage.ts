@@ -28,6 +28,9 @@ export interface ManagedStorage {
   /** Returns an upper bound of the bytes that applying a valid write would add to `storedBytes`. */
   estimateGrowth(request: Request): number;
 
+  /** Returns the size of the stored values that applying a valid write would store again. */
+  estimateRewrite(request: Request): number;
+
   /** Limits the change history to `bytes`, or to its configured size if that is smaller. */
   limitHistory(bytes: number): void;
 

@@ -30,6 +30,7 @@ export async function checkKeyValueCommands(cluster: Cluster): Promise<void> {
 
 export async function checkCounterAndRangeCommands(cluster: Cluster): Promise<void> {
   await Promise.all(['a', 'b', 'c'].map((key) => cluster.request(`increment n/${key} 7`, /\b7\b/)));
+  await cluster.request('expire n/a 600000', /^ok/);
   await cluster.request('count n/', /\b3\b/);
   await cluster.request('delete-range n/a n/b --json', /"deleted":1\b/);
   await cluster.request('delete-prefix n/ --json', /"deleted":2\b/);

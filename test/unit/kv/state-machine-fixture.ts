@@ -32,11 +32,18 @@ export function createMemoryStateMachine(limits = LIMITS): KvStateMachine {
   return openKvStateMachine(new MemoryTables(), limits);
 }
 
-/** Applies a configuration entry that enables cluster version 4, and returns the state machine. */
-export function enableVersion4<Machine extends StateMachine>(machine: Machine): Machine {
-  const configuration = { ...votersOnly([1]), version: 4 };
+/** Applies a configuration entry that enables a cluster version, and returns the state machine. */
+export function enableVersion<Machine extends StateMachine>(
+  machine: Machine,
+  version: number,
+): Machine {
+  const configuration = { ...votersOnly([1]), version };
   machine.apply([makeEntry(machine.applied + 1, 1, 'config', encodeConfiguration(configuration))]);
   return machine;
+}
+
+export function enableVersion4<Machine extends StateMachine>(machine: Machine): Machine {
+  return enableVersion(machine, 4);
 }
 
 /** The fields of a request, as a client would send them. */

@@ -13,7 +13,7 @@ import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { DatabaseModel } from '../../../lib/sim/history/database-model.ts';
 import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
-import { generateVersion4Request } from '../../../lib/sim/workloads/version-4-requests.ts';
+import { generateVersionedRequest } from '../../../lib/sim/workloads/versioned-requests.ts';
 import { type Applied, expandApplied } from '../../../lib/storage/state-machine.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -21,7 +21,7 @@ import {
   advanceTime,
   apply,
   createMemoryStateMachine,
-  enableVersion4,
+  enableVersion,
   entriesAfter,
   LIMITS,
   put,
@@ -147,7 +147,7 @@ test('sessions, leases and expiry match the reference model across restarts', (t
   t.deepEqual([...codes].sort(), ['LEASE_EXPIRED', 'SESSION_EXPIRED', 'TIMEOUT', undefined]);
 });
 
-/** Generates any request, including those of cluster version 4, on the same few keys. */
+/** Generates any request, including those of cluster versions 4 and 5, on the same few keys. */
 function generateAnyRequest(chance: Prng, leases: readonly number[], rev: number): KvRequest {
   const key = chance.pick(['k1', 'k2', 'k3']);
   const [lease] = leases;
@@ -156,18 +156,18 @@ function generateAnyRequest(chance: Prng, leases: readonly number[], rev: number
   if (roll === 1) return { op: 'delete', key };
   if (roll < 5) return { op: 'put', key, value: chance.pick([rev, 'text']) };
   if (roll < 7 && lease) return { op: 'put', key, value: rev, lease };
-  return generateVersion4Request(chance, { key, value: 'text', ttlMs: 600, lease, rev });
+  return generateVersionedRequest(chance, { key, value: 'text', ttlMs: 600, lease, rev });
 }
 
-test('the operations of version 4 match the reference model across restarts', (t) => {
+test('the operations of versions 4 and 5 match the reference model across restarts', (t) => {
   const codes = new Set<unknown>();
   for (let seed = 1; seed <= 30; seed += 1) {
     const chance = new Prng(seed);
     const tables = new MemoryTables();
     const model = new DatabaseModel();
     const leases: number[] = [];
-    enableVersion4(openKvStateMachine(tables, LIMITS));
-    model.enable(4);
+    enableVersion(openKvStateMachine(tables, LIMITS), 5);
+    model.enable(5);
     for (let round = 0; round < 20; round += 1) {
       const machine = openKvStateMachine(tables, LIMITS);
       for (let i = 0; i < 6; i += 1) {

@@ -12,7 +12,7 @@ import { InvariantViolation, StorageError } from '../../../lib/util/errors.ts';
 import {
   apply,
   createMemoryStateMachine,
-  enableVersion4,
+  enableVersion,
   entriesAfter,
   grantLease,
   LIMITS,
@@ -82,7 +82,7 @@ const EXAMPLES: readonly (readonly [fields: TestRequest, reply: object])[] = [
 ];
 
 /** The examples that need cluster version 4. They run after the others. */
-const VERSION_4_EXAMPLES: typeof EXAMPLES = [
+const LATER_EXAMPLES: typeof EXAMPLES = [
   [
     { op: 'increment', key: 'b', by: 2 },
     { value: 7, rev: 5, index: 13 },
@@ -104,13 +104,17 @@ const VERSION_4_EXAMPLES: typeof EXAMPLES = [
     { lease: 15, ttl: 9, remaining: 9, keys: ['c'], at: 7 },
   ],
   [{ op: 'lease.list' }, { leases: [{ lease: 15, ttl: 9, remaining: 9 }], more: false, at: 7 }],
+  [
+    { op: 'expire', key: 'c', ttl: 9 },
+    { found: true, rev: 8, index: 17 },
+  ],
 ];
 
 test('every operation returns the reply in its example', (t) => {
   const machine = createMemoryStateMachine();
-  const examples = [...EXAMPLES, ...VERSION_4_EXAMPLES];
+  const examples = [...EXAMPLES, ...LATER_EXAMPLES];
   for (const [i, [fields, reply]] of examples.entries()) {
-    if (i === EXAMPLES.length) enableVersion4(machine);
+    if (i === EXAMPLES.length) enableVersion(machine, 5);
     const actual =
       machine.route(fields.op) === 'read' ? read(machine, fields) : apply(machine, fields)[0];
     t.deepEqual(actual, { ok: true, ...reply }, fields.op);

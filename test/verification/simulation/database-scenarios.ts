@@ -101,6 +101,19 @@ export const DATABASE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     expect(found === false, 'the key has expired');
   }),
 
+  'the TTL of a counter is a fixed window, and expire replaces it': withDatabase(
+    async ({ send, wait }) => {
+      for (let i = 0; i < 4; i += 1) {
+        await send({ op: 'increment', key: 'kn1', ttl: TTL_MS });
+        await wait(TTL_MS / 2);
+      }
+      await send({ op: 'increment', key: 'kn2', ttl: TTL_MS });
+      await send({ op: 'expire', key: 'kn2' });
+      await wait(2 * TTL_MS);
+      await send({ op: 'range', prefix: 'k' });
+    },
+  ),
+
   'a transaction with a failing step changes nothing': withDatabase(async ({ send }) => {
     const steps = [
       { op: 'put', key: 'k1', value: 'not a number' },

@@ -1,5 +1,6 @@
 import type { ByteSlice } from '../../../../lib/kv/engine/byte-slice.ts';
-import type { Lifetime } from '../../../../lib/kv/tables/lifetime.ts';
+import { expiryTime } from '../../../../lib/kv/expiry.ts';
+import { expiringAt, type Lifetime } from '../../../../lib/kv/tables/lifetime.ts';
 import type { Key } from '../../../../lib/protocol/client/operations.ts';
 import type { Raw } from '../../../../lib/protocol/msgpack/raw.ts';
 import { replace } from '../inject.ts';
@@ -23,6 +24,15 @@ export const KV_OPERATIONS = {
           super.put(key, value, isCounter && lifetime === 'keep' ? 0 : lifetime);
         }
       },
+  }),
+  'increment-restarts-ttl': replace(() => import('../../../../lib/kv/writes.ts'), {
+    executeWrite(real, database, command, id) {
+      const result = real(database, command, id);
+      if (command.op !== 'increment' || command.ttl === null || !('value' in result)) return result;
+      const lifetime = expiringAt(expiryTime(database.now, command.ttl));
+      database.state.put(command.key, result['value'] as Raw, lifetime);
+      return result;
+    },
   }),
   'failed-txn-is-partly-applied': replace(() => import('../../../../lib/kv/dry-run.ts'), {
     findStepError: () => null,

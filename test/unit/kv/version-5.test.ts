@@ -1,0 +1,98 @@
+import test from 'ava';
+import { estimateGrowth, estimateRewrite } from '../../../lib/kv/growth.ts';
+import type { ResultFields } from '../../../lib/kv/reads.ts';
+import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
+import {
+  advanceTime,
+  apply,
+  createMemoryStateMachine,
+  enableVersion,
+  grantLease,
+  put,
+  read,
+  request,
+  type TestRequest,
+  txn,
+} from './state-machine-fixture.ts';
+
+const create = (version = 5): KvStateMachine => enableVersion(createMemoryStateMachine(), version);
+const write = (machine: KvStateMachine, fields: TestRequest): ResultFields =>
+  apply(machine, fields)[0] as ResultFields;
+const expiredKeys = (machine: KvStateMachine, ms: number): readonly string[] =>
+  advanceTime(machine, ms).map(({ key }) => key);
+const expire = (key: string, ttl?: number): TestRequest => ({ op: 'expire', key, ttl });
+
+test('each feature of version 5 is rejected and has no effect at version 4', (t) => {
+  const machine = create(4);
+  write(machine, put('a', 1));
+  const steps = [
+    expire('a', 5),
+    { op: 'increment', key: 'b', ttl: 5 },
+    { op: 'cas', key: 'a', expect: { created: 1 }, value: 2 },
+  ];
+  const guarded = txn([{ key: 'a', expect: { created: 1 } }], [put('b', 1)]);
+  for (const fields of [...steps, ...steps.map((step) => txn([], [step])), guarded])
+    t.regex(String(write(machine, fields)['message']), /requires cluster version 5/);
+  t.is(machine.rev, 1);
+});
+
+test('increment applies its TTL only when it creates the key', (t) => {
+  const machine = create();
+  const hit = { op: 'increment', key: 'window', ttl: 1000 };
+  write(machine, put('permanent', 1));
+  write(machine, { ...hit, key: 'permanent' });
+  t.like(write(machine, hit), { value: 1 });
+  t.deepEqual(expiredKeys(machine, 900), []);
+  t.like(write(machine, hit), { value: 2 });
+  t.deepEqual(expiredKeys(machine, 500), ['window']);
+  t.like(write(machine, hit), { value: 1 });
+});
+
+test('expire sets, replaces and clears the lifetime of a key, and keeps its value', (t) => {
+  const machine = create();
+  const lease = grantLease(machine, 100);
+  apply(
+    machine,
+    put('set', 'x'),
+    { ...put('cleared', 1), ttl: 100 },
+    { ...put('leased', 1), lease },
+  );
+  t.like(write(machine, expire('missing', 100)), { found: false, rev: 3 });
+  t.like(write(machine, expire('set', 100)), { found: true, rev: 4 });
+  apply(machine, expire('cleared'), expire('leased', 5000));
+  t.like(read(machine, { op: 'get', key: 'set' }), { value: 'x', created: 1, version: 2 });
+  t.deepEqual(expiredKeys(machine, 1000), ['set']);
+  t.deepEqual(expiredKeys(machine, 5000), ['leased']);
+  t.like(read(machine, { op: 'range' }), { entries: [{ key: 'cleared' }] });
+});
+
+test('the condition created holds across writes, but not after the key is created again', (t) => {
+  const machine = create();
+  const guarded = txn([{ key: 'a', expect: { created: 1 } }], []);
+  apply(machine, put('a', 1), put('a', 2));
+  t.like(write(machine, guarded), { succeeded: true });
+  write(machine, { op: 'delete', key: 'a' });
+  t.like(write(machine, guarded), { succeeded: false });
+  write(machine, put('a', 1));
+  t.like(write(machine, guarded), { succeeded: false });
+});
+
+test('a txn cannot multiply a large value with expire steps', (t) => {
+  const machine = create();
+  write(machine, put('a', 'x'.repeat(1 << 20)));
+  const steps = [put('b', 1), expire('a', 5), expire('a', 6)];
+  t.like(write(machine, txn([], steps)), { code: 'TOO_LARGE' });
+  t.is(machine.rev, 1);
+  t.like(write(machine, txn([], steps.slice(0, 2))), { succeeded: true });
+});
+
+test('expire needs disk space for the value, but does not count against the quota', (t) => {
+  const sizeOf = (): number => 500;
+  t.is(estimateRewrite(request(expire('a', 5)), sizeOf), 500);
+  t.is(estimateRewrite(request(txn([], [expire('a'), expire('b')], [expire('c')])), sizeOf), 1000);
+  t.is(estimateRewrite(request(txn([], [put('expire', 1)])), sizeOf), 0);
+  t.is(
+    estimateGrowth(request(expire('a', 5)), () => 0),
+    0,
+  );
+});

@@ -39,3 +39,22 @@ export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefine
     promise.then(resolve, reject).finally(cancel);
   });
 }
+
+/**
+ * Starts a generator whose `return` and `throw` first abort its controller. They would otherwise wait
+ * for a pending `next`, which may never end.
+ */
+export function interruptible<T>(
+  start: (controller: AbortController) => AsyncGenerator<T, void, undefined>,
+): AsyncGenerator<T, void, undefined> {
+  const controller = new AbortController();
+  const generator = start(controller);
+  for (const method of ['return', 'throw'] as const) {
+    const finish = generator[method].bind(generator);
+    generator[method] = (value: undefined) => {
+      controller.abort();
+      return finish(value);
+    };
+  }
+  return generator;
+}

@@ -1,5 +1,6 @@
-import { findOperation } from '../protocol/client/operations.ts';
+import { findOperation, takesMemberIdOnly } from '../protocol/client/operations.ts';
 import { type Arguments, clientError } from './request.ts';
+import { findOmission } from './validate.ts';
 
 /**
  * Returns the arguments as they are sent. They share one map with the fields of the request, so a
@@ -32,4 +33,30 @@ function resolveCollisions(name: string, args: Arguments, isBuiltIn: boolean): A
   if (kind === undefined && rest['session'] != null && rest['seq'] == null)
     reject('session', 'the client session', ', or pass seq with it');
   return { ...(id !== undefined && { node: id }), ...(timeout != null && { timeout }), ...rest };
+}
+
+/**
+ * Checks a call of `request`. Its operation may belong to a custom state machine, so this rejects only
+ * the omissions that would do damage if it did not.
+ * @throws {RaftmqError} With code `BAD_REQUEST`.
+ */
+export function checkRawArguments(op: string, args: Arguments, isBuiltIn: boolean): void {
+  const problem = findRawProblem(op, args ?? {}, isBuiltIn);
+  if (problem !== null) throw clientError(op, 'BAD_REQUEST', problem);
+}
+
+function findRawProblem(op: string, args: Arguments, isBuiltIn: boolean): string | null {
+  if (typeof args !== 'object') return null;
+  // A node would take the ID of the request for that of the member.
+  if (takesMemberIdOnly(op) && args['node'] == null && args['id'] == null)
+    return 'node is missing; pass the ID of the member';
+  if (op !== 'txn') return op === 'delete.range' || isBuiltIn ? findOmission(op, args) : null;
+  for (const branch of ['then', 'else']) {
+    const steps = args[branch];
+    for (const [i, step] of (Array.isArray(steps) ? steps : []).entries()) {
+      const problem = step?.op === 'delete.range' ? findOmission(step.op, step) : null;
+      if (problem !== null) return `${branch}[${i}]: ${problem}`;
+    }
+  }
+  return null;
 }

@@ -1,44 +1,44 @@
 import { Rejection } from '../machine/rejection.ts';
+import type { OperationName } from '../protocol/client/operations.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { ConfigError } from '../util/errors.ts';
-import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
-import { Deadline } from './deadline.ts';
+import { Calls } from './calls.ts';
 import { RaftmqError } from './error.ts';
 import type { ClusterEvent, EventStream } from './events.ts';
+import type { ItemStream } from './item-stream.ts';
 import type * as Op from './operations.ts';
 import {
   type ClientOptions,
-  checkOptionNames,
-  checkRequestOptions,
   type EventsOptions,
   resolveClientOptions,
   type WatchOptions,
 } from './options.ts';
-import { readAll } from './read-all.ts';
 import { SYSTEM_CLOCK } from './recipes/clock.ts';
 import { Contenders } from './recipes/contenders.ts';
 import { Election } from './recipes/election.ts';
-import { KeepAliveLease } from './recipes/keep-alive-lease.ts';
+import { HeldLeases } from './recipes/held-leases.ts';
+import type { KeepAliveLease } from './recipes/keep-alive-lease.ts';
 import type { Lock } from './recipes/lock.ts';
 import { type Mirror, MirrorMap } from './recipes/mirror.ts';
+import type { RegisterOptions, Registration } from './recipes/registration.ts';
 import { type WaitOptions, WaitQueue } from './recipes/wait-queue.ts';
 import { createRemote, type RemoteOf } from './remote-machine.ts';
 import {
   type Arguments,
-  clientError,
   NO_OPTIONS,
   type RawRequestOptions,
   type RequestOptions,
   type Result,
 } from './request.ts';
+import type { ClientState } from './state.ts';
 import { ClientTransport } from './transport.ts';
-import { renameStepTtls, renameTtl, TtlWriter } from './ttl.ts';
-import { type ChangeFunction, type UpdateRequests, Updater } from './update.ts';
+import type { ChangeFunction } from './update.ts';
+import { UpkeepClient } from './upkeep.ts';
+import { checkCloseOptions } from './validate.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
 import type { Watch, WatchObserver } from './watch/watch.ts';
 
 export type * from './deprecated.ts';
-export type { ItemStream } from './item-stream.ts';
 export type * from './operations.ts';
 export type { Election, ElectionLeader } from './recipes/election.ts';
 export type { LockState } from './recipes/lock.ts';
@@ -46,14 +46,18 @@ export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './remote-ma
 export type {
   Arguments,
   ClientOptions,
+  ClientState,
   ClusterEvent,
   EventStream,
   EventsOptions,
+  ItemStream,
   KeepAliveLease,
   Lock,
   Mirror,
   RawRequestOptions,
   Ready,
+  RegisterOptions,
+  Registration,
   RequestOptions,
   Reread,
   Result,
@@ -91,19 +95,39 @@ export function connect(options: ClientOptions): Client {
  */
 export class Client {
   readonly #transport: ClientTransport;
+  readonly #calls: Calls;
   readonly #contenders: Contenders;
-  readonly #updater = new Updater();
-  readonly #ttlWriter = new TtlWriter({
-    request: (op, args, options) => this.#call(op, args, options),
-    clusterVersion: () => this.#transport.clusterVersion,
-  });
+  readonly #leases: HeldLeases;
   /** Set by the first call to `close`. Resolves when the sockets have closed. */
   #closed: Promise<void> | null = null;
 
   constructor(options: ClientOptions) {
     const settings = resolveClientOptions(options);
     this.#transport = new ClientTransport(settings);
-    this.#contenders = new Contenders({ client: this, clock: SYSTEM_CLOCK }, settings.awaitStart);
+    this.#calls = new Calls(this.#transport);
+    const context = { client: new UpkeepClient(this.#transport), clock: SYSTEM_CLOCK };
+    this.#contenders = new Contenders(context, settings.awaitStart);
+    this.#leases = new HeldLeases(context);
+  }
+
+  /**
+   * The state of the connection to the cluster. It is accurate within seconds, even on an idle client.
+   * @example
+   * if (client.state === 'unavailable') console.log('mirrors and watches may be out of date');
+   */
+  get state(): ClientState {
+    return this.#transport.states.state;
+  }
+
+  /**
+   * Yields the current state, and then each change. The stream ends after `closed`.
+   * @example
+   * for await (const state of client.states()) {
+   *   if (state === 'ready') break;
+   * }
+   */
+  states(): ItemStream<ClientState> {
+    return this.#transport.states.openStream();
   }
 
   /**
@@ -118,16 +142,8 @@ export class Client {
     value: unknown,
     options: Op.PutOptions & Op.TtlOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Op.PutResult> {
-    if (options.ttlMs === undefined)
-      return this.#call<Op.PutResult>('put', { key, value }, options);
-    return this.#putWithTtl(key, value, options);
-  }
-
-  async #putWithTtl(key: string, value: unknown, options: Op.CasOptions & RequestOptions) {
-    const { timeoutMs, signal, ...fields } = options;
-    checkRequestOptions('put', fields);
-    const args = { key, value, ...renameTtl('put', fields) };
-    return await this.#ttlWriter.put(args, this.#deadline('put', options));
+    if (options?.ttlMs === undefined) return this.#call('put', { key, value }, options);
+    return this.#calls.putWithTtl(key, value, options);
   }
 
   /**
@@ -169,27 +185,33 @@ export class Client {
     to: string | null,
     options: Op.DeleteRangeOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Op.DeleteRangeResult> {
-    // A bound that was left out by mistake must not widen the range.
-    if (from === undefined || to === undefined) {
-      const message = 'both bounds are required; pass null for an open one';
-      return Promise.reject(clientError('delete.range', 'BAD_REQUEST', message));
-    }
-    return this.#call('delete.range', { from: from ?? undefined, to: to ?? undefined }, options);
+    return this.#call('delete.range', { from, to }, options);
   }
 
   /**
-   * Atomically adds `by` to a 64-bit integer. A missing key counts as 0, and the key keeps its TTL
-   * or lease.
+   * Atomically adds `by` to a 64-bit integer. A missing key counts as 0. An existing key keeps its TTL
+   * or lease, so `ttlMs` gives a counter that restarts after a fixed window.
    * @example
    * const { value } = await client.increment('downloads');
    * await client.increment('seats', -2);
+   * await client.increment('requests/ada', 1, { ttlMs: 60_000 });
    */
   increment<Value extends number | bigint = number>(
     key: string,
     by: number | bigint = 1,
-    options: RequestOptions = NO_OPTIONS,
+    options: Op.IncrementOptions & RequestOptions = NO_OPTIONS,
   ) {
     return this.#call<Op.IncrementResult<Value>>('increment', { key, by }, options);
+  }
+
+  /**
+   * Makes an existing key expire after `ttlMs`, or never if that is null. This replaces the key's TTL
+   * or lease, and keeps its value.
+   * @example
+   * const { found } = await client.expire('sessions/7', 30 * 60_000);
+   */
+  expire(key: string, ttlMs: number | null, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.ExpireResult>('expire', { key, ttlMs }, options);
   }
 
   /**
@@ -206,23 +228,7 @@ export class Client {
     value: unknown,
     options: Op.CasOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Op.CasResult<Value>> {
-    if (expectsContainer(expect)) return this.#casByValue(key, expect, value, options);
-    return this.#call('cas', { key, expect, value }, options);
-  }
-
-  async #casByValue<Value>(
-    key: string,
-    expect: { readonly value: unknown },
-    value: unknown,
-    options: Op.CasOptions & RequestOptions,
-  ): Promise<Op.CasResult<Value>> {
-    const deadline = this.#deadline('cas', options);
-    const requests: CasRequests<Value> = {
-      cas: (expect, value) =>
-        this.#call('cas', { key, expect, value }, { ...options, ...deadline.requestOptions() }),
-      get: () => this.get(key, deadline.requestOptions()),
-    };
-    return await casByValue(requests, expect, value);
+    return this.#calls.cas(key, expect, value, options);
   }
 
   /**
@@ -233,46 +239,12 @@ export class Client {
    * @example
    * const visits = await client.update('visits', (count = 0) => count + 1);
    */
-  async update<Value>(
+  update<Value>(
     key: string,
     change: ChangeFunction<Value>,
     options: Op.CasOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Value | undefined> {
-    const { lease, ttlMs, timeoutMs, signal, ...others } = options;
-    checkRequestOptions('cas', others);
-    const expiry = renameTtl('update', { lease, ttlMs });
-    const deadline = this.#deadline('update', options);
-    const requestOptions = (): RequestOptions => ({ ...others, ...deadline.requestOptions() });
-    const requests: UpdateRequests<Value> = {
-      get: () => this.get<Value>(key, requestOptions()),
-      swap: (current, value) => {
-        if (current.found && lease === undefined && ttlMs === undefined)
-          return this.#swapKeepingExpiry(key, current, value, requestOptions);
-        const expect = current.found ? { rev: current.rev } : { absent: true };
-        return this.#swap({ key, expect, value, ...expiry }, requestOptions());
-      },
-    };
-    return await this.#updater.update(key, change, requests, deadline);
-  }
-
-  async #swap(args: Arguments, options: RequestOptions): Promise<boolean> {
-    return (await this.#call<Op.CasResult>('cas', args, options)).swapped;
-  }
-
-  async #swapKeepingExpiry(
-    key: string,
-    { rev, lease }: Op.GetResult,
-    value: unknown,
-    requestOptions: () => RequestOptions,
-  ): Promise<boolean> {
-    const expect = { rev };
-    if (await this.#transport.hasVersion(3, requestOptions))
-      return await this.#swap({ key, expect, value, lease: 'keep' }, requestOptions());
-    // Below cluster version 3, only `put` takes a lease, and only by its ID.
-    if (lease === undefined) return await this.#swap({ key, expect, value }, requestOptions());
-    const steps = [{ op: 'put', key, value, lease }] as const;
-    // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
-    return (await this.txn({ if: [{ key, expect }], then: steps }, requestOptions())).succeeded;
+    return this.#calls.update(key, change, options);
   }
 
   /**
@@ -285,7 +257,7 @@ export class Client {
     to: string | null,
     options: Op.RangeOptions & RequestOptions = NO_OPTIONS,
   ) {
-    const bounds = { from: from ?? undefined, to: to ?? undefined };
+    const bounds = { ...(from != null && { from }), ...(to != null && { to }) };
     return this.#call<Op.RangeResult>('range', bounds, options);
   }
 
@@ -318,20 +290,10 @@ export class Client {
    * @example
    * const { entries, at } = await client.readAll({ prefix: 'orders/' });
    */
-  async readAll<Value = unknown>(
+  readAll<Value = unknown>(
     options: Op.ReadAllOptions & RequestOptions = {},
   ): Promise<Op.ReadAllResult<Value>> {
-    if (typeof options !== 'object' || options === null)
-      throw clientError('readAll', 'BAD_REQUEST', "pass an object, such as { prefix: 'orders/' }");
-    checkOptionNames('readAll', options, ['prefix', 'read', 'atLeast', 'timeoutMs', 'signal']);
-    const { timeoutMs, signal, ...query } = options;
-    const deadline = this.#deadline('readAll', options);
-    const context = {
-      request: this.#transport.call.bind(this.#transport),
-      reportsLeases: () => this.#transport.hasVersion(4, () => deadline.requestOptions()),
-    };
-    const result = await readAll(context, query, deadline);
-    return result as Op.ReadAllResult<Value>;
+    return this.#calls.readAll(options) as Promise<Op.ReadAllResult<Value>>;
   }
 
   /**
@@ -342,19 +304,19 @@ export class Client {
    *   then: [{ op: 'delete', key: 'stock/tea' }, { op: 'put', key: 'orders/8', value: 'tea' }],
    * });
    */
-  async txn(txn: Op.Txn, options: RequestOptions = NO_OPTIONS): Promise<Op.TxnResult> {
-    return await this.#call<Op.TxnResult>('txn', renameStepTtls(txn), options);
+  txn(txn: Op.Txn, options: RequestOptions = NO_OPTIONS): Promise<Op.TxnResult> {
+    return this.#call('txn', txn, options);
   }
 
   /**
    * Grants a lease. Keys attached to it are deleted if it is not renewed within `ttlMs`. Time
-   * during which the cluster has no leader does not count.
+   * during which the cluster has no leader counts too.
    * @example
    * const { lease } = await client.grantLease(30_000);
    * await client.put('online/7', true, { lease });
    */
   grantLease(ttlMs: number, options: RequestOptions = NO_OPTIONS) {
-    return this.#call<Op.LeaseResult>('lease.grant', { ttl: ttlMs }, options);
+    return this.#call<Op.LeaseResult>('lease.grant', { ttlMs }, options);
   }
 
   /**
@@ -398,31 +360,32 @@ export class Client {
    * @example
    * for (const { lease, remaining } of await client.listLeases()) console.log(lease, remaining);
    */
-  async listLeases(
-    options: Op.ReadOptions & RequestOptions = NO_OPTIONS,
-  ): Promise<Op.LeaseSummary[]> {
-    type Page = { readonly leases: readonly Op.LeaseSummary[]; readonly more: boolean };
-    const deadline = this.#deadline('lease.list', options);
-    const all: Op.LeaseSummary[] = [];
-    for (;;) {
-      const from = (all.at(-1)?.lease ?? -1) + 1;
-      const pageOptions = { ...options, ...deadline.requestOptions() };
-      const { leases, more } = await this.#call<Page>('lease.list', { from }, pageOptions);
-      all.push(...leases);
-      if (!more) return all;
-    }
+  listLeases(options: Op.ReadOptions & RequestOptions = NO_OPTIONS): Promise<Op.LeaseSummary[]> {
+    return this.#calls.listLeases(options);
   }
 
   /**
-   * Grants a lease and renews it automatically until it is closed. Its `signal` aborts as soon as
-   * the lease may have expired.
+   * Grants a lease and renews it automatically until it or the client is closed. Its `signal` aborts
+   * as soon as the lease may have expired.
    * @example
    * const lease = await client.lease(10_000);
    * await client.put('workers/7', 'here', { lease: lease.id });
    * await lease.close(); // Also deletes the key.
    */
   lease(ttlMs: number, options: RequestOptions = NO_OPTIONS): Promise<KeepAliveLease> {
-    return KeepAliveLease.open(this, ttlMs, options);
+    return this.#leases.lease(ttlMs, options);
+  }
+
+  /**
+   * Keeps a key present for as long as this process runs. The key expires `ttlMs` after the process
+   * has died, and is written again if it was lost in an outage. `timeoutMs` and `signal` apply only to
+   * the first write.
+   * @example
+   * const registration = await client.register('services/api/host-7', { port: 8080 });
+   * await registration.close(); // Deletes the key.
+   */
+  register(key: string, value: unknown, options: RegisterOptions = {}): Promise<Registration> {
+    return this.#leases.register(key, value, options);
   }
 
   /**
@@ -626,7 +589,7 @@ export class Client {
    * const { leader } = await client.transfer();
    */
   transfer(to?: number, options: RequestOptions = NO_OPTIONS) {
-    return this.#call<Op.TransferResult>('transfer', { to }, options);
+    return this.#call<Op.TransferResult>('transfer', to === undefined ? {} : { to }, options);
   }
 
   /**
@@ -636,7 +599,9 @@ export class Client {
    * await commands['book']?.({ account: 'ada', amount: 5 });
    */
   machine<Definition = unknown>(name: string): RemoteOf<Definition> {
-    return createRemote<Definition>(name, (op, args, options) => this.request(op, args, options));
+    return createRemote<Definition>(name, (op, args, options) =>
+      this.#transport.submit(op, args, options),
+    );
   }
 
   /**
@@ -651,28 +616,29 @@ export class Client {
     args: Arguments = {},
     options: RawRequestOptions = NO_OPTIONS,
   ): Promise<Result> {
-    return this.#transport.submit(op, args, options);
+    return this.#calls.request(op, args, options);
   }
 
   /**
-   * Releases the client's locks and leaderships, closes all sockets and rejects pending requests.
-   * With `waitMs`, it first waits up to that long for their replies. A worker thread must await
-   * this call before it exits.
+   * Releases the client's locks, leaderships, leases and registrations, closes all sockets and rejects
+   * pending requests. With `waitMs`, it first waits up to that long for their replies.
    * @example
    * client.put('last/words', 'goodbye');
    * await client.close({ waitMs: 1000 });
    */
-  async close({ waitMs = 0 }: { readonly waitMs?: number | undefined } = {}): Promise<void> {
+  async close(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
+    const waitMs = checkCloseOptions(options);
     if (waitMs > 0) await this.#transport.drain(waitMs);
     this.#closed ??= this.#close();
     await this.#closed;
   }
 
   async #close(): Promise<void> {
-    const released = this.#contenders.close();
-    // Wait only if there are locks to release. Otherwise close synchronously, so that the client
+    this.#transport.states.close();
+    const released = Promise.all([this.#contenders.close(), this.#leases.close()]);
+    // Wait only if there is something to release. Otherwise close synchronously, so that the client
     // rejects further requests immediately.
-    if (this.#contenders.isBusy) await released;
+    if (this.#contenders.isBusy || this.#leases.isBusy) await released;
     await this.#transport.close();
   }
 
@@ -680,11 +646,7 @@ export class Client {
     await this.close();
   }
 
-  #deadline(op: string, { timeoutMs = this.#transport.timeoutMs, signal }: RequestOptions) {
-    return new Deadline(op, { timeoutMs, signal });
-  }
-
-  #call<T>(op: string, args: Arguments, options: object & RequestOptions): Promise<T> {
-    return this.#transport.call(op, args, options) as Promise<T>;
+  #call<T>(op: OperationName, args: Arguments, options: object & RequestOptions): Promise<T> {
+    return this.#calls.call(op, args, options) as Promise<T>;
   }
 }

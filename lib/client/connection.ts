@@ -13,11 +13,12 @@ export type ClusterIdentity = { readonly name: string | null; readonly clusterId
 
 /** The fields of a pending request that a connection reads and updates. */
 type OutgoingRequest = {
-  readonly spec: { readonly op: string };
+  readonly spec: { readonly op: string; readonly origin: string };
   readonly frame: Uint8Array;
   readonly isSettled: boolean;
   sentOn: Connection | null;
   sentInEpoch: number;
+  sentAtMs: number;
   attempts: number;
 };
 
@@ -127,6 +128,8 @@ export class Connection {
   roundTripMs = 0;
   /** The total size of the unanswered requests sent in this epoch. */
   inflightBytes = 0;
+  /** The number of those that the application made. */
+  inflightCount = 0;
   readonly #strategy: ClientDialStrategy;
   readonly #dial: Dial<Dealer>;
   readonly #listener: ConnectionListener;
@@ -160,10 +163,12 @@ export class Connection {
   }
 
   /**
-   * Removes the requests for one message from `queue`. Returns none while the in-flight limit is
-   * reached.
+   * Removes the requests for one message from `queue`. While an in-flight limit is reached, it
+   * returns only those that the library made itself.
+   *
+   * @param capacity The most requests that the send window allows.
    */
-  dequeueBatch<Request extends OutgoingRequest>(queue: Request[]): Request[] {
+  dequeueBatch<Request extends OutgoingRequest>(queue: Request[], capacity: number): Request[] {
     const batch: Request[] = [];
     let bytes = 0;
     let countedRequests = 0;
@@ -172,6 +177,7 @@ export class Connection {
       if (!request.isSettled) {
         const { length } = request.frame;
         const inflight = this.inflightBytes + bytes;
+        if (batch.length >= capacity) break;
         if (inflight > 0 && inflight + length > INFLIGHT_BYTES_MAX) break;
         if (countedRequests === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
         // Writes in multi-request frames do not count toward `BATCH_MAX`.
@@ -182,7 +188,7 @@ export class Connection {
       dequeued += 1;
     }
     queue.splice(0, dequeued);
-    return batch;
+    return batch.length > 0 ? batch : dequeueUpkeep(queue);
   }
 
   /** Sends the batch as one atomic message. Returns false if ZeroMQ did not accept it. */
@@ -190,11 +196,13 @@ export class Connection {
     batch: readonly OutgoingRequest[],
     quorum: ReadQuorum | null = null,
   ): Promise<boolean> {
+    const now = performance.now();
     for (const request of batch) {
       request.sentOn = this;
+      request.sentAtMs = now;
       request.sentInEpoch = this.epoch;
       request.attempts += 1;
-      this.inflightBytes += request.frame.length;
+      this.#countInflight(request, 1);
     }
     const frames = batch.map(({ frame }) => quorum?.addQuorumTo(frame) ?? frame);
     try {
@@ -204,7 +212,7 @@ export class Connection {
     } catch {
       // EAGAIN: the send queue is full or the connection has just closed.
       for (const request of batch) {
-        this.release(request);
+        if (request.sentOn === this) this.release(request);
         request.attempts -= 1;
       }
       return false;
@@ -214,7 +222,12 @@ export class Connection {
   /** Stops counting a request as in flight, because it has settled or will be resent. */
   release(request: OutgoingRequest): void {
     request.sentOn = null;
-    if (request.sentInEpoch === this.epoch) this.inflightBytes -= request.frame.length;
+    if (request.sentInEpoch === this.epoch) this.#countInflight(request, -1);
+  }
+
+  #countInflight({ frame, spec }: OutgoingRequest, delta: 1 | -1): void {
+    this.inflightBytes += delta * frame.length;
+    if (spec.origin === 'application') this.inflightCount += delta;
   }
 
   /** Disconnects and dials again, for a node that rejects every request on this connection. */
@@ -251,6 +264,7 @@ export class Connection {
     this.supportsMultiRequest = false;
     this.quorumId = null;
     this.inflightBytes = 0;
+    this.inflightCount = 0;
     // A different process may be listening now, so verify its identity before sending requests.
     this.clusterMatch = null;
     this.statusRetries = 0;
@@ -263,4 +277,20 @@ export class Connection {
     this.#listener.onDown(this);
     setTimeout(() => runOrWarn(() => this.#listener.onLost(this, epoch)), DRAIN_MS).unref();
   }
+}
+
+function dequeueUpkeep<Request extends OutgoingRequest>(queue: Request[]): Request[] {
+  const batch: Request[] = [];
+  let bytes = 0;
+  let kept = 0;
+  for (const request of queue) {
+    if (request.isSettled) continue;
+    const hasRoom = batch.length < BATCH_MAX && bytes < BATCH_BYTES_MAX;
+    if (hasRoom && request.spec.origin !== 'application') {
+      batch.push(request);
+      bytes += request.frame.length;
+    } else queue[kept++] = request;
+  }
+  queue.length = kept;
+  return batch;
 }

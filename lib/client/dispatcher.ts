@@ -1,7 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { FastRequestEncoder } from '../protocol/client/fast-request.ts';
+import { takesSessionSeq } from '../protocol/client/operations.ts';
 import {
   type DecodedReply,
+  decodeRequest,
   type ErrorReply,
   encodeRequest,
   NO_ROUTING,
@@ -14,6 +16,7 @@ import { type Connection, RECONNECT_MS } from './connection.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
 import type { NodePool } from './nodes.ts';
 import type { ClientSettings } from './options.ts';
+import { PendingLimits } from './pending-limits.ts';
 import {
   ClientRequest,
   createDeadlineError,
@@ -29,18 +32,22 @@ import {
   clientError,
   isTimeout,
   NO_OPTIONS,
-  type RawRequestOptions,
   type Result,
+  type SubmitOptions,
   TIMEOUT_RANGE,
 } from './request.ts';
 import { backoffMs, needsClusterId, shouldRetry } from './retry.ts';
+import { SendWindow } from './send-window.ts';
 import { SessionManager } from './session.ts';
+import { describeEncodingError } from './validate.ts';
 import { warn } from './warning.ts';
 
 export type DispatcherContext = {
   readonly onErrorReply: (connection: Connection, errorReply: ErrorReply) => void;
-  /** Called for each new application request, so that an idle client resumes polling. */
+  /** Called for each request that is not internal, so that an idle client polls more often. */
   readonly wake: () => void;
+  /** Called when a request succeeds that only a node with a leader could have served. */
+  readonly onServed: (connection: Connection) => void;
   /** Returns the error that describes a detected outage, or null if there is none. */
   readonly outage: () => ClientErrorReply | null;
 };
@@ -101,10 +108,10 @@ export class Dispatcher {
   #isSending = false;
   #flushedAtMs = Number.NEGATIVE_INFINITY;
   readonly #session: SessionManager;
-  /** The number and size of pending application requests. Internal requests are not limited. */
+  readonly #limits: PendingLimits;
+  readonly window = new SendWindow();
+  /** The numbers of pending and of successful requests, without the internal ones. */
   #pendingCount = 0;
-  #pendingBytes = 0;
-  /** The number of application requests that have succeeded. */
   successCount = 0;
   /** The requests that are backing off because no node could serve them, with their timers. */
   readonly #waitingForLeader = new Map<ClientRequest, NodeJS.Timeout>();
@@ -116,6 +123,7 @@ export class Dispatcher {
     this.#settings = settings;
     this.#nodes = nodes;
     this.#context = context;
+    this.#limits = new PendingLimits(settings);
     this.#quorumReads = new QuorumReadPlanner(nodes, (node) =>
       this.submit('status', {}, NO_OPTIONS, node),
     );
@@ -132,7 +140,7 @@ export class Dispatcher {
   submit(
     op: string,
     callerArgs: Arguments,
-    options: RawRequestOptions,
+    options: SubmitOptions,
     target: Connection | null = null,
   ): Promise<Result> {
     return new Promise((resolve) => {
@@ -146,21 +154,23 @@ export class Dispatcher {
       if (!isTimeout(timeoutMs))
         throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
       const isInternal = target !== null || SESSION_OPERATIONS.has(op);
-      if (!isInternal) this.#admit(op);
-      const hasExplicitTimeout = isInternal || explicitTimeoutMs !== null;
-      const usesSession = target === null && this.#session.covers(op, args, isBuiltIn);
+      const origin = isInternal ? 'internal' : options.isUpkeep ? 'upkeep' : 'application';
+      if (origin === 'application') this.#limits.check(op);
+      if (!isInternal) this.#context.wake();
+      const isRepeatable = isInternal || options.isRepeatable === true;
+      const usesSession = !isRepeatable && this.#session.covers(op, args, isBuiltIn);
       const sessionFields = usesSession ? this.#session.allocateSeq() : null;
       const mustWait = usesSession && sessionFields === null;
       const id = this.#pending.nextId();
-      const isLinearizableRead = target === null && isLinearizableKeyRead(op, args);
-      const spec = {
+      const spec: RequestSpec = {
         op,
         isBuiltIn,
-        isInternal,
+        origin,
+        isRepeatable,
         target,
         timeoutMs,
-        hasExplicitTimeout,
-        isLinearizableRead,
+        hasExplicitTimeout: isInternal || explicitTimeoutMs !== null,
+        isLinearizableRead: target === null && isLinearizableKeyRead(op, args),
         resolve,
       };
       const routing = sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(spec, args));
@@ -178,18 +188,6 @@ export class Dispatcher {
     });
   }
 
-  /** Enforces `pendingMax` for a new application request, and reports it to the transport. */
-  #admit(op: string): void {
-    const { pendingMax } = this.#settings;
-    if (this.#pendingCount >= pendingMax) {
-      const message =
-        `${pendingMax} requests are already pending (pendingMax); ` +
-        'await some of them or raise the limit';
-      throw clientError(op, 'TOO_MANY_PENDING', message);
-    }
-    this.#context.wake();
-  }
-
   /**
    * Returns the cluster ID field for a request that would mean something else in another cluster.
    */
@@ -203,7 +201,7 @@ export class Dispatcher {
 
   #encode(
     id: number,
-    { op, isInternal, timeoutMs }: RequestSpec,
+    { op, origin, timeoutMs }: RequestSpec,
     args: Arguments,
     routing: RequestRouting,
   ): Uint8Array {
@@ -212,27 +210,21 @@ export class Dispatcher {
       const fastPathFrame =
         wireTimeoutMs === undefined ? this.#fastPath.encode(id, op, args, routing) : null;
       const frame = fastPathFrame ?? encodeRequest(id, op, args, wireTimeoutMs, routing);
-      if (!isInternal) this.#checkSize(op, frame.length);
+      if (origin !== 'internal') this.#checkSize(op, frame.length);
+      if (origin === 'application') this.#limits.check(op, frame.length);
       return frame;
     } catch (reason) {
       this.#session.settle(routing, false);
       if (reason instanceof RaftmqError) throw reason;
-      const message = `cannot encode the arguments as msgpack: ${(reason as Error).message}`;
-      throw clientError(op, 'BAD_REQUEST', message);
+      throw clientError(op, 'BAD_REQUEST', describeEncodingError(reason));
     }
   }
 
   #checkSize(op: string, bytes: number): void {
-    const { pendingBytesMax, requestBytesMax } = this.#settings;
+    const { requestBytesMax } = this.#settings;
     if (bytes > requestBytesMax) {
       const message = `the request is ${bytes} bytes, which exceeds requestBytesMax (${requestBytesMax})`;
       throw clientError(op, 'TOO_LARGE', message);
-    }
-    if (this.#pendingBytes + bytes > pendingBytesMax && this.#pendingCount > 0) {
-      const message =
-        `pending requests would exceed pendingBytesMax (${pendingBytesMax} bytes); ` +
-        'await some of them or raise the limit';
-      throw clientError(op, 'TOO_MANY_PENDING', message);
     }
   }
 
@@ -271,20 +263,35 @@ export class Dispatcher {
     const { id, reply } = decoded;
     if (id === null && !reply.ok) {
       this.#decodeErrorHint = `; ${connection.endpoint} reported: ${reply.message}`;
+      this.#failUnreadable(connection);
     }
     const pending = id === null ? null : this.#pending.find(id);
     // This is a late reply, or a duplicate reply to a request that was resent.
     if (pending === null) return;
+    if (pending.spec.origin === 'application')
+      this.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
     if (reply.ok) {
       if (pending.quorum !== null && 'term' in reply)
         this.#confirmQuorumRead(pending, reply).catch(warn);
-      else this.#resolve(pending, reply);
+      else {
+        if (needsLeader(pending)) this.#context.onServed(connection);
+        this.#resolve(pending, reply);
+      }
     } else if (pending.sentOn === connection) this.#onErrorReply(connection, pending, reply);
+  }
+
+  /** A node cannot name a request whose ID it could not read, so this parses them as it does. */
+  #failUnreadable(connection: Connection): void {
+    for (const pending of this.#pending.all) {
+      if (pending.sentOn !== connection) continue;
+      const request = decodeRequest(pending.frame);
+      if ('refusal' in request && request.id === null) this.#fail(pending, request.refusal);
+    }
   }
 
   #resolve(pending: ClientRequest, result: Result): void {
     this.#remove(pending, true);
-    if (!pending.spec.isInternal) this.successCount += 1;
+    if (pending.spec.origin !== 'internal') this.successCount += 1;
     pending.spec.resolve(result);
   }
 
@@ -401,12 +408,17 @@ export class Dispatcher {
   /** Sends one message of queued requests. Returns false if no node can accept it now. */
   async #sendBatch(): Promise<boolean> {
     const connection = this.#nodes.choose();
-    if (connection === null) this.#onNoNodeAvailable();
-    const batch = connection?.dequeueBatch(this.#queue) ?? [];
-    if (connection === null || batch.length === 0) return false;
+    if (connection === null) {
+      this.#onNoNodeAvailable();
+      return false;
+    }
+    const capacity = this.window.capacity(connection.inflightCount, performance.now());
+    const batch = connection.dequeueBatch(this.#queue, capacity);
+    if (batch.length === 0) return false;
     this.#isSending = true;
     const quorum = isQuorumReadBatch(batch) ? this.#quorumReads.selectQuorum(connection) : null;
     const sent = connection.send(batch, quorum);
+    this.window.onSent(connection.inflightCount);
     if (quorum !== null) for (const pending of batch) pending.quorum = quorum;
     quorum?.start();
     const isSent = await sent;
@@ -471,13 +483,17 @@ export class Dispatcher {
   }
 
   #deadlineError(pending: ClientRequest): ClientErrorReply {
-    const unreachableMessage = `${this.#nodes.describeUnreachable()} within ${pending.spec.timeoutMs} ms`;
-    return createDeadlineError(
-      pending,
-      unreachableMessage,
-      this.#context.outage(),
-      this.#decodeErrorHint,
-    );
+    const describeUnreachable = (): string | null =>
+      this.#isBacklogged(pending) ? null : this.#nodes.describeUnreachable();
+    const outage = this.#context.outage();
+    return createDeadlineError(pending, describeUnreachable, outage, this.#decodeErrorHint);
+  }
+
+  /** Whether a request that was never sent has only waited for its turn. */
+  #isBacklogged({ spec, sessionFields }: ClientRequest): boolean {
+    const needsSession = sessionFields === null && takesSessionSeq(spec.op, spec.isBuiltIn);
+    if (needsSession && !spec.isRepeatable && this.#session.isOpening) return false;
+    return this.#nodes.hasReplied(spec.timeoutMs);
   }
 
   #cancel(pending: ClientRequest, code: 'ABORTED' | 'CLOSED', message: string): void {
@@ -492,9 +508,8 @@ export class Dispatcher {
   }
 
   #updateCounts({ spec, bytes }: ClientRequest, delta: 1 | -1): void {
-    if (spec.isInternal) return;
-    this.#pendingCount += delta;
-    this.#pendingBytes += delta * bytes;
+    if (spec.origin !== 'internal') this.#pendingCount += delta;
+    if (spec.origin === 'application') this.#limits.update(bytes, delta);
   }
 
   #remove(pending: ClientRequest, succeeded: boolean): void {
@@ -512,6 +527,13 @@ export class Dispatcher {
 /** Whether the request is a linearizable `get` or `range`. */
 function isLinearizableKeyRead(op: string, { read }: Arguments): boolean {
   return (op === 'get' || op === 'range') && (read === undefined || read === 'linearizable');
+}
+
+/** Whether the request is a write or a linearizable read. */
+function needsLeader({ spec, sessionFields }: ClientRequest): boolean {
+  return (
+    sessionFields !== null || spec.isLinearizableRead || takesSessionSeq(spec.op, spec.isBuiltIn)
+  );
 }
 
 function isQuorumReadBatch(batch: readonly ClientRequest[]): boolean {

@@ -1,3 +1,5 @@
+import { describeValue } from '../util/describe-value.ts';
+
 export type StreamObserver<T> = {
   readonly next?: (item: T) => void;
   readonly error?: (reason: unknown) => void;
@@ -70,6 +72,10 @@ export abstract class PullStream<T> implements ItemStream<T> {
 
   subscribe(observer: StreamObserver<T> | ((item: T) => void)) {
     const target = typeof observer === 'function' ? { next: observer } : observer;
+    if (typeof target !== 'object' || target === null || !isHandler(target.next)) {
+      const expected = 'a function, or an object with the functions next, error and complete';
+      throw new TypeError(`the observer must be ${expected}, found ${describeValue(observer)}`);
+    }
     let isOpen = true;
     this.#forward(target).then(
       () => isOpen && target.complete?.(),
@@ -103,6 +109,10 @@ export abstract class PullStream<T> implements ItemStream<T> {
   #waitForWake(): Promise<void> {
     return new Promise((resume) => this.#waiters.push(resume));
   }
+}
+
+function isHandler(handler: unknown): boolean {
+  return handler == null || typeof handler === 'function';
 }
 
 /**

@@ -82,6 +82,22 @@ export class NodePool {
     return this.#leaderId !== null;
   }
 
+  /** Whether some available node had a leader at the time of its last status. */
+  get canReachLeader(): boolean {
+    for (const node of this.#connections)
+      if (isAvailable(node) && node.leaderId !== null) return true;
+    return false;
+  }
+
+  /** Whether a node is available, or has at least replied within this time. */
+  hasReplied(withinMs: number): boolean {
+    const sinceMs = performance.now() - withinMs;
+    return this.connected().some(
+      (node) =>
+        isAvailable(node) || (node.clusterMatch === 'same' && node.lastContactAtMs > sinceMs),
+    );
+  }
+
   isLeader({ id }: Connection): boolean {
     return id !== null && id === this.#leaderId;
   }

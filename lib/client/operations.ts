@@ -90,6 +90,14 @@ export type DeleteRangeResult = PutResult & { readonly deleted: number };
 /** `value` is the counter after the increment. It is a bigint if a number would not be exact. */
 export type IncrementResult<Value = number> = PutResult & { readonly value: Value };
 
+export type IncrementOptions = {
+  /** If the call creates the key, the key expires after this many milliseconds. */
+  readonly ttlMs?: number | undefined;
+};
+
+/** `found` is false if the key does not exist, in which case nothing was written. */
+export type ExpireResult = PutResult & { readonly found: boolean };
+
 /** Restricts a prefix query to the keys from `from` (inclusive) to `to` (exclusive). */
 export type PrefixOptions = RangeOptions & {
   readonly from?: string | undefined;
@@ -105,10 +113,14 @@ export type PutResult = {
 
 export type DeleteResult = PutResult & { readonly deleted: boolean };
 
-/** A condition on a key: it has this value, was last written at this revision, or is absent. */
+/**
+ * A condition on a key: it has this value, was last written at this revision, was created at this
+ * revision (since cluster version 5), or is absent.
+ */
 export type Expect =
   | { readonly value: unknown }
   | { readonly rev: number }
+  | { readonly created: number }
   | { readonly absent: true };
 
 export type CasResult<Value = unknown> = PutResult & {
@@ -172,18 +184,30 @@ export type TxnOp =
       readonly value: unknown;
     } & CasOptions)
   | { readonly op: 'get' | 'delete'; readonly key: string }
-  | { readonly op: 'increment'; readonly key: string; readonly by?: number | bigint | undefined }
-  | ({ readonly op: 'delete.range'; readonly prefix?: string | undefined } & DeleteRangeOptions &
-      Pick<PrefixOptions, 'from' | 'to'>)
+  | ({
+      readonly op: 'increment';
+      readonly key: string;
+      readonly by?: number | bigint | undefined;
+    } & IncrementOptions)
+  | { readonly op: 'expire'; readonly key: string; readonly ttlMs: number | null }
+  // A bound that is present must not be undefined. Null is an open bound.
+  | ({
+      readonly op: 'delete.range';
+      readonly prefix?: string | undefined;
+      readonly from?: string | null | undefined;
+      readonly to?: string | null | undefined;
+    } & DeleteRangeOptions)
   | ({
       readonly op: 'range';
       readonly prefix?: string | undefined;
       readonly countOnly?: boolean | undefined;
     } & Omit<PrefixOptions, keyof ReadOptions>);
 
+export type Condition = { readonly key: string; readonly expect: Expect };
+
 /** An atomic transaction. It runs `then` if every condition in `if` holds, and `else` otherwise. */
 export type Txn = {
-  readonly if?: readonly { readonly key: string; readonly expect: Expect }[] | undefined;
+  readonly if?: readonly Condition[] | undefined;
   readonly then?: readonly TxnOp[] | undefined;
   readonly else?: readonly TxnOp[] | undefined;
 };

@@ -1,10 +1,10 @@
 import { KEY_BYTES_MAX } from '../protocol/client/arguments.ts';
-import { findOperation } from '../protocol/client/operations.ts';
 import { isUint } from '../protocol/codec.ts';
+import { describeValue } from '../util/describe-value.ts';
 import { validateEndpoint } from '../util/endpoint.ts';
 import { ConfigError } from '../util/errors.ts';
 import { suggestion } from '../util/suggest.ts';
-import { clientError, isTimeout, TIMEOUT_RANGE } from './request.ts';
+import { isTimeout, TIMEOUT_RANGE } from './request.ts';
 
 export type ClientOptions = {
   /** The client endpoints of some nodes, or preferably all, in the form `tcp://HOST:PORT`. */
@@ -43,7 +43,8 @@ export type ClientOptions = {
    */
   readonly awaitStart?: boolean | undefined;
   /**
-   * The maximum number of pending requests. Further requests fail with `TOO_MANY_PENDING`.
+   * The maximum number of pending requests. Further requests fail with `TOO_MANY_PENDING`. The requests
+   * that keep locks, leases and watches alive do not count.
    * @default 16384
    */
   readonly pendingMax?: number | undefined;
@@ -192,7 +193,7 @@ const WATCH_RULES = {
     requirement: "be 'fail' or 'reread'",
   },
   bufferBytes: integerOption(4 << 20),
-  signal: optional<AbortSignal>((value) => value instanceof AbortSignal, 'be an AbortSignal'),
+  signal: optional<AbortSignal>(isAbortSignal, 'be an AbortSignal'),
 } satisfies Record<keyof WatchOptions, OptionRule>;
 
 export type ClientSettings = ResolvedOptions<typeof CLIENT_RULES> & {
@@ -205,7 +206,7 @@ export type WatchSettings = ResolvedOptions<typeof WATCH_RULES>;
  * @throws {ConfigError} Listing the invalid options.
  */
 export function resolveClientOptions(options: ClientOptions): ClientSettings {
-  if (typeof options !== 'object' || options === null) {
+  if (!isOptionsObject(options)) {
     throw new ConfigError([
       "an options object is required, such as { endpoints: ['tcp://10.0.0.1:7201'] }",
     ]);
@@ -246,12 +247,16 @@ function resolveOptions<Rules extends OptionRules>(
   rules: Rules,
   extraNames: readonly string[] = [],
 ): ResolvedOptions<Rules> {
-  const values = options as Readonly<Record<string, unknown>>;
+  if (!isOptionsObject(options)) {
+    const example = `{ ${Object.keys(rules).slice(0, 2).join(', ')} }`;
+    const found = describeValue(options);
+    throw new ConfigError([`the options must be an object such as ${example}, found ${found}`]);
+  }
   const errors = findUnknownOptions(options, [...extraNames, ...Object.keys(rules)]);
   const settings = Object.entries(rules).map(([name, { defaultValue, isValid, requirement }]) => {
-    const value = values[name] ?? defaultValue;
+    const value = options[name] ?? defaultValue;
     if (value !== defaultValue && !isValid(value)) {
-      errors.push(`${name} must ${requirement}, found ${String(value)}`);
+      errors.push(`${name} must ${requirement}, found ${describeValue(value)}`);
     }
     return [name, value];
   });
@@ -278,7 +283,7 @@ export function checkEndpoints(endpoints: readonly string[]): readonly string[] 
  * Returns an error message for each unknown option. JavaScript callers have no compiler to catch
  * them.
  */
-function findUnknownOptions(options: object, names: readonly string[]): string[] {
+export function findUnknownOptions(options: object, names: readonly string[]): string[] {
   return Object.entries(options)
     .filter(([name, value]) => value !== undefined && !names.includes(name))
     .map(([name]) => {
@@ -289,25 +294,16 @@ function findUnknownOptions(options: object, names: readonly string[]): string[]
 }
 
 /**
- * Options that every request accepts. `timeout`, `session`, `seq` and `history` are wire fields,
- * for callers that set them directly.
+ * Whether a value can hold named options or fields. An array, a promise or a signal in that place is a
+ * mistake. An `AbortController` has a `signal`, so it works as the options.
  */
-const COMMON_OPTIONS = ['timeoutMs', 'signal', 'timeout', 'session', 'seq', 'history'];
-
-/**
- * Rejects options that the operation does not support, which would otherwise be silently ignored.
- * @throws {RaftmqError} With code `BAD_REQUEST`.
- */
-export function checkRequestOptions(op: string, options: object): void {
-  if (Object.keys(options).length === 0) return;
-  const { args = {} } = findOperation(op, true) ?? {};
-  const operationOptions = Object.keys(args).filter((name) => args[name]?.optional === true);
-  const names = operationOptions.map((name) => (name === 'ttl' ? 'ttlMs' : name));
-  checkOptionNames(op, options, [...names, ...COMMON_OPTIONS]);
+export function isOptionsObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null) return false;
+  return Object.prototype.toString.call(value) === '[object Object]' || 'signal' in value;
 }
 
-/** @throws {RaftmqError} With code `BAD_REQUEST` if an option is not in `names`. */
-export function checkOptionNames(op: string, options: object, names: readonly string[]): void {
-  const [error] = findUnknownOptions(options, names);
-  if (error !== undefined) throw clientError(op, 'BAD_REQUEST', error);
+/** Like Node.js, this also accepts the signals of other realms, such as that of a test runner. */
+export function isAbortSignal(value: unknown): value is AbortSignal {
+  const { aborted, addEventListener } = (value ?? {}) as Partial<AbortSignal>;
+  return typeof aborted === 'boolean' && typeof addEventListener === 'function';
 }

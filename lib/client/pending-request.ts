@@ -10,10 +10,12 @@ export type RequestSpec = {
   /** Whether `op` is known to be an operation of the key-value database (see `findOperation`). */
   readonly isBuiltIn: boolean;
   /**
-   * Whether the client made the request itself, to poll a node or manage its session. Such requests
-   * are exempt from limits.
+   * The part of the client that made the request. An `internal` request polls a node or manages the
+   * session. Only `application` requests are limited, and the others overtake those that wait.
    */
-  readonly isInternal: boolean;
+  readonly origin: 'application' | 'upkeep' | 'internal';
+  /** Whether it does no harm if the request is executed twice. */
+  readonly isRepeatable: boolean;
   /** If set, the request is sent once, to this node only, and bypasses the queue. */
   readonly target: Connection | null;
   readonly timeoutMs: number;
@@ -40,6 +42,7 @@ export class ClientRequest {
   /** The connection that carries the current attempt, or null if no attempt is in flight. */
   sentOn: Connection | null = null;
   sentInEpoch = 0;
+  sentAtMs = 0;
   attempts = 0;
   /** Whether an earlier attempt may have been executed, or may still be. */
   mayHaveExecuted = false;
@@ -68,14 +71,11 @@ export class ClientRequest {
 }
 
 /** Whether the request can be resent even though an earlier attempt may have been executed. */
-export function isSafeToResend({
-  spec: { op, isBuiltIn, isInternal, target },
-  sessionFields,
-}: ClientRequest): boolean {
-  return (
-    (isIdempotentOperation(op, isBuiltIn) || sessionFields !== null || isInternal) &&
-    target === null
-  );
+export function isSafeToResend({ spec, sessionFields }: ClientRequest): boolean {
+  const { op, isBuiltIn, isRepeatable, target } = spec;
+  const isIdempotent =
+    isRepeatable || sessionFields !== null || isIdempotentOperation(op, isBuiltIn);
+  return isIdempotent && target === null;
 }
 
 /** Whether the request is a write that an earlier attempt may have applied. */
@@ -97,11 +97,12 @@ export function withFinalOutcome(
 
 /**
  * Creates the error for a request that reaches its deadline with no attempt in flight.
- * `unreachableMessage` is used if the request never received an error reply.
+ * `describeUnreachable` is used if the request never received an error reply. It returns null if
+ * the cluster is serving this client, which means that the request waited behind others.
  */
 export function createDeadlineError(
   pending: ClientRequest,
-  unreachableMessage: string,
+  describeUnreachable: () => string | null,
   outage: ClientErrorReply | null,
   hint: string,
 ): ClientErrorReply {
@@ -117,8 +118,7 @@ export function createDeadlineError(
       `it may still take effect${detail}`;
     return clientErrorReply('TIMEOUT', message, 'unknown');
   }
-  if (lastError === null)
-    return clientErrorReply('UNREACHABLE', `${unreachableMessage}; is the cluster running?`);
+  if (lastError === null) return createUnsentError(describeUnreachable(), timeoutMs);
   if (lastError === outage) return outage;
   if (attempts > 0) {
     const message = `${lastError.message} (attempts: ${attempts} in ${timeoutMs} ms)`;
@@ -126,4 +126,15 @@ export function createDeadlineError(
   }
   const code = lastError.outcome === 'rejected' ? lastError.code : 'UNREACHABLE';
   return clientErrorReply(code, `cannot open a session for the write: ${lastError.message}`);
+}
+
+function createUnsentError(unreachable: string | null, timeoutMs: number): ClientErrorReply {
+  if (unreachable !== null) {
+    const message = `${unreachable} within ${timeoutMs} ms; is the cluster running?`;
+    return clientErrorReply('UNREACHABLE', message);
+  }
+  const message =
+    `the request was not sent within ${timeoutMs} ms, because it waited behind a backlog of earlier ` +
+    'requests of this client; start fewer at once, or raise timeoutMs';
+  return clientErrorReply('TIMEOUT', message);
 }

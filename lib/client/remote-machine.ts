@@ -1,5 +1,6 @@
 import type { Machine } from '../machine/definition.ts';
 import { decodeResult, encodeInput } from '../machine/messages.ts';
+import { describeValue } from '../util/describe-value.ts';
 import {
   type Arguments,
   clientError,
@@ -7,6 +8,7 @@ import {
   type RequestOptions,
   type Result,
 } from './request.ts';
+import { checkOptions } from './validate.ts';
 
 export type CommandOptions = RequestOptions & {
   /**
@@ -62,6 +64,10 @@ const DEFAULT_OPTIONS = { builtIn: true } as const;
 
 /** Returns the calls of the machine with this name. The cluster rejects names that it lacks. */
 export function createRemote<Definition>(machine: string, send: Send): RemoteOf<Definition> {
+  if (typeof machine !== 'string' || machine === '') {
+    const message = `the name must be a non-empty string, found ${describeValue(machine)}`;
+    throw clientError('machine', 'BAD_REQUEST', message);
+  }
   const [commands, queries] = (['call', 'query'] as const).map((op) => {
     const calls = new Map<string, Call>();
     const get = (_: object, name: string | symbol): Call | undefined => {
@@ -85,15 +91,7 @@ function createCall(op: 'call' | 'query', machine: string, name: string, send: S
       throw clientError(op, 'BAD_REQUEST', `${name}: ${(error as Error).message}`);
     }
     if (options === undefined) return decodeResult(await send(op, args, DEFAULT_OPTIONS));
-    const known = OPTION_NAMES[op];
-    const unknown = Object.keys(options).find((key) => !known.includes(key));
-    if (unknown !== undefined) {
-      throw clientError(
-        op,
-        'BAD_REQUEST',
-        `${name}: unknown option ${unknown}; use ${known.join(', ')}`,
-      );
-    }
+    checkOptions(op, options, OPTION_NAMES[op]);
     const { timeoutMs, signal, ...fields } = options;
     return decodeResult(
       await send(op, { ...args, ...fields }, { builtIn: true, timeoutMs, signal }),

@@ -17,12 +17,20 @@ export type RequestOptions = {
 
 export type RawRequestOptions = RequestOptions & {
   /**
-   * Declares that an operation added in cluster version 4, such as `increment`, is the one of the
+   * Declares that an operation added in cluster version 4 or later, such as `increment`, is the one of the
    * key-value database, so that the client can retry it safely. Otherwise it is treated like an
    * operation of a custom state machine, which may have the same name.
    * @default false
    */
   readonly builtIn?: boolean | undefined;
+};
+
+/** The options with which the library submits a request. */
+export type SubmitOptions = RawRequestOptions & {
+  /** Set for the requests that keep locks, leases and watches alive (upkeep.ts). */
+  readonly isUpkeep?: boolean;
+  /** Set for a write that may be applied twice, and therefore needs no session. */
+  readonly isRepeatable?: boolean;
 };
 
 /** The default options. Requests that use this exact object skip option validation. */

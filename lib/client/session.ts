@@ -46,7 +46,8 @@ export type SessionManagerContext = {
  */
 export class SessionManager {
   readonly #context: SessionManagerContext;
-  readonly #waiting = new Set<ClientRequest>();
+  /** The writes that wait for a sequence number. The library's own are served first. */
+  readonly #waiting = { upkeep: new Set<ClientRequest>(), application: new Set<ClientRequest>() };
   #current: OpenSession | null = null;
   #isOpening = false;
   /** False if sessions are disabled, or the cluster does not support them. */
@@ -82,16 +83,30 @@ export class SessionManager {
 
   /** Holds a write until a sequence number is available. */
   wait(pending: ClientRequest): void {
-    this.#waiting.add(pending);
+    this.#queueOf(pending).add(pending);
+  }
+
+  /** Whether writes are waiting for the session to open. */
+  get isOpening(): boolean {
+    return this.#isEnabled && this.#current === null;
+  }
+
+  #queueOf({ spec }: ClientRequest): Set<ClientRequest> {
+    return spec.origin === 'application' ? this.#waiting.application : this.#waiting.upkeep;
+  }
+
+  *#allWaiting(): Generator<ClientRequest> {
+    yield* this.#waiting.upkeep;
+    yield* this.#waiting.application;
   }
 
   /** Records why the session cannot be opened yet, for the waiting writes that time out. */
   onOpenRejected(errorReply: ErrorReply): void {
-    for (const pending of this.#waiting) pending.lastError = errorReply;
+    for (const pending of this.#allWaiting()) pending.lastError = errorReply;
   }
 
   remove(pending: ClientRequest, succeeded: boolean): void {
-    this.#waiting.delete(pending);
+    this.#queueOf(pending).delete(pending);
     if (pending.sessionFields) this.settle(pending.sessionFields, succeeded);
   }
 
@@ -147,7 +162,7 @@ export class SessionManager {
   }
 
   #assignWaiting(): void {
-    for (const pending of this.#waiting) {
+    for (const pending of this.#allWaiting()) {
       const sessionFields = this.#isEnabled ? this.allocateSeq() : null;
       if (this.#isEnabled && sessionFields === null) return;
       this.#enqueue(pending, sessionFields);
@@ -155,7 +170,7 @@ export class SessionManager {
   }
 
   #enqueue(pending: ClientRequest, sessionFields: RequestRouting | null): void {
-    this.#waiting.delete(pending);
+    this.#queueOf(pending).delete(pending);
     pending.sessionFields = sessionFields;
     pending.frame = sessionFields
       ? appendSessionFields(pending.frame, sessionFields)
@@ -189,7 +204,7 @@ export class SessionManager {
   }
 
   #onOpenFailed({ reply }: RaftmqError): void {
-    for (const pending of this.#waiting) {
+    for (const pending of this.#allWaiting()) {
       // A client that may not open a session may not write either. Send the write anyway, so that
       // it gets its own error from the node.
       if (reply.code === 'UNAUTHORIZED') this.#enqueue(pending, null);

@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { DecodedReply, ErrorReply } from '../protocol/client/request.ts';
+import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { ClientAuth } from './auth.ts';
 import type { Connection, ConnectionListener } from './connection.ts';
 import { Dispatcher, type DispatcherContext } from './dispatcher.ts';
@@ -8,18 +9,11 @@ import { ActiveEventStream, type EventStream } from './events.ts';
 import { LeaderSearch, STALL_MS } from './leader-search.ts';
 import { NodePool } from './nodes.ts';
 import type { MembersResult, Status } from './operations.ts';
-import { type ClientSettings, checkRequestOptions, type EventsOptions } from './options.ts';
+import type { ClientSettings, EventsOptions } from './options.ts';
 import { detectOutage, type QuorumOutage } from './outage.ts';
-import {
-  type Arguments,
-  clientError,
-  NO_OPTIONS,
-  type RawRequestOptions,
-  type RequestOptions,
-  type Result,
-} from './request.ts';
+import type { Arguments, RequestOptions, Result, SubmitOptions } from './request.ts';
 import { backoffMs, LEADER_CHANGE_CODES, UNAVAILABLE_CODES } from './retry.ts';
-import { renameTtl } from './ttl.ts';
+import { StateTracker } from './state.ts';
 import { runOrWarn, warn } from './warning.ts';
 import { FATAL_CODES } from './watch/watch-state.ts';
 import { WatchManager } from './watch/watches.ts';
@@ -33,17 +27,17 @@ const STATUS_GRACE_MS = 10_000;
  * timeout accordingly.
  */
 const MIN_BYTES_PER_MS = 2000;
-/** The interval at which an idle client polls for membership changes. */
-const IDLE_POLL_MS = 60_000;
+/** The average interval at which an idle client polls one node, to keep its state accurate. */
+const IDLE_POLL_MS = 2000;
+/** The interval at which it polls all nodes after the loss of the leader, until it is unavailable. */
+const LEADERLESS_POLL_MS = 200;
 /** The maximum number of quick status retries for an unidentified node. They span a few seconds. */
 const STATUS_RETRIES_MAX = 20;
 
 /** The interval at which the quorum is checked while requests are pending. */
 const OUTAGE_CHECK_MS = 300;
 const DRAIN_POLL_MS = 5;
-const BUILT_IN: RawRequestOptions = { builtIn: true };
-/** Options that older nodes reject even when they are false. */
-const FLAG_OPTIONS = ['reverse', 'keysOnly', 'withTtl'];
+const UPKEEP: SubmitOptions = { isUpkeep: true };
 /**
  * ZeroMQ closes a socket within milliseconds, but may never do so if the process is out of file
  * descriptors.
@@ -54,7 +48,7 @@ const CLOSE_TIMEOUT_MS = 5000;
  * Ties together the node pool, the dispatcher and the watches, and monitors the nodes with status
  * requests. It polls newly connected nodes to verify their identity, the serving node while
  * requests are being made, and all nodes when the leader may have changed. A node that does not
- * reply is marked unresponsive. An idle client polls very rarely.
+ * reply is marked unresponsive. An idle client polls less often.
  */
 export class ClientTransport implements ConnectionListener, DispatcherContext {
   readonly #settings: ClientSettings;
@@ -63,6 +57,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   readonly #auth: ClientAuth;
   readonly #leaderSearch: LeaderSearch;
   readonly watches: WatchManager;
+  readonly states = new StateTracker();
   readonly #eventStreams = new Set<ActiveEventStream>();
   #isClosed = false;
   #pollTimer: NodeJS.Timeout | undefined;
@@ -73,6 +68,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   /** The current outage, or null if none has been detected. */
   #outage: QuorumOutage | null = null;
   #outageTimer: NodeJS.Timeout | null = null;
+  #leaderlessTimer: NodeJS.Timeout | null = null;
 
   constructor(settings: ClientSettings) {
     const auth = new ClientAuth({ file: settings.keys, plain: settings.plain });
@@ -89,7 +85,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
       requestStatus: (connection) => this.#requestStatus(connection),
     });
     this.watches = new WatchManager(
-      (op, args) => this.#dispatcher.submit(op, args, {}),
+      (op, args) => this.#dispatcher.submit(op, args, UPKEEP),
       () => this.#nodes.cluster.clusterId,
       auth,
       settings,
@@ -127,39 +123,19 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     return clusterVersion >= version;
   }
 
-  submit(op: string, args: Arguments, options: RawRequestOptions): Promise<Result> {
+  /** Keeps the backlog of requests short enough for the renewals of a lease with this TTL. */
+  onLeaseRenewed(ttlMs: number): void {
+    this.#dispatcher.window.onLeaseRenewed(ttlMs, performance.now());
+  }
+
+  /** Polls a node in the background, unless the newest cluster version is known to be enabled. */
+  refreshVersion(): void {
+    const node = this.clusterVersion < NEWEST_VERSION ? this.#nodes.choose() : null;
+    if (node !== null) this.#requestStatus(node);
+  }
+
+  submit(op: string, args: Arguments, options: SubmitOptions): Promise<Result> {
     return this.#dispatcher.submit(op, args, options);
-  }
-
-  /**
-   * Submits a request for a `Client` method. `options` may include optional arguments of the
-   * operation.
-   */
-  call(op: string, args: Arguments, options: object & RequestOptions): Promise<Result> {
-    if (
-      typeof args === 'object' &&
-      args !== null &&
-      'value' in args &&
-      !isStorable(args['value'])
-    ) {
-      const message = `cannot store a value of type ${typeof args['value']}; use null, or delete the key`;
-      return Promise.reject(clientError(op, 'BAD_REQUEST', message));
-    }
-    return options === NO_OPTIONS
-      ? this.submit(op, args, BUILT_IN)
-      : this.#callWithOptions(op, args, options);
-  }
-
-  async #callWithOptions(
-    op: string,
-    args: Arguments,
-    options: object & RequestOptions,
-  ): Promise<Result> {
-    const { timeoutMs, signal, ...operationOptions } = options;
-    checkRequestOptions(op, operationOptions);
-    const merged: Record<string, unknown> = { ...args, ...renameTtl(op, operationOptions) };
-    for (const flag of FLAG_OPTIONS) if (merged[flag] === false) merged[flag] = undefined;
-    return await this.submit(op, merged, { timeoutMs, signal, builtIn: true });
   }
 
   /** @throws {ConfigError} If a topic or an option is invalid. */
@@ -191,6 +167,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     this.#leaderSearch.close();
     clearTimeout(this.#pollTimer);
     if (this.#outageTimer !== null) clearTimeout(this.#outageTimer);
+    if (this.#leaderlessTimer !== null) clearTimeout(this.#leaderlessTimer);
     await this.#dispatcher.close();
     const closed = Promise.all([
       watchesClosed,
@@ -209,6 +186,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     if (this.#nodes.isLeader(connection)) this.#leaderSearch.start();
     this.#nodes.clearLeader(connection);
     this.#refreshLeader();
+    this.#updateState();
   }
 
   onLost(connection: Connection, epoch: number): void {
@@ -244,7 +222,24 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
       this.#refreshLeader();
   }
 
-  /** Records a new request, and resumes polling if the client was idle. */
+  onServed(connection: Connection): void {
+    if (this.states.state === 'ready') return;
+    this.states.update(true);
+    this.#requestStatus(connection);
+  }
+
+  /** Updates `states`. The nodes' last statuses may be old, so a loss of the leader is confirmed. */
+  #updateState(): void {
+    const { canReachLeader } = this.#nodes;
+    this.states.update(canReachLeader);
+    if (canReachLeader || this.#isClosed || this.states.state === 'unavailable') return;
+    this.#leaderlessTimer ??= setTimeout(() => {
+      this.#leaderlessTimer = null;
+      if (!this.#nodes.canReachLeader) runOrWarn(() => this.#refreshLeader());
+    }, LEADERLESS_POLL_MS);
+  }
+
+  /** Records a new request, and polls more often if the client was idle. */
   wake(): void {
     this.#hasNewRequests = true;
     this.#scheduleOutageCheck();
@@ -302,6 +297,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
       connection.isUnresponsive = true;
       this.#dispatcher.onUnresponsive(connection);
       this.#refreshLeader();
+      this.#updateState();
     };
     // The node must first read, and possibly persist, the requests that were sent earlier.
     const timeoutMs = this.#settings.silenceMs + connection.inflightBytes / MIN_BYTES_PER_MS;
@@ -320,20 +316,17 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
 
   #poll(): void {
     const { silenceMs } = this.#settings;
-    const wasIdle = this.#isIdle;
     const isBusy = this.#hasNewRequests || this.#dispatcher.isBusy || this.watches.isAnyOpen;
     this.#polledAtMs = performance.now();
     this.#hasNewRequests = false;
     this.#isIdle = !isBusy;
-    // A new cluster gets its ID soon, so poll more often until the ID is known.
-    const idleMs = this.#nodes.cluster.clusterId === null ? 10 * silenceMs : IDLE_POLL_MS;
     // Jitter keeps clients that started together from polling in lockstep.
-    this.#schedulePoll(isBusy ? silenceMs : idleMs * (0.5 + Math.random()));
-    if (!isBusy && !wasIdle) return;
+    const idleMs = Math.max(silenceMs, IDLE_POLL_MS * (0.75 + Math.random() / 2));
+    this.#schedulePoll(isBusy ? silenceMs : idleMs);
     this.#nodes.checkAddresses();
-    this.#requestStatuses(
-      isBusy && !this.#nodes.knowsLeader ? this.#nodes.connected() : this.#nodesToPoll(),
-    );
+    const hasLeader = this.#nodes.choose()?.leaderId != null;
+    const pollsAll = !hasLeader || (isBusy && !this.#nodes.knowsLeader);
+    this.#requestStatuses(pollsAll ? this.#nodes.connected() : this.#nodesToPoll());
   }
 
   /** Returns the preferred node, the nodes with requests in flight, and the unverified nodes. */
@@ -349,7 +342,10 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     connection.quorumId = status.quorumId ?? null;
     const previousClusterId = this.#nodes.cluster.clusterId;
     const previousTerm = this.#nodes.leaderTerm;
+    const hadLeader = connection.leaderId !== null;
     this.#nodes.updateFromStatus(connection, status);
+    if (hadLeader && connection.leaderId === null) this.#refreshLeader();
+    this.#updateState();
     if (this.#nodes.leaderTerm > previousTerm) this.#onLeaderElected(previousTerm > 0);
     const { clusterMatch } = connection;
     if (clusterMatch === 'unknown') this.#retryStatus(connection);
@@ -427,9 +423,4 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     if (this.#outage && isCertain && !this.#isClosed)
       this.#dispatcher.onOutage(this.#outage.errorReply);
   }
-}
-
-/** Whether msgpack can represent the value. These types would silently become nil. */
-function isStorable(value: unknown): boolean {
-  return value !== undefined && typeof value !== 'function' && typeof value !== 'symbol';
 }

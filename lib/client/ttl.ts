@@ -2,6 +2,7 @@ import type { Deadline } from './deadline.ts';
 import { RaftmqError } from './error.ts';
 import type * as Op from './operations.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from './request.ts';
+import { encodeValue } from './validate.ts';
 
 export type TtlContext = {
   readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
@@ -26,8 +27,10 @@ export class TtlWriter {
     this.#context = context;
   }
 
-  async put({ ttl, ...args }: Arguments, deadline: Deadline): Promise<Op.PutResult> {
+  async put({ ttl, ...fields }: Arguments, deadline: Deadline): Promise<Op.PutResult> {
     const { request } = this.#context;
+    // The caller may change the value while the other requests are made.
+    const args = this.#support ? fields : { ...fields, value: encodeValue('put', fields['value']) };
     if (this.#support === null) await this.#detectSupport(deadline);
     const expiry = this.#support
       ? { ttl }
@@ -90,7 +93,7 @@ export function renameTtl<Fields extends Op.PutOptions & Op.TtlOptions>(
   return { ...fields, ttl: ttlMs };
 }
 
-/** Renames `ttlMs` in the steps of a transaction. The node reports any malformed step. */
+/** Renames `ttlMs` in the steps of a transaction. */
 export function renameStepTtls(txn: Op.Txn): Arguments {
   const hasTtl = (step: unknown): step is Op.TtlOptions =>
     (step as Op.TtlOptions | null)?.ttlMs !== undefined;

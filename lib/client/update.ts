@@ -3,10 +3,17 @@ import { TIMEOUT_MS_DEFAULT } from '../protocol/client/request.ts';
 import type { Deadline } from './deadline.ts';
 import { RaftmqError } from './error.ts';
 import type * as Op from './operations.ts';
+import type { Arguments, RequestOptions, Result } from './request.ts';
 
 export type ChangeFunction<Value> = (
   value: Value | undefined,
 ) => Value | undefined | Promise<Value | undefined>;
+
+/** The parts of the client that an update uses. */
+export type UpdateContext = {
+  readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
+  readonly hasVersion: (version: number, options: () => RequestOptions) => Promise<boolean>;
+};
 
 /** The requests that one update makes, bound to its key. */
 export type UpdateRequests<Value> = {
@@ -109,4 +116,31 @@ async function retryUntilSwapped<Value>(
     const windowMs = Math.min(attemptMs * 2 ** conflicts, CONFLICT_BACKOFF_MS_MAX);
     await deadline.race(pause(Math.random() * windowMs));
   }
+}
+
+/** @param fields The arguments for each write. Without a lease or a TTL, the key keeps its own. */
+export function createUpdateRequests<Value>(
+  { request, hasVersion }: UpdateContext,
+  key: string,
+  fields: Arguments,
+  deadline: Deadline,
+): UpdateRequests<Value> {
+  const { lease, ttl, ...wireFields } = fields;
+  const options = (): RequestOptions => deadline.requestOptions();
+  const send = (op: string, args: Arguments) => request(op, { ...args, ...wireFields }, options());
+  const cas = async (args: Arguments) => (await send('cas', { key, ...args }))['swapped'] === true;
+  return {
+    get: () => send('get', { key }) as Promise<Op.GetResult<Value> | Op.MissingKeyResult>,
+    async swap(current, value) {
+      const expect = current.found ? { rev: current.rev } : { absent: true };
+      const keepsLifetime = current.found && lease === undefined && ttl === undefined;
+      if (!keepsLifetime) return await cas({ expect, value, lease, ttl });
+      if (await hasVersion(3, options)) return await cas({ expect, value, lease: 'keep' });
+      // Below cluster version 3, only `put` takes a lease, and only by its ID.
+      if (current.lease === undefined) return await cas({ expect, value });
+      const steps = [{ op: 'put', key, value, lease: current.lease }];
+      // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
+      return (await send('txn', { if: [{ key, expect }], then: steps }))['succeeded'] === true;
+    },
+  };
 }

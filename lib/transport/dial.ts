@@ -124,8 +124,7 @@ export class Dial<S extends Dealer | Subscriber> {
   }
 
   /**
-   * Resolves when ZeroMQ has released the socket. A worker thread must await this before it exits,
-   * or the process aborts.
+   * Resolves when ZeroMQ has released the socket.
    */
   async close(): Promise<void> {
     this.#isClosed = true;

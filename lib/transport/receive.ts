@@ -1,5 +1,28 @@
+import { isMainThread } from 'node:worker_threads';
+
 /** A socket that receives messages, or the observer of a socket's events. */
-export type MessageSource<M> = { readonly closed: boolean; receive(): Promise<M> };
+export type MessageSource<M> = {
+  readonly closed: boolean;
+  receive(): Promise<M>;
+  close?(): void;
+};
+
+/**
+ * The sources that a worker thread is reading. If a thread ends while a `receive` is pending, as it
+ * does after an uncaught exception, zeromq.js aborts the whole process.
+ */
+let sourcesInWorker: Set<MessageSource<unknown>> | null = null;
+
+function closeAtThreadExit(source: MessageSource<unknown>): void {
+  if (isMainThread) return;
+  if (sourcesInWorker === null) {
+    sourcesInWorker = new Set();
+    process.once('exit', () => {
+      for (const open of sourcesInWorker ?? []) open.close?.();
+    });
+  }
+  sourcesInWorker.add(source);
+}
 
 /**
  * Iterates over the messages of `socket`, converted by `read`, and skips those for which it returns
@@ -13,6 +36,7 @@ export function receiveMessages<M, T>(
   socket: MessageSource<M>,
   read: (message: M) => T | null,
 ): AsyncIterable<T> {
+  closeAtThreadExit(socket);
   // This creates one extra promise per message, where an async function would create three.
   const next = (): Promise<IteratorResult<T>> => {
     try {
@@ -26,6 +50,7 @@ export function receiveMessages<M, T>(
     return value === null ? next() : { done: false, value };
   };
   const onError = (reason: unknown): IteratorResult<T> => {
+    sourcesInWorker?.delete(socket);
     if (socket.closed) return DONE;
     throw reason;
   };

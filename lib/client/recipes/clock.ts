@@ -48,3 +48,21 @@ export function waitAtMost(
     promise.then(() => resolve(), reject).finally(cancelTimer);
   });
 }
+
+/** The longest that a release waits for a key to be deleted. The deletion continues after that. */
+export const RELEASE_WAIT_MS_MAX = 5000;
+/** The time that closing a client waits for keys to be deleted: a base, and a share per key. */
+const CLOSE_WAIT_MS = 1000;
+const CLOSE_WAIT_MS_PER_KEY = 4;
+
+/** Waits a bounded time for the deletions that closing a client has started. */
+export function waitForCleanup(
+  clock: RecipeClock,
+  tasks: readonly Promise<unknown>[],
+): Promise<void> {
+  const waitMs = Math.min(
+    RELEASE_WAIT_MS_MAX,
+    CLOSE_WAIT_MS + CLOSE_WAIT_MS_PER_KEY * tasks.length,
+  );
+  return waitAtMost(clock, waitMs, Promise.allSettled(tasks));
+}

@@ -1,8 +1,8 @@
 import { SerialQueue } from '../../util/serial-queue.ts';
 import { abortable, onAbort } from '../abort.ts';
 import { clientError, type RequestOptions } from '../request.ts';
-import { sleep, waitAtMost } from './clock.ts';
-import { KeepAliveLease } from './keep-alive-lease.ts';
+import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from './clock.ts';
+import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
 import { Lock, type LockState } from './lock.ts';
 import {
   backOff,
@@ -32,8 +32,6 @@ export type ContenderSpec = {
 /** An entry that was the oldest in its queue at revision `at`. */
 type Holding = { readonly entry: QueueEntry; readonly at: number };
 
-/** The longest that `release` waits for the key to be deleted. The deletion continues after that. */
-const RELEASE_WAIT_MS_MAX = 5000;
 /**
  * A failed wait is reported once its key is deleted, so that the caller finds no trace of it, but
  * no later than this, so that an outage does not delay the caller.
@@ -65,6 +63,8 @@ export class Contender {
   #state: ContenderState = 'waiting';
   #entry: QueueEntry | null = null;
   #hasJoined = false;
+  /** The number of consecutive attempts whose lease ran out although no request failed. */
+  #lostLeases = 0;
 
   constructor(context: QueueContext, spec: ContenderSpec) {
     this.#context = context;
@@ -146,6 +146,7 @@ export class Contender {
         }
         if (!this.#spec.waits) return null;
         failures = 0;
+        this.#lostLeases = 0;
         await entry.waitForDeletion(predecessor, at);
         this.#liveEntry();
       } catch (reason) {
@@ -186,6 +187,9 @@ export class Contender {
     const leaseSignal = this.#entry?.lease.signal;
     const reason: unknown = leaseSignal?.aborted ? leaseSignal.reason : error;
     if (!this.#spec.retries(reason, this.#hasJoined)) throw reason;
+    this.#lostLeases =
+      hasCode(reason, 'LEASE_EXPIRED') && !isTransient(error) ? this.#lostLeases + 1 : 0;
+    if (this.#lostLeases === LOST_LEASES_MAX) throw ttlTooShort(this.#spec.op, this.#spec.ttlMs);
     // A waiter keeps its place unless its key is gone or was not created with certainty.
     if (hasCode(reason, 'LEASE_EXPIRED') || this.#entry?.fence === 0) this.#discardEntry(reason);
   }

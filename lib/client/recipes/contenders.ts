@@ -1,5 +1,5 @@
 import { clientError } from '../request.ts';
-import { waitAtMost } from './clock.ts';
+import { waitForCleanup } from './clock.ts';
 import { ConcurrencyLimit } from './concurrency-limit.ts';
 import { Contender, type ContenderSpec } from './contender.ts';
 import { hasCode, isTransient, type QueueContext } from './queue-client.ts';
@@ -9,10 +9,6 @@ import { hasCode, isTransient, type QueueContext } from './queue-client.ts';
  * waiters that joined at the same time, so this bounds its work during a burst of calls.
  */
 const JOINS_MAX = 64;
-/** The time that closing waits for keys to be deleted: a base, a share per key, and a limit. */
-const CLOSE_WAIT_MS = 1000;
-const CLOSE_WAIT_MS_PER_KEY = 4;
-const CLOSE_WAIT_MS_MAX = 5000;
 
 /** Tracks the contenders of one client, so that closing the client removes them from their queues. */
 export class Contenders {
@@ -64,8 +60,9 @@ export class Contenders {
     const contenders = [...this.#unfinished].reverse();
     for (const contender of contenders) if (contender.state === 'waiting') contender.stop(reason);
     for (const contender of contenders) contender.stop(reason);
-    const finished = Promise.allSettled(contenders.map((contender) => contender.finished));
-    const waitMs = CLOSE_WAIT_MS + CLOSE_WAIT_MS_PER_KEY * contenders.length;
-    await waitAtMost(this.context.clock, Math.min(CLOSE_WAIT_MS_MAX, waitMs), finished);
+    await waitForCleanup(
+      this.context.clock,
+      contenders.map(({ finished }) => finished),
+    );
   }
 }

@@ -1,6 +1,6 @@
-import { abortable } from '../abort.ts';
-import { checkOptionNames } from '../options.ts';
+import { abortable, interruptible, onAbort } from '../abort.ts';
 import { clientError, type RequestOptions } from '../request.ts';
+import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../validate.ts';
 import { type Candidate, CandidateList } from './candidate-list.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
@@ -14,6 +14,8 @@ export type ElectionLeader<Value = unknown> = {
   /** A fencing token that increases with each new leader. */
   readonly fence: number;
 };
+
+type ObserveOptions = { readonly signal?: AbortSignal | undefined };
 
 const KIND = 'elections';
 
@@ -39,16 +41,16 @@ export class Election<Value = unknown> {
    * the queue, so a further call shares the same leadership and replaces its value.
    */
   async campaign(value: Value, options: WaitOptions = {}): Promise<Lock> {
+    const encoded = encodeValue(KIND, value);
     const { signal, dispose } = startWait(this.#contenders.context.clock, KIND, options);
     const resigned = this.#resignation.signal;
     try {
-      checkValue(value);
       while (this.#contender?.state === 'waiting' || this.#contender?.state === 'holding') {
-        const leadership = await abortable(this.#share(this.#contender, value, signal), signal);
+        const leadership = await abortable(this.#share(this.#contender, encoded, signal), signal);
         resigned.throwIfAborted();
         if (leadership !== null) return leadership;
       }
-      this.#contender = this.#queue.join(value, options.ttlMs, signal);
+      this.#contender = this.#queue.join(encoded, options.ttlMs, signal);
       return (await this.#contender.acquired) as Lock;
     } finally {
       dispose();
@@ -56,7 +58,7 @@ export class Election<Value = unknown> {
   }
 
   /** Waits for an earlier campaign and replaces its value. Returns null if that campaign ends. */
-  async #share(contender: Contender, value: Value, signal: AbortSignal): Promise<Lock | null> {
+  async #share(contender: Contender, value: unknown, signal: AbortSignal): Promise<Lock | null> {
     const leadership = await contender.acquired.catch(() => null);
     const setValue = () => contender.setValue(value, { signal });
     const isLeader = await retryTransient(this.#contenders.context.clock, setValue, signal);
@@ -73,11 +75,11 @@ export class Election<Value = unknown> {
    * @throws {RaftmqError} With code `NOT_LEADER` if this candidate is not the leader.
    */
   async proclaim(value: Value, options: RequestOptions = {}): Promise<void> {
-    checkOptionNames(KIND, options, ['timeoutMs', 'signal']);
-    checkValue(value);
+    checkOptions(KIND, options, REQUEST_OPTIONS);
+    const encoded = encodeValue(KIND, value);
     this.#contenders.checkOpen(KIND);
     const contender = this.#contender;
-    if (contender?.state === 'holding' && (await contender.setValue(value, options))) return;
+    if (contender?.state === 'holding' && (await contender.setValue(encoded, options))) return;
     const message =
       `cannot proclaim a value, because this candidate is not the leader of ${this.#queue.prefix} ` +
       `(state: ${contender?.state ?? 'no campaign'}); await campaign() first`;
@@ -99,7 +101,7 @@ export class Election<Value = unknown> {
 
   /** Returns the current leader, or null if there is none. */
   async leader(options: RequestOptions = {}): Promise<ElectionLeader<Value> | null> {
-    checkOptionNames(KIND, options, ['timeoutMs', 'signal']);
+    checkOptions(KIND, options, REQUEST_OPTIONS);
     const { client } = this.#contenders.context;
     return toLeader((await CandidateList.read(client, this.#queue.prefix, options)).leader);
   }
@@ -113,14 +115,31 @@ export class Election<Value = unknown> {
    *   break;
    * }
    */
-  async *observe(
-    options: { readonly signal?: AbortSignal | undefined } = {},
+  observe(
+    options: ObserveOptions = {},
   ): AsyncGenerator<ElectionLeader<Value> | null, void, undefined> {
-    checkOptionNames(KIND, options, ['signal']);
+    return interruptible((controller) => this.#observe(options, controller));
+  }
+
+  async *#observe(
+    options: ObserveOptions,
+    controller: AbortController,
+  ): AsyncGenerator<ElectionLeader<Value> | null, void, undefined> {
+    checkOptions(KIND, options, ['signal']);
     this.#contenders.checkOpen(KIND);
-    const { signal } = options;
+    if (options.signal?.aborted) return;
+    const stopListening = options.signal && onAbort(options.signal, () => controller.abort());
+    try {
+      yield* this.#followChanges(controller.signal);
+    } finally {
+      stopListening?.();
+    }
+  }
+
+  /** Yields each change of the leader or its value, and starts again after an outage. */
+  async *#followChanges(signal: AbortSignal): AsyncGenerator<ElectionLeader<Value> | null, void> {
     let lastYieldedRev: number | undefined;
-    for (let failures = 1; !signal?.aborted; failures += 1) {
+    for (let failures = 1; !signal.aborted; failures += 1) {
       try {
         for await (const leader of this.#followLeader(signal)) {
           failures = 1;
@@ -130,7 +149,7 @@ export class Election<Value = unknown> {
         }
         return;
       } catch (reason) {
-        if (signal?.aborted || hasCode(reason, 'CLOSED')) return;
+        if (signal.aborted || hasCode(reason, 'CLOSED')) return;
         if (!isTransient(reason)) throw reason;
         await backOff(this.#contenders.context.clock, failures, signal);
       }
@@ -138,7 +157,7 @@ export class Election<Value = unknown> {
   }
 
   /** Yields the leader after each log entry, so that half of a transaction is never visible. */
-  async *#followLeader(signal: AbortSignal | undefined): AsyncGenerator<Candidate | null> {
+  async *#followLeader(signal: AbortSignal): AsyncGenerator<Candidate | null> {
     const { client } = this.#contenders.context;
     const { prefix } = this.#queue;
     const candidates = await CandidateList.read(client, prefix, { signal });
@@ -152,9 +171,4 @@ export class Election<Value = unknown> {
 
 function toLeader<Value>(candidate: Candidate | null): ElectionLeader<Value> | null {
   return candidate && { value: candidate.value as Value, fence: candidate.created };
-}
-
-function checkValue(value: unknown): void {
-  if (value === undefined)
-    throw clientError(KIND, 'BAD_REQUEST', 'cannot store a value of type undefined; use null');
 }

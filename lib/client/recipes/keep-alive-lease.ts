@@ -17,6 +17,16 @@ const RENEW_INTERVAL_MS_MAX = 600_000;
 /** A failed renewal is retried after this fraction of the usual interval. */
 const RETRY_INTERVAL_RATIO = 0.25;
 
+/** A TTL is reported as too short once this many leases in a row ran out before they could be used. */
+export const LOST_LEASES_MAX = 10;
+
+export function ttlTooShort(op: string, ttlMs: number): RaftmqError {
+  const message =
+    `a TTL of ${ttlMs} ms is too short: ${LOST_LEASES_MAX} leases in a row ran out before they could be ` +
+    'used. The TTL is in milliseconds, and must be several times the latency of a write';
+  return clientError(op, 'BAD_REQUEST', message);
+}
+
 /** The methods of `Client` that a keep-alive lease uses. */
 export interface LeaseClient {
   grantLease(ttlMs: number, options?: RequestOptions): Promise<LeaseResult>;
@@ -33,8 +43,8 @@ export class KeepAliveLease {
   readonly #ttlMs: number;
   readonly #clock: RecipeClock;
   readonly #lost = new AbortController();
-  /** Returns the time since the last successful grant or renewal was sent. */
-  #msSinceRenewal: () => number;
+  /** Measures the time since the last successful grant or renewal was sent. */
+  #sinceRenewal: Stopwatch;
   #cancelRenewal = (): void => {};
   #cancelExpiryCheck = (): void => {};
   #closed: Promise<void> | null = null;
@@ -45,29 +55,29 @@ export class KeepAliveLease {
     options: RequestOptions,
     clock = SYSTEM_CLOCK,
   ): Promise<KeepAliveLease> {
-    let elapsedMs = startStopwatch(clock);
+    let stopwatch = new Stopwatch(clock);
     const { lease } = await client.grantLease(ttlMs, options);
     // A new client may spend much of the TTL finding the cluster, so renew right away.
-    if (elapsedMs() > ttlMs / RENEWALS_PER_TTL) {
-      elapsedMs = startStopwatch(clock);
+    if (stopwatch.elapsedMs > ttlMs / RENEWALS_PER_TTL) {
+      stopwatch = new Stopwatch(clock);
       await client.renewLease(lease, options);
     }
-    return new KeepAliveLease(client, lease, ttlMs, elapsedMs, clock);
+    return new KeepAliveLease(client, lease, ttlMs, stopwatch, clock);
   }
 
   private constructor(
     client: LeaseClient,
     id: number,
     ttlMs: number,
-    elapsedMs: () => number,
+    sinceRenewal: Stopwatch,
     clock: RecipeClock,
   ) {
     this.#client = client;
     this.id = id;
     this.#ttlMs = ttlMs;
-    this.#msSinceRenewal = elapsedMs;
+    this.#sinceRenewal = sinceRenewal;
     this.#clock = clock;
-    this.#scheduleRenewal(1);
+    this.#scheduleRenewal();
     this.#scheduleExpiryCheck();
   }
 
@@ -105,12 +115,16 @@ export class KeepAliveLease {
   }
 
   get #remainingMs(): number {
-    return this.#ttlMs * (1 - CLOCK_DRIFT_RATIO) - this.#msSinceRenewal();
+    return this.#ttlMs * (1 - CLOCK_DRIFT_RATIO) - this.#sinceRenewal.elapsedMs;
   }
 
   #checkExpiry(): void {
     if (this.#remainingMs > 0 || this.#lost.signal.aborted) return;
-    const message = `the lease could not be renewed within ${this.#ttlMs} ms and may have expired`;
+    const { stepMs } = this.#sinceRenewal;
+    const isStepToBlame = this.#remainingMs + stepMs > this.#ttlMs / RENEWALS_PER_TTL;
+    const message = isStepToBlame
+      ? `the system clock jumped forward by ${Math.round(stepMs)} ms, as it does after a suspend, so the lease of ${this.#ttlMs} ms may have expired`
+      : `the lease could not be renewed within ${this.#ttlMs} ms and may have expired`;
     this.abandon(clientError('lease', 'LEASE_EXPIRED', message));
   }
 
@@ -124,9 +138,13 @@ export class KeepAliveLease {
     this.#lost.abort(reason);
   }
 
-  #scheduleRenewal(intervalRatio: number): void {
+  /** The interval counts from when the last renewal was sent, so a slow reply does not lengthen it. */
+  #scheduleRenewal(isRetry = false): void {
     const intervalMs = Math.min(RENEW_INTERVAL_MS_MAX, this.#ttlMs / RENEWALS_PER_TTL);
-    this.#cancelRenewal = this.#clock.after(intervalMs * intervalRatio, () => void this.#renew());
+    const delayMs = isRetry
+      ? intervalMs * RETRY_INTERVAL_RATIO
+      : Math.max(0, intervalMs - this.#sinceRenewal.elapsedMs);
+    this.#cancelRenewal = this.#clock.after(delayMs, () => void this.#renew());
   }
 
   #scheduleExpiryCheck(): void {
@@ -138,25 +156,39 @@ export class KeepAliveLease {
 
   async #renew(): Promise<void> {
     if (this.signal.aborted) return;
-    const elapsedMs = startStopwatch(this.#clock);
-    let intervalRatio = 1;
+    const stopwatch = new Stopwatch(this.#clock);
     try {
       await this.#client.renewLease(this.id, { timeoutMs: this.#timeoutMs });
-      this.#msSinceRenewal = elapsedMs;
+      this.#sinceRenewal = stopwatch;
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
       if (reason.code === 'LEASE_EXPIRED' || reason.code === 'CLOSED') this.abandon(reason);
-      intervalRatio = RETRY_INTERVAL_RATIO;
     }
-    if (!this.signal.aborted) this.#scheduleRenewal(intervalRatio);
+    if (!this.signal.aborted) this.#scheduleRenewal(this.#sinceRenewal !== stopwatch);
   }
 }
 
 /**
- * Returns a function that reports the elapsed time. It uses the larger of the monotonic and wall
- * clock readings, because the former can stop during a suspend and the latter can be set back.
+ * Measures elapsed time as the larger of the monotonic and wall clock readings, because the former can
+ * stop during a suspend and the latter can be set back.
  */
-function startStopwatch({ now, wall }: RecipeClock): () => number {
-  const [monotonicStart, wallStart] = [now(), wall()];
-  return () => Math.max(now() - monotonicStart, wall() - wallStart);
+class Stopwatch {
+  readonly #clock: RecipeClock;
+  readonly #monotonicStart: number;
+  readonly #wallStart: number;
+
+  constructor(clock: RecipeClock) {
+    this.#clock = clock;
+    this.#monotonicStart = clock.now();
+    this.#wallStart = clock.wall();
+  }
+
+  get elapsedMs(): number {
+    return Math.max(this.#clock.now() - this.#monotonicStart, this.#clock.wall() - this.#wallStart);
+  }
+
+  /** The part of `elapsedMs` that only the wall clock shows. */
+  get stepMs(): number {
+    return this.elapsedMs - (this.#clock.now() - this.#monotonicStart);
+  }
 }

@@ -1,3 +1,4 @@
+import type { Condition } from '../operations.ts';
 import type { QueueEntry } from './queue-entry.ts';
 
 export type LockState = 'holding' | 'lost' | 'released';
@@ -7,19 +8,31 @@ type LifeCycle = { readonly state: LockState | 'waiting'; release(): Promise<voi
 
 /** A held distributed lock, or the leadership of an election. */
 export class Lock {
-  /** The key that exists while the lock is held. A `txn` can require it with `{ rev: lock.rev }`. */
+  /** The key that exists while the lock is held. */
   readonly key: string;
   /**
    * A fencing token that increases with each holder. A resource that rejects smaller tokens is safe
    * from a former holder that was paused.
    */
   readonly fence: number;
+  /**
+   * A condition for the `if` of a `txn`, which holds as long as this holder does, also across
+   * `proclaim`.
+   */
+  readonly guard: Condition;
   readonly #entry: QueueEntry;
   readonly #lifeCycle: LifeCycle;
 
   constructor(entry: QueueEntry, lifeCycle: LifeCycle) {
     this.key = entry.key;
     this.fence = entry.fence;
+    // Below cluster version 5 the expectation changes with the key, so it is read at each use.
+    this.guard = Object.freeze({
+      key: entry.key,
+      get expect() {
+        return entry.expectation;
+      },
+    });
     this.#entry = entry;
     this.#lifeCycle = lifeCycle;
   }

@@ -1,8 +1,10 @@
-import { abortable } from '../abort.ts';
+import { OPERATIONS } from '../../protocol/client/operations.ts';
+import { abortable, interruptible, onAbort } from '../abort.ts';
 import { RaftmqError } from '../error.ts';
 import type { ItemStream } from '../item-stream.ts';
-import { checkOptionNames, type WatchOptions } from '../options.ts';
+import type { WatchOptions } from '../options.ts';
 import { clientError } from '../request.ts';
+import { checkArgument, checkOptions } from '../validate.ts';
 import type { AnyItem } from '../watch/items.ts';
 import type { Watch } from '../watch/watch.ts';
 
@@ -35,7 +37,8 @@ export class MirrorMap<Value> extends Map<string, Value> {
     prefix: string,
     options: { readonly signal?: AbortSignal | undefined },
   ): Promise<Mirror<Value>> {
-    checkOptionNames('mirror', options, ['signal']);
+    checkArgument('mirror', 'prefix', prefix, OPERATIONS.range.args.prefix);
+    checkOptions('mirror', options, ['signal']);
     const { signal } = options;
     signal?.throwIfAborted();
     const batches = client.watch<Value>({ prefix, initial: true, onCompacted: 'reread' }).batches();
@@ -79,9 +82,14 @@ export class MirrorMap<Value> extends Map<string, Value> {
    * await settings.close();
    * @throws {RaftmqError} If the mirror stopped because of an error.
    */
-  async *updates(): AsyncGenerator<number, void, undefined> {
+  updates(): AsyncGenerator<number, void, undefined> {
+    return interruptible(({ signal }) => this.#updates(signal));
+  }
+
+  async *#updates(interrupted: AbortSignal): AsyncGenerator<number, void, undefined> {
+    onAbort(interrupted, () => this.#wake());
     let lastYieldedRev = -1;
-    for (;;) {
+    while (!interrupted.aborted) {
       this.#throwIfFailed();
       if (this.#rev !== lastYieldedRev) {
         lastYieldedRev = this.#rev;

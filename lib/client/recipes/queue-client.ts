@@ -6,8 +6,10 @@ import { backoffMs } from '../retry.ts';
 import { type RecipeClock, sleep } from './clock.ts';
 import type { LeaseClient } from './keep-alive-lease.ts';
 
-/** The methods of `Client` that locks and elections are built on. */
+/** The requests that locks, elections and registrations are built on. */
 export interface QueueClient extends LeaseClient {
+  /** The highest cluster version that a node has reported, if any has. */
+  readonly clusterVersion?: number;
   request(op: string, args: Arguments, options?: RequestOptions): Promise<Result>;
   watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> };
 }

@@ -1,5 +1,7 @@
+import { CREATED_CONDITION_VERSION } from '../../protocol/client/arguments.ts';
 import { RaftmqError } from '../error.ts';
 import type {
+  Expect,
   GetResult,
   KeyValue,
   MissingKeyResult,
@@ -51,6 +53,14 @@ export class QueueEntry {
     this.#prefix = prefix;
     this.lease = lease;
     this.key = `${prefix}${lease.id}`;
+  }
+
+  /** A condition that holds while this entry's key exists. Older clusters can compare only its rev. */
+  get expectation(): Expect {
+    const { clusterVersion = 0 } = this.#context.client;
+    return clusterVersion >= CREATED_CONDITION_VERSION
+      ? { created: this.fence }
+      : { rev: this.rev };
   }
 
   /** Creates the key at the end of the queue. */

@@ -1,6 +1,7 @@
+import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { onAbort } from '../abort.ts';
-import { checkOptionNames } from '../options.ts';
 import { clientError } from '../request.ts';
+import { checkArgument, checkOptions } from '../validate.ts';
 import { type RecipeClock, TIMER_MS_MAX } from './clock.ts';
 
 export type WaitOptions = {
@@ -16,6 +17,7 @@ export type WaitOptions = {
 };
 
 export const DEFAULT_TTL_MS = 10_000;
+const WAIT_TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
 
 /** A wait that ends early when `signal` aborts. Call `dispose` once the wait is over. */
 export type Wait = { readonly signal: AbortSignal; readonly dispose: () => void };
@@ -25,10 +27,10 @@ export type Wait = { readonly signal: AbortSignal; readonly dispose: () => void 
  * @throws {RaftmqError} With code `BAD_REQUEST`, or the reason of a signal that has aborted.
  */
 export function startWait(clock: RecipeClock, op: string, options: WaitOptions): Wait {
-  checkOptionNames(op, options, ['ttlMs', 'timeoutMs', 'signal']);
+  checkOptions(op, options, ['ttlMs', 'timeoutMs', 'signal']);
   const { ttlMs, timeoutMs, signal } = options;
-  checkDuration(op, 'ttlMs', ttlMs, Number.MAX_SAFE_INTEGER);
-  checkDuration(op, 'timeoutMs', timeoutMs, TIMER_MS_MAX);
+  if (ttlMs !== undefined) checkArgument(op, 'ttlMs', ttlMs, OPERATIONS.put.args.ttl);
+  if (timeoutMs !== undefined) checkArgument(op, 'timeoutMs', timeoutMs, WAIT_TIMEOUT);
   signal?.throwIfAborted();
   const controller = new AbortController();
   const cancelListener = signal && onAbort(signal, () => controller.abort(signal.reason));
@@ -42,10 +44,4 @@ export function startWait(clock: RecipeClock, op: string, options: WaitOptions):
     cancelTimer?.();
   };
   return { signal: controller.signal, dispose };
-}
-
-function checkDuration(op: string, name: string, ms: number | undefined, max: number): void {
-  if (ms === undefined || (Number.isInteger(ms) && ms >= 1 && ms <= max)) return;
-  const range = max === TIMER_MS_MAX ? `an integer from 1 to ${max}` : 'a positive integer';
-  throw clientError(op, 'BAD_REQUEST', `${name} must be ${range}, found ${String(ms)}`);
 }

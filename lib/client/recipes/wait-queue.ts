@@ -1,3 +1,4 @@
+import { describeValue } from '../../util/describe-value.ts';
 import { abortable, onAbort } from '../abort.ts';
 import type { RangeResult } from '../operations.ts';
 import { clientError } from '../request.ts';
@@ -22,7 +23,8 @@ export class WaitQueue {
   /** @throws {RaftmqError} If `name` cannot be part of a key. */
   constructor(contenders: Contenders, kind: string, name: string) {
     if (typeof name !== 'string' || name === '' || !name.isWellFormed()) {
-      throw clientError(kind, 'BAD_REQUEST', 'the name must be a non-empty, well-formed string');
+      const message = `the name must be a non-empty, well-formed string, found ${describeValue(name)}`;
+      throw clientError(kind, 'BAD_REQUEST', message);
     }
     this.#contenders = contenders;
     this.#kind = kind;

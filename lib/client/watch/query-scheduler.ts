@@ -30,7 +30,7 @@ const IN_FLIGHT_MAX = 16;
 /**
  * Sends the queries of all watches of a client. A node scans its change log for each `changes`
  * request, so when many watches need changes at once, as after a reconnect, one request for their
- * common prefix serves them all. The watches also cannot use up the client's `pendingMax`.
+ * common prefix serves them all.
  *
  * After a node has dropped events, the watches find out in groups. A merged reply therefore also
  * goes to those that have not asked yet. Otherwise each group would fetch the changes of all groups.

@@ -50,6 +50,9 @@ const NODE_PROGRESS_MS = 100;
 /**
  * Receives events from one healthy node for all watches of a client. The first node is chosen at
  * random to spread the load. Watches fetch any changes that are lost during a switch of nodes.
+ *
+ * The connection outlives the last watch, without any subscription, so that the next watch does not
+ * have to wait for a new one.
  */
 export class EventSubscriber {
   readonly #options: EventSubscriberOptions;
@@ -68,6 +71,7 @@ export class EventSubscriber {
   #checkedAtMs = Number.POSITIVE_INFINITY;
   #closing: Promise<void> = Promise.resolve();
   #isDialling = false;
+  #isClosed = false;
   #dialledAtMs = Number.NEGATIVE_INFINITY;
   /** The time by which the next progress notification must arrive. */
   #deadlineMs = Number.POSITIVE_INFINITY;
@@ -82,6 +86,7 @@ export class EventSubscriber {
 
   subscribe(prefix: string): void {
     if (this.#prefixes.has(prefix)) return;
+    if (this.#prefixes.size === 0) this.#resume();
     this.#prefixes.add(prefix);
     this.#source?.subscribe(this.#topicsFor(prefix));
   }
@@ -89,7 +94,17 @@ export class EventSubscriber {
   unsubscribe(prefix: string): void {
     if (!this.#prefixes.delete(prefix)) return;
     this.#source?.unsubscribe(this.#topicsFor(prefix));
-    if (this.#prefixes.size === 0) this.#disconnect();
+    if (this.#prefixes.size > 0) return;
+    this.#source?.unsubscribe([NODE_PROGRESS_TOPIC]);
+    if (this.#deadlineMs === 0) this.#disconnect();
+  }
+
+  #resume(): void {
+    this.#source?.subscribe([NODE_PROGRESS_TOPIC]);
+    this.#round = null;
+    this.#behind = null;
+    const timeoutMs = this.#isSameCluster ? PROGRESS_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
+    this.#deadlineMs = performance.now() + timeoutMs;
   }
 
   /** Records a revision that some node reported in its status. */
@@ -112,6 +127,7 @@ export class EventSubscriber {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#prefixes.clear();
     this.#disconnect();
     await this.#closing;
@@ -135,7 +151,7 @@ export class EventSubscriber {
     this.#disconnect();
     const next = pickNextPublisher(await this.#options.publishers(), previous);
     this.#isDialling = false;
-    if (next === null || this.#prefixes.size === 0) return;
+    if (next === null || this.#isClosed) return;
     this.publisher = next;
     this.#dialCount += 1;
     this.#behind = null;
@@ -144,13 +160,14 @@ export class EventSubscriber {
     const prefixTopics = [...this.#prefixes].flatMap((prefix) => this.#topicsFor(prefix));
     this.#source = new EventSource({
       endpoint: next.events,
-      topics: [NODE_PROGRESS_TOPIC, ...prefixTopics],
+      topics: prefixTopics.length === 0 ? [] : [NODE_PROGRESS_TOPIC, ...prefixTopics],
       auth: this.#options.auth,
       onMessage: ([topic, body]) => topic && body && this.#onEvent(topic, body),
       // Do not rely on a reconnect, because another cluster may be listening there by then.
       onDisconnected: () => {
         this.#deadlineMs = 0;
         this.#isSameCluster = false;
+        if (this.#prefixes.size === 0) this.#disconnect();
       },
     });
   }

@@ -1,3 +1,4 @@
+import { copyDecoded } from '../../protocol/msgpack/copy.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import type { Change, ChangesResult, RangeResult } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
@@ -108,6 +109,11 @@ function toRange(since: number, page: ChangesPage): RevisionRange {
   // A node serves reads only between log entries.
   if (!more) ends.push(at);
   return { after: since, upTo, changes, ends, bytes: 0 };
+}
+
+/** The watches of a client share events and replies, so each consumer gets a copy that it may change. */
+function copyChange(change: Change): Change {
+  return change.deleted ? { ...change } : { ...change, value: copyDecoded(change.value) };
 }
 
 /** Committed changes are the same on every node, so a stale read at `atLeast` is sufficient. */
@@ -364,10 +370,11 @@ export class WatchState {
       let delivered = 0;
       for (const end of ends) {
         while ((changes[delivered]?.rev ?? Number.POSITIVE_INFINITY) <= end)
-          this.#deliverChange(changes[delivered++] as Change);
+          this.#deliverChange(copyChange(changes[delivered++] as Change));
         this.#onEntryEnd(end);
       }
-      while (delivered < changes.length) this.#deliverChange(changes[delivered++] as Change);
+      while (delivered < changes.length)
+        this.#deliverChange(copyChange(changes[delivered++] as Change));
     }
   }
 

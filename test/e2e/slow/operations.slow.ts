@@ -27,10 +27,20 @@ const COMMANDS: readonly (readonly [argv: string, code: number, output: RegExp])
   ['lease-info 7', 1, /LEASE_EXPIRED/],
   ['delete-prefix ', 1, /an empty prefix matches every key/],
   ['delete-prefix p/', 0, /^deleted 2 keys/],
+  ['delete-range a ', 1, /TO is empty/],
   ['delete-range   --all', 0, /^deleted 2 keys/],
+  ['increment w --ttl 600000', 0, /^1\n$/],
+  ['ttl w', 0, /^expires in \d{3}\.\d s\n$/],
+  ['expire w null', 0, /^ok/],
+  ['ttl w', 0, /^does not expire\n$/],
+  ['expire w 6000000', 0, /^ok/],
+  ['ttl w', 0, /^expires in \d{4}\.\d s\n$/],
+  ['expire w 5s', 2, /TTL must be a number of milliseconds/],
+  ['delete w', 0, /^deleted/],
+  ['expire w 5', 1, /^absent\n$/],
 ];
 
-test.serial('the one-line commands of cluster version 4 work against a node', async (t) => {
+test.serial('the one-line commands of cluster versions 4 and 5 work against a node', async (t) => {
   t.timeout(120_000);
   const cluster = await startInProcessCluster(t, 1);
   const endpoints = ['--endpoints', cluster.config.nodes[0]?.client ?? ''];

@@ -17,7 +17,7 @@ const EXAMPLES: readonly Example[] = readdirSync('lib/client', {
   .flatMap((source) => [...source.matchAll(/\/\*\*\n((?: *\*(?!\/).*\n)+) *\*\/\n(.*)/g)])
   .flatMap(([, comment = '', line = '']) => {
     const [, ...examples] = comment.replace(/^ *\* ?/gm, '').split(/^@example\n/m);
-    const of = /(?:(?:class|function) |^ *(?:async )?\*?)(\w+)/.exec(line)?.[1] ?? line;
+    const of = /(?:(?:class|function) |^ *(?:async |get )?\*?)(\w+)/.exec(line)?.[1] ?? line;
     return examples.map((text) => ({ of, code: text.replace(/^@[\s\S]*/m, '') }));
   });
 

@@ -41,6 +41,17 @@ test('a worker thread can exit after closing its client', async (t) => {
   t.deepEqual(await once(worker, 'exit'), [0]);
 });
 
+test('an exception in a worker thread with an open client does not abort the process', async (t) => {
+  const { nodes } = await start(t, 1);
+  const worker = new Worker(new URL('./closing-worker.js', import.meta.url), {
+    workerData: nodes[0]?.endpoint,
+    argv: ['throw'],
+  });
+  const exited = new Promise((resolve) => worker.once('exit', resolve));
+  t.like(await once(worker, 'error'), [{ message: 'a mistake' }]);
+  t.is(await exited, 1);
+});
+
 test('a request completes while the event loop is constantly busy', async (t) => {
   const { client } = await start(t, 1, { timeoutMs: 60_000 });
   let isBusy = true;

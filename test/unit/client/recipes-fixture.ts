@@ -4,6 +4,7 @@ import type { Change, KeyValue } from '../../../lib/client/operations.ts';
 import type { WatchOptions } from '../../../lib/client/options.ts';
 import { Contenders } from '../../../lib/client/recipes/contenders.ts';
 import { Election } from '../../../lib/client/recipes/election.ts';
+import { HeldLeases } from '../../../lib/client/recipes/held-leases.ts';
 import type { QueueClient } from '../../../lib/client/recipes/queue-client.ts';
 import { WaitQueue } from '../../../lib/client/recipes/wait-queue.ts';
 import type { Arguments, Result } from '../../../lib/client/request.ts';
@@ -48,11 +49,11 @@ export class MemoryCluster {
       throw new RaftmqError(op, clientErrorReply('BAD_REQUEST', 'unknown argument reverse'));
     const fields = { op, ...args };
     const reply = (
-      isReadOnly(op) ? read(this.#machine, fields) : apply(this.#machine, fields)[0]
+      isReadOnly(op, true) ? read(this.#machine, fields) : apply(this.#machine, fields)[0]
     ) as Result;
     if (!reply['ok']) throw new RaftmqError(op, reply as ClientErrorReply);
-    if (!isReadOnly(op)) this.#notify(args['key']);
-    if (this.#isOld && isReadOnly(op)) {
+    if (!isReadOnly(op, true)) this.#notify(args['key']);
+    if (this.#isOld && isReadOnly(op, true)) {
       const entries = (reply['entries'] ?? [reply]) as { lease?: number }[];
       for (const entry of entries) delete entry.lease;
     }
@@ -88,6 +89,7 @@ export class MemoryCluster {
     return {
       locks: (name = 'a') => new WaitQueue(contenders, 'locks', name),
       election: () => new Election(contenders, 'a'),
+      leases: new HeldLeases({ client, clock: this.clock }),
       close: () => contenders.close(),
     };
   }

@@ -81,7 +81,7 @@ const EXAMPLES: readonly (readonly [fields: TestRequest, reply: object])[] = [
   ],
 ];
 
-/** The examples that need cluster version 4. They run after the others. */
+/** The examples that need cluster version 4 or 5. They run after the others. */
 const LATER_EXAMPLES: typeof EXAMPLES = [
   [
     { op: 'increment', key: 'b', by: 2 },

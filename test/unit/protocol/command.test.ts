@@ -6,6 +6,7 @@ import {
   parseCommand,
   parseMembershipChanges,
 } from '../../../lib/protocol/client/command.ts';
+import { MACHINE_OPERATIONS } from '../../../lib/protocol/client/machine-operations.ts';
 import {
   OPERATIONS,
   type OperationSpec,
@@ -464,7 +465,10 @@ test('the table of operations in docs/protocol.md matches OPERATIONS', (t) => {
     t.is(protocolDoc.includes(`\`${name}\` (since version ${since})`), since > 1, name);
     t.is(cell.includes('read options'), kind === 'read', name);
   }
-  t.is(rows.size, Object.keys(OPERATIONS).length);
+  t.deepEqual(
+    [...rows.keys()].sort(),
+    Object.keys({ ...OPERATIONS, ...MACHINE_OPERATIONS }).sort(),
+  );
 });
 
 test('only the original operations have version 1, so replicas do not diverge during an upgrade', (t) => {

@@ -226,6 +226,17 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
+  'a node that is at its limit of pending requests still admits a renewal',
+  async (t, { peers, request, becomeLeader }) => {
+    await becomeLeader();
+    peers.isResponding = false;
+    const keep = encodeRequest(3, 'lease.keep', { lease: 9 });
+    assertReplies(t, await request(ALICE, put(1), put(2), keep), [{ id: 2, code: 'BUSY' }]);
+  },
+  { pendingRequests: 1 },
+);
+
+testBothRuntimes(
   'retried session writes in a multi-request frame take effect once and return the first result',
   async (t, node) => {
     const { becomeLeader, request } = node;

@@ -127,13 +127,26 @@ test('the subscriber skips invalid and unreachable endpoints', async (t) => {
   t.is(subscriber.publisher?.id, 1);
 });
 
-test('the subscriber disconnects after the last prefix is unsubscribed', async (t) => {
+test('the subscriber keeps its connection after the last prefix, and delivers nothing', async (t) => {
   const { subscriber, ranges, next } = await start(t, 1);
   subscriber.subscribe('a');
   await next();
   subscriber.unsubscribe('a');
-  t.is(subscriber.publisher, null);
+  t.is(subscriber.publisher?.id, 1);
   ranges.length = 0;
   await setTimeout(50); // The absence of events can only be checked by waiting.
   t.deepEqual(ranges, []);
+  subscriber.subscribe('ab');
+  t.is((await next()).prefix, 'ab');
+  t.is(subscriber.publisher?.id, 1);
+});
+
+test('a subscriber without prefixes does not reconnect to a node that has stopped', async (t) => {
+  const { nodes, subscriber, next } = await start(t, 1);
+  subscriber.subscribe('a');
+  await next();
+  subscriber.unsubscribe('a');
+  nodes[0]?.close();
+  for (let i = 0; i < 3000 && subscriber.publisher !== null; i += 1) await setTimeout(10);
+  t.is(subscriber.publisher, null);
 });

@@ -1,0 +1,183 @@
+import type { Raw } from '../../protocol/msgpack/raw.ts';
+import type { Deadline } from '../deadline.ts';
+import { RaftmqError } from '../error.ts';
+import type { GetResult, MissingKeyResult, PutResult } from '../operations.ts';
+import { clientError, type RequestOptions } from '../request.ts';
+import { FATAL_CODES } from '../watch/watch-state.ts';
+import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from './clock.ts';
+import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
+import { hasCode, type QueueContext, retryTransient } from './queue-client.ts';
+
+export type RegisterOptions = RequestOptions & {
+  /**
+   * How long the key outlives this process, in milliseconds.
+   * @default 10000
+   */
+  readonly ttlMs?: number | undefined;
+};
+
+export type RegistrationSpec = {
+  readonly key: string;
+  readonly value: Raw;
+  readonly ttlMs: number;
+};
+
+/** The time between two attempts to restore the key. It doubles while they fail. */
+const REPAIR_INTERVAL_MS = { min: 100, max: 2000 };
+
+/** A leased key that is written again whenever it disappears, until the registration is closed. */
+export class Registration {
+  readonly #context: QueueContext;
+  readonly #spec: RegistrationSpec;
+  readonly #ended = new AbortController();
+  /** The leases that the key may be attached to. Only the last one is renewed. */
+  #leases: KeepAliveLease[] = [];
+  /** The revision of this registration's last write. */
+  #rev = 0;
+  #closed: Promise<void> | null = null;
+
+  /** @internal */
+  constructor(context: QueueContext, spec: RegistrationSpec) {
+    this.#context = context;
+    this.#spec = spec;
+  }
+
+  /**
+   * Aborts when the key is no longer maintained: after `close`, or after an error that retrying cannot
+   * overcome, such as `OTHER_HISTORY`. The signal's `reason` gives the cause.
+   */
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  /**
+   * Deletes the key, unless another process has registered it since. It is safe to call more than
+   * once.
+   */
+  close(): Promise<void> {
+    return this.#end(clientError('register', 'CLOSED', 'the registration was closed'));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  /**
+   * Writes the key, and then maintains it in the background.
+   * @internal
+   */
+  async start(deadline: Deadline): Promise<void> {
+    try {
+      void this.#maintain(await this.#write(() => deadline.requestOptions()));
+    } catch (reason) {
+      void this.#end(reason);
+      throw reason;
+    }
+  }
+
+  #end(reason: unknown): Promise<void> {
+    const { clock } = this.#context;
+    const waitMs = Math.min(RELEASE_WAIT_MS_MAX, this.#spec.ttlMs);
+    this.#closed ??= waitAtMost(
+      clock,
+      waitMs,
+      Promise.all(this.#leases.map((it) => this.#revoke(it))),
+    );
+    this.#ended.abort(reason);
+    return this.#closed;
+  }
+
+  /** Keeps trying throughout an outage, because the lease may outlast it. */
+  async #revoke(lease: KeepAliveLease): Promise<void> {
+    const { client, clock } = this.#context;
+    lease.abandon(clientError('register', 'CLOSED', 'the registration was closed'));
+    // After a permanent error the lease still expires, because it is no longer renewed.
+    await retryTransient(clock, () => client.revokeLease(lease.id)).catch(() => {});
+  }
+
+  get #liveLease(): KeepAliveLease | null {
+    const lease = this.#leases.at(-1);
+    return lease === undefined || lease.signal.aborted ? null : lease;
+  }
+
+  /** Writes the key under a live lease, and returns the revision of the write. */
+  async #write(requestOptions: () => RequestOptions): Promise<number> {
+    const { key, value, ttlMs } = this.#spec;
+    for (let attempt = 1; attempt <= LOST_LEASES_MAX; attempt += 1) {
+      const lease = this.#liveLease ?? (await this.#grant(requestOptions()));
+      try {
+        const args = { key, value, lease: lease.id };
+        const { rev } = (await this.#context.client.request(
+          'put',
+          args,
+          requestOptions(),
+        )) as PutResult;
+        this.#rev = rev;
+        // The earlier leases have no key now, and expire by themselves.
+        this.#leases = [lease];
+        if (!lease.signal.aborted) return rev;
+      } catch (reason) {
+        if (!hasCode(reason, 'LEASE_EXPIRED')) throw reason;
+        lease.abandon(reason);
+      }
+    }
+    throw ttlTooShort('register', ttlMs);
+  }
+
+  async #grant(options: RequestOptions): Promise<KeepAliveLease> {
+    const { client, clock } = this.#context;
+    this.signal.throwIfAborted();
+    const lease = await KeepAliveLease.open(client, this.#spec.ttlMs, options, clock);
+    if (this.signal.aborted) void this.#revoke(lease);
+    this.signal.throwIfAborted();
+    this.#leases.push(lease);
+    return lease;
+  }
+
+  async #maintain(writtenRev: number): Promise<void> {
+    let since: number | null = writtenRev;
+    let intervalMs = REPAIR_INTERVAL_MS.min;
+    while (!this.signal.aborted) {
+      try {
+        if (since !== null) await this.#waitForChange(since);
+        since = await this.#repair();
+        intervalMs = REPAIR_INTERVAL_MS.min;
+      } catch (reason) {
+        if (isFatal(reason)) return await this.#end(reason);
+        since = null;
+        intervalMs = Math.min(2 * intervalMs, REPAIR_INTERVAL_MS.max);
+      }
+      await sleep(this.#context.clock, intervalMs, this.signal);
+    }
+  }
+
+  /** Resolves when the key changes after revision `since`, or when its lease may have expired. */
+  async #waitForChange(since: number): Promise<void> {
+    const signal = this.#liveLease?.signal;
+    if (signal === undefined) return;
+    const watch = this.#context.client.watch({ key: this.#spec.key, since, signal });
+    for await (const changes of watch.batches()) if (changes.length > 0) return;
+  }
+
+  /**
+   * Writes the key again if necessary, and returns a revision at which it existed. A key with another
+   * lease is left alone, or else two processes would overwrite each other forever.
+   */
+  async #repair(): Promise<number> {
+    if (this.#liveLease !== null) {
+      const stored = (await this.#context.client.request('get', { key: this.#spec.key })) as
+        | GetResult
+        | MissingKeyResult;
+      // Older nodes do not report the lease.
+      if (stored.lease !== undefined || stored.rev === this.#rev) return stored.at;
+    }
+    return await this.#write(() => ({ signal: this.signal }));
+  }
+}
+
+/** An outage, a full disk, a limit on leases and a slow cluster can all pass. */
+function isFatal(reason: unknown): boolean {
+  if (!(reason instanceof RaftmqError)) return true;
+  // `register` has checked its arguments, so this is the error of a TTL that is too short for now.
+  return FATAL_CODES.has(reason.code) && reason.code !== 'BAD_REQUEST';
+}

@@ -40,8 +40,14 @@ export function addProgramSettings(
 
 const VARIABLE_PREFIX = 'RAFTMQ_';
 
-/** Variables that configure CLI commands and are not node settings. */
-const CLI_VARIABLES: readonly string[] = ['RAFTMQ_CONFIG', 'RAFTMQ_ENDPOINTS', 'RAFTMQ_KEYS'];
+/** Variables that configure CLI commands, or that `raftmq lock` sets. They are not node settings. */
+const CLI_VARIABLES: readonly string[] = [
+  'RAFTMQ_CONFIG',
+  'RAFTMQ_ENDPOINTS',
+  'RAFTMQ_KEYS',
+  'RAFTMQ_FENCE',
+  'RAFTMQ_LOCK_KEY',
+];
 
 /** Matches the `NAME=value` pairs that Kubernetes and Docker inject for a service named raftmq. */
 const SERVICE_VARIABLE =

@@ -77,6 +77,18 @@ export function parseCommandLine(
   return { options, settings, configFile, positionals };
 }
 
+/** Inserts `--` before the second positional argument, so that the program named there gets the rest. */
+export function separateProgram(
+  argv: readonly string[],
+  commandOptions: OptionTable,
+): readonly string[] {
+  const names = [...Object.keys(commandOptions), ...Object.keys(CONFIG_OPTIONS), ...PATHS];
+  const tokens = tokenize(argv, commandOptions, names);
+  const index = tokens.filter(({ kind }) => kind === 'positional')[1]?.index ?? argv.length;
+  const isSeparated = tokens.some((it) => it.kind === 'option-terminator' && it.index < index);
+  return isSeparated || index === argv.length ? argv : argv.toSpliced(index, 0, '--');
+}
+
 /** Matches the dashes that editors and web pages substitute for the two hyphens of an option. */
 const TYPOGRAPHIC_DASH = /^[\u2010-\u2015\u2212]/;
 

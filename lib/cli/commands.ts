@@ -1,6 +1,6 @@
 import { describeSettings } from '../../config/descriptions.ts';
 import type { ParsedArgs } from './arguments.ts';
-import { LOCK_MANUAL, LOCK_OPTIONS } from './lock-options.ts';
+import { LOCK_MANUAL, LOCK_OPTIONS } from './lock/options.ts';
 import {
   BENCH,
   CONFIG_OPTIONS,
@@ -31,6 +31,8 @@ export type Subcommand = {
   readonly options: OptionTable;
   /** True if the command accepts neither settings nor `--config`. */
   readonly isStandalone?: true;
+  /** True if the second positional argument starts the command line of another program. */
+  readonly wrapsProgram?: true;
   /** Additional help text, printed between the usage line and the options. */
   readonly manual?: string;
   /** Loads the command's module, whose `run` function returns the exit code. */
@@ -155,6 +157,7 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     synopsis: 'NAME -- COMMAND...',
     summary: 'run a command while holding a distributed lock',
     options: LOCK_OPTIONS,
+    wrapsProgram: true,
     manual: LOCK_MANUAL,
     load: () => import('./commands/lock.ts'),
   },
@@ -324,9 +327,10 @@ Any setting can be passed as an option, such as --raft.heartbeat 40, or as an en
 such as RAFTMQ_raft__heartbeat=40. To list the settings, run: ${programName()} help settings
 `
       : '';
+  const words = command.wrapsProgram ? ['[OPTIONS]', synopsis] : [synopsis, '[OPTIONS]'];
   return `raftmq ${name}: ${summary}
 
-Usage: ${programName()} ${name} ${synopsis === '' ? '' : `${synopsis} `}[OPTIONS]
+Usage: ${programName()} ${name} ${words.join(' ').trim()}
 ${manual}
 ${formatOptions(options, common)}${settings}`;
 }

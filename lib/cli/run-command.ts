@@ -2,7 +2,7 @@ import { printable } from '../util/characters.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { ConfigError } from '../util/errors.ts';
 import { version } from '../util/version.ts';
-import { parseCommandLine } from './arguments.ts';
+import { parseCommandLine, separateProgram } from './arguments.ts';
 import {
   COMMANDS,
   formatHelp,
@@ -31,14 +31,15 @@ export async function runCommand(argv: readonly string[]): Promise<number> {
 }
 
 async function dispatch(argv: readonly string[]): Promise<number> {
-  const [name = '', ...rest] = argv;
+  const [name = '', ...words] = argv;
   if (name === '') {
     process.stderr.write(formatHelp(null));
     return 2;
   }
   if (name === '--version' || name === '-v') return print(`${version()}\n`);
-  if (name === 'help' || name === '--help' || name === '-h') return printHelp(rest[0]);
+  if (name === 'help' || name === '--help' || name === '-h') return printHelp(words[0]);
   const command = lookUpCommand(name);
+  const rest = command.wrapsProgram ? separateProgram(words, command.options) : words;
   // Arguments after -- are data, or belong to another program.
   const flags = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
   if (flags.includes('--help') || flags.includes('-h')) return print(formatHelp(command));

@@ -37,12 +37,12 @@ let onSignal = (signal: NodeJS.Signals): void => void earlySignals.add(signal);
 export function interceptSignals(command: string): void {
   // The inspector lets any local user run code, and every command may hold a secret key.
   process.on('SIGUSR1', () => {});
-  if (!SERVER_COMMANDS.includes(command)) return;
   // At exit, Node.js restores the mode of each open terminal, and crashes if one has hung up.
   const terminals = [0, 1, 2].filter((fd) => isatty(fd));
   process.on('exit', () => {
     for (const fd of terminals) if (!isatty(fd)) closeSync(fd);
   });
+  if (!SERVER_COMMANDS.includes(command)) return;
   for (const signal of [...STOP_SIGNALS, ...IGNORED_SIGNALS]) {
     process.on(signal, () => onSignal(signal));
   }

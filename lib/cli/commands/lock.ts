@@ -1,17 +1,24 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { constants } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { abortable } from '../../client/abort.ts';
 import { type Client, connect, type Lock, RaftmqError } from '../../client/client.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
-import { LOCK_OPTIONS } from '../lock-options.ts';
+import { Job } from '../lock/job.ts';
+import { LOCK_OPTIONS } from '../lock/options.ts';
+import { SignalRelay } from '../lock/signal-relay.ts';
 import { type OptionValues, parseOptionValues } from '../options.ts';
 import { warn } from '../terminal.ts';
 
 type LockOptions = OptionValues<typeof LOCK_OPTIONS>;
-type Job = { readonly name: string; readonly program: string; readonly argv: readonly string[] };
+type JobSpec = {
+  readonly name: string;
+  readonly program: string;
+  readonly argv: readonly string[];
+};
 
+const EXIT_LOCK_LOST = 1;
 /** `EX_TEMPFAIL` in sysexits.h. */
 const EXIT_NOT_ACQUIRED = 75;
 /** The exit codes that shells use. */
@@ -20,7 +27,7 @@ const EXIT_NOT_FOUND = 127;
 const EXIT_SIGNAL_BASE = 128;
 
 const CONNECT_TIMEOUT_MS = 5000;
-const FORWARDED_SIGNALS = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2'] as const;
+const EXIT_POLL_MS = 50;
 
 /**
  * `raftmq lock`: runs a command while holding a distributed lock.
@@ -31,24 +38,28 @@ const FORWARDED_SIGNALS = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR1', 
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const options = parseOptionValues(args.options, LOCK_OPTIONS);
-  const job = parseJob(args);
+  const spec = parseJob(args);
   const endpoints = resolveEndpoints(args, 'client');
   const client = connect({ endpoints, ...resolveCredentials(args) });
   const relay = new SignalRelay();
+  let exitCode: number;
   try {
-    const lock = await acquire(client, job.name, options, relay.interrupted);
+    const lock = await acquire(client, spec.name, options, relay.interrupted);
     relay.interrupted.throwIfAborted();
-    return lock === null ? EXIT_NOT_ACQUIRED : await runJob(job, lock, options, relay);
+    exitCode = lock === null ? EXIT_NOT_ACQUIRED : await runJob(spec, lock, options, relay);
   } catch (reason) {
     if (!relay.interrupted.aborted) throw reason;
-    return exitCodeOf(relay.interrupted.reason);
+    exitCode = exitCodeOf(relay.interrupted.reason);
   } finally {
     await client.close(); // This also releases the lock.
   }
+  const signal = relay.job === null ? relay.interrupted.reason : (await relay.job.exited).signal;
+  if (signal === 'SIGINT') await relay.repeatInterrupt();
+  return exitCode;
 }
 
 /** @throws {ConfigError} if the name or the command is missing. */
-function parseJob({ positionals }: ParsedArgs): Job {
+function parseJob({ positionals }: ParsedArgs): JobSpec {
   const [name = '', program = '', ...argv] = positionals;
   if (name !== '' && program !== '') return { name, program, argv };
   const missing = name === '' ? 'lock name' : 'command';
@@ -82,65 +93,45 @@ async function acquire(
 }
 
 async function runJob(
-  job: Job,
+  { name, program, argv }: JobSpec,
   lock: Lock,
-  options: LockOptions,
+  { 'kill-after': killAfterMs }: LockOptions,
   relay: SignalRelay,
 ): Promise<number> {
   lock.signal.throwIfAborted();
-  const env = { ...process.env, RAFTMQ_FENCE: String(lock.fence), RAFTMQ_LOCK_KEY: lock.key };
-  let killTimer: NodeJS.Timeout | undefined;
-  const terminate = (): void => {
-    const { message } = lock.signal.reason as Error;
-    warn(`raftmq: the lock ${JSON.stringify(job.name)} may be lost, sending SIGTERM: ${message}`);
-    relay.child?.kill('SIGTERM');
-    const killAfterMs = options['kill-after'];
-    if (killAfterMs) killTimer = setTimeout(() => relay.child?.kill('SIGKILL'), killAfterMs);
-  };
-  lock.signal.addEventListener('abort', terminate);
+  const variables = { RAFTMQ_LOCK_KEY: lock.key, RAFTMQ_FENCE: String(lock.fence) };
+  let job: Job;
   try {
-    relay.child = spawn(job.program, job.argv, { stdio: 'inherit', env });
-    await once(relay.child, 'spawn');
-    // A signal that cannot be delivered, as to a command run by sudo, must not end the hold early.
-    relay.child.on('error', ({ message }) => warn(`raftmq: cannot signal the command: ${message}`));
-    return await waitForExit(relay.child);
+    job = await Job.start(program, argv, variables);
   } catch (reason) {
     const { code, message } = reason as NodeJS.ErrnoException;
     const cause = code === 'ENOENT' ? 'command not found' : message;
-    warn(`raftmq: cannot run ${JSON.stringify(job.program)}: ${cause}`);
+    warn(`raftmq: cannot run ${JSON.stringify(program)}: ${cause}`);
     return code === 'ENOENT' ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE;
-  } finally {
-    lock.signal.removeEventListener('abort', terminate);
-    clearTimeout(killTimer);
   }
+  relay.job = job;
+  await abortable(job.exited, lock.signal).catch(() => {});
+  // Reading the signal checks the clock, so this also notices a loss while this process was paused.
+  const isLost = lock.signal.aborted;
+  if (isLost) {
+    const { message } = lock.signal.reason as Error;
+    warn(`raftmq: the lock ${JSON.stringify(name)} may be lost, sending SIGTERM: ${message}`);
+    await terminate(job, killAfterMs);
+  }
+  const { code, signal } = await job.exited;
+  if (code === 0 && isLost) return EXIT_LOCK_LOST;
+  return code ?? exitCodeOf(signal as NodeJS.Signals);
 }
 
-function waitForExit(child: ChildProcess): Promise<number> {
-  return new Promise((resolve) => {
-    child.once('exit', (code, signal) => resolve(code ?? exitCodeOf(signal as NodeJS.Signals)));
-  });
+async function terminate(job: Job, killAfterMs: number | undefined): Promise<void> {
+  job.signalAll('SIGTERM');
+  if (killAfterMs === undefined) return;
+  const deadlineMs = performance.now() + killAfterMs;
+  await Promise.race([job.exited, sleep(killAfterMs)]);
+  while (performance.now() < deadlineMs && job.isRunning) await sleep(EXIT_POLL_MS);
+  job.signalAll('SIGKILL');
 }
 
 function exitCodeOf(signal: NodeJS.Signals): number {
   return EXIT_SIGNAL_BASE + constants.signals[signal];
-}
-
-/** Forwards signals to the command. Before the command starts, a signal ends the wait instead. */
-class SignalRelay {
-  child: ChildProcess | null = null;
-  readonly #interruption = new AbortController();
-
-  constructor() {
-    for (const signal of FORWARDED_SIGNALS) {
-      process.on(signal, () => {
-        if (this.child === null) this.#interruption.abort(signal);
-        else this.child.kill(signal);
-      });
-    }
-  }
-
-  /** Aborts with the name of a signal that arrived during the wait. */
-  get interrupted(): AbortSignal {
-    return this.#interruption.signal;
-  }
 }

@@ -3,10 +3,11 @@ import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { raftmq, startProcess } from '../../unit/cli/process.ts';
+import { raftmq, raftmqInTerminal, startProcess } from '../../unit/cli/process.ts';
 import { testCluster } from '../cluster.ts';
 
 const WORKER = fileURLToPath(new URL('./lock-worker.js', import.meta.url));
+const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
 const ROUNDS = 20;
 
 test.serial(
@@ -43,7 +44,7 @@ async function startCli(t: ExecutionContext) {
   const cluster = await startInProcessCluster(t, 1);
   const endpoints = cluster.config.nodes[0]?.client ?? '';
   const lock = (...argv: string[]) => raftmq(t, 'lock', '--endpoints', endpoints, ...argv);
-  return { client: cluster.client(), lock };
+  return { client: cluster.client(), endpoints, nodes: JSON.stringify(cluster.config.nodes), lock };
 }
 
 async function countKeys(client: Client): Promise<number> {
@@ -89,4 +90,58 @@ test.serial('raftmq lock forwards signals, and ends the command if the lock is l
   const { code, lines, stderr } = await job.finish();
   t.deepEqual([code, lines], [137, [key, 'hup', 'term']]);
   t.regex(stderr, /the lock "a" may be lost, sending SIGTERM: .* was deleted/);
+});
+
+test.serial('raftmq lock leaves every argument after the command to the command', async (t) => {
+  const { endpoints, nodes, lock } = await startCli(t);
+  const args = ['--try', '-h', '--', '--ttl', '5'];
+  t.like(await lock('a', 'printf', '%s\\n', ...args).finish(), { code: 0, lines: args });
+  const inner = [process.execPath, MAIN, 'put', 'a', '1', '--nodes', nodes];
+  t.like(await lock('a', ...inner).finish(), { code: 0, stderr: '' });
+  const script = '"$@" cat <(echo substituted)';
+  const outer = [process.execPath, MAIN, 'lock', '--endpoints', endpoints, 'a'];
+  const piped = await startProcess(t, 'bash', ['-c', script, 'bash', ...outer]).finish();
+  t.like(piped, { code: 0, stdout: 'substituted\n' });
+});
+
+const COUNT_SIGNALS = `
+for (const name of ['SIGINT', 'SIGALRM']) process.on(name, () => console.log(name));
+console.log('started');
+process.stdin.resume();`;
+
+test.serial('raftmq lock does not repeat a signal that went to its process group', async (t) => {
+  const { endpoints } = await startCli(t);
+  const lock = (...argv: string[]) =>
+    raftmqInTerminal(t, 'lock', '--endpoints', endpoints, 'a', ...argv);
+  const job = lock(process.execPath, '-e', COUNT_SIGNALS);
+  await job.waitForStdout('started');
+  job.signal('SIGINT');
+  await job.waitForStdout('SIGINT');
+  // This signal goes to raftmq alone, which handles it after the first one.
+  job.child.kill('SIGALRM');
+  await job.waitForStdout('SIGALRM');
+  t.like(await job.finish(''), { code: 0, lines: ['started', 'SIGINT', 'SIGALRM'] });
+
+  const interrupted = lock('sh', '-c', 'echo started; exec sleep 90');
+  await interrupted.waitForStdout('started');
+  interrupted.signal('SIGINT');
+  await interrupted.finish();
+  t.is(interrupted.child.signalCode, 'SIGINT', 'a calling script stops too');
+});
+
+test.serial('raftmq lock stops all processes of the command and fails after a loss', async (t) => {
+  const { client, lock } = await startCli(t);
+  // The output stays open until the child, the orphan and the stubborn child have all ended.
+  const children =
+    'sleep 200 & (sleep 200 &); (trap "" TERM; echo "$RAFTMQ_LOCK_KEY"; sleep 200) &';
+  const job = lock('a', '--kill-after', '500', 'sh', '-c', `trap "exit 0" TERM; ${children} wait`);
+  await client.delete(await job.waitForStdout('locks/a/'));
+  t.is((await job.finish()).code, 1);
+});
+
+test.serial('raftmq lock reports a TTL that is too short to be used', async (t) => {
+  const { lock } = await startCli(t);
+  const { code, stderr } = await lock('a', '--ttl', '1', 'sleep', '5').finish();
+  t.not(code, 0);
+  t.regex(stderr, /a TTL of 1 ms is too short|within 1 ms/);
 });

@@ -1,5 +1,5 @@
-import { integer } from '../../config/values.ts';
-import { CONNECTION_OPTIONS, type OptionTable } from './options.ts';
+import { integer } from '../../../config/values.ts';
+import { CONNECTION_OPTIONS, type OptionTable } from '../options.ts';
 
 /** The longest delay that a timer supports. */
 const DURATION_MS = integer(1, 2 ** 31 - 1);
@@ -21,8 +21,9 @@ export const LOCK_OPTIONS = {
 } as const satisfies OptionTable;
 
 export const LOCK_MANUAL = `
-The command runs without a shell. It finds its fencing token in RAFTMQ_FENCE, and receives SIGTERM
-if the lock may have been lost. raftmq exits with the command's exit code (see docs/locks.md).
+The command runs without a shell, and every argument after it is its own. It finds its fencing token
+in RAFTMQ_FENCE. If the lock may have been lost, the command and its child processes receive SIGTERM
+and raftmq fails. Otherwise raftmq exits with the command's exit code (see docs/locks.md).
 
   raftmq lock backup --try -- ./backup.sh --full
 `;

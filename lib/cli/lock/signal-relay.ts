@@ -1,0 +1,78 @@
+import { spawn } from 'node:child_process';
+import type { Job } from './job.ts';
+
+/** The signals whose default action would end this process and leave the command without its lock. */
+const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
+  'SIGHUP',
+  'SIGINT',
+  'SIGQUIT',
+  'SIGTERM',
+  'SIGUSR1',
+  'SIGUSR2',
+  'SIGALRM',
+  'SIGVTALRM',
+  'SIGXCPU',
+  'SIGIO',
+  'SIGPWR',
+  'SIGSTKFLT',
+];
+
+/**
+ * Makes each signal reach the command exactly once. Before the command starts, a signal ends the wait
+ * for the lock instead.
+ */
+export class SignalRelay {
+  job: Job | null = null;
+  readonly #interruption = new AbortController();
+  #witness = startWitness();
+  /** Resolves to whether SIGINT was sent to the whole process group, as by Ctrl-C. */
+  #wasGroupInterrupted = Promise.resolve(false);
+
+  constructor() {
+    for (const signal of FORWARDED_SIGNALS) process.on(signal, () => void this.#onSignal(signal));
+  }
+
+  /** Aborts with the name of a signal that arrived during the wait. */
+  get interrupted(): AbortSignal {
+    return this.#interruption.signal;
+  }
+
+  /**
+   * Ends this process with SIGINT after Ctrl-C. A shell script continues with its next line if a
+   * command survives Ctrl-C, whatever its exit code.
+   */
+  async repeatInterrupt(): Promise<void> {
+    if (!(await this.#wasGroupInterrupted)) return;
+    process.removeAllListeners('SIGINT');
+    process.kill(process.pid, 'SIGINT');
+  }
+
+  async #onSignal(signal: NodeJS.Signals): Promise<void> {
+    const wasSentToGroup = this.#witness().then((received) => received === signal);
+    this.#witness = startWitness();
+    if (signal === 'SIGINT') this.#wasGroupInterrupted = wasSentToGroup;
+    const { job } = this;
+    if (job === null) this.#interruption.abort(signal);
+    else if (!(await wasSentToGroup) || job.hasOwnGroup) job.signalCommand(signal);
+  }
+}
+
+/**
+ * Starts an idle process in this process group. Node.js does not report who sent a signal, but one that
+ * also killed the witness went to the whole group, and has therefore reached the command.
+ *
+ * @returns A function that ends the witness, and resolves to the signal that had killed it, if any.
+ */
+function startWitness(): () => Promise<NodeJS.Signals | null> {
+  const witness = spawn('/bin/sh', ['-c', 'ulimit -c 0; exec cat'], {
+    stdio: ['pipe', 'ignore', 'ignore'],
+  });
+  const ended = new Promise<NodeJS.Signals | null>((resolve) => {
+    // Without a witness, every signal is forwarded.
+    witness.once('exit', (_, signal) => resolve(signal)).on('error', () => resolve(null));
+  });
+  return () => {
+    witness.stdin?.destroy();
+    return ended;
+  };
+}

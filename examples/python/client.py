@@ -18,6 +18,7 @@ The exit code is 0 on success, 1 if a request failed, and 2 for a usage error.
 import argparse
 import contextlib
 import json
+import math
 import os
 import random
 import sys
@@ -36,17 +37,32 @@ RETRY_CODES = {
     "NOT_LEADER", "NO_LEADER", "NOT_READY", "SHUTTING_DOWN", "BUSY", "TRANSFERRING", "OTHER_HISTORY",
     "TIMEOUT", "LEADERSHIP_LOST",
 }
-READS = {"get", "range", "changes", "status", "members", "lease.get", "lease.list"}
+# These can be sent any number of times.
+IDEMPOTENT = {
+    "get", "range", "changes", "status", "members", "lease.get", "lease.list", "query",
+    "lease.keep", "session.open", "session.keep", "session.close",
+}
+# These are sent in a session, so that they take effect only once however often they are sent.
+SESSION_WRITES = {"put", "delete", "cas", "increment", "expire", "delete.range", "txn", "lease.grant", "lease.revoke", "call"}
+# A node sends integers above 32 bits as floats. These fields are converted back, and values are not.
+INTEGER_FIELDS = {"session", "lease", "history", "ttl", "remaining", "rev", "created", "at", "index", "oldest"}
+LIST_FIELDS = {"entries", "changes", "results", "leases"}
 # `id` identifies the request on the wire, so a member ID is sent as `node`. Python reserves the other names.
 WIRE_NAMES = {"id": "node", "from_": "from", "if_": "if", "else_": "else"}
 # The maximum number of concurrent requests. Further threads wait for their turn.
 CHANNELS_MAX = 32
 # Closing a client waits at most this many seconds for its locks to be released.
 CLOSE_S = 2.0
-# A read is retried on another node if a connected node does not reply within this many seconds.
+# A request that is safe to repeat moves to another node if a node is silent for this many seconds.
 SILENCE_S = 1.0
+# A reply is awaited for this many seconds after the deadline.
+REPLY_GRACE_S = 0.25
 # The timeout of a watch's requests, in seconds. It is short, so that a watch can end during an outage.
 WATCH_REQUEST_S = 1.5
+# A client that is in use looks for membership changes at this interval, in seconds.
+STATUS_INTERVAL_S = 10.0
+# The cluster keeps the replies to this many writes of a session.
+SESSION_WINDOW = 1024
 
 
 def keys_in(path):
@@ -59,6 +75,16 @@ def keys_in(path):
     if secret is None or not server:
         sys.exit(f"{path} is not a NAME.key_secret file; create one with `raftmq keys add`")
     return {"curve_publickey": public, "curve_secretkey": secret, "curve_serverkey": server[0].encode()}
+
+
+def restore_integers(reply):
+    """Converts the IDs and counters of a reply to int, so that a lease ID can be part of a key."""
+    for name, field in reply.items():
+        if name in INTEGER_FIELDS and isinstance(field, float) and field.is_integer():
+            reply[name] = int(field)
+        elif name in LIST_FIELDS and isinstance(field, list):
+            reply[name] = [restore_integers(item) if isinstance(item, dict) else item for item in field]
+    return reply
 
 
 def connect():
@@ -74,13 +100,35 @@ class Refused(Exception):
         super().__init__(f"{code} ({outcome}): {message}")
         self.code = code
         self.outcome = outcome
+        self.message = message
         self.limit = limit
 
     @property
     def is_transient(self):
         """True if an outage, a failover or an overload caused the error."""
-        codes = RETRY_CODES - {"OTHER_HISTORY"} | {"UNREACHABLE", "TOO_MANY_PENDING"}
+        codes = RETRY_CODES - {"OTHER_HISTORY"} | {"UNREACHABLE", "TOO_MANY_PENDING", "SESSION_EXPIRED"}
         return self.code in codes and self.limit is None
+
+
+class Session:
+    """Numbers the writes of a client, so that the cluster can recognize one that is sent again."""
+
+    def __init__(self, reply):
+        self.id = reply["session"]
+        self.ttl = reply["ttl"] / 1000
+        self.used_at = time.monotonic()
+        self.last_seq = 0
+        self.outstanding = set()
+
+    def is_usable(self):
+        """Each write renews the session. One that was idle for long is replaced instead of kept alive."""
+        has_room = self.last_seq + 1 - min(self.outstanding, default=self.last_seq) < SESSION_WINDOW
+        return has_room and time.monotonic() - self.used_at < self.ttl / 2
+
+    def begin_write(self):
+        self.last_seq += 1
+        self.outstanding.add(self.last_seq)
+        return {"session": self.id, "seq": self.last_seq, "acked": min(self.outstanding) - 1}
 
 
 class Client:
@@ -92,7 +140,9 @@ class Client:
 
     def __init__(self, endpoints, keys=None):
         self.keys = keys or {}
+        self.seeds = list(endpoints)
         self.endpoints = list(endpoints)
+        self.members_index = -1
         # The ID of the first cluster that replies. It guards against another cluster reusing an address.
         self.history = None
         self.next_status_at = 0.0
@@ -112,6 +162,9 @@ class Client:
         self.mutex = threading.Lock()
         self.capacity = threading.Semaphore(CHANNELS_MAX)
         self.idle = []
+        self.opening = threading.Lock()
+        self.session = None
+        self.has_sessions = True
 
     def close(self):
         """Releases the client's locks, ends its watches and closes its sockets."""
@@ -121,6 +174,9 @@ class Client:
         for entry in [lock.stop() for lock in locks]:
             if entry is not None:
                 entry.removed.wait(max(0, deadline - time.monotonic()))
+        if self.session is not None and self.pid == os.getpid():
+            with contextlib.suppress(Refused):  # The session also expires by itself.
+                self.upkeep("session.close", 0.5, session=self.session.id)
         with self.mutex:
             self.is_closed = True
             while self.idle:
@@ -133,25 +189,95 @@ class Client:
         Write `from_`, `if_` and `else_` for the arguments whose names Python reserves.
         """
         deadline = time.monotonic() + timeout
-        if op != "status" and self.history is None and time.monotonic() >= self.next_status_at:
-            history = self.request("status", timeout).get("history")
-            self.history = self.history or history
-            self.next_status_at = time.monotonic() + SILENCE_S  # A new cluster has no ID yet.
-        request = {"op": op, "timeout": max(1, int(timeout * 1000))}
+        self.check_fork()
+        capacity = self.capacity
+        if not capacity.acquire(timeout=max(0, timeout)):
+            message = f"{CHANNELS_MAX} other requests were pending until the deadline; retry, or use another client"
+            raise Refused("TOO_MANY_PENDING", "rejected", message)
+        try:
+            return self.upkeep(op, deadline - time.monotonic(), **arguments)
+        finally:
+            capacity.release()
+
+    def upkeep(self, op, timeout=5.0, **arguments):
+        """Like `request`, but never waits for other threads. Locks and watches use it."""
+        deadline = time.monotonic() + timeout
+        self.check_fork()
+        request = {"op": op, **{WIRE_NAMES.get(name, name): value for name, value in arguments.items()}}
+        if op != "status" and time.monotonic() >= self.next_status_at:
+            self.follow_cluster(deadline)
+        if op in SESSION_WRITES and "session" not in request:
+            return self.write(request, deadline)
+        return self.send(request, deadline)
+
+    def check_fork(self):
+        if self.pid != os.getpid():  # A child process cannot use its parent's sockets, locks or session.
+            self.locks = set()
+            self.reset_pool()
+
+    def follow_cluster(self, deadline):
+        """Learns the cluster ID, and the endpoints of the members whenever they have changed."""
+        if self.history is not None:  # Other threads need not wait.
+            self.next_status_at = time.monotonic() + STATUS_INTERVAL_S
+        status = self.send({"op": "status"}, deadline)
+        self.history = self.history or status.get("history")
+        # A new cluster has no ID yet.
+        self.next_status_at = time.monotonic() + (STATUS_INTERVAL_S if self.history else SILENCE_S)
+        # Without the ID, an advertised address could lead to another cluster unnoticed.
+        if self.history and status.get("membersIndex", -1) > self.members_index:
+            reply = self.send({"op": "members"}, deadline)
+            if reply.get("committed", True):
+                self.members_index = reply["index"]
+                self.endpoints = self.seeds + [member["client"] for member in reply["members"]]
+
+    def write(self, request, deadline):
+        while (session := self.open_session(deadline)) is not None:
+            with self.mutex:
+                if not session.is_usable():
+                    continue
+                fields = session.begin_write()
+            try:
+                reply = self.send({**request, **fields}, deadline)
+                session.used_at = time.monotonic()
+                return reply
+            except Refused as error:
+                if error.code == "SESSION_EXPIRED":
+                    session.used_at = -math.inf
+                # Only a write that certainly had no effect may move to a new session.
+                if error.code != "SESSION_EXPIRED" or error.outcome != "rejected":
+                    raise
+            finally:
+                with self.mutex:
+                    session.outstanding.discard(fields["seq"])
+        return self.send(request, deadline)
+
+    def open_session(self, deadline):
+        """Returns a usable session, or None if the cluster's state machine has no sessions."""
+        if not self.opening.acquire(timeout=max(0, deadline - time.monotonic())):
+            raise Refused("TIMEOUT", "rejected", "no session could be opened in time, so the write was not sent")
+        try:
+            with self.mutex:
+                is_usable = self.session is not None and self.session.is_usable()
+            if self.has_sessions and not is_usable:
+                self.session = Session(self.send({"op": "session.open"}, deadline))
+            return self.session
+        except Refused as error:
+            if error.code != "UNKNOWN_OP":
+                raise Refused(error.code, "rejected", f"cannot open a session: {error.message}", error.limit) from None
+            self.has_sessions = False
+            return None
+        finally:
+            self.opening.release()
+
+    def send(self, request, deadline):
         if self.history is not None:
-            request["history"] = self.history
-        request.update((WIRE_NAMES.get(name, name), value) for name, value in arguments.items())
-        with self.borrow_channel(deadline) as channel:
+            request = {"history": self.history, **request}
+        with self.borrow_channel() as channel:
+            channel.follow(self.endpoints)
             return channel.request(request, deadline)
 
     @contextlib.contextmanager
-    def borrow_channel(self, deadline):
-        if self.pid != os.getpid():  # A child process cannot use its parent's sockets or locks.
-            self.locks = set()
-            self.reset_pool()
-        if not self.capacity.acquire(timeout=max(0, deadline - time.monotonic())):
-            message = f"{CHANNELS_MAX} other requests were pending until the deadline; retry, or use another client"
-            raise Refused("TOO_MANY_PENDING", "rejected", message)
+    def borrow_channel(self):
         channel = None
         try:
             with self.mutex:
@@ -165,18 +291,17 @@ class Client:
                     channel.close()
                 elif channel is not None:
                     self.idle.append(channel)
-            self.capacity.release()
 
     def prefix(self, prefix):
         """Returns the values of all keys under a prefix, and the revision to watch from."""
         pages = list(self.pages(prefix=prefix))
         return {entry["key"]: entry["value"] for page in pages for entry in page["entries"]}, pages[0]["at"]
 
-    def pages(self, timeout=5.0, **arguments):
-        """Yields the reply for each page of a `range`."""
+    def pages(self, timeout=5.0, send=None, **arguments):
+        """Yields the reply for each page of a `range`. `send` is `request` unless it is given."""
         arguments = {WIRE_NAMES.get(name, name): value for name, value in arguments.items()}
         while True:
-            page = self.request("range", timeout, **arguments)
+            page = (send or self.request)("range", timeout, **arguments)
             yield page
             if not page["more"]:
                 return
@@ -196,8 +321,19 @@ class Channel:
         self.sockets = {}
         self.current = endpoints[0]
         self.last_id = 0
+        self.followed = None
+
+    def follow(self, endpoints):
+        """Connects to new members, and disconnects from removed ones."""
+        if endpoints is self.followed:
+            return
+        self.followed = endpoints
+        for endpoint in set(self.sockets) - set(endpoints):
+            self.sockets.pop(endpoint).close()
         for endpoint in endpoints:
             self.connect(endpoint)
+        if self.current not in self.sockets:
+            self.current = endpoints[0]
 
     def connect(self, endpoint):
         if endpoint in self.sockets:
@@ -216,34 +352,41 @@ class Channel:
             socket.close()
 
     def request(self, request, deadline):
+        """Sends a request until it gets a final reply. Raises Refused on failure."""
         self.last_id += 1
-        frame = msgpack.packb({"id": self.last_id, **request})
-        is_read = request["op"] in READS
+        is_repeatable = request["op"] in IDEMPOTENT or "seq" in request
+        may_change_data = request["op"] not in IDEMPOTENT
+        is_in_doubt = False
         last = Refused("UNREACHABLE", "rejected", f"cannot reach any node at {', '.join(self.sockets)}")
-        pause = 0.02
-        while time.monotonic() < deadline:
+        pause, silence = 0.02, SILENCE_S
+        while (left := deadline - time.monotonic()) > 0:
+            timeout = min(max(1, int(left * 1000)), 600_000)
             try:
-                self.sockets[self.current].send(frame)
+                self.sockets[self.current].send(msgpack.packb({"id": self.last_id, "timeout": timeout, **request}))
             except zmq.Again:
                 self.switch_node()
                 time.sleep(0.01)
                 continue
-            reply = self.receive(min(deadline, time.monotonic() + SILENCE_S) if is_read else deadline)
+            # The node's own timeout reply may still show that the request had no effect.
+            reply = self.receive(min(deadline + REPLY_GRACE_S, time.monotonic() + (silence if is_repeatable else math.inf)))
             if reply is None:
-                self.switch_node()
-                if is_read:
-                    continue
-                # The write may have been applied, so a retry could apply it twice.
-                raise Refused("TIMEOUT", "unknown", f"no reply within {request['timeout'] / 1000} s")
-            if reply["ok"]:
+                last = Refused("TIMEOUT", "unknown", f"no reply from {self.current}")
+                silence *= 1.5  # The node may be slow instead of hung.
+            elif reply["ok"]:
                 return reply
-            last = Refused(reply["code"], reply["outcome"], reply["message"], reply.get("limit"))
-            is_repeatable = last.outcome == "rejected" or is_read
-            if last.code not in RETRY_CODES or last.limit is not None or not is_repeatable:
-                raise last
-            self.switch_node(reply.get("leader"))
+            else:
+                last = Refused(reply["code"], reply["outcome"], reply["message"], reply.get("limit"))
+            is_in_doubt |= may_change_data and last.outcome == "unknown"
+            if last.code not in RETRY_CODES or last.limit is not None:
+                break
+            self.switch_node(reply and reply.get("leader"))
+            if last.outcome == "unknown" and not is_repeatable:
+                break
             time.sleep(max(0, min(pause * random.uniform(0.5, 1), deadline - time.monotonic())))
             pause = min(pause * 2, 0.4)
+        # An error describes only the last attempt, except for this one, which is the write's own result.
+        if is_in_doubt and last.code != "LEASE_EXPIRED":
+            last = Refused(last.code, "unknown", last.message, last.limit)
         raise last
 
     def receive(self, deadline):
@@ -254,8 +397,9 @@ class Channel:
                 break
             for frame in socket.recv_multipart():
                 reply = msgpack.unpackb(frame, strict_map_key=False)
-                if reply["id"] == self.last_id:  # Other IDs are late replies to earlier requests.
-                    return reply
+                # Other IDs are late replies. A request that the node cannot read gets no ID.
+                if reply["id"] in (self.last_id, None):
+                    return restore_integers(reply)
         return None
 
     def switch_node(self, leader=None):
@@ -281,9 +425,14 @@ class Watch:
         self.rev = since
         self.prefix = prefix
         self.socket = None
+        # Each watch starts at a random node, to spread the load.
+        self.turn = random.randrange(1000)
 
     def listen(self):
         """Subscribes to the next node in turn. All nodes publish the same changes."""
+        endpoints = self.endpoints
+        if endpoints is None:
+            endpoints = [member["events"] for member in self.client.upkeep("members", WATCH_REQUEST_S)["members"]]
         if self.socket is not None:
             self.socket.close()
         self.socket = zmq.Context.instance().socket(zmq.SUB)
@@ -293,9 +442,11 @@ class Watch:
         self.socket.reconnect_ivl = -1  # After a reconnect, another cluster may be at this address.
         self.socket.subscribe(f"kv.{self.prefix}")
         self.socket.subscribe(f"mark.{self.prefix}")  # Enables progress notifications and `after`.
-        self.socket.connect(self.endpoints[0])
-        self.endpoints = self.endpoints[1:] + self.endpoints[:1]
+        self.socket.connect(endpoints[self.turn % len(endpoints)])
+        self.turn += 1
         self.is_ours = False
+        # The highest revision that this node has published, and the one that it should have reached.
+        self.published_rev = self.expected_rev = 0
 
     def changes(self, until=None):
         """Yields changes until `until()` is true or the client is closed. It waits through outages."""
@@ -319,13 +470,11 @@ class Watch:
 
     def catch_up(self):
         """Requests the changes after `rev`, after subscribing so that no later one is missed."""
-        if self.endpoints is None:
-            members = self.client.request("members", WATCH_REQUEST_S)["members"]
-            self.endpoints = [member["events"] for member in members]
-        if self.socket is None:
+        if self.socket is None or self.published_rev < self.expected_rev:
             self.listen()
         while True:
-            reply = self.client.request("changes", WATCH_REQUEST_S, since=self.rev, prefix=self.prefix)
+            # The read is linearizable, so a node that is cut off from the leader cannot serve it.
+            reply = self.client.upkeep("changes", WATCH_REQUEST_S, since=self.rev, prefix=self.prefix)
             for change in reply["changes"]:
                 self.rev = change["rev"]
                 yield change
@@ -334,16 +483,21 @@ class Watch:
                 return
 
     def follow_events(self, is_done):
-        """Yields published changes until there is a gap or the node is silent."""
-        while self.socket.poll(SILENCE_S * 1000):
+        """Yields published changes for a second, or until there is a gap.
+
+        A node that is cut off keeps publishing its last revision. If it has not reached `rev` within
+        that second, `catch_up` switches to another node.
+        """
+        rev, deadline = self.rev, time.monotonic() + SILENCE_S
+        while (left := deadline - time.monotonic()) > 0 and self.socket.poll(left * 1000):
             if is_done():
                 return
             topic, body = self.socket.recv_multipart()
-            event = msgpack.unpackb(body, strict_map_key=False)
+            event = restore_integers(msgpack.unpackb(body, strict_map_key=False))
             if topic.startswith(b"mark."):
                 self.is_ours = event.get("history") == self.client.history
-                if not self.is_ours:
-                    break
+            if self.is_ours:
+                self.published_rev = max(self.published_rev, event["rev"])
             after = self.after(topic.decode(), event) if self.is_ours else None
             if after is None or event["rev"] <= self.rev:
                 continue
@@ -352,7 +506,7 @@ class Watch:
             self.rev = event["rev"]
             if "key" in event:
                 yield event
-        self.listen()
+        self.expected_rev = rev if self.is_ours else math.inf
 
     def after(self, topic, event):
         """Returns the revision after which the event's range starts, or None for another prefix."""
@@ -427,6 +581,8 @@ def main():
         return 1
     except KeyboardInterrupt:
         pass
+    finally:
+        client.close()
     return 0
 
 

@@ -6,7 +6,7 @@
 
 from client import connect
 
-client = connect()
-client.request("put", key="greeting", value={"text": "hello", "from": "Python"})
-found = client.request("get", key="greeting")
+with connect() as client:
+    client.request("put", key="greeting", value={"text": "hello", "from": "Python"})
+    found = client.request("get", key="greeting")
 print(f"{found['value']['text']}, at rev {found['rev']}")

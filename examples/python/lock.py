@@ -21,6 +21,8 @@ CANCEL_WAIT_S = 0.2
 # The number of keys to read from the head of the queue, or just ahead of a waiter.
 SAMPLE_SIZE = 16
 CLOCK_DRIFT_RATIO = 0.01
+# The TTL is reported as too short once this many leases in a row ran out before they could be used.
+LOST_LEASES_MAX = 10
 
 
 class Lock:
@@ -98,6 +100,7 @@ class Lock:
         return entry
 
     def wait(self, blocking, deadline):
+        lost_leases = 0
         while True:
             try:
                 entry = self.entry if self.entry and self.entry.is_alive() else self.join(deadline)
@@ -107,11 +110,15 @@ class Lock:
                     return True
                 if not blocking:
                     return False
+                lost_leases = 0
                 entry.wait_for_deletion(predecessor, at)
             except Refused as error:
                 self.check_waiting()
                 if not blocking or not (error.is_transient or error.code in ("LEASE_EXPIRED", "COMPACTED")):
                     raise
+                lost_leases = lost_leases + 1 if error.code == "LEASE_EXPIRED" else 0
+                if lost_leases == LOST_LEASES_MAX:
+                    raise ValueError(f"a ttl of {self.ttl} s is too short for the latency of this cluster") from error
                 # A waiter keeps its place unless its key is gone or the put's outcome is unknown.
                 if self.entry and (error.code == "LEASE_EXPIRED" or self.entry.fence is None):
                     self.entry.end()
@@ -180,7 +187,7 @@ class Entry:
         return max(CANCEL_WAIT_S, min(REQUEST_S, self.deadline - time.monotonic()))
 
     def request(self, op, **arguments):
-        return self.client.request(op, self.timeout(), **arguments)
+        return self.client.upkeep(op, self.timeout(), **arguments)
 
     def create(self):
         self.fence = self.request("put", key=self.key, value=None, lease=self.lease)["rev"]
@@ -214,7 +221,7 @@ class Entry:
         """Reads backward from this key, and returns the first page that has an older key."""
         arguments = {"to": self.key, "limit": SAMPLE_SIZE, "reverse": True, "keysOnly": True}
         try:
-            for page in self.client.pages(self.timeout(), prefix=self.prefix, **arguments):
+            for page in self.client.pages(self.timeout(), self.client.upkeep, prefix=self.prefix, **arguments):
                 if self.find_predecessor(page["entries"]):
                     return page["entries"]
         except Refused as error:
@@ -223,7 +230,7 @@ class Entry:
         return []
 
     def scan(self, **bounds):
-        pages = self.client.pages(self.timeout(), prefix=self.prefix, **bounds)
+        pages = self.client.pages(self.timeout(), self.client.upkeep, prefix=self.prefix, **bounds)
         return [entry for page in pages for entry in page["entries"]]
 
     def verify(self):
@@ -284,8 +291,8 @@ class Entry:
             sent_at = read_clocks()
             try:
                 timeout = max(0.001, min(REQUEST_S, interval, self.remaining()))
-                self.client.request("lease.keep", timeout, lease=self.lease)
-                self.renewed_at, pause = sent_at, interval
+                self.client.upkeep("lease.keep", timeout, lease=self.lease)
+                self.renewed_at, pause = sent_at, interval - (time.monotonic() - sent_at[0])
             except Refused as error:
                 if not error.is_transient:
                     return
@@ -295,7 +302,7 @@ class Entry:
         """Repeats an idempotent request throughout an outage, because the lease may outlast it."""
         while True:
             try:
-                self.client.request(op, **arguments)
+                self.client.upkeep(op, **arguments)
                 return
             except Refused as error:
                 if not error.is_transient:

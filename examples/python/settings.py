@@ -23,3 +23,4 @@ for change in client.watch("settings/", rev):
     print(f"at rev {change['rev']} the colour is {settings['settings/colour']}")
     if settings["settings/colour"] == "blue":
         break
+client.close()

@@ -1,4 +1,4 @@
-"""Checks the Python client and lock against the cluster in RAFTMQ_ENDPOINTS. python.test.ts runs it."""
+"""Checks the Python client and lock against the cluster in RAFTMQ_ENDPOINTS. python.slow.ts runs it."""
 
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -35,6 +35,7 @@ except Refused as error:
 # A holder whose key is deleted loses the lock, and a waiter whose lease ended rejoins the queue.
 holder, waiter = Lock("a", 60, client), Lock("a", 60, client)
 holder.acquire()
+assert holder.key == f"locks/a/{holder.lease}" and isinstance(holder.lease, int), holder.key
 assert not Lock("a", 60, client).acquire(blocking=False)
 assert not Lock("a", 60, client).acquire(timeout=0.3)
 wait_until(lambda: keys() == [holder.key])

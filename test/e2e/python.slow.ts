@@ -42,24 +42,45 @@ test('follows a redirect to the leader', python, async (t) => {
   t.is(two.requests.length, 1);
 });
 
-test('retries rejected writes and reports an unknown outcome', python, async (t) => {
-  const { nodes, run } = await start(t, 1);
-  const [one] = nodes as [FakeNode];
-  let attempts = 0;
-  one.behaviour = ({ op }) => {
-    if (op === 'status') return undefined;
-    return attempts++ < 2 ? fakeErrorReply('NO_LEADER') : fakeErrorReply('LEADERSHIP_LOST', 'gone');
-  };
-  const { code, stderr } = await run(1, 'put', 'a', '1');
-  t.regex(stderr, /the request may have taken effect.*\nLEADERSHIP_LOST \(unknown\): gone/);
-  t.is(code, 1);
-  t.is(attempts, 3);
+test('resends a write under the same sequence number until it has a result', python, async (t) => {
+  const { nodes, run } = await start(t, 2);
+  const [one, two] = nodes as [FakeNode, FakeNode];
+  const replies = [
+    fakeErrorReply('NO_LEADER'),
+    fakeErrorReply('LEADERSHIP_LOST'),
+    'silent' as const,
+  ];
+  for (const node of nodes)
+    node.behaviour = ({ op }) => (op === 'put' ? replies.shift() : undefined);
+  t.is((await run(2, '--timeout', '60', 'put', 'a', '1')).code, 0);
+  const attempts = [...one.requests, ...two.requests].map(
+    ({ session, seq }) => `${session}/${seq}`,
+  );
+  t.true(attempts.length >= 4);
+  t.deepEqual([...new Set(attempts)], ['1000/1']);
+  t.is(one.store.rev, 1);
 });
 
-test('does not resend a write that received no reply', python, async (t) => {
+test('reports an unknown outcome even if the last attempt was rejected', python, async (t) => {
+  const { nodes, run } = await start(t, 1);
+  const [one] = nodes as [FakeNode];
+  const replies = [fakeErrorReply('LEADERSHIP_LOST'), fakeErrorReply('SESSION_EXPIRED', 'gone')];
+  one.behaviour = ({ op }) => (op === 'put' ? replies.shift() : undefined);
+  const { code, stderr } = await run(1, '--timeout', '60', 'put', 'a', '1');
+  t.regex(stderr, /the request may have taken effect.*\nSESSION_EXPIRED \(unknown\): gone/);
+  t.is(code, 1);
+  t.is(one.store.rev, 0);
+});
+
+test('does not resend a write if the cluster has no sessions', python, async (t) => {
   const { nodes, run } = await start(t, 2);
-  for (const node of nodes) node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
-  const { code, stderr } = await run(2, '--timeout', '0.3', 'put', 'a', '1');
+  for (const node of nodes) {
+    node.behaviour = ({ op }) => {
+      if (op === 'session.open') return fakeErrorReply('UNKNOWN_OP');
+      return op === 'put' ? 'silent' : undefined;
+    };
+  }
+  const { code, stderr } = await run(2, '--timeout', '3', 'put', 'a', '1');
   t.regex(stderr, /TIMEOUT \(unknown\)/);
   t.is(code, 1);
   t.is(nodes.flatMap(({ requests }) => requests).length, 1);

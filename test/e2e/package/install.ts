@@ -71,6 +71,9 @@ async function checkTarball(project: Project, tarball: string): Promise<void> {
   const install = () =>
     project.install(tarball, `typescript@${OLDEST_TYPESCRIPT}`, '@types/node@20');
   if (!(await check('the tarball installs', install))) return;
+  await check('publint and attw accept the tarball', () =>
+    library.checkEntryPoints(project, tarball),
+  );
   const cluster = await Cluster.configure(project, 'main', 3);
   if (await check(`a cluster starts on Node.js ${process.version}`, () => cluster.start())) {
     await checkRunningCluster(cluster);

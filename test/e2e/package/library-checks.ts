@@ -1,7 +1,7 @@
 import { deepEqual, match, ok } from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { expectWriteEvent } from './cli-checks.ts';
 import { allocateAddress, type Cluster } from './cluster.ts';
 import type { Project } from './project.ts';
@@ -89,20 +89,30 @@ export async function useMachine(): Promise<number[]> {
 }`;
 
 export async function checkTypes(project: Project): Promise<void> {
-  writeFileSync(
-    join(project.path, 'types.ts'),
-    `import { connect } from 'raftmq';
+  const source = `import { connect } from 'raftmq';
     import { createConfig, defineMachine, replicate } from 'raftmq/node';
     import * as sim from 'raftmq/sim';
     import { testCluster } from 'raftmq/testing';
     export const used = [connect({ endpoints: [] }).get('a'), createConfig({}), sim];
-    ${MACHINE_TYPES}`,
-  );
-  const options = ['--noEmit', '--strict', '--target', 'es2022', '--types', 'node', 'types.ts'];
+    ${MACHINE_TYPES}`;
+  for (const file of ['types.ts', 'types.cts']) writeFileSync(join(project.path, file), source);
+  const options = ['--noEmit', '--strict', '--target', 'es2022', '--types', 'node'];
   const tsc = 'node_modules/typescript/bin/tsc';
-  for (const module of [['nodenext'], ['esnext', '--moduleResolution', 'bundler'], ['commonjs']]) {
-    await project.spawn(project.node, [tsc, '--module', ...module, ...options]).succeeded();
+  for (const setup of [
+    ['node16', 'types.ts', 'types.cts'],
+    ['esnext', '--moduleResolution', 'bundler', 'types.ts'],
+    ['commonjs', 'types.ts'],
+  ]) {
+    await project.spawn(project.node, [tsc, '--module', ...setup, ...options]).succeeded();
   }
+}
+
+/** Runs the checkout's publint and attw, which check the entry points under every module resolution. */
+export async function checkEntryPoints(project: Project, tarball: string): Promise<void> {
+  const run = (tool: string, ...args: string[]) =>
+    project.spawn(resolve('node_modules/.bin', tool), args).succeeded();
+  await run('publint', 'run', '--strict', tarball);
+  await run('attw', tarball);
 }
 
 /** Checks the relative links of the manual. architecture.md is exempt because it links to the sources. */

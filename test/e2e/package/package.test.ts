@@ -1,12 +1,13 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { createRequire } from 'node:module';
+import { dirname, join, resolve } from 'node:path';
 import test from 'ava';
 
 type Package = {
   readonly name: string;
   readonly version: string;
   readonly bin: Readonly<Record<string, string>>;
-  readonly exports: Readonly<Record<string, string | Readonly<Record<string, string>>>>;
+  readonly exports: object;
   readonly scripts: Readonly<Record<string, string>>;
   readonly dependencies: Readonly<Record<string, string>>;
 };
@@ -22,9 +23,9 @@ const manifest: Package = read('package.json');
 const locked: Readonly<Record<string, Locked>> = read('package-lock.json').packages;
 
 test('every file that package.json refers to is built', (t) => {
-  const named = [manifest.bin, ...Object.values(manifest.exports)].flatMap((target) =>
-    typeof target === 'string' ? [target] : Object.values(target),
-  );
+  const listFiles = (target: object | string): readonly string[] =>
+    typeof target === 'string' ? [target] : Object.values(target).flatMap(listFiles);
+  const named = listFiles([manifest.bin, manifest.exports]);
   t.true(named.length > 4);
   for (const file of named) t.true(existsSync(file), file);
 });
@@ -35,6 +36,15 @@ test('package.json pins the exact lmdb version whose page layout is parsed', (t)
   t.is(manifest.dependencies['lmdb'], parsedVersion);
   t.is(locked['node_modules/lmdb']?.version, parsedVersion);
   t.is(read('node_modules/lmdb/package.json').version, parsedVersion);
+});
+
+test('the CommonJS copy of each entry point has the same exports as the original', async (t) => {
+  const require = createRequire(import.meta.url);
+  for (const file of read('tsconfig.commonjs.json').files as string[]) {
+    const path = file.replace(/\.ts$/, '.js');
+    const names = Object.keys(require(resolve('dist/commonjs', path)));
+    t.deepEqual(names.sort(), Object.keys(await import(resolve('dist', path))));
+  }
 });
 
 test('the binary starts with a shebang line', (t) => {

@@ -25,7 +25,18 @@ for (const runtime of ['async', 'threaded']) {
     equal(change.key, 'a');
     break;
   }
-  await (await client.lock('job')).release();
+  equal(client.state, 'ready');
+  equal((await client.states().next()).value, 'ready');
+  equal((await client.increment('hits', 1, { ttlMs: 60_000 })).value, 1);
+  equal((await client.expire('hits', null)).found, true);
+  const lock = await client.lock('job');
+  equal((await client.txn({ if: [lock.guard] })).succeeded, true);
+  await lock.release();
+  equal((await client.txn({ if: [lock.guard] })).succeeded, false);
+  const registration = await client.register('services/a', 1);
+  equal(await client.count('services/'), 1);
+  await registration.close();
+  equal(await client.count('services/'), 0);
   await rejects(client.request('no-such-operation'), RaftmqError);
   await client.close();
   await node.stop();

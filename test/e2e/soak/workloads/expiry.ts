@@ -50,6 +50,29 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }, rando
     }
   });
 
+  // An older build has neither operation.
+  const hasExpire = Number((await client.status()).clusterVersion) >= 5;
+  load.every('counters and sessions', 500, async () => {
+    if (!hasExpire) return;
+    const [counter, session] = [`${PREFIX}${count++}`, `${PREFIX}${count++}`];
+    const windowEnd = performance.now() + LEASE_TTL_MS;
+    await requests.write(() => client.increment(counter, 1, { ttlMs: LEASE_TTL_MS }));
+    const { value } = await requests.write(() =>
+      client.increment(counter, 1, { ttlMs: 2 * LEASE_TTL_MS }),
+    );
+    assert.ok(
+      value === 2 || performance.now() > windowEnd,
+      `${counter} restarted within its window`,
+    );
+    const { remaining = 0 } = await requests.read(() => client.get(counter, { withTtl: true }));
+    assert.ok(
+      value === 1 || remaining <= LEASE_TTL_MS,
+      `an increment extended the TTL of ${counter}`,
+    );
+    await requests.write(() => client.put(session, 'data', { ttlMs: 10 * LEASE_TTL_MS }));
+    await requests.write(() => client.expire(session, random.integer(300, 2000)));
+  });
+
   // These leases are abandoned, so that they expire.
   load.every('leases', 500, async () => {
     const { lease } = await requests.measure(() => client.grantLease(LEASE_TTL_MS));
@@ -63,9 +86,10 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }, rando
       (keys) => keys === 0,
     );
     await until(
-      'all leases to expire',
+      'all these leases to expire',
       () => client.listLeases(),
-      ({ length }) => length === 0,
+      // The busy client keeps its own, which have a longer TTL.
+      (leases) => leases.every(({ ttl }) => ttl > LEASE_TTL_MS),
     );
   };
 };

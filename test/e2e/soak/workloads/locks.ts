@@ -22,7 +22,7 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }, rando
         assert.ok(problem === null, String(problem));
         const { succeeded, results } = await requests.write(() =>
           client.txn({
-            if: [{ key: lock.key, expect: { rev: lock.rev } }],
+            if: [lock.guard],
             // biome-ignore lint/suspicious/noThenProperty: this is the branch of a transaction.
             then: [
               { op: 'get', key: GUARDED_KEY },

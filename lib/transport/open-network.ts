@@ -5,6 +5,7 @@ import { Authenticator, type AuthOptions } from './authenticator.ts';
 import { bindWithRetry, warnAboutEndpoints } from './bind-retry.ts';
 import { openClientPort } from './client-port.ts';
 import { ConnectionGate, readLowFileLimit } from './connection-gate.ts';
+import { returnContext, takeContext } from './context-pool.ts';
 import { EventPort } from './event-port.ts';
 import { listenAt, namedEndpoint, toBindAddress } from './listen.ts';
 import type {
@@ -18,7 +19,7 @@ import { PeerLinks } from './peer-links.ts';
 import { PORTS } from './ports.ts';
 import { receiveMessages } from './receive.ts';
 import type { SlowConsumerMetrics } from './slow-consumers.ts';
-import { CopyingContext, type NetworkLimits, peerPortOptions } from './sockets.ts';
+import { type NetworkLimits, peerPortOptions } from './sockets.ts';
 
 export type NetworkOptions = {
   readonly self: NodeEndpoints;
@@ -113,7 +114,7 @@ async function openAndWarn<T>(options: NetworkOptions, create: (attempt: OpenAtt
 
 /** Each node and thread has its own context, so nodes in one process do not affect each other. */
 function createContext({ logger, authenticator, resources }: OpenAttempt): Context {
-  const context = new CopyingContext();
+  const context = resources.takeContext();
   const filesMax = readLowFileLimit();
   if (filesMax !== null || authenticator !== null) {
     resources.add(new ConnectionGate(context, filesMax, logger, undefined, authenticator));
@@ -166,7 +167,14 @@ type Closable = { close(): Promise<void> };
  */
 class Resources {
   readonly #resources: Closable[] = [];
+  readonly #contexts: Context[] = [];
   #closing: Promise<void> | null = null;
+
+  takeContext(): Context {
+    const context = takeContext();
+    this.#contexts.push(context);
+    return context;
+  }
 
   add<T extends Closable>(resource: T): T {
     this.#resources.push(resource);
@@ -175,8 +183,8 @@ class Resources {
 
   /** Idempotent, and safe to call at any time. */
   readonly close = (): Promise<void> => {
-    this.#closing ??= Promise.all(this.#resources.map((resource) => resource.close())).then(
-      () => {},
+    this.#closing ??= Promise.all(this.#resources.map((resource) => resource.close())).then(() =>
+      this.#contexts.forEach(returnContext),
     );
     return this.#closing;
   };

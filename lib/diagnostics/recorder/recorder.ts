@@ -54,16 +54,13 @@ export class FlightRecorder {
   #turns = 0;
   #skippedTurns = 0;
   #isStopped = false;
-  /**
-   * Flushes when the process exits without closing the recorder, as after an uncaught exception.
-   */
-  readonly #onExit = (): void => this.flush();
 
   constructor(ring: SegmentRing, options: RecorderOptions) {
     this.#ring = ring;
     this.#options = options;
     this.#startedAt = options.clock.wall();
-    process.once('exit', this.#onExit);
+    if (OPEN_RECORDERS.size === 0) process.on('exit', flushAll);
+    OPEN_RECORDERS.add(this);
   }
 
   /** Records a turn before it runs, so that a turn that crashes the node is in the recording. */
@@ -158,7 +155,8 @@ export class FlightRecorder {
   }
 
   async close(): Promise<void> {
-    process.off('exit', this.#onExit);
+    OPEN_RECORDERS.delete(this);
+    if (OPEN_RECORDERS.size === 0) process.off('exit', flushAll);
     this.#withSegment((segment) => this.#closeSegment(segment, 'c'));
     this.#isStopped = true;
     await this.#preparing;
@@ -188,4 +186,12 @@ export async function openRecorder(
     warnStopped(options.logger, error);
     return null;
   }
+}
+
+/** The nodes of a process share one `exit` listener, since Node.js warns about more than ten. */
+const OPEN_RECORDERS = new Set<FlightRecorder>();
+
+/** Runs when the process exits without closing its recorders, as after an uncaught exception. */
+function flushAll(): void {
+  for (const recorder of OPEN_RECORDERS) recorder.flush();
 }

@@ -56,6 +56,7 @@ export async function recoverNode<Machine extends RecoverableStateMachine>(
   cleanup.add(log.store);
   try {
     const stateMachine = cleanup.add(await files.openStateMachine(log.last.index));
+    checkNotAhead(stateMachine.applied, log.last.index);
     snapshots.attach(stateMachine);
     const restoreNotes = await restoreStateMachine(log, snapshots, stateMachine);
     await snapshots.setLogBase(log.base.index);
@@ -70,6 +71,17 @@ export async function recoverNode<Machine extends RecoverableStateMachine>(
   } catch (error) {
     return await cleanup.closeAndRethrow(error);
   }
+}
+
+/** A custom state machine may keep its state outside the data directory, where a restore misses it. */
+function checkNotAhead(applied: Index, logLast: Index): void {
+  if (applied <= logLast) return;
+  throw new StorageError(
+    'FOREIGN',
+    `the state machine has applied entry ${applied}, but the log ends at entry ${logLast}, so its ` +
+      'state is newer than this data directory. If you restored a backup, move the files of the state ' +
+      'machine aside, and the node installs the backup. Otherwise start it with its original directory',
+  );
 }
 
 async function restoreStateMachine(

@@ -15,9 +15,9 @@ process.on('message', () => {
   delays.reset();
 });
 process.once('disconnect', () => process.exit());
-const node = await startReplica(checkDefinition(table), {
+const { replica } = await startReplica(checkDefinition(table), {
   config,
   id,
   logger: createStderrLogger(config, id),
 });
-await node.closed;
+await replica.closed;

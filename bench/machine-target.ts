@@ -4,7 +4,9 @@ import { createValue, keyName } from '../lib/cli/bench/workload.ts';
 import { connect } from '../lib/client/client.ts';
 import { defineMachine } from '../lib/machine/definition.ts';
 
-type Row = { readonly value: string; readonly rev: number };
+type Row = { readonly value: string; readonly rev: number; readonly [field: string]: unknown };
+
+export const TIMER_DELAY_MS = 1000;
 
 export const table = defineMachine({
   name: 'table',
@@ -15,9 +17,23 @@ export const table = defineMachine({
       return index;
     },
     fill(rows, [from, to]: readonly [number, number], { index }) {
-      for (let i = from; i < to; i += 1) rows.set(keyName(i), { value: `value ${i}`, rev: index });
+      for (let i = from; i < to; i += 1) {
+        const row = {
+          value: `value ${i}`,
+          rev: index,
+          owner: `user ${i % 1000}`,
+          price: i / 4,
+          isOpen: true,
+        };
+        rows.set(keyName(i), row);
+      }
+    },
+    remind(_, count: number, { after }) {
+      for (let i = 0; i < count; i += 1) after(keyName(i), TIMER_DELAY_MS);
     },
   },
+  queries: { has: (rows, key: string) => rows.has(key) },
+  onTimer: (rows, key) => void rows.delete(key),
 });
 
 export const openTarget: OpenTarget = async (endpoint, workload, onComplete) => {

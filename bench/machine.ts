@@ -1,6 +1,6 @@
 /**
  * `npm run bench:machine`: compares the commands of an embedded machine with the puts of the
- * database, and measures the snapshots of large states. All three nodes run in their own processes.
+ * database, and measures timers and the snapshots of large states. All three nodes run in their own processes.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,17 +11,20 @@ import type { Harness } from '../lib/cli/bench/harness.ts';
 import { freePorts } from '../lib/cli/bench/ports.ts';
 import { median, operationsPerSecond, round3 } from '../lib/cli/bench/stats.ts';
 import { createTable, formatFailures } from '../lib/cli/bench/table.ts';
+import { keyName } from '../lib/cli/bench/workload.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { type Client, connect } from '../lib/client/client.ts';
-import type { table } from './machine-target.ts';
+import { TIMER_DELAY_MS, type table } from './machine-target.ts';
 import { runStandalone } from './standalone.ts';
 
 const NODE_MAIN = fileURLToPath(new URL('./machine-node.js', import.meta.url));
 const TARGET = new URL('./machine-target.js', import.meta.url).href;
 const LIBRARY = new URL('../lib/client/client.js', import.meta.url).href;
 const OUTSTANDING = 256;
-const STATE_SIZES = [100_000, 1_000_000];
+const STATE_SIZES = [100_000, 250_000, 1_000_000];
 const FILL_ENTRIES = 2_000;
+const TIMER_COUNT = 20_000;
+const TIMERS = createTable('timers', 'first_to_last_ms');
 const PATIENT = { timeoutMs: 120_000 };
 const THROUGHPUT = createTable('commands_per_s', 'puts_per_s', 'ratio');
 const SNAPSHOTS = createTable(
@@ -42,6 +45,8 @@ await runStandalone(
   async (harness) => {
     const cluster = await startMachineCluster(harness);
     const isValid = await compareThroughput(harness, cluster);
+    const timers = await measureTimers(cluster);
+    harness.printResult(timers, `\n${TIMERS.header}\n${TIMERS.row(timers)}`);
     harness.printInfo(`\n${SNAPSHOTS.header}`);
     for (const [i, entries] of STATE_SIZES.entries()) {
       const row = await measureSnapshot(cluster, STATE_SIZES[i - 1] ?? 0, entries);
@@ -114,6 +119,18 @@ async function compareThroughput(harness: Harness, machine: MachineCluster): Pro
   const row = { commands_per_s: median(rates[0]), puts_per_s: median(rates[1]), ratio };
   harness.printResult(row, `${THROUGHPUT.header}\n${THROUGHPUT.row(row)}`);
   return failures === '';
+}
+
+/** Sets timers that are due together, each of which deletes a row, and watches the first and last. */
+async function measureTimers({ client }: MachineCluster) {
+  const { commands, queries } = client.machine<typeof table>('table');
+  await commands.fill([0, TIMER_COUNT], PATIENT);
+  await commands.remind(TIMER_COUNT, PATIENT);
+  await sleep(TIMER_DELAY_MS / 2);
+  let dueAt = performance.now();
+  while (await queries.has(keyName(0), PATIENT)) dueAt = performance.now();
+  while (await queries.has(keyName(TIMER_COUNT - 1), PATIENT));
+  return { timers: TIMER_COUNT, first_to_last_ms: round3(performance.now() - dueAt) };
 }
 
 /** Grows the state, and has the leader take a snapshot. Elections during the growth count too. */

@@ -3,7 +3,12 @@
 export type { Config } from '../config/schema.ts';
 export type { NodeAddress } from '../config/values.ts';
 export type { Remote } from '../lib/client/remote-machine.ts';
-export { type Context, defineMachine, type Machine } from '../lib/machine/definition.ts';
+export {
+  type Context,
+  defineMachine,
+  type Machine,
+  type QueryContext,
+} from '../lib/machine/definition.ts';
 export { Rejection } from '../lib/machine/rejection.ts';
 export {
   decodeRequest,
@@ -29,7 +34,9 @@ export { ConfigError, IdentityError, StorageError, TransportError } from '../lib
 export { type Logger, SILENT } from '../lib/util/logger.ts';
 export * from './deprecated.ts';
 export { replicate } from './embed/replicate.ts';
+export { startNode } from './embed/start-node.ts';
 export type {
+  EmbeddedNode,
   Leadership,
   Replica,
   ReplicaMember,

@@ -77,6 +77,7 @@ export function raftLoop(
   const snapshots = createSnapshotStage(context, initialStatus);
 
   const feedback$ = new Subject<Input>();
+  context.onLoopStart?.((input) => feedback$.next(input));
   const inbound = receiveFromPeers(context, addressBook, turnFilter);
   const { peerMessage$, heartbeat$, link$, anyLink$ } = inbound;
 

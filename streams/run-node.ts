@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { BehaviorSubject, filter, from, type Observable, takeUntil } from 'rxjs';
 import type { Config } from '../config/schema.ts';
 import type { FlightRecorder } from '../lib/diagnostics/recorder/recorder.ts';
+import type { Input } from '../lib/raft/input.ts';
 import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
@@ -37,6 +38,7 @@ import {
 import { withMachineCheck } from '../lib/server/peers/machine-identity.ts';
 import { PeerStatus } from '../lib/server/peers/peer-status.ts';
 import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
+import { takeFinalSnapshot } from '../lib/server/snapshots/final-snapshot.ts';
 import { createNodeSpace } from '../lib/server/space/node-space.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
 import { checkVersionSupported, toInitialMembers } from '../lib/storage/data-dir/identity.ts';
@@ -79,6 +81,15 @@ export type RunningNode = {
   /** @deprecated Use `status`. */
   view(): RaftStatus | null;
 };
+
+const INTERNALS = Symbol('internals');
+
+/** What the embedding API and the test cluster need from a node, and applications do not. */
+export type NodeInternals = { readonly context: RaftContext; submit(input: Input): void };
+
+export function internalsOf(node: RunningNode): NodeInternals {
+  return (node as RunningNode & { readonly [INTERNALS]: NodeInternals })[INTERNALS];
+}
 
 /**
  * Starts one node of a cluster. Locks its data directory, recovers the log and the state machine,
@@ -177,7 +188,8 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     persistIdentity: createIdentityWriter(directory, logger, () => shutdown.request()),
   };
   if (keyringWatcher) cleanup.add(keyringWatcher);
-  const { context, run } = await runtime.open(common, cleanup);
+  const { onLoopStart, submit } = createInputRelay();
+  const { context, run } = await runtime.open({ ...common, onLoopStart }, cleanup);
   logStart(setup, context, initialState.status);
   if (adminServer) {
     const dashboard = cleanup.add(createLazyDashboard(context, config, keyringWatcher));
@@ -185,7 +197,18 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
   }
   // `lost` never resolves. It rejects, which fails the node, if the directory disappears.
   const node$ = run(initialState).pipe(takeUntil(from(cleanup.add(directory.watch()).lost)));
-  return supervise(node$, context, shutdown, cleanup);
+  return Object.assign(supervise(node$, context, shutdown, cleanup), {
+    [INTERNALS]: { context, submit },
+  });
+}
+
+/** Passes inputs to the Raft loop, which does not exist yet when the context is created. */
+function createInputRelay() {
+  let toLoop: NodeInternals['submit'] | undefined;
+  const onLoopStart = (submit: NodeInternals['submit']): void => {
+    toLoop = submit;
+  };
+  return { onLoopStart, submit: (input: Input): void => toLoop?.(input) };
 }
 
 /** Loads the keyring, and opens the data directory, which determines the node's identity. */
@@ -298,7 +321,8 @@ function supervise(
     .forEach((output) => {
       latest$.next(output.status);
     })
-    .finally(() => latest$.complete());
+    .finally(() => latest$.complete())
+    .then(() => takeFinalSnapshot(context, latest$.value));
   const closed = finished.then(
     () => cleanup.close(),
     (reason: unknown) => cleanup.closeAndRethrow(reason),

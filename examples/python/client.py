@@ -164,6 +164,7 @@ class Client:
         self.idle = []
         self.opening = threading.Lock()
         self.session = None
+        self.idempotent = IDEMPOTENT
         self.has_sessions = True
 
     def close(self):
@@ -221,6 +222,7 @@ class Client:
             self.next_status_at = time.monotonic() + STATUS_INTERVAL_S
         status = self.send({"op": "status"}, deadline)
         self.history = self.history or status.get("history")
+        self.idempotent = IDEMPOTENT - set(status.get("customWrites", ()))  # A state machine may have a write named get.
         # A new cluster has no ID yet.
         self.next_status_at = time.monotonic() + (STATUS_INTERVAL_S if self.history else SILENCE_S)
         # Without the ID, an advertised address could lead to another cluster unnoticed.
@@ -274,7 +276,7 @@ class Client:
             request = {"history": self.history, **request}
         with self.borrow_channel() as channel:
             channel.follow(self.endpoints)
-            return channel.request(request, deadline)
+            return channel.request(request, deadline, request["op"] in self.idempotent)
 
     @contextlib.contextmanager
     def borrow_channel(self):
@@ -351,11 +353,10 @@ class Channel:
         for socket in self.sockets.values():
             socket.close()
 
-    def request(self, request, deadline):
+    def request(self, request, deadline, is_idempotent):
         """Sends a request until it gets a final reply. Raises Refused on failure."""
         self.last_id += 1
-        is_repeatable = request["op"] in IDEMPOTENT or "seq" in request
-        may_change_data = request["op"] not in IDEMPOTENT
+        is_repeatable = is_idempotent or "seq" in request
         is_in_doubt = False
         last = Refused("UNREACHABLE", "rejected", f"cannot reach any node at {', '.join(self.sockets)}")
         pause, silence = 0.02, SILENCE_S
@@ -376,7 +377,7 @@ class Channel:
                 return reply
             else:
                 last = Refused(reply["code"], reply["outcome"], reply["message"], reply.get("limit"))
-            is_in_doubt |= may_change_data and last.outcome == "unknown"
+            is_in_doubt |= not is_idempotent and last.outcome == "unknown"
             if last.code not in RETRY_CODES or last.limit is not None:
                 break
             self.switch_node(reply and reply.get("leader"))

@@ -32,14 +32,35 @@ export async function formatMemberTable(client: Client, options: ClientOptions):
   const leader = [...statuses.values()].find(
     ({ role, term }) => role === 'leader' && term === newest.term,
   );
-  const rows = members.map(({ id, role, client: endpoint }) => {
+  const rows = members.map(({ id, role, client: endpoint, machineVersion }) => {
     const status = statuses.get(id);
     const behind = status && leader ? Math.max(0, leader.last - status.last) : '-';
     const state = status ? describeState(status) : describeMissing(id, newest, isForwarded);
-    return [`${id}`, role, state, `${behind}`, printable(endpoint)];
+    const machine = own.machine ? [`${status?.machine?.version ?? machineVersion ?? '-'}`] : [];
+    return [`${id}`, role, state, `${behind}`, ...machine, printable(endpoint)];
   });
-  const lines = formatTable([['NODE', 'ROLE', 'STATE', 'BEHIND', 'CLIENTS'], ...rows]);
-  return [...lines, ...(joint ? ['the voters are being changed'] : [])].join('\n');
+  const header = [
+    'NODE',
+    'ROLE',
+    'STATE',
+    'BEHIND',
+    ...(own.machine ? ['MACHINE'] : []),
+    'CLIENTS',
+  ];
+  const notes = [
+    ...(joint ? ['the voters are being changed'] : []),
+    ...describeUpgrade(leader ?? own),
+  ];
+  return [...formatTable([header, ...rows]), ...notes].join('\n');
+}
+
+function describeUpgrade({ machine }: Status): readonly string[] {
+  if (!machine) return [];
+  const { enabled, heldBackBy, upgradeError } = machine;
+  const inEffect = `machine version ${enabled} is in effect`;
+  if (upgradeError) return [`${inEffect}; upgrade fails: ${printable(upgradeError)}`];
+  if (heldBackBy.length === 0) return [inEffect];
+  return [`${inEffect}; the next one is held back by node ${heldBackBy.join(', ')}`];
 }
 
 /** Returns the status of the node at an endpoint, or null if none replies. */

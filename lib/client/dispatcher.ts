@@ -97,6 +97,8 @@ const SEND_RETRY_MS = 5;
  * time.
  */
 export class Dispatcher {
+  /** The operations that are named like reads, but are writes of this cluster's state machine. */
+  readonly customWrites = new Set<string>();
   readonly #settings: ClientSettings;
   readonly #nodes: NodePool;
   readonly #context: DispatcherContext;
@@ -167,6 +169,7 @@ export class Dispatcher {
         isBuiltIn,
         origin,
         isRepeatable,
+        customWrites: this.customWrites,
         target,
         timeoutMs,
         hasExplicitTimeout: isInternal || explicitTimeoutMs !== null,

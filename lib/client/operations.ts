@@ -269,6 +269,19 @@ export type Status = {
   readonly membersIndex?: number;
   /** The enabled cluster version, as far as the node knows. Version 1 nodes omit it. */
   readonly clusterVersion?: number;
+  /** The versions of a custom state machine. Absent if it has none. */
+  readonly machine?: {
+    /** The version that this node's code implements. */
+    readonly version: number;
+    /** The version in effect. */
+    readonly enabled: number;
+    /** The members that run an older version than another member, or are not connected. */
+    readonly heldBackBy: readonly number[];
+    /** Why `upgrade` failed on a copy of the state. Only the leader reports it. */
+    readonly upgradeError?: string;
+  };
+  /** The writes of a custom state machine whose names clients would take for reads. */
+  readonly customWrites?: readonly string[];
   /** The nodes whose database differs from this node's. */
   readonly differing?: readonly number[];
   /** The peers that the node has rejected in the last 10 seconds. Absent if there are none. */
@@ -321,6 +334,8 @@ export type NodeToAdd = {
 export type Member = Required<Omit<NodeToAdd, 'version'>> & {
   readonly role: 'voter' | 'learner';
   readonly version?: number;
+  /** The version of a custom state machine on that member, or null if it is not connected. */
+  readonly machineVersion?: number | null;
 };
 
 /** The last log index in the node's newest snapshot, and the size of that snapshot. */

@@ -16,6 +16,8 @@ export type RequestSpec = {
   readonly origin: 'application' | 'upkeep' | 'internal';
   /** Whether it does no harm if the request is executed twice. */
   readonly isRepeatable: boolean;
+  /** The cluster's `customWrites`, which may become known only after the request was sent. */
+  readonly customWrites: ReadonlySet<string>;
   /** If set, the request is sent once, to this node only, and bypasses the queue. */
   readonly target: Connection | null;
   readonly timeoutMs: number;
@@ -72,15 +74,19 @@ export class ClientRequest {
 
 /** Whether the request can be resent even though an earlier attempt may have been executed. */
 export function isSafeToResend({ spec, sessionFields }: ClientRequest): boolean {
-  const { op, isBuiltIn, isRepeatable, target } = spec;
+  const { op, isBuiltIn, isRepeatable, customWrites, target } = spec;
   const isIdempotent =
-    isRepeatable || sessionFields !== null || isIdempotentOperation(op, isBuiltIn);
+    isRepeatable ||
+    sessionFields !== null ||
+    (isIdempotentOperation(op, isBuiltIn) && !customWrites.has(op));
   return isIdempotent && target === null;
 }
 
 /** Whether the request is a write that an earlier attempt may have applied. */
 export function isInDoubt({ spec, mayHaveExecuted }: ClientRequest): boolean {
-  return mayHaveExecuted && !isReadOnly(spec.op, spec.isBuiltIn);
+  return (
+    mayHaveExecuted && (!isReadOnly(spec.op, spec.isBuiltIn) || spec.customWrites.has(spec.op))
+  );
 }
 
 /**

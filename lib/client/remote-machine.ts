@@ -1,6 +1,7 @@
 import type { Machine } from '../machine/definition.ts';
-import { decodeResult, encodeInput } from '../machine/messages.ts';
+import { decodeResult, encodeInput, type Fields } from '../machine/messages.ts';
 import { describeValue } from '../util/describe-value.ts';
+import { RaftmqError } from './error.ts';
 import {
   type Arguments,
   clientError,
@@ -90,11 +91,21 @@ function createCall(op: 'call' | 'query', machine: string, name: string, send: S
     } catch (error) {
       throw clientError(op, 'BAD_REQUEST', `${name}: ${(error as Error).message}`);
     }
-    if (options === undefined) return decodeResult(await send(op, args, DEFAULT_OPTIONS));
-    checkOptions(op, options, OPTION_NAMES[op]);
-    const { timeoutMs, signal, ...fields } = options;
-    return decodeResult(
-      await send(op, { ...args, ...fields }, { builtIn: true, timeoutMs, signal }),
-    );
+    let sendOptions: RawRequestOptions = DEFAULT_OPTIONS;
+    if (options !== undefined) {
+      checkOptions(op, options, OPTION_NAMES[op]);
+      const { timeoutMs, signal, ...fields } = options;
+      args = { ...args, ...fields };
+      sendOptions = { builtIn: true, timeoutMs, signal };
+    }
+    try {
+      return decodeResult(await send(op, args, sendOptions));
+    } catch (error) {
+      // A `check` has thrown a `Rejection`.
+      const reply: Fields =
+        error instanceof RaftmqError && error.outcome === 'rejected' ? error.reply : {};
+      if (reply['rejected'] !== undefined) decodeResult(reply);
+      throw error;
+    }
   };
 }

@@ -340,6 +340,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   #onStatus(connection: Connection, status: Status): void {
     connection.supportsMultiRequest = status.packed === true;
     connection.quorumId = status.quorumId ?? null;
+    for (const op of status.customWrites ?? []) this.#dispatcher.customWrites.add(op);
     const previousClusterId = this.#nodes.cluster.clusterId;
     const previousTerm = this.#nodes.leaderTerm;
     const hadLeader = connection.leaderId !== null;

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import {
   type ErrorReply,
   errorReply,
@@ -6,7 +7,8 @@ import {
 } from '../protocol/client/request.ts';
 import { readString } from '../protocol/msgpack/scan.ts';
 import type { Entry } from '../raft/log/entry.ts';
-import type { Index } from '../raft/types.ts';
+import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
+import type { Index, NodeId } from '../raft/types.ts';
 import type {
   Applied,
   ApplyBudget,
@@ -17,14 +19,20 @@ import type {
   StateMachineSizes,
 } from '../storage/state-machine.ts';
 import { describeException } from '../util/describe-exception.ts';
+import { UnsupportedValueError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';
-import { decodeExact, encodeExact } from './codec/values.ts';
+import { ExactEncoder } from './codec/encoder.ts';
+import { decodeExact } from './codec/values.ts';
 import type { AnyMachine } from './definition.ts';
-import { MachineDigests } from './digests.ts';
-import { Executor, runHandler } from './executor.ts';
+import { MachineDeployment } from './deployment.ts';
+import { type MachineDigest, MachineDigests } from './digests.ts';
+import { Executor, runHandler, runUpgrade } from './executor.ts';
+import { encodeInitialState, type InitialArguments } from './initial-state.ts';
+import { type LocalFiles, replayError } from './local-files.ts';
 import { decodeInput, toReply } from './messages.ts';
 import { type Bookkeeping, createBookkeeping } from './replicated.ts';
 import { decodeSnapshot, encodeSnapshot } from './snapshot.ts';
+import { StepRunner } from './step-runner.ts';
 import { validateRequest } from './validate.ts';
 
 export type AdapterOptions = {
@@ -32,10 +40,14 @@ export type AdapterOptions = {
   readonly sessionsMax: number;
   /** Returns the highest version that every member is known to run. */
   readonly commonVersion: () => number;
+  /** If omitted, every peer counts as a member. */
+  readonly isMember?: (node: NodeId) => boolean;
   /** Lets the event loop run during long work. If omitted, such work is done in one go. */
   readonly pause?: () => Promise<void>;
   /** Called after entries have been applied or a snapshot has been installed. */
   readonly onChange?: () => void;
+  /** Called if the node must stop for a reason that `apply` could not throw. */
+  readonly onFailure?: (error: Error) => void;
   /** If given, a small state is digested after every entry, and this receives each digest. */
   readonly onDigest?: ((digest: StateDigest) => void) | undefined;
 };
@@ -56,14 +68,19 @@ export class MachineAdapter implements StateMachine {
   readonly machineVersion: number;
   readonly hasSessions = true;
   readonly digests: MachineDigests;
+  readonly deployment: MachineDeployment;
   /** The result of `initial`, encoded. The first leader puts it in the log. */
-  readonly initialState: readonly Buffer[];
-  /** Handlers change the state in place, so no entry is applied while it is being encoded. */
-  applyPausedUntil: Promise<unknown> | null = null;
+  readonly initialArguments: InitialArguments;
+  /** A real node sets these before the first entry. */
+  files: LocalFiles | null = null;
   readonly #machine: AnyMachine;
   readonly #options: AdapterOptions;
+  readonly #steps: StepRunner;
   #executor: Executor;
   #clockEntries = 0;
+  #lagMs = (): number => 0;
+  #isInstalling = false;
+  #failure: Error | null = null;
 
   /** @throws {UnsupportedValueError} if the initial state cannot be restored exactly. */
   constructor(machine: AnyMachine, options: AdapterOptions) {
@@ -72,14 +89,19 @@ export class MachineAdapter implements StateMachine {
     this.machineName = machine.name;
     this.machineVersion = machine.version ?? 1;
     this.digests = new MachineDigests(options.onDigest && SMALL_STATE_TOKENS);
-    this.initialState = encodeExact(machine.initial(), 'state');
-    const bookkeeping = createBookkeeping(machine.name);
-    this.#executor = new Executor(
-      machine,
-      options.logger,
-      bookkeeping,
-      decodeExact(this.initialState),
+    this.deployment = new MachineDeployment(machine, options.logger, () => this.needsSnapshot());
+    this.#steps = new StepRunner(options);
+    this.initialArguments = encodeInitialState(machine.initial());
+    const { state, memories } = this.initialArguments;
+    this.#executor = this.#createExecutor(
+      createBookkeeping(machine.name),
+      decodeExact(state, memories),
     );
+  }
+
+  /** Handlers change the state in place, so no entry is applied while it is being encoded. */
+  get applyPausedUntil(): Promise<unknown> | null {
+    return this.#steps.busyUntil;
   }
 
   get state(): unknown {
@@ -102,6 +124,11 @@ export class MachineAdapter implements StateMachine {
     return this.bookkeeping.version;
   }
 
+  /** True while the state has the shape of an older version than this code. */
+  get needsUpgrade(): boolean {
+    return this.#machine.upgrade !== undefined && this.enabledMachineVersion < this.machineVersion;
+  }
+
   get sizes(): StateMachineSizes {
     return { sessions: this.bookkeeping.sessions.size, leases: 0 };
   }
@@ -113,6 +140,7 @@ export class MachineAdapter implements StateMachine {
       entries: this.#clockEntries,
       next: this.#executor.nextDue,
       isTimed,
+      setLagSource: this.#setLagSource,
     };
   }
 
@@ -122,9 +150,11 @@ export class MachineAdapter implements StateMachine {
   }
 
   check(request: Request): ErrorReply | null {
-    const { sessionsMax, commonVersion } = this.#options;
+    const { sessionsMax, commonVersion, isMember = () => true } = this.#options;
+    const findMemberWithout = (name: string) => this.deployment.findMemberWithout(name, isMember);
+    const { machine, bookkeeping } = this.#executor;
     return validateRequest(
-      { machine: this.#machine, bookkeeping: this.bookkeeping, sessionsMax, commonVersion },
+      { machine, bookkeeping, sessionsMax, commonVersion, findMemberWithout },
       request,
     );
   }
@@ -135,12 +165,14 @@ export class MachineAdapter implements StateMachine {
 
   apply(entries: readonly Entry[], budget?: ApplyBudget): readonly Applied[] {
     const results: Applied[] = [];
-    for (const entry of entries) {
-      const { index } = entry;
-      results.push({ index, reply: this.#executor.apply(entry), changes: NO_CHANGES });
-      if (entry.kind === 'clock') this.#clockEntries += 1;
-      if (this.bookkeeping.version > 0 && this.digests.isDue(index)) this.#digest(index);
-      if (this.applyPausedUntil !== null || budget?.isTimeUp()) break;
+    try {
+      for (const entry of entries) {
+        results.push({ index: entry.index, reply: this.#applyEntry(entry), changes: NO_CHANGES });
+        if (this.applyPausedUntil !== null || budget?.isTimeUp()) break;
+      }
+    } finally {
+      this.files?.crashMarker.clear();
+      this.files?.replayCheck.flush();
     }
     this.#options.onChange?.();
     return results;
@@ -150,8 +182,11 @@ export class MachineAdapter implements StateMachine {
     const { queries = {} } = this.#machine;
     const nameArg = args.get('name');
     const name = (nameArg && readString(nameArg)) ?? '';
+    // Log time stands still between clock entries. The next command sees at least this time.
+    const lagMs = this.files ? Math.max(0, Math.floor(this.#lagMs()) - CLOCK_STEP_MS) : 0;
+    const context = { now: this.bookkeeping.now + lagMs, version: this.bookkeeping.version };
     try {
-      const outcome = runHandler(() => queries[name]?.(this.state, decodeInput(args)));
+      const outcome = runHandler(() => queries[name]?.(this.state, decodeInput(args), context));
       return toReply(outcome, this.applied);
     } catch (error) {
       const details = describeException(error);
@@ -169,55 +204,119 @@ export class MachineAdapter implements StateMachine {
 
   async copy(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint> {
     const { index, term, rev } = this.bookkeeping;
-    for (const part of await this.#runSteps(this.#encode())) await write(part);
+    this.deployment.snapshotProblem = null;
+    const parts = await this.#steps.run(this.#encode()).catch((error: unknown) => {
+      if (error instanceof UnsupportedValueError) this.deployment.snapshotProblem = error.message;
+      throw error;
+    });
+    for (const part of parts) await write(part);
     return { applied: { index, term }, rev };
   }
 
   async install(content: AsyncIterable<Uint8Array>): Promise<void> {
-    const { logger, pause = async () => {}, onChange } = this.#options;
+    const { pause = async () => {}, onChange } = this.#options;
+    this.#isInstalling = true;
     const { bookkeeping, state } = await decodeSnapshot(this.machineName, content, pause);
-    const executor = new Executor(this.#machine, logger, bookkeeping, state);
+    const executor = this.#createExecutor(bookkeeping, state);
     for (const _ of executor.load()) await pause();
     this.#executor = executor;
+    this.#isInstalling = false;
     onChange?.();
   }
 
-  async close(): Promise<void> {
-    await this.applyPausedUntil;
+  /** A snapshot in the middle of a replay would keep a state that has not been checked yet. */
+  needsSnapshot(): boolean {
+    const isReplaying = this.files?.replayCheck.isReplaying(this.applied) ?? false;
+    const isUnchecked =
+      isReplaying ||
+      (this.applied === this.files?.replayCheck.lastStateIndex && this.applyPausedUntil !== null);
+    return !isUnchecked && !this.#isInstalling && this.#failure === null;
   }
 
-  *#encode(): Generator<undefined, readonly Buffer[]> {
-    yield* this.#executor.deduplication.purge();
-    return yield* encodeSnapshot(this.#executor);
+  /**
+   * Returns a copy of the state as `upgrade` would convert it to `version`.
+   *
+   * @throws any exception of `upgrade`, and an `UnsupportedValueError` if its result cannot be stored.
+   */
+  async previewUpgrade(version: number): Promise<unknown> {
+    const { pause = async () => {} } = this.#options;
+    const parts = await this.#steps.run(encodeSnapshot(this.#executor));
+    const copy = await decodeSnapshot(this.machineName, Readable.from(parts), pause);
+    let { state } = copy;
+    for (let to = copy.bookkeeping.version + 1; to <= version; to += 1) {
+      state = runUpgrade(this.#machine, state, to);
+    }
+    const encoder = new ExactEncoder(state, 'state', { isState: true });
+    for (; !encoder.isDone; await pause()) encoder.nextTokens();
+    return state;
   }
 
-  #digest(index: Index): void {
+  /** Digests the current state, unless that has been done. A mismatch goes to `onFailure`. */
+  digestCurrentState(): void {
+    const { index, version } = this.bookkeeping;
+    if (version === 0 || this.#isInstalling || this.digests.recent.at(-1)?.index === index) return;
     const { logger, onDigest } = this.#options;
-    const steps = this.digests.record(this.state, this.bookkeeping);
-    this.#runSteps(steps).then(onDigest, (error: unknown) => {
+    this.#steps.run(this.#digest()).then(onDigest, (error: unknown) => {
       logger.error('state.unsupported', { index, reason: describeException(error).reason });
     });
   }
 
-  /** Runs the first step at once. If there are more, it pauses `apply` until they are done. */
-  async #runSteps<T>(steps: Generator<undefined, T>): Promise<T> {
-    const { pause } = this.#options;
-    let step = steps.next();
-    while (!step.done && !pause) step = steps.next();
-    if (step.done) return step.value;
-    const finish = async (): Promise<T> => {
-      for (;;) {
-        await pause?.();
-        const { done, value } = steps.next();
-        if (done) return value;
-      }
+  async close(): Promise<void> {
+    await this.applyPausedUntil;
+    this.files?.replayCheck.close();
+    this.files?.crashMarker.close();
+  }
+
+  readonly #setLagSource = (lagMs: () => number): void => {
+    this.#lagMs = lagMs;
+  };
+
+  #createExecutor(bookkeeping: Bookkeeping, state: unknown): Executor {
+    const beforeHandler = (handler: string, index: Index) =>
+      this.files?.crashMarker.set(handler, index);
+    const options = {
+      machine: this.#machine,
+      logger: this.#options.logger,
+      observer: { beforeHandler },
     };
-    const finished = finish();
-    const resumed = Promise.allSettled([this.applyPausedUntil, finished]).then(() => {
-      if (this.applyPausedUntil === resumed) this.applyPausedUntil = null;
-    });
-    this.applyPausedUntil = resumed;
-    return await finished;
+    return new Executor(options, bookkeeping, state);
+  }
+
+  #applyEntry(entry: Entry): Reply | ErrorReply | null {
+    const { index } = entry;
+    const { files } = this;
+    const executor = this.#executor;
+    const reply = executor.apply(entry);
+    if (entry.kind === 'clock') this.#clockEntries += 1;
+    if (files && !files.replayCheck.checkResults(index, executor.entrySum)) {
+      const difference = `the result of ${executor.lastHandler ?? 'onTimer'} at entry ${index}`;
+      throw replayError(files, this.machineName, difference);
+    }
+    if (this.digests.isDue(index) || index === files?.replayCheck.lastStateIndex) {
+      files?.crashMarker.clear();
+      this.digestCurrentState();
+    }
+    if (this.#failure) throw this.#failure;
+    return reply;
+  }
+
+  *#encode(): Generator<undefined, readonly Buffer[]> {
+    const executor = this.#executor;
+    yield* executor.deduplication.purge();
+    const parts = yield* encodeSnapshot(executor);
+    this.files?.replayCheck.rotate(executor.bookkeeping.index);
+    return parts;
+  }
+
+  *#digest(): Generator<undefined, MachineDigest> {
+    const digest = yield* this.digests.record(this.state, this.bookkeeping);
+    const { files } = this;
+    if (files && !files.replayCheck.checkState(digest.index, digest.stateSum)) {
+      this.#failure = replayError(files, this.machineName, `the state after entry ${digest.index}`);
+      this.#options.onFailure?.(this.#failure);
+    }
+    files?.replayCheck.flush();
+    return digest;
   }
 }
 

@@ -1,4 +1,5 @@
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
+import { describeValue } from '../util/describe-value.ts';
 import type { Context } from './definition.ts';
 import type { Bookkeeping } from './replicated.ts';
 
@@ -39,7 +40,9 @@ export class HandlerContext implements Context {
   readonly after = (key: string, ms: number): void => {
     if (!this.#hasOnTimer) throw new TypeError('context.after requires onTimer in the machine');
     if (!(typeof ms === 'number' && ms >= 0 && ms <= TIMER_MS_MAX)) {
-      throw new RangeError(`context.after requires a delay of 0 to 2^45 ms, but got ${ms}`);
+      throw new RangeError(
+        `context.after requires a delay of 0 to 2^45 ms, but got ${describeValue(ms)}`,
+      );
     }
     // During a command, log time may be one clock step behind. Add that step,
     // or the timer could fire early.

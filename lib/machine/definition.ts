@@ -1,8 +1,9 @@
+import { describeValue } from '../util/describe-value.ts';
 import { ConfigError } from '../util/errors.ts';
 
 /** The deterministic environment of a command. It is the same on every node. */
 export type Context = {
-  /** The index of the command's log entry. It is unique, and it increases. */
+  /** The index of the log entry. It is unique to a command, but timers may share one. */
   readonly index: number;
   /** Log time in milliseconds. It measures durations and is not a date. */
   readonly now: number;
@@ -16,13 +17,49 @@ export type Context = {
   cancel(key: string): void;
 };
 
+/** The third argument of a query. */
+export type QueryContext = Pick<Context, 'now' | 'version'>;
+
+// biome-ignore lint/suspicious/noExplicitAny: only `any` fits every annotation and also its absence.
+type Unannotated = any;
+
 type Handlers<State, HandlerContext> = Record<
   string,
-  (state: State, input: never, context: HandlerContext) => unknown
+  (state: State, input: Unannotated, context: HandlerContext) => unknown
 >;
 
+/** Makes a handler that returns a promise a compile error. A result of type `any` is accepted. */
+type Synchronous<Group> = {
+  [Name in keyof Group]: Group[Name] extends (...args: never) => infer Result
+    ? [Result] extends [never]
+      ? unknown
+      : unknown extends Result
+        ? unknown
+        : [Result] extends [PromiseLike<unknown>]
+          ? 'a handler must be synchronous'
+          : unknown
+    : unknown;
+};
+
+type Primitive = number | string | boolean | bigint;
+/** Handlers change the state in place, which a primitive does not allow. */
+type InPlace<State> = unknown extends State
+  ? unknown
+  : [State] extends [Primitive]
+    ? { initial: 'the state must be an object, such as { count: 0 }' }
+    : unknown;
+
+/** The input of a command. Its declared type is a claim that `check` exists to verify. */
+type InputOf<Handler> = Handler extends (
+  state: never,
+  input: infer Input,
+  ...rest: never
+) => unknown
+  ? Input
+  : unknown;
+
 /** A replicated state machine. Its functions must be synchronous and deterministic. */
-export type Machine<State, Commands, Queries> = {
+export type Machine<State, Commands, Queries, OldState = State> = {
   /** Identifies the machine, and is the default name of its cluster. */
   name: string;
   /**
@@ -36,21 +73,22 @@ export type Machine<State, Commands, Queries> = {
   commands: Commands;
   /** Each query reads the state and must not change it. */
   queries?: Queries;
-  /** Validates the input of a command before it is logged. An exception gives `BAD_REQUEST`. */
-  check?: { [Name in keyof Commands]?: (input: unknown) => void };
+  /** Validates the input of a command before it is logged. It fails by throwing or returning false. */
+  check?: { [Name in keyof Commands]?: (input: InputOf<Commands[Name]>) => unknown };
   /** The version that introduced a command. It is rejected until that version is in effect. */
   since?: { [Name in keyof Commands]?: number };
   /** Runs like a command when a timer that `context.after` has set is due. */
   onTimer?(state: State, key: string, context: Context): void;
   /** Converts the state to version `to` from the version before it. */
-  upgrade?(state: State, to: number): State;
+  // biome-ignore lint/suspicious/noConfusingVoidType: an upgrade in place need not return anything.
+  upgrade?(state: OldState, to: number): State | void;
 };
 
 /** A machine as the runtime sees it, without the types of its state and its handlers. */
 export type AnyMachine = Machine<
   unknown,
   Record<string, (state: unknown, input: unknown, context: Context) => unknown>,
-  Record<string, (state: unknown, input: unknown) => unknown>
+  Record<string, (state: unknown, input: unknown, context: QueryContext) => unknown>
 >;
 
 /**
@@ -61,10 +99,18 @@ export type AnyMachine = Machine<
 export function defineMachine<
   State,
   Commands extends Handlers<State, Context>,
-  Queries extends Handlers<State, never>,
->(machine: Machine<State, Commands, Queries>): Machine<State, Commands, Queries> {
-  checkDefinition(machine);
-  return machine;
+  Queries extends Handlers<State, QueryContext>,
+  OldState = State,
+>(
+  machine: Machine<State, Commands, Queries, OldState> &
+    NoInfer<InPlace<State> & { commands: Synchronous<Commands>; queries?: Synchronous<Queries> }>,
+): Machine<State, Commands, Queries> {
+  return checkDefinition(machine) as Machine<State, Commands, Queries>;
+}
+
+/** Returns the version that introduced a command. */
+export function sinceOf({ since }: AnyMachine, command: string): number {
+  return (since && Object.hasOwn(since, command) && since[command]) || 1;
 }
 
 const FIELDS = 'name version initial commands queries check since onTimer upgrade'.split(' ');
@@ -72,7 +118,9 @@ const FIELDS = 'name version initial commands queries check since onTimer upgrad
 /** @throws {ConfigError} listing every mistake in the definition. */
 export function checkDefinition(definition: object): AnyMachine {
   if (typeof definition !== 'object' || definition === null) {
-    throw new ConfigError([`expected a machine from defineMachine, but got ${definition}`]);
+    throw new ConfigError([
+      `expected a machine from defineMachine, but got ${describeValue(definition)}`,
+    ]);
   }
   const machine = definition as AnyMachine;
   const { name, version = 1, commands, since = {}, check = {} } = machine;
@@ -80,9 +128,14 @@ export function checkDefinition(definition: object): AnyMachine {
     !(typeof name === 'string' && /^[\w.-]{1,64}$/.test(name)) &&
       'name must have 1 to 64 letters, digits, ".", "_" or "-"',
     !(Number.isInteger(version) && version >= 1 && version < 2 ** 31) &&
-      `version must be a positive integer, but it is ${version}`,
+      `version must be a positive integer, but it is ${describeValue(version)}`,
     (typeof commands !== 'object' || commands === null) &&
       'commands must be an object of functions',
+    ...(['queries', 'check', 'since'] as const).map(
+      (key) =>
+        typeof (machine[key] ?? {}) !== 'object' &&
+        `${key} must be an object with a property for each name`,
+    ),
     ...Object.keys(machine).map(
       (key) => !FIELDS.includes(key) && `${key} is unknown; the fields are ${FIELDS.join(', ')}`,
     ),
@@ -92,10 +145,10 @@ export function checkDefinition(definition: object): AnyMachine {
         !Object.hasOwn(commands ?? {}, key) &&
         `check or since names ${key}, which is not a command`,
     ),
-    ...Object.entries(since).map(
+    ...Object.entries(since ?? {}).map(
       ([key, value = 1]) =>
         !(Number.isInteger(value) && value >= 1 && value <= version) &&
-        `since.${key} must be an integer from 1 to the version (${version}), but it is ${value}`,
+        `since.${key} must be an integer from 1 to the version (${version}), but it is ${describeValue(value)}`,
     ),
   ].filter((problem) => problem !== false);
   if (problems.length > 0)

@@ -1,7 +1,7 @@
 import type { Index, NodeId } from '../raft/types.ts';
 import { DigestComparer } from '../storage/digest-comparer.ts';
 import type { DigestComparison, StateDigest } from '../storage/state-machine.ts';
-import { checksum } from '../util/checksum.ts';
+import { ValueDigest } from './codec/digest.ts';
 import { ExactEncoder } from './codec/encoder.ts';
 import type { Bookkeeping } from './replicated.ts';
 
@@ -15,7 +15,7 @@ const OVERHEAD_TOKENS = 128;
 const RETAINED_INTERVALS = 8;
 
 /** `sum` covers the state and the outcomes after `sumStart`, and `stateSum` only the state. */
-type MachineDigest = StateDigest & { readonly sumStart: Index; readonly stateSum: number };
+export type MachineDigest = StateDigest & { readonly sumStart: Index; readonly stateSum: number };
 
 /**
  * Detects non-deterministic handlers. A digest covers the whole state and the outcomes of all
@@ -26,6 +26,8 @@ type MachineDigest = StateDigest & { readonly sumStart: Index; readonly stateSum
  */
 export class MachineDigests extends DigestComparer {
   recent: readonly MachineDigest[] = [];
+  /** The size of the state at the last attempt. */
+  tokens = 0;
   readonly #everyEntryBelowTokens: number;
   #interval = 1;
 
@@ -47,20 +49,22 @@ export class MachineDigests extends DigestComparer {
   *record(
     state: unknown,
     { index, outcomeSum, sumStart }: Readonly<Bookkeeping>,
-  ): Generator<undefined, StateDigest> {
-    const encoder = new ExactEncoder(state, 'state');
-    let stateSum = 0;
+  ): Generator<undefined, MachineDigest> {
+    const encoder = new ExactEncoder(state, 'state', { isState: true });
+    const hasher = new ValueDigest();
     try {
       while (!encoder.isDone) {
-        stateSum = checksum(encoder.nextChunk(), stateSum);
+        hasher.add(encoder.nextTokens());
         if (!encoder.isDone) yield;
       }
     } finally {
+      this.tokens = encoder.tokens;
       const entries =
         (encoder.tokens + OVERHEAD_TOKENS) / Math.max(TOKENS_PER_ENTRY, EARLY_TOKENS / index);
       const isEveryEntry = entries <= 1 || encoder.tokens < this.#everyEntryBelowTokens;
       this.#interval = isEveryEntry ? 1 : 2 ** Math.ceil(Math.log2(entries));
     }
+    const stateSum = hasher.sum;
     const digest = { index, sum: (stateSum ^ outcomeSum) >>> 0, sumStart, stateSum };
     this.recent = [...this.recent.filter((old) => isRetained(old.index, index)), digest];
     return digest;

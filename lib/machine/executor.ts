@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import {
   decodeRequest,
   type ErrorReply,
@@ -10,20 +11,21 @@ import { readUint } from '../protocol/msgpack/scan.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
-import { checksum } from '../util/checksum.ts';
+import type { Index } from '../raft/types.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { IdentityError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';
-import { decodeExact } from './codec/values.ts';
+import { combine, hashNumber } from './codec/digest.ts';
 import { HandlerContext } from './context.ts';
 import { Deduplication } from './deduplication.ts';
 import type { AnyMachine, Context } from './definition.ts';
+import { decodeInitialState } from './initial-state.ts';
 import {
-  decodeRaw,
   encodeRejection,
   encodeResult,
   type Fields,
   type Outcome,
+  type SummedOutcome,
   toInput,
   toReply,
 } from './messages.ts';
@@ -37,19 +39,46 @@ import { TimerQueue } from './timers.ts';
  */
 const TIMERS_PER_ENTRY = 32;
 
+/** Every node encodes each result, also during a replay, so a larger one is worth a warning. */
+const LARGE_RESULT_BYTES = 32 << 10;
+
+/** Sees each call of a command, of `onTimer` and of `upgrade`. Only the first two have an outcome. */
+export type HandlerObserver = {
+  beforeHandler?(handler: string, index: Index): void;
+  afterHandler?(handler: string, index: Index, outcome: Outcome): void;
+};
+
+type ExecutorOptions = {
+  readonly machine: AnyMachine;
+  readonly logger: Logger;
+  readonly observer: HandlerObserver;
+};
+
 /** Applies log entries to the application's state. It is a deterministic function of the log. */
 export class Executor {
   state: unknown;
   readonly bookkeeping: Bookkeeping;
   readonly deduplication: Deduplication;
-  readonly #machine: AnyMachine;
+  readonly machine: AnyMachine;
+  /** A checksum of the outcomes and new timers of the last entry, or 0 if it ran no handler. */
+  entrySum = 0;
+  /** The last handler that the last entry ran, if any. */
+  lastHandler: string | null = null;
   readonly #logger: Logger;
+  readonly #observer: HandlerObserver;
   readonly #timers: TimerQueue;
+  /** The commands whose large results have been reported. */
+  readonly #wasteful = new Set<string>();
 
   /** @throws {IdentityError} if the state needs a newer version of the machine. */
-  constructor(machine: AnyMachine, logger: Logger, bookkeeping: Bookkeeping, state: unknown) {
-    this.#machine = machine;
+  constructor(
+    { machine, logger, observer }: ExecutorOptions,
+    bookkeeping: Bookkeeping,
+    state: unknown,
+  ) {
+    this.machine = machine;
     this.#logger = logger;
+    this.#observer = observer;
     this.bookkeeping = bookkeeping;
     this.state = state;
     this.deduplication = new Deduplication(bookkeeping);
@@ -74,6 +103,8 @@ export class Executor {
    */
   apply(entry: Entry): Reply | ErrorReply | null {
     advanceTo(this.bookkeeping, entry);
+    this.entrySum = 0;
+    this.lastHandler = null;
     if (entry.kind === 'clock') this.#advanceTime(decodeClock(payloadOf(entry)));
     if (entry.kind === 'config') this.#applyConfiguration(payloadOf(entry));
     if (entry.kind !== 'command') return null;
@@ -100,16 +131,19 @@ export class Executor {
   }
 
   #call(fields: Fields): StoredOutcome {
-    const { commands } = this.#machine;
+    const { commands } = this.machine;
     const { once, term } = fields;
     const name = String(fields['name']);
     const handler = Object.hasOwn(commands, name) ? commands[name] : undefined;
-    if (!handler) throw missingCommand(this.#machine, name, this.bookkeeping.index);
+    if (!handler) throw missingCommand(this.machine, name, this.bookkeeping.index);
     const run = (): StoredOutcome =>
       this.#run(`command ${name}`, false, (context) => {
         if (term && term !== this.bookkeeping.term)
           throw new Rejection('STALE_TERM', { term: this.bookkeeping.term });
-        return handler.call(commands, this.state, toInput(fields), context);
+        const result = handler.call(commands, this.state, toInput(fields), context);
+        if (result === this.state && result)
+          this.#reportResult(`command ${name}`, 'the whole state');
+        return result;
       });
     return once ? this.deduplication.runOnce(`${name.length}:${name}${once}`, run) : run();
   }
@@ -117,30 +151,40 @@ export class Executor {
   /** Runs application code. An exception fails this call alone, and nothing is rolled back. */
   #run(handler: string, isInTimer: boolean, run: (context: Context) => unknown): StoredOutcome {
     const { bookkeeping } = this;
-    const context = new HandlerContext(bookkeeping, this.#machine.onTimer !== undefined, isInTimer);
-    let outcome: Outcome;
+    const context = new HandlerContext(bookkeeping, this.machine.onTimer !== undefined, isInTimer);
+    const { index } = bookkeeping;
+    this.#observer.beforeHandler?.(handler, index);
+    let outcome: SummedOutcome;
     try {
       outcome = runHandler(() => run(context));
     } catch (error) {
       const details = describeException(error);
-      this.#logger.error('handler.failed', { handler, index: bookkeeping.index, ...details });
+      this.#logger.error('handler.failed', { handler, index, ...details });
       const message = `${handler} failed, and may have changed the state: ${details.reason}`;
-      outcome = { field: 'failed', bytes: Buffer.from(message) };
+      outcome = { field: 'failed', bytes: Buffer.from(message), sum: FAILURE_SUM };
     }
     const { field, bytes } = outcome;
+    let { sum } = outcome;
     if (field !== 'rejected') {
       bookkeeping.rev += 1;
       for (const [key, at] of context.timerChanges ?? []) {
         if (at === null) this.#timers.cancel(key);
         else this.#timers.set(key, at);
+        sum = hashNumber(sum, at ?? -1);
       }
     }
-    // The text of an exception may differ between releases of Node.js.
-    bookkeeping.outcomeSum = checksum(
-      field === 'failed' ? FAILURE_MARK : bytes,
-      bookkeeping.outcomeSum,
-    );
-    return { field, bytes, index: bookkeeping.index };
+    bookkeeping.outcomeSum = combine(bookkeeping.outcomeSum, sum) >>> 0;
+    this.entrySum = combine(this.entrySum, sum) >>> 0;
+    this.lastHandler = handler;
+    if (bytes.length >= LARGE_RESULT_BYTES) this.#reportResult(handler, `${bytes.length} bytes`);
+    this.#observer.afterHandler?.(handler, index, outcome);
+    return { field, bytes, index };
+  }
+
+  #reportResult(handler: string, result: string): void {
+    if (this.#wasteful.has(handler)) return;
+    this.#wasteful.add(handler);
+    this.#logger.warn('result.large', { handler, result });
   }
 
   #advanceTime(ms: number): void {
@@ -151,7 +195,7 @@ export class Executor {
       if (timer === undefined || timer.at > this.bookkeeping.now) return;
       this.#timers.cancel(timer.key);
       this.#run('onTimer', true, (context) => {
-        requireSynchronous(this.#machine.onTimer?.(this.state, timer.key, context));
+        requireSynchronous(this.machine.onTimer?.(this.state, timer.key, context));
       });
     }
   }
@@ -171,25 +215,24 @@ export class Executor {
    */
   #enable({ args }: Request): Reply {
     const { bookkeeping } = this;
-    const [versionArg, stateArg] = [args.get('version'), args.get('state')];
+    const versionArg = args.get('version');
     const version = (versionArg && readUint(versionArg)) ?? 0;
     this.#requireVersion(version);
-    if (bookkeeping.version === 0 && stateArg) {
-      this.state = decodeExact(decodeRaw(stateArg));
+    if (bookkeeping.version === 0 && args.has('state')) {
+      this.state = decodeInitialState(args);
       bookkeeping.version = version;
     }
     while (bookkeeping.version > 0 && bookkeeping.version < version) {
       bookkeeping.version += 1;
-      // An upgrade that changes the state in place may return nothing.
-      this.state =
-        requireSynchronous(this.#machine.upgrade?.(this.state, bookkeeping.version)) ?? this.state;
+      this.#observer.beforeHandler?.('upgrade', bookkeeping.index);
+      this.state = runUpgrade(this.machine, this.state, bookkeeping.version);
       this.#logger.info('machine.version', { version: bookkeeping.version });
     }
     return { ok: true, version: bookkeeping.version, index: bookkeeping.index };
   }
 
   #requireVersion(version: number): void {
-    const { name, version: supported = 1 } = this.#machine;
+    const { name, version: supported = 1 } = this.machine;
     if (version <= supported) return;
     throw new IdentityError(
       `the cluster uses version ${version} of the machine ${name}, but this node runs version ` +
@@ -202,10 +245,16 @@ function toNumber(value: unknown): number | null {
   return typeof value === 'number' ? value : null;
 }
 
-const FAILURE_MARK = Buffer.from([0xc1]);
+/** The text of an exception may differ between releases of Node.js, so it is not compared. */
+const FAILURE_SUM = 2;
+
+/** Returns the state of version `to`. An upgrade that changes the state in place may return nothing. */
+export function runUpgrade(machine: AnyMachine, state: unknown, to: number): unknown {
+  return requireSynchronous(machine.upgrade?.(state, to)) ?? state;
+}
 
 /** Encodes the result or the rejection of a handler. Other exceptions pass through. */
-export function runHandler(handler: () => unknown): Outcome {
+export function runHandler(handler: () => unknown): SummedOutcome {
   try {
     return encodeResult(requireSynchronous(handler()));
   } catch (error) {
@@ -215,7 +264,7 @@ export function runHandler(handler: () => unknown): Outcome {
 }
 
 export function requireSynchronous<T>(result: T): T {
-  if (!(result instanceof Promise)) return result;
+  if (typeof result !== 'object' || !types.isPromise(result)) return result;
   result.catch(() => {}); // The call already fails, and an unhandled rejection would end the process.
   throw new TypeError('the handler returned a promise, but it must be synchronous');
 }

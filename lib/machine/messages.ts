@@ -2,6 +2,8 @@
 import { unpack } from '../protocol/msgpack/decode.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
+import { checksum, checksumRange } from '../util/checksum.ts';
+import { ValueDigest } from './codec/digest.ts';
 import { decodeExact, encodeExact, isPlain } from './codec/values.ts';
 import { Rejection } from './rejection.ts';
 
@@ -28,7 +30,7 @@ export function toInput({ input, exactInput }: Fields): unknown {
   return isPlain(input) ? input : decodeExact(encodeExact(input, 'input'));
 }
 
-export function decodeRaw({ bytes }: Raw): unknown {
+export function decodeRaw({ bytes }: Pick<Raw, 'bytes'>): unknown {
   const unpacked = unpack(bytes);
   if (typeof unpacked === 'string') throw new TypeError(unpacked);
   return unpacked.value;
@@ -43,19 +45,38 @@ export type Outcome = {
   readonly bytes: Uint8Array;
 };
 
-const NO_RESULT: Outcome = { field: null, bytes: Buffer.alloc(0) };
+/** An outcome with a checksum that is equal on all nodes, which its bytes need not be. */
+export type SummedOutcome = Outcome & { readonly sum: number };
+
+const NO_RESULT: SummedOutcome = { field: null, bytes: Buffer.alloc(0), sum: 1 };
 
 /** @throws {UnsupportedValueError} with the path of a value that cannot be restored. */
-export function encodeResult(result: unknown): Outcome {
+export function encodeResult(result: unknown): SummedOutcome {
   if (result === undefined) return NO_RESULT;
-  if (isPlain(result)) return { field: 'result', bytes: pack(result) };
-  return { field: 'exactResult', bytes: pack(encodeExact(result, 'result')) };
+  if (isPlain(result)) {
+    const bytes = pack(result);
+    return { field: 'result', bytes, sum: checksumRange(bytes, 0, bytes.length) };
+  }
+  const digest = new ValueDigest();
+  const bytes = pack(encodeExact(result, 'result', { digest }));
+  return { field: 'exactResult', bytes, sum: digest.sum };
 }
 
-export function encodeRejection({ code, details }: Pick<Rejection, 'code' | 'details'>): Outcome {
+export function encodeRejection({
+  code,
+  details,
+}: Pick<Rejection, 'code' | 'details'>): SummedOutcome {
+  const digest = new ValueDigest();
   const isInline = details === undefined || isPlain(details);
-  const fields = isInline ? { details } : { exactDetails: encodeExact(details, 'details') };
-  return { field: 'rejected', bytes: pack({ code: String(code), ...fields }) };
+  const fields = isInline
+    ? { details }
+    : { exactDetails: encodeExact(details, 'details', { digest }) };
+  const bytes = pack({ code: String(code), ...fields });
+  return {
+    field: 'rejected',
+    bytes,
+    sum: checksum(isInline ? bytes : Buffer.from(String(code)), digest.sum),
+  };
 }
 
 /** Returns the reply for an outcome other than `failed`. */

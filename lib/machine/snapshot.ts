@@ -6,10 +6,14 @@
  * There are two sections, for the bookkeeping and for the application's state. A section is a
  * sequence of chunks of the exact codec. Each chunk follows its u32 length, and a length of 0 ends
  * the section. Integers are big-endian.
+ *
+ * If the state has a layout (codec/layout.ts), the first section holds it as an extra field. An older
+ * release copies that field into its later snapshots, so it counts only at the index that it names.
  */
 import { StorageError } from '../util/errors.ts';
 import { ExactDecoder } from './codec/decoder.ts';
 import { ExactEncoder } from './codec/encoder.ts';
+import { type Layout, LayoutRecorder } from './codec/layout.ts';
 import { type Bookkeeping, discardUnreliableSum } from './replicated.ts';
 
 const MAGIC = 0x524d514d;
@@ -17,24 +21,33 @@ const FORMAT = 1;
 
 type Content = { readonly bookkeeping: Bookkeeping; readonly state: unknown };
 
+type FirstSection = Bookkeeping & { readonly layout?: Layout & { readonly index: number } };
+
 /** Encodes a snapshot in steps of a few milliseconds. Nothing may change until the last one. */
 export function* encodeSnapshot({
   bookkeeping,
   state,
 }: Content): Generator<undefined, readonly Buffer[]> {
-  const parts = [encodeU32(MAGIC), encodeU32(FORMAT)];
-  for (const encoder of [
-    new ExactEncoder(bookkeeping, 'bookkeeping'),
-    new ExactEncoder(state, 'state'),
-  ]) {
-    while (!encoder.isDone) {
-      const chunk = encoder.nextChunk();
-      parts.push(Buffer.concat([encodeU32(chunk.length), chunk]));
-      if (!encoder.isDone) yield;
-    }
-    parts.push(encodeU32(0));
+  const recorder = new LayoutRecorder();
+  const second = yield* encodeSection(
+    new ExactEncoder(state, 'state', { isState: true, layout: recorder }),
+  );
+  const layout = yield* recorder.finish();
+  const fields: FirstSection = layout
+    ? { ...bookkeeping, layout: { ...layout, index: bookkeeping.index } }
+    : bookkeeping;
+  const first = yield* encodeSection(new ExactEncoder(fields, 'bookkeeping'));
+  return [encodeU32(MAGIC), encodeU32(FORMAT), ...first, ...second];
+}
+
+function* encodeSection(encoder: ExactEncoder): Generator<undefined, readonly Buffer[]> {
+  const parts: Buffer[] = [];
+  while (!encoder.isDone) {
+    const chunk = encoder.nextChunk();
+    parts.push(Buffer.concat([encodeU32(chunk.length), chunk]));
+    if (!encoder.isDone) yield;
   }
-  return parts;
+  return [...parts, encodeU32(0)];
 }
 
 /**
@@ -56,19 +69,30 @@ export async function decodeSnapshot(
       `the snapshot has machine format ${format}, but this release reads format ${FORMAT}; upgrade raftmq`,
     );
   }
-  const bookkeeping = (await readSection(reader, pause)) as Bookkeeping;
-  if (bookkeeping?.name !== name) throw foreignSnapshot(name, `the machine ${bookkeeping?.name}`);
+  const { layout, ...bookkeeping } = (await readSection(reader, pause, null)) as FirstSection;
+  if (bookkeeping.name !== name) throw foreignSnapshot(name, `the machine ${bookkeeping.name}`);
   discardUnreliableSum(bookkeeping);
-  return { bookkeeping, state: await readSection(reader, pause) };
+  const state = await readSection(
+    reader,
+    pause,
+    layout?.index === bookkeeping.index ? layout : null,
+  );
+  return { bookkeeping, state };
 }
 
-async function readSection(reader: ByteReader, pause: () => Promise<void>): Promise<unknown> {
+async function readSection(
+  reader: ByteReader,
+  pause: () => Promise<void>,
+  layout: Layout | null,
+): Promise<unknown> {
   const decoder = new ExactDecoder();
   try {
+    if (layout) decoder.share(layout.memories);
     for (let length = await reader.readU32(); length > 0; length = await reader.readU32()) {
       decoder.addChunk(await reader.read(length));
       await pause();
     }
+    if (layout) for (const _ of decoder.lock(layout.locked)) await pause();
     return decoder.finish();
   } catch (error) {
     throw error instanceof TypeError ? corruptSnapshot(error.message) : error;

@@ -1,14 +1,15 @@
 import { READ_MODES } from '../protocol/client/arguments.ts';
 import { parseCommand } from '../protocol/client/command.ts';
 import { type ErrorReply, errorReply, type Request } from '../protocol/client/request.ts';
-import type { Raw } from '../protocol/msgpack/raw.ts';
+import { Raw } from '../protocol/msgpack/raw.ts';
 import { isNil, readString, readUint } from '../protocol/msgpack/scan.ts';
 import { quote } from '../protocol/quote.ts';
 import { describeException } from '../util/describe-exception.ts';
-import { decodeExact } from './codec/values.ts';
-import type { AnyMachine } from './definition.ts';
+import { type AnyMachine, sinceOf } from './definition.ts';
 import { requireSynchronous } from './executor.ts';
-import { decodeInput, decodeRaw } from './messages.ts';
+import { decodeInitialState } from './initial-state.ts';
+import { decodeInput, encodeRejection } from './messages.ts';
+import { Rejection } from './rejection.ts';
 import type { Bookkeeping } from './replicated.ts';
 
 const ONCE_LENGTH_MAX = 1024;
@@ -19,6 +20,7 @@ export type ValidationContext = {
   readonly sessionsMax: number;
   /** Returns the highest version that every member is known to run. */
   readonly commonVersion: () => number;
+  readonly findMemberWithout: (command: string) => number | null;
 };
 
 /** Validates a request before it is logged or served. Returns null if it is valid. */
@@ -34,7 +36,17 @@ export function validateRequest(context: ValidationContext, request: Request): E
   try {
     return op === 'machine.enable' ? validateEnable(context, args) : validateCall(context, request);
   } catch (error) {
-    return errorReply('BAD_REQUEST', `invalid input: ${describeException(error).reason}`);
+    const reply = errorReply('BAD_REQUEST', `invalid input: ${describeException(error).reason}`);
+    return error instanceof Rejection ? withRejection(reply, error) : reply;
+  }
+}
+
+/** Adds the code and details of a `Rejection`, which the client library then throws itself. */
+function withRejection(reply: ErrorReply, rejection: Rejection): ErrorReply {
+  try {
+    return { ...reply, rejected: new Raw(encodeRejection(rejection).bytes) } as ErrorReply;
+  } catch {
+    return reply; // The details cannot be encoded, but the message still has the code.
   }
 }
 
@@ -53,10 +65,14 @@ function validateCall(context: ValidationContext, { op, args }: Request): ErrorR
   if (bookkeeping.version === 0) return NOT_INITIALIZED;
   const input = decodeInput(args);
   if (op === 'query') return validateReadMode(args.get('read'));
-  const since = (Object.hasOwn(machine.since ?? {}, name) && machine.since?.[name]) || 1;
+  const since = sinceOf(machine, name);
   if (since > bookkeeping.version) return versionNotEnabled(context, name, since);
-  if (machine.check && Object.hasOwn(machine.check, name))
-    requireSynchronous(machine.check[name]?.(input));
+  const lacking = context.findMemberWithout(name);
+  if (lacking !== null) return commandNotDeployed(name, lacking);
+  const check = machine.check && Object.hasOwn(machine.check, name) ? machine.check[name] : null;
+  if (requireSynchronous(check?.call(machine.check, input)) === false) {
+    return errorReply('BAD_REQUEST', `invalid input: check.${name} returned false`);
+  }
   return validateCallOptions(args.get('once'), args.get('term'));
 }
 
@@ -82,11 +98,19 @@ function versionNotEnabled(context: ValidationContext, name: string, since: numb
     : errorReply('UNKNOWN_OP', `${problem}; it is enabled once every member runs it`);
 }
 
+function commandNotDeployed(name: string, node: number): ErrorReply {
+  return errorReply(
+    'UNKNOWN_OP',
+    `the code on node ${node} lacks the command ${name}, and would stop if it were logged; ` +
+      'deploy the same code on every member, or remove that node',
+  );
+}
+
 function validateEnable(context: ValidationContext, args: Request['args']): ErrorReply | null {
   const { machine, bookkeeping } = context;
-  const [versionArg, state] = [args.get('version'), args.get('state')];
+  const versionArg = args.get('version');
   const version = (versionArg && readUint(versionArg)) ?? 0;
-  if (state) decodeExact(decodeRaw(state));
+  if (args.has('state')) decodeInitialState(args);
   // A majority can create the cluster, so the first version does not wait for every member.
   const highest = bookkeeping.version === 0 ? (machine.version ?? 1) : context.commonVersion();
   if (version >= 1 && version <= Math.max(highest, bookkeeping.version)) return null;

@@ -20,8 +20,11 @@ type Inputs = {
    * skips the heartbeat round. Leases rely on bounded clock drift (thesis §6.4.1).
    */
   ReadIndexRequested: { requestIds: readonly number[]; byLease?: true };
-  /** A TTL is about to expire, so the leader should advance log time (see log-clock.ts). */
-  ExpiryDue: unknown;
+  /**
+   * A TTL is about to expire, so the leader should advance log time (see log-clock.ts). An
+   * application's tests add `skipMs` to the time that has really passed.
+   */
+  ExpiryDue: { skipMs?: number };
   /**
    * A client requested a leadership transfer (thesis §3.10). If `to` is null, the target is the
    * first voter that is ready.

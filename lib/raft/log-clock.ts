@@ -1,4 +1,4 @@
-import type { Proposal } from './input.ts';
+import type { Input, Proposal } from './input.ts';
 import type { Entry } from './log/entry.ts';
 import type { Leader, RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
@@ -55,9 +55,9 @@ export function appendClockBeforeProposals(
  * because the transfer target could not win without the new entry. If the transfer fails,
  * `abortTransfer` appends the entry instead.
  */
-export function onExpiryDue(state: RaftState): void {
+export function onExpiryDue(state: RaftState, input?: Input<'ExpiryDue'>): void {
   if (state.role.name === 'leader' && !state.transfer?.sentTimeoutNow)
-    appendClock(state, state.role);
+    appendClock(state, state.role, input?.skipMs);
 }
 
 /**
@@ -88,9 +88,9 @@ export function trackLeaderClock(
 }
 
 /** Appends a clock entry. The fraction of a millisecond carries over, so rounding loses no time. */
-function appendClock(state: RaftState, leader: Leader): void {
+function appendClock(state: RaftState, leader: Leader, skipMs = 0): void {
   const ms = Math.floor(state.now - state.clockAt);
   state.clockAt += ms;
-  const payload = encodeClock(ms);
+  const payload = encodeClock(ms + skipMs);
   leader.uncommittedBytes += state.log.append(state.hard.term, 'clock', [{ payload }]);
 }

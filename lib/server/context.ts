@@ -1,5 +1,6 @@
 import type { Config } from '../../config/schema.ts';
 import type { NodeIdentity } from '../protocol/peer/envelope.ts';
+import type { Input } from '../raft/input.ts';
 import type { Index, Millis, NodeId } from '../raft/types.ts';
 import type { Endpoints } from '../storage/data-dir/identity.ts';
 import type { LogStore } from '../storage/log-store.ts';
@@ -31,7 +32,7 @@ export type RaftContext = CommonContext & {
   readonly log: LogStore;
   /** The state machine's progress, its snapshot methods, and the nodes whose state differs. */
   readonly stateMachine: Pick<StateMachine, 'applied' | 'rev' | 'copy' | 'install'> &
-    Pick<StateMachine, 'machineName' | 'machineVersion' | 'enabledMachineVersion'> &
+    Pick<StateMachine, 'machineName' | 'machineVersion' | 'enabledMachineVersion' | 'deployment'> &
     DigestMismatches;
   /** True if the state machine is the built-in key-value database. */
   readonly isBuiltInMachine?: boolean;
@@ -41,6 +42,8 @@ export type RaftContext = CommonContext & {
   readonly raftMetrics?: RaftMetrics | undefined;
   /** Records every turn, if present. */
   readonly recorder?: TurnRecorder | null;
+  /** Receives the function with which `raftmq/testing` submits inputs that move log time forward. */
+  readonly onLoopStart?: (submit: (input: Input) => void) => void;
   /** Publishes this node's state to dashboards, if present. */
   readonly reporter?: Reporter;
   /** The endpoints on which this node listens, which it advertises to its peers. */

@@ -11,6 +11,15 @@ const INTERVAL_FRACTION = 0.25;
 const MIN_INTERVAL_MS = 1000;
 const MAX_INTERVAL_MS = 60_000;
 
+/**
+ * A clock entry of an embedded machine fires only a few timers. While more are due, the entries are
+ * requested in bursts, which grow as long as one delays other commands for only a moment.
+ */
+const BURST_MAX = 256;
+const BURST_GROWTH = 4;
+const SHORT_BURST_MS = 50;
+const LONG_BURST_MS = 200;
+
 const NO_LOG_TIME: LogTime = { now: 0, entries: 0, next: null, isTimed: () => false };
 
 type ExpiryContext = Pick<ServiceContext, 'clock' | 'stateMachine'>;
@@ -20,7 +29,7 @@ type ExpiryContext = Pick<ServiceContext, 'clock' | 'stateMachine'>;
  *
  * While any TTL is pending, the scheduler requests an entry when this node becomes leader, when the
  * next expiry is due, and periodically in between, so that little elapsed time is lost if all nodes
- * stop. It requests one entry at a time, so that a leader without a quorum does not fill its log.
+ * stop. It waits for each request to be applied, so that a leader without a quorum does not fill its log.
  */
 export class ExpiryScheduler {
   readonly #context: ExpiryContext;
@@ -37,6 +46,7 @@ export class ExpiryScheduler {
   /** True from the request for a clock entry until one is applied. */
   #isRequested = false;
   #dueAt: Millis = Number.POSITIVE_INFINITY;
+  #burst = { size: 1, startedAt: 0, lastEntryCount: 0 };
 
   constructor(context: ExpiryContext, requestClockEntry: () => void) {
     this.#context = context;
@@ -46,7 +56,10 @@ export class ExpiryScheduler {
     this.#timer = new Timer(context.clock, () => {
       this.#dueAt = Number.POSITIVE_INFINITY;
       this.#isRequested = true;
-      requestClockEntry();
+      const size = this.#nextBurstSize();
+      const lastEntryCount = this.#clockEntryCount + size;
+      this.#burst = { size, startedAt: context.clock.now(), lastEntryCount };
+      for (let i = 0; i < size; i += 1) requestClockEntry();
     });
   }
 
@@ -83,11 +96,24 @@ export class ExpiryScheduler {
     return this.#context.stateMachine.logTime ?? NO_LOG_TIME;
   }
 
+  #nextBurstSize(): number {
+    const { clock, stateMachine } = this.#context;
+    const { next, now } = this.#logTime;
+    if (!stateMachine.deployment || next === null || next > now) return 1;
+    const { size, startedAt } = this.#burst;
+    const elapsedMs = clock.now() - startedAt;
+    if (elapsedMs > LONG_BURST_MS) return Math.ceil(size / BURST_GROWTH);
+    return elapsedMs > SHORT_BURST_MS ? size : Math.min(size * BURST_GROWTH, BURST_MAX);
+  }
+
   #reschedule(): void {
     const { next, now } = this.#logTime;
     const isNeeded = this.#leaderTerm !== null && next !== null && !this.#isRequested;
+    // The rest of a burst normally follows at once, but the core drops requests during a transfer.
+    const { size, lastEntryCount } = this.#burst;
+    const waitMs = size > 1 && this.#clockEntryCount < lastEntryCount ? LONG_BURST_MS : 0;
     const dueAt = isNeeded
-      ? this.#lastEntryAt + entryInterval(next - now)
+      ? this.#lastEntryAt + Math.max(waitMs, entryInterval(next - now))
       : Number.POSITIVE_INFINITY;
     if (dueAt === this.#dueAt) return;
     this.#dueAt = dueAt;

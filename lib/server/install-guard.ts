@@ -19,7 +19,7 @@ export type GuardedStateMachine = StateMachine & {
 /** The members that may use the state. */
 type StateAccess = Omit<
   StateMachine,
-  'machineName' | 'machineVersion' | 'hasSessions' | 'route' | 'close'
+  'machineName' | 'machineVersion' | 'hasSessions' | 'deployment' | 'route' | 'close'
 >;
 
 /**
@@ -37,6 +37,7 @@ class InstallGuard implements GuardedStateMachine {
   readonly machineName: string | undefined;
   readonly machineVersion: number | undefined;
   readonly hasSessions: boolean | undefined;
+  readonly deployment: StateMachine['deployment'];
   declare readonly mayGrow?: (request: Request) => boolean;
   declare readonly isDuplicate?: (request: Request) => boolean;
   declare readonly copy?: NonNullable<StateMachine['copy']>;
@@ -52,6 +53,7 @@ class InstallGuard implements GuardedStateMachine {
     this.machineName = real.machineName;
     this.machineVersion = real.machineVersion;
     this.hasSessions = real.hasSessions;
+    this.deployment = real.deployment;
     // The absence of these methods has a meaning.
     if (real.mayGrow) this.mayGrow = (request) => this.#current.mayGrow?.(request) ?? true;
     if (real.isDuplicate)

@@ -1,11 +1,6 @@
 import { checkDefinition, type Machine } from '../machine/definition.ts';
 import { Campaign, type SimulateOptions, type SimulationResult } from './campaign.ts';
-import {
-  createMachineSystem,
-  explainViolation,
-  type GeneratedCall,
-  type MachineChecks,
-} from './machine-system.ts';
+import { createMachineSystem, type GeneratedCall, type MachineChecks } from './machine-system.ts';
 import type { Prng } from './prng.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 
@@ -69,8 +64,9 @@ export type SimulateMachineOptions<State> = Partial<SimulateOptions> & {
  * Tests a machine from `defineMachine` under crashes, partitions and disk faults. It runs ten seeds
  * unless `seeds` is given.
  *
- * @throws {Error} with the seed, if the invariant fails, a handler throws or is not deterministic,
- * or a snapshot cannot restore the state. Its `cause` is the `SimulationFailure`.
+ * @throws {Error} with the seed, if the invariant fails, a handler throws, is not deterministic or
+ * changes the state before a `Rejection`, or a snapshot cannot restore the state.
+ * Its `cause` is the `SimulationFailure`.
  */
 export async function simulateMachine<State, Commands, Queries>(
   machine: Machine<State, Commands, Queries>,
@@ -83,7 +79,7 @@ export async function simulateMachine<State, Commands, Queries>(
   if (!result.failed) return result;
   const { seed, violation } = result.failed.original;
   throw new Error(
-    `the machine ${machine.name} failed with seed ${seed}: ${explainViolation(violation?.message)}; ` +
+    `the machine ${machine.name} failed with seed ${seed}: ${system.explain(violation?.message ?? '')}; ` +
       `to repeat the run, pass { firstSeed: ${seed}, seeds: 1 }`,
     { cause: result.failed },
   );

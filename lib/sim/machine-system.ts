@@ -1,8 +1,10 @@
-import { inspect, isDeepStrictEqual } from 'node:util';
+import { isDeepStrictEqual } from 'node:util';
 import { MachineAdapter } from '../machine/adapter.ts';
-import { encodeExact } from '../machine/codec/values.ts';
+import { Audit, AuditedAdapter, describeEntry, NONDETERMINISM_ADVICE } from '../machine/audit.ts';
+import { digestNow } from '../machine/codec/digest.ts';
 import type { AnyMachine } from '../machine/definition.ts';
-import { decodeRaw, encodeInput } from '../machine/messages.ts';
+import { encodeInitialState } from '../machine/initial-state.ts';
+import { encodeInput } from '../machine/messages.ts';
 import {
   decodeReply,
   decodeRequest,
@@ -12,11 +14,7 @@ import {
   type Reply,
   type Request,
 } from '../protocol/client/request.ts';
-import type { Raw } from '../protocol/msgpack/raw.ts';
-import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import type { Index } from '../raft/types.ts';
-import type { Applied } from '../storage/state-machine.ts';
-import { checksum } from '../util/checksum.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { createLogger, type Logger, SILENT } from '../util/logger.ts';
 import type { History, Operation } from './history/operation.ts';
@@ -34,61 +32,48 @@ export type MachineChecks = {
 };
 
 type MachineRequest = { readonly op: string; readonly [field: string]: unknown };
-type Log = Map<Index, Entry>;
 
 const SESSIONS_MAX = 10_000;
 const OPEN_SESSION: MachineRequest = { op: 'session.open' };
 
+export type MachineSystem = SystemUnderTest<MachineRequest> & {
+  /** Returns the mistake in the machine that has caused the violation in the last run. */
+  explain(violation: string): string;
+};
+
 /** Makes a machine a system under test. A replay of the committed log is its model. */
-export function createMachineSystem(
-  machine: AnyMachine,
-  checks: MachineChecks,
-): SystemUnderTest<MachineRequest> {
-  const logs = new WeakMap<Plan, Log>();
+export function createMachineSystem(machine: AnyMachine, checks: MachineChecks): MachineSystem {
+  const audits = new WeakMap<Plan, Audit>();
+  let audit = new Audit();
   return {
     openMachine: (_, plan) => {
-      const log = logs.get(plan) ?? new Map();
-      logs.set(plan, log);
-      return new LoggingAdapter(machine, log);
+      audit = audits.get(plan) ?? new Audit();
+      audits.set(plan, audit);
+      return new AuditedAdapter(machine, createOptions(machine, SILENT), audit);
     },
     asking: () => createWorkload(machine, checks),
     checkHistory: (history, plan) =>
       checkRealTime(history.operations) ??
-      checkReplay(machine, checks, history, logs.get(plan) ?? new Map()),
+      checkReplay(machine, checks, history, audits.get(plan) ?? new Audit()),
     digest: (stateMachine) => {
       const { state, bookkeeping } = stateMachine as MachineAdapter;
-      return `${encodeExact(state, 'state').reduce((sum, chunk) => checksum(chunk, sum), bookkeeping.outcomeSum)}`;
+      return `${digestNow(state).sum} ${bookkeeping.outcomeSum}`;
     },
+    // A handler that throws can fail another check first, such as the one for progress.
+    explain: (violation) =>
+      checkReplay(machine, checks, { operations: [] }, audit) ?? explainViolation(violation),
   };
 }
 
 /** Adds the likely cause to the simulator's report that the states of two nodes differ. */
-export function explainViolation(message = ''): string {
+function explainViolation(message: string): string {
   const [, index] = /state machines differ at applied index (\d+)/.exec(message) ?? [];
   if (index === undefined) return message;
-  return (
-    `a handler is not deterministic: the states of two nodes differ after entry ${index}. ` +
-    'Use context.now and context.random() instead of Date and Math.random()'
-  );
+  return `a handler is not deterministic: the states of two nodes differ after entry ${index}. ${NONDETERMINISM_ADVICE}`;
 }
 
 function createOptions({ version = 1 }: AnyMachine, logger: Logger) {
   return { logger, sessionsMax: SESSIONS_MAX, commonVersion: () => version };
-}
-
-/** Keeps the entries that it applies, for the replay. */
-class LoggingAdapter extends MachineAdapter {
-  readonly #log: Log;
-
-  constructor(machine: AnyMachine, log: Log) {
-    super(machine, createOptions(machine, SILENT));
-    this.#log = log;
-  }
-
-  override apply(entries: readonly Entry[]): readonly Applied[] {
-    for (const entry of entries) this.#log.set(entry.index, entry);
-    return super.apply(entries);
-  }
 }
 
 function createWorkload(
@@ -100,7 +85,7 @@ function createWorkload(
     op: 'machine.enable',
     machine: machineName,
     version,
-    state: encodeExact(machine.initial(), 'state'),
+    ...encodeInitialState(machine.initial()),
   };
   const sessions = new SharedSessions<MachineRequest>(OPEN_SESSION, ({ op }) => op === 'call');
   let isEnabled = false;
@@ -162,10 +147,11 @@ function checkRealTime(operations: readonly Operation<MachineRequest>[]): string
 function checkReplay(
   machine: AnyMachine,
   { invariant }: MachineChecks,
-  { operations }: History<MachineRequest>,
-  log: Log,
+  { operations }: Pick<History<MachineRequest>, 'operations'>,
+  audit: Audit,
 ): string | null {
-  let failure: string | null = null;
+  let failure = audit.findMistake();
+  if (failure !== null) return failure;
   const logger = createLogger((level, event, { handler, reason }) => {
     if (level === 'error' && event === 'handler.failed') failure ??= `${handler} threw: ${reason}`;
   });
@@ -175,7 +161,7 @@ function checkReplay(
     const index = indexOf(operation);
     if (index !== null) byIndex.set(index, [...(byIndex.get(index) ?? []), operation]);
   }
-  for (let entry = log.get(1); entry !== undefined; entry = log.get(entry.index + 1)) {
+  for (const entry of audit.entries()) {
     const reply = model.apply([entry])[0]?.reply ?? null;
     for (const { ask, answer } of byIndex.get(entry.index) ?? []) {
       const { op, ...args } = ask;
@@ -188,10 +174,7 @@ function checkReplay(
     if (model.enabledMachineVersion > 0) failure ??= checkInvariant(invariant, model.state);
     if (failure !== null) return `after ${describeEntry(entry)}: ${failure}`;
   }
-  const failedQuery = operations.find(
-    ({ answer }) => answer.kind === 'rejected' && answer.code === 'FAILED',
-  );
-  return failedQuery ? `query ${failedQuery.ask['name']} threw` : null;
+  return audit.failedQuery;
 }
 
 function isSameReply(expected: Reply | ErrorReply | null, actual: object): boolean {
@@ -205,14 +188,4 @@ function checkInvariant(invariant: MachineChecks['invariant'], state: unknown): 
   } catch (error) {
     return `the invariant does not hold: ${describeException(error).reason}`;
   }
-}
-
-function describeEntry(entry: Entry): string {
-  const request = entry.kind === 'command' ? decodeRequest(payloadOf(entry)) : null;
-  const args =
-    request && 'args' in request ? [request.args.get('name'), request.args.get('input')] : [];
-  const words = args
-    .filter((arg) => arg !== undefined)
-    .map((arg: Raw) => inspect(decodeRaw(arg), { breakLength: Infinity }));
-  return words.length === 0 ? `entry ${entry.index}` : `entry ${entry.index} (${words.join(', ')})`;
 }

@@ -108,6 +108,9 @@ export interface StateMachine {
   /** Internal: lets the node measure and reclaim the space of the built-in database. */
   readonly managedStorage?: ManagedStorage | undefined;
 
+  /** Internal: connects a machine from `defineMachine` to the handshake and to `status`. */
+  readonly deployment?: Deployment | undefined;
+
   /** Serves a read from the current state. */
   read(request: Request): Reply | ErrorReply;
 
@@ -146,6 +149,19 @@ export interface StateMachine {
   install?(content: AsyncIterable<Uint8Array>): Promise<void>;
 
   close(): Promise<void>;
+}
+
+export interface Deployment {
+  /** The hashes of the names of the commands, for the handshake. */
+  readonly commands: Uint8Array | undefined;
+  /** Why the last snapshot could not be encoded, or null. */
+  readonly snapshotProblem: string | null;
+  /** Why the last trial of `upgrade` failed, or null. */
+  readonly upgradeProblem: string | null;
+  /** Receives the machine version of a peer, and its commands if it reports them. */
+  onPeerCommands(peer: NodeId, version: number, commands: Uint8Array | undefined): void;
+  /** Returns whether a node that stops gracefully should take a snapshot first. */
+  needsSnapshot(): boolean;
 }
 
 /** The amount of work after which `apply` should return, so that heartbeats are not delayed. */

@@ -10,10 +10,16 @@ import type { Replica } from '../../streams/embed/types.ts';
 import { type RunningNode, runNode } from '../../streams/run-node.ts';
 import { freePorts } from '../cli/bench/ports.ts';
 import { type Client, connect } from '../client/client.ts';
+import type { AdapterOptions, MachineAdapter } from '../machine/adapter.ts';
+import { Audit, AuditedAdapter } from '../machine/audit.ts';
 import { type AnyMachine, checkDefinition, type Machine } from '../machine/definition.ts';
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { createConfig } from '../server/create-config.ts';
+import { describeValue } from '../util/describe-value.ts';
 import { ConfigError } from '../util/errors.ts';
+import type { Logger } from '../util/logger.ts';
+import { SerialQueue } from '../util/serial-queue.ts';
+import { advanceLogTime, stateMachineOf } from './advance.ts';
 import { MistakeDetector } from './mistakes.ts';
 
 export type TestClusterOptions = {
@@ -32,6 +38,8 @@ export type DatabaseNode = RunningNode & { readonly id: number };
 const SIZE_MAX = 9;
 const READY_TIMEOUT_MS = 20_000;
 const POLL_MS = 5;
+const FOLLOWER_WAIT_MS = 1000;
+const ADVANCE_MS_MAX = 2 ** 45;
 const FAST_SETTINGS = { 'raft.heartbeat': 15, 'raft.election': [80, 160], 'log.level': 'error' };
 
 /**
@@ -49,7 +57,7 @@ export async function testCluster({
 }: TestClusterOptions & { readonly machine?: object } = {}): Promise<TestCluster<TestNode>> {
   if (!Number.isInteger(size) || size < 1 || size > SIZE_MAX) {
     throw new ConfigError([
-      `testCluster: size must be an integer from 1 to ${SIZE_MAX}, but it is ${size}`,
+      `testCluster: size must be an integer from 1 to ${SIZE_MAX}, but it is ${describeValue(size)}`,
     ]);
   }
   const definition = machine === undefined ? null : checkDefinition(machine);
@@ -64,6 +72,7 @@ export async function testCluster({
   try {
     await Promise.all(nodes.map(({ id }) => cluster.start(id)));
     await cluster.leader();
+    await Promise.all(cluster.nodes.map((node) => node.ready));
   } catch (error) {
     await cluster.close().catch(() => {}); // The first error is the cause.
     throw error;
@@ -71,7 +80,7 @@ export async function testCluster({
   return cluster;
 }
 
-type TestNode = Pick<DatabaseNode, 'id' | 'closed' | 'stop'>;
+type TestNode = Pick<DatabaseNode, 'id' | 'closed' | 'stop'> & { readonly ready?: Promise<void> };
 
 /** A running test cluster. Close it, or declare it with `await using`. */
 class TestCluster<Node extends TestNode> {
@@ -84,7 +93,12 @@ class TestCluster<Node extends TestNode> {
   readonly #config: Config;
   readonly #machine: AnyMachine | null;
   readonly #running = new Map<number, Promise<TestNode>>();
+  /** The latest process of each node, and its adapter if it runs a machine. */
+  readonly #processes = new Map<number, RunningNode>();
+  readonly #adapters = new Map<number, MachineAdapter>();
   readonly #mistakes = new MistakeDetector();
+  readonly #audit = new Audit();
+  readonly #advances = new SerialQueue();
   #closed: Promise<void> | null = null;
 
   constructor(config: Config, machine: AnyMachine | null) {
@@ -136,10 +150,29 @@ class TestCluster<Node extends TestNode> {
   }
 
   /**
+   * Moves log time forward, and resolves when the timers and TTLs that became due have run on the
+   * running nodes. Sessions and leases expire too, as if their clients had paused for that long.
+   */
+  async advance(ms: number): Promise<void> {
+    if (!(typeof ms === 'number' && ms >= 0 && ms <= ADVANCE_MS_MAX)) {
+      throw new RangeError(`advance requires 0 to 2^45 ms, but got ${describeValue(ms)}`);
+    }
+    const findLeader = async () => this.#processes.get((await this.leader()).id) as RunningNode;
+    const { applied } = stateMachineOf(
+      await this.#advances.run(() => advanceLogTime(findLeader, ms)),
+    );
+    const isBehind = ([id, node]: [number, RunningNode]): boolean =>
+      this.#running.has(id) && stateMachineOf(node).applied < applied;
+    const deadline = performance.now() + FOLLOWER_WAIT_MS;
+    do await sleep(1);
+    while ([...this.#processes].some(isBehind) && performance.now() < deadline);
+  }
+
+  /**
    * Stops all nodes and deletes their data.
    *
-   * @throws {Error} if a node has failed, a handler was not deterministic, or the state could not be
-   * stored in a snapshot.
+   * @throws {Error} if a node has failed, a handler was not deterministic or changed the state before
+   * it threw, a query changed the state, or the state could not be stored in a snapshot.
    */
   close(): Promise<void> {
     this.#closed ??= this.#close();
@@ -154,20 +187,15 @@ class TestCluster<Node extends TestNode> {
     await this.client.close();
     await Promise.allSettled([...this.#running.keys()].map((id) => this.stop(id)));
     await rm(this.#config.data, { recursive: true, force: true });
-    this.#mistakes.throwFirst();
+    this.#mistakes.throwFirst(this.#audit.findMistake(this.#adapters));
   }
 
   async #startNode(id: number, machine: AnyMachine | null): Promise<TestNode> {
     const config = this.#config;
     const logger = this.#mistakes.watchLog(createStderrLogger(config, id));
     const node = machine
-      ? await startReplica(machine, {
-          config,
-          id,
-          logger,
-          onDigest: this.#mistakes.watchDigests(id, logger),
-        })
-      : { ...(await runNode(config, id, logger)), id };
+      ? await this.#startReplica(id, machine, logger)
+      : await this.#startDatabase(id, logger);
     // A test may also end a node with its own `stop` or `leave`.
     const forget = () => this.#running.delete(id);
     node.closed.then(forget, (error: unknown) => {
@@ -176,6 +204,28 @@ class TestCluster<Node extends TestNode> {
     });
     this.nodes[id - 1] = node as TestNode as Node;
     return node;
+  }
+
+  async #startDatabase(id: number, logger: Logger): Promise<DatabaseNode> {
+    const node = await runNode(this.#config, id, logger);
+    this.#processes.set(id, node);
+    return { ...node, id };
+  }
+
+  async #startReplica(id: number, machine: AnyMachine, logger: Logger): Promise<TestNode> {
+    const onDigest = this.#mistakes.watchDigests(id, logger);
+    const createAdapter = (options: AdapterOptions): MachineAdapter => {
+      const adapter = new AuditedAdapter(machine, { ...options, onDigest }, this.#audit);
+      this.#adapters.set(id, adapter);
+      return adapter;
+    };
+    const { replica, node } = await startReplica(
+      machine,
+      { config: this.#config, id, logger },
+      createAdapter,
+    );
+    this.#processes.set(id, node);
+    return replica;
   }
 
   #checkId(id: number): void {

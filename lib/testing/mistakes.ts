@@ -9,6 +9,7 @@ const FAILING_EVENTS: ReadonlySet<string> = new Set([
   'state.unsupported',
   'machine.nondeterministic',
   'database.differs',
+  'upgrade.failed',
 ]);
 
 /** Collects errors that must fail a test although the cluster keeps running, such as divergence. */
@@ -21,7 +22,10 @@ export class MistakeDetector {
     this.#first ??= { error };
   }
 
-  throwFirst(): void {
+  /** @param cause the result of the audit, which explains a divergence better than the nodes can. */
+  throwFirst(cause: string | null): void {
+    if (cause !== null && (!this.#first || !cause.startsWith('a handler is not')))
+      throw new Error(cause);
     if (this.#first) throw this.#first.error;
   }
 

@@ -54,7 +54,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     term:
       'stepped down as leader of term {term}: ' +
       'leadership was transferred, or other nodes did not receive its heartbeats in time',
-    disk: 'stepped down as leader of term {term}: the disk has stalled',
+    disk:
+      'stepped down as leader of term {term}: the disk has stalled, or other work of this ' +
+      'process occupies the thread pool of Node.js (see UV_THREADPOOL_SIZE)',
     replication:
       'stepped down as leader of term {term}: its messages did not reach a quorum; ' +
       'check that this node can connect to the peer ports of the other nodes',
@@ -262,13 +264,30 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'handler.failed':
     '{handler} threw at entry {index}: {reason}. Changes that it made before are kept; ' +
     'to reject a call, throw a Rejection before changing the state',
+  'handler.interrupted':
+    'the previous process ended while {handler} was running at entry {index}. That entry runs again ' +
+    'now. If the process ends again, deploy code in which this handler rejects its input',
+  'result.large':
+    '{handler} returned {result}, and every node encodes each result, also when it replays its log; ' +
+    'if the caller does not need it, return nothing',
+  'replay.unchecked':
+    'cannot write checksums to {path}, so a replay after a crash may go unchecked: {reason}',
+  'machine.commands':
+    'the code on node {peer} lacks the commands {commands}, so they are rejected until every member ' +
+    'has them; to add a command node by node, raise `version` and list the command in `since`',
+  'upgrade.failed':
+    'machine version {version} is not enabled, because upgrade fails on a copy of the state: ' +
+    '{reason}. Deploy corrected code, or return to the previous code',
+  'state.slow':
+    'encoding the state took {ms} ms, during which commands wait, and they time out after 5 s by ' +
+    'default; make the state smaller, or raise timeoutMs',
   'work.failed':
     'the work of whileLeader failed in term {term}, and restarts in a second: {reason}',
   'machine.version': 'machine version {version} is in effect',
   'machine.nondeterministic':
     'a handler is not deterministic: the state or a result after entry {index} differs from that ' +
     'of node {peer}. Use context.now and context.random() instead of Date and Math.random(), ' +
-    'and keep all data in the state',
+    'keep all data in the state, and do not change the state in a query or a view',
   'state.unsupported':
     'no snapshot can be taken after entry {index}, so the log keeps growing: {reason}',
   'operation.reserved':

@@ -4,19 +4,35 @@
  */
 import {
   asapScheduler,
+  catchError,
+  concatWith,
   connect,
+  defer,
   distinctUntilChanged,
+  EMPTY,
+  endWith,
+  filter,
+  from,
+  ignoreElements,
   map,
   merge,
   type Observable,
   observeOn,
+  repeat,
+  shareReplay,
   skip,
+  switchMap,
   take,
+  takeUntil,
+  timer,
 } from 'rxjs';
+import type { MachineAdapter } from '../../lib/machine/adapter.ts';
 import { decodeExact, encodeExact } from '../../lib/machine/codec/values.ts';
 import { isVoter } from '../../lib/raft/membership/quorum.ts';
 import { committedConfiguration } from '../../lib/raft/state/configurations.ts';
 import type { RaftStatus } from '../../lib/raft/state/status.ts';
+import { describeException } from '../../lib/util/describe-exception.ts';
+import type { Logger } from '../../lib/util/logger.ts';
 import type { ReplicaMember, RoleState } from './types.ts';
 
 export function observeRole(status$: Observable<RaftStatus>): Observable<RoleState> {
@@ -40,6 +56,62 @@ export function observeMembers(
     ),
     distinctUntilChanged((a, b) => JSON.stringify(a) === JSON.stringify(b)),
     afterTurn,
+  );
+}
+
+/**
+ * Emits the state for views: only once the node is ready, and always in the shape that this node's
+ * code expects. It completes with `changed$`.
+ */
+export function observeState(
+  adapter: MachineAdapter,
+  ready: Promise<void>,
+  changed$: Observable<void>,
+  logger: Logger,
+): Observable<unknown> {
+  const ready$ = from(ready).pipe(
+    catchError(() => EMPTY),
+    shareReplay(1),
+  );
+  // This makes a subscription right after `await node.ready` emit synchronously.
+  ready$.subscribe();
+  const upgraded$ = observeUpgraded(adapter, changed$, logger);
+  const current$ = changed$.pipe(map(() => adapter.state));
+  return ready$.pipe(
+    switchMap(() => changed$),
+    map(() => adapter.needsUpgrade),
+    distinctUntilChanged(),
+    switchMap((needsUpgrade) => (needsUpgrade ? upgraded$ : current$)),
+  );
+}
+
+/** Commands wait while the state is copied, so copies take at most a tenth of the time. */
+const COPY_COOLDOWN_FACTOR = 9;
+
+/** Emits upgraded copies of the state, while the other members hold this node's version back. */
+function observeUpgraded(
+  adapter: MachineAdapter,
+  changed$: Observable<void>,
+  logger: Logger,
+): Observable<unknown> {
+  const version = adapter.machineVersion;
+  let last = { index: 0, startedAt: 0 };
+  const untilNextCopy = (): Observable<unknown> =>
+    timer(COPY_COOLDOWN_FACTOR * (performance.now() - last.startedAt)).pipe(
+      ignoreElements(),
+      concatWith(changed$.pipe(filter(() => adapter.applied !== last.index))),
+    );
+  return defer(() => {
+    last = { index: adapter.applied, startedAt: performance.now() };
+    return adapter.previewUpgrade(version);
+  }).pipe(
+    catchError((error: unknown) => {
+      logger.error('upgrade.failed', { version, ...describeException(error) });
+      return EMPTY;
+    }),
+    repeat({ delay: untilNextCopy }),
+    takeUntil(changed$.pipe(ignoreElements(), endWith(null))),
+    shareReplay({ bufferSize: 1, refCount: true }),
   );
 }
 

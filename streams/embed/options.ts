@@ -1,23 +1,32 @@
 import type { Config } from '../../config/schema.ts';
 import { createConfig } from '../../lib/server/create-config.ts';
+import { describeValue } from '../../lib/util/describe-value.ts';
 import { ConfigError } from '../../lib/util/errors.ts';
 import { formatLogMessage, formatLogValue } from '../../lib/util/log-messages.ts';
 import { createLogger, type Logger, type LogLevel } from '../../lib/util/logger.ts';
 import type { MemberOptions } from '../join.ts';
 import type { ReplicateOptions } from './types.ts';
+import { reword } from './wording.ts';
 
 const OPTION_NAMES = 'id data members listen join http settings logger signal'.split(' ');
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
 /**
- * Converts the options of `replicate` to those of a node.
+ * Converts the options of `replicate` or `startNode` to those of a node.
  *
+ * @param machineName null for the key-value database.
  * @throws {ConfigError} if an option or a setting is invalid.
  */
-export function resolveOptions(machineName: string, options: ReplicateOptions): MemberOptions {
-  checkOptions(options);
+export function resolveOptions(
+  machineName: string | null,
+  options: ReplicateOptions,
+): MemberOptions {
+  const problems = checkOptions(options);
+  const caller = machineName === null ? 'startNode' : 'replicate';
+  if (problems.length > 0) throw new ConfigError(problems.map((text) => `${caller}: ${text}`));
   const { id, data, settings = {}, signal } = options;
-  const addresses = 'members' in options ? options.members : { [id]: options.listen };
+  const { members, listen, join: seeds } = options as AnyOptions;
+  const addresses = members ?? { [id]: String(listen) };
   const http =
     options.http && (options.http.includes('://') ? options.http : `http://${options.http}`);
   const nodes = Object.entries(addresses).map(([key, address]) => ({
@@ -26,57 +35,101 @@ export function resolveOptions(machineName: string, options: ReplicateOptions): 
     ...(http && Number(key) === id && { http }),
   }));
   const hasLevel = 'log.level' in settings || 'log' in settings;
-  const defaults = { cluster: machineName, ...(!hasLevel && { 'log.level': 'warn' }) };
+  const defaults = {
+    ...(machineName && { cluster: machineName }),
+    ...(!hasLevel && { 'log.level': 'warn' }),
+  };
   const config = createConfig({ ...defaults, ...settings, data, nodes });
-  if (config.runtime !== 'async') {
-    fail('runtime must be async, because handlers and views cannot be passed to another thread');
+  if (machineName !== null && config.runtime !== 'async') {
+    throw new ConfigError([
+      'replicate: runtime must be async, because handlers and views cannot be passed to another thread',
+    ]);
   }
-  const join =
-    'join' in options ? options.join.map((address) => toEndpoints(address).client) : null;
+  const join = seeds?.map((address) => toEndpoints(address).client) ?? null;
   return { config, id, join, signal, logger: options.logger ?? createStderrLogger(config, id) };
 }
 
-function checkOptions(options: ReplicateOptions): void {
-  const unknown = Object.keys(options ?? {}).find((name) => !OPTION_NAMES.includes(name));
-  if (unknown !== undefined)
-    fail(`the option ${unknown} is unknown; use ${OPTION_NAMES.join(', ')}`);
-  if (!Number.isInteger(options?.id))
-    fail(`id must be an integer, but it is ${formatLogValue(options?.id)}`);
-  if (typeof options.data !== 'string') fail('data must be the path of a directory');
-  const { members, listen, join } = options as {
-    members?: object;
-    listen?: string;
-    join?: unknown;
-  };
-  if (members !== undefined && listen === undefined && join === undefined) {
-    if (options.id in members) return;
-    fail(
-      `members has no address for node ${options.id}; to add a node, use listen and join instead`,
-    );
+type AnyOptions = Omit<ReplicateOptions, 'members' | 'listen' | 'join'> & {
+  readonly members?: Readonly<Record<string, string>>;
+  readonly listen?: string;
+  readonly join?: readonly string[];
+};
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+function checkOptions(options: AnyOptions): readonly string[] {
+  if (!isObject(options))
+    return [`the options must be an object, but they are ${describeValue(options)}`];
+  const { id, data, http, settings, logger, signal } = options;
+  const expect = (isValid: boolean, name: keyof AnyOptions, expected: string): string | false =>
+    !isValid && `${name} must be ${expected}, but it is ${describeValue(options[name])}`;
+  return [
+    ...Object.keys(options).map(
+      (name) =>
+        !OPTION_NAMES.includes(name) &&
+        `the option ${name} is unknown; use ${OPTION_NAMES.join(', ')}`,
+    ),
+    expect(Number.isInteger(id) && id >= 1, 'id', 'an integer of at least 1'),
+    expect(typeof data === 'string' && data !== '', 'data', 'the path of a directory'),
+    expect(!http || typeof http === 'string', 'http', 'a string such as "127.0.0.1:7400"'),
+    expect(settings === undefined || isObject(settings), 'settings', 'an object'),
+    expect(
+      logger == null || LEVELS.every((level) => typeof logger[level] === 'function'),
+      'logger',
+      'an object with the functions debug, info, warn and error',
+    ),
+    expect(
+      signal == null || typeof signal.throwIfAborted === 'function',
+      'signal',
+      'an AbortSignal',
+    ),
+    ...checkMembership(options),
+  ].filter((problem) => problem !== false);
+}
+
+function checkMembership({ id, members, listen, join }: AnyOptions): readonly (string | false)[] {
+  if (isObject(members) && listen === undefined && join === undefined) {
+    return [
+      Number.isInteger(id) &&
+        !(id in members) &&
+        `members has no address for node ${id}; to add a node, use listen and join instead`,
+      ...Object.entries(members).map(([key, address]) =>
+        /^0*[1-9]\d*$/.test(key)
+          ? checkAddress(address, `members[${key}]`)
+          : `the keys of members must be node IDs from 1, but one is ${describeValue(key)}`,
+      ),
+    ];
   }
   if (members !== undefined || listen === undefined || !Array.isArray(join) || join.length === 0) {
-    fail('give either members, to create a cluster, or listen and a join list, to join one');
+    return ['give either members, to create a cluster, or listen and a join list, to join one'];
   }
+  return [
+    checkAddress(listen, 'listen'),
+    ...join.map((address, i) => checkAddress(address, `join[${i}]`)),
+  ];
+}
+
+const ADDRESS = /^(\[[^\]]+\]|[^\s:/]+):(\d{1,5})$/;
+
+function checkAddress(address: string, name: string): string | false {
+  const port = Number(ADDRESS.exec(address)?.[2]);
+  return (
+    !(port >= 1 && port <= 65_533) &&
+    `${name}: ${describeValue(address)} is not an address; use HOST:PORT, such as 10.0.0.1:7100`
+  );
 }
 
 function toEndpoints(address: string): { peer: string; client: string; events: string } {
-  const [, host, digits] = /^(\[[^\]]+\]|[^\s:/]+):(\d{1,5})$/.exec(address) ?? [];
-  const port = Number(digits);
-  if (!(port >= 1 && port <= 65_533)) {
-    fail(`${JSON.stringify(address)} is not an address; use HOST:PORT, such as 10.0.0.1:7100`);
-  }
-  const endpoint = (offset: number): string => `tcp://${host}:${port + offset}`;
+  const [, host, port] = ADDRESS.exec(address) ?? [];
+  const endpoint = (offset: number): string => `tcp://${host}:${Number(port) + offset}`;
   return { peer: endpoint(0), client: endpoint(1), events: endpoint(2) };
-}
-
-function fail(problem: string): never {
-  throw new ConfigError([`replicate: ${problem}`]);
 }
 
 export function createStderrLogger({ log }: Config, node: number): Logger {
   return createLogger((level, event, { stack, ...fields }) => {
     if (LEVELS.indexOf(level) < LEVELS.indexOf(log.level)) return;
-    const { text, rest } = formatLogMessage(event, fields);
+    const { text: original, rest } = formatLogMessage(event, fields);
+    const text = reword(original);
     if (log.format === 'json') {
       const line = { level, time: new Date(), node, event, msg: text, ...fields, stack };
       return console.error(JSON.stringify(line));

@@ -15,26 +15,16 @@ export type ReplicaMember = { readonly id: number; readonly role: 'voter' | 'lea
 /** One term of leadership. `signal` aborts when the node learns that the term is over, or stops. */
 export type Leadership = { readonly term: number; readonly signal: AbortSignal };
 
-/** A node that replicates a machine in this process. Its Observables complete when it stops. */
-export type Replica<State, Commands, Queries> = Remote<Commands, Queries> & {
+/** A node that runs in this process. */
+export type EmbeddedNode = {
   readonly id: number;
-  /**
-   * Observes this node's state. It emits a copy of the view immediately, and whenever the view
-   * changes. It may skip states, and may lag behind the leader.
-   */
-  select<View>(view: (state: State) => View): Observable<View>;
-  /** Emits the current role, and then each change. */
-  readonly role$: Observable<RoleState>;
-  /** Emits the committed members, and then each change. */
-  readonly members$: Observable<readonly ReplicaMember[]>;
-  /**
-   * Runs `work` in each term in which this node leads. If it fails, it runs again a second later.
-   *
-   * @returns a function that aborts the work and stops starting it.
-   */
-  whileLeader(work: (leadership: Leadership) => Promise<void> | void): () => void;
-  /** A client of this node, for `status`, `members`, `transfer` and other cluster operations. */
+  /** A client of this node. It is closed when the node stops. */
   readonly client: Client;
+  /**
+   * Resolves once the node has applied everything that was committed when it started, which needs a
+   * majority. Rejects if the node stops first.
+   */
+  readonly ready: Promise<void>;
   /** Resolves once the node has stopped or was removed. Rejects with the cause if it fails. */
   readonly closed: Promise<void>;
   /** Stops the node. It remains a member, and a leader first transfers leadership. */
@@ -42,6 +32,39 @@ export type Replica<State, Commands, Queries> = Remote<Commands, Queries> & {
   /** Removes the node from the cluster permanently, and stops it. */
   leave(): Promise<void>;
 };
+
+type StateOf<T> = T extends { initial(): infer State; commands: unknown } ? State : T;
+type CommandsOf<T> = T extends { commands: infer Commands } ? Commands : unknown;
+type QueriesOf<T> = T extends { queries?: infer Queries } ? Queries : unknown;
+
+/**
+ * A node that replicates a machine in this process. Its Observables complete when it stops. Name
+ * its type as `Replica<typeof machine>`, or by the types of the state, the commands and the queries.
+ */
+export type Replica<
+  State,
+  Commands = CommandsOf<State>,
+  Queries = QueriesOf<State>,
+> = EmbeddedNode &
+  Remote<Commands, Queries> & {
+    /**
+     * Observes this node's state. It emits a copy of the view once the node is ready, and whenever the
+     * view changes. It may skip states, and may lag behind the leader.
+     */
+    select<View>(view: (state: StateOf<State>) => View): Observable<View>;
+    /** The same, for code that is generic in the state. */
+    select<View, Seen extends State>(view: (state: Seen) => View): Observable<View>;
+    /** Emits the current role, and then each change. */
+    readonly role$: Observable<RoleState>;
+    /** Emits the committed members, and then each change. */
+    readonly members$: Observable<readonly ReplicaMember[]>;
+    /**
+     * Runs `work` in each term in which this node leads. If it fails, it runs again a second later.
+     *
+     * @returns a function that aborts the work and stops starting it.
+     */
+    whileLeader(work: (leadership: Leadership) => Promise<void> | void): () => void;
+  };
 
 /** An address is `HOST:PORT`. Peers use PORT, clients PORT + 1, and events PORT + 2. */
 export type ReplicateOptions = {

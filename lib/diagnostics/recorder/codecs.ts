@@ -319,6 +319,6 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
     index: is.number,
     ok: is.boolean,
   }),
-  ExpiryDue: is.record({}),
+  ExpiryDue: is.record<{ skipMs?: number }>({ skipMs: is.trailing(is.safeUint) }),
   LinkChanged: is.record({ peer: is.number, up: is.boolean }),
 });

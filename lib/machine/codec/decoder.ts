@@ -1,14 +1,39 @@
 import { unpack } from '../../protocol/msgpack/decode.ts';
+import { type Layout, LOCKS, STEP_OBJECTS } from './layout.ts';
 import { TAG, TYPED_ARRAYS } from './tags.ts';
 
 /** A container whose children are being decoded. */
 type Frame = { readonly tag: number; readonly target: object; remaining: number; key: unknown };
+
+/** The memory that a binary value shares with others. */
+type Placement = { readonly buffer: ArrayBuffer; readonly offset: number };
 
 /** Decodes the chunks of an `ExactEncoder`. It validates them, since a client may send them. */
 export class ExactDecoder {
   readonly #root: unknown[] = [];
   readonly #stack: Frame[] = [{ tag: TAG.array, target: this.#root, remaining: 1, key: null }];
   readonly #objects: object[] = [];
+  readonly #placements = new Map<number, Placement>();
+
+  /** Allocates shared memory. Call it before the first chunk. */
+  share(memories: Layout['memories']): void {
+    for (const { bytes, views } of memories) {
+      const { buffer } = new Uint8Array(bytes as Uint8Array);
+      for (let i = 0; i < views.length; i += 2) {
+        this.#placements.set(views[i] as number, { buffer, offset: views[i + 1] as number });
+      }
+    }
+  }
+
+  /** Freezes and seals objects in steps. Call it after the last chunk. */
+  *lock(locked: Layout['locked']): Generator<undefined, void> {
+    for (const lock of LOCKS) {
+      for (const [count, id] of locked[lock].entries()) {
+        (Object[lock] as (value: unknown) => void)(this.#objects[id]);
+        if ((count + 1) % STEP_OBJECTS === 0) yield;
+      }
+    }
+  }
 
   /** @throws {TypeError} if the chunk is malformed. */
   addChunk(chunk: Uint8Array): void {
@@ -62,7 +87,10 @@ export class ExactDecoder {
         check(typeof content === 'number' && content in this.#objects);
         return this.#objects[content];
       default: {
-        const object = createObject(tag, content);
+        const object =
+          tag === TAG.binary
+            ? createBinary(content, this.#placements.get(this.#objects.length))
+            : createObject(tag, content);
         this.#objects.push(object);
         return object;
       }
@@ -76,19 +104,29 @@ function createObject(tag: number, content: unknown): object {
   if (tag === TAG.map) return new Map();
   if (tag === TAG.set) return new Set();
   if (tag === TAG.objectWithoutPrototype) return Object.create(null);
-  if (tag === TAG.date && typeof content === 'number') return new Date(content);
-  check(tag === TAG.binary && Array.isArray(content));
+  check(tag === TAG.date && typeof content === 'number');
+  return new Date(content);
+}
+
+type ViewType = {
+  new (buffer: ArrayBuffer, offset: number, length: number): object;
+  readonly BYTES_PER_ELEMENT?: number;
+};
+
+function createBinary(content: unknown, placement: Placement | undefined): object {
+  check(Array.isArray(content));
   const [type, bytes] = content;
   check(bytes instanceof Uint8Array);
-  const { buffer } = new Uint8Array(bytes);
+  const { buffer, offset } = placement ?? { buffer: new ArrayBuffer(bytes.length), offset: 0 };
+  check(offset + bytes.length <= buffer.byteLength);
+  new Uint8Array(buffer).set(bytes, offset);
   if (type === 'ArrayBuffer') return buffer;
-  if (type === 'Buffer') return Buffer.from(buffer);
+  if (type === 'Buffer') return Buffer.from(buffer, offset, bytes.length);
   check(typeof type === 'string' && Object.hasOwn(TYPED_ARRAYS, type));
-  const View: new (buffer: ArrayBuffer) => object = TYPED_ARRAYS[type as keyof typeof TYPED_ARRAYS];
-  check(
-    buffer.byteLength % ('BYTES_PER_ELEMENT' in View ? Number(View.BYTES_PER_ELEMENT) : 1) === 0,
-  );
-  return new View(buffer);
+  const View: ViewType = TYPED_ARRAYS[type as keyof typeof TYPED_ARRAYS];
+  const size = View.BYTES_PER_ELEMENT ?? 1;
+  check(bytes.length % size === 0 && offset % size === 0);
+  return new View(buffer, offset, bytes.length / size);
 }
 
 function attach(parent: Frame, value: unknown): void {

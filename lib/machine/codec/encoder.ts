@@ -1,23 +1,33 @@
+import { types } from 'node:util';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { UnsupportedValueError } from '../../util/errors.ts';
-import { TAG, TYPED_ARRAYS } from './tags.ts';
+import { findBuiltIn } from './built-ins.ts';
+import { findLock, type LayoutRecorder, type Lock } from './layout.ts';
+import {
+  findBinaryLoss,
+  hasNamedProperty,
+  hasOwnAttributes,
+  LISTED_ARRAY_LENGTH_MAX,
+} from './losses.ts';
+import { TAG } from './tags.ts';
 
 /** The size of a chunk. Encoding one takes a few milliseconds. */
 const CHUNK_TOKENS = 8192;
 const CHUNK_BYTES = 1 << 20;
-/** Listing the keys of a longer array, to find properties that are not elements, costs too much. */
-const INSPECTED_ARRAY_LENGTH_MAX = 256;
 /** Growing a larger map would block the event loop while its entries are rehashed. */
 const IDS_PER_MAP = 1 << 19;
 const PATH_STEPS_MAX = 12;
 const HOLE = Symbol('hole');
 
-const BINARY_TYPES: ReadonlyMap<unknown, string> = new Map(
-  Object.entries({ ...TYPED_ARRAYS, Buffer, ArrayBuffer }).map(([name, type]) => [
-    type.prototype,
-    name,
-  ]),
-);
+/** The tags of consecutive tokens, and their values. */
+export type Tokens = readonly [tags: readonly number[], values: readonly unknown[]];
+
+export type EncoderOptions = {
+  /** Rejects whatever decoding would lose even with the layout. Otherwise it is dropped. */
+  readonly isState?: boolean;
+  /** Receives the shared memory of the value, and the locks if it is the state. */
+  readonly layout?: LayoutRecorder;
+};
 
 /** A container whose children are being encoded. */
 type Frame = {
@@ -28,6 +38,7 @@ type Frame = {
   readonly keys: readonly PropertyKey[] | Iterator<unknown> | null;
   /** An iterator over the values of a map, which is faster than looking each one up. */
   readonly values: Iterator<unknown> | null;
+  readonly lock: Lock | null;
   position: number;
   key: unknown;
 };
@@ -40,6 +51,8 @@ export class ExactEncoder {
   /** The number of tokens encoded so far. */
   tokens = 0;
   readonly #rootName: string;
+  readonly #isState: boolean;
+  readonly #layout: LayoutRecorder | undefined;
   readonly #stack: Frame[];
   readonly #ids: Map<object, number>[] = [new Map()];
   #objectCount = 0;
@@ -48,11 +61,11 @@ export class ExactEncoder {
   #bytes = 0;
 
   /** @param rootName the name of the value in error messages. */
-  constructor(value: unknown, rootName: string) {
+  constructor(value: unknown, rootName: string, { isState = false, layout }: EncoderOptions = {}) {
     this.#rootName = rootName;
-    this.#stack = [
-      { tag: TAG.array, source: [value], count: 1, keys: null, values: null, position: 0, key: 0 },
-    ];
+    this.#isState = isState;
+    this.#layout = layout;
+    this.#stack = [createFrame(TAG.array, [value], 1, null, null)];
   }
 
   get isDone(): boolean {
@@ -61,6 +74,11 @@ export class ExactEncoder {
 
   /** @throws {UnsupportedValueError} with the path of a value that cannot be restored. */
   nextChunk(): Buffer {
+    return packTokens(this.nextTokens());
+  }
+
+  /** Like `nextChunk`, without packing the tokens. */
+  nextTokens(): Tokens {
     const stack = this.#stack;
     this.#tags = [];
     this.#values = [];
@@ -72,7 +90,7 @@ export class ExactEncoder {
       else this.#encode(this.#nextChild(frame));
     }
     this.tokens += this.#tags.length;
-    return pack([Buffer.from(this.#tags), this.#values]);
+    return [this.#tags, this.#values];
   }
 
   #nextChild(frame: Frame): unknown {
@@ -92,6 +110,9 @@ export class ExactEncoder {
     const property = Object.getOwnPropertyDescriptor(source, frame.key as string);
     if (property?.get || property?.set) this.#reject('a getter or setter');
     if (!property?.enumerable) this.#reject('a property that is not enumerable');
+    if (this.#isState && hasOwnAttributes(property, frame.lock)) {
+      this.#reject('a read-only or permanent property');
+    }
     return property.value;
   }
 
@@ -120,41 +141,44 @@ export class ExactEncoder {
   #encodeObject(value: object): void {
     const id = this.#findOrRegister(value);
     if (id !== null) return this.#add(TAG.reference, id);
+    if (this.#isState && types.isProxy(value)) this.#reject('a Proxy');
+    const lock = this.#isState ? findLock(value) : null;
+    if (lock !== null) this.#layout?.addLock(this.#objectCount - 1, lock);
     const prototype: object | null = Object.getPrototypeOf(value);
-    if (prototype === Object.prototype || prototype === null) {
+    const type = prototype === null ? 'Object' : findBuiltIn(prototype);
+    if (type === null) this.#reject(`an instance of ${prototype?.constructor?.name || 'a class'}`);
+    if (type === 'Object') {
       const keys = Reflect.ownKeys(value);
       const tag = prototype === null ? TAG.objectWithoutPrototype : TAG.object;
-      return this.#open(tag, value, 2 * keys.length, keys);
+      return this.#open(tag, value, 2 * keys.length, keys, lock);
     }
-    if (prototype === Array.prototype) return this.#encodeArray(value as unknown[]);
-    const binaryType = BINARY_TYPES.get(prototype);
-    if (binaryType !== undefined) return this.#encodeBinary(binaryType, value);
-    if (
-      prototype !== Map.prototype &&
-      prototype !== Set.prototype &&
-      prototype !== Date.prototype
-    ) {
-      this.#reject(`an instance of ${prototype.constructor?.name || 'a class'}`);
-    }
+    if (Array.isArray(value)) return this.#encodeArray(value);
+    if (ArrayBuffer.isView(value) || types.isArrayBuffer(value))
+      return this.#encodeBinary(type, value);
     if (Reflect.ownKeys(value).length > 0) this.#reject('a built-in object with extra properties');
-    if (value instanceof Map) this.#open(TAG.map, value, 2 * value.size, value.keys());
-    else if (value instanceof Set) this.#open(TAG.set, value, value.size, value.keys());
-    else this.#add(TAG.date, (value as Date).getTime());
+    if (types.isMap(value)) this.#open(TAG.map, value, 2 * value.size, value.keys());
+    else if (types.isSet(value)) this.#open(TAG.set, value, value.size, value.keys());
+    else if (types.isDate(value)) this.#add(TAG.date, value.getTime());
+    else this.#reject(`an object that only inherits from ${type}`);
   }
 
   #encodeArray(array: readonly unknown[]): void {
-    if (array.length <= INSPECTED_ARRAY_LENGTH_MAX) {
+    if ((this.#isState || array.length <= LISTED_ARRAY_LENGTH_MAX) && hasNamedProperty(array)) {
       // Indexes come first, so any other property is the last key.
-      const lastKey = Object.keys(array).at(-1) ?? '0';
-      if (!/^\d+$/.test(lastKey)) this.#reject(`an array with the extra property ${lastKey}`);
+      const name = String(Reflect.ownKeys(array).at(-1));
+      const isHidden = !Object.prototype.propertyIsEnumerable.call(array, name);
+      if (this.#isState || !isHidden) this.#reject(`an array with the extra property ${name}`);
     }
     this.#open(TAG.array, array, array.length, null);
   }
 
-  #encodeBinary(type: string, value: object): void {
+  #encodeBinary(type: string, value: ArrayBufferView | ArrayBuffer): void {
     const bytes = ArrayBuffer.isView(value)
       ? Buffer.from(value.buffer, value.byteOffset, value.byteLength)
-      : Buffer.from(value as ArrayBuffer);
+      : Buffer.from(value);
+    const loss = this.#isState ? findBinaryLoss(value, bytes) : null;
+    if (loss !== null) this.#reject(loss);
+    this.#layout?.addBinary(this.#objectCount - 1, bytes, type === 'Buffer');
     this.#bytes += bytes.length;
     this.#add(TAG.binary, [type, bytes]);
   }
@@ -170,10 +194,9 @@ export class ExactEncoder {
     return null;
   }
 
-  #open(tag: number, source: object, count: number, keys: Frame['keys']): void {
+  #open(tag: number, source: object, count: number, keys: Frame['keys'], lock: Lock | null = null) {
     this.#add(tag, count);
-    const values = source instanceof Map ? source.values() : null;
-    this.#stack.push({ tag, source, count, keys, values, position: 0, key: null });
+    this.#stack.push(createFrame(tag, source, count, keys, lock));
   }
 
   #add(tag: number, value: unknown): void {
@@ -190,6 +213,21 @@ export class ExactEncoder {
         'plain objects, arrays, Map, Set, Date, bigint and binary data',
     );
   }
+}
+
+export function packTokens([tags, values]: Tokens): Buffer {
+  return pack([Buffer.from(tags), values]);
+}
+
+function createFrame(
+  tag: number,
+  source: object,
+  count: number,
+  keys: Frame['keys'],
+  lock: Lock | null,
+): Frame {
+  const values = tag === TAG.map ? (source as Map<unknown, unknown>).values() : null;
+  return { tag, source, count, keys, values, lock, position: 0, key: null };
 }
 
 function formatStep({ tag, key, position }: Frame): string {

@@ -34,6 +34,8 @@ type ClusterInfoFields = {
   /** Whether the sender is the leader or knows one. */
   hasLeader: boolean;
   details?: NodeDetails;
+  /** The hashes of an embedded machine's commands, for peers that support cluster version 5. */
+  commands?: Uint8Array;
 };
 
 /**
@@ -96,6 +98,7 @@ export const HANDSHAKE_CODECS = {
     receiverIncarnation: OPTIONAL_NUMBER,
     hasLeader: is.boolean,
     details: is.trailing(NODE_DETAILS),
+    commands: is.trailing(is.bytes),
   }),
   /**
    * PeerRejection. Only `twin` and `outdated` have an extra field, because version 1 nodes decode

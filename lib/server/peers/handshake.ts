@@ -179,6 +179,8 @@ export class Handshake {
     if (member && !matchesIncarnation(member, incarnation)) return;
     const version = mismatch ? null : (details?.machineVersion ?? null);
     this.#findings.recordMachineVersion(from, version);
+    if (version !== null)
+      this.#context.stateMachine.deployment?.onPeerCommands(from, version, report.commands);
     if (mismatch) this.#exitPolicy.onMachineMismatch(report, mismatch);
   }
 
@@ -321,10 +323,12 @@ export class Handshake {
 
   #sendClusterIdIfSupported(link: number, to: NodeId): void {
     if (!this.#versions.peerSupportsClusterId(to)) return;
-    const { network, identity } = this.#context;
+    const { network, identity, stateMachine } = this.#context;
+    const commands = stateMachine.deployment?.commands;
     const report = {
       ...this.#clusterIds.createReport(to),
       ...(this.#versions.peerSupportsDetails(to) && { details: this.#machines.details }),
+      ...(commands && this.#versions.peerSupportsCommands(to) && { commands }),
     };
     network.toPeer(link, encodePeerMessage('Belongs', report, to, identity));
   }

@@ -9,6 +9,8 @@ import type { RaftContext } from '../context.ts';
 const CLUSTER_ID_VERSION = 3;
 /** The first cluster version whose nodes understand the `details` of a cluster ID report. */
 const DETAILS_VERSION = 4;
+/** The first cluster version whose nodes understand the `commands` of that report. */
+const COMMANDS_VERSION = 5;
 /** A `VersionInfo` stays valid for this many hellos, because the next one may be lost. */
 const HELLOS_PER_ADVERTISEMENT = 3;
 
@@ -59,6 +61,10 @@ export class VersionNegotiation {
 
   peerSupportsDetails(id: NodeId): boolean {
     return (this.#peerVersions.get(id) ?? OLDEST_VERSION) >= DETAILS_VERSION;
+  }
+
+  peerSupportsCommands(id: NodeId): boolean {
+    return (this.#peerVersions.get(id) ?? OLDEST_VERSION) >= COMMANDS_VERSION;
   }
 
   /** Records which handshake messages the process behind a node ID understands. */

@@ -20,6 +20,7 @@ import type { Index } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import type { RaftContext, ServiceContext } from '../context.ts';
 import { SnapshotTransfers } from '../snapshots/transfers.ts';
+import { describeMachineVersions, findMachineVersion, listCustomWrites } from './machine-status.ts';
 import { checkVersion } from './validate.ts';
 
 /**
@@ -60,13 +61,23 @@ const HANDLERS: {
 } = {
   status: (context, status) => {
     const { quorumId } = context;
+    const customWrites = listCustomWrites(context);
     return {
       ok: true,
       ...buildStatusReply(context, status),
       ...(quorumId !== undefined && { quorumId }),
+      ...(customWrites.length > 0 && { customWrites }),
     };
   },
-  members: (_, status) => ({ ok: true, ...buildMembersReply(status) }),
+  members: (context, status) => {
+    const reply = { ok: true, ...buildMembersReply(status) } as const;
+    if (context.stateMachine.machineVersion === undefined) return reply;
+    const members = reply.members.map((member) => ({
+      ...member,
+      machineVersion: findMachineVersion(context, member.id),
+    }));
+    return { ...reply, members };
+  },
   digest: ({ stateMachine }) => ({ ok: true, digests: stateMachine.digests?.recent ?? [] }),
   // Any client with the read role may open the dashboard.
   page: ({ page, identity: { node } }, _, principal) => {
@@ -88,6 +99,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
   const { outgoing, incoming } = context.snapshots?.traffic ?? new SnapshotTransfers();
   const { conflicts = [], awaited = [], silent = [] } = context.peerStatus?.current ?? {};
   const clusterId = committedClusterId(status) ?? identity.clusterId ?? null;
+  const machine = describeMachineVersions(context, status);
   return {
     node: identity.node,
     cluster: identity.cluster,
@@ -106,6 +118,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
     membersIndex: configurationIndex,
     voter: isVoter(configuration, identity.node),
     clusterVersion: committedVersion(status),
+    ...(machine && { machine }),
     differing: stateMachine.digests?.differing ?? [],
     ...(conflicts.length > 0 && { conflicts }),
     ...(awaited.length > 0 && { awaited }),

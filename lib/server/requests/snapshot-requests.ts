@@ -82,6 +82,11 @@ export class SnapshotRequests {
     const { stateMachine, identity } = this.#context;
     if (stateMachine.applied === 0) return NOTHING_APPLIED;
     const snapshot = await (step === 'open' ? snapshots.openDownload() : snapshots.take());
+    const problem = stateMachine.deployment?.snapshotProblem;
+    if (snapshot === null && problem) {
+      const message = `node ${identity.node} cannot take a snapshot: ${problem}`;
+      return { ...errorReply('FAILED', message), outcome: 'rejected' };
+    }
     if (snapshot === null) {
       return errorReply(
         'NO_SPACE',

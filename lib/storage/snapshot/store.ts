@@ -2,6 +2,7 @@ import { type Snapshot, toSnapshotMembership } from '../../raft/log/snapshot.ts'
 import type { ConfigurationAt, EntryId, Index } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { StorageError } from '../../util/errors.ts';
+import { SerialQueue } from '../../util/serial-queue.ts';
 import type { Disk } from '../fs/disk.ts';
 import { withFile } from '../fs/files.ts';
 import type { RecoverableStateMachine } from '../state-machine.ts';
@@ -30,6 +31,7 @@ import {
 export class DiskSnapshots {
   readonly #disk: Disk;
   readonly #cluster: string;
+  readonly #creations = new SerialQueue();
   #files: SnapshotFile[];
   /**
    * Maps the name of each file with unusable metadata to a description of the problem. These files
@@ -69,15 +71,19 @@ export class DiskSnapshots {
   }
 
   /**
-   * Creates a durable snapshot while the state machine keeps applying entries. Only one call may be
-   * in progress at a time.
+   * Creates a durable snapshot while the state machine keeps applying entries. A call waits for the
+   * previous one.
    *
    * @param configurationAt called once, with the index that the snapshot turns out to have.
    * @returns the new snapshot, or the existing one if nothing was applied since. Returns null if
    * nothing was ever applied or the state machine does not support snapshots.
    * @throws {StorageError} FULL or IO. Only a temporary file has been written in that case.
    */
-  async create(configurationAt: (index: Index) => ConfigurationAt): Promise<Snapshot | null> {
+  create(configurationAt: (index: Index) => ConfigurationAt): Promise<Snapshot | null> {
+    return this.#creations.run(() => this.#create(configurationAt));
+  }
+
+  async #create(configurationAt: (index: Index) => ConfigurationAt): Promise<Snapshot | null> {
     const stateMachine = this.#stateMachine;
     if (!stateMachine?.copy || stateMachine.applied === (this.newest?.index ?? 0))
       return this.newest;

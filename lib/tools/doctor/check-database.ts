@@ -6,6 +6,7 @@ import { readPageCacheId } from '../../kv/lmdb/page-cache.ts';
 import { verifyFile } from '../../kv/lmdb/verify-file.ts';
 import { checkAheadOfLog, findRebuildReason, isUnreadable } from '../../kv/open.ts';
 import { readMeta } from '../../kv/tables/meta.ts';
+import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import type { Index } from '../../raft/types.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
@@ -31,6 +32,12 @@ export async function* checkDatabase(
       const message = `${directory}: there is no database; the node will build it from the newest snapshot and the log`;
       yield note(message);
     }
+    return 0;
+  }
+  if (existsSync(join(directory, CHECKSUMS_FILE))) {
+    yield ok(
+      `${directory}: an embedded machine keeps its state in memory, so there is no database`,
+    );
     return 0;
   }
   const rebuildReason = await findRebuildReason(directory, readPageCacheId(directory));

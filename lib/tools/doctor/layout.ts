@@ -4,6 +4,8 @@ import { segmentId as recordingSegmentId } from '../../diagnostics/recorder/segm
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { COPY_NAMES } from '../../kv/lmdb/defragment.ts';
 import { MARKER_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
+import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { RESTORE_MARKER, RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
@@ -15,6 +17,7 @@ import { isTemporary, segmentId } from '../../storage/wal/segment.ts';
 /** The directories of a node, relative to its root. The empty string is the root itself. */
 export const SUBDIRECTORIES = ['', 'wal', 'snapshots', 'db', 'flight'] as const;
 const NODE_MARKERS = [IDENTITY_FILE, LOCK_FILE, RESTORE_MARKER, 'wal'];
+const MACHINE_FILES = [CHECKSUMS_FILE, `${CHECKSUMS_FILE}.old`, CRASH_MARKER_FILE];
 const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
   '': [
     IDENTITY_FILE,
@@ -28,7 +31,14 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     'db',
     'flight',
   ],
-  db: [FILE_NAME, `${FILE_NAME}-lock`, MARKER_NAME, TEMPORARY_NAME, ...COPY_NAMES],
+  db: [
+    FILE_NAME,
+    `${FILE_NAME}-lock`,
+    MARKER_NAME,
+    TEMPORARY_NAME,
+    ...COPY_NAMES,
+    ...MACHINE_FILES,
+  ],
 };
 
 /** Returns `path` if it is a node's directory, or else its numbered subdirectories in order. */

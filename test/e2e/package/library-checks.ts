@@ -2,6 +2,7 @@ import { deepEqual, match, ok } from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { freeAddress } from '../../unit/machine/embedding.ts';
 import { expectWriteEvent } from './cli-checks.ts';
 import { allocateAddress, type Cluster } from './cluster.ts';
 import type { Project } from './project.ts';
@@ -14,7 +15,7 @@ const SKIPPED_EXAMPLES: readonly string[] = ['counter', 'bank', 'job-queue'];
 export async function checkLibrary(project: Project): Promise<void> {
   copyFileSync(new URL('./user-program.js', import.meta.url), join(project.path, 'program.js'));
   const address = JSON.stringify(await allocateAddress(1));
-  await project.spawn(project.node, ['program.js', address]).succeeded();
+  await project.spawn(project.node, ['program.js', address, await freeAddress()]).succeeded();
 }
 
 /** Runs every shipped TypeScript example from the place that examples/README.md names. */

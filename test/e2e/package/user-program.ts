@@ -1,12 +1,12 @@
 /**
  * A user's program, which `npm run installed` copies into a project. It embeds a node with each runtime and
- * uses the client library against it. The argument is the node's address as JSON.
+ * uses the client library against it. The arguments are the node's endpoints as JSON, and an address for `startNode`.
  */
 import { deepEqual, equal, rejects } from 'node:assert/strict';
 import { mkdtempSync } from 'node:fs';
 import { connect, RaftmqError } from 'raftmq';
 import { connect as connectFromSubpath } from 'raftmq/client';
-import { createConfig, type NodeAddress, runNode, SILENT } from 'raftmq/node';
+import { createConfig, type NodeAddress, runNode, SILENT, startNode } from 'raftmq/node';
 import { simulate } from 'raftmq/sim';
 
 equal(connectFromSubpath, connect);
@@ -41,3 +41,9 @@ for (const runtime of ['async', 'threaded']) {
   await client.close();
   await node.stop();
 }
+
+const members = { 1: process.argv[3] ?? '' };
+const embedded = await startNode({ id: 1, data: mkdtempSync('embedded-'), members });
+await embedded.ready;
+equal((await embedded.client.increment('n', 1, { timeoutMs: 60_000 })).value, 1);
+await embedded.stop();

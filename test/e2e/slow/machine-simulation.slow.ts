@@ -1,5 +1,6 @@
 import test from 'ava';
 import { defineMachine } from '../../../lib/machine/definition.ts';
+import { Rejection } from '../../../lib/machine/rejection.ts';
 import { type Prng, simulateMachine } from '../../../lib/sim/index.ts';
 import { bank } from '../../unit/machine/bank.ts';
 
@@ -42,3 +43,31 @@ test.serial('the simulation reports a handler that uses Math.random()', async (t
   const run = simulateMachine(dice, { generate: () => ({ name: 'roll' }), seeds: 1 });
   await t.throwsAsync(run, { message: /seed 1: .*not deterministic/ });
 });
+
+const MISTAKES = [
+  ['checkout', /command checkout threw: .*amount/],
+  ['hold', /command hold changed the state and then threw the Rejection SOLD_OUT/],
+  ['peek', /query peek changed the state/],
+  ['first', /query first failed: .*undefined/],
+] as const;
+
+for (const [name, message] of MISTAKES) {
+  test.serial(`the simulation names the handler ${name} and its mistake`, async (t) => {
+    const shop = defineMachine({
+      name: 'shop',
+      initial: () => ({ total: 0, held: [] as number[][] }),
+      commands: {
+        checkout: (state, order) => (state.total += order.tip.amount),
+        hold({ held }) {
+          if (held.push([]) > 3) throw new Rejection('SOLD_OUT');
+        },
+      },
+      queries: { peek: ({ held }) => held.push([]), first: ({ held }) => (held[0] as []).length },
+    });
+    const generate = (random: Prng) => ({
+      name,
+      input: random.happens(0.1) ? {} : { tip: { amount: 1 } },
+    });
+    await t.throwsAsync(simulateMachine(shop, { generate, seeds: 1 }), { message });
+  });
+}

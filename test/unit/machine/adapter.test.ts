@@ -5,6 +5,7 @@ import test from 'ava';
 import { MachineAdapter } from '../../../lib/machine/adapter.ts';
 import { checkDefinition, defineMachine } from '../../../lib/machine/definition.ts';
 import { decodeResult, encodeInput } from '../../../lib/machine/messages.ts';
+import { Rejection } from '../../../lib/machine/rejection.ts';
 import {
   decodeReply,
   decodeRequest,
@@ -46,7 +47,7 @@ function setUp(definition: object = bank, commonVersion = 1) {
   const call = (name: string, input?: unknown, fields = {}) =>
     send('call', { name, ...encodeInput(input), ...fields });
   const init = () =>
-    send('machine.enable', { version: machine.version ?? 1, state: adapter.initialState });
+    send('machine.enable', { version: machine.version ?? 1, ...adapter.initialArguments });
   const tick = (ms: number) => append('clock', encodeClock(ms));
   return { adapter, events, log, send, call, init, tick };
 }
@@ -301,4 +302,69 @@ test('a snapshot of format 1 is restored, and context.random repeats its numbers
   t.deepEqual(node.call('draw')['result'], [0.4686650997061351, 0.9403081113960279]);
   node.tick(1100);
   t.deepEqual(firedOf(node), ['rent']);
+});
+
+test('a check can return false, or throw a Rejection that keeps its details', (t) => {
+  const check = (amount: number) => {
+    if (amount > 9) throw new Rejection('TOO_MUCH', { limit: 9 });
+    return amount > 0;
+  };
+  const { call, log } = started({
+    name: 'n',
+    initial: () => ({}),
+    commands: { pay() {} },
+    check: { pay: check },
+  });
+  t.like(call('pay', 0), {
+    code: 'BAD_REQUEST',
+    message: 'invalid input: check.pay returned false',
+  });
+  t.like(call('pay', 10), {
+    code: 'BAD_REQUEST',
+    rejected: { code: 'TOO_MUCH', details: { limit: 9 } },
+  });
+  t.like(call('pay', 1), { ok: true });
+  t.is(log.length, 2);
+});
+
+test('a command that returns the whole state, or a large value, is reported once', (t) => {
+  const commands = {
+    set: (map: Map<number, 1>) => map.set(1, 1),
+    text: (_: object, n: number) => 'a'.repeat(n),
+  };
+  const { call, events } = started({ name: 'n', initial: () => new Map(), commands });
+  call('text', 1000);
+  t.deepEqual(events, []);
+  for (const name of ['set', 'set', 'text', 'text']) call(name, 50_000);
+  t.deepEqual(events, ['result.large', 'result.large']);
+});
+
+test('views in the initial state share their memory, and its constants can be changed', (t) => {
+  const initial = () => {
+    const grid = new Uint8Array(8);
+    return { grid, row: grid.subarray(4), limits: Object.freeze({ max: 1 }) };
+  };
+  const step = ({ grid, row, limits }: ReturnType<typeof initial>) => [
+    row.fill(7) && grid[4],
+    Object.isFrozen(limits),
+  ];
+  const { call, send } = started({ name: 'n', initial, commands: { step } });
+  t.like(call('step'), { result: [7, false] });
+  const forged = { version: 1, state: [], memories: [{ bytes: 2 ** 40, views: [] }] };
+  t.like(send('machine.enable', forged), { code: 'BAD_REQUEST' });
+});
+
+test('a layout that an older release has carried into a later snapshot is ignored', async (t) => {
+  const old = started({ name: 'n', initial: () => ({}), commands: {} });
+  const locked = { freeze: [0], seal: [], preventExtensions: [] };
+  for (const [index, isFrozen] of [
+    [1, true],
+    [0, false],
+  ]) {
+    Object.assign(old.adapter.bookkeeping, { layout: { index, locked, memories: [] } });
+    const { adapter } = setUp({ name: 'n', initial: () => ({}), commands: {} });
+    await adapter.install(Readable.from([await snapshotOf(old)]));
+    t.is(Object.isFrozen(adapter.state), isFrozen as boolean);
+    t.false('layout' in adapter.bookkeeping);
+  }
 });

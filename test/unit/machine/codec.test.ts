@@ -1,6 +1,8 @@
 import { deepStrictEqual } from 'node:assert';
+import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import fc from 'fast-check';
+import { digestNow } from '../../../lib/machine/codec/digest.ts';
 import { decodeExact, encodeExact, isPlain } from '../../../lib/machine/codec/values.ts';
 import { TimerQueue } from '../../../lib/machine/timers.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
@@ -66,6 +68,65 @@ test('a value that cannot be restored is rejected with its path', (t) => {
   for (const [value, start] of cases) {
     t.throws(() => copy(value), { message: (message) => message.startsWith(start) });
   }
+});
+
+test('the state may not hold what a copy would lose, although an input may', (t) => {
+  const hidden = { value: 1, enumerable: false };
+  const cases = [
+    [Object.assign(new Array(300).fill(0), { sold: 1 }), 'an array with the extra property sold'],
+    [
+      Object.assign(new Array(300), { [Symbol('a')]: 1 }),
+      'an array with the extra property Symbol',
+    ],
+    [Object.defineProperty([], 'x', hidden), 'an array with the extra property x'],
+    [Object.assign(new Uint8Array(300), { x: 1 }), 'binary data with extra'],
+    [Object.assign(Buffer.alloc(1), { x: 1 }), 'binary data with extra'],
+    [Object.assign(new ArrayBuffer(1), { x: 1 }), 'binary data with extra'],
+    [new Uint8Array(new SharedArrayBuffer(1)), 'a view of a SharedArrayBuffer'],
+    [new ArrayBuffer(1, { maxByteLength: 2 }), 'resizable binary data'],
+    [new Proxy({}, {}), 'a Proxy'],
+    [Object.defineProperty({}, 'id', { value: 1, enumerable: true }), 'a read-only'],
+  ] as const;
+  for (const [value, description] of cases) {
+    t.throws(() => digestNow({ value }), {
+      message: new RegExp(`^state.value(.id)? is ${description}`),
+    });
+    t.notThrows(() => copy(value));
+  }
+  t.notThrows(() =>
+    digestNow([new Array(300), new Array(1e4).fill('a'), Object.freeze(new Array(300))]),
+  );
+  t.throws(() => copy(Object.create(Map.prototype)), { message: /only inherits from Map/ });
+});
+
+test('the objects of another realm are encoded like those of this one', (t) => {
+  const source = '({ a: [1], b: new Map([[1, new Set([new Date(1)])]]), c: new Int16Array(2) })';
+  const [foreign, own] = [runInNewContext(source), new Function(`return ${source}`)()];
+  t.deepEqual(encodeExact(foreign, 'input', { isState: true }), encodeExact(own, 'input'));
+  t.true(isPlain(runInNewContext('({ a: [1] })')));
+  t.throws(() => copy(runInNewContext('new (class Map {})()')), { message: /instance of Map/ });
+});
+
+test('a digest depends on every value, and not on which objects are shared', (t) => {
+  const shared = { tags: [new Date(1), Buffer.from('a')] };
+  t.is(digestNow([shared, shared]).sum, digestNow([shared, copy(shared)]).sum);
+  const values = [
+    ...[0, -0, 1, 1n, '1', true, false, null, undefined, '', Number.NaN, '\ud800', '\ud801'],
+    ...[[], {}, new Map(), new Set(), [[]], [[], []], [[[]]], [1, 2], [2, 1], [[1], 2], [[1, 2]]],
+    ...[
+      { a: 1 },
+      { b: 1 },
+      new Date(1),
+      Buffer.from([1]),
+      new Uint8Array([1]),
+      new Array(1),
+      [undefined],
+    ],
+    ...['a'.repeat(200), `${'a'.repeat(199)}b`],
+  ];
+  t.is(new Set(values.map((value) => digestNow(value).sum)).size, values.length);
+  // Nodes store and exchange digests, so this value must not change.
+  t.is(digestNow(values).sum, 2_359_446_091);
 });
 
 test('damaged chunks give a value or a TypeError', (t) => {

@@ -1,7 +1,13 @@
 import test from 'ava';
 import { filter, firstValueFrom, type Observable } from 'rxjs';
 import { testCluster } from '../../../lib/testing/index.ts';
-import { defineMachine, Rejection, replicate } from '../../../streams/index.ts';
+import {
+  defineMachine,
+  type Leadership,
+  Rejection,
+  type Replica,
+  replicate,
+} from '../../../streams/index.ts';
 import { bank } from './bank.ts';
 
 const until = <T>(source$: Observable<T>, isDone: (value: T) => boolean) =>
@@ -15,20 +21,18 @@ const PATIENT = { timeoutMs: 60_000 };
 
 test('commands take effect once across a leader change, a snapshot and a restart', async (t) => {
   await using cluster = await testCluster({ machine: bank, settings });
-  const leader = await cluster.leader();
+  // A busy host may cause an election at any time, so the work itself names the leader.
+  const { leader, term, signal } = await new Promise<Leadership & { leader: Replica<typeof bank> }>(
+    (resolve) => {
+      for (const node of cluster.nodes) node.whileLeader((it) => resolve({ ...it, leader: node }));
+    },
+  );
   const follower = cluster.nodes.find((node) => node !== leader) ?? leader;
-  const terms: number[] = [];
-  const aborted = new Promise((resolve) => {
-    leader.whileLeader(({ term, signal }) => {
-      terms.push(term);
-      signal.addEventListener('abort', resolve);
-    });
-  });
   await follower.commands.remind({ key: 'rent', ms: 1 }, PATIENT);
   const deposit = () => follower.commands.book({ name: 'ada', amount: 1 }, PATIENT);
   const before = Array.from({ length: 100 }, deposit);
   await cluster.stop(leader.id);
-  await aborted;
+  t.true(signal.aborted);
   const results = await Promise.all([...before, ...Array.from({ length: 100 }, deposit)]);
   t.is(new Set(results.map(({ balance }) => balance)).size, 200);
   const restarted = await cluster.start(leader.id);
@@ -51,7 +55,7 @@ test('commands take effect once across a leader change, a snapshot and a restart
   });
   await restarted.leave();
   t.is((await until(follower.members$, (members) => members.length < 3)).length, 2);
-  t.true(terms.length > 0);
+  t.true(term > 0);
 });
 
 test('a test cluster fails on close if a handler is not deterministic', async (t) => {
@@ -88,6 +92,14 @@ test('replicate explains invalid options', async (t) => {
     [{ id: Number.NaN, members: {} }, /id must be an integer/],
     [{ id: 1, listen: 'localhost:1' }, /either members/],
     [{ id: 1, member: {} }, /option member is unknown/],
+    [{ id: '1', members: {} }, /id must be an integer of at least 1, but it is "1"/],
+    [{ id: 1, members: { 1: 'a:1', two: 'a:4' } }, /keys of members must be node IDs/],
+    [{ id: 1, members: null }, /either members/],
+    [{ id: 1, listen: 'a:1', join: [7] }, /join\[0\]: 7 is not an address/],
+    [{ id: 1, http: 7400 }, /http must be a string/],
+    [{ id: 1, logger: () => {} }, /logger must be an object with the functions/],
+    [{ id: 1, signal: new AbortController() }, /signal must be an AbortSignal/],
+    [{ id: 1, settings: 'fast' }, /settings must be an object/],
   ] as const;
   for (const [options, message] of cases) {
     await t.throwsAsync(replicate(bank, { data: 'unused', ...options } as never), { message });

@@ -1,0 +1,62 @@
+import type { NodeId } from '../raft/types.ts';
+import type { Deployment } from '../storage/state-machine.ts';
+import { checksum } from '../util/checksum.ts';
+import type { Logger } from '../util/logger.ts';
+import { type AnyMachine, sinceOf } from './definition.ts';
+
+const HASH_BYTES = 4;
+/** A machine with more commands does not report them, so that the handshake stays small. */
+const REPORTED_COMMANDS_MAX = 4096;
+
+/** Compares the commands of this node with those of its peers, and holds what operators must know. */
+export class MachineDeployment implements Deployment {
+  readonly commands: Uint8Array | undefined;
+  readonly needsSnapshot: () => boolean;
+  snapshotProblem: string | null = null;
+  upgradeProblem: string | null = null;
+  readonly #machine: AnyMachine;
+  readonly #logger: Logger;
+  /** The commands that each peer lacks. A peer that is down is assumed to return with its code. */
+  readonly #missing = new Map<NodeId, readonly string[]>();
+
+  constructor(machine: AnyMachine, logger: Logger, needsSnapshot: () => boolean) {
+    this.#machine = machine;
+    this.#logger = logger;
+    this.needsSnapshot = needsSnapshot;
+    const names = Object.keys(machine.commands);
+    const hashes = Buffer.alloc(HASH_BYTES * names.length);
+    for (const [i, name] of names.entries()) hashes.writeUInt32BE(hashName(name), HASH_BYTES * i);
+    this.commands = names.length <= REPORTED_COMMANDS_MAX ? hashes : undefined;
+  }
+
+  onPeerCommands(peer: NodeId, version: number, commands: Uint8Array | undefined): void {
+    const missing = commands ? this.#findMissing(Buffer.from(commands)) : [];
+    const isKnown = String(this.#missing.get(peer)) === String(missing);
+    if (missing.length > 0) this.#missing.set(peer, missing);
+    else this.#missing.delete(peer);
+    const unexpected = missing.filter((name) => sinceOf(this.#machine, name) <= version);
+    if (!isKnown && unexpected.length > 0) {
+      this.#logger.warn('machine.commands', { peer, commands: unexpected });
+    }
+  }
+
+  /** Returns a member that is known to lack a command, and would stop if the command were logged. */
+  findMemberWithout(command: string, isMember: (node: NodeId) => boolean): NodeId | null {
+    for (const [peer, missing] of this.#missing) {
+      if (missing.includes(command) && isMember(peer)) return peer;
+    }
+    return null;
+  }
+
+  #findMissing(commands: Buffer): readonly string[] {
+    const hashes = new Set<number>();
+    for (let offset = 0; offset + HASH_BYTES <= commands.length; offset += HASH_BYTES) {
+      hashes.add(commands.readUInt32BE(offset));
+    }
+    return Object.keys(this.#machine.commands).filter((name) => !hashes.has(hashName(name)));
+  }
+}
+
+function hashName(name: string): number {
+  return checksum(Buffer.from(name));
+}

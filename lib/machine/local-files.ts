@@ -1,0 +1,43 @@
+import { mkdir } from 'node:fs/promises';
+import type { Index } from '../raft/types.ts';
+import { describeException } from '../util/describe-exception.ts';
+import { IdentityError } from '../util/errors.ts';
+import type { Logger } from '../util/logger.ts';
+import { CrashMarker } from './crash-marker.ts';
+import { ReplayCheck } from './replay-check.ts';
+
+/** What a node keeps on its own disk about the entries that its handlers have run. */
+export type LocalFiles = {
+  readonly directory: string;
+  readonly replayCheck: ReplayCheck;
+  readonly crashMarker: CrashMarker;
+};
+
+/** Opens the files, and reports a handler that did not return. The node also runs without them. */
+export async function openLocalFiles(
+  directory: string,
+  logLast: Index,
+  logger: Logger,
+): Promise<LocalFiles> {
+  const onError = (error: unknown): void =>
+    logger.warn('replay.unchecked', { path: directory, reason: describeException(error).reason });
+  await mkdir(directory, { recursive: true, mode: 0o700 }).catch(onError);
+  const replayCheck = await ReplayCheck.open({ directory, logLast, onError });
+  const crashMarker = new CrashMarker(directory);
+  if (crashMarker.interrupted) logger.warn('handler.interrupted', crashMarker.interrupted);
+  return { directory, replayCheck, crashMarker };
+}
+
+/** @param difference what the replay has changed, such as `the state after entry 7`. */
+export function replayError(
+  { directory }: LocalFiles,
+  machine: string,
+  difference: string,
+): IdentityError {
+  return new IdentityError(
+    `replaying the log of the machine ${machine} changes ${difference}, so either the code has ` +
+      'changed or a handler is not deterministic. Start the previous code and stop it with stop(), ' +
+      'which takes a snapshot, or raise `version` and keep the old behavior for older versions. To ' +
+      `accept the new results instead, delete ${directory} and start the node again`,
+  );
+}

@@ -1,0 +1,70 @@
+import { setTimeout as sleep, setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { internalsOf, type RunningNode } from '../../streams/run-node.ts';
+import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
+import type { LogTime, StateMachine } from '../storage/state-machine.ts';
+import { ConfigError } from '../util/errors.ts';
+
+/** A request for a clock entry is repeated after this time, since a transfer drops it. */
+const SKIP_TIMEOUT_MS = 2000;
+const ATTEMPTS_MAX = 10;
+
+export function stateMachineOf(node: RunningNode): Pick<StateMachine, 'applied' | 'logTime'> {
+  return internalsOf(node).context.stateMachine;
+}
+
+function logTimeOf(node: RunningNode): LogTime {
+  const { logTime } = stateMachineOf(node);
+  if (logTime) return logTime;
+  throw new ConfigError([
+    'advance: the threaded runtime does not support it; use the async runtime',
+  ]);
+}
+
+/**
+ * Moves log time forward by `ms`. It stops at each timer on the way, so that a timer that sets the
+ * next one fires as often as it would in real time.
+ *
+ * @returns the leader, which has applied everything that became due.
+ */
+export async function advanceLogTime(
+  findLeader: () => Promise<RunningNode>,
+  ms: number,
+): Promise<RunningNode> {
+  let leader = await settle(findLeader);
+  const target = logTimeOf(leader).now + Math.ceil(ms);
+  for (;;) {
+    const { now, next } = logTimeOf(leader);
+    // A timer or TTL that a command has set is late by up to one clock step.
+    const isDue = next !== null && next <= target + CLOCK_STEP_MS;
+    if (!isDue && now >= target) return leader;
+    const skipMs = Math.max(0, (isDue ? next : target) - now);
+    if (!(await skip(leader, skipMs))) leader = await settle(findLeader);
+  }
+}
+
+/** Returns a leader that has logged the real time so far, and has applied all earlier skips. */
+async function settle(findLeader: () => Promise<RunningNode>): Promise<RunningNode> {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+    const leader = await findLeader();
+    if (await skip(leader, 0)) return leader;
+    await sleep(CLOCK_STEP_MS);
+  }
+  throw new Error('advance: the leader cannot commit a clock entry; start a majority of the nodes');
+}
+
+/** Appends a clock entry. Returns false if it is not known to have been applied. */
+async function skip(leader: RunningNode, skipMs: number): Promise<boolean> {
+  const before = leader.status();
+  const { now, entries } = logTimeOf(leader);
+  const deadline = performance.now() + SKIP_TIMEOUT_MS;
+  internalsOf(leader).submit({ kind: 'ExpiryDue', skipMs });
+  while (performance.now() < deadline) {
+    await yieldToEventLoop();
+    const status = leader.status();
+    if (status?.role !== 'leader' || status.term !== before?.term) return false;
+    const logTime = logTimeOf(leader);
+    const isApplied = stateMachineOf(leader).applied > before.last && logTime.entries > entries;
+    if (isApplied && logTime.now >= now + skipMs) return true;
+  }
+  return false;
+}

@@ -23,6 +23,31 @@ async function runCommand(
   return { code, output: output.join('') };
 }
 
+function backupOf(target: 'kv' | 'machine', faultName: string): Fault {
+  return {
+    name: faultName,
+    lane: 'operations',
+    async inject(soak) {
+      const { cluster } = soak[target];
+      const { nodes, members, name } = cluster;
+      const endpoints = members.map((id) => nodes.address(id).client).join();
+      const directory = await mkdtemp(join(nodes.directory, 'backup-'));
+      const file = join(directory, 'backup');
+      try {
+        const backup = ['backup', '--out', file, '--endpoints', endpoints];
+        if ((await runCommand([soak.binary, ...backup])).code !== 0) return null;
+        const into = ['--config', nodes.configFile, '--id', '1', '--cluster', 'restored'];
+        const restore = ['restore', '--in', file, ...into, '--data', join(directory, 'data')];
+        const { code, output } = await runCommand([soak.binary, ...restore]);
+        assert.equal(code, 0, `cannot restore a backup of ${name}: ${output}`);
+        return `of ${name}, restored into a new directory`;
+      } finally {
+        await rm(directory, { recursive: true, force: true });
+      }
+    },
+  };
+}
+
 // Another fault may make any of these fail. They are then tried again, and must succeed eventually.
 export const faults: readonly Fault[] = [
   {
@@ -46,26 +71,6 @@ export const faults: readonly Fault[] = [
       return reply && `kv node ${id}, from ${reply['before']} to ${reply['after']} bytes`;
     },
   },
-  {
-    name: 'backup',
-    lane: 'operations',
-    async inject(soak, random) {
-      const { cluster } = pickTarget(soak, random);
-      const { nodes, members, name } = cluster;
-      const endpoints = members.map((id) => nodes.address(id).client).join();
-      const directory = await mkdtemp(join(nodes.directory, 'backup-'));
-      const file = join(directory, 'backup');
-      try {
-        const backup = ['backup', '--out', file, '--endpoints', endpoints];
-        if ((await runCommand([soak.binary, ...backup])).code !== 0) return null;
-        const into = ['--config', nodes.configFile, '--id', '1', '--cluster', 'restored'];
-        const restore = ['restore', '--in', file, ...into, '--data', join(directory, 'data')];
-        const { code, output } = await runCommand([soak.binary, ...restore]);
-        assert.equal(code, 0, `cannot restore a backup of ${name}: ${output}`);
-        return `of ${name}, restored into a new directory`;
-      } finally {
-        await rm(directory, { recursive: true, force: true });
-      }
-    },
-  },
+  backupOf('kv', 'backup'),
+  backupOf('machine', 'backup of the embedded machine'),
 ];

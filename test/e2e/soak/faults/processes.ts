@@ -13,8 +13,8 @@ function restart(name: string, signal: NodeJS.Signals, cluster: 'kv' | 'machine'
   return {
     name,
     lane: 'processes',
-    // The kill may interrupt an install, which leaves the database to be rebuilt.
-    warnings: ['database.note'],
+    // The kill may interrupt an install, which leaves the database to be rebuilt, or a handler.
+    warnings: ['database.note', 'handler.interrupted'],
     async inject({ [cluster]: target }, random) {
       const id = await pickNode(target, random);
       return strike(target, id, () => target.cluster.restart(id, signal, random.between(0, 3000)));

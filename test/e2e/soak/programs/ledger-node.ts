@@ -2,11 +2,14 @@
  * A process that embeds the ledger machine. It accepts the command line that `TestCluster` gives to
  * `raftmq node`, and loads raftmq from the build whose command is in SOAK_BINARY.
  */
+import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import type * as Raftmq from '../../../../streams/index.ts';
-import { ledger } from '../ledger.ts';
+import { countName, createLedger, VERSION_FILE } from '../ledger.ts';
 
 type ConfigFile = {
   readonly data: string;
@@ -35,13 +38,17 @@ const membership = flags['join']
 process.once('disconnect', () => process.exit(1));
 const entry = new URL('../../streams/index.js', pathToFileURL(String(process.env['SOAK_BINARY'])));
 const { defineMachine, replicate }: typeof Raftmq = await import(entry.href);
-const node = await replicate(defineMachine(ledger), {
+const versionPath = join(dirname(String(flags['config'])), VERSION_FILE);
+const version = Number(await readFile(versionPath, 'utf8').catch(() => 1));
+const node = await replicate(defineMachine(createLedger(version)), {
   id,
   data,
   ...membership,
   http: flags['http'] ?? nodes.find((member) => member.id === id)?.http,
   settings: { 'log.level': 'info', 'log.format': 'json' },
 });
+// A view that is given an older shape ends the process, which is a finding.
+node.select(({ counts }) => assert.ok(countName(version) in counts)).subscribe();
 process.once('SIGTERM', () => void node.stop());
 await node.closed;
 process.exit(0);

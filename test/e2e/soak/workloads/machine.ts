@@ -2,8 +2,10 @@ import assert from 'node:assert/strict';
 import type { defineMachine } from '../../../../streams/index.ts';
 import { until } from '../../members.ts';
 import type { Workload } from '../context.ts';
-import { ledger } from '../ledger.ts';
+import { createLedger } from '../ledger.ts';
 import { settleAll } from '../load.ts';
+
+const ledger = createLedger(1);
 
 type Ledger = ReturnType<
   typeof defineMachine<
@@ -41,7 +43,10 @@ export const start: Workload = async ({ machine: { cluster, requests }, load }, 
     ]);
     const reader = random.happens(0.5) ? queries : queriesAt(random.pick(cluster.members));
     const read = random.pick(['linearizable', 'lease'] as const);
-    const { at, size, expired } = await requests.read(() => reader.totals(undefined, { read }));
+    const { at, size, expired, isFrozen } = await requests.read(() =>
+      reader.totals(undefined, { read }),
+    );
+    assert.ok(isFrozen, `an entry is no longer frozen after ${at} appends`);
     assert.equal(
       size + expired,
       at,

@@ -37,7 +37,6 @@ const SUSPENSION_TIMEOUTS = 10;
 
 /** Returns true if the committed cluster version allows fast failover and explicit leases. */
 export function isFastFailoverEnabled(state: RaftState): boolean {
-  if (state.settings.usesLegacyRules) return false;
   return isFeatureEnabled(committedConfiguration(state).configuration, 'fastFailover');
 }
 

@@ -62,7 +62,7 @@ export function sendHeartbeatIfDue(state: RaftState, leader: Leader, out: Output
 function needsDirectHeartbeat({ now, settings }: RaftState, progress: Progress): boolean {
   const { missedHeartbeats, lastContactAt } = progress;
   if (missedHeartbeats > MISSED_HEARTBEATS_MAX) return true;
-  if (missedHeartbeats < 2 || settings.usesLegacyRules) return false;
+  if (missedHeartbeats < 2) return false;
   return now - lastContactAt > MISSED_HEARTBEATS_MAX * settings.heartbeatMs;
 }
 

@@ -121,7 +121,7 @@ export const onHeartbeatReply: MessageHandler<'HeartbeatReply'> = (state, from, 
   // On a high-latency link, replies to earlier heartbeats may still be arriving.
   if (m.round <= progress.sentAtRound) return;
   if (state.now - progress.sentAt < state.settings.heartbeatMs) return;
-  if (progress.bytesInTransit >= SLOW_TRANSFER_BYTES && !state.settings.usesLegacyRules) return;
+  if (progress.bytesInTransit >= SLOW_TRANSFER_BYTES) return;
   const lastSentIndex = progress.next - 1;
   if (progress.mode === 'snapshot') return;
   if (progress.mode === 'probe') progress.probeSent = false;

@@ -51,8 +51,7 @@ export function recordLinkCheckReply(
 /** Returns the followers that need a link check now. */
 export function findLinksToCheck({ now, settings }: RaftState, leader: Leader): readonly NodeId[] {
   const ids: NodeId[] = [];
-  if (settings.usesLegacyRules || now - leader.linkCheck.sentAt < settings.electionMsMin)
-    return ids;
+  if (now - leader.linkCheck.sentAt < settings.electionMsMin) return ids;
   for (const [id, progress] of leader.progress) {
     // After a failed send, the probe must go first. Otherwise, a link that breaks on every large
     // message would pass the check each time it reconnects.
@@ -79,7 +78,6 @@ export function replicationDeadline(state: RaftState, leader: Leader): Millis {
  * Snapshot chunks need no extra time, because their sender adapts them to the link.
  */
 function quorumDeliveryAt(state: Omit<RaftState, 'status'>, leader: Leader): Millis {
-  if (state.settings.usesLegacyRules) return Number.POSITIVE_INFINITY;
   return quorumValue(state.configuration, (id) => {
     // The leader has no progress record for itself.
     const progress = leader.progress.get(id);

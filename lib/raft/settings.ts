@@ -34,9 +34,4 @@ export type RaftSettings = {
    * that is slightly behind does not need the snapshot.
    */
   readonly keepEntries: number;
-  /**
-   * Disables the rules that were added with recording format 8, so that an older flight recording
-   * replays with the decisions of the release that wrote it. A running node never sets this.
-   */
-  readonly usesLegacyRules?: true;
 };

@@ -168,7 +168,10 @@ function formatEvents(events: readonly TurnEvent[]): readonly string[] {
 export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
   const { number, segment, turn, before, state, result, isVerified, isOlder } = replayed;
   const at = toWallTime(segment, turn.now);
-  const crash = 'thrown' in result ? `the node crashed in this turn: ${result.thrown}` : null;
+  const crash =
+    'thrown' in result
+      ? `${isOlder ? 'the replay failed' : 'the node crashed'} in this turn: ${result.thrown}`
+      : null;
   return {
     turn: number,
     ms: elapsed(at, startTime),
@@ -223,9 +226,7 @@ export function formatTurn(summary: TurnSummary, paint: Paint): string {
 
 function describeVerification({ proven, older }: TurnSummary): string {
   if (older) return OLDER_VERSION_NOTE;
-  return proven
-    ? 'matches the recording'
-    : 'not verified: the turn has no digest, or several of its messages were reworded';
+  return proven ? 'matches the recording' : 'not verified: the turn has no digest';
 }
 
 const OLDER_VERSION_NOTE = 'recorded by an older version, so turns are shown but not verified';

@@ -132,6 +132,16 @@ const FAILOVER = is.record<FailoverState>({
   suspendedUntil: is.number,
 });
 
+/** In format 8, an unused flag follows the last setting. */
+const LAST_SETTING: is.Codec<number> = {
+  ...is.number,
+  decode(fields) {
+    const value = is.number.decode(fields);
+    if (fields.format === 8) is.ifTrue.decode(fields);
+    return value;
+  },
+};
+
 const CANDIDATE = is.record({ votes: is.map(is.number, is.boolean) });
 
 /**
@@ -151,8 +161,7 @@ export const STATE = is.record<SavedState>({
     messageBytesMax: is.number,
     windowBytesMax: is.number,
     uncommittedBytesMax: is.number,
-    keepEntries: is.number,
-    usesLegacyRules: sinceFormat8(is.ifTrue, true),
+    keepEntries: LAST_SETTING,
   }),
   configurations: is.list(is.record({ index: is.number, configuration: CONFIGURATION })),
   wasMember: is.boolean,

@@ -1,6 +1,4 @@
 import { pack } from '../../protocol/msgpack/encode.ts';
-import type { Input, Turn } from '../../raft/input.ts';
-import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Output } from '../../raft/output.ts';
 import { restoreState } from '../../raft/state/init.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -8,9 +6,9 @@ import { step } from '../../raft/step.ts';
 import { formatState } from '../format.ts';
 import { checkState, summarizeState } from '../invariants.ts';
 import { encodeState } from './codecs.ts';
-import { compareDigest } from './digest.ts';
+import { computeDigest } from './digest.ts';
+import { stepOlder } from './older-releases.ts';
 import { type RecordedTurn, RecordingError, type RecordingSegment } from './read-recording.ts';
-import { FORMAT } from './segment.ts';
 
 /**
  * One replayed turn. It is valid only until the next turn is replayed, because all turns of a
@@ -22,8 +20,9 @@ export type ReplayedTurn = ReturnType<typeof replayTurn>;
  * Replays every turn of a recording. Each output is compared with the recorded digest, and the
  * state at the end of a segment is compared byte for byte with the start of the next.
  *
- * An older release may have made different decisions. A segment in format 7 or 8 is therefore
- * verified only up to the first turn that differs, and a segment in an earlier format not at all.
+ * An earlier release may have made different decisions, so a segment in an earlier format is shown but
+ * not verified. Its outputs are those of this release, given the recorded inputs.
+ *
  * @throws {RecordingError} naming the first turn that differs in a segment of the current format.
  */
 export function* replay(segments: Iterable<RecordingSegment>): Generator<ReplayedTurn> {
@@ -35,13 +34,13 @@ export function* replay(segments: Iterable<RecordingSegment>): Generator<Replaye
     if (last && shouldCompareState) assertSameState(last.state, segment, number);
     const state = restoreSegmentState(segment);
     let isVerified = true;
-    let { isOlder } = segment;
     for (const recorded of segment.turns) {
       number += 1;
-      const replayed = replayTurn(segment, state, recorded, number, isOlder);
-      ({ isVerified, isOlder } = replayed);
+      const replayed = replayTurn(segment, state, recorded, number);
+      ({ isVerified } = replayed);
       yield replayed;
-      if ('thrown' in replayed.result) break;
+      // The node ended at a turn that threw, unless only this release throws there.
+      if ('thrown' in replayed.result && !segment.isOlder) break;
     }
     last = { segment, state, isVerified };
   }
@@ -64,95 +63,37 @@ function restoreSegmentState({ startState, name, format }: RecordingSegment): Ra
   }
 }
 
-/**
- * Replays one turn. The turn is not verified if an older release decided it, if the node died before
- * it recorded the digest, or if `compareDigest` cannot decide.
- *
- * @param isOlder True if the replay no longer follows the release that wrote the segment.
- */
+/** Replays one turn. It is not verified if the node died before it recorded the digest. */
 function replayTurn(
   segment: RecordingSegment,
   state: RaftState,
   { turn, digest }: RecordedTurn,
   number: number,
-  isOlder: boolean,
 ) {
-  const isCurrentFormat = segment.format === FORMAT;
+  const { isOlder, format } = segment;
+  const hasDigest = digest !== null;
   const replayed = {
     number,
     segment,
     turn,
     before: summarizeState(state),
     state,
-    hasDigest: digest !== null,
+    hasDigest,
     isOlder,
   };
+  const isVerified = hasDigest && !isOlder;
   let output: Output;
   try {
-    const input = state.settings.usesLegacyRules ? assumeOldestVersion(state, turn) : turn;
-    output = isOlder ? stepLegacy(state, input, segment.format) : step(state, input);
+    output = isOlder ? stepOlder(state, turn, format) : step(state, turn);
   } catch (error) {
-    const wasCompleted = digest !== null;
-    if (wasCompleted && isCurrentFormat)
-      throw mismatchError(segment, number, `the replay throws ${error}`);
+    if (isVerified) throw mismatchError(segment, number, `the replay throws ${error}`);
     const thrown = error instanceof Error ? error : new Error(String(error));
-    return { ...replayed, result: { thrown }, isVerified: false, isOlder: isOlder || wasCompleted };
+    return { ...replayed, result: { thrown }, isVerified };
   }
-  const result = { outcome: output };
-  const comparison = isOlder || digest === null ? 'unknown' : compareDigest(output, digest);
-  if (comparison !== 'mismatch') return { ...replayed, result, isVerified: comparison === 'match' };
-  if (isCurrentFormat)
+  if (isVerified && computeDigest(output) !== digest) {
     throw mismatchError(segment, number, `the replay results in ${formatState(state)}`);
-  return { ...replayed, result, isVerified: false, isOlder: true };
-}
-
-/**
- * Emulates a rule of the releases before format 8. If a new member had an incarnation but no
- * version, the leader assumed version 1, and rejected the member if a later version was enabled.
- */
-function assumeOldestVersion({ configuration }: RaftState, turn: Turn): Turn {
-  if (enabledVersion(configuration) === OLDEST_VERSION) return turn;
-  const inputs = turn.inputs.map((input): Input => {
-    if (input.kind !== 'ReconfigureRequested') return input;
-    const changes = input.changes.map((change) =>
-      change.kind === 'add' && change.member.incarnation !== null
-        ? { ...change, member: { version: OLDEST_VERSION, ...change.member } }
-        : change,
-    );
-    return { ...input, changes };
-  });
-  return { ...turn, inputs };
-}
-
-/**
- * Runs a turn from an older recording format. The recorded peer replies answer what the older
- * release sent, so the state is first adjusted to match them.
- */
-function stepLegacy(state: RaftState, turn: Turn, format: number): Output {
-  const { role, hard } = state;
-  for (const input of turn.inputs) {
-    if (role.name !== 'leader' || input.kind !== 'Received') continue;
-    const { message } = input;
-    if (message.kind !== 'HeartbeatReply' || message.term !== hard.term) continue;
-    // Older versions sent more heartbeats than this one does, and followers replied to them.
-    role.round = Math.max(role.round, message.round);
   }
-  return format < 4 ? stepFormat3(state, turn) : step(state, turn);
-}
-
-/**
- * In format 3, the log clock counted from the leader's election, and no clock entry was appended
- * before a transfer. Without this emulation, the replay would create entries that the node never
- * stored.
- */
-function stepFormat3(state: RaftState, turn: Turn): Output {
-  const { role, clockAt } = state;
-  const hasTransferRequest = turn.inputs.some(({ kind }) => kind === 'TransferRequested');
-  if (hasTransferRequest && role.name === 'leader') state.clockAt = role.lease.electedAt;
-  const output = step(state, turn);
-  if (hasTransferRequest) state.clockAt = clockAt;
-  if (role.name !== 'leader' && state.role.name === 'leader') state.clockAt = state.now;
-  return output;
+  return { ...replayed, result: { outcome: output }, isVerified };
 }
 
 function assertSameState(state: RaftState, next: RecordingSegment, number: number): void {

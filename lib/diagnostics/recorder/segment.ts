@@ -23,17 +23,12 @@ import { encodeState, STATE } from './codecs.ts';
  */
 export const FORMAT = 9;
 /**
- * The oldest format whose digests a replay can compare. In a format before `FORMAT`, a difference is
- * not an error, because the release that wrote it followed other rules.
- */
-export const VERIFIED_FORMAT_MIN = 7;
-/**
  * The oldest readable format. The later formats differ as follows:
  * - Format 4 added fields to the state.
  * - Format 5 changed the fields that a digest covers.
  * - In format 7, a leader waits longer before it sends the heartbeat of a read round to all nodes.
  * - Format 8 added link checks and fast failover.
- * - In format 9, a leader lease needs a quorum of the current configuration.
+ * - In format 9, a leader lease needs a quorum of the current configuration, and the digest is new.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { RecordingSummary } from '../../../lib/cli/format/replay-summary.ts';
-import { compareDigest, computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
+import { computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
 import {
   type RecordingSegment,
   readSegment,
@@ -12,7 +12,6 @@ import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
 import { encodeStart, MAGIC_BYTES, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
-import type { Output } from '../../../lib/raft/output.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { createNode, step, turn } from '../raft/builders.ts';
 
@@ -38,27 +37,25 @@ function readNodeFixtures(t: ExecutionContext, format: number): readonly Fixture
   return readFixtures(t, format).filter(({ segment }) => segment.name.startsWith('node-'));
 }
 
-/**
- * The only recorded turn with three distinct error messages. That is more than `compareDigest` can
- * search, so the turn cannot be verified if the messages are reworded.
- */
-const TURN_WITH_THREE_ERRORS = 'errors.flight: turn 6';
-
-test('replay verifies the digest of every turn in the format 7 recordings', (t) => {
-  const unverified: string[] = [];
-  let turns = 0;
-  for (const { segment } of readFixtures(t, 7)) {
+test('replay shows every turn of the format 7 recordings, and verifies none', (t) => {
+  const turns = readFixtures(t, 7).flatMap(({ segment }) => {
     t.is(segment.format, 7);
-    for (const { isVerified, number } of replay([segment])) {
-      turns += 1;
-      if (!isVerified) unverified.push(`${segment.name}: turn ${number}`);
-    }
-  }
-  t.deepEqual(
-    unverified.filter((name) => name !== TURN_WITH_THREE_ERRORS),
-    [],
-  );
-  t.is(turns, 1108);
+    return [...replay([segment])];
+  });
+  t.is(turns.length, 1108);
+  t.true(turns.every(({ result, isVerified }) => 'outcome' in result && !isVerified));
+});
+
+test('replay follows the format 7 recordings of a cluster to their final state', (t) => {
+  const finalStates = readNodeFixtures(t, 7).map(({ segment }) => {
+    const state = [...replay([segment])].at(-1)?.state;
+    return [state?.commit, state?.hard.term];
+  });
+  t.deepEqual(finalStates, [
+    [30, 2],
+    [30, 2],
+    [30, 2],
+  ]);
 });
 
 test('replay follows the format 3 recordings of a cluster to their final state', (t) => {
@@ -118,39 +115,10 @@ test('the JSON summary of a replay keeps its released names for inputs', (t) => 
   );
 });
 
-const OUTPUT = step(createNode(1), turn({ kind: 'Tick' }));
-
-function withTexts(changes: Partial<Output>): Output {
-  return { ...OUTPUT, ...changes };
-}
-
-function rejected(detail: string): Partial<Output> {
-  return { rejected: [{ requestIds: [1], reason: 'BadChange', leader: 1, detail }] };
-}
-
-for (const [description, recorded, replayed] of [
-  ['an error', { protocolErrors: ['old'] }, { protocolErrors: ['the new text'] }],
-  ['a warning', { warnings: ['the old text'] }, { warnings: ['new'] }],
-  ['the detail of a rejection', rejected('old'), rejected('the new text')],
-  [
-    'two errors, one of them repeated',
-    { protocolErrors: ['a', 'bb', 'a'] },
-    { protocolErrors: ['ccc', 'd', 'ccc'] },
-  ],
-] satisfies [string, Partial<Output>, Partial<Output>][]) {
-  test(`a turn matches its digest after rewording ${description}, unless something else differs`, (t) => {
-    const digest = computeDigest(withTexts(recorded));
-    t.is(compareDigest(withTexts(replayed), digest), 'match');
-    t.is(compareDigest(withTexts({ ...replayed, wakeAt: OUTPUT.wakeAt + 1 }), digest), 'mismatch');
-    t.is(compareDigest(OUTPUT, digest), 'mismatch');
-  });
-}
-
-test('the comparison is undecided when a turn has three reworded texts', (t) => {
-  const recorded = withTexts({ protocolErrors: ['a', 'b', 'c'] });
-  t.is(compareDigest(recorded, computeDigest(recorded)), 'match');
-  t.is(
-    compareDigest(withTexts({ protocolErrors: ['aa', 'bb', 'cc'] }), computeDigest(recorded)),
-    'unknown',
-  );
+test('a digest counts the errors of a turn, but ignores their wording', (t) => {
+  const output = step(createNode(1), turn({ kind: 'Tick' }));
+  const digestOf = (...protocolErrors: string[]) => computeDigest({ ...output, protocolErrors });
+  t.is(digestOf('old'), digestOf('the new text'));
+  t.not(digestOf('old'), digestOf());
+  t.not(computeDigest({ ...output, wakeAt: output.wakeAt + 1 }), digestOf());
 });

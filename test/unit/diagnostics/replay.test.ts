@@ -296,25 +296,15 @@ for (const [name, format, committed] of [
   });
 }
 
-test('a format 8 recording is verified up to a stale lease read, and then shown to its end', (t) => {
+test('a format 8 recording is shown to its end, although this release refuses its lease read', (t) => {
   const segment = olderSegment(t, 'recording-8.flight.gz') as RecordingSegment;
   const summary = new RecordingSummary();
   summary.addSegment(segment);
-  const verified: boolean[] = [];
   for (const replayed of replay([segment])) {
     summary.addTurn(replayed);
-    verified.push(replayed.isVerified);
-    t.true('outcome' in replayed.result);
-    t.is(replayed.isOlder, !replayed.isVerified);
+    t.true('outcome' in replayed.result && replayed.isOlder && !replayed.isVerified);
   }
-  const lastRead = segment.turns.findLastIndex(({ turn }) =>
-    turn.inputs.some((input) => input.kind === 'ReadIndexRequested' && input.byLease),
-  );
   t.is(segment.format, 8);
-  t.deepEqual(
-    verified,
-    segment.turns.map((_, i) => i < lastRead),
-  );
   t.like(summary.runs, [{ older: true, turns: segment.turns.length, alarms: [] }]);
 });
 

@@ -7,7 +7,7 @@ import {
 import type { Configuration } from '../raft/types.ts';
 import { StorageError } from '../util/errors.ts';
 import type { Table } from './engine/store.ts';
-import { readU48, U48_BYTES, u48 } from './engine/u48.ts';
+import { readU48BE, U48_BYTES, u48 } from './engine/u48.ts';
 import type { KvDatabase } from './expiry.ts';
 
 /**
@@ -73,7 +73,7 @@ export function readAppliedVersion(meta: Table): {
 function readRow(meta: Table, key: Buffer): number | null {
   const row = meta.get(key);
   if (row === null) return null;
-  if (row.length === U48_BYTES) return readU48(row, 0);
+  if (row.length === U48_BYTES) return readU48BE(row, 0);
   throw new StorageError(
     'CORRUPT',
     `the cluster version in the database has ${row.length} bytes instead of ${U48_BYTES}; remove the database directory to rebuild it from the log`,

@@ -7,7 +7,7 @@ export function writeU32(target: Uint8Array, offset: number, value: number): voi
   target[offset + 3] = value >>> 24;
 }
 
-export function writeU48(target: Uint8Array, offset: number, value: number): void {
+export function writeU48LE(target: Uint8Array, offset: number, value: number): void {
   const high = Math.floor(value / 0x1_0000_0000);
   target[offset] = value;
   target[offset + 1] = value >>> 8;
@@ -23,7 +23,7 @@ export function readU32(bytes: Uint8Array, offset: number): number {
   return (low | (high << 16)) >>> 0;
 }
 
-export function readU48(bytes: Uint8Array, offset: number): number {
+export function readU48LE(bytes: Uint8Array, offset: number): number {
   const high = (bytes[offset + 4] as number) | ((bytes[offset + 5] as number) << 8);
   return readU32(bytes, offset) + high * 0x1_0000_0000;
 }

@@ -3,7 +3,7 @@ import type { Arena } from './arena.ts';
 import type { Memtable } from './memtable.ts';
 import type { OnCommit } from './overlay-table.ts';
 import { KEY_BYTES_MAX, type Table } from './store.ts';
-import { readU48, U48_BYTES, u48, writeU48 } from './u48.ts';
+import { readU48BE, U48_BYTES, u48, writeU48BE } from './u48.ts';
 
 const HEADER_BYTES = 6;
 
@@ -61,7 +61,7 @@ export class Journal {
       if (!batch) return;
       const { key, value } = batch;
       if (key.length !== U48_BYTES) throw corrupt(`a batch has a key of ${key.length} bytes`);
-      const number = readU48(key, 0);
+      const number = readU48BE(key, 0);
       if (from === null) this.first = number;
       else if (number !== this.next) throw corrupt(`batch ${this.next} is missing`);
       this.next = number + 1;
@@ -91,7 +91,7 @@ export class Journal {
       batch = { block: this.#arena.allocate(length), bytes: 0 };
       this.#batches.push(batch);
     }
-    writeU48(batch.block, keyBytes * 2 ** 32 + valueLength, batch.bytes); // Writes both lengths.
+    writeU48BE(batch.block, keyBytes * 2 ** 32 + valueLength, batch.bytes); // Writes both lengths.
     batch.bytes += length;
     return batch;
   }

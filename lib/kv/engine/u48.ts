@@ -5,25 +5,25 @@ export const U48_BYTES = 6;
 
 export function u48(value: number): Buffer {
   const bytes = Buffer.allocUnsafe(U48_BYTES);
-  writeU48(bytes, value, 0);
+  writeU48BE(bytes, value, 0);
   return bytes;
 }
 
 /** Encodes several integers in sequence, followed by `extraBytes` uninitialized bytes. */
 export function u48s(values: readonly number[], extraBytes = 0): Buffer {
   const bytes = Buffer.allocUnsafe(values.length * U48_BYTES + extraBytes);
-  for (const [i, value] of values.entries()) writeU48(bytes, value, i * U48_BYTES);
+  for (const [i, value] of values.entries()) writeU48BE(bytes, value, i * U48_BYTES);
   return bytes;
 }
 
-export function readU48(bytes: Uint8Array, offset: number): number {
+export function readU48BE(bytes: Uint8Array, offset: number): number {
   const high = ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number);
   const middle = ((bytes[offset + 2] as number) << 8) | (bytes[offset + 3] as number);
   const low = ((bytes[offset + 4] as number) << 8) | (bytes[offset + 5] as number);
   return high * 0x1_0000_0000 + (((middle << 16) | low) >>> 0);
 }
 
-export function writeU48(bytes: Uint8Array, value: number, offset: number): void {
+export function writeU48BE(bytes: Uint8Array, value: number, offset: number): void {
   const high = Math.floor(value / 0x1_0000_0000);
   bytes[offset] = high >>> 8;
   bytes[offset + 1] = high;

@@ -1,7 +1,7 @@
 import { checksum } from '../../util/checksum.ts';
 import type { ByteSlice } from '../engine/byte-slice.ts';
 import type { Table } from '../engine/store.ts';
-import { readU48, U48_BYTES, u48, writeU48 } from '../engine/u48.ts';
+import { readU48BE, U48_BYTES, u48, writeU48BE } from '../engine/u48.ts';
 import { type Lifetime, PERMANENT } from './lifetime.ts';
 
 /** Retention limits. Beyond either one, each transaction drops some of the oldest changes. */
@@ -95,7 +95,7 @@ export class ChangeLog {
     const at = this.#blockSize;
     this.#block.writeUInt16BE(flags | key.length, at);
     this.#block.writeUInt32BE(value === null ? DELETED : value.length, at + 2);
-    if (lifetime !== PERMANENT) writeU48(this.#block, lifetime, at + HEADER_BYTES);
+    if (lifetime !== PERMANENT) writeU48BE(this.#block, lifetime, at + HEADER_BYTES);
     const valueAt = key.copy(this.#block, at + headerBytes(flags));
     value?.copy(this.#block, valueAt);
     this.#blockSize = at + needed;
@@ -211,7 +211,7 @@ function* decodeBlock(
       rev,
       key: block.subarray(keyAt, keyEnd),
       value: bytes === DELETED ? null : block.subarray(keyEnd, keyEnd + bytes),
-      lifetime: flags & HAS_LIFETIME ? readU48(block, at + HEADER_BYTES) : PERMANENT,
+      lifetime: flags & HAS_LIFETIME ? readU48BE(block, at + HEADER_BYTES) : PERMANENT,
       isSameEntry: scan.isSameEntry,
     };
     scan.isSameEntry = true;
@@ -230,7 +230,7 @@ function headerBytes(flags: number): number {
 }
 
 function firstRev(block: Buffer): number {
-  return readU48(block, 0);
+  return readU48BE(block, 0);
 }
 
 function startsWith(block: Buffer, keyAt: number, keyEnd: number, prefix: Uint8Array): boolean {

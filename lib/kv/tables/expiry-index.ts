@@ -1,5 +1,5 @@
 import type { Row, Table } from '../engine/store.ts';
-import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
+import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
 import { KEY_DEADLINES_START } from './key-deadlines.ts';
 
 export type ExpiringKind = 'session' | 'lease';
@@ -32,7 +32,7 @@ export class ExpiryIndex {
   get next(): number | null {
     if (this.#next === undefined) {
       const [first] = this.#table.keys(null, KEY_DEADLINES_START);
-      this.#next = first ? readU48(first, 0) : null;
+      this.#next = first ? readU48BE(first, 0) : null;
     }
     return this.#next;
   }
@@ -68,13 +68,13 @@ export class ExpiryIndex {
 
 function encodeDeadline({ kind, id, at }: Deadline): Buffer {
   const key = Buffer.allocUnsafe(KEY_BYTES);
-  writeU48(key, at, 0);
+  writeU48BE(key, at, 0);
   key.writeUInt8(KINDS.indexOf(kind), U48_BYTES);
-  writeU48(key, id, U48_BYTES + 1);
+  writeU48BE(key, id, U48_BYTES + 1);
   return key;
 }
 
 function decodeDeadline(key: Buffer): Deadline {
   const kind = KINDS[key.readUInt8(U48_BYTES)] ?? 'session';
-  return { at: readU48(key, 0), kind, id: readU48(key, U48_BYTES + 1) };
+  return { at: readU48BE(key, 0), kind, id: readU48BE(key, U48_BYTES + 1) };
 }

@@ -1,5 +1,5 @@
 import type { Table } from '../engine/store.ts';
-import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
+import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
 
 /** The first byte of these rows. No log time starts with it, so they follow those of `ExpiryIndex`. */
 export const KEY_DEADLINES_START: Buffer = Buffer.from([0xff]);
@@ -42,7 +42,7 @@ export class KeyDeadlines {
     if (!this.#isBoundExact) {
       const [first] = this.#table.keys(encodeRow(this.#lowerBound, NO_KEY), null);
       if (!first) return null;
-      this.#lowerBound = readU48(first, 1);
+      this.#lowerBound = readU48BE(first, 1);
       this.#isBoundExact = true;
     }
     return this.#lowerBound;
@@ -75,7 +75,7 @@ export class KeyDeadlines {
 function encodeRow(at: number, key: Uint8Array): Buffer {
   const row = Buffer.allocUnsafe(KEY_AT + key.length);
   row.set(KEY_DEADLINES_START, 0);
-  writeU48(row, at, 1);
+  writeU48BE(row, at, 1);
   row.set(key, KEY_AT);
   return row;
 }

@@ -9,7 +9,7 @@ import type {
   Table,
   ValueHead,
 } from '../engine/store.ts';
-import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
+import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
 import { type Lifetime, leaseOf } from './lifetime.ts';
 
 /** The current value and metadata of a key. */
@@ -54,10 +54,10 @@ export class KeyTable {
     if (row === null) return false;
     found.bytes = row;
     found.valueStart = VALUE_AT;
-    found.rev = readU48(row, 0);
-    found.created = readU48(row, CREATED_AT);
-    found.version = readU48(row, VERSION_AT);
-    found.lease = leaseOf(readU48(row, LIFETIME_AT));
+    found.rev = readU48BE(row, 0);
+    found.created = readU48BE(row, CREATED_AT);
+    found.version = readU48BE(row, VERSION_AT);
+    found.lease = leaseOf(readU48BE(row, LIFETIME_AT));
     return true;
   }
 
@@ -65,7 +65,7 @@ export class KeyTable {
   lifetimeOf(key: Uint8Array): Lifetime | null {
     // Only `get` proves that a key is absent.
     const row = this.#table.peek(key)?.head ?? this.#table.get(key);
-    return row && readU48(row, LIFETIME_AT);
+    return row && readU48BE(row, LIFETIME_AT);
   }
 
   /** Returns the size of a key's value without reading it, or 0 if the key does not exist. */
@@ -148,15 +148,16 @@ const VALUE_AT = 4 * U48_BYTES;
 const DRAFT = 2 ** 48 - 1;
 
 export const KEY_DRAFT_MERGER: DraftMerger = {
-  isDraft: (row, at) => row[at + LIFETIME_AT] === 0xff && readU48(row, at + LIFETIME_AT) === DRAFT,
+  isDraft: (row, at) =>
+    row[at + LIFETIME_AT] === 0xff && readU48BE(row, at + LIFETIME_AT) === DRAFT,
 
   finish(draft, previous) {
-    writeU48(draft, 0, LIFETIME_AT);
+    writeU48BE(draft, 0, LIFETIME_AT);
     if (!previous) return;
-    const isAlreadyFlushed = readU48(previous, 0) === readU48(draft, 0);
-    const draftWrites = isAlreadyFlushed ? 0 : readU48(draft, VERSION_AT);
-    writeU48(draft, readU48(previous, CREATED_AT), CREATED_AT);
-    writeU48(draft, readU48(previous, VERSION_AT) + draftWrites, VERSION_AT);
+    const isAlreadyFlushed = readU48BE(previous, 0) === readU48BE(draft, 0);
+    const draftWrites = isAlreadyFlushed ? 0 : readU48BE(draft, VERSION_AT);
+    writeU48BE(draft, readU48BE(previous, CREATED_AT), CREATED_AT);
+    writeU48BE(draft, readU48BE(previous, VERSION_AT) + draftWrites, VERSION_AT);
   },
 };
 
@@ -175,16 +176,16 @@ class KeyRowUpdate implements RowUpdate {
     target: Buffer,
     at: number,
   ): void {
-    const created = previous ? readU48(previous, previousAt + CREATED_AT) : this.rev;
-    const version = previous ? readU48(previous, previousAt + VERSION_AT) + 1 : 1;
-    const previousLifetime = previous ? readU48(previous, previousAt + LIFETIME_AT) : 0;
+    const created = previous ? readU48BE(previous, previousAt + CREATED_AT) : this.rev;
+    const version = previous ? readU48BE(previous, previousAt + VERSION_AT) + 1 : 1;
+    const previousLifetime = previous ? readU48BE(previous, previousAt + LIFETIME_AT) : 0;
     const isDraft = previous === undefined || previousLifetime === DRAFT;
     const lifetime = this.lifetime === 'keep' ? previousLifetime : this.lifetime;
     this.previousLifetime = isDraft ? 0 : previousLifetime;
-    writeU48(target, this.rev, at);
-    writeU48(target, created, at + CREATED_AT);
-    writeU48(target, version, at + VERSION_AT);
-    writeU48(target, isDraft ? DRAFT : lifetime, at + LIFETIME_AT);
+    writeU48BE(target, this.rev, at);
+    writeU48BE(target, created, at + CREATED_AT);
+    writeU48BE(target, version, at + VERSION_AT);
+    writeU48BE(target, isDraft ? DRAFT : lifetime, at + LIFETIME_AT);
     this.value.copy(target, at + VALUE_AT);
   }
 }
@@ -196,9 +197,9 @@ function readRow(row: Buffer): StoredKeyValue {
 
 function readMetadata(row: Buffer): StoredMetadata {
   return {
-    rev: readU48(row, 0),
-    created: readU48(row, CREATED_AT),
-    version: readU48(row, VERSION_AT),
-    lifetime: readU48(row, LIFETIME_AT),
+    rev: readU48BE(row, 0),
+    created: readU48BE(row, CREATED_AT),
+    version: readU48BE(row, VERSION_AT),
+    lifetime: readU48BE(row, LIFETIME_AT),
   };
 }

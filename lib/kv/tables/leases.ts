@@ -1,6 +1,6 @@
 import { STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
 import type { Row, Table } from '../engine/store.ts';
-import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
+import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 
 /** The maximum number of keys per lease. It is limited because one log entry deletes them all. */
@@ -52,7 +52,7 @@ export class LeaseTable {
   *from(first: number): Iterable<Lease> {
     if (first > STORED_NUMBER_MAX) return;
     for (const { key, value } of this.#table.rows(u48(first), null)) {
-      yield readRow(readU48(key, 0), value);
+      yield readRow(readU48BE(key, 0), value);
     }
   }
 
@@ -121,7 +121,7 @@ export class LeaseTable {
 const PRESENT = Buffer.from([1]);
 
 function readRow(id: number, row: Buffer): Lease {
-  const at = (i: number): number => readU48(row, i * U48_BYTES);
+  const at = (i: number): number => readU48BE(row, i * U48_BYTES);
   return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), keys: at(3) };
 }
 

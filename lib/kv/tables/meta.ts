@@ -2,7 +2,7 @@ import { type EntryId, ORIGIN } from '../../raft/types.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type DigestState, NO_DIGESTS } from '../digests.ts';
 import type { Table } from '../engine/store.ts';
-import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
+import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 
 /** The applied position of the database and the counters that go with it. */
 export type Meta = {
@@ -54,10 +54,10 @@ export function readMeta(meta: Pick<Table, 'get'>, hasKeys: () => boolean): Meta
   if (row.length !== META_BYTES && row.length < CURSOR_AT)
     throw corrupt(`has a meta row of invalid length (${row.length} bytes)`);
   return {
-    applied: { index: readU48(row, 0), term: readU48(row, U48_BYTES) },
-    rev: readU48(row, 2 * U48_BYTES),
-    changeLogBytes: readU48(row, 3 * U48_BYTES),
-    logTime: readU48(row, 4 * U48_BYTES),
+    applied: { index: readU48BE(row, 0), term: readU48BE(row, U48_BYTES) },
+    rev: readU48BE(row, 2 * U48_BYTES),
+    changeLogBytes: readU48BE(row, 3 * U48_BYTES),
+    logTime: readU48BE(row, 4 * U48_BYTES),
     ...(row.length === META_BYTES ? NO_CLUSTER_FIELDS : readClusterFields(row)),
   };
 }
@@ -67,10 +67,10 @@ type ClusterFields = Pick<Meta, 'clusterId' | 'digests'>;
 const NO_CLUSTER_FIELDS: ClusterFields = { clusterId: 0, digests: NO_DIGESTS };
 
 function readClusterFields(row: Buffer): ClusterFields {
-  const [sum, index, lastSum] = [0, 1, 2].map((i) => readU48(row, DIGESTS_AT + i * U48_BYTES));
+  const [sum, index, lastSum] = [0, 1, 2].map((i) => readU48BE(row, DIGESTS_AT + i * U48_BYTES));
   const last = index ? { index, sum: lastSum ?? 0 } : null;
   const digests = { sum: sum ?? 0, last, cursor: Buffer.from(row.subarray(CURSOR_AT)) };
-  return { clusterId: readU48(row, META_BYTES), digests };
+  return { clusterId: readU48BE(row, META_BYTES), digests };
 }
 
 /** The row that holds the number of keys with a TTL, as a u48. It exists only if there are any. */
@@ -85,7 +85,7 @@ export function writeTtlKeyCount(meta: Table, count: number): void {
 export function readTtlKeyCount(meta: Table): number {
   const row = meta.get(TTL_KEYS_KEY);
   if (row === null) return 0;
-  if (row.length === U48_BYTES) return readU48(row, 0);
+  if (row.length === U48_BYTES) return readU48BE(row, 0);
   throw corrupt(`has a count of keys with a TTL of invalid length (${row.length} bytes)`);
 }
 

@@ -1,7 +1,7 @@
 import { REPLY_BYTES_MAX, writeCachedPutReply } from '../../protocol/client/fast-reply.ts';
 import { SESSION_WINDOW } from '../../protocol/client/request.ts';
 import type { Index } from '../../raft/types.ts';
-import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
+import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
 
 /** Replies are cached for `SESSION_WINDOW` seqs, up to this size. The newest is always kept. */
 export const REPLIES_BYTES_MAX = 256 * 1024;
@@ -54,7 +54,7 @@ export class ReplyCache {
   find(seq: number): Buffer | null {
     if (seq > this.#newest) return null;
     const at = this.#offsetOf(seq);
-    return at < this.#end && readU48(this.#bytes, at) === seq ? this.#replyAt(at) : null;
+    return at < this.#end && readU48BE(this.#bytes, at) === seq ? this.#replyAt(at) : null;
   }
 
   /** Caches a reply. `seq` must be above the floor and not cached yet. */
@@ -82,19 +82,19 @@ export class ReplyCache {
    * Writes the header at `at` for a reply of `bytes` bytes that is already in place, then evicts.
    */
   #finishAdd(seq: number, at: number, bytes: number): void {
-    writeU48(this.#bytes, seq, at);
+    writeU48BE(this.#bytes, seq, at);
     this.#bytes.writeUInt32BE(bytes, at + U48_BYTES);
     this.#end += ITEM_HEADER_BYTES + bytes;
     this.#newest = Math.max(this.#newest, seq);
     this.evictThrough(this.#newest - SESSION_WINDOW);
-    while (this.#isOverLimit()) this.evictThrough(readU48(this.#bytes, this.#start));
+    while (this.#isOverLimit()) this.evictThrough(readU48BE(this.#bytes, this.#start));
   }
 
   /** Evicts the replies up to and including `seq`. */
   evictThrough(seq: number): void {
     if (seq <= this.#floor) return;
     this.#floor = seq;
-    while (this.#start < this.#end && readU48(this.#bytes, this.#start) <= seq) {
+    while (this.#start < this.#end && readU48BE(this.#bytes, this.#start) <= seq) {
       this.#start = this.#nextOffset(this.#start);
     }
   }
@@ -108,7 +108,7 @@ export class ReplyCache {
   /** Returns the offset of the reply for `seq`, or the offset at which to insert it. */
   #offsetOf(seq: number): number {
     let at = this.#start;
-    while (at < this.#end && readU48(this.#bytes, at) < seq) at = this.#nextOffset(at);
+    while (at < this.#end && readU48BE(this.#bytes, at) < seq) at = this.#nextOffset(at);
     return at;
   }
 

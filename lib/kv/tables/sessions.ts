@@ -4,7 +4,7 @@ import { packPortable } from '../../protocol/msgpack/encode.ts';
 import { scanMap } from '../../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
 import type { Row, Table } from '../engine/store.ts';
-import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
+import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 import { ReplyCache } from './reply-cache.ts';
 
@@ -88,7 +88,7 @@ export class SessionTable {
     // Load one session at a time, because their cached replies may not fit in memory together.
     for (const key of [...this.#table.keys(null, null)]) {
       const row = this.#table.get(key);
-      if (row) this.remove(readRow(readU48(key, 0), row));
+      if (row) this.remove(readRow(readU48BE(key, 0), row));
     }
   }
 
@@ -146,7 +146,7 @@ function encodeRow({ ttlMs, expiresAt, checkAt, replies }: KvSession): Buffer {
 }
 
 function readRow(id: number, row: Buffer): KvSession {
-  const at = (i: number): number => readU48(row, i * U48_BYTES);
+  const at = (i: number): number => readU48BE(row, i * U48_BYTES);
   const replies = new ReplyCache(at(3), at(4), row.subarray(ITEMS_AT));
   return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), replies, isDirty: false };
 }

@@ -1,5 +1,5 @@
 import { checksumRange } from '../../util/checksum.ts';
-import { readU32, readU48, writeU32, writeU48 } from '../../util/little-endian.ts';
+import { readU32, readU48LE, writeU32, writeU48LE } from '../../util/little-endian.ts';
 import type { Index, Term } from '../types.ts';
 
 /**
@@ -131,8 +131,8 @@ function writeHeader({ index, term, kind, run, start, end }: Entry): void {
   run[start + 9] = RECORD_FORMAT;
   run[start + 10] = 0;
   run[start + 11] = 0;
-  writeU48(run, start + 12, term);
-  writeU48(run, start + 18, index);
+  writeU48LE(run, start + 12, term);
+  writeU48LE(run, start + 18, index);
   writeU32(run, start + 4, checksumRange(run, start + 8, end));
 }
 
@@ -171,8 +171,8 @@ export function readRecord(
   const kind = ENTRY_KINDS[bytes[offset + 8] as number];
   if (kind === undefined) return 'kind';
   if (bytes[offset + 9] !== RECORD_FORMAT) return 'format';
-  const term = readU48(bytes, offset + 12);
-  return new Entry(readU48(bytes, offset + 18), term, kind, bytes, offset, end);
+  const term = readU48LE(bytes, offset + 12);
+  return new Entry(readU48LE(bytes, offset + 18), term, kind, bytes, offset, end);
 }
 
 /**
@@ -184,8 +184,8 @@ export function peekRecord(bytes: Buffer, offset: number) {
     bytes: readU32(bytes, offset),
     /** Undefined if this release does not know the kind. */
     kind: ENTRY_KINDS[bytes[offset + 8] as number],
-    term: readU48(bytes, offset + 12),
-    index: readU48(bytes, offset + 18),
+    term: readU48LE(bytes, offset + 12),
+    index: readU48LE(bytes, offset + 18),
   };
 }
 
@@ -193,7 +193,7 @@ export function peekRecord(bytes: Buffer, offset: number) {
 export function decodeEntry(run: Buffer, start: number): Entry {
   const kind = ENTRY_KINDS[run[start + 8] as number] as EntryKind;
   const end = start + readU32(run, start);
-  return new Entry(readU48(run, start + 18), readU48(run, start + 12), kind, run, start, end);
+  return new Entry(readU48LE(run, start + 18), readU48LE(run, start + 12), kind, run, start, end);
 }
 
 /** Decodes `count` contiguous, already validated records. */

@@ -8,7 +8,7 @@ import {
 import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../../raft/types.ts';
 import { checksum, checksumRange } from '../../util/checksum.ts';
-import { readU32, readU48, writeU32, writeU48 } from '../../util/little-endian.ts';
+import { readU32, readU48LE, writeU32, writeU48LE } from '../../util/little-endian.ts';
 import { corruptLogError, type LogPosition, SECTOR_BYTES } from './segment.ts';
 
 /**
@@ -82,7 +82,7 @@ export function encodeBatch(header: NewHeader, entries: readonly Entry[], into: 
   into.fill(0, offset, end);
   const sum = checksum(into.subarray(0, end));
   writeU32(into, end, sum);
-  writeU48(into, end + 4, header.sequence);
+  writeU48LE(into, end + 4, header.sequence);
   into[end + 10] = 0;
   into[end + 11] = 0;
   writeU32(into, end + 12, FOOTER_MAGIC);
@@ -94,19 +94,19 @@ function encodeHeader(header: NewHeader, entries: readonly Entry[], into: Buffer
   writeU32(into, 0, MAGIC);
   writeU32(into, 8, header.owner);
   writeU32(into, 12, entries.length);
-  writeU48(into, 16, position.segment);
-  writeU48(into, 22, position.offset);
-  writeU48(into, 28, into.length);
-  writeU48(into, 34, header.sequence);
+  writeU48LE(into, 16, position.segment);
+  writeU48LE(into, 22, position.offset);
+  writeU48LE(into, 28, into.length);
+  writeU48LE(into, 34, header.sequence);
   writeU32(into, 40, header.previousChecksum);
-  writeU48(into, 44, entries[0]?.index ?? previous.index + 1);
-  writeU48(into, 50, hard.term);
-  writeU48(into, 56, hard.vote ?? 0);
-  writeU48(into, 62, header.nextSegment);
-  writeU48(into, 68, position.segment);
-  writeU48(into, 74, position.offset);
-  writeU48(into, 80, previous.index);
-  writeU48(into, 86, previous.term);
+  writeU48LE(into, 44, entries[0]?.index ?? previous.index + 1);
+  writeU48LE(into, 50, hard.term);
+  writeU48LE(into, 56, hard.vote ?? 0);
+  writeU48LE(into, 62, header.nextSegment);
+  writeU48LE(into, 68, position.segment);
+  writeU48LE(into, 74, position.offset);
+  writeU48LE(into, 80, previous.index);
+  writeU48LE(into, 86, previous.term);
   writeU32(into, 92, header.startsLog ? 1 : 0);
   writeU32(into, 4, checksumRange(into, 8, HEADER_BYTES));
 }
@@ -124,21 +124,21 @@ export function decodeHeader(
   if (bytes.length - offset < HEADER_BYTES || readU32(bytes, offset) !== MAGIC) return null;
   if (readU32(bytes, offset + 4) !== checksumRange(bytes, offset + 8, offset + HEADER_BYTES))
     return null;
-  if (readU48(bytes, offset + 16) !== position.segment) return null;
-  if (readU48(bytes, offset + 22) !== position.offset) return null;
+  if (readU48LE(bytes, offset + 16) !== position.segment) return null;
+  if (readU48LE(bytes, offset + 22) !== position.offset) return null;
   if (readU32(bytes, offset + 8) !== owner) return null;
   return {
     owner,
     position,
     count: readU32(bytes, offset + 12),
-    bytes: readU48(bytes, offset + 28),
-    sequence: readU48(bytes, offset + 34),
+    bytes: readU48LE(bytes, offset + 28),
+    sequence: readU48LE(bytes, offset + 34),
     previousChecksum: readU32(bytes, offset + 40),
-    first: readU48(bytes, offset + 44),
-    hard: { term: readU48(bytes, offset + 50), vote: readU48(bytes, offset + 56) || null },
-    nextSegment: readU48(bytes, offset + 62),
-    mark: { segment: readU48(bytes, offset + 68), offset: readU48(bytes, offset + 74) },
-    previous: { index: readU48(bytes, offset + 80), term: readU48(bytes, offset + 86) },
+    first: readU48LE(bytes, offset + 44),
+    hard: { term: readU48LE(bytes, offset + 50), vote: readU48LE(bytes, offset + 56) || null },
+    nextSegment: readU48LE(bytes, offset + 62),
+    mark: { segment: readU48LE(bytes, offset + 68), offset: readU48LE(bytes, offset + 74) },
+    previous: { index: readU48LE(bytes, offset + 80), term: readU48LE(bytes, offset + 86) },
     startsLog: readU32(bytes, offset + 92) === 1,
   };
 }
@@ -156,7 +156,7 @@ export function verifyBatch(batch: Buffer): number | null {
  */
 export function matchFooter(sector: Buffer, sequence: number): 'whole' | 'part' | 'none' {
   const end = sector.length - FOOTER_BYTES;
-  const hasSequence = readU48(sector, end + 4) === sequence;
+  const hasSequence = readU48LE(sector, end + 4) === sequence;
   const hasMagic = readU32(sector, end + 12) === FOOTER_MAGIC;
   if (hasSequence && hasMagic) return 'whole';
   return hasSequence || hasMagic ? 'part' : 'none';

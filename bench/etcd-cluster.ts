@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../lib/cli/bench/ports.ts';
+import { freePorts } from '../lib/util/free-ports.ts';
 import { ExternalCluster } from './external-cluster.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { freePorts } from '../lib/cli/bench/ports.ts';
+import { freePorts } from '../lib/util/free-ports.ts';
 import { ExternalCluster } from './external-cluster.ts';
 
 /** The default is the path in Debian's libzookeeper-java package. */

@@ -26,6 +26,8 @@ const LAYERS = [
 /** The folders that each folder may import from, besides itself. */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(LAYERS.map((folder, index) => [folder, LAYERS.slice(0, index)])),
+  // An application's tests should not load the command line.
+  'lib/testing': LAYERS.slice(0, LAYERS.indexOf('lib/sim')),
   // The dashboard runs in the browser.
   'lib/dashboard': ['lib/protocol', 'lib/util'],
   // Examples import the package by its name, so that users can copy them.

@@ -7,8 +7,8 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
-import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { type Client, type ClientOptions, connect, RaftmqError } from '../../lib/client/client.ts';
+import { freePorts } from '../../lib/util/free-ports.ts';
 import { EventWaiter } from './events.ts';
 
 const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));

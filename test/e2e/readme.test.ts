@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { freePorts } from '../../lib/cli/bench/ports.ts';
+import { freePorts } from '../../lib/util/free-ports.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { startProcess } from '../unit/cli/process.ts';
 

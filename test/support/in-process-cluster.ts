@@ -1,5 +1,5 @@
-import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { type Client, type ClientOptions, connect } from '../../lib/client/client.ts';
+import { freePorts } from '../../lib/util/free-ports.ts';
 import {
   type Config,
   createConfig,

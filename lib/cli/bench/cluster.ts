@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import type { NodeAddress } from '../../../config/values.ts';
 import { type Client, connect } from '../../client/client.ts';
+import { freePorts } from '../../util/free-ports.ts';
 import { toArgv } from '../arguments.ts';
 import { type NodeProcess, spawnNode } from '../processes.ts';
 import { BenchError } from './errors.ts';
-import { freePorts } from './ports.ts';
 
 /** The timeout is generous, so that only a hung cluster exceeds it, even on a busy host. */
 const READY_TIMEOUT_MS = 60_000;

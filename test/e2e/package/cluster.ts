@@ -2,7 +2,7 @@ import { equal } from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeAddress } from '../../../config/values.ts';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { type Child, eventually, type Project } from './project.ts';
 
 export type Address = Required<NodeAddress>;

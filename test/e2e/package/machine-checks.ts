@@ -1,7 +1,7 @@
 import { deepEqual, equal } from 'node:assert/strict';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { allocateMachineAddress } from './cluster.ts';
 import { eventually, type Project } from './project.ts';
 

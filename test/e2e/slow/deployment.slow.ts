@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, connect as dialTcp } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { raftmq } from '../../unit/cli/process.ts';
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { connect } from '../../../lib/client/client.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import {
   type Config,
   createConfig,

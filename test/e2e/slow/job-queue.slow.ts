@@ -2,7 +2,7 @@ import { deepEqual, equal, ok } from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { startProcess } from '../../unit/cli/process.ts';
 import { allocateMachineAddress } from '../package/cluster.ts';

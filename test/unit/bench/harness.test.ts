@@ -10,10 +10,10 @@ import { type BenchCluster, RaftmqCluster } from '../../../lib/cli/bench/cluster
 import { withHarness } from '../../../lib/cli/bench/harness.ts';
 import { describeHost, readCpuMicros, readMemoryUsage } from '../../../lib/cli/bench/host-info.ts';
 import { parseBenchOptions } from '../../../lib/cli/bench/options.ts';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { BENCH } from '../../../lib/cli/options.ts';
 import type { ExitStatus, NodeProcess } from '../../../lib/cli/processes.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const optionsWithDataDirectory = (parent: string) =>

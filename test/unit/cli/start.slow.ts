@@ -4,8 +4,8 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { connect } from '../../../lib/client/client.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { raftmqInTerminal } from './process.ts';
 

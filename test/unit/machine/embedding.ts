@@ -1,4 +1,4 @@
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { createLogger, type LogFields } from '../../../lib/util/logger.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

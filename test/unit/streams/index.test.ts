@@ -1,6 +1,6 @@
 import test from 'ava';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { importStateMachine } from '../../../lib/server/open-state-machine.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import {
   type Applied,
   type Change,

@@ -8,7 +8,6 @@ import test, { type ExecutionContext } from 'ava';
 import { Dealer, Subscriber } from 'zeromq';
 import { loadConfig } from '../../../config/load.ts';
 import type { Config } from '../../../config/schema.ts';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { Client, connect } from '../../../lib/client/client.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { decodeEvent } from '../../../lib/protocol/events.ts';
@@ -24,6 +23,7 @@ import {
 import { computeLimits } from '../../../lib/server/limits.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
 import { ConfigError, TransportError } from '../../../lib/util/errors.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { runNode } from '../../../streams/run-node.ts';

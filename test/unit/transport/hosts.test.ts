@@ -4,8 +4,8 @@ import { networkInterfaces } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { Dealer, Router } from 'zeromq';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { Dial } from '../../../lib/transport/dial.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { HostResolver } from '../../../lib/util/hosts.ts';
 import { eventually } from './network-fixture.ts';
 

@@ -1,7 +1,7 @@
 import type { ExecutionContext } from 'ava';
-import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import type { LinkEvent, Network, NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import type { Logger } from '../../../lib/util/logger.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 

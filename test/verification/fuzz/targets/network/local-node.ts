@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Config } from '../../../../../config/schema.ts';
-import { freePorts } from '../../../../../lib/cli/bench/ports.ts';
 import { connect } from '../../../../../lib/client/client.ts';
+import { freePorts } from '../../../../../lib/util/free-ports.ts';
 import { SILENT } from '../../../../../lib/util/logger.ts';
 import { createConfig, runNode } from '../../../../../streams/index.ts';
 

@@ -1,7 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { BenchError } from './errors.ts';
+import { TransportError } from './errors.ts';
 
 /**
  * The range stays below 32768, where the ephemeral ports start. An outgoing connection could take
@@ -22,7 +22,8 @@ let nextOffset = (process.pid * STRIDE) % PORT_COUNT;
 export async function freePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = [];
   for (let tried = 0; ports.length < count; tried++) {
-    if (tried === PORT_COUNT) throw new BenchError(`cannot find ${count} free ports on 127.0.0.1`);
+    if (tried === PORT_COUNT)
+      throw new TransportError(`cannot find ${count} free ports on 127.0.0.1`);
     const port = FIRST_PORT + nextOffset;
     nextOffset = (nextOffset + 1) % PORT_COUNT;
     if (await reserve(port)) ports.push(port);

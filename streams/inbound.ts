@@ -64,10 +64,10 @@ export function receivePeerMessages(
 }
 
 const HANDSHAKE_KINDS: ReadonlySet<string> = new Set([
-  'Speaks',
-  'Belongs',
-  'Introduction',
-  'Refused',
+  'VersionInfo',
+  'ClusterInfo',
+  'Hello',
+  'PeerRejection',
 ]);
 
 /** Emits the heartbeats that trusted peers publish. */

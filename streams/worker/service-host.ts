@@ -79,7 +79,7 @@ export class ServiceHost {
       this.#peerMessage$.next(deserializePeerMessage(message));
       // The reply may reveal a digest mismatch. Report it now, because an idle node might never
       // apply another entry.
-      if (message.value.kind === 'Answer') this.#reportApplied([]);
+      if (message.value.kind === 'ForwardReply') this.#reportApplied([]);
     },
     peerStatus: (findings) => this.#peerStatus.update(findings),
     copy: (write) => {

@@ -40,9 +40,9 @@ const BACKLOG_BYTES_MAX = 64 << 20;
 /** The kinds of peer message that are addressed to the request handler. */
 const REQUEST_KINDS: ReadonlySet<PeerMessage['kind']> = new Set([
   'Forward',
-  'Answer',
-  'AskIndex',
-  'Index',
+  'ForwardReply',
+  'ReadIndex',
+  'ReadIndexReply',
 ]);
 
 type ProxyContext = Pick<RaftContext, 'log' | 'network' | 'snapshots' | 'shutdown' | 'peerStatus'>;

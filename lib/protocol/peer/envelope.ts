@@ -89,26 +89,18 @@ const OPTIONAL_INDEX: is.Codec<Index | null> = {
   },
 };
 
-/**
- * The codec of every kind of peer message. Seven kinds differ from the names of their types, which
- * docs/peer-protocol.md also uses:
- *
- *     Answer        ForwardReply        Introduction  Hello
- *     AskIndex      ReadIndex           Speaks        VersionInfo
- *     Index         ReadIndexReply      Belongs       ClusterInfo
- *     Refused       PeerRejection
- */
+/** The codec of every kind of peer message. */
 const CODECS = {
   ...createRaftMessageCodecs(ENTRIES, SNAPSHOT_CHUNK),
   ...HANDSHAKE_CODECS,
   /** Client requests that a follower forwards to the leader unchanged. */
   Forward: is.record({ items: FORWARDED_ITEMS }),
   /** The leader's replies to forwarded requests. Each already contains the client's request ID. */
-  Answer: is.record({ items: FORWARDED_ITEMS }),
+  ForwardReply: is.record({ items: FORWARDED_ITEMS }),
   /** Requests the leader's read index. With `byLease`, the leader may rely on its lease. */
-  AskIndex: is.record({ internalId: is.safeUint, byLease: is.boolean }),
+  ReadIndex: is.record({ internalId: is.safeUint, byLease: is.boolean }),
   /** Returns the read index, or null if the sender is not the leader. */
-  Index: is.record({ internalId: is.safeUint, index: OPTIONAL_INDEX }),
+  ReadIndexReply: is.record({ internalId: is.safeUint, index: OPTIONAL_INDEX }),
 };
 
 type Kind = keyof typeof CODECS;
@@ -130,21 +122,21 @@ export const OPCODES = {
   InstallSnapshotReply: 11,
   TimeoutNow: 9,
   Forward: 16,
-  Answer: 17,
-  Refused: 18,
-  AskIndex: 19,
-  Index: 20,
-  Introduction: 21,
-  Speaks: 22,
-  Belongs: 23,
+  ForwardReply: 17,
+  PeerRejection: 18,
+  ReadIndex: 19,
+  ReadIndexReply: 20,
+  Hello: 21,
+  VersionInfo: 22,
+  ClusterInfo: 23,
 } as const satisfies Record<Kind, number>;
 
 const PAYLOAD = is.variant<Payload, 'kind'>('kind', CODECS, OPCODES);
 
 export type Forward = FromPeer<'Forward', typeof CODECS.Forward>;
-export type ForwardReply = FromPeer<'Answer', typeof CODECS.Answer>;
-export type ReadIndex = FromPeer<'AskIndex', typeof CODECS.AskIndex>;
-export type ReadIndexReply = FromPeer<'Index', typeof CODECS.Index>;
+export type ForwardReply = FromPeer<'ForwardReply', typeof CODECS.ForwardReply>;
+export type ReadIndex = FromPeer<'ReadIndex', typeof CODECS.ReadIndex>;
+export type ReadIndexReply = FromPeer<'ReadIndexReply', typeof CODECS.ReadIndexReply>;
 
 /** A decoded peer message. The caller must check the sender's `incarnation`. */
 export type PeerMessage =
@@ -165,7 +157,7 @@ const EMPTY_CHECKSUM = Buffer.alloc(CHECKSUM_BYTES);
 /** The messages whose body has no checksums of its own, so the header's checksum covers it. */
 const CHECKSUM_COVERS_BODY: ReadonlySet<unknown> = new Set([
   OPCODES.Forward,
-  OPCODES.Answer,
+  OPCODES.ForwardReply,
   OPCODES.InstallSnapshot,
 ]);
 
@@ -225,9 +217,9 @@ export function encodeRaftMessage(
  * Encodes requests for the leader. The result is one message unless they exceed the batch limits.
  */
 export const encodeForward = createForwardEncoder('Forward');
-export const encodeForwardReply = createForwardEncoder('Answer');
+export const encodeForwardReply = createForwardEncoder('ForwardReply');
 
-function createForwardEncoder(kind: 'Forward' | 'Answer') {
+function createForwardEncoder(kind: 'Forward' | 'ForwardReply') {
   return (items: readonly ForwardedItem[], to: NodeId, identity: NodeIdentity): Uint8Array[][] =>
     splitIntoBatches(items).map((batch) => {
       return encodePeerMessage(kind, { items: batch } as never, to, identity, encodeItems(batch));
@@ -250,7 +242,7 @@ export function encodeRejection(
     cluster: identity.cluster,
     ...details,
   };
-  return encodePeerMessage('Refused', rejection, from, { ...identity, cluster });
+  return encodePeerMessage('PeerRejection', rejection, from, { ...identity, cluster });
 }
 
 /** The largest header to decode. InstallSnapshot needs up to 900 bytes for each member. */
@@ -283,7 +275,7 @@ export function decodePeerMessage(
   const payload = is.tryDecodeFields(PAYLOAD, fields);
   if (typeof payload === 'string')
     return `invalid ${opcodeName(items[OPCODE_INDEX])} from node ${from}: ${payload}`;
-  if (payload.kind === 'Introduction') return { from, incarnation, ...payload, cluster };
+  if (payload.kind === 'Hello') return { from, incarnation, ...payload, cluster };
   if (OPCODES[payload.kind] >= OPCODES.Forward)
     return { from, incarnation, ...payload } as PeerMessage;
   return { kind: 'Received', from, incarnation, message: payload as Message };
@@ -325,7 +317,7 @@ function validateAddressing(
 ): string | null {
   // Object destructuring avoids the slower array iterator.
   const { 1: senderCluster, 2: from, 3: to, 4: incarnation, [OPCODE_INDEX]: opcode } = items;
-  const isHello = opcode === OPCODES.Introduction;
+  const isHello = opcode === OPCODES.Hello;
   const isValidName =
     typeof senderCluster === 'string' && senderCluster.length <= CLUSTER_LENGTH_MAX;
   if (senderCluster !== cluster && !(isHello && isValidName)) {
@@ -339,7 +331,7 @@ function validateAddressing(
       `but this is node ${node}; correct the addresses in the sender's configuration`
     );
   }
-  const isDuplicateId = from === node && !isHello && opcode !== OPCODES.Refused;
+  const isDuplicateId = from === node && !isHello && opcode !== OPCODES.PeerRejection;
   return isDuplicateId
     ? `duplicate node ID: received a message from another node with ID ${node}`
     : null;

@@ -81,18 +81,18 @@ type DuplicateProcess = { readonly processId: number };
 /** The codecs of the handshake messages, by message kind. */
 export const HANDSHAKE_CODECS = {
   /**
-   * Hello: the sender's current endpoints (`tcp://HOST:PORT`), which may be newer than those in the
+   * The sender's current endpoints (`tcp://HOST:PORT`), which may be newer than those in the
    * cluster configuration.
    */
-  Introduction: is.record({ peer: ENDPOINT, client: ENDPOINT, events: ENDPOINT }),
+  Hello: is.record({ peer: ENDPOINT, client: ENDPOINT, events: ENDPOINT }),
   /**
-   * VersionInfo: the highest cluster version that the sender supports, and its process ID (0 if
+   * The highest cluster version that the sender supports, and its process ID (0 if
    * unknown). It is a separate message, sent before Hello, because version 1 nodes reject a Hello
    * with extra fields.
    */
-  Speaks: is.record({ version: VERSION, processId: is.safeUint }),
-  /** ClusterInfo: identifies the sender's cluster, because names and addresses can be reused. */
-  Belongs: is.record<ClusterInfoFields>({
+  VersionInfo: is.record({ version: VERSION, processId: is.safeUint }),
+  /** Identifies the sender's cluster, because names and addresses can be reused. */
+  ClusterInfo: is.record<ClusterInfoFields>({
     clusterId: OPTIONAL_NUMBER,
     origin: OPTIONAL_NUMBER,
     receiverIncarnation: OPTIONAL_NUMBER,
@@ -101,10 +101,10 @@ export const HANDSHAKE_CODECS = {
     commands: is.trailing(is.bytes),
   }),
   /**
-   * PeerRejection. Only `twin` and `outdated` have an extra field, because version 1 nodes decode
+   * Only `twin` and `outdated` have an extra field, because version 1 nodes decode
    * the older reasons and reject extra fields.
    */
-  Refused: {
+  PeerRejection: {
     encode(fields, rejection) {
       REJECTION.encode(fields, rejection);
       if (rejection.reason === 'twin') fields.push(rejection.processId);
@@ -133,7 +133,7 @@ type HandshakeMessage<Kind extends keyof typeof HANDSHAKE_CODECS> = FromPeer<
   Kind,
   (typeof HANDSHAKE_CODECS)[Kind]
 >;
-export type Hello = HandshakeMessage<'Introduction'> & { readonly cluster: string };
-export type VersionInfo = HandshakeMessage<'Speaks'>;
-export type ClusterInfo = HandshakeMessage<'Belongs'>;
-export type PeerRejection = HandshakeMessage<'Refused'>;
+export type Hello = HandshakeMessage<'Hello'> & { readonly cluster: string };
+export type VersionInfo = HandshakeMessage<'VersionInfo'>;
+export type ClusterInfo = HandshakeMessage<'ClusterInfo'>;
+export type PeerRejection = HandshakeMessage<'PeerRejection'>;

@@ -125,10 +125,10 @@ export class Handshake {
 
   onMessage(message: PeerMessage): void {
     this.#findings.onMessage(message.from);
-    if (message.kind === 'Speaks') this.#onAdvertisement(message);
-    if (message.kind === 'Belongs') this.#onClusterIdReport(message);
-    if (message.kind === 'Introduction') this.#onHello(message);
-    if (message.kind === 'Refused') this.#onRejection(message);
+    if (message.kind === 'VersionInfo') this.#onAdvertisement(message);
+    if (message.kind === 'ClusterInfo') this.#onClusterIdReport(message);
+    if (message.kind === 'Hello') this.#onHello(message);
+    if (message.kind === 'PeerRejection') this.#onRejection(message);
   }
 
   #onRejection(rejection: PeerRejection): void {
@@ -316,9 +316,9 @@ export class Handshake {
       version: this.#versions.maxSupported,
       processId: identity.processId ?? 0,
     };
-    network.toPeer(link, encodePeerMessage('Speaks', advertisement, to, identity));
+    network.toPeer(link, encodePeerMessage('VersionInfo', advertisement, to, identity));
     this.#sendClusterIdIfSupported(link, to);
-    network.toPeer(link, encodePeerMessage('Introduction', endpoints, to, identity));
+    network.toPeer(link, encodePeerMessage('Hello', endpoints, to, identity));
   }
 
   #sendClusterIdIfSupported(link: number, to: NodeId): void {
@@ -330,7 +330,7 @@ export class Handshake {
       ...(this.#versions.peerSupportsDetails(to) && { details: this.#machines.details }),
       ...(commands && this.#versions.peerSupportsCommands(to) && { commands }),
     };
-    network.toPeer(link, encodePeerMessage('Belongs', report, to, identity));
+    network.toPeer(link, encodePeerMessage('ClusterInfo', report, to, identity));
   }
 
   /** Does nothing while the link is down; `onLink` retries for non-members when it comes up. */

@@ -119,7 +119,7 @@ export class ReadCoordinator {
         this.#submitToCore(internalId, byLease);
         continue;
       }
-      const frames = encodePeerMessage('AskIndex', { internalId, byLease }, leader, identity);
+      const frames = encodePeerMessage('ReadIndex', { internalId, byLease }, leader, identity);
       if (!network.toPeer(leader, frames)) {
         this.#outgoing.delete(internalId);
         const error = sendFailed(this.#context, leader);
@@ -155,7 +155,10 @@ export class ReadCoordinator {
       else {
         const { node, internalId } = incoming;
         this.#incoming.delete(localId);
-        replies.send(node, encodePeerMessage('Index', { internalId, index }, node, identity));
+        replies.send(
+          node,
+          encodePeerMessage('ReadIndexReply', { internalId, index }, node, identity),
+        );
       }
     }
   }

@@ -122,12 +122,12 @@ export class RequestHandler {
   /** Handles messages from other nodes' request handlers, and ignores all other peer messages. */
   onPeerMessage(message: PeerMessage): void {
     if (message.kind === 'Forward') this.#dispatch(this.#admission.fromNode(message));
-    if (message.kind === 'Answer') {
+    if (message.kind === 'ForwardReply') {
       this.#context.responder.onForwardReply(message.from, message);
       this.#consistencyCheck.onReply(message.from, message);
     }
-    if (message.kind === 'AskIndex') this.#reads.onReadIndex(message.from, message);
-    if (message.kind === 'Index') {
+    if (message.kind === 'ReadIndex') this.#reads.onReadIndex(message.from, message);
+    if (message.kind === 'ReadIndexReply') {
       this.#reads.onReadIndexReply(message.from, message);
       this.#readQueue.serve();
     }

@@ -102,7 +102,7 @@ export class SpaceManager {
   }
 
   onPeerMessage(message: PeerMessage): void {
-    if (message.kind === 'Answer' && this.#reports.receive(message)) this.#publish();
+    if (message.kind === 'ForwardReply' && this.#reports.receive(message)) this.#publish();
   }
 
   /** Brings the next check forward, because the disk usage has changed. */

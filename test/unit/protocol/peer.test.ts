@@ -82,23 +82,25 @@ test('ReadIndex and ReadIndexReply survive a round trip', (t) => {
   const from = { from: 1, incarnation: 2 ** 50 };
   for (const byLease of [true, false]) {
     const decoded = decodeAtNode2(
-      encodePeerMessage('AskIndex', { internalId: 2 ** 47, byLease }, 2, node1),
+      encodePeerMessage('ReadIndex', { internalId: 2 ** 47, byLease }, 2, node1),
     );
-    t.deepEqual(decoded, { kind: 'AskIndex', ...from, internalId: 2 ** 47, byLease });
+    t.deepEqual(decoded, { kind: 'ReadIndex', ...from, internalId: 2 ** 47, byLease });
   }
   for (const index of [0, 2 ** 48 - 1, null]) {
-    const decoded = decodeAtNode2(encodePeerMessage('Index', { internalId: 0, index }, 2, node1));
-    t.deepEqual(decoded, { kind: 'Index', ...from, internalId: 0, index });
+    const decoded = decodeAtNode2(
+      encodePeerMessage('ReadIndexReply', { internalId: 0, index }, 2, node1),
+    );
+    t.deepEqual(decoded, { kind: 'ReadIndexReply', ...from, internalId: 0, index });
   }
   const [header = Buffer.alloc(0)] = encodePeerMessage(
-    'Index',
+    'ReadIndexReply',
     { internalId: 0, index: 1 },
     2,
     node1,
   );
   t.is(
     decodeAtNode2([header, Buffer.from('run')]),
-    'invalid Index from node 1: unexpected body frame',
+    'invalid ReadIndexReply from node 1: unexpected body frame',
   );
 });
 
@@ -113,8 +115,8 @@ test('decodePeerMessage detects a flipped bit anywhere in a message', (t) => {
       commit: 4,
     }),
     ...encodeForward([{ internalId: 5, frame: Buffer.from('request') }], 2, node1),
-    encodePeerMessage('AskIndex', { internalId: 6, byLease: true }, 2, node1),
-    encodePeerMessage('Index', { internalId: 6, index: 7 }, 2, node1),
+    encodePeerMessage('ReadIndex', { internalId: 6, byLease: true }, 2, node1),
+    encodePeerMessage('ReadIndexReply', { internalId: 6, index: 7 }, 2, node1),
   ];
   for (const frames of messages) {
     t.is(typeof decodeAtNode2(frames), 'object');
@@ -181,7 +183,7 @@ test('forwarded requests and replies survive a round trip with their internal ID
       const from = { from: 1, incarnation: node1.incarnation };
       t.deepEqual(decodeAtNode2(forward), { kind: 'Forward', ...from, items });
       const [reply = []] = encodeForwardReply(items, 2, node1);
-      t.deepEqual(decodeAtNode2(reply), { kind: 'Answer', ...from, items });
+      t.deepEqual(decodeAtNode2(reply), { kind: 'ForwardReply', ...from, items });
     }),
     { numRuns: 200 },
   );
@@ -195,7 +197,7 @@ test('a batch above the size limit is split into several messages without losing
   const messages = encodeForwardReply(items, 2, node1);
   t.is(messages.length, 5);
   const decoded = messages.map((frames) => decodeAtNode2(frames)) as (PeerMessage & {
-    kind: 'Answer';
+    kind: 'ForwardReply';
   })[];
   t.deepEqual(
     decoded.flatMap(({ items }) => items.map(({ internalId }) => internalId)),
@@ -273,27 +275,27 @@ test('a node of any cluster can decode a Hello', (t) => {
   const { cluster, incarnation } = node1;
   for (const reader of [node2, other]) {
     const decoded = decodePeerMessage(
-      encodePeerMessage('Introduction', ENDPOINTS, 2, node1),
+      encodePeerMessage('Hello', ENDPOINTS, 2, node1),
       reader,
       limits,
     );
-    t.deepEqual(decoded, { kind: 'Introduction', cluster, from: 1, incarnation, ...ENDPOINTS });
+    t.deepEqual(decoded, { kind: 'Hello', cluster, from: 1, incarnation, ...ENDPOINTS });
   }
   // These are the longest valid values.
   const port = (id: number): string => `tcp://${'a.'.repeat(125)}abc:6553${id}`;
   const endpoints = { peer: port(1), client: port(2), events: port(3) };
   const longest = { cluster: 'c'.repeat(64), node: 2 ** 31 - 1, incarnation: 2 ** 48 };
-  t.like(decodeAtNode2(encodePeerMessage('Introduction', endpoints, 2, longest)), endpoints);
+  t.like(decodeAtNode2(encodePeerMessage('Hello', endpoints, 2, longest)), endpoints);
 });
 
 test('the rejected node can decode a rejection, whatever the cluster and ID of the sender', (t) => {
   const hello = decodePeerMessage(
-    encodePeerMessage('Introduction', ENDPOINTS, 2, node1),
+    encodePeerMessage('Hello', ENDPOINTS, 2, node1),
     other,
     limits,
   ) as Hello;
   const rejection = {
-    kind: 'Refused',
+    kind: 'PeerRejection',
     from: 1,
     incarnation: 33,
     rejectedIncarnation: node1.incarnation,
@@ -313,16 +315,20 @@ test('the rejected node can decode a rejection, whatever the cluster and ID of t
 test('VersionInfo and ClusterInfo survive a round trip', (t) => {
   const from = { from: 1, incarnation: node1.incarnation };
   const processId = Number.MAX_SAFE_INTEGER;
-  const versionInfo = { kind: 'Speaks', ...from, version: NEWEST_VERSION };
+  const versionInfo = { kind: 'VersionInfo', ...from, version: NEWEST_VERSION };
   t.deepEqual(
-    decodeAtNode2(encodePeerMessage('Speaks', { version: NEWEST_VERSION, processId }, 2, node1)),
+    decodeAtNode2(
+      encodePeerMessage('VersionInfo', { version: NEWEST_VERSION, processId }, 2, node1),
+    ),
     {
       ...versionInfo,
       processId,
     },
   );
   t.deepEqual(
-    decodeAtNode2(encodePeerMessage('Speaks', { version: NEWEST_VERSION, processId: 0 }, 2, node1)),
+    decodeAtNode2(
+      encodePeerMessage('VersionInfo', { version: NEWEST_VERSION, processId: 0 }, 2, node1),
+    ),
     {
       ...versionInfo,
       processId: 0,
@@ -332,8 +338,8 @@ test('VersionInfo and ClusterInfo survive a round trip', (t) => {
     { clusterId: 2 ** 48 - 1, origin: 0xffff_ffff, receiverIncarnation: 7, hasLeader: true },
     { clusterId: null, origin: null, receiverIncarnation: null, hasLeader: false },
   ]) {
-    t.deepEqual(decodeAtNode2(encodePeerMessage('Belongs', info, 2, node1)), {
-      kind: 'Belongs',
+    t.deepEqual(decodeAtNode2(encodePeerMessage('ClusterInfo', info, 2, node1)), {
+      kind: 'ClusterInfo',
       ...from,
       ...info,
     });

@@ -19,7 +19,7 @@ const member = (id: number, incarnation: number | null = null): Member => ({
   incarnation,
 });
 const hello = (from: number, incarnation: number, host = 'h'): Hello => ({
-  kind: 'Introduction',
+  kind: 'Hello',
   cluster: 'test',
   from,
   incarnation,

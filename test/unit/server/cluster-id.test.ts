@@ -23,12 +23,12 @@ test('a node sends its cluster ID only to peers that advertise support for it', 
   link$.next({ peer: 2, up: true });
   peerMessage$.next(versionInfo(2, 2));
   t.deepEqual(sent(), [
-    [2, 'Speaks'],
-    [2, 'Introduction'],
+    [2, 'VersionInfo'],
+    [2, 'Hello'],
   ]);
   peerMessage$.next(versionInfo(2, 3));
   peerMessage$.next(versionInfo(2, 3));
-  t.deepEqual(sent(), [[2, 'Belongs']]);
+  t.deepEqual(sent(), [[2, 'ClusterInfo']]);
   link$.next({ peer: 2, up: false });
   link$.next({ peer: 2, up: true });
   t.is(sent().length, 2, 'the peer may have come back with an older binary');
@@ -109,13 +109,13 @@ test('a cluster ID report is received even from a peer marked as belonging to an
   addressBook.recordClusterCheck(2, 22, true);
   const received = firstValueFrom(receivePeerMessages(context, addressBook));
   const report = { clusterId: null, origin: 7, receiverIncarnation: null, hasLeader: false };
-  const frames = encodePeerMessage('Belongs', report, 1, {
+  const frames = encodePeerMessage('ClusterInfo', report, 1, {
     cluster: 'test',
     node: 2,
     incarnation: 22,
   });
   network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
-  t.like(await received, { kind: 'Belongs', from: 2, origin: 7 });
+  t.like(await received, { kind: 'ClusterInfo', from: 2, origin: 7 });
 });
 
 test('a leader without a cluster ID rejects a member that has one', (t) => {
@@ -336,7 +336,7 @@ function detect(
   const detector = new DuplicateDetector();
   return messages.map(([processId, seconds]) => {
     detector.onVersionInfo(
-      { kind: 'Speaks', from: 2, incarnation, version: 2, processId },
+      { kind: 'VersionInfo', from: 2, incarnation, version: 2, processId },
       seconds * SECOND,
     );
     return detector.findDuplicate(seconds * SECOND);
@@ -386,7 +386,7 @@ test('duplicate detection forgets an exited duplicate and detects the next one',
   const detector = new DuplicateDetector();
   const receive = (processId: number, seconds: number): number | null => {
     detector.onVersionInfo(
-      { kind: 'Speaks', from: 2, incarnation: 22, version: 2, processId },
+      { kind: 'VersionInfo', from: 2, incarnation: 22, version: 2, processId },
       seconds * SECOND,
     );
     return detector.findDuplicate(seconds * SECOND);

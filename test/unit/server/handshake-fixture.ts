@@ -30,10 +30,10 @@ export const member = (id: number, incarnation: number | null = null, version?: 
   return version === undefined ? record : { ...record, version };
 };
 export const versionInfo = (from: number, version: number, processId = 0): PeerMessage => {
-  return { kind: 'Speaks', from, incarnation: from * 11, version, processId };
+  return { kind: 'VersionInfo', from, incarnation: from * 11, version, processId };
 };
 export const clusterInfo = (from: number, overrides: Partial<ClusterInfo> = {}): ClusterInfo => ({
-  kind: 'Belongs',
+  kind: 'ClusterInfo',
   from,
   incarnation: from * 11,
   clusterId: null,
@@ -43,7 +43,7 @@ export const clusterInfo = (from: number, overrides: Partial<ClusterInfo> = {}):
   ...overrides,
 });
 export const hello = (from: number, overrides: Partial<Hello> = {}): Hello => ({
-  kind: 'Introduction',
+  kind: 'Hello',
   cluster: 'test',
   from,
   incarnation: from * 11,
@@ -54,7 +54,7 @@ export const rejection = (
   reason: PeerRejection['reason'],
   overrides: Partial<PeerRejection> = {},
 ): PeerRejection => ({
-  kind: 'Refused',
+  kind: 'PeerRejection',
   from: 2,
   incarnation: 22,
   reason,
@@ -143,7 +143,7 @@ export function setUp({
           { recordBytes: 1000 },
         );
         if (typeof message !== 'string') {
-          return message.kind === 'Refused' ? [node, message.reason] : [node, message.kind];
+          return message.kind === 'PeerRejection' ? [node, message.reason] : [node, message.kind];
         }
       }
       return 'unreadable';

@@ -20,8 +20,8 @@ import {
 } from './handshake-fixture.ts';
 
 const HANDSHAKE = [
-  [2, 'Speaks'],
-  [2, 'Introduction'],
+  [2, 'VersionInfo'],
+  [2, 'Hello'],
 ];
 
 test('a node sends its handshake when a link comes up, and every two seconds after that', (t) => {
@@ -107,8 +107,8 @@ test('only a leader rejects a node for not being a member', (t) => {
   peerMessage$.next(hello(3));
   link$.next({ peer: 3, up: true });
   t.deepEqual(sent(), [
-    [3, 'Speaks'],
-    [3, 'Introduction'],
+    [3, 'VersionInfo'],
+    [3, 'Hello'],
   ]);
   emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(hello(3));

@@ -110,7 +110,7 @@ for (const isThreaded of [false, true]) {
     for (const frames of encodeForward([{ internalId: 7, frame: put(4) }], 1, identityOf(3))) {
       await receive(frames);
     }
-    t.is(peers.drain(3, 'Answer').length, 1);
+    t.is(peers.drain(3, 'ForwardReply').length, 1);
     t.like((await request(clientOf({ name: 'bob', role: 'read' }), get(5)))[0] as object, {
       value: 4,
     });

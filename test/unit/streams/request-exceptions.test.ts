@@ -107,7 +107,7 @@ async function createLeader(t: ExecutionContext): Promise<ReturnType<typeof crea
 async function forward(node: ReturnType<typeof createNodeFixture>, frames: readonly Buffer[]) {
   const items = frames.map((frame, i) => ({ internalId: 100 + i, frame }));
   for (const message of encodeForward(items, 1, identityOf(2))) await node.receive(message);
-  const replies = node.peers.drain(2, 'Answer').flatMap((reply) => reply.items);
+  const replies = node.peers.drain(2, 'ForwardReply').flatMap((reply) => reply.items);
   return replies.sort((a, b) => a.internalId - b.internalId).map(({ frame }) => decodeReply(frame));
 }
 

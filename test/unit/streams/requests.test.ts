@@ -410,7 +410,7 @@ testBothRuntimes(
       identityOf(3),
     );
     for (const frames of forward) await receive(frames);
-    const [reply, ...others] = peers.drain(3, 'Answer');
+    const [reply, ...others] = peers.drain(3, 'ForwardReply');
     t.deepEqual([reply?.items.map(({ internalId }) => internalId), others.length], [[70, 71], 0]);
 
     network.unreachable.add(3);
@@ -418,7 +418,7 @@ testBothRuntimes(
     network.unreachable.delete(3);
     network.links.push({ peer: 3, up: true });
     await settle();
-    t.is(peers.drain(3, 'Answer').length, 1);
+    t.is(peers.drain(3, 'ForwardReply').length, 1);
 
     // The link is up but temporarily full.
     network.unreachable.add(3);
@@ -426,7 +426,7 @@ testBothRuntimes(
     await advance(100);
     network.unreachable.delete(3);
     await advance(100);
-    t.is(peers.drain(3, 'Answer').length, 1);
+    t.is(peers.drain(3, 'ForwardReply').length, 1);
   },
 );
 
@@ -447,7 +447,7 @@ testBothRuntimes(
     const items = frames.map((frame, i) => ({ internalId: i < 4 ? 70 + i : 90 + i, frame }));
     for (const message of encodeForward(items, 1, identityOf(3))) await receive(message);
     await advance(100);
-    const replyItems = peers.drain(3, 'Answer').flatMap((reply) => reply.items);
+    const replyItems = peers.drain(3, 'ForwardReply').flatMap((reply) => reply.items);
     const replies = replyItems.map(({ internalId, frame }) => {
       const decoded = decodeReply(frame);
       return { internalId, id: typeof decoded === 'string' ? decoded : decoded.id };
@@ -468,7 +468,7 @@ testBothRuntimes(
       await receive(frames);
     }
     t.is(peers.drain(2, 'Forward').length, 0);
-    t.is(peers.drain(3, 'Answer').length, 1);
+    t.is(peers.drain(3, 'ForwardReply').length, 1);
   },
 );
 
@@ -478,12 +478,12 @@ testBothRuntimes(
     await becomeFollower(node);
     const { request, peers, receive, network, settle } = node;
     t.deepEqual(await request(ALICE, get(1), get(2), get(3, { read: 'lease' })), []);
-    const [round, lease, ...others] = peers.drain(2, 'AskIndex');
+    const [round, lease, ...others] = peers.drain(2, 'ReadIndex');
     t.deepEqual([round?.byLease, lease?.byLease, others.length], [false, true, 0]);
     const internalId = round?.internalId ?? 0;
-    await receive(encodePeerMessage('Index', { internalId, index: 1 }, 1, identityOf(3)));
+    await receive(encodePeerMessage('ReadIndexReply', { internalId, index: 1 }, 1, identityOf(3)));
     t.deepEqual(network.takeReplies(), [], 'a reply from another node is ignored');
-    await receive(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
+    await receive(encodePeerMessage('ReadIndexReply', { internalId, index: 2 }, 1, identityOf(2)));
     t.deepEqual(network.takeReplies(), [], 'the reads wait until the index is applied');
     peers.send(2, append(1, FIRST_ENTRY, [put(5)], 2));
     await settle();
@@ -491,11 +491,11 @@ testBothRuntimes(
       { id: 1, value: 5 },
       { id: 2, value: 5 },
     ]);
-    await receive(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
+    await receive(encodePeerMessage('ReadIndexReply', { internalId, index: 2 }, 1, identityOf(2)));
     t.deepEqual(network.takeReplies(), [], 'a duplicate reply is ignored');
     await receive(
       encodePeerMessage(
-        'Index',
+        'ReadIndexReply',
         { internalId: lease?.internalId ?? 0, index: null },
         1,
         identityOf(2),
@@ -512,12 +512,17 @@ testBothRuntimes(
     await becomeFollower(node);
     const { request, peers, receive, network, settle } = node;
     await request(ALICE, get(1));
-    const [sent] = peers.drain(2, 'AskIndex');
+    const [sent] = peers.drain(2, 'ReadIndex');
     peers.send(3, append(2, FIRST_ENTRY, [put(5)], 1));
     await settle();
     assertReplies(t, network.takeReplies(), [{ id: 1, code: 'NOT_LEADER', leader: { id: 3 } }]);
     await receive(
-      encodePeerMessage('Index', { internalId: sent?.internalId ?? 0, index: 0 }, 1, identityOf(2)),
+      encodePeerMessage(
+        'ReadIndexReply',
+        { internalId: sent?.internalId ?? 0, index: 0 },
+        1,
+        identityOf(2),
+      ),
     );
     t.deepEqual(network.takeReplies(), []);
   },
@@ -529,9 +534,14 @@ testBothRuntimes(
     await becomeFollower(node);
     const { request, peers, receive, network, advance, settle } = node;
     await request(ALICE, get(1), get(2, { read: 'stale', atLeast: 2 }), get(3, { timeout: 100 }));
-    const [sent] = peers.drain(2, 'AskIndex');
+    const [sent] = peers.drain(2, 'ReadIndex');
     await receive(
-      encodePeerMessage('Index', { internalId: sent?.internalId ?? 0, index: 2 }, 1, identityOf(2)),
+      encodePeerMessage(
+        'ReadIndexReply',
+        { internalId: sent?.internalId ?? 0, index: 2 },
+        1,
+        identityOf(2),
+      ),
     );
     await advance(150);
     assertReplies(t, network.takeReplies(), [{ id: 3, code: 'TIMEOUT' }]);
@@ -549,20 +559,20 @@ testBothRuntimes(
   async (t, node) => {
     const { becomeLeader, receive, peers, getStatus, settle } = node;
     const readIndex = {
-      kind: 'AskIndex',
+      kind: 'ReadIndex',
       from: 2,
       incarnation: 22,
       internalId: 70,
       byLease: false,
     } as const;
-    await receive(encodePeerMessage('AskIndex', readIndex, 1, identityOf(2)));
-    t.like(peers.drain(2, 'Index')[0], { internalId: 70, index: null });
+    await receive(encodePeerMessage('ReadIndex', readIndex, 1, identityOf(2)));
+    t.like(peers.drain(2, 'ReadIndexReply')[0], { internalId: 70, index: null });
     await becomeLeader();
     await receive(
-      encodePeerMessage('AskIndex', { ...readIndex, internalId: 71 }, 1, identityOf(2)),
+      encodePeerMessage('ReadIndex', { ...readIndex, internalId: 71 }, 1, identityOf(2)),
     );
     await settle();
-    t.like(peers.drain(2, 'Index')[0], { internalId: 71, index: getStatus().commit });
+    t.like(peers.drain(2, 'ReadIndexReply')[0], { internalId: 71, index: getStatus().commit });
   },
 );
 

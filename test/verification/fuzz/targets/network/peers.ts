@@ -60,12 +60,12 @@ function sampleMessages(): readonly (readonly Uint8Array[])[] {
     ...raftMessages().map((message) => encodeRaftMessage({ from: 1, to: 2, message }, SENDER)),
     ...encodeForward(ITEMS, 2, SENDER),
     ...encodeForwardReply(ITEMS, 2, SENDER),
-    encodePeerMessage('AskIndex', { internalId: 1, byLease: false }, 2, SENDER),
-    encodePeerMessage('Index', { internalId: 1, index: 3 }, 2, SENDER),
-    encodePeerMessage('Introduction', member(1), 2, SENDER),
-    encodePeerMessage('Speaks', { version: 3, processId: 9 }, 2, SENDER),
+    encodePeerMessage('ReadIndex', { internalId: 1, byLease: false }, 2, SENDER),
+    encodePeerMessage('ReadIndexReply', { internalId: 1, index: 3 }, 2, SENDER),
+    encodePeerMessage('Hello', member(1), 2, SENDER),
+    encodePeerMessage('VersionInfo', { version: 3, processId: 9 }, 2, SENDER),
     encodePeerMessage(
-      'Belongs',
+      'ClusterInfo',
       { clusterId: 7, origin: null, receiverIncarnation: 5, hasLeader: true },
       2,
       SENDER,
@@ -80,7 +80,9 @@ function sampleMessages(): readonly (readonly Uint8Array[])[] {
 function withChecksum(header: Buffer, body: Uint8Array | undefined): readonly Uint8Array[] {
   const decoded = unpackAt(header, 0);
   const opcode = typeof decoded === 'object' && Array.isArray(decoded.value) && decoded.value[5];
-  const coversBody = [OPCODES.Forward, OPCODES.Answer, OPCODES.InstallSnapshot].includes(opcode);
+  const coversBody = [OPCODES.Forward, OPCODES.ForwardReply, OPCODES.InstallSnapshot].includes(
+    opcode,
+  );
   const sum = Buffer.alloc(CHECKSUM_BYTES);
   sum.writeUInt32LE(body && coversBody ? checksum(body, checksum(header)) : checksum(header));
   return [Buffer.concat([header, sum]), ...(body ? [body] : [])];

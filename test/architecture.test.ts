@@ -200,7 +200,8 @@ const LEFTOVERS: readonly (readonly [RegExp, string])[] = [
 
 test('sources contain no leftover markers, suppressions or local paths', (t) => {
   assertNoViolations(t, ({ path, text }) => {
-    if (path === 'test/architecture.test.ts') return [];
+    // Only `testIf` may skip a test, because it names the missing prerequisite.
+    if (path === 'test/architecture.test.ts' || path === 'test/support/prerequisite.ts') return [];
     return LEFTOVERS.filter(([pattern]) => pattern.test(text)).map(([, reason]) => reason);
   });
 });

@@ -1,9 +1,10 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { addClient, createClusterKeys } from '../../lib/auth/edit-keys.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
+import { testIf } from '../support/prerequisite.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { startProcess } from '../unit/cli/process.ts';
 import { type FakeNode, fakeCluster, fakeErrorReply } from '../unit/client/fake-node.ts';
@@ -25,16 +26,9 @@ async function start(t: ExecutionContext, count: number) {
   return { nodes, run };
 }
 
-const python = test.macro({
-  async exec(t, body: (t: ExecutionContext) => Promise<void>) {
-    if (hasPython) return await body(t);
-    t.log('skipped: python3-zmq and python3-msgpack are not installed');
-    t.pass();
-  },
-  title: (rule) => `the Python client ${rule}`,
-});
+const python = testIf(hasPython, 'python3-zmq and python3-msgpack');
 
-test('follows a redirect to the leader', python, async (t) => {
+python('the Python client follows a redirect to the leader', async (t) => {
   const { nodes, run } = await start(t, 2);
   const [one, two] = nodes as [FakeNode, FakeNode];
   one.behaviour = () => fakeErrorReply('NOT_LEADER', 'no', { id: 2, client: two.endpoint });
@@ -42,37 +36,43 @@ test('follows a redirect to the leader', python, async (t) => {
   t.is(two.requests.length, 1);
 });
 
-test('resends a write under the same sequence number until it has a result', python, async (t) => {
-  const { nodes, run } = await start(t, 2);
-  const [one, two] = nodes as [FakeNode, FakeNode];
-  const replies = [
-    fakeErrorReply('NO_LEADER'),
-    fakeErrorReply('LEADERSHIP_LOST'),
-    'silent' as const,
-  ];
-  for (const node of nodes)
-    node.behaviour = ({ op }) => (op === 'put' ? replies.shift() : undefined);
-  t.is((await run(2, '--timeout', '60', 'put', 'a', '1')).code, 0);
-  const attempts = [...one.requests, ...two.requests].map(
-    ({ session, seq }) => `${session}/${seq}`,
-  );
-  t.true(attempts.length >= 4);
-  t.deepEqual([...new Set(attempts)], ['1000/1']);
-  t.is(one.store.rev, 1);
-});
+python(
+  'the Python client resends a write under the same sequence number until it has a result',
+  async (t) => {
+    const { nodes, run } = await start(t, 2);
+    const [one, two] = nodes as [FakeNode, FakeNode];
+    const replies = [
+      fakeErrorReply('NO_LEADER'),
+      fakeErrorReply('LEADERSHIP_LOST'),
+      'silent' as const,
+    ];
+    for (const node of nodes)
+      node.behaviour = ({ op }) => (op === 'put' ? replies.shift() : undefined);
+    t.is((await run(2, '--timeout', '60', 'put', 'a', '1')).code, 0);
+    const attempts = [...one.requests, ...two.requests].map(
+      ({ session, seq }) => `${session}/${seq}`,
+    );
+    t.true(attempts.length >= 4);
+    t.deepEqual([...new Set(attempts)], ['1000/1']);
+    t.is(one.store.rev, 1);
+  },
+);
 
-test('reports an unknown outcome even if the last attempt was rejected', python, async (t) => {
-  const { nodes, run } = await start(t, 1);
-  const [one] = nodes as [FakeNode];
-  const replies = [fakeErrorReply('LEADERSHIP_LOST'), fakeErrorReply('SESSION_EXPIRED', 'gone')];
-  one.behaviour = ({ op }) => (op === 'put' ? replies.shift() : undefined);
-  const { code, stderr } = await run(1, '--timeout', '60', 'put', 'a', '1');
-  t.regex(stderr, /the request may have taken effect.*\nSESSION_EXPIRED \(unknown\): gone/);
-  t.is(code, 1);
-  t.is(one.store.rev, 0);
-});
+python(
+  'the Python client reports an unknown outcome even if the last attempt was rejected',
+  async (t) => {
+    const { nodes, run } = await start(t, 1);
+    const [one] = nodes as [FakeNode];
+    const replies = [fakeErrorReply('LEADERSHIP_LOST'), fakeErrorReply('SESSION_EXPIRED', 'gone')];
+    one.behaviour = ({ op }) => (op === 'put' ? replies.shift() : undefined);
+    const { code, stderr } = await run(1, '--timeout', '60', 'put', 'a', '1');
+    t.regex(stderr, /the request may have taken effect.*\nSESSION_EXPIRED \(unknown\): gone/);
+    t.is(code, 1);
+    t.is(one.store.rev, 0);
+  },
+);
 
-test('does not resend a write if the cluster has no sessions', python, async (t) => {
+python('the Python client does not resend a write if the cluster has no sessions', async (t) => {
   const { nodes, run } = await start(t, 2);
   for (const node of nodes) {
     node.behaviour = ({ op }) => {
@@ -86,16 +86,19 @@ test('does not resend a write if the cluster has no sessions', python, async (t)
   t.is(nodes.flatMap(({ requests }) => requests).length, 1);
 });
 
-test('sends the cluster ID and fails over when a node reports a mismatch', python, async (t) => {
-  const { nodes, run } = await start(t, 2);
-  const [one, two] = nodes as [FakeNode, FakeNode];
-  one.store.history = 5;
-  one.behaviour = ({ op }) => (op === 'put' ? fakeErrorReply('OTHER_HISTORY') : undefined);
-  t.is((await run(2, 'put', 'a', '1')).code, 0);
-  t.is(two.requests.at(-1)?.['history'], 5);
-});
+python(
+  'the Python client sends the cluster ID and fails over when a node reports a mismatch',
+  async (t) => {
+    const { nodes, run } = await start(t, 2);
+    const [one, two] = nodes as [FakeNode, FakeNode];
+    one.store.history = 5;
+    one.behaviour = ({ op }) => (op === 'put' ? fakeErrorReply('OTHER_HISTORY') : undefined);
+    t.is((await run(2, 'put', 'a', '1')).code, 0);
+    t.is(two.requests.at(-1)?.['history'], 5);
+  },
+);
 
-test('receives each watched change once and in order', python, async (t) => {
+python('the Python client receives each watched change once and in order', async (t) => {
   const cluster = await startInProcessCluster(t, 3);
   const client = cluster.client();
   const ports = (port: 'client' | 'events'): string =>
@@ -130,26 +133,34 @@ for kind in zmq.REQ, zmq.DEALER:
     socket.send(msgpack.packb({"id": 1, "op": "get", "key": "a"}))
     print(msgpack.unpackb(socket.recv_multipart()[-1])["value"])`;
 
-test('authenticates with a key file, as does a plain pyzmq client', python, async (t) => {
-  const outputDirectory = temporaryDirectory(t);
-  const keys = join(outputDirectory, 'keys');
-  createClusterKeys(keys, 'cluster');
-  addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
-  const cluster = await startInProcessCluster(t, 1);
-  await cluster.stop(1);
-  await cluster.boot(1, { access: { keys, plain: 'never' } });
-  const endpoint = cluster.config.nodes[0]?.client ?? '';
-  const own = join(outputDirectory, 'alice.key_secret');
-  const run = promisify(execFile);
-  const client = ['examples/python/client.py', '--endpoints', endpoint, '--keys', own];
-  await run(PYTHON, [...client, 'put', 'a', '"b"']);
-  const others = await run(PYTHON, ['-c', CURVE_CLIENT, endpoint, own, join(keys, 'cluster.key')]);
-  t.is(others.stdout, 'b\nb\n');
-});
+python(
+  'the Python client authenticates with a key file, as does a plain pyzmq client',
+  async (t) => {
+    const outputDirectory = temporaryDirectory(t);
+    const keys = join(outputDirectory, 'keys');
+    createClusterKeys(keys, 'cluster');
+    addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
+    const cluster = await startInProcessCluster(t, 1);
+    await cluster.stop(1);
+    await cluster.boot(1, { access: { keys, plain: 'never' } });
+    const endpoint = cluster.config.nodes[0]?.client ?? '';
+    const own = join(outputDirectory, 'alice.key_secret');
+    const run = promisify(execFile);
+    const client = ['examples/python/client.py', '--endpoints', endpoint, '--keys', own];
+    await run(PYTHON, [...client, 'put', 'a', '"b"']);
+    const others = await run(PYTHON, [
+      '-c',
+      CURVE_CLIENT,
+      endpoint,
+      own,
+      join(keys, 'cluster.key'),
+    ]);
+    t.is(others.stdout, 'b\nb\n');
+  },
+);
 
-test(
-  'runs its examples, and its lock interoperates with the TypeScript lock',
-  python,
+python(
+  'the Python client runs its examples, and its lock interoperates with the TypeScript lock',
   async (t) => {
     const cluster = await startInProcessCluster(t, 1);
     const client = cluster.client();
@@ -172,14 +183,17 @@ test(
   },
 );
 
-test('is thread-safe, and its lock notices a loss, rejoins and closes', python, async (t) => {
-  const cluster = await startInProcessCluster(t, 1);
-  const client = cluster.client();
-  // The checks use reverse ranges.
-  while (((await client.status()).clusterVersion ?? 0) < 4) await client.get('a');
-  const endpoints = cluster.config.nodes[0]?.client;
-  const env = { ...process.env, RAFTMQ_ENDPOINTS: endpoints, PYTHONPATH: 'examples/python' };
-  const argv = ['-B', 'test/e2e/python-checks.py'];
-  const { stdout } = await promisify(execFile)(PYTHON, argv, { env, timeout: 90_000 });
-  t.is(stdout, 'ok\n');
-});
+python(
+  'the Python client is thread-safe, and its lock notices a loss, rejoins and closes',
+  async (t) => {
+    const cluster = await startInProcessCluster(t, 1);
+    const client = cluster.client();
+    // The checks use reverse ranges.
+    while (((await client.status()).clusterVersion ?? 0) < 4) await client.get('a');
+    const endpoints = cluster.config.nodes[0]?.client;
+    const env = { ...process.env, RAFTMQ_ENDPOINTS: endpoints, PYTHONPATH: 'examples/python' };
+    const argv = ['-B', 'test/e2e/python-checks.py'];
+    const { stdout } = await promisify(execFile)(PYTHON, argv, { env, timeout: 90_000 });
+    t.is(stdout, 'ok\n');
+  },
+);

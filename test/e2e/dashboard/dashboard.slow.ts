@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import test, { type ExecutionContext } from 'ava';
 import type { AxeResults } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
+import { testIf } from '../../support/prerequisite.ts';
 import { TestCluster } from '../cluster.ts';
 import { findBrowser, openBrowser } from './browser.ts';
 import { PROXY_CREDENTIALS, startProxy } from './proxy.ts';
@@ -34,13 +35,8 @@ test.after.always(async () => {
   await cluster?.close();
 });
 
-const browserTest = test.macro({
-  async exec(t, body: (t: ExecutionContext) => Promise<void>) {
-    if (path !== null) return await body(t);
-    t.log('skipped: Chromium is not on the PATH and RAFTMQ_CHROMIUM is not set');
-    t.pass();
-  },
-  title: (title) => `the dashboard ${title}`,
+const browserTest = testIf(path !== null, 'Chromium on the PATH or in RAFTMQ_CHROMIUM', {
+  isSerial: true,
 });
 
 /** Opens the dashboard of a follower, and records the origins it contacts and its script errors. */
@@ -64,7 +60,7 @@ async function open(t: ExecutionContext, scheme: 'light' | 'dark' = 'light') {
   return { page, leader, killLeader, own, http, origins, errors };
 }
 
-test.serial('renders user data as text and contacts only its own node', browserTest, async (t) => {
+browserTest('the dashboard renders user data as text and contacts only its own node', async (t) => {
   const { page, http, origins, errors } = await open(t);
   await page.fill('#prefix', 'orders/');
   await page.getByRole('button', { name: MARKUP }).click(WAIT);
@@ -84,9 +80,8 @@ test.serial('renders user data as text and contacts only its own node', browserT
   t.deepEqual(errors, []);
 });
 
-test.serial(
-  'logs in behind a proxy with a password and a path prefix without a trailing slash',
-  browserTest,
+browserTest(
+  'the dashboard logs in behind a proxy with a password and a path prefix without a trailing slash',
   async (t) => {
     const link = new URL(String((await cluster.client().request('page'))['link']));
     const origin = await startProxy(t, '/ops/raftmq', link.origin);
@@ -99,9 +94,8 @@ test.serial(
   },
 );
 
-test.serial(
-  'passes accessibility checks in light and dark mode, and works by keyboard',
-  browserTest,
+browserTest(
+  'the dashboard passes accessibility checks in light and dark mode, and works by keyboard',
   async (t) => {
     for (const scheme of ['light', 'dark'] as const) {
       const { page } = await open(t, scheme);
@@ -135,9 +129,8 @@ async function useKeyboard(t: ExecutionContext, page: Page): Promise<void> {
   await page.waitForSelector('.selected pre', WAIT);
 }
 
-test.serial(
-  'shows the failure and the new election when the leader is killed',
-  browserTest,
+browserTest(
+  'the dashboard shows the failure and the new election when the leader is killed',
   async (t) => {
     const { page, leader, killLeader } = await open(t);
     const killedAt = performance.now();
@@ -157,9 +150,8 @@ test.serial(
   },
 );
 
-test.serial(
-  'warns and links to other nodes when its own node loses quorum or stops',
-  browserTest,
+browserTest(
+  'the dashboard warns and links to other nodes when its own node loses quorum or stops',
   async (t) => {
     const { page, own, killLeader } = await open(t);
     await killLeader();

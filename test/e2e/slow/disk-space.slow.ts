@@ -1,16 +1,22 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { appendFileSync, mkdirSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { Client, RaftmqError } from '../../../lib/client/client.ts';
 import type { SpaceStatus } from '../../../lib/server/space/gauges.ts';
+import { testIf } from '../../support/prerequisite.ts';
 import { command } from '../../unit/cli/command.ts';
 import { retryUntilDone, TestCluster } from '../cluster.ts';
 import { until, untilVoters } from '../members.ts';
 
 const TIMEOUT = { timeoutMs: 30_000 };
+
+const canMount =
+  spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'none', tmpdir()]).status === 0;
+const smallDiskTest = testIf(canMount, 'root on Linux, to mount a tmpfs', { isSerial: true });
 
 /**
  * Starts a cluster with a tmpfs of `mebibytes` at `below` in its data directory. Returns null if this
@@ -28,11 +34,7 @@ async function startOnSmallDisk(t: ExecutionContext, nodes: number, mebibytes: n
     await cluster.close();
   });
   mkdirSync(disk, { recursive: true });
-  if (spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'none', disk]).status !== 0) {
-    t.pass();
-    t.log('skipped: mounting a tmpfs requires root on Linux');
-    return null;
-  }
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'none', disk]);
   const client = cluster.ensureRunning(cluster.ids.slice(0, nodes)).client();
   await retryUntilDone(() => client.put('stock', 12, TIMEOUT));
   return { cluster, client, disk };
@@ -80,11 +82,10 @@ function fillDisk(path: string): void {
   }
 }
 
-test.serial(
+smallDiskTest(
   'writes are rejected, and resume after deletes, if three nodes share a disk',
   async (t) => {
     const started = await startOnSmallDisk(t, 3, 192);
-    if (!started) return;
     const { cluster, client } = started;
     await retryUntilDone(() => client.request('transfer', { to: 1 }));
     const { keys, errors } = await writeUntilRejected(cluster.singleNodeClient(2), 1_000_000);
@@ -104,9 +105,8 @@ test.serial(
   },
 );
 
-test.serial('a leader with a small disk hands over, falls behind, and catches up', async (t) => {
+smallDiskTest('a leader with a small disk hands over, falls behind, and catches up', async (t) => {
   const started = await startOnSmallDisk(t, 3, 32, '3');
-  if (!started) return;
   const { cluster, client, disk } = started;
   await retryUntilDone(() => client.transfer(3));
   const value = randomBytes(100_000);
@@ -130,11 +130,10 @@ test.serial('a leader with a small disk hands over, falls behind, and catches up
   t.notRegex(cluster.log(3), /fatal/);
 });
 
-test.serial(
+smallDiskTest(
   'a joiner without room for the snapshot waits, and is promoted once it has',
   async (t) => {
     const started = await startOnSmallDisk(t, 1, 32, '2');
-    if (!started) return;
     const { cluster, client, disk } = started;
     const value = randomBytes(500_000);
     const grow = async (): Promise<number> => {
@@ -166,11 +165,10 @@ test.serial(
   },
 );
 
-test.serial(
+smallDiskTest(
   'a node serves, restarts and deletes on a disk that another program filled',
   async (t) => {
     const started = await startOnSmallDisk(t, 1, 64);
-    if (!started) return;
     const { cluster, client, disk } = started;
     const keys = Array.from({ length: 3000 }, (_, i) => `key/${i}`);
     await Promise.all(keys.map((key) => client.put(key, 'x'.repeat(1000), TIMEOUT)));
@@ -193,9 +191,8 @@ test.serial(
   },
 );
 
-test.serial('overwriting one key never fills a small disk', async (t) => {
+smallDiskTest('overwriting one key never fills a small disk', async (t) => {
   const started = await startOnSmallDisk(t, 1, 24);
-  if (!started) return;
   const value = randomBytes(100_000);
   for (let i = 0; i < 400; i += 1) await started.client.put('only', value, TIMEOUT);
   t.notRegex(started.cluster.log(1), /fatal|nearly full/);

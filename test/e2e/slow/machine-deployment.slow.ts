@@ -12,6 +12,7 @@ import {
   SILENT,
   startNode,
 } from '../../../streams/index.ts';
+import { testIf } from '../../support/prerequisite.ts';
 import { freeAddress, PATIENT, planCluster } from '../../unit/machine/embedding.ts';
 import { until } from '../members.ts';
 
@@ -211,7 +212,7 @@ test.serial('startNode gives keys and locks, and a node that has left stays out'
   t.is((await first.client.members(PATIENT)).members.length, 1);
 });
 
-const testOnLinux = process.platform === 'linux' ? test.serial : test.skip;
+const testOnLinux = testIf(process.platform === 'linux', 'Linux', { isSerial: true });
 
 testOnLinux('restarts in one process leak neither descriptors nor threads', async (t) => {
   const { options } = await planCluster(t);

@@ -30,6 +30,7 @@ import {
 } from '../../../lib/auth/keyring.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { command } from '../cli/command.ts';
 
@@ -273,12 +274,12 @@ test('the keyring is valid at every step of a cluster key rotation', (t) => {
 });
 
 const PYTHON = '/usr/bin/python3';
-test('key files are interchangeable with those of pyzmq', (t) => {
-  if (spawnSync(PYTHON, ['-c', 'import zmq.auth']).status !== 0) {
-    t.log('not run: python3-zmq is not installed');
-    t.pass();
-    return;
-  }
+const testWithPyzmq = testIf(
+  spawnSync(PYTHON, ['-c', 'import zmq.auth']).status === 0,
+  'python3-zmq',
+);
+
+testWithPyzmq('key files are interchangeable with those of pyzmq', (t) => {
   const { outputDirectory, keys, clientFile } = createKeys(t);
   mkdirSync(join(outputDirectory, 'py'));
   const script = `

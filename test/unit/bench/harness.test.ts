@@ -14,6 +14,7 @@ import { BENCH } from '../../../lib/cli/options.ts';
 import type { ExitStatus, NodeProcess } from '../../../lib/cli/processes.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
+import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const optionsWithDataDirectory = (parent: string) =>
@@ -24,12 +25,10 @@ test('describeHost reports cores, Node.js version, OS, file system and fsync lat
   t.regex(line, /^\d+ cores .+, Node \d+\.\d+\.\d+, .+, fdatasync \d+\.\d\d ms/);
 });
 
-test('the harness rejects a data directory on an in-memory file system', async (t) => {
+const testOnLinux = testIf(process.platform === 'linux' && existsSync('/dev/shm'), 'Linux');
+
+testOnLinux('the harness rejects a data directory on an in-memory file system', async (t) => {
   const inMemory = '/dev/shm';
-  if (process.platform !== 'linux' || !existsSync(inMemory)) {
-    t.pass('this platform has no /dev/shm');
-    return;
-  }
   const error = await t.throwsAsync(
     withHarness(optionsWithDataDirectory(inMemory), async () => true),
     { instanceOf: ConfigError },
@@ -63,11 +62,7 @@ test('the harness removes the work directories of dead processes only', async (t
   t.deepEqual(readdirSync(parent).sort(), [basename(running), basename(unrelated)].sort());
 });
 
-test('readCpuMicros and readMemoryUsage report the resource use of a process', (t) => {
-  if (process.platform !== 'linux') {
-    t.pass('requires /proc');
-    return;
-  }
+testOnLinux('readCpuMicros and readMemoryUsage report the resource use of a process', (t) => {
   const before = readCpuMicros(process.pid);
   const usageBefore = process.cpuUsage();
   while (process.cpuUsage(usageBefore).user < 50_000);

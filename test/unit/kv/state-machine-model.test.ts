@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
-import fc from 'fast-check';
 import type { Table, Tables } from '../../../lib/kv/engine/store.ts';
 import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
 import type { ResultFields } from '../../../lib/kv/reads.ts';
@@ -15,6 +14,7 @@ import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
 import { generateVersionedRequest } from '../../../lib/sim/workloads/versioned-requests.ts';
 import { type Applied, expandApplied } from '../../../lib/storage/state-machine.ts';
+import fc from '../../support/fast-check.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import {

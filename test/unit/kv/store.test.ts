@@ -1,13 +1,13 @@
 import { join } from 'node:path';
 import { inspect, isDeepStrictEqual } from 'node:util';
 import test from 'ava';
-import fc from 'fast-check';
 import { ByteSlice } from '../../../lib/kv/engine/byte-slice.ts';
 import type { Table, Tables } from '../../../lib/kv/engine/store.ts';
 import { WriteBackStore } from '../../../lib/kv/engine/write-back-store.ts';
 import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
 import { KEY_DRAFT_MERGER, KeyTable } from '../../../lib/kv/tables/keys.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
+import fc from '../../support/fast-check.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { testConformance } from './store.conformance.ts';
 

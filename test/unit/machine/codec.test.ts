@@ -1,12 +1,12 @@
 import { deepStrictEqual } from 'node:assert';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
-import fc from 'fast-check';
 import { digestNow } from '../../../lib/machine/codec/digest.ts';
 import { decodeExact, encodeExact, isPlain } from '../../../lib/machine/codec/values.ts';
 import { TimerQueue } from '../../../lib/machine/timers.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import fc from '../../support/fast-check.ts';
 
 const copy = <T>(value: T) => decodeExact(encodeExact(value, 'state')) as T;
 const RUNS = { seed: 1, numRuns: 300 };

@@ -1,8 +1,8 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { sameValue } from '../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import fc from '../../support/fast-check.ts';
 
 const raw = (hex: string): Raw => new Raw(Buffer.from(hex.replaceAll(' ', ''), 'hex'));
 

@@ -1,11 +1,11 @@
 import vm from 'node:vm';
 import test from 'ava';
-import fc from 'fast-check';
 import { Packr, Unpackr } from 'msgpackr';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack, packPortable } from '../../../lib/protocol/msgpack/encode.ts';
 import { COMPARED_BYTES_MAX, sameValue } from '../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import fc from '../../support/fast-check.ts';
 import { anyValue } from './values.ts';
 
 const unpackOrThrow = (bytes: Uint8Array): unknown => {

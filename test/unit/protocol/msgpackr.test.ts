@@ -1,11 +1,11 @@
 import { deepStrictEqual } from 'node:assert';
 import { execFileSync } from 'node:child_process';
 import test from 'ava';
-import fc from 'fast-check';
 import { isDecodableByMsgpackr } from '../../../lib/protocol/msgpack/decodable.ts';
 import { decodeWithoutMsgpackr, unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack, packAfter, packPortable } from '../../../lib/protocol/msgpack/encode.ts';
 import { valueEnd } from '../../../lib/protocol/msgpack/walk.ts';
+import fc from '../../support/fast-check.ts';
 import { anyValue } from './values.ts';
 
 const bytesOf = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
-import fc from 'fast-check';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import {
   decodePeerMessage,
@@ -24,6 +23,7 @@ import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { runSeed } from '../../../lib/sim/run-seed.ts';
 import type { Tracer } from '../../../lib/sim/trace/tracer.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
+import fc from '../../support/fast-check.ts';
 import { snapshot } from '../raft/snapshot-fixture.ts';
 import { framesWithChecksum } from './peer-frames.ts';
 

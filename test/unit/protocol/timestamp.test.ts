@@ -1,10 +1,10 @@
 import { deepStrictEqual } from 'node:assert';
 import test from 'ava';
-import fc from 'fast-check';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack, packPortable } from '../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { exactTime } from '../../../lib/protocol/msgpack/timestamp.ts';
+import fc from '../../support/fast-check.ts';
 
 const bytesOf = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 

@@ -1,10 +1,10 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { StoredValue } from '../../../lib/protocol/client/stored-value.ts';
 import { toJson, toText } from '../../../lib/protocol/msgpack/to-text.ts';
 import { fromTypedJson } from '../../../lib/protocol/typed-json/parse.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { readJson } from '../../../lib/util/json.ts';
+import fc from '../../support/fast-check.ts';
 
 const print = (hex: string): string => toText(new StoredValue(Buffer.from(hex, 'hex')));
 

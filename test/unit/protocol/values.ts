@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import fc from '../../support/fast-check.ts';
 
 /** The boundaries between msgpack integer formats. */
 const INTEGER_BOUNDARIES = [

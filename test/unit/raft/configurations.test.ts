@@ -1,5 +1,4 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { formatConfiguration } from '../../../lib/diagnostics/format.ts';
 import {
   applyChanges,
@@ -23,6 +22,7 @@ import {
   votersOnly,
 } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration, Member, NodeId } from '../../../lib/raft/types.ts';
+import fc from '../../support/fast-check.ts';
 import { add, createMember } from './membership-fixture.ts';
 
 /** Tests of quorums, membership changes and the encoding of configurations (thesis §4.3). */

@@ -1,8 +1,8 @@
 import test from 'ava';
-import fc from 'fast-check';
 import type { Message } from '../../../lib/raft/message.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import { isUpToDate, type NodeId, type Term } from '../../../lib/raft/types.ts';
+import fc from '../../support/fast-check.ts';
 import { append, entryId, formatEntryIds, from, heartbeat } from './builders.ts';
 import { snapshotReceived } from './snapshot-fixture.ts';
 import { leader, TestNode } from './test-node.ts';

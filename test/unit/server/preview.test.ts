@@ -1,7 +1,7 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { toText } from '../../../lib/protocol/msgpack/to-text.ts';
 import { formatPreview } from '../../../lib/server/dashboard/preview.ts';
+import fc from '../../support/fast-check.ts';
 
 test('a preview is the start of the whole text, for values of any size', (t) => {
   const part = fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.uint8Array(), fc.bigInt());

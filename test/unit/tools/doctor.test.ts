@@ -32,6 +32,7 @@ import type { Finding } from '../../../lib/tools/doctor/finding.ts';
 import { findLostIdentity, readLog } from '../../../lib/tools/doctor/read-log.ts';
 import { CleanupStack } from '../../../lib/util/cleanup-stack.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
+import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { OPTIONS, SECOND } from '../storage/wal-corruption.ts';
 import { entries, hard, openLog, seededRandom, write } from '../storage/wal-fixture.ts';
@@ -226,24 +227,18 @@ test('doctor agrees with a starting node on randomly corrupted files', async (t)
 });
 
 const isRoot = process.getuid?.() === 0;
+const testAsRoot = testIf(isRoot, 'root');
+const testAsUser = testIf(!isRoot, 'a user other than root');
 
-test('doctor warns about files that another user owns', async (t) => {
+testAsRoot('doctor warns about files that another user owns', async (t) => {
   const root = await copyTemplate(t, 'closed');
-  if (!isRoot) {
-    t.pass('only root can change the owner of a file');
-    return;
-  }
   chownSync(join(root, 'wal', SECOND), 12_345, 12_345);
   const [found] = (await runDoctor(root)).filter(({ level }) => level === 'warning');
   t.regex(found?.says ?? '', /000000000002\.wal: owned by a different user .* use chown/);
 });
 
-test('doctor reports an unwritable segment as fatal, like a starting node', async (t) => {
+testAsUser('doctor reports an unwritable segment as fatal, like a starting node', async (t) => {
   const root = await copyTemplate(t, 'closed');
-  if (isRoot) {
-    t.pass('root ignores permissions');
-    return;
-  }
   chmodSync(join(root, 'wal', SECOND), 0o400);
   const before = fingerprint(root);
   const fatal = (await runDoctor(root)).find(({ level }) => level === 'refuses');
@@ -255,29 +250,28 @@ test('doctor reports an unwritable segment as fatal, like a starting node', asyn
   t.is((await tryStart(root))?.code, 'IO');
 });
 
-test('inaccessible recordings are only a warning, because the node starts without them', async (t) => {
-  if (isRoot) {
-    t.pass('root ignores permissions');
-    return;
-  }
-  const root = await copyTemplate(t, 'closed');
-  const flight = join(root, 'flight');
-  mkdirSync(flight);
-  writeFileSync(join(flight, '0000000001.flight'), '');
-  for (const path of [join(flight, '0000000001.flight'), flight]) {
-    chmodSync(path, 0);
-    t.is(await tryStart(root), null);
-    const levels: string[] = [];
-    const warnings: string[] = [];
-    for await (const { level, says } of checkDirectory(root, EXPECTED)) {
-      levels.push(level);
-      if (level === 'warning') warnings.push(says);
+testAsUser(
+  'inaccessible recordings are only a warning, because the node starts without them',
+  async (t) => {
+    const root = await copyTemplate(t, 'closed');
+    const flight = join(root, 'flight');
+    mkdirSync(flight);
+    writeFileSync(join(flight, '0000000001.flight'), '');
+    for (const path of [join(flight, '0000000001.flight'), flight]) {
+      chmodSync(path, 0);
+      t.is(await tryStart(root), null);
+      const levels: string[] = [];
+      const warnings: string[] = [];
+      for await (const { level, says } of checkDirectory(root, EXPECTED)) {
+        levels.push(level);
+        if (level === 'warning') warnings.push(says);
+      }
+      t.false(levels.includes('refuses'));
+      t.deepEqual([warnings.length, warnings[0]?.startsWith(`cannot open ${path}: `)], [1, true]);
+      chmodSync(path, 0o700);
     }
-    t.false(levels.includes('refuses'));
-    t.deepEqual([warnings.length, warnings[0]?.startsWith(`cannot open ${path}: `)], [1, true]);
-    chmodSync(path, 0o700);
-  }
-});
+  },
+);
 
 test('doctor ignores a recording that the node removes during the check', (t) => {
   const root = temporaryDirectory(t);

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import fc from 'fast-check';
 import { Context, Dealer, Router, XPublisher } from 'zeromq';
 import { findConflicts } from '../../../config/conflicts.ts';
 import { loadConfig } from '../../../config/load.ts';
@@ -25,6 +24,7 @@ import {
 import { PREFIXES_MAX, Subscriptions } from '../../../lib/transport/subscriptions.ts';
 import { TransportError } from '../../../lib/util/errors.ts';
 import { type LogFields, SILENT } from '../../../lib/util/logger.ts';
+import fc from '../../support/fast-check.ts';
 import { addresses, LIMITS, open, openAll, reader, withTimeout } from './network-fixture.ts';
 
 test('every socket limits its frame size and uses TCP keepalive instead of ZMTP heartbeats', async (t) => {

@@ -1,5 +1,4 @@
 import test from 'ava';
-import fc from 'fast-check';
 import {
   describeCharacter,
   findStrayCharacter,
@@ -13,6 +12,7 @@ import { readJson } from '../../../lib/util/json.ts';
 import { type LogFields, type Logger, rateLimited, SILENT } from '../../../lib/util/logger.ts';
 import { retryOnEintr } from '../../../lib/util/retry-eintr.ts';
 import { nearest } from '../../../lib/util/suggest.ts';
+import fc from '../../support/fast-check.ts';
 
 const ENDPOINTS = {
   'tcp://127.0.0.1:7101': ['127.0.0.1', 7101],

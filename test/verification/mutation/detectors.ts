@@ -1,4 +1,3 @@
-import fc from 'fast-check';
 import { CommittedChanges, WatchChecker } from '../../../lib/sim/checkers/changes.ts';
 import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
 import { checkAvailability } from '../../../lib/sim/checkers/latency.ts';
@@ -11,6 +10,7 @@ import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { Simulation } from '../../../lib/sim/simulation.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
+import fc from '../../support/fast-check.ts';
 import { watchScenario } from '../../unit/client/watch/scenario.ts';
 import { ScenarioRunner, type ScenarioStep } from '../../unit/client/watch/scenario-runner.ts';
 import { quietPlan } from '../simulation/cluster.ts';

@@ -32,8 +32,16 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const settings = { heartbeatMs: 100, electionMsMin: 600, electionMsMax: 1200 };
     const { cluster, leader, followers } = await startCluster(3, seed, { settings });
     const lastIndex = (): number => cluster.node(leader).state?.log.last.index ?? 0;
+    const lastHeartbeatAt = (): number => {
+      const role = cluster.node(leader).state?.role;
+      return role?.name === 'leader' ? role.lastHeartbeatAt : 0;
+    };
     const counts = { held: 0, released: 0 };
     for (let i = 0; i < ATTEMPTS; i += 1) {
+      // A heartbeat starts a turn too, which would end the wait early.
+      const previous = lastHeartbeatAt();
+      for (let ms = 0; ms < 200 && lastHeartbeatAt() === previous; ms += 1) await cluster.run(1);
+      await cluster.run(10);
       stallDisks(cluster, followers, 60);
       cluster.send(leader, cluster.command());
       await cluster.run(20);
@@ -45,8 +53,7 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
       if (lastIndex() > before) counts.released += 1;
       await cluster.waitForResult(id);
     }
-    // A heartbeat starts a turn too, which ends some of the waits early.
-    expect(counts.held > 0, 'writes wait for the batch in flight');
+    expect(counts.held > ATTEMPTS / 2, 'writes wait for the batch in flight');
     expect(counts.released === ATTEMPTS, 'every write is appended before that batch commits');
     checkHistory(cluster);
   },

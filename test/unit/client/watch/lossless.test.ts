@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
-import fc from 'fast-check';
 import type { Change, WatchItem } from '../../../../lib/client/client.ts';
+import fc from '../../../support/fast-check.ts';
 import { watchScenario } from './scenario.ts';
 import { ScenarioRunner, type ScenarioStep } from './scenario-runner.ts';
 

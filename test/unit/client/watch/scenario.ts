@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import fc from '../../../support/fast-check.ts';
 
 const KEYS = ['a', 'ab', 'abc', 'b', 'ä', 'äb'];
 const PREFIXES = ['', 'a', 'ab', 'ä', 'c'];

@@ -234,13 +234,18 @@ export class MachineAdapter implements StateMachine {
   }
 
   /**
-   * Returns a copy of the state as `upgrade` would convert it to `version`.
+   * Returns a copy of the state as `upgrade` would convert it to `version`. Returns null if the state
+   * cannot be copied, because it holds an unsupported value. The upgrade may be what removes it.
    *
    * @throws any exception of `upgrade`, and an `UnsupportedValueError` if its result cannot be stored.
    */
-  async previewUpgrade(version: number): Promise<unknown> {
+  async previewUpgrade(version: number): Promise<{ readonly state: unknown } | null> {
     const { pause = async () => {} } = this.#options;
-    const parts = await this.#steps.run(encodeSnapshot(this.#executor));
+    const parts = await this.#steps.run(encodeSnapshot(this.#executor)).catch((error: unknown) => {
+      if (error instanceof UnsupportedValueError) return null;
+      throw error;
+    });
+    if (parts === null) return null;
     const copy = await decodeSnapshot(this.machineName, Readable.from(parts), pause);
     let { state } = copy;
     for (let to = copy.bookkeeping.version + 1; to <= version; to += 1) {
@@ -248,7 +253,7 @@ export class MachineAdapter implements StateMachine {
     }
     const encoder = new ExactEncoder(state, 'state', { isState: true });
     for (; !encoder.isDone; await pause()) encoder.nextTokens();
-    return state;
+    return { state };
   }
 
   /** Digests the current state, unless that has been done. A mismatch goes to `onFailure`. */

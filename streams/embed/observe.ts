@@ -105,6 +105,8 @@ function observeUpgraded(
     last = { index: adapter.applied, startedAt: performance.now() };
     return adapter.previewUpgrade(version);
   }).pipe(
+    filter((copy) => copy !== null),
+    map(({ state }) => state),
     catchError((error: unknown) => {
       logger.error('upgrade.failed', { version, ...describeException(error) });
       return EMPTY;

@@ -151,6 +151,20 @@ test.serial(
   },
 );
 
+test.serial('an upgrade can remove a value that prevents a copy of the state', async (t) => {
+  const { options } = await planCluster(t);
+  const old = await started(t, replicate(v1, options()));
+  await old.commands.link('http://localhost/', PATIENT);
+  await old.stop();
+  const upgrade = (state: Old) => ({ total: state.total + 1, extra: null });
+  const node = await started(
+    t,
+    replicate(defineMachine({ ...v1, version: 2, upgrade }), options()),
+  );
+  t.is(await firstValueFrom(node.select(({ total }) => total)), 1);
+  await node.client.snapshot(PATIENT);
+});
+
 test.serial('a node is not ready, and shows no state, without a majority', async (t) => {
   const node = await replicate(v1, (await planCluster(t, 2)).options());
   const view = firstValueFrom(

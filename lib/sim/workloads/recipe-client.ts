@@ -7,6 +7,8 @@ import { clientError, type RequestOptions } from '../../client/request.ts';
 import { backoffMs, shouldRetry } from '../../client/retry.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
+import { unpack } from '../../protocol/msgpack/decode.ts';
+import { Raw } from '../../protocol/msgpack/raw.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';
 import type { SimHost } from '../env/host.ts';
@@ -77,7 +79,9 @@ export class SimRecipeClient implements QueueClient {
     const fields = Object.fromEntries(Object.entries(args).filter(([, arg]) => arg !== undefined));
     for (let attempt = 1; ; attempt += 1) {
       if (signal?.aborted) throw clientError(op, 'ABORTED', 'the request was aborted');
-      const reply = (await this.#sendOnce({ op, ...fields }, endMs - now())) ?? LOST_REPLY;
+      const reply =
+        (await this.#sendOnce(decodeValues({ op, ...fields }) as object, endMs - now())) ??
+        LOST_REPLY;
       if (reply.ok) return reply;
       const waitMs = backoffMs(attempt, this.#prng.between(0, 1));
       const isFinal = !shouldRetry(reply, op, isReadOnly(op));
@@ -95,4 +99,14 @@ export class SimRecipeClient implements QueueClient {
       });
     });
   }
+}
+
+/** A recipe encodes its value in advance, but the history compares decoded requests with the log. */
+function decodeValues(argument: unknown): unknown {
+  if (argument instanceof Raw) return (unpack(argument.bytes) as { value: unknown }).value;
+  if (Array.isArray(argument)) return argument.map(decodeValues);
+  if (argument?.constructor !== Object) return argument;
+  return Object.fromEntries(
+    Object.entries(argument).map(([name, item]) => [name, decodeValues(item)]),
+  );
 }

@@ -60,11 +60,18 @@ const ADVICE = 'an operation that the node handles itself; give yours another na
 
 /** Returns whether the state machine accepts `op` as one of its own operations. */
 export function isRouted(stateMachine: Pick<StateMachine, 'route'>, op: string): boolean {
+  const route = routeOf(stateMachine, op);
+  return route === 'write' || route === 'read';
+}
+
+/** Like `route`, but returns null if it throws, as some state machines do for an unknown operation. */
+export function routeOf(
+  stateMachine: Pick<StateMachine, 'route'>,
+  op: string,
+): 'write' | 'read' | null {
   try {
-    const route = stateMachine.route(op);
-    return route === 'write' || route === 'read';
+    return stateMachine.route(op);
   } catch {
-    // Some state machines throw for an unknown operation.
-    return false;
+    return null;
   }
 }

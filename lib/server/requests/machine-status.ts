@@ -3,6 +3,7 @@ import { OPERATIONS, type OperationSpec } from '../../protocol/client/operations
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { RaftContext, ServiceContext } from '../context.ts';
+import { routeOf } from '../reserved-operations.ts';
 import { isBuiltIn } from './built-in.ts';
 
 type Context = RaftContext | ServiceContext;
@@ -43,11 +44,5 @@ const RESENT = Object.entries<OperationSpec>(OPERATIONS)
 /** Returns the names among them that are writes of a custom state machine, and must be sent once. */
 export function listCustomWrites({ stateMachine }: ServiceContext): readonly string[] {
   if (isBuiltIn(stateMachine)) return [];
-  return RESENT.filter((op) => {
-    try {
-      return stateMachine.route(op) === 'write';
-    } catch {
-      return false; // Some state machines throw for an unknown operation.
-    }
-  });
+  return RESENT.filter((op) => routeOf(stateMachine, op) === 'write');
 }

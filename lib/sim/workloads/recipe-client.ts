@@ -5,9 +5,9 @@ import { sleep } from '../../client/recipes/clock.ts';
 import type { QueueClient } from '../../client/recipes/queue-client.ts';
 import { clientError, type RequestOptions } from '../../client/request.ts';
 import { backoffMs, shouldRetry } from '../../client/retry.ts';
+import { decodeRaw } from '../../machine/messages.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
-import { unpack } from '../../protocol/msgpack/decode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';
@@ -103,7 +103,7 @@ export class SimRecipeClient implements QueueClient {
 
 /** A recipe encodes its value in advance, but the history compares decoded requests with the log. */
 function decodeValues(argument: unknown): unknown {
-  if (argument instanceof Raw) return (unpack(argument.bytes) as { value: unknown }).value;
+  if (argument instanceof Raw) return decodeRaw(argument);
   if (Array.isArray(argument)) return argument.map(decodeValues);
   if (argument?.constructor !== Object) return argument;
   return Object.fromEntries(

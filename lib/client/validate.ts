@@ -1,6 +1,6 @@
 /**
  * Validates the arguments of the client's methods before anything is sent. A node checks a request
- * too, but it cannot tell an argument that is undefined by mistake from one that was omitted. The
+ * too, but to a node, an argument that is undefined by mistake looks like an omitted one. The
  * table of operations drives both checks.
  */
 
@@ -306,8 +306,8 @@ export function checkCloseOptions(options: { readonly waitMs?: number | undefine
 }
 
 /**
- * Encodes a value that is sent later, so that an error is reported now and the caller may go on to
- * change the value.
+ * Encodes a value that is sent later, so that an error is reported now, and later changes to the
+ * caller's object have no effect.
  * @throws {RaftmqError} With code `BAD_REQUEST`.
  */
 export function encodeValue(op: string, value: unknown): Raw {

@@ -182,7 +182,8 @@ export class MachineAdapter implements StateMachine {
     const { queries = {} } = this.#machine;
     const nameArg = args.get('name');
     const name = (nameArg && readString(nameArg)) ?? '';
-    // Log time stands still between clock entries. The next command sees at least this time.
+    // Only clock entries advance log time, so add the time since the last one.
+    // The next command sees at least this time.
     const lagMs = this.files ? Math.max(0, Math.floor(this.#lagMs()) - CLOCK_STEP_MS) : 0;
     const context = { now: this.bookkeeping.now + lagMs, version: this.bookkeeping.version };
     try {

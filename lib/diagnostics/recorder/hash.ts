@@ -32,7 +32,7 @@ export class Hash {
     return this.add(values?.length).add(values?.at(-1));
   }
 
-  /** Adds a name such as a message kind. Its length and two letters tell such names apart. */
+  /** Adds a name such as a message kind. It hashes only the length and two letters, for speed. */
   tag(name: string): this {
     return this.add((name.length << 16) | (name.charCodeAt(0) << 8) | name.charCodeAt(3));
   }

@@ -20,7 +20,7 @@ import type { Applied } from '../lib/storage/state-machine.ts';
  */
 export function compactLog(
   { log, stateMachine, store }: Pick<SnapshotContext, 'log' | 'stateMachine' | 'store'>,
-  output$: Observable<Output>,
+  notice$: Observable<Output>,
   applied$: Observable<readonly Applied[]>,
 ): Observable<never> {
   let targetIndex = 0;
@@ -33,7 +33,7 @@ export function compactLog(
     await store.setLogBase(base.index);
     compactedIndex = index;
   };
-  const target$ = output$.pipe(
+  const target$ = notice$.pipe(
     tap(({ compact: target }) => {
       if (target) targetIndex = target.index;
     }),

@@ -1,12 +1,11 @@
 import { finalize, merge, type Observable } from 'rxjs';
-import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
-import type { Output } from '../lib/raft/output.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import type { AddressBook } from '../lib/server/peers/address-book.ts';
 import { Handshake } from '../lib/server/peers/handshake.ts';
 import { Timer } from '../lib/server/timer.ts';
-import type { LinkEvent } from '../lib/transport/network.ts';
+import type { Changes } from './changes.ts';
+import type { Inbound } from './inbound.ts';
 import { effect, stage } from './operators/effect.ts';
 
 /** The handshake is sent whenever a link comes up, and repeated at this interval. */
@@ -19,9 +18,7 @@ const HANDSHAKE_INTERVAL_MS = 2000;
 export function runHandshake(
   context: RaftContext,
   addressBook: AddressBook,
-  peerMessage$: Observable<PeerMessage>,
-  link$: Observable<LinkEvent>,
-  output$: Observable<Output>,
+  sources: Changes & Pick<Inbound, 'peerMessage$' | 'anyLink$'>,
 ): Observable<Input> {
   return stage((out) => {
     const handshake = new Handshake(context, addressBook, (input) => out.next(input));
@@ -32,9 +29,11 @@ export function runHandshake(
     const timer = new Timer(context.clock, tick);
     tick();
     return merge(
-      output$.pipe(effect((output) => handshake.onOutput(output))),
-      peerMessage$.pipe(effect((message) => handshake.onMessage(message))),
-      link$.pipe(effect((link) => handshake.onLink(link))),
+      sources.membership$.pipe(effect(({ status }) => handshake.onMembershipChange(status))),
+      sources.change$.pipe(effect(({ status }) => handshake.onStatusChange(status))),
+      sources.notice$.pipe(effect((output) => handshake.onNotices(output))),
+      sources.peerMessage$.pipe(effect((message) => handshake.onMessage(message))),
+      sources.anyLink$.pipe(effect((link) => handshake.onLink(link))),
     ).pipe(finalize(() => timer.stop()));
   });
 }

@@ -10,7 +10,10 @@ import { rateLimited } from '../lib/util/logger.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';
 
 /** Everything that a node receives from its peers. */
-type Inbound = {
+export type Inbound = {
+  /** The messages for the Raft core. */
+  readonly raftMessage$: Observable<Input<'Received'>>;
+  /** The other messages: those of the handshake, and forwarded requests and their replies. */
   readonly peerMessage$: Observable<PeerMessage>;
   /** The heartbeats that need a turn. Unlike the other streams, this one is not shared. */
   readonly heartbeat$: Observable<Input>;
@@ -26,7 +29,12 @@ export function receiveFromPeers(
   turnFilter: Pick<TurnFilter, 'acceptHeartbeat'>,
 ): Inbound {
   const { clock, network } = context;
-  const peerMessage$ = receivePeerMessages(context, addressBook).pipe(share());
+  const message$ = receivePeerMessages(context, addressBook).pipe(share());
+  const raftMessage$ = message$.pipe(filter((message) => message.kind === 'Received'));
+  const peerMessage$ = message$.pipe(
+    filter(({ kind }) => kind !== 'Received'),
+    share(),
+  );
   const anyLink$ = fromSocket(network.links, clock).pipe(share());
   // Progress notifications are published only during turns, so while a client is watching keys,
   // every heartbeat must start a turn.
@@ -34,7 +42,7 @@ export function receiveFromPeers(
   const heartbeat$ = receiveHeartbeats(context, addressBook).pipe(
     filter((heartbeat) => turnFilter.acceptHeartbeat(heartbeat) || isWatched()),
   );
-  return { peerMessage$, heartbeat$, link$: primaryLinks(anyLink$), anyLink$ };
+  return { raftMessage$, peerMessage$, heartbeat$, link$: primaryLinks(anyLink$), anyLink$ };
 }
 
 /**
@@ -105,11 +113,6 @@ export function reportLinks(link$: Observable<LinkEvent>): Observable<Input> {
       return up ? [changed] : [{ kind: 'Unreachable', peer }, changed];
     }),
   );
-}
-
-/** Selects the peer messages that are addressed to the Raft core. */
-export function raftMessages(peerMessage$: Observable<PeerMessage>): Observable<Input> {
-  return peerMessage$.pipe(filter((message) => message.kind === 'Received'));
 }
 
 function createDropLogger(context: RaftContext, event: string): (reason: string) => null {

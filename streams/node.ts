@@ -14,6 +14,7 @@ import {
 import type { Input, Turn } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
+import type { RaftStatus } from '../lib/raft/state/status.ts';
 import { step } from '../lib/raft/step.ts';
 import type { NodeContext, RaftContext } from '../lib/server/context.ts';
 import { EventPublisher } from '../lib/server/events/publisher.ts';
@@ -21,19 +22,17 @@ import { createActivityFilter } from '../lib/server/output-summary.ts';
 import { PauseDetector } from '../lib/server/pause-detector.ts';
 import { AddressBook } from '../lib/server/peers/address-book.ts';
 import { TurnFilter } from '../lib/server/turn-filter.ts';
-import { countMetrics } from './count-metrics.ts';
-import { publishEvents } from './events.ts';
+import { withRecorder } from '../lib/server/turn-recorder.ts';
+import { deriveChanges } from './changes.ts';
 import { runHandshake } from './handshake.ts';
-import { raftMessages, receiveFromPeers, reportLinks } from './inbound.ts';
+import { receiveFromPeers, reportLinks } from './inbound.ts';
 import { loadEntries } from './load-entries.ts';
-import { logStateChanges } from './logging.ts';
+import { countMetrics, logStateChanges, publishEvents, warnAboutSlowLinks } from './observers.ts';
 import { batchInputs } from './operators/batch-inputs.ts';
 import { effect, untilComplete } from './operators/effect.ts';
-import { type FoldState, withRecorder } from './operators/record.ts';
 import { sendMessages } from './outbound.ts';
 import { acknowledgeWrites, groupCommit, needsSync } from './persist.ts';
 import { type ClientService, createLocalService } from './service.ts';
-import { warnAboutSlowLinks } from './slow-links.ts';
 import { createSnapshotStage } from './snapshots.ts';
 import { scheduleTicks } from './timers.ts';
 
@@ -45,13 +44,14 @@ const FIRST_TICK: Input = { kind: 'Tick' };
  * A Raft node as a stream. Subscribing starts the node and unsubscribing stops it. The stream
  * completes after a graceful shutdown, and any error is fatal.
  *
- *     peerMessage$ ─┐
+ *     raftMessage$ ─┐
  *     heartbeat$ ───┼─► batchInputs ─► step ─► output$                               1. decided
  *     feedback$ ────┘                            │
  *         ▲       ┌──────────────────────────────┘
  *         │       ├─► messages, heartbeats ──────────────────────────► peers
  *         │       ├─► groupCommit ────► durable$ ─► votes, acks ─────► peers         2. durable
- *         │       └─► applyCommitted ─► applied$ ─► replies, events ─► clients       3. applied
+ *         │       ├─► applyCommitted ─► applied$ ─► replies, events ─► clients       3. applied
+ *         │       └─► deriveChanges ──► handshake, snapshots, events, metrics, logs
  *         │
  *         └── client requests, timeouts, disk and snapshot results (see lib/raft/input.ts)
  *
@@ -71,19 +71,22 @@ export function raftLoop(
   // `scan` takes ownership of `initialState`. All other stages get the state from `output$`.
   const { status: initialStatus } = initialState;
   const addressBook = new AddressBook(context, initialStatus);
+  const getStatus = (): RaftStatus => addressBook.status;
   const turnFilter = new TurnFilter(clock);
   const publisher = new EventPublisher(context);
   const pauses = new PauseDetector();
-  const snapshots = createSnapshotStage(context, initialStatus);
+  const snapshots = createSnapshotStage(context, getStatus);
 
   const feedback$ = new Subject<Input>();
   context.onLoopStart?.((input) => feedback$.next(input));
   const inbound = receiveFromPeers(context, addressBook, turnFilter);
-  const { peerMessage$, heartbeat$, link$, anyLink$ } = inbound;
+  const { raftMessage$, peerMessage$, heartbeat$, link$ } = inbound;
 
-  const output$ = merge(of(FIRST_TICK), raftMessages(peerMessage$), heartbeat$, feedback$).pipe(
+  const output$ = merge(of(FIRST_TICK), raftMessage$, heartbeat$, feedback$).pipe(
     batchInputs(clock, TURN_INPUTS_MAX, turnFilter.maxDelayMs),
-    scan<Turn, Output, FoldState>(withRecorder(step, recorder), { state: initialState }),
+    scan<Turn, Output, Pick<Output, 'state'>>(withRecorder(step, recorder), {
+      state: initialState,
+    }),
     // The turn filter and the address book are updated before the effects, which feed inputs back
     // and may send to a new member.
     tap((output) => {
@@ -93,10 +96,11 @@ export function raftLoop(
     share(),
   );
   const durable$ = output$.pipe(filter(needsSync), groupCommit(log, context), share());
-  // An idle node's turns hold only heartbeats and timeouts, which most stages can skip.
   const activeOutput$ = output$.pipe(filter(createActivityFilter()), share());
   const { applied$, serviceInput$ } = service(peerMessage$, link$, activeOutput$, snapshots);
-  const snapshotEvent$ = snapshots?.run(activeOutput$, applied$).pipe(share()) ?? NEVER;
+  const changes = deriveChanges(output$, initialStatus);
+  const snapshotEvent$ = snapshots?.run(changes, applied$).pipe(share()) ?? NEVER;
+  const observed = { ...changes, ...inbound, output$, applied$, snapshotEvent$ };
 
   // The order matters: messages leave first, then the disk write starts, then entries are applied.
   const effects$ = merge(
@@ -104,15 +108,15 @@ export function raftLoop(
     acknowledgeWrites(durable$),
     log.failed ? from(log.failed) : NEVER,
     serviceInput$,
-    loadEntries(log, activeOutput$),
     scheduleTicks(clock, output$, pauses, turnFilter),
+    loadEntries(log, changes.notice$, getStatus),
     snapshotEvent$.pipe(mergeMap(({ inputs }) => inputs)),
     reportLinks(link$),
-    runHandshake(context, addressBook, peerMessage$, anyLink$, activeOutput$),
-    publishEvents(publisher, output$, applied$, link$, snapshotEvent$, context.shutdown),
-    countMetrics(context, activeOutput$, link$, snapshotEvent$),
-    logStateChanges(context, activeOutput$, link$, snapshotEvent$, pauses),
-    warnAboutSlowLinks(context, output$, peerMessage$),
+    runHandshake(context, addressBook, observed),
+    publishEvents(context, publisher, observed),
+    countMetrics(context, observed),
+    logStateChanges(context, pauses, observed),
+    warnAboutSlowLinks(context, observed),
   );
   // This closes the loop. `batchInputs` defers each input to a later turn, so nothing is reentrant.
   const loop$ = effects$.pipe(effect((input) => feedback$.next(input)));

@@ -24,25 +24,24 @@ export function sendMessages(
   durable$: Observable<readonly Durable<Output>[]>,
   applied$: Observable<unknown>,
 ): Observable<Input> {
-  const { identity, network } = context;
+  const { identity, network, reporter } = context;
   return stage((out) => {
     const send = (envelopes: readonly Envelope[], status: RaftStatus): void => {
       if (envelopes.length === 0) return;
       const version = committedVersion(status);
-      const unreachable = new Set<NodeId>();
+      let unreachable: Set<NodeId> | undefined;
       for (const envelope of envelopes) {
-        const isQueued = network.toPeer(
-          envelope.to,
-          encodeRaftMessage(envelope, identity, version),
-        );
-        if (!isQueued) unreachable.add(envelope.to);
+        const { to, message } = envelope;
+        const isQueued = network.toPeer(to, encodeRaftMessage(envelope, identity, version));
+        if (!isQueued) unreachable = (unreachable ?? new Set()).add(to);
+        reporter?.recentEvents.onMessageSent(to, message);
       }
-      for (const peer of unreachable) out.next({ kind: 'Unreachable', peer });
+      if (unreachable) for (const peer of unreachable) out.next({ kind: 'Unreachable', peer });
     };
     const acks = new LearnerAcks(context);
     let latest: RaftStatus | null = null;
     const releaseAcks = (): void => {
-      if (latest) send(acks.release(latest), latest);
+      if (latest && acks.hasDelayed) send(acks.release(latest), latest);
     };
     return merge(
       output$.pipe(

@@ -1,16 +1,17 @@
-import { merge, type Observable, share } from 'rxjs';
+import { defer, EMPTY, finalize, merge, NEVER, type Observable, Subject, share } from 'rxjs';
 import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
+import { Applier, type ApplyContext, type SnapshotInstaller } from '../lib/server/applier.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
+import { ExpiryScheduler } from '../lib/server/expiry-scheduler.ts';
 import type { OutputSummary } from '../lib/server/output-summary.ts';
+import { SpaceManager } from '../lib/server/space/manager.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
-import { applyCommitted } from './apply.ts';
-import { scheduleExpiry } from './expiry.ts';
-import { untilComplete } from './operators/effect.ts';
-import { serveRequests } from './requests.ts';
+import { deriveStatusChanges, type StatusChanges } from './changes.ts';
+import { effect, stage, untilComplete } from './operators/effect.ts';
+import { type ServiceSources, serveRequests } from './requests.ts';
 import type { SnapshotStage } from './snapshots.ts';
-import { manageSpace } from './space.ts';
 
 /**
  * The half of a node that applies committed entries and serves clients. It runs either in the Raft
@@ -32,13 +33,76 @@ export type ServiceSnapshots = Omit<SnapshotStage, 'run'>;
 
 /** Creates a client service that runs in the calling thread. */
 export function createLocalService(context: ServiceContext): ClientService {
-  return (peerMessage$, link$, output$, snapshots) => {
-    const applied$ = applyCommitted(context, output$, snapshots?.install).pipe(share());
-    const sources = [peerMessage$, link$, output$, applied$, snapshots] as const;
-    const { spaceManager, space$ } = manageSpace(context, ...sources);
-    const request$ = serveRequests({ ...context, spaceManager }, ...sources).pipe(share());
-    const expiry$ = scheduleExpiry(context, output$, applied$).pipe(untilComplete(request$));
-    const serviceInput$ = merge(request$, expiry$, space$.pipe(untilComplete(request$)));
+  return (peerMessage$, link$, output$, snapshotter) => {
+    const applied$ = applyCommitted(context, output$, snapshotter?.install).pipe(share());
+    const sources = { peerMessage$, link$, output$, applied$, ...deriveStatusChanges(output$) };
+    const { spaceManager, space$ } = manageSpace(context, sources, snapshotter);
+    const request$ = serveRequests(context, sources, { snapshotter, spaceManager }).pipe(share());
+    const background$ = merge(scheduleExpiry(context, sources), space$);
+    const serviceInput$ = merge(request$, background$.pipe(untilComplete(request$)));
     return { applied$, serviceInput$: serviceInput$.pipe(share()) };
   };
+}
+
+/**
+ * Applies committed entries in order, exactly once, and emits the results in batches.
+ *
+ * An installed snapshot replaces all earlier entries. The queued entries are then discarded, and an
+ * empty batch signals that the state has changed.
+ *
+ * @param install installs a snapshot. Omit it if the node does not support snapshots.
+ */
+export function applyCommitted(
+  context: ApplyContext,
+  output$: Observable<OutputSummary>,
+  install?: SnapshotInstaller,
+): Observable<readonly Applied[]> {
+  return stage((out) => {
+    const applier = new Applier(context, out, install);
+    return output$.pipe(effect((output) => applier.onOutput(output)));
+  });
+}
+
+/** Emits `ExpiryDue` whenever the leader should append a clock entry, so that TTLs can expire. */
+export function scheduleExpiry(
+  context: Pick<ServiceContext, 'clock' | 'stateMachine'>,
+  { leadership$, applied$ }: StatusChanges & Pick<ServiceSources, 'applied$'>,
+): Observable<Input> {
+  if (!context.stateMachine.logTime) return EMPTY;
+  return stage((out) => {
+    const scheduler = new ExpiryScheduler(context, () => out.next({ kind: 'ExpiryDue' }));
+    return merge(
+      leadership$.pipe(effect(({ status }) => scheduler.onLeadershipChange(status))),
+      applied$.pipe(effect(() => scheduler.onApplied())),
+    ).pipe(finalize(() => scheduler.stop()));
+  });
+}
+
+/**
+ * Watches the node's disk space. Returns the manager, which the request handler consults, and a
+ * stream that runs it. That emits inputs for the Raft core, and fails if reclaiming space hits a
+ * disk error.
+ */
+function manageSpace(
+  context: ServiceContext,
+  { change$, applied$, peerMessage$, link$ }: StatusChanges & ServiceSources,
+  snapshotter: ServiceSnapshots | null,
+): { readonly spaceManager?: SpaceManager; readonly space$: Observable<Input> } {
+  const { space } = context;
+  if (!space) return { space$: NEVER };
+  const input$ = new Subject<Input>();
+  const submit = (input: Input): void => input$.next(input);
+  const onError = (reason: unknown): void => input$.error(reason);
+  const spaceManager = new SpaceManager({ ...context, space, snapshotter, submit, onError });
+  const space$ = defer(() => {
+    spaceManager.check();
+    return merge(
+      input$,
+      change$.pipe(effect((change) => spaceManager.onStatusChange(change))),
+      applied$.pipe(effect(() => spaceManager.checkSoon())),
+      peerMessage$.pipe(effect((message) => spaceManager.onPeerMessage(message))),
+      link$.pipe(effect((link) => spaceManager.onLink(link))),
+    );
+  }).pipe(finalize(() => spaceManager.stop()));
+  return { spaceManager, space$ };
 }

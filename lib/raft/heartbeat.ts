@@ -14,8 +14,8 @@ const MISSED_HEARTBEATS_MAX = 3;
 /**
  * Sets how soon an early heartbeat announces a new commit index. The leader waits `heartbeatMs /
  * COMMIT_NOTIFY_DIVISOR` after its last heartbeat and after its last AppendEntries, because the
- * next AppendEntries may carry the index anyway. Under light load, the wait after an AppendEntries
- * is divided by this value again, so that followers learn of an isolated write promptly.
+ * next AppendEntries may carry the index anyway. Under light load, the second wait is divided by
+ * this value again, so that followers learn of an isolated write promptly.
  */
 const COMMIT_NOTIFY_DIVISOR = 5;
 /**
@@ -129,12 +129,14 @@ export function heartbeatDueAt(state: RaftState, leader: Leader): Millis {
   const unannouncedEntries = durableCommitIndex(state) - announcedCommit;
   if (unannouncedEntries === 0) return dueAt;
   const notifyMs = state.settings.heartbeatMs / COMMIT_NOTIFY_DIVISOR;
-  const waitAfterAppendMs =
-    unannouncedEntries <= LIGHT_LOAD_ENTRIES_MAX ? notifyMs / COMMIT_NOTIFY_DIVISOR : notifyMs;
-  return Math.min(
-    dueAt,
-    Math.max(lastHeartbeatAt + notifyMs, lastAppendSentAt(leader) + waitAfterAppendMs),
-  );
+  const sentAt = lastAppendSentAt(leader);
+  // A client that writes one value at a time sends the next only after the commit. If the short wait
+  // began with the AppendEntries, the sync would use it up, and each write would wake followers twice.
+  const quietAt =
+    unannouncedEntries <= LIGHT_LOAD_ENTRIES_MAX
+      ? Math.max(sentAt, commitAckedAt(state, leader)) + notifyMs / COMMIT_NOTIFY_DIVISOR
+      : sentAt + notifyMs;
+  return Math.min(dueAt, Math.max(lastHeartbeatAt + notifyMs, quietAt));
 }
 
 /** Returns the time at which the leader last sent an AppendEntries to any follower. */
@@ -142,4 +144,13 @@ function lastAppendSentAt({ progress }: Leader): Millis {
   let latest = Number.NEGATIVE_INFINITY;
   for (const { sentAt } of progress.values()) latest = Math.max(latest, sentAt);
   return latest;
+}
+
+/** Returns the earliest of the latest replies of the followers that hold the committed entries. */
+function commitAckedAt({ commit }: RaftState, { progress }: Leader): Millis {
+  let earliest = Number.POSITIVE_INFINITY;
+  for (const { match, lastContactAt } of progress.values()) {
+    if (match >= commit) earliest = Math.min(earliest, lastContactAt);
+  }
+  return Number.isFinite(earliest) ? earliest : Number.NEGATIVE_INFINITY;
 }

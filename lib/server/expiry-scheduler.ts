@@ -63,7 +63,7 @@ export class ExpiryScheduler {
     });
   }
 
-  onStatus({ role, term }: RaftStatus): void {
+  onLeadershipChange({ role, term }: RaftStatus): void {
     const leaderTerm = role === 'leader' ? term : null;
     if (leaderTerm === this.#leaderTerm) return;
     this.#leaderTerm = leaderTerm;

@@ -4,8 +4,6 @@ import type { RaftStatus } from '../raft/state/status.ts';
 import type { Index } from '../raft/types.ts';
 import type { RaftContext } from './context.ts';
 
-const NONE: readonly Envelope[] = [];
-
 /**
  * Delays a learner's acknowledgements until it has applied the committed entries that they cover,
  * and still has disk space. A leader promotes a learner by its acknowledgements, so it promotes only
@@ -21,6 +19,10 @@ export class LearnerAcks {
 
   constructor(context: Pick<RaftContext, 'stateMachine' | 'space'>) {
     this.#context = context;
+  }
+
+  get hasDelayed(): boolean {
+    return this.#delayed.length > 0;
   }
 
   /** Returns the messages that can be sent now, and keeps the others. */
@@ -40,7 +42,6 @@ export class LearnerAcks {
 
   /** Returns the delayed messages that are due. */
   release({ configuration, id }: RaftStatus): readonly Envelope[] {
-    if (this.#delayed.length === 0) return NONE;
     const { stateMachine, space } = this.#context;
     const stored = Math.min(stateMachine.applied, space?.gauges.get('roomAtIndex') ?? Infinity);
     const waiting = isVoter(configuration, id)

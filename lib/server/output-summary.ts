@@ -1,5 +1,6 @@
 import type { ApplyBatch, Output } from '../raft/output.ts';
 import type { RaftStatus } from '../raft/state/status.ts';
+import { isSameLeadership } from './status-change.ts';
 
 /** The part of a turn's output that the client service needs. */
 export type OutputSummary = Pick<
@@ -13,29 +14,31 @@ export function summarizeOutput(output: OutputSummary): OutputSummary {
 }
 
 /**
- * Returns a stateful predicate that is false for idle outputs, which hold only messages to send and
- * the next deadline. An idle node produces about twenty of these a second, for its heartbeats.
+ * Returns a stateful predicate that is false for outputs that hold nothing for the client service.
+ * An idle node produces about twenty of these a second, for its heartbeats.
  */
-export function createActivityFilter(): (output: Output) => boolean {
+export function createActivityFilter(): (output: OutputSummary) => boolean {
   let previous: RaftStatus | null = null;
-  return (output) => {
-    if (output.status !== previous) {
-      previous = output.status;
-      return true;
-    }
-    return hasActivity(output);
+  return ({ status, applyBatch, accepted, rejected, reconfigured, transferred, readable }) => {
+    const hasChanged = status !== previous;
+    previous = status;
+    return (
+      hasChanged ||
+      applyBatch !== null ||
+      accepted.length + rejected.length + readable.length > 0 ||
+      reconfigured.length + transferred.length > 0
+    );
   };
 }
 
-/** Checks each field by name instead of looping over them, because it runs in every turn. */
-function hasActivity(output: Output): boolean {
-  const { accepted, rejected, reconfigured, transferred, readable, applyBatch, compact } = output;
-  const { loads, snapshotActions, protocolErrors, logRegressions, warnings } = output;
+/** Returns true if an output holds anything besides the work of ordinary writes and reads. */
+export function hasNotices(output: Output): boolean {
+  const { applyBatch, compact, rejected, loads, snapshotActions } = output;
+  const { protocolErrors, logRegressions, warnings } = output;
   return (
-    applyBatch !== null ||
+    (applyBatch !== null && applyBatch.install !== null) ||
     compact !== null ||
-    accepted.length + rejected.length + reconfigured.length + transferred.length > 0 ||
-    readable.length + loads.length + snapshotActions.length > 0 ||
+    rejected.length + loads.length + snapshotActions.length > 0 ||
     protocolErrors.length + logRegressions.length + warnings.length > 0
   );
 }
@@ -53,10 +56,6 @@ export function isUrgent(summary: OutputSummary, previous: OutputSummary | null)
     applyBatch !== null ||
     replyCount > 0
   );
-}
-
-function isSameLeadership(a: RaftStatus, b: RaftStatus): boolean {
-  return a.role === b.role && a.term === b.term && a.leader === b.leader;
 }
 
 /**

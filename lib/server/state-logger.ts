@@ -1,15 +1,16 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Output } from '../raft/output.ts';
+import type { RaftState } from '../raft/state/state.ts';
 import type { RaftStatus } from '../raft/state/status.ts';
-import type { NodeId } from '../raft/types.ts';
+import type { NodeId, Term } from '../raft/types.ts';
 import type { LinkEvent } from '../transport/network.ts';
 import { type LogFields, type Logger, rateLimited } from '../util/logger.ts';
 import { majority } from '../util/majority.ts';
 import type { RaftContext } from './context.ts';
 import type { PauseDetector } from './pause-detector.ts';
-import { createVersionChangeDetector } from './requests/local-queries.ts';
 import { type SnapshotEvent, snapshotPeerFields } from './snapshots/events.ts';
 import { WARN_AFTER_ATTEMPTS } from './snapshots/transfers.ts';
+import type { StatusChange } from './status-change.ts';
 
 type LoggerContext = Pick<RaftContext, 'clock' | 'identity' | 'logger'>;
 type Pauses = Pick<PauseDetector, 'recentPauseMs'>;
@@ -21,8 +22,6 @@ export class StateLogger {
   readonly #linkLogger: Logger;
   readonly #alarmLogger: Logger;
   readonly #connected = new Set<NodeId>();
-  readonly #findVersionChange = createVersionChangeDetector();
-  #previous: RaftStatus | null = null;
 
   constructor(context: LoggerContext, pauses: Pauses) {
     const { logger, clock } = context;
@@ -33,13 +32,10 @@ export class StateLogger {
     this.#alarmLogger = rateLimited(logger, { by: ['alarm', 'notice'], now: clock.now });
   }
 
-  onOutput(output: Output): void {
+  onNotices(output: Output): void {
     logSnapshotActions(this.#context.logger, output);
     for (const alarm of output.protocolErrors) this.#alarmLogger.error('alarm', { alarm });
     for (const notice of output.warnings) this.#alarmLogger.warn('raft.notice', { notice });
-    if (output.status === this.#previous) return;
-    this.#logStatusChange(this.#previous, output);
-    this.#previous = output.status;
   }
 
   onSnapshotEvent(event: SnapshotEvent): void {
@@ -61,54 +57,51 @@ export class StateLogger {
     else this.#linkLogger.warn('peer.down', { peer });
   }
 
-  #logStatusChange(previous: RaftStatus | null, output: Output): void {
+  onLeadershipChange({ previous, status }: StatusChange, state: RaftState): void {
     const { logger, identity } = this.#context;
-    const { status } = output;
     const { role, term, leader } = status;
     const hasLeaderChanged = leader !== (previous?.leader ?? null);
-    if (previous && hasLeaderChanged && leader === null) this.#logLostLeader(previous, output);
+    if (previous && hasLeaderChanged && leader === null) this.#logLostLeader(previous, term, state);
     if (role !== previous?.role) logger.info('role', { role, term, last: status.last });
     if (hasLeaderChanged && leader !== null && leader !== identity.node) {
       logger.info('leader', { leader, term });
     }
-    if (previous && status.configuration !== previous.configuration) {
-      const members = summarizeMembers(status);
-      // A configuration that only updates an address or a version is not a membership change.
-      if (!isDeepStrictEqual(members, summarizeMembers(previous))) {
-        logger.info('members', { index: status.configurationIndex, ...members });
-      }
-    }
-    const versionChange = this.#findVersionChange(previous, status);
-    if (versionChange) logger.info('cluster.version', versionChange);
   }
 
-  #logLostLeader(previous: RaftStatus, output: Output): void {
+  onMembershipChange({ previous, status }: StatusChange): void {
+    const members = summarizeMembers(status);
+    // A configuration that only updates an address or a version is not a membership change.
+    if (previous && !isDeepStrictEqual(members, summarizeMembers(previous))) {
+      this.#context.logger.info('members', { index: status.configurationIndex, ...members });
+    }
+  }
+
+  #logLostLeader(previous: RaftStatus, currentTerm: Term, state: RaftState): void {
     const { logger, identity } = this.#context;
-    const cause = this.#explainLostLeader(previous, output);
+    const cause =
+      currentTerm > previous.term ? { why: 'term' } : this.#explainLostLeader(previous, state);
     // The node that started the new election has already logged a warning.
     const level = cause['why'] === 'term' ? 'info' : 'warn';
     const { leader: former, term } = previous;
     if (former === identity.node) logger[level]('leader.left', { term, ...cause });
-    else logger[level]('leader.lost', { term: output.status.term, former, ...cause });
+    else logger[level]('leader.lost', { term: currentTerm, former, ...cause });
   }
 
   /**
-   * Returns the most likely cause in the field `why`:
+   * Returns the most likely cause, other than a new term, in the field `why`:
    *
-   * - `term`: another node started an election.
    * - `paused`: this process was paused.
    * - `disk`: this node was the leader and its disk stalled.
    * - `replication`: this node was the leader and its entries did not reach a quorum.
    * - `gone`: the leader is disconnected or, if this node was the leader, a majority is.
    * - `silent`: the connections are up, but the peers did not respond.
    */
-  #explainLostLeader(previous: RaftStatus, output: Output): LogFields {
-    const { id, leader, term, configuration } = previous;
-    if (output.status.term > term) return { why: 'term' };
+  #explainLostLeader(previous: RaftStatus, state: RaftState): LogFields {
+    const { id, leader, configuration } = previous;
     const pausedMs = this.#pauses.recentPauseMs(this.#context.clock.now());
     if (pausedMs > 0) return { why: 'paused', pausedMs };
     if (leader !== id) return { why: this.#connected.has(leader as NodeId) ? 'silent' : 'gone' };
-    const { now, unpersistedSince, settings } = output.state;
+    const { now, unpersistedSince, settings } = state;
     if (now - (unpersistedSince ?? now) >= settings.diskStallMs) return { why: 'disk' };
     if (previous.isReplicationStalled) return { why: 'replication' };
     const { voters } = configuration;

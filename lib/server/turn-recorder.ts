@@ -9,3 +9,16 @@ export type TurnRecorder = {
   /** Called after `step` returns, before any stage acts on the output. */
   readonly after: (output: Output) => void;
 };
+
+/** Adapts `step` to RxJS's `scan`, and reports each turn and its output to the recorder, if any. */
+export function withRecorder(
+  step: (state: RaftState, turn: Turn) => Output,
+  recorder: TurnRecorder | null | undefined,
+): (previous: Pick<Output, 'state'>, turn: Turn) => Output {
+  return ({ state }, turn) => {
+    recorder?.before(state, turn);
+    const output = step(state, turn);
+    recorder?.after(output);
+    return output;
+  };
+}

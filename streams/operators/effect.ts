@@ -1,66 +1,21 @@
 import {
+  ignoreElements,
   type MonoTypeOperatorFunction,
   Observable,
-  type Observer,
   type OperatorFunction,
+  pipe,
   type Subscriber,
-  Subscription,
+  tap,
 } from 'rxjs';
 
 /**
- * Calls `action` with each value and emits nothing; use it where a pipeline ends. It is much
- * cheaper per value than `tap` followed by `ignoreElements`.
+ * Calls `action` with each value and emits nothing; use it where a pipeline ends.
  *
  * An error thrown by `action` fails the stream, which stops the node. In a plain subscriber, the
  * error would only be reported.
  */
 export function effect<T>(action: (value: T) => void): OperatorFunction<T, never> {
-  return (source) =>
-    new Observable((subscriber) => source.subscribe(new Effect(action, subscriber)));
-}
-
-/**
- * The observer behind `effect`. It extends `Subscription` because RxJS 7 wraps any other observer
- * in two more objects, which adds calls to every value.
- */
-class Effect<T> extends Subscription implements Observer<T> {
-  readonly #action: (value: T) => void;
-  readonly #downstream: Subscriber<never>;
-  #isStopped = false;
-
-  constructor(action: (value: T) => void, downstream: Subscriber<never>) {
-    super();
-    this.#action = action;
-    this.#downstream = downstream;
-    downstream.add(this);
-  }
-
-  next(value: T): void {
-    if (this.#isStopped || this.closed) return;
-    try {
-      this.#action(value);
-    } catch (reason) {
-      this.error(reason);
-    }
-  }
-
-  error(reason: unknown): void {
-    this.#stop(() => this.#downstream.error(reason));
-  }
-
-  complete(): void {
-    this.#stop(() => this.#downstream.complete());
-  }
-
-  #stop(notify: () => void): void {
-    if (this.#isStopped || this.closed) return;
-    this.#isStopped = true;
-    try {
-      notify();
-    } finally {
-      this.unsubscribe();
-    }
-  }
+  return pipe(tap(action), ignoreElements());
 }
 
 /**

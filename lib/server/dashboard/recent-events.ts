@@ -4,8 +4,7 @@ import type {
   TracedMessage,
   TracedMessageKind,
 } from '../../protocol/dashboard-events.ts';
-import type { Envelope, Message } from '../../raft/message.ts';
-import type { Output } from '../../raft/output.ts';
+import type { Message } from '../../raft/message.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import { createLogger, type LogFields, type Logger, type LogLevel } from '../../util/logger.ts';
 
@@ -17,11 +16,14 @@ const MAX_MESSAGES = 600;
 /** The number of heartbeats retained before an election, and again after it. */
 const HEARTBEATS_AROUND_ELECTION = 6;
 
-/**
- * Matches the message kinds of elections and leadership transfers. Other messages are too frequent
- * to retain.
- */
-const ELECTION_MESSAGE = /^(?:PreVote|RequestVote|TimeoutNow)/;
+/** The messages of elections and leadership transfers. Others are too frequent to retain. */
+const ELECTION_MESSAGES: ReadonlySet<Message['kind']> = new Set<Message['kind']>([
+  'PreVote',
+  'PreVoteReply',
+  'RequestVote',
+  'RequestVoteReply',
+  'TimeoutNow',
+]);
 
 /**
  * Retains a node's recent log events and election messages, so that a dashboard opened later can
@@ -105,12 +107,12 @@ export class RecentEvents {
       this.roundTripsMs.set(from, now - this.#lastHeartbeat.at);
   }
 
-  onDecided({ messages, messagesAfterSync, heartbeat, state }: Output): void {
-    const record = ({ to, message }: Envelope): void => this.#recordMessage('to', to, message);
-    messages.forEach(record);
-    messagesAfterSync.forEach(record);
-    if (heartbeat === null) return;
-    this.#lastHeartbeat = { round: heartbeat.round, at: state.now };
+  onMessageSent(to: NodeId, message: Message): void {
+    this.#recordMessage('to', to, message);
+  }
+
+  onHeartbeatSent(heartbeat: Message<'Heartbeat'>, now: Millis): void {
+    this.#lastHeartbeat = { round: heartbeat.round, at: now };
     // Peer 0 marks a broadcast.
     this.#recordHeartbeat('to', 0, heartbeat);
   }
@@ -130,7 +132,7 @@ export class RecentEvents {
   }
 
   #recordMessage(direction: TracedMessage[1], peer: NodeId, message: Message): void {
-    if (!ELECTION_MESSAGE.test(message.kind)) return;
+    if (!ELECTION_MESSAGES.has(message.kind)) return;
     for (const heartbeat of this.#recentHeartbeats.splice(0)) this.#retain(heartbeat);
     this.#heartbeatsToKeep = HEARTBEATS_AROUND_ELECTION;
     const detail = 'granted' in message && message.granted ? 1 : 0;

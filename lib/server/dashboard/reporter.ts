@@ -28,7 +28,6 @@ const IDLE_REPORT_INTERVAL_MS = 1000;
 
 /** The part of the node context that reports are built from. */
 type ReporterContext = {
-  readonly clock: { readonly now: () => Millis };
   readonly network: Pick<RaftNetwork, 'listSubscriptions'>;
   readonly log: Pick<LogStore, 'bytesAfter'>;
   readonly stateMachine: Pick<StateMachine, 'applied'>;
@@ -46,12 +45,13 @@ type Publisher = { publish<T extends Topic>(topic: T, fields: EventFields[T]): v
  */
 export class Reporter {
   readonly recentEvents: RecentEvents;
+  /** The members in the latest configuration. */
+  members: readonly Member[] = [];
   readonly #startedAt = Date.now();
   readonly #connectedPeers = new Set<NodeId>();
   #topics: readonly string[] = [];
   #checkedAt: Millis = Number.NEGATIVE_INFINITY;
   #reportedAt: Millis = Number.NEGATIVE_INFINITY;
-  #status: RaftStatus | null = null;
   #reportedStatus: RaftStatus | null = null;
   #reportedApplied = 0;
 
@@ -59,14 +59,15 @@ export class Reporter {
     this.recentEvents = recentEvents;
   }
 
-  get members(): readonly Member[] {
-    return this.#status?.configuration.members ?? [];
-  }
-
   onLink({ peer, up }: LinkEvent): void {
     if (up) this.#connectedPeers.add(peer);
     else this.#connectedPeers.delete(peer);
     this.#reportedAt = Number.NEGATIVE_INFINITY;
+    this.reportSoon();
+  }
+
+  /** Makes the next turn publish a report if the status has changed. */
+  reportSoon(): void {
     this.#checkedAt = Number.NEGATIVE_INFINITY;
   }
 
@@ -74,14 +75,9 @@ export class Reporter {
    * Called after every turn. A node takes a turn at least once per heartbeat, so reports need no
    * timer.
    */
-  onDecided(output: Output, context: ReporterContext, publisher: Publisher): void {
-    const { status, state } = output;
-    this.recentEvents.onDecided(output);
-    const now = context.clock.now();
-    const previous = this.#status;
-    this.#status = status;
-    const leadershipChanged = status.role !== previous?.role || status.leader !== previous.leader;
-    if (!leadershipChanged && now - this.#checkedAt < REPORT_INTERVAL_MS) return;
+  onTurn({ status, state }: Output, context: ReporterContext, publisher: Publisher): void {
+    const { now } = state;
+    if (now - this.#checkedAt < REPORT_INTERVAL_MS) return;
     this.#checkedAt = now;
     const topics = context.network.listSubscriptions(DASHBOARD_TOPIC_PREFIX);
     this.#publishBacklogs(topics, publisher);

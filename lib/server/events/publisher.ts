@@ -26,8 +26,9 @@ import type { Millis } from '../../raft/types.ts';
 import type { Applied, Change } from '../../storage/state-machine.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import type { RaftContext } from '../context.ts';
-import { buildMembersReply, createVersionChangeDetector } from '../requests/local-queries.ts';
+import { buildMembersReply } from '../requests/local-queries.ts';
 import { type SnapshotEvent, snapshotPeerFields } from '../snapshots/events.ts';
+import type { StatusChange } from '../status-change.ts';
 import { PROGRESS_INTERVAL_MS, WatchProgress } from './watch-progress.ts';
 
 /** The minimum interval between two `raft.commit` events. */
@@ -49,8 +50,6 @@ export class EventPublisher {
   /** The sequence number of the last published event. */
   #seq = 0;
   #isStartAnnounced = false;
-  #lastStatus: RaftStatus | null = null;
-  readonly #findVersionChange = createVersionChangeDetector();
   #publishedCommit = 0;
   #commitPublishedAt = Number.NEGATIVE_INFINITY;
   #pendingSnapshot: Snapshot | null = null;
@@ -74,30 +73,38 @@ export class EventPublisher {
 
   /** Publishes the leader's heartbeat. One publish reaches every follower. */
   publishHeartbeat(heartbeat: Message<'Heartbeat'>): void {
-    this.publish(HEARTBEAT_TOPIC, createHeartbeatFields(heartbeat, this.#context.identity));
+    const { identity, reporter, clock } = this.#context;
+    this.publish(HEARTBEAT_TOPIC, createHeartbeatFields(heartbeat, identity));
+    reporter?.recentEvents.onHeartbeatSent(heartbeat, clock.now());
   }
 
-  onOutput(output: Output): void {
-    const { status, applyBatch } = output;
-    const { stateMachine, reporter } = this.#context;
-    reporter?.onDecided(output, this.#context, this);
+  onLeadershipChange({ previous, status }: StatusChange): void {
+    const { role, term, leader } = status;
+    if (!this.#isStartAnnounced) this.#announceStart();
+    if (role !== previous?.role) this.publish('raft.role', { role, term });
+    if (leader !== previous?.leader) this.publish('raft.leader', { leader, term });
+    this.#context.reporter?.reportSoon();
+  }
+
+  onMembershipChange({ previous, status }: StatusChange): void {
+    if (this.#context.reporter) this.#context.reporter.members = status.configuration.members;
+    if (!previous || status.configuration === previous.configuration) return;
+    const { members, joint, index } = buildMembersReply(status);
+    this.publish('raft.members', { members, joint, index });
+  }
+
+  onNotices({ applyBatch }: Output): void {
     this.#pendingSnapshot = applyBatch?.install ?? this.#pendingSnapshot;
-    const now = this.#context.clock.now();
-    if (!this.#isStartAnnounced) this.#announceStart(now);
-    const previous = this.#lastStatus;
-    if (status !== previous) {
-      this.#lastStatus = status;
-      const { role, term, leader } = status;
-      if (role !== previous?.role) this.publish('raft.role', { role, term });
-      if (leader !== previous?.leader) this.publish('raft.leader', { leader, term });
-      if (previous && status.configuration !== previous.configuration) {
-        const { members, joint, index } = buildMembersReply(status);
-        this.publish('raft.members', { members, joint, index });
-      }
-      const version = this.#findVersionChange(previous, status);
-      if (version) this.publish('cluster.version', version);
-    }
-    if (now - this.#progressPublishedAt >= PROGRESS_INTERVAL_MS) this.#publishProgress(now);
+  }
+
+  /** Publishes the periodic events. They need no timer, because each heartbeat starts a turn. */
+  onTurn(output: Output): void {
+    const { status } = output;
+    const { now } = output.state;
+    const { stateMachine, reporter } = this.#context;
+    reporter?.onTurn(output, this.#context, this);
+    if (!this.#isStartAnnounced) this.#announceStart();
+    if (now - this.#progressPublishedAt >= PROGRESS_INTERVAL_MS) this.#publishProgress(status, now);
     if (
       status.commit === this.#publishedCommit ||
       now - this.#commitPublishedAt < COMMIT_INTERVAL_MS
@@ -110,8 +117,7 @@ export class EventPublisher {
     this.publish('raft.commit', { commit: status.commit, applied, rev });
   }
 
-  /** Publishes watch progress. No timer is needed, because each heartbeat starts a Raft turn. */
-  #publishProgress(now: number): void {
+  #publishProgress(status: RaftStatus, now: Millis): void {
     const { network, stateMachine } = this.#context;
     this.#progressPublishedAt = now;
     this.#progress.setSubscriptions(
@@ -119,7 +125,7 @@ export class EventPublisher {
       network.listSubscriptions(BATCH_TOPIC_PREFIX),
     );
     this.#progress.skipTo(stateMachine.rev);
-    const clusterId = this.#lastStatus && committedClusterId(this.#lastStatus);
+    const clusterId = committedClusterId(status);
     const clusterIdField = clusterId === null ? {} : { history: clusterId };
     for (const { prefix, ...fields } of this.#progress.nextNotifications()) {
       this.publish(progressTopic(prefix), { ...fields, ...clusterIdField });
@@ -137,9 +143,9 @@ export class EventPublisher {
   }
 
   /** Publishes `node.start` once there is a subscriber, since reconnecting takes a moment. */
-  #announceStart(now: Millis): void {
-    const { startedAt, network, version } = this.#context;
-    const isLate = now - startedAt >= ANNOUNCE_START_TIMEOUT_MS;
+  #announceStart(): void {
+    const { startedAt, network, version, clock } = this.#context;
+    const isLate = clock.now() - startedAt >= ANNOUNCE_START_TIMEOUT_MS;
     if (!isLate && !network.hasSubscriber('node.start')) return;
     this.#isStartAnnounced = true;
     if (!isLate) this.publish('node.start', { version });
@@ -157,16 +163,14 @@ export class EventPublisher {
     this.publish('raft.snapshot', { kind, index, bytes, ...snapshotPeerFields(event) });
   }
 
-  #publishIfInstalled(): void {
-    const { stateMachine } = this.#context;
-    if (!this.#pendingSnapshot || stateMachine.applied < this.#pendingSnapshot.index) return;
-    const { index, bytes } = this.#pendingSnapshot;
+  #publishIfInstalled({ index, bytes }: Snapshot): void {
+    if (this.#context.stateMachine.applied < index) return;
     this.#pendingSnapshot = null;
     this.publish('raft.snapshot', { kind: 'installed', index, bytes });
   }
 
   onApplied(batch: readonly Applied[]): void {
-    this.#publishIfInstalled();
+    if (this.#pendingSnapshot) this.#publishIfInstalled(this.#pendingSnapshot);
     const { network } = this.#context;
     const [progressTopics, batchTopics] = [
       network.listSubscriptions(PROGRESS_TOPIC_PREFIX),

@@ -1,6 +1,5 @@
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { peersOf } from '../../raft/membership/quorum.ts';
-import type { Output } from '../../raft/output.ts';
 import { trustedMatch } from '../../raft/state/progress.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
@@ -9,6 +8,7 @@ import type { LinkEvent } from '../../transport/network.ts';
 import { majority } from '../../util/majority.ts';
 import { Histogram, labelBy, type MetricValues } from '../../util/metrics.ts';
 import type { SnapshotEvent } from '../snapshots/events.ts';
+import type { StatusChange } from '../status-change.ts';
 import { Freshness } from './freshness.ts';
 
 type SnapshotEventKind = SnapshotEvent['kind'];
@@ -32,23 +32,21 @@ export class RaftMetrics {
   };
   /** For each peer, whether it is connected and how often the connection has broken. */
   readonly links = new Map<NodeId, { up: boolean; breaks: number }>();
-  /** The state after the last turn. The next turn mutates it, so read it only between turns. */
+  /** The live state, or null before the first turn. Each turn mutates it, so read it only between turns. */
   state: RaftState | null = null;
   /** When the node lost its leader, or null while it has one. */
   leaderlessSince: Millis | null = null;
   /** On a leader with uncommitted entries, when it began to wait for the next commit. */
   commitPendingSince: Millis | null = null;
   readonly freshness = new Freshness();
-  #status: RaftStatus | null = null;
+  /** The last index and the commit index when commits were last timed. */
+  #timed = { last: 0, commit: 0 };
   #lastKnownLeader: NodeId | null = null;
   /** The last index and the append time of each uncommitted batch, oldest first. */
   readonly #uncommitted: { readonly last: Index; readonly at: Millis }[] = [];
 
-  onTurn({ state, status }: Pick<Output, 'state' | 'status'>): void {
+  onLeadershipChange({ previous, status }: StatusChange, state: RaftState): void {
     this.state = state;
-    const previous = this.#status;
-    if (status === previous) return;
-    this.#status = status;
     if (status.leader !== null) this.leaderlessSince = null;
     else this.leaderlessSince ??= state.now;
     if (status.leader !== null && status.leader !== this.#lastKnownLeader) {
@@ -56,11 +54,14 @@ export class RaftMetrics {
       this.#lastKnownLeader = status.leader;
     }
     if (status.role === 'candidate' && status.term !== previous?.term) this.elections += 1;
-    const isPending = status.role === 'leader' && status.last > status.commit;
-    if (!isPending || status.commit !== previous?.commit) this.commitPendingSince = null;
-    if (isPending) this.commitPendingSince ??= state.now;
-    if (status.role === 'leader') this.#timeCommits(status, previous, state.now);
-    else this.#uncommitted.length = 0;
+    const { last, commit } = previous ?? status;
+    this.#timed = { last, commit };
+    this.#uncommitted.length = 0;
+    this.commitPendingSince = null;
+  }
+
+  onSnapshot({ kind }: SnapshotEvent): void {
+    this.snapshots[kind] += 1;
   }
 
   onLink({ peer, up }: LinkEvent): void {
@@ -68,9 +69,14 @@ export class RaftMetrics {
     this.links.set(peer, { up, breaks: up ? breaks : breaks + 1 });
   }
 
-  #timeCommits({ last, commit }: RaftStatus, previous: RaftStatus | null, now: Millis): void {
-    let from = previous?.commit ?? commit;
-    if (last > (previous?.last ?? last)) this.#uncommitted.push({ last, at: now });
+  /** Call this after each turn. */
+  timeCommits({ role, last, commit }: RaftStatus, now: Millis): void {
+    if (role !== 'leader') return;
+    let from = this.#timed.commit;
+    if (last > this.#timed.last) this.#uncommitted.push({ last, at: now });
+    this.#timed = { last, commit };
+    if (commit !== from) this.commitPendingSince = null;
+    if (last > commit) this.commitPendingSince ??= now;
     for (
       let batch = this.#uncommitted[0];
       batch && batch.last <= commit;

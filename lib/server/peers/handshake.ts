@@ -13,7 +13,6 @@ import type {
 import type { Input } from '../../raft/input.ts';
 import { isFeatureEnabled, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { LogRegression, Output } from '../../raft/output.ts';
-import { hasSameCommittedConfiguration } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
@@ -51,7 +50,6 @@ export class Handshake {
   readonly #exitPolicy: ExitPolicy;
   readonly #memberUpdater: MemberInfoUpdater;
   readonly #openLinks = new Set<number>();
-  #previousStatus: RaftStatus;
   #isFirstInterval = true;
 
   /** @param submit passes an input to the Raft core. */
@@ -76,23 +74,24 @@ export class Handshake {
       clusterIds,
       duplicates,
     });
-    this.#memberUpdater = new MemberInfoUpdater(context, submit);
-    this.#previousStatus = addressBook.status;
-    this.#onConfigurationChanged(addressBook.status);
+    this.#memberUpdater = new MemberInfoUpdater(context, addressBook, submit);
+    this.onMembershipChange(addressBook.status);
   }
 
-  onOutput(output: Output): void {
-    const { status } = output;
-    const previous = this.#previousStatus;
-    this.#previousStatus = status;
-    if (
-      previous.configuration !== status.configuration ||
-      !hasSameCommittedConfiguration(previous, status)
-    ) {
-      this.#onConfigurationChanged(status);
-    }
+  onMembershipChange(status: RaftStatus): void {
+    this.#exitPolicy.exitIfVersionUnsupported(status);
+    this.#versions.onConfigurationChanged(status);
+    this.#clusterIds.onConfigurationChanged(status);
+    this.#findings.onMembersChanged();
+  }
+
+  onStatusChange(status: RaftStatus): void {
     this.#exitPolicy.onStatus(status);
-    this.#memberUpdater.onOutput(output);
+    this.#memberUpdater.updateIfNeeded();
+  }
+
+  onNotices(output: Output): void {
+    for (const rejection of output.rejected) this.#memberUpdater.onRejected(rejection);
     for (const regression of output.logRegressions) this.#sendLogRegression(regression);
   }
 
@@ -141,13 +140,6 @@ export class Handshake {
     // Without a report the sender is known only by its rejection, which implies a leader.
     const hasLeader = this.#clusterIds.findReport(sender)?.hasLeader ?? true;
     this.#findings.recordConflict(sender.from, hasLeader ? 'cluster' : 'data');
-  }
-
-  #onConfigurationChanged(status: RaftStatus): void {
-    this.#exitPolicy.exitIfVersionUnsupported(status);
-    this.#versions.onConfigurationChanged(status);
-    this.#clusterIds.onConfigurationChanged(status);
-    this.#findings.onMembersChanged();
   }
 
   #onAdvertisement(advertisement: VersionInfo): void {

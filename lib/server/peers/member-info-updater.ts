@@ -5,12 +5,11 @@ import {
   maxSupportedVersion,
   NEWEST_VERSION,
 } from '../../raft/membership/cluster-version.ts';
-import type { Output } from '../../raft/output.ts';
-import type { RaftStatus } from '../../raft/state/status.ts';
+import type { RejectedRequests } from '../../raft/output.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { RaftContext } from '../context.ts';
-import { isSameEndpoints, matchesIncarnation } from './address-book.ts';
+import { type AddressBook, isSameEndpoints, matchesIncarnation } from './address-book.ts';
 
 /** The request ID of the updater's own changes. It is above the ID of any client request. */
 export const MEMBER_UPDATE_ID = 2 ** 52;
@@ -28,11 +27,10 @@ export class MemberInfoUpdater {
   readonly #logger: Logger;
   /** The member record that each node reported in its latest hello. */
   readonly #reported = new Map<NodeId, Member>();
-  /** The last configuration that was checked, which needs no further check. */
-  #checkedConfiguration: RaftStatus['configuration'] | null = null;
-  #status: RaftStatus | null = null;
+  readonly #addressBook: Pick<AddressBook, 'status'>;
 
-  constructor(context: RaftContext, submit: (input: Input) => void) {
+  constructor(context: RaftContext, addressBook: AddressBook, submit: (input: Input) => void) {
+    this.#addressBook = addressBook;
     this.#submit = submit;
     const { identity, endpoints, clock, logger } = context;
     this.#logger = rateLimited(logger, { by: ['reason'], now: clock.now });
@@ -48,34 +46,22 @@ export class MemberInfoUpdater {
   onHello(hello: Hello, version: number): void {
     const { from: id, incarnation, peer, client, events } = hello;
     this.#reported.set(id, { id, peer, client, events, incarnation, version });
-    this.#checkedConfiguration = null;
-    this.#updateIfNeeded();
+    this.updateIfNeeded();
   }
 
-  onOutput({ status, rejected }: Output): void {
-    const { configuration, configurationIndex } = status;
-    const rejection = rejected.find(({ requestIds }) => requestIds.includes(MEMBER_UPDATE_ID));
-    const isBlocked = rejection?.reason === 'ConfigInProgress';
-    if (rejection?.reason === 'BadChange') {
-      this.#logger.warn('members.wrong', { reason: rejection.detail });
-    }
-    if (isBlocked) this.#checkedConfiguration = null;
-    else if (status === this.#status) return;
-    const hasCommitAdvanced = status.commit > (this.#status?.commit ?? -1);
-    // The core rejects a change until the previous one is committed.
-    const needsCheck =
-      configuration !== this.#checkedConfiguration && status.commit >= configurationIndex;
-    this.#status = status;
-    // A blocked change would be blocked again, unless this turn advanced the commit index.
-    if (needsCheck && (hasCommitAdvanced || !isBlocked)) this.#updateIfNeeded();
+  onRejected({ requestIds, reason, detail }: RejectedRequests): void {
+    if (reason !== 'BadChange' || !requestIds.includes(MEMBER_UPDATE_ID)) return;
+    this.#logger.warn('members.wrong', { reason: detail });
   }
 
-  #updateIfNeeded(): void {
-    const status = this.#status;
-    if (status?.role !== 'leader' || status.commit < status.configurationIndex) return;
-    const { configuration } = status;
+  /**
+   * Call this after each change of the status. The core rejects an update until the previous change
+   * and an entry of this term are committed, and both of those commits change the status.
+   */
+  updateIfNeeded(): void {
+    const { role, commit, configuration, configurationIndex } = this.#addressBook.status;
+    if (role !== 'leader' || commit < configurationIndex) return;
     if (configuration.outgoing.length > 0) return;
-    this.#checkedConfiguration = configuration;
     const members = configuration.members.flatMap((member) => {
       const reported = this.#reported.get(member.id);
       return reported && needsUpdate(member, reported, enabledVersion(configuration))

@@ -1,4 +1,4 @@
-import type { PeerMessage } from '../../protocol/peer/envelope.ts';
+import type { Input } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { RaftContext } from '../context.ts';
@@ -17,7 +17,7 @@ const RECOMMENDED_ROUND_TRIPS = [10, 20] as const;
 /** Recommended settings are rounded to a multiple of this. */
 const ROUNDING_MS = 10;
 
-export type HeartbeatOutput = Pick<Output, 'heartbeat' | 'status' | 'state'>;
+type HeartbeatOutput = Pick<Output, 'heartbeat' | 'status' | 'state'>;
 type DetectorContext = Pick<RaftContext, 'logger' | 'clock'>;
 
 /**
@@ -28,6 +28,7 @@ export class SlowLinkDetector {
   readonly #context: DetectorContext;
   readonly #heartbeats = new Map<number, { readonly round: number; readonly sentAt: Millis }>();
   readonly #samples = new Map<NodeId, { readonly minMs: Millis; readonly count: number }>();
+  /** The output of the latest heartbeat, or null if this node is not the leader. */
   #latestOutput: HeartbeatOutput | null = null;
   #hasWarned = false;
 
@@ -35,20 +36,23 @@ export class SlowLinkDetector {
     this.#context = context;
   }
 
-  onOutput(output: HeartbeatOutput): void {
-    if (output.status.term !== this.#latestOutput?.status.term) this.#samples.clear();
-    this.#latestOutput = output;
+  /** Discards the measurements of the previous term. */
+  reset(): void {
+    this.#samples.clear();
+    this.#latestOutput = null;
+  }
+
+  onHeartbeatSent(output: HeartbeatOutput): void {
     if (!output.heartbeat) return;
+    this.#latestOutput = output;
     const { round } = output.heartbeat;
     this.#heartbeats.set(round % TRACKED_ROUNDS, { round, sentAt: this.#context.clock.now() });
   }
 
-  onMessage(received: PeerMessage): void {
-    if (this.#hasWarned || received.kind !== 'Received') return;
-    const { from, message } = received;
+  onHeartbeatReply({ from, message }: Input<'Received'>): void {
     const latest = this.#latestOutput;
-    if (message.kind !== 'HeartbeatReply' || latest?.status.role !== 'leader') return;
-    if (message.term !== latest.status.term) return;
+    if (this.#hasWarned || message.kind !== 'HeartbeatReply') return;
+    if (message.term !== latest?.status.term) return;
     const heartbeat = this.#heartbeats.get(message.round % TRACKED_ROUNDS);
     // Heartbeat rounds that confirm reads may be sent directly instead of being published. Those
     // rounds are not timed.

@@ -6,17 +6,10 @@ import {
   type OperationsWith,
 } from '../../protocol/client/operations.ts';
 import { type ErrorReply, errorReply, type Reply } from '../../protocol/client/request.ts';
-import type { EventFields } from '../../protocol/events.ts';
 import { maxSupportedVersion } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
-import {
-  committedClusterId,
-  committedConfiguration,
-  committedVersion,
-  hasSameCommittedConfiguration,
-} from '../../raft/state/configurations.ts';
+import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
-import type { Index } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import type { RaftContext, ServiceContext } from '../context.ts';
 import { SnapshotTransfers } from '../snapshots/transfers.ts';
@@ -149,24 +142,3 @@ export function buildMembersReply(status: RaftStatus) {
     catchingUp: catchingUp.map(({ id, match, target, round }) => ({ id, match, target, round })),
   };
 }
-
-/**
- * Returns a stateful function that detects a change of the committed cluster version. A restarted
- * node commits old entries again, so changes that were already in its log at startup are ignored.
- */
-export function createVersionChangeDetector(): (
-  previous: RaftStatus | null,
-  status: RaftStatus,
-) => VersionChange | null {
-  let lastIndexAtStart: Index | null = null;
-  return (previous, status) => {
-    lastIndexAtStart ??= status.last;
-    if (previous === null || hasSameCommittedConfiguration(previous, status)) return null;
-    const [from, to] = [committedVersion(previous), committedVersion(status)];
-    return from === to || committedConfiguration(status).index <= lastIndexAtStart
-      ? null
-      : { from, to };
-  };
-}
-
-type VersionChange = EventFields['cluster.version'];

@@ -7,6 +7,7 @@ import type { Applied } from '../../storage/state-machine.ts';
 import type { ClientMessage, LinkEvent } from '../../transport/network.ts';
 import type { ServiceContext } from '../context.ts';
 import type { OutputSummary } from '../output-summary.ts';
+import { isSameLeadership } from '../status-change.ts';
 import { AdminRequests } from './admin.ts';
 import { Admission } from './admission.ts';
 import { readsClock } from './built-in.ts';
@@ -163,20 +164,30 @@ export class RequestHandler {
       failWritesInSnapshot(this.#context, applyBatch.install.index);
     }
     this.#admin.onOutput(output);
-    for (const batch of accepted) assignLogIndexes(this.#context, batch);
-    for (const rejection of rejected) this.#onRejected(rejection);
+    const guard = this.#context.spaceManager?.guard;
+    for (const batch of accepted) {
+      assignLogIndexes(this.#context, batch);
+      guard?.onDecided(batch.requestIds, status.last);
+    }
+    for (const rejection of rejected) {
+      this.#onRejected(rejection);
+      guard?.onDecided(rejection.requestIds, status.last);
+    }
     for (const { requestIds, index } of readable) this.#reads.onCoreResult(requestIds, index);
-    if (previous && lostLeadership(previous, status)) {
+    // This must follow the results above, which the core may have produced before the change.
+    if (!previous || !isSameLeadership(previous, status))
+      this.#onLeadershipChange(previous, status);
+    if (readable.length > 0) this.#readQueue.serve();
+  }
+
+  #onLeadershipChange(previous: RaftStatus | null, { leader }: RaftStatus): void {
+    if (previous?.role === 'leader') {
       failUncommittedWrites(this.#context, previous.commit, LEADERSHIP_LOST);
       this.#admin.failSubmitted(LEADERSHIP_LOST);
     }
-    if (previous?.leader && previous.leader !== status.leader) {
-      shortenForwardDeadlines(this.#context, previous.leader);
-    }
-    if (previous?.leader !== status.leader) {
-      this.#reads.failRequests((leader) => leader !== status.leader);
-    }
-    if (readable.length > 0) this.#readQueue.serve();
+    if (previous?.leader === leader) return;
+    if (previous?.leader) shortenForwardDeadlines(this.#context, previous.leader);
+    this.#reads.failRequests((target) => target !== leader);
   }
 
   #onRejected(rejection: RejectedRequests): void {
@@ -251,10 +262,6 @@ export class RequestHandler {
       );
     }
   }
-}
-
-function lostLeadership(previous: RaftStatus, { role, term }: RaftStatus): boolean {
-  return previous.role === 'leader' && (role !== 'leader' || term !== previous.term);
 }
 
 const LEADERSHIP_LOST = errorReply(

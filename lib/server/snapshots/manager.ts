@@ -27,23 +27,21 @@ export type SnapshotService = {
 export class SnapshotManager {
   readonly snapshotter: Snapshotter;
   readonly receiver: SnapshotReceiver;
+  readonly retentionWarning: RetentionWarning;
   readonly #context: SnapshotContext;
   readonly #senders = new Map<NodeId, SnapshotSender>();
   readonly #downloads: SnapshotDownloads;
-  readonly #retentionWarning: RetentionWarning;
-  #status: RaftStatus;
 
-  constructor(context: Omit<SnapshotContext, 'getStatus'>, initialStatus: RaftStatus) {
-    this.#status = initialStatus;
+  constructor(context: SnapshotContext) {
     const onEvent: SnapshotContext['onEvent'] = (event) => {
       context.onEvent(event);
       if (event.kind === 'lost') this.snapshotter.replace(event.snapshot);
     };
-    this.#context = { ...context, onEvent, getStatus: () => this.#status };
+    this.#context = { ...context, onEvent };
     this.snapshotter = new Snapshotter(this.#context);
     this.receiver = new SnapshotReceiver(this.#context);
     this.#downloads = new SnapshotDownloads(this.#context);
-    this.#retentionWarning = new RetentionWarning(this.#context);
+    this.retentionWarning = new RetentionWarning(this.#context);
   }
 
   readonly service: SnapshotService = {
@@ -56,16 +54,9 @@ export class SnapshotManager {
     readDownload: (range) => this.#downloads.read(range),
   };
 
-  /** Starts and stops outgoing transfers, and passes followers' replies to them. */
-  onOutput({ snapshotActions: actions, status, state }: Output): void {
-    const previous = this.#status;
-    this.#status = status;
-    const isSameRole = status.role === previous.role && status.term === previous.term;
-    if (!isSameRole || status.configuration !== previous.configuration) {
-      this.#stopObsoleteSenders(status);
-    }
-    for (const action of actions) this.#perform(action, state);
-    if (status.role === 'leader') this.#retentionWarning.check(state);
+  /** Starts outgoing transfers, and passes followers' replies to them. */
+  onNotices({ snapshotActions, state }: Output): void {
+    for (const action of snapshotActions) this.#perform(action, state);
   }
 
   stop(): void {
@@ -75,7 +66,7 @@ export class SnapshotManager {
   }
 
   /** Only the leader of the current term sends snapshots, and only to members. */
-  #stopObsoleteSenders(status: RaftStatus): void {
+  stopObsoleteSenders(status: RaftStatus): void {
     const followers = status.role === 'leader' ? peersOf(status.configuration, status.id) : [];
     for (const [to, { action }] of this.#senders) {
       if (!followers.includes(to) || action.term !== status.term) this.#stopSender(to);

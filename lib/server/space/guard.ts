@@ -1,9 +1,9 @@
 import type { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
 import { isQuorum, quorumValue, votersOf } from '../../raft/membership/quorum.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
 import type { ServiceContext } from '../context.ts';
-import type { OutputSummary } from '../output-summary.ts';
 import { WriteLedger } from './ledger.ts';
 import { type ClusterSpace, findSuccessors } from './quorum.ts';
 import type { SpaceReport } from './reports.ts';
@@ -101,16 +101,18 @@ export class SpaceGuard {
     return report.isFull ? 0 : this.#ledger.totalAt(report.applied) + report.writable;
   }
 
-  onOutput({ status, accepted, rejected }: OutputSummary): void {
+  onStatusChange(status: RaftStatus): void {
     const term = status.leader === this.#context.identity.node ? status.term : null;
-    if (term !== this.#term) {
-      this.#term = term;
-      this.#inheritedIndex = status.last;
-      this.#ledger.reset(status.last);
-      if (this.#limits) this.update(this.#limits);
-    }
-    for (const { requestIds } of accepted) this.#ledger.settle(requestIds.at(-1) ?? 0, status.last);
-    for (const { requestIds } of rejected) this.#ledger.settle(requestIds.at(-1) ?? 0, status.last);
+    if (term === this.#term) return;
+    this.#term = term;
+    this.#inheritedIndex = status.last;
+    this.#ledger.reset(status.last);
+    if (this.#limits) this.update(this.#limits);
+  }
+
+  /** Records that the core has appended or rejected these writes, and that its log ends at `last`. */
+  onDecided(requestIds: readonly number[], last: Index): void {
+    this.#ledger.settle(requestIds.at(-1) ?? 0, last);
   }
 
   /** Admits a batch of puts as a whole. If it returns false, each put must go through `admit`. */

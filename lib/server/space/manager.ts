@@ -12,8 +12,8 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import type { ServiceContext } from '../context.ts';
-import type { OutputSummary } from '../output-summary.ts';
 import { OWN_TRANSFER_ID } from '../requests/pending.ts';
+import type { StatusChange } from '../status-change.ts';
 import { Timer } from '../timer.ts';
 import { type Budget, computeBudget } from './budget.ts';
 import { SpaceGuard } from './guard.ts';
@@ -52,6 +52,7 @@ export class SpaceManager {
   readonly #reports: SpaceReports;
   readonly #timer: Timer;
   readonly #connectedPeers = new Set<NodeId>();
+  /** The status at the last change of the leadership or the membership. */
   #status: RaftStatus | null = null;
   #own: { readonly report: SpaceReport; readonly budget: Budget } | null = null;
   #checkedAt: Millis = Number.NEGATIVE_INFINITY;
@@ -82,11 +83,10 @@ export class SpaceManager {
     this.#timer.stop();
   }
 
-  onOutput(output: OutputSummary): void {
-    const previous = this.#status;
-    this.#status = output.status;
-    this.guard.onOutput(output);
-    if (output.status.configuration !== previous?.configuration) this.#publish();
+  onStatusChange({ previous, status }: StatusChange): void {
+    this.#status = status;
+    this.guard.onStatusChange(status);
+    if (status.configuration !== previous?.configuration) this.#publish();
   }
 
   onLink({ peer, up }: LinkEvent): void {

@@ -176,12 +176,13 @@ test('sequential writes each carry the previous commit, and a heartbeat announce
   n1.after(10);
   for (let requestId = 1; requestId < 10; requestId += 1) {
     n1.propose(requestId);
-    n1.after(1);
+    // The disks are slower than the wait for the next write.
+    t.is(n1.after(2.5).heartbeat, null);
     n1.sync();
     t.is(n1.receiveAck(2).heartbeat, null);
-    t.is(n1.after(0.5).heartbeat, null);
+    t.is(n1.after(1).heartbeat, null);
   }
-  t.like(n1.after(0.5).heartbeat, { commit: n1.end });
+  t.like(n1.after(1).heartbeat, { commit: n1.end });
 });
 
 test('under load, a heartbeat announces the commit only a fifth of an interval after the last entries', (t) => {

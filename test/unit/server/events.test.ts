@@ -34,7 +34,7 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
     stateMachine,
     turn: (ms = PROGRESS_INTERVAL_MS) => {
       clock.advance(ms);
-      publisher.onOutput({ status } as unknown as Output);
+      publisher.onTurn({ status, state: { now: clock.now() } } as unknown as Output);
     },
     /** @param keys the keys to change, and functions to call between the changes. */
     apply: (...keys: readonly (string | (() => void))[]) => {

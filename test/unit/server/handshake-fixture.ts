@@ -16,8 +16,10 @@ import { MEMBER_UPDATE_ID } from '../../../lib/server/peers/member-info-updater.
 import { PeerStatus } from '../../../lib/server/peers/peer-status.ts';
 import type { LinkEvent } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
+import { deriveChanges } from '../../../streams/changes.ts';
 import { runHandshake } from '../../../streams/handshake.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
+import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
 export const endpointsOf = (id: number) => ({
@@ -111,7 +113,8 @@ export function setUp({
   ];
   const inputs: Input[] = [];
   const errors: unknown[] = [];
-  runHandshake(context, addressBook, peerMessage$, link$, output$).subscribe({
+  const sources = { ...deriveChanges(output$, status), peerMessage$, anyLink$: link$ };
+  runHandshake(context, addressBook, sources).subscribe({
     next: (input) => inputs.push(input),
     error: (reason: unknown) => errors.push(reason),
   });
@@ -123,9 +126,16 @@ export function setUp({
     status = { ...status, ...overrides };
     const { configuration, configurationIndex: index } = status;
     const initial = { index: 0, configuration: bootstrapConfiguration(members) };
-    status = { ...status, configurations: [initial, { index, configuration }] };
+    // Like the core, this keeps the list while no configuration changes.
+    if (
+      status.configurations.length === 1 ||
+      overrides.configuration ||
+      overrides.configurationIndex
+    ) {
+      status = { ...status, configurations: [initial, { index, configuration }] };
+    }
     addressBook.onStatus(status);
-    output$.next({ status, rejected, logRegressions } as unknown as Output);
+    output$.next({ ...idleOutput(), status, rejected, logRegressions });
   };
   emitOutput({});
   /** Returns the messages sent since the last call, decoded as their recipients would. */

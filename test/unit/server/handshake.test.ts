@@ -52,13 +52,13 @@ test('a leader records the incarnation of each member once, including its own', 
   t.deepEqual(inputs, [update(member(3, 33, 1))]);
 });
 
-test('a member update that was blocked by another change is retried after the next commit', (t) => {
+test('a member update that was blocked is retried after the first commit of the term', (t) => {
   const { emitOutput, inputs } = setUp();
   emitOutput({ role: 'leader', leader: 1 });
   inputs.splice(0);
   emitOutput({}, [{ requestIds: [MEMBER_UPDATE_ID], reason: 'ConfigInProgress', leader: 1 }]);
   t.deepEqual(inputs, []);
-  emitOutput({ commit: 6 });
+  emitOutput({ commit: 6, hasCommitted: true });
   t.deepEqual(inputs, [update(member(1, 11, 2))]);
 });
 

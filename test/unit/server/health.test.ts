@@ -6,6 +6,7 @@ import { NodeHealth } from '../../../lib/server/metrics/health.ts';
 import { RaftMetrics } from '../../../lib/server/metrics/raft.ts';
 import { PeerStatus } from '../../../lib/server/peers/peer-status.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
+import { isSameLeadership } from '../../../lib/server/status-change.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 
 const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }];
@@ -26,7 +27,10 @@ function createFixture() {
     more: Partial<RaftStatus> = {},
   ): void => {
     const changed = { ...state, configuration, ...change, status: { ...status, leader, ...more } };
-    raftMetrics.onTurn({ state: changed, status: changed.status });
+    const { status: previous = null } = raftMetrics.state ?? {};
+    if (previous && isSameLeadership(previous, changed.status)) raftMetrics.state = changed;
+    else raftMetrics.onLeadershipChange({ previous, status: changed.status }, changed);
+    raftMetrics.timeCommits(changed.status, changed.now);
     for (const now of [changed.now - 200, changed.now]) {
       raftMetrics.freshness.sample(now, changed, stateMachine.applied);
     }

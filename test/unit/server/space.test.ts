@@ -6,7 +6,7 @@ import { type DatabaseOptions, openDatabase } from '../../../lib/kv/open.ts';
 import { decodePeerMessage, type PeerMessage } from '../../../lib/protocol/peer/envelope.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
-import type { OutputSummary } from '../../../lib/server/output-summary.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import { computeBudget } from '../../../lib/server/space/budget.ts';
 import { SpaceGauges } from '../../../lib/server/space/gauges.ts';
 import { type SpaceContext, SpaceManager } from '../../../lib/server/space/manager.ts';
@@ -106,8 +106,8 @@ class Node {
     const members = [...this.#voters, 9].map((id) => ({ id }));
     const configuration = { ...votersOnly(this.#voters), learners: [9], members };
     const status = { leader: 1, term: 1, last, configuration };
-    const output = { status, accepted: [{ requestIds }], rejected: [] };
-    this.manager.onOutput(output as unknown as OutputSummary);
+    this.manager.onStatusChange({ previous: null, status: status as unknown as RaftStatus });
+    this.manager.guard.onDecided(requestIds, last);
   }
 
   /** Appends a write to the log if it is admitted. Returns `ok` or the error code. */

@@ -7,9 +7,9 @@ import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { Applied, LogTime, StateMachine } from '../../../lib/storage/state-machine.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { applyCommitted } from '../../../streams/apply.ts';
-import { scheduleExpiry } from '../../../streams/expiry.ts';
+import { deriveStatusChanges } from '../../../streams/changes.ts';
 import { loadEntries } from '../../../streams/load-entries.ts';
+import { applyCommitted, scheduleExpiry } from '../../../streams/service.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { entries, hard, openLog, write } from '../storage/wal-fixture.ts';
@@ -155,7 +155,8 @@ test('a read for a follower is skipped once a new leader has truncated the log',
   const output$ = new Subject<Output>();
   const inputs: Input[] = [];
   const errors: unknown[] = [];
-  loadEntries(store, output$).subscribe({
+  let { status } = idleOutput({ role: 'leader', term: 1 });
+  loadEntries(store, output$, () => status).subscribe({
     next: (input) => inputs.push(input),
     error: (reason: unknown) => errors.push(reason),
   });
@@ -163,7 +164,7 @@ test('a read for a follower is skipped once a new leader has truncated the log',
   output$.next({ ...idleOutput({ role: 'leader', term: 1 }), loads });
   // In a real node, the write starts in the same turn as the status change.
   const pendingWrite = store.commit([write(entries(2, 2, 'B'), hard(2))]);
-  output$.next(idleOutput({ role: 'follower', term: 2 }));
+  status = idleOutput({ role: 'follower', term: 2 }).status;
   await pendingWrite;
   await new Promise(setImmediate);
   t.deepEqual(errors, []);
@@ -184,9 +185,11 @@ function setUpExpiry(next: number | null) {
   const output$ = new Subject<Output>();
   const applied$ = new Subject<readonly Applied[]>();
   let requestCount = 0;
-  scheduleExpiry({ clock, stateMachine }, output$, applied$).subscribe(() => {
-    requestCount += 1;
-  });
+  scheduleExpiry({ clock, stateMachine }, { ...deriveStatusChanges(output$), applied$ }).subscribe(
+    () => {
+      requestCount += 1;
+    },
+  );
   const setLeaderTerm = (term: number | null): void =>
     output$.next({
       status: { role: term ? 'leader' : 'follower', term: term ?? 1 },

@@ -21,6 +21,7 @@ import {
 import { PauseDetector } from '../../../lib/server/pause-detector.ts';
 import { Timer } from '../../../lib/server/timer.ts';
 import { TurnFilter } from '../../../lib/server/turn-filter.ts';
+import { withRecorder } from '../../../lib/server/turn-recorder.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
@@ -28,7 +29,6 @@ import { batchInputs } from '../../../streams/operators/batch-inputs.ts';
 import { batchMap } from '../../../streams/operators/batch-map.ts';
 import { bufferBurst } from '../../../streams/operators/buffer-burst.ts';
 import { fromSocket, totalBytes } from '../../../streams/operators/from-socket.ts';
-import { withRecorder } from '../../../streams/operators/record.ts';
 import { scheduleTicks } from '../../../streams/timers.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';

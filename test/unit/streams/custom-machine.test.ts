@@ -13,7 +13,7 @@ import { classifyRequest } from '../../../lib/server/requests/validate.ts';
 import { checkReservedName, withNameCheck } from '../../../lib/server/reserved-operations.ts';
 import type { ApplyBudget, StateMachine } from '../../../lib/storage/state-machine.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
-import { applyCommitted } from '../../../streams/apply.ts';
+import { applyCommitted } from '../../../streams/service.ts';
 
 const request = (op: string, args = {}) => decodeRequest(encodeRequest(7, op, args)) as Request;
 

@@ -1,15 +1,15 @@
 import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
-import type { PeerMessage } from '../../../lib/protocol/peer/envelope.ts';
+import type { Input } from '../../../lib/raft/input.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import { PauseDetector } from '../../../lib/server/pause-detector.ts';
-import { createVersionChangeDetector } from '../../../lib/server/requests/local-queries.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
+import { findVersionChange } from '../../../lib/server/status-change.ts';
 import type { LinkEvent } from '../../../lib/transport/network.ts';
 import type { LogFields } from '../../../lib/util/logger.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { logStateChanges } from '../../../streams/logging.ts';
-import { warnAboutSlowLinks } from '../../../streams/slow-links.ts';
+import { deriveChanges } from '../../../streams/changes.ts';
+import { logStateChanges, warnAboutSlowLinks } from '../../../streams/observers.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
@@ -40,7 +40,12 @@ for (const [
       identity: { node: 1 },
       shutdown: new ShutdownSignal(),
     };
-    logStateChanges(context as never, output$, link$, NEVER, pauses).subscribe();
+    const observed = {
+      ...deriveChanges(output$, idleOutput().status),
+      link$,
+      snapshotEvent$: NEVER,
+    };
+    logStateChanges(context as never, pauses, observed).subscribe();
     for (const peer of [2, 3]) link$.next({ peer, up: true });
     output$.next(idleOutput({ leader, term: 8 }));
     for (const peer of gone) link$.next({ peer, up: false });
@@ -56,9 +61,8 @@ test('a restarted node does not report a version change that was already in its 
   const configuration = { ...idle.status.configuration, version: 3 };
   const configurations = [...idle.status.configurations, { index: 5, configuration }];
   const changeWithLastIndex = (last: number): unknown => {
-    const findChange = createVersionChangeDetector();
-    findChange(null, { ...idle.status, last });
-    return findChange(idle.status, { ...idle.status, configurations, commit: 5 });
+    const status = { ...idle.status, configurations, commit: 5 };
+    return findVersionChange({ previous: idle.status, status }, last);
   };
   t.is(changeWithLastIndex(5), null);
   t.deepEqual(changeWithLastIndex(4), { from: 1, to: 3 });
@@ -69,8 +73,9 @@ function slowLinkWarnings(ms: number, lateMs = 0): readonly (LogFields | undefin
   const clock = manualClock();
   const logged: (LogFields | undefined)[] = [];
   const warn = (_: string, fields?: LogFields): void => void logged.push(fields);
-  const [output$, peerMessage$] = [new Subject<Output>(), new Subject<PeerMessage>()];
-  warnAboutSlowLinks({ clock, logger: { ...SILENT, warn } }, output$, peerMessage$).subscribe();
+  const [output$, peerMessage$] = [new Subject<Output>(), new Subject<Input<'Received'>>()];
+  const observed = { ...deriveChanges(output$, idleOutput().status), raftMessage$: peerMessage$ };
+  warnAboutSlowLinks({ clock, logger: { ...SILENT, warn } }, observed).subscribe();
   const idle = idleOutput({ role: 'leader', term: 8 });
   const status = {
     ...idle.status,
@@ -85,7 +90,7 @@ function slowLinkWarnings(ms: number, lateMs = 0): readonly (LogFields | undefin
         [2, 7],
       ] as const) {
         const message = { kind: 'HeartbeatReply', term, round };
-        peerMessage$.next({ kind: 'Received', from, message } as PeerMessage);
+        peerMessage$.next({ kind: 'Received', from, message } as Input<'Received'>);
       }
     });
     clock.advance(10);

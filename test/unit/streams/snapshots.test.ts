@@ -22,9 +22,11 @@ import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { SnapshotStore } from '../../../lib/storage/snapshot/store.ts';
 import type { Applied } from '../../../lib/storage/state-machine.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
+import { deriveChanges } from '../../../streams/changes.ts';
 import { compactLog } from '../../../streams/compaction.ts';
 import { createSnapshotStage } from '../../../streams/snapshots.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
+import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { createSnapshotFile, MemorySnapshots } from '../../support/memory-snapshots.ts';
 
@@ -529,13 +531,15 @@ test('a node that catches up from the log abandons an incoming snapshot and take
     log: { bytesAfter: () => 0 },
   } as unknown as RaftContext;
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
-  const status = { ...configurations[0], configurations, role: 'follower', term: 1, commit: 0 };
+  let status = { ...idleOutput().status, ...configurations[0], configurations };
   const output$ = new Subject<Output>();
   const applied$ = new Subject<readonly Applied[]>();
-  const snapshotStage = createSnapshotStage(context, status as unknown as RaftStatus);
-  const running = snapshotStage?.run(output$, applied$).subscribe();
-  const emitOutput = (commit: number, snapshotActions: readonly unknown[] = []): void =>
-    output$.next({ status: { ...status, commit }, snapshotActions } as unknown as Output);
+  const snapshotStage = createSnapshotStage(context, () => status);
+  const running = snapshotStage?.run(deriveChanges(output$, status), applied$).subscribe();
+  const emitOutput = (commit: number, snapshotActions: readonly unknown[] = []): void => {
+    status = { ...status, commit };
+    output$.next({ ...idleOutput(), status, snapshotActions } as Output);
+  };
   const nextTick = (): Promise<void> => new Promise(setImmediate);
 
   const { snapshot, content } = createSnapshotFile(9, 25);
@@ -547,11 +551,10 @@ test('a node that catches up from the log abandons an incoming snapshot and take
 
   // The leader changes, and the new one has all the entries that this node lacks.
   emitOutput(20);
-  await nextTick();
-  t.is(traffic.incoming, null);
   stateMachine.applied = 20;
   applied$.next([]);
   await nextTick();
+  t.is(traffic.incoming, null);
   t.is(store.taken.length, 1);
   running?.unsubscribe();
 });

@@ -61,14 +61,11 @@ export const NODES = {
   'timers-never-fire': replace(() => import('../../../../streams/timers.ts'), {
     scheduleTicks: () => NEVER,
   }),
-  'changes-published-twice': replace(() => import('../../../../streams/events.ts'), {
-    publishEvents: (real, publisher, decided$, applied$, ...others) =>
-      real(
-        publisher,
-        decided$,
-        applied$.pipe(concatMap((results) => of(results, results))),
-        ...others,
-      ),
+  'changes-published-twice': replace(() => import('../../../../streams/observers.ts'), {
+    publishEvents: (real, context, publisher, observed) => {
+      const applied$ = observed.applied$.pipe(concatMap((results) => of(results, results)));
+      return real(context, publisher, { ...observed, applied$ });
+    },
   }),
 };
 
@@ -199,8 +196,11 @@ export const CLIENTS = {
       },
     },
   ),
-  'expiry-never-scheduled': replace(() => import('../../../../streams/expiry.ts'), {
-    scheduleExpiry: () => NEVER,
+  'expiry-never-scheduled': replace(() => import('../../../../lib/server/expiry-scheduler.ts'), {
+    ExpiryScheduler: (ExpiryScheduler) =>
+      class extends ExpiryScheduler {
+        override onLeadershipChange() {}
+      },
   }),
   'revoked-key-still-authorized': replace(
     () => import('../../../../lib/server/requests/validate.ts'),

@@ -126,8 +126,10 @@ export function heartbeatDueAt(state: RaftState, leader: Leader): Millis {
   const { nextHeartbeatAt, lastHeartbeatAt, reads, announcedCommit } = leader;
   const dueAt =
     reads.inflight === null ? nextHeartbeatAt : Math.min(nextHeartbeatAt, reads.broadcastAt);
-  const unannouncedEntries = durableCommitIndex(state) - announcedCommit;
-  if (unannouncedEntries === 0) return dueAt;
+  const commit = durableCommitIndex(state);
+  const unannouncedEntries = commit - announcedCommit;
+  // While entries are in flight, another commit is about to follow.
+  if (unannouncedEntries === 0 || commit < state.log.last.index) return dueAt;
   const notifyMs = state.settings.heartbeatMs / COMMIT_NOTIFY_DIVISOR;
   const sentAt = lastAppendSentAt(leader);
   // A client that writes one value at a time sends the next only after the commit. If the short wait

@@ -152,7 +152,7 @@ test('packed commands produce the same entries as separate proposals', (t) => {
 test('a leader broadcasts one heartbeat per interval that names the last committed entry, and sends no direct messages', (t) => {
   const n1 = stableLeader({ log: '1 2' });
   n1.propose(1, 2, 3, 4, 5, 6, 7, 8, 9, 10);
-  n1.after(10);
+  n1.after(50);
   for (const id of [2, 3]) n1.receiveHeartbeatReply(id);
   t.is(n1.after(49).heartbeat, null);
   const { heartbeat, messages, wakeAt } = n1.after(1);

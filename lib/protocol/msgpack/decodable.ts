@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { MESSAGE_DEPTH_MAX, numberAt, u16, u32 } from './walk.ts';
+import { lengthAt, MESSAGE_DEPTH_MAX, numberAt, u16 } from './walk.ts';
 
 const PROTO_KEY = Buffer.from('__proto__');
 /** For each open container: the number of values left in its parent, and whether that is a map. */
@@ -41,11 +41,6 @@ export function isDecodableByMsgpackr(source: Buffer, start: number): boolean {
       isMap = PARENT_IS_MAP[depth] as number;
     }
   }
-}
-
-function lengthAt(source: Buffer, at: number, width: number): number {
-  if (width === 1) return source[at] as number;
-  return width === 2 ? u16(source, at) : u32(source, at);
 }
 
 /** Returns the end of the string at `at`, or -1 if msgpackr would alter it. */

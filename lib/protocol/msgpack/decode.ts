@@ -7,10 +7,9 @@ import {
   decodeName,
   decodeUtf8,
   describeScanError,
+  lengthAt,
   MESSAGE_DEPTH_MAX,
   numberAt,
-  u16,
-  u32,
   valueEnd,
 } from './walk.ts';
 
@@ -102,24 +101,16 @@ function decodeNext(): unknown {
   if (tag < 0xa0) return decodeArray(tag & 0x0f, 1);
   if (tag < 0xc0) return decodeShortString(tag & 0x1f);
   if (tag >= 0xdc) {
-    const [count, headerBytes] =
-      (tag & 1) === 0 ? [u16(source, at + 1), 3] : [u32(source, at + 1), 5];
-    return tag < 0xde ? decodeArray(count, headerBytes) : decodeMap(count, headerBytes);
+    const width = 2 << (tag & 1);
+    const count = lengthAt(source, at + 1, width);
+    return tag < 0xde ? decodeArray(count, 1 + width) : decodeMap(count, 1 + width);
   }
-  if (tag >= 0xd9)
-    return decodeStringOrBinary(lengthAt(at + 1, tag - 0xd9), 1 + (1 << (tag - 0xd9)));
+  if (tag >= 0xd9) return decodeStringOrBinary(1 << (tag - 0xd9), false);
   if (tag >= 0xd4 || (tag >= 0xc7 && tag <= 0xc9)) return decodeExtension();
   if (tag >= 0xca) return decodeNumber(tag < 0xcc ? (tag === 0xca ? 5 : 9) : 1 + (1 << (tag & 3)));
-  if (tag >= 0xc4)
-    return decodeStringOrBinary(lengthAt(at + 1, tag - 0xc4), 1 + (1 << (tag - 0xc4)), true);
+  if (tag >= 0xc4) return decodeStringOrBinary(1 << (tag - 0xc4), true);
   at++;
   return tag === 0xc0 ? null : tag === 0xc3;
-}
-
-/** Reads a length of 8, 16 or 32 bits, for a `log2Bytes` of 0, 1 or 2. */
-function lengthAt(offset: number, log2Bytes: number): number {
-  if (log2Bytes === 0) return source[offset] as number;
-  return log2Bytes === 1 ? u16(source, offset) : u32(source, offset);
 }
 
 function decodeNumber(byteCount: number): number | bigint {
@@ -128,11 +119,13 @@ function decodeNumber(byteCount: number): number | bigint {
   return value;
 }
 
-function decodeStringOrBinary(length: number, headerBytes: number, isBin = false): unknown {
+/** @param width the size of the length field. */
+function decodeStringOrBinary(width: number, isBin: boolean): unknown {
   const start = at;
-  at += headerBytes + length;
-  if (isBin) return Buffer.from(source.subarray(start + headerBytes, at));
-  return decodeUtf8(source, start + headerBytes, at) ?? copyRaw(start);
+  const contentStart = start + 1 + width;
+  at = contentStart + lengthAt(source, start + 1, width);
+  if (isBin) return Buffer.from(source.subarray(contentStart, at));
+  return decodeUtf8(source, contentStart, at) ?? copyRaw(start);
 }
 
 /** Decodes a short string through the name cache, because field names repeat constantly. */

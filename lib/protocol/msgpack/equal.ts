@@ -1,7 +1,9 @@
 import { isObject, unpack } from './decode.ts';
+import { readHeader } from './header.ts';
 import { Raw } from './raw.ts';
+import { readTimestamp } from './timestamp.ts';
 import { ValueInterner } from './value-interner.ts';
-import { asBuffer, u32 } from './walk.ts';
+import { asBuffer } from './walk.ts';
 
 /** Larger values are compared byte by byte, because decoding them would take too long. */
 export const COMPARED_BYTES_MAX = 64 * 1024;
@@ -59,20 +61,12 @@ function isSameRaw(a: Raw, b: Raw): boolean {
   return time !== null && time === readNanoseconds(b);
 }
 
-/** Returns the nanoseconds since 1970, or null if the value is not a timestamp. */
+/** Returns the nanoseconds since 1970 of a timestamp in its shortest header, and otherwise null. */
 function readNanoseconds({ bytes }: Raw): bigint | null {
-  const source = asBuffer(bytes);
-  const prefix = source.toString('hex', 0, 3);
-  if (prefix.startsWith('d6ff')) return BigInt(u32(source, 2)) * NANOSECONDS_PER_SECOND;
-  if (prefix.startsWith('d7ff')) {
-    const bits = source.readBigUInt64BE(2);
-    return (bits & 0x3_ffff_ffffn) * NANOSECONDS_PER_SECOND + (bits >> 34n);
-  }
-  if (prefix !== 'c70cff') return null;
-  return source.readBigInt64BE(7) * NANOSECONDS_PER_SECOND + BigInt(u32(source, 3));
+  const header = readHeader(bytes, 0);
+  const isShortest = header.start === (header.length === 12 ? 3 : 2);
+  return header.type === 'ext' && isShortest ? readTimestamp(asBuffer(bytes), header) : null;
 }
-
-const NANOSECONDS_PER_SECOND = 1_000_000_000n;
 
 /** Compares numbers by value. A bigint may equal a float that is outside the safe integer range. */
 function isSameNumber(a: number | bigint, b: unknown): boolean {

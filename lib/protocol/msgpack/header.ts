@@ -1,4 +1,4 @@
-import { u16, u32 } from './walk.ts';
+import { lengthAt } from './walk.ts';
 
 /** The header of one msgpack value. */
 export type Header = {
@@ -30,21 +30,9 @@ export function readHeader(source: Uint8Array, at: number): Header {
 }
 
 function readSized(type: Header['type'], source: Uint8Array, at: number, width: number): Header {
-  const start = at + width + (type === 'ext' ? 1 : 0);
-  if (width === 1) return { type, start, length: source[at] as number };
-  return { type, start, length: width === 2 ? u16(source, at) : u32(source, at) };
-}
-
-export const NANOSECONDS_PER_SECOND = 1_000_000_000n;
-
-/** Returns the nanoseconds since 1970 of an extension that is a timestamp, and otherwise null. */
-export function readTimestamp(source: Buffer, { start, length }: Header): bigint | null {
-  if (source[start - 1] !== 0xff) return null;
-  if (length === 4) return BigInt(u32(source, start)) * NANOSECONDS_PER_SECOND;
-  if (length === 8) {
-    const bits = source.readBigUInt64BE(start);
-    return (bits & 0x3_ffff_ffffn) * NANOSECONDS_PER_SECOND + (bits >> 34n);
-  }
-  if (length !== 12) return null;
-  return source.readBigInt64BE(start + 4) * NANOSECONDS_PER_SECOND + BigInt(u32(source, start));
+  return {
+    type,
+    start: at + width + (type === 'ext' ? 1 : 0),
+    length: lengthAt(source, at, width),
+  };
 }

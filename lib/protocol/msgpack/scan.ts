@@ -4,11 +4,10 @@ import {
   DEPTH_MAX,
   decodeName,
   describeScanError,
+  lengthAt,
   NOT_A_STRING,
   stringStart,
   TRUNCATED,
-  u16,
-  u32,
   valueEnd,
 } from './walk.ts';
 
@@ -106,7 +105,7 @@ function readItemCount({ source, start, length, tag }: Span, fixTag: number): nu
   if (tag >> 4 === fixTag >> 4) return tag & 0x0f;
   const isExpectedType = tag >> 1 === (fixTag === 0x80 ? 0xde : 0xdc) >> 1;
   if (isExpectedType && length < headerBytes(tag)) return describeScanError(TRUNCATED);
-  if (isExpectedType) return tag & 1 ? u32(source, start + 1) : u16(source, start + 1);
+  if (isExpectedType) return lengthAt(source, start + 1, headerBytes(tag) - 1);
   if (fixTag === 0x90) return 'not an array';
   // By default, msgpackr's Packr encodes objects in its own record format.
   const isRecord = tag === 0xd4 && source[start + 1] === 0x72;

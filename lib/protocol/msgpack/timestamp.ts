@@ -1,3 +1,4 @@
+import { type Header, readHeader } from './header.ts';
 import { u32 } from './walk.ts';
 
 /**
@@ -11,6 +12,13 @@ export type ExactTime = { readonly seconds: number; readonly nanoseconds: number
 
 const TIMESTAMP_TYPE = 0xff;
 const TWO_POW_32 = 0x1_0000_0000;
+export const NANOSECONDS_PER_SECOND = 1_000_000_000n;
+
+/** Returns the nanoseconds since 1970 of an extension that is a timestamp, and otherwise null. */
+export function readTimestamp(source: Buffer, header: Header): bigint | null {
+  const time = readFields(source, header);
+  return time && BigInt(time.seconds) * NANOSECONDS_PER_SECOND + BigInt(time.nanoseconds);
+}
 
 /** Decodes one complete extension. Returns null unless it is a timestamp that a Date can hold. */
 export function decodeTimestamp(extension: Buffer): Date | null {
@@ -50,20 +58,27 @@ export function exactTime(date: Date): ExactTime {
 }
 
 function readTime(extension: Buffer): ExactTime | null {
-  const tag = extension[0] as number;
-  const at = tag >= 0xd4 ? 2 : 2 + (1 << (tag - 0xc7));
-  if (extension[at - 1] !== TIMESTAMP_TYPE) return null;
-  const firstWord = u32(extension, at);
-  switch (extension.length - at) {
+  const time = readFields(extension, readHeader(extension, 0));
+  return time && { seconds: Number(time.seconds), nanoseconds: time.nanoseconds };
+}
+
+/** Parses the three formats of a timestamp. Returns null for any other extension. */
+function readFields(
+  source: Buffer,
+  { start, length }: Header,
+): { readonly seconds: number | bigint; readonly nanoseconds: number } | null {
+  if (source[start - 1] !== TIMESTAMP_TYPE) return null;
+  const firstWord = u32(source, start);
+  switch (length) {
     case 4:
       return { seconds: firstWord, nanoseconds: 0 };
     case 8:
       return {
-        seconds: (firstWord & 3) * TWO_POW_32 + u32(extension, at + 4),
+        seconds: (firstWord & 3) * TWO_POW_32 + u32(source, start + 4),
         nanoseconds: firstWord >>> 2,
       };
     case 12:
-      return { seconds: Number(extension.readBigInt64BE(at + 4)), nanoseconds: firstWord };
+      return { seconds: source.readBigInt64BE(start + 4), nanoseconds: firstWord };
     default:
       return null;
   }

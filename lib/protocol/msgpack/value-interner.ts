@@ -1,4 +1,5 @@
-import { type Header, readHeader, readTimestamp } from './header.ts';
+import { type Header, readHeader } from './header.ts';
+import { readTimestamp } from './timestamp.ts';
 import { asBuffer, MESSAGE_DEPTH_MAX, numberAt, valueEnd } from './walk.ts';
 
 /**

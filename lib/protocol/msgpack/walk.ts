@@ -39,18 +39,16 @@ export function valueEnd(
     else if (tag < 0xa0) itemCount = tag & 0x0f;
     else if (tag < 0xc0) at += tag & 0x1f;
     else if (tag >= 0xdc) {
-      const has32BitCount = tag & 1;
-      if (at + (has32BitCount ? 4 : 2) > size) return TRUNCATED;
-      itemCount = (has32BitCount ? u32(bytes, at) : u16(bytes, at)) * (tag >= 0xde ? 2 : 1);
-      at += has32BitCount ? 4 : 2;
+      const width = 2 << (tag & 1);
+      if (at + width > size) return TRUNCATED;
+      itemCount = lengthAt(bytes, at, width) * (tag >= 0xde ? 2 : 1);
+      at += width;
     } else {
       const lengthBytes = LENGTH_BYTES[tag - 0xc0] as number;
       const fixedBytes = FIXED_BYTES[tag - 0xc0] as number;
       if (fixedBytes < 0) return RESERVED;
       if (at + lengthBytes > size) return TRUNCATED;
-      if (lengthBytes === 1) at += bytes[at] as number;
-      else if (lengthBytes === 2) at += u16(bytes, at);
-      else if (lengthBytes === 4) at += u32(bytes, at);
+      if (lengthBytes > 0) at += lengthAt(bytes, at, lengthBytes);
       at += lengthBytes + fixedBytes;
     }
     if (itemCount > 0) {
@@ -175,6 +173,12 @@ function int64At(source: Buffer, at: number, signed: boolean): number | bigint {
   const value = high * 0x1_0000_0000 + u32(source, at + 4);
   if (Number.isSafeInteger(value)) return value;
   return signed ? source.readBigInt64BE(at) : source.readBigUInt64BE(at);
+}
+
+/** Reads a length field of 1, 2 or 4 bytes. */
+export function lengthAt(bytes: Uint8Array, at: number, width: number): number {
+  if (width === 1) return bytes[at] as number;
+  return width === 2 ? u16(bytes, at) : u32(bytes, at);
 }
 
 export function u16(bytes: Uint8Array, at: number): number {

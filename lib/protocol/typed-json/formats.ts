@@ -1,4 +1,4 @@
-import { NANOSECONDS_PER_SECOND } from '../msgpack/header.ts';
+import { NANOSECONDS_PER_SECOND } from '../msgpack/timestamp.ts';
 
 /**
  * Writers for specific msgpack formats. Typed JSON reproduces a value byte for byte, and a general

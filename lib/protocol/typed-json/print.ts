@@ -1,4 +1,5 @@
-import { type Header, readHeader, readTimestamp } from '../msgpack/header.ts';
+import { type Header, readHeader } from '../msgpack/header.ts';
+import { readTimestamp } from '../msgpack/timestamp.ts';
 import { asBuffer, decodeUtf8, numberAt, valueEnd } from '../msgpack/walk.ts';
 import { FORMATS, formatTime, writeFloat, writeHeader, writeInteger } from './formats.ts';
 import { fromTypedJson } from './parse.ts';

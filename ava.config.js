@@ -1,15 +1,40 @@
-import { readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 
-/** `npm run test:slow` runs the `.slow.ts` files, which would take `npm test` over five minutes. */
-const suffix = process.env.npm_lifecycle_event === 'test:slow' ? '.slow.ts' : '.test.ts';
+const script = process.env.npm_lifecycle_event;
+
+/** Test files are listed from their sources, so that stale output of a deleted test does not run. */
+function listFiles(suffix) {
+  return readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith(suffix))
+    .map((path) => `dist/test/${path.replaceAll('\\', '/').replace(/\.ts$/, '.js')}`);
+}
 
 /**
- * Test files are listed from their sources, so that stale output of a deleted test does not run.
+ * Writes one module per folder that imports its test files, and returns those modules. ava starts a
+ * process for each file, which takes longer than most unit tests do.
  */
-const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
-  .filter((path) => path.endsWith(suffix))
-  .map((path) => `dist/test/${path.replaceAll('\\', '/').replace(/\.ts$/, '.js')}`);
+function groupByFolder(files) {
+  const folders = new Set(files.map((file) => file.split('/')[3]));
+  mkdirSync('dist/test/unit', { recursive: true });
+  return [...folders].map((folder) => {
+    const group = `dist/test/unit/${folder}`;
+    const members = files.filter((file) => file.startsWith(`${group}/`));
+    const imports = members.map((file) => `import './${folder}${file.slice(group.length)}';\n`);
+    writeFileSync(`${group}.js`, imports.join(''));
+    return `${group}.js`;
+  });
+}
+
+function selectFiles() {
+  if (script === 'test:slow') return listFiles('.slow.ts');
+  const files = listFiles('.test.ts');
+  // ava runs a file that is named on the command line only if it is listed.
+  if (process.argv.some((argument) => argument.includes('dist/test/'))) return files;
+  const isUnit = (file) => file.startsWith('dist/test/unit/');
+  const unit = groupByFolder(files.filter(isUnit));
+  return script === 'test:unit' ? unit : [...unit, ...files.filter((file) => !isUnit(file))];
+}
 
 /** The slowest files start first, so that none of them runs alone at the end. */
 const LONGEST = ['e2e/', 'simulation/', 'fuzz/', 'model-check/', 'diagnostics/', 'cli/start'];
@@ -19,7 +44,7 @@ const place = (file) => {
 };
 
 export default {
-  files,
+  files: selectFiles(),
   sortTestFiles: (a, b) => place(a) - place(b) || (a < b ? -1 : 1),
   // Files that start processes spend half of their time waiting.
   concurrency: availableParallelism() + 1,

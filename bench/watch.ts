@@ -2,8 +2,9 @@
  * `npm run bench:watch`: measures the cost and the delivery latency of a watch under write load. It
  * fails unless every change is delivered exactly once and in order.
  */
+
+import { createHistogram } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { build } from 'hdr-histogram-js';
 import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import { BenchError } from '../lib/cli/bench/errors.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
@@ -70,10 +71,10 @@ async function measureLevel(
     puts_per_s: operationsPerSecond(report),
     changes_per_s: Math.round(changesPerSecond),
     // Time from sending a probe to its reply (acknowledged) and to its watch event (delivered).
-    acknowledged_p50_ms: acknowledged.getValueAtPercentile(50) / 1000,
-    acknowledged_p99_ms: acknowledged.getValueAtPercentile(99) / 1000,
-    delivered_p50_ms: delivered.getValueAtPercentile(50) / 1000,
-    delivered_p99_ms: delivered.getValueAtPercentile(99) / 1000,
+    acknowledged_p50_ms: acknowledged.percentile(50) / 1000,
+    acknowledged_p99_ms: acknowledged.percentile(99) / 1000,
+    delivered_p50_ms: delivered.percentile(50) / 1000,
+    delivered_p99_ms: delivered.percentile(99) / 1000,
     // Time that the watch needed to catch up after the load stopped.
     behind_ms: Math.round(behindMs),
   };
@@ -82,8 +83,8 @@ async function measureLevel(
 /** Consumes a watch, checks its order, and records the latencies of probe puts in µs. */
 class WatchProbe {
   count = 0;
-  readonly acknowledged = build();
-  readonly delivered = build();
+  readonly acknowledged = createHistogram();
+  readonly delivered = createHistogram();
   readonly ready: Promise<number>;
   readonly #client: Client;
   readonly #prefix: string;
@@ -114,7 +115,8 @@ class WatchProbe {
       this.#lastRev = rev;
       this.count += 1;
       const sentAt = this.#sentAt.get(key);
-      if (sentAt !== undefined) this.delivered.recordValue((performance.now() - sentAt) * 1000);
+      if (sentAt !== undefined)
+        this.delivered.record(Math.ceil((performance.now() - sentAt) * 1000));
     }
   }
 
@@ -123,7 +125,7 @@ class WatchProbe {
     const sentAt = performance.now();
     this.#sentAt.set(key, sentAt);
     const put = this.#client.put(key, 1).then(() => {
-      this.acknowledged.recordValue((performance.now() - sentAt) * 1000);
+      this.acknowledged.record(Math.ceil((performance.now() - sentAt) * 1000));
     });
     this.#puts.push(put);
   }

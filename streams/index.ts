@@ -2,7 +2,7 @@
 
 export type { Config } from '../config/schema.ts';
 export type { NodeAddress } from '../config/values.ts';
-export type { Remote } from '../lib/client/remote-machine.ts';
+export type { Remote } from '../lib/client/calls/remote-machine.ts';
 export {
   type Context,
   defineMachine,
@@ -22,7 +22,9 @@ export { Raw } from '../lib/protocol/msgpack/raw.ts';
 export { readString, readUint } from '../lib/protocol/msgpack/scan.ts';
 export { type Entry, payloadOf } from '../lib/raft/log/entry.ts';
 export { decodeClock } from '../lib/raft/log-clock.ts';
-export { createConfig } from '../lib/server/create-config.ts';
+export type { ReplicateOptions } from '../lib/server/embed/options.ts';
+export type { MemberOptions } from '../lib/server/peers/join.ts';
+export { createConfig } from '../lib/server/startup/create-config.ts';
 export type {
   Applied,
   ApplyBudget,
@@ -40,8 +42,7 @@ export type {
   Leadership,
   Replica,
   ReplicaMember,
-  ReplicateOptions,
   RoleState,
 } from './embed/types.ts';
-export { type MemberOptions, runMember } from './join.ts';
+export { runMember } from './run-member.ts';
 export { type OpenStateMachine, type RunningNode, runNode } from './run-node.ts';

@@ -17,10 +17,10 @@ import type { RaftState } from '../lib/raft/state/state.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import { step } from '../lib/raft/step.ts';
 import type { NodeContext, RaftContext } from '../lib/server/context.ts';
-import { EventPublisher } from '../lib/server/events/publisher.ts';
+import { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { createActivityFilter } from '../lib/server/output-summary.ts';
-import { PauseDetector } from '../lib/server/pause-detector.ts';
 import { AddressBook } from '../lib/server/peers/address-book.ts';
+import { EventPublisher } from '../lib/server/service/events/publisher.ts';
 import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { withRecorder } from '../lib/server/turn-recorder.ts';
 import { deriveChanges } from './changes.ts';
@@ -125,6 +125,8 @@ export function raftLoop(
 
 /** A Raft node that applies entries and serves clients in the same thread. */
 export function raftNode(initialState: RaftState, context: NodeContext): Observable<Output> {
-  const quorumId = context.stateMachine.keys && context.identity.incarnation;
+  const quorumId = context.stateMachine.isKeyValueDatabase
+    ? context.identity.incarnation
+    : undefined;
   return raftLoop(initialState, context, createLocalService({ ...context, quorumId }));
 }

@@ -8,23 +8,13 @@ import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { Member, NodeId } from '../lib/raft/types.ts';
-import {
-  createInitialState,
-  createSnapshotOptions,
-  createStartOptions,
-  type NodeSetup,
-  recoverFiles,
-} from '../lib/server/boot.ts';
 import { realClock } from '../lib/server/clock.ts';
 import type { Endpoints, RaftContext } from '../lib/server/context.ts';
-import { createLazyDashboard } from '../lib/server/dashboard/assets.ts';
-import { createDashboardAuth } from '../lib/server/dashboard/auth.ts';
-import { RecentEvents } from '../lib/server/dashboard/recent-events.ts';
-import { Reporter } from '../lib/server/dashboard/reporter.ts';
-import { AdminServer } from '../lib/server/http/admin-server.ts';
-import { KeyringWatcher } from '../lib/server/keyring-watcher.ts';
-import { computeLimits } from '../lib/server/limits.ts';
-import type { OpenStateMachine } from '../lib/server/open-state-machine.ts';
+import { createLazyDashboard } from '../lib/server/observability/dashboard/assets.ts';
+import { createDashboardAuth } from '../lib/server/observability/dashboard/auth.ts';
+import { RecentEvents } from '../lib/server/observability/dashboard/recent-events.ts';
+import { Reporter } from '../lib/server/observability/dashboard/reporter.ts';
+import { AdminServer } from '../lib/server/observability/http/admin-server.ts';
 import {
   createIdentityWriter,
   findMember,
@@ -37,9 +27,19 @@ import {
 } from '../lib/server/peers/join-options.ts';
 import { withMachineCheck } from '../lib/server/peers/machine-identity.ts';
 import { PeerStatus } from '../lib/server/peers/peer-status.ts';
+import { createNodeSpace } from '../lib/server/service/space/node-space.ts';
 import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
 import { takeFinalSnapshot } from '../lib/server/snapshots/final-snapshot.ts';
-import { createNodeSpace } from '../lib/server/space/node-space.ts';
+import {
+  createInitialState,
+  createSnapshotOptions,
+  createStartOptions,
+  type NodeSetup,
+  recoverFiles,
+} from '../lib/server/startup/boot.ts';
+import { KeyringWatcher } from '../lib/server/startup/keyring-watcher.ts';
+import { computeLimits } from '../lib/server/startup/limits.ts';
+import type { OpenStateMachine } from '../lib/server/startup/open-state-machine.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
 import { checkVersionSupported, toInitialMembers } from '../lib/storage/data-dir/identity.ts';
 import { findMisplacedData } from '../lib/storage/data-dir/misplaced.ts';
@@ -50,7 +50,7 @@ import type { Logger } from '../lib/util/logger.ts';
 import { version } from '../lib/util/version.ts';
 import { createRuntime, type Runtime } from './runtimes.ts';
 
-export type { OpenStateMachine } from '../lib/server/open-state-machine.ts';
+export type { OpenStateMachine } from '../lib/server/startup/open-state-machine.ts';
 
 /** A node that is running in this process. */
 export type RunningNode = {
@@ -172,7 +172,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     logger,
     recorder,
     reporter: new Reporter(recentEvents),
-    page: createDashboardAuth(http, endpoints, keyringWatcher),
+    dashboardAuth: createDashboardAuth(http, endpoints, keyringWatcher),
     identity,
     endpoints,
     configuredNodes: config.nodes,

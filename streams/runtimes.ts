@@ -3,12 +3,15 @@ import type { Observable } from 'rxjs';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
 import type { Index } from '../lib/raft/types.ts';
-import type { NodeSetup } from '../lib/server/boot.ts';
 import type { NodeContext, RaftContext } from '../lib/server/context.ts';
-import { guardInstalls } from '../lib/server/install-guard.ts';
-import { computeLimits } from '../lib/server/limits.ts';
-import { createDatabaseOpener, importStateMachine } from '../lib/server/open-state-machine.ts';
-import { withNameCheck } from '../lib/server/reserved-operations.ts';
+import { guardInstalls } from '../lib/server/service/install-guard.ts';
+import { withNameCheck } from '../lib/server/service/reserved-operations.ts';
+import type { NodeSetup } from '../lib/server/startup/boot.ts';
+import { computeLimits } from '../lib/server/startup/limits.ts';
+import {
+  createDatabaseOpener,
+  importStateMachine,
+} from '../lib/server/startup/open-state-machine.ts';
 import type { RecoverableStateMachine, StateMachine } from '../lib/storage/state-machine.ts';
 import type { KeyringTarget, RaftNetwork } from '../lib/transport/network.ts';
 import { openNetwork, openRaftNetwork } from '../lib/transport/open-network.ts';
@@ -89,7 +92,7 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
           ...keyringWatcher.access,
           counts: keyringWatcher.access.counts.memory,
         },
-        page: common.page,
+        dashboardAuth: common.dashboardAuth,
         space: common.space?.gauges.memory ?? null,
       });
       const network = cleanup.add(await openRaftNetwork(createNetworkOptions(setup, common)));

@@ -1,11 +1,15 @@
 import { defer, EMPTY, finalize, merge, NEVER, type Observable, Subject, share } from 'rxjs';
 import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
-import { Applier, type ApplyContext, type SnapshotInstaller } from '../lib/server/applier.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
-import { ExpiryScheduler } from '../lib/server/expiry-scheduler.ts';
 import type { OutputSummary } from '../lib/server/output-summary.ts';
-import { SpaceManager } from '../lib/server/space/manager.ts';
+import {
+  Applier,
+  type ApplyContext,
+  type SnapshotInstaller,
+} from '../lib/server/service/applier.ts';
+import { ExpiryScheduler } from '../lib/server/service/expiry-scheduler.ts';
+import { SpaceManager } from '../lib/server/service/space/manager.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import { deriveStatusChanges, type StatusChanges } from './changes.ts';

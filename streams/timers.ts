@@ -3,7 +3,7 @@ import type { Input } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { Millis } from '../lib/raft/types.ts';
 import type { Clock } from '../lib/server/context.ts';
-import type { PauseDetector } from '../lib/server/pause-detector.ts';
+import type { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { TurnFilter } from '../lib/server/turn-filter.ts';
 import { effect, stage } from './operators/effect.ts';

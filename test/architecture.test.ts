@@ -46,7 +46,7 @@ const PACKAGE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   msgpackr: ['lib/protocol/msgpack'],
   nconf: ['config'],
   pino: ['lib/cli'],
-  'prom-client': ['lib/server/http'],
+  'prom-client': ['lib/server/observability/http'],
   'lit-html': ['lib/dashboard'],
 };
 

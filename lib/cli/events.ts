@@ -1,5 +1,5 @@
-import type { ClientAuth } from '../client/auth.ts';
-import { EventSource } from '../client/event-source.ts';
+import type { ClientAuth } from '../client/cluster/auth.ts';
+import { EventSource } from '../client/watch/event-source.ts';
 import { type DecodedEvent, decodeEvent } from '../protocol/events.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
 import { printable, unambiguous } from '../util/characters.ts';

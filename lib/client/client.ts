@@ -2,9 +2,14 @@ import { Rejection } from '../machine/rejection.ts';
 import type { OperationName } from '../protocol/client/operations.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { ConfigError } from '../util/errors.ts';
-import { Calls } from './calls.ts';
+import { Calls } from './calls/calls.ts';
+import { createRemote, type RemoteOf } from './calls/remote-machine.ts';
+import type { ChangeFunction } from './calls/update.ts';
+import { UpkeepClient } from './calls/upkeep.ts';
+import { checkCloseOptions } from './calls/validate.ts';
+import { Coordinator } from './cluster/coordinator.ts';
+import type { ClientState } from './cluster/state.ts';
 import { RaftmqError } from './error.ts';
-import type { ClusterEvent, EventStream } from './events.ts';
 import type { ItemStream } from './item-stream.ts';
 import type * as Op from './operations.ts';
 import {
@@ -22,7 +27,6 @@ import type { Lock } from './recipes/lock.ts';
 import { type Mirror, MirrorMap } from './recipes/mirror.ts';
 import type { RegisterOptions, Registration } from './recipes/registration.ts';
 import { type WaitOptions, WaitQueue } from './recipes/wait-queue.ts';
-import { createRemote, type RemoteOf } from './remote-machine.ts';
 import {
   type Arguments,
   NO_OPTIONS,
@@ -30,19 +34,15 @@ import {
   type RequestOptions,
   type Result,
 } from './request.ts';
-import type { ClientState } from './state.ts';
-import { ClientTransport } from './transport.ts';
-import type { ChangeFunction } from './update.ts';
-import { UpkeepClient } from './upkeep.ts';
-import { checkCloseOptions } from './validate.ts';
+import type { ClusterEvent, EventStream } from './watch/events.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
 import type { Watch, WatchObserver } from './watch/watch.ts';
 
+export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './calls/remote-machine.ts';
 export type * from './deprecated.ts';
 export type * from './operations.ts';
 export type { Election, ElectionLeader } from './recipes/election.ts';
 export type { LockState } from './recipes/lock.ts';
-export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './remote-machine.ts';
 export type {
   Arguments,
   ClientOptions,
@@ -94,7 +94,7 @@ export function connect(options: ClientOptions): Client {
  * The client keeps the process alive until it is closed.
  */
 export class Client {
-  readonly #transport: ClientTransport;
+  readonly #transport: Coordinator;
   readonly #calls: Calls;
   readonly #contenders: Contenders;
   readonly #leases: HeldLeases;
@@ -103,7 +103,7 @@ export class Client {
 
   constructor(options: ClientOptions) {
     const settings = resolveClientOptions(options);
-    this.#transport = new ClientTransport(settings);
+    this.#transport = new Coordinator(settings);
     this.#calls = new Calls(this.#transport);
     const context = { client: new UpkeepClient(this.#transport), clock: SYSTEM_CLOCK };
     this.#contenders = new Contenders(context, settings.awaitStart);

@@ -3,6 +3,7 @@ import {
   decodeRequest,
   type ErrorReply,
   errorReply,
+  isInvalid,
   type Reply,
   type Request,
   STORED_NUMBER_MAX,
@@ -85,7 +86,7 @@ function applyConfiguration(database: KvDatabase, entry: Entry): void {
 
 function applyCommand(database: KvDatabase, entry: Entry): Reply | ErrorReply {
   const request = decodeRequest(payloadOf(entry));
-  if ('refusal' in request) return request.refusal;
+  if (isInvalid(request)) return request.refusal;
   const { session, seq } = request;
   if (session === null || seq === null) return applyRequest(database, request, entry.index);
   return applyDeduplicated(database, request, session, seq, entry.index);

@@ -1,6 +1,6 @@
 import type { Index } from '../raft/types.ts';
 import { DigestComparer } from '../storage/digest-comparer.ts';
-import type { StateDigest } from '../storage/state-machine.ts';
+import type { StateDigest } from '../storage/state-machine-hooks.ts';
 import { checksum } from '../util/checksum.ts';
 import { u48s } from './engine/u48.ts';
 import type { KvState } from './state.ts';

@@ -122,7 +122,7 @@ export function executeRange(
   withLease: boolean,
 ): RangePage {
   const { limit, reverse, keysOnly } = range;
-  const bounds = [...toBounds(range), reverse ? 'falling' : 'rising'] as const;
+  const bounds = [...toBounds(range), reverse ? 'descending' : 'ascending'] as const;
   const entries: RangeEntry[] = [];
   let more = false;
   let bytes = 0;

@@ -14,16 +14,13 @@ import {
 } from '../protocol/client/request.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index, Term } from '../raft/types.ts';
+import type { Applied, ApplyBudget, LogTime, NodeStateMachine } from '../storage/state-machine.ts';
 import type {
-  Applied,
-  ApplyBudget,
   DigestTracker,
   FastPath,
-  LogTime,
   ReadSteps,
-  StateMachine,
   StateMachineSizes,
-} from '../storage/state-machine.ts';
+} from '../storage/state-machine-hooks.ts';
 import { assert } from '../util/assert.ts';
 import { readAppliedVersion, writeAppliedVersion } from './applied-version.ts';
 import { applyEntries } from './apply.ts';
@@ -129,7 +126,8 @@ export type KvContext = {
 };
 
 /** The key-value state machine. See `openKvStateMachine`. */
-export class KvStateMachine implements StateMachine {
+export class KvStateMachine implements NodeStateMachine {
+  readonly isKeyValueDatabase = true;
   context: KvContext;
 
   constructor(context: KvContext) {

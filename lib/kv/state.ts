@@ -1,7 +1,8 @@
 import type { FastGetResult } from '../protocol/client/fast-reply.ts';
 import type { Key } from '../protocol/client/operations.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
-import type { Change, FastPath } from '../storage/state-machine.ts';
+import type { Change } from '../storage/state-machine.ts';
+import type { FastPath } from '../storage/state-machine-hooks.ts';
 import { ByteSlice } from './engine/byte-slice.ts';
 import type { ChangeLog } from './tables/change-log.ts';
 import type { KeyDeadlines } from './tables/key-deadlines.ts';

@@ -14,10 +14,9 @@ import type {
   ApplyBudget,
   LogTime,
   SnapshotPoint,
-  StateDigest,
   StateMachine,
-  StateMachineSizes,
 } from '../storage/state-machine.ts';
+import type { StateDigest, StateMachineSizes } from '../storage/state-machine-hooks.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { UnsupportedValueError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';

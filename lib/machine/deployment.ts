@@ -1,5 +1,5 @@
 import type { NodeId } from '../raft/types.ts';
-import type { Deployment } from '../storage/state-machine.ts';
+import type { Deployment } from '../storage/state-machine-hooks.ts';
 import { checksum } from '../util/checksum.ts';
 import type { Logger } from '../util/logger.ts';
 import { type AnyMachine, sinceOf } from './definition.ts';

@@ -1,6 +1,6 @@
 import type { Index, NodeId } from '../raft/types.ts';
 import { DigestComparer } from '../storage/digest-comparer.ts';
-import type { DigestComparison, StateDigest } from '../storage/state-machine.ts';
+import type { DigestComparison, StateDigest } from '../storage/state-machine-hooks.ts';
 import { ValueDigest } from './codec/digest.ts';
 import { ExactEncoder } from './codec/encoder.ts';
 import type { Bookkeeping } from './replicated.ts';

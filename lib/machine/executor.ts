@@ -3,6 +3,7 @@ import {
   decodeRequest,
   type ErrorReply,
   errorReply,
+  isInvalid,
   type Reply,
   type Request,
 } from '../protocol/client/request.ts';
@@ -113,7 +114,7 @@ export class Executor {
     const fields = unpackMap(payload);
     if (typeof fields !== 'string' && fields['op'] === 'call') return this.#applyCall(fields);
     const request = decodeRequest(payload);
-    if ('refusal' in request) return request.refusal;
+    if (isInvalid(request)) return request.refusal;
     if (request.op === 'machine.enable') return this.#enable(request);
     return this.deduplication.applySessionRequest(request);
   }

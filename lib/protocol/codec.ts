@@ -7,15 +7,15 @@ import { quote } from './quote.ts';
  * Fields are positional: their order in the definition is part of the format.
  *
  *     import * as is from './codec.ts';
- *     const PING: is.Codec<Ping> = is.record({ round: is.index, sentAt: is.number });
+ *     const PING: is.Codec<Ping> = is.struct({ round: is.index, sentAt: is.number });
  *
- * A record codec that omits a property of its type does not compile.
+ * A struct codec that omits a property of its type does not compile.
  */
 export type Codec<T> = {
   encode(fields: unknown[], value: T): void;
   /**
    * Reads one value from `fields`.
-   * @param into the object to which a record adds its properties, if it is part of a larger value.
+   * @param into the object to which a struct adds its properties, if it is part of a larger value.
    * @throws {FieldError} if the fields are not a valid value.
    */
   decode(fields: FieldReader, into?: object): T;
@@ -193,7 +193,7 @@ export function list<T>(codec: Codec<T>): Codec<T[]> {
 }
 
 export function map<K, V>(key: Codec<K>, value: Codec<V>): Codec<Map<K, V>> {
-  const pairs = list(record<[K, V]>([key, value]));
+  const pairs = list(struct<[K, V]>([key, value]));
   return {
     encode: (fields, values) => pairs.encode(fields, [...values]),
     decode: (fields) => new Map(pairs.decode(fields)),
@@ -202,7 +202,7 @@ export function map<K, V>(key: Codec<K>, value: Codec<V>): Codec<Map<K, V>> {
 
 type Codecs<T> = { readonly [Name in keyof T]-?: Codec<T[Name]> };
 
-export function record<T extends object>(codecs: Codecs<T>): Codec<T> {
+export function struct<T extends object>(codecs: Codecs<T>): Codec<T> {
   const names = Object.keys(codecs) as (keyof T & string)[];
   const orderedCodecs = Object.values<Codec<unknown>>(codecs);
   return {
@@ -238,7 +238,7 @@ export function checked<T>(codec: Codec<T>, validate: (value: T) => string | nul
 }
 
 /** An index and a term. Both are 0 for the position before the first entry. */
-export const entryId = checked<EntryId>(record({ index, term: termOrNone }), (id) =>
+export const entryId = checked<EntryId>(struct({ index, term: termOrNone }), (id) =>
   (id.index === 0) === (id.term === 0)
     ? null
     : 'the index and term of an entry must both be zero or both be positive',

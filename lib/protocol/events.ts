@@ -144,7 +144,7 @@ export type DecodedEvent = {
   readonly event: EventHeader & Readonly<Record<string, unknown>>;
 };
 
-const EVENT_HEADER = is.record<EventHeader>({ node: is.node, at: is.index, seq: is.index });
+const EVENT_HEADER = is.struct<EventHeader>({ node: is.node, at: is.index, seq: is.index });
 
 /** Decodes an event, or returns an error message. Values are decoded as by `unpack`. */
 export function decodeEvent(topic: Uint8Array, body: Uint8Array): DecodedEvent | string {
@@ -232,7 +232,7 @@ export function decodeHeartbeat(
   return { from, incarnation: senderIncarnation, heartbeat };
 }
 
-const HEARTBEAT_EVENT = is.record({
+const HEARTBEAT_EVENT = is.struct({
   check: is.u32,
   leader: is.node,
   incarnation: is.safeUint,

@@ -5,19 +5,20 @@ import type { Index, Millis, NodeId } from '../raft/types.ts';
 import type { Endpoints } from '../storage/data-dir/identity.ts';
 import type { LogStore } from '../storage/log-store.ts';
 import type { SnapshotStore } from '../storage/snapshot/store.ts';
-import type { DigestTracker, StateMachine } from '../storage/state-machine.ts';
+import type { StateMachine } from '../storage/state-machine.ts';
+import type { BuiltInHooks, DigestTracker } from '../storage/state-machine-hooks.ts';
 import type { AuthMetrics } from '../transport/auth-metrics.ts';
 import type { RaftNetwork, ServiceNetwork } from '../transport/network.ts';
 import type { Logger } from '../util/logger.ts';
-import type { DashboardAuth } from './dashboard/auth.ts';
-import type { Reporter } from './dashboard/reporter.ts';
-import type { GuardedStateMachine } from './install-guard.ts';
-import type { RaftMetrics } from './metrics/raft.ts';
-import type { ServiceMetrics } from './metrics/requests.ts';
+import type { DashboardAuth } from './observability/dashboard/auth.ts';
+import type { Reporter } from './observability/dashboard/reporter.ts';
+import type { RaftMetrics } from './observability/metrics/raft.ts';
+import type { ServiceMetrics } from './observability/metrics/requests.ts';
 import type { PeerStatus } from './peers/peer-status.ts';
+import type { GuardedStateMachine } from './service/install-guard.ts';
+import type { NodeSpace } from './service/space/node-space.ts';
 import type { ShutdownSource } from './shutdown-signal.ts';
 import type { SnapshotTransfers } from './snapshots/transfers.ts';
-import type { NodeSpace } from './space/node-space.ts';
 import type { TurnRecorder } from './turn-recorder.ts';
 
 /**
@@ -32,7 +33,8 @@ export type RaftContext = CommonContext & {
   readonly log: LogStore;
   /** The state machine's progress, its snapshot methods, and the nodes whose state differs. */
   readonly stateMachine: Pick<StateMachine, 'applied' | 'rev' | 'copy' | 'install'> &
-    Pick<StateMachine, 'machineName' | 'machineVersion' | 'enabledMachineVersion' | 'deployment'> &
+    Pick<StateMachine, 'machineName' | 'machineVersion' | 'enabledMachineVersion'> &
+    Pick<BuiltInHooks, 'deployment'> &
     DigestMismatches;
   /** True if the state machine is the built-in key-value database. */
   readonly isBuiltInMachine?: boolean;
@@ -82,7 +84,7 @@ export type ServiceContext = CommonContext & {
   readonly log: Pick<LogStore, 'read' | 'pendingCommit'>;
   readonly stateMachine: GuardedStateMachine;
   /** The snapshot transfers in progress. Omitted if snapshots are unsupported. */
-  readonly snapshots?: Pick<SnapshotOptions, 'traffic'>;
+  readonly snapshots?: Pick<SnapshotOptions, 'transfers'>;
   /**
    * The ID that identifies this node in the `quorum` argument of a read (see requests/reads.ts).
    * Omitted in the threaded runtime, where the service learns of a new term late, and for custom
@@ -117,7 +119,7 @@ type CommonContext = {
   /** The start time on the monotonic clock. */
   readonly startedAt: Millis;
   /** The dashboard's address and access settings. Omitted if the node has no dashboard. */
-  readonly page?: DashboardAuth | undefined;
+  readonly dashboardAuth?: DashboardAuth | undefined;
   /**
    * Signals a graceful shutdown: the node rejects new requests and exits after the pending ones.
    */
@@ -127,7 +129,7 @@ type CommonContext = {
 /** The snapshot store, and the settings that determine when snapshots are taken. */
 export type SnapshotOptions = Omit<Config['snapshot'], 'keepEntries'> & {
   readonly store: SnapshotStore;
-  readonly traffic: SnapshotTransfers;
+  readonly transfers: SnapshotTransfers;
 };
 
 export type { Endpoints };

@@ -117,18 +117,18 @@ function createWorkload(
   };
 }
 
-function indexOf({ ask, answer }: Operation<MachineRequest>): Index | null {
-  const isCall = ask.op === 'call' || ask.op === 'query';
-  return isCall && answer.kind === 'ok' ? Number(answer.reply['index']) : null;
+function indexOf({ ask: request, answer: result }: Operation<MachineRequest>): Index | null {
+  const isCall = request.op === 'call' || request.op === 'query';
+  return isCall && result.kind === 'ok' ? Number(result.reply['index']) : null;
 }
 
 /** Checks that each call saw every call that had returned before it started. */
 function checkRealTime(operations: readonly Operation<MachineRequest>[]): string | null {
-  const answered = operations.filter((operation) => indexOf(operation) !== null);
-  const returned = answered.toSorted((a, b) => Number(a.returnedAt) - Number(b.returnedAt));
+  const completed = operations.filter((operation) => indexOf(operation) !== null);
+  const returned = completed.toSorted((a, b) => Number(a.returnedAt) - Number(b.returnedAt));
   let seen = 0;
   let position = 0;
-  for (const operation of answered.toSorted((a, b) => a.calledAt - b.calledAt)) {
+  for (const operation of completed.toSorted((a, b) => a.calledAt - b.calledAt)) {
     for (
       let next = returned[position];
       next && Number(next.returnedAt) < operation.calledAt;
@@ -163,12 +163,12 @@ function checkReplay(
   }
   for (const entry of audit.entries()) {
     const reply = model.apply([entry])[0]?.reply ?? null;
-    for (const { ask, answer } of byIndex.get(entry.index) ?? []) {
-      const { op, ...args } = ask;
+    for (const { ask: request, answer: result } of byIndex.get(entry.index) ?? []) {
+      const { op, ...args } = request;
       const expected =
         op === 'call' ? reply : model.read(decodeRequest(encodeRequest(1, op, args)) as Request);
-      if (answer.kind === 'ok' && !isSameReply(expected, answer.reply)) {
-        failure ??= `the reply to ${ask['name']} differs from a replay of the log, so a handler is not deterministic`;
+      if (result.kind === 'ok' && !isSameReply(expected, result.reply)) {
+        failure ??= `the reply to ${request['name']} differs from a replay of the log, so a handler is not deterministic`;
       }
     }
     if (model.enabledMachineVersion > 0) failure ??= checkInvariant(invariant, model.state);

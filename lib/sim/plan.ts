@@ -1,6 +1,6 @@
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import type { NodeId } from '../raft/types.ts';
-import { createRaftSettings, type RaftConfig } from '../server/boot.ts';
+import { createRaftSettings, type RaftConfig } from '../server/startup/boot.ts';
 import { FAULT_NAMES, type Fault } from './faults/kinds.ts';
 import { generateSchedule } from './faults/schedule.ts';
 import { isSpare, SPARES } from './identity.ts';

@@ -1,5 +1,5 @@
 import type { NodeId } from '../raft/types.ts';
-import type { DigestComparison, DigestTracker, StateDigest } from './state-machine.ts';
+import type { DigestComparison, DigestTracker, StateDigest } from './state-machine-hooks.ts';
 
 /** Compares a state machine's digests with those of other nodes. Subclasses compute the digests. */
 export abstract class DigestComparer implements DigestTracker {

@@ -1,15 +1,14 @@
-import type { FastGetResult } from '../protocol/client/fast-reply.ts';
 import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
 import type { Entry } from '../raft/log/entry.ts';
-import type { EntryId, Index, NodeId } from '../raft/types.ts';
-import type { ManagedStorage } from './space/managed-storage.ts';
+import type { EntryId, Index } from '../raft/types.ts';
+import type { BuiltInHooks, StateMachineHooks } from './state-machine-hooks.ts';
 
 /**
  * The replicated state machine: a deterministic function of the log. The key-value database is one
  * implementation, and applications can embed their own. All methods are called from one thread,
  * never concurrently.
  */
-export interface StateMachine {
+export interface StateMachine extends StateMachineHooks {
   /**
    * Identifies a custom state machine. Nodes whose names differ cannot be members of one cluster,
    * and a data directory opens only with the name that it was created with.
@@ -75,24 +74,6 @@ export interface StateMachine {
   readonly logTime?: LogTime | undefined;
 
   /**
-   * State digests, which nodes compare to detect divergence. Omit this if the state machine
-   * computes none.
-   */
-  readonly digests?: DigestTracker | undefined;
-
-  /**
-   * Optional counts for metrics. They are read after every batch, so reading them must be cheap.
-   */
-  readonly sizes?: StateMachineSizes | undefined;
-
-  /**
-   * The fast path for simple puts and gets, which bypasses `check` and request decoding. Provide it
-   * only if the state machine accepts such requests with any key and value. Omit it if the state
-   * machine defines its own operations.
-   */
-  readonly keys?: FastPath | undefined;
-
-  /**
    * Returns whether a valid write may make the state larger. Such writes are rejected with
    * `NO_SPACE` while a disk is nearly full, and all others are accepted. Without this method, a
    * request counts as growing if it is larger than 1 KiB.
@@ -105,22 +86,8 @@ export interface StateMachine {
    */
   isDuplicate?(request: Request): boolean;
 
-  /** Internal: lets the node measure and reclaim the space of the built-in database. */
-  readonly managedStorage?: ManagedStorage | undefined;
-
-  /** Internal: connects a machine from `defineMachine` to the handshake and to `status`. */
-  readonly deployment?: Deployment | undefined;
-
   /** Serves a read from the current state. */
   read(request: Request): Reply | ErrorReply;
-
-  /**
-   * Serves a read that could block the event loop for too long, instead of `read`. Entries are
-   * applied between its steps, and a snapshot may be installed.
-   *
-   * @returns null if `read` should serve the request.
-   */
-  readInSteps?(request: Request): ReadSteps | null;
 
   /**
    * Takes a snapshot: streams the whole state, as of the time of the call, to `write`. Wait for
@@ -151,18 +118,8 @@ export interface StateMachine {
   close(): Promise<void>;
 }
 
-export interface Deployment {
-  /** The hashes of the names of the commands, for the handshake. */
-  readonly commands: Uint8Array | undefined;
-  /** Why the last snapshot could not be encoded, or null. */
-  readonly snapshotProblem: string | null;
-  /** Why the last trial of `upgrade` failed, or null. */
-  readonly upgradeProblem: string | null;
-  /** Receives the machine version of a peer, and its commands if it reports them. */
-  onPeerCommands(peer: NodeId, version: number, commands: Uint8Array | undefined): void;
-  /** Returns whether a node that stops gracefully should take a snapshot first. */
-  needsSnapshot(): boolean;
-}
+/** A state machine as a node sees it. */
+export type NodeStateMachine = StateMachine & BuiltInHooks;
 
 /** The amount of work after which `apply` should return, so that heartbeats are not delayed. */
 export type ApplyBudget = {
@@ -171,23 +128,6 @@ export type ApplyBudget = {
   /** The number of changed keys. */
   readonly maxChanges: number;
 };
-
-/** A read that yields between its steps and returns its reply. It is closed if it times out. */
-export type ReadSteps = Generator<undefined, Reply | ErrorReply | undefined>;
-
-export interface FastPath {
-  /** The current revision. */
-  readonly rev: number;
-  /**
-   * Looks up a key and stores the result in `found`, which is valid until the next call to the
-   * state machine.
-   *
-   * @returns false if the key does not exist.
-   */
-  find(key: Uint8Array, found: FastGetResult): boolean;
-}
-
-export type StateMachineSizes = { readonly sessions: number; readonly leases: number };
 
 /**
  * A state machine's view of log time, the replicated clock that drives TTLs. Times are in
@@ -213,21 +153,6 @@ export type LogTime = {
   /** Sets the function with which those reads get the real time since log time last advanced. */
   setLagSource?(lagMs: () => number): void;
 };
-
-/** The checksum (`sum`) of the state after the entry at `index` was applied. */
-export type StateDigest = { readonly index: Index; readonly sum: number };
-
-/** The result of comparing the newest digest that two nodes have in common. */
-export type DigestComparison = { readonly index: Index; readonly isSame: boolean };
-
-export interface DigestTracker {
-  /** The most recent digests, oldest first. */
-  readonly recent: readonly StateDigest[];
-  /** The nodes whose state differed from this node's at the last comparison. */
-  readonly differing: readonly NodeId[];
-  /** Compares another node's digests with the local ones. Returns null if they share no index. */
-  compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null;
-}
 
 /** The part of a state machine that recovery and snapshots use. It may run in another thread. */
 export type RecoverableStateMachine = Pick<

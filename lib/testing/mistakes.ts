@@ -1,5 +1,5 @@
 import type { Index } from '../raft/types.ts';
-import type { StateDigest } from '../storage/state-machine.ts';
+import type { StateDigest } from '../storage/state-machine-hooks.ts';
 import { formatLogMessage } from '../util/log-messages.ts';
 import { createLogger, type Logger } from '../util/logger.ts';
 

@@ -16,19 +16,18 @@ const STRIDE = 211;
 let nextOffset = (process.pid * STRIDE) % PORT_COUNT;
 
 /**
- * Returns unused loopback TCP ports. They stay reserved until this process exits, so no other
- * caller of this function gets them, even while a node is down and its port is unbound.
+ * Returns consecutive unused loopback TCP ports. They stay reserved until this process exits, so no
+ * other caller of this function gets them, even while a node is down and its port is unbound.
  */
 export async function freePorts(count: number): Promise<readonly number[]> {
-  const ports: number[] = [];
-  for (let tried = 0; ports.length < count; tried++) {
-    if (tried === PORT_COUNT)
-      throw new TransportError(`cannot find ${count} free ports on 127.0.0.1`);
-    const port = FIRST_PORT + nextOffset;
-    nextOffset = (nextOffset + 1) % PORT_COUNT;
-    if (await reserve(port)) ports.push(port);
+  for (let tried = 0; tried < PORT_COUNT; tried += count) {
+    // The range is taken before the first wait, so that concurrent calls do not interleave.
+    const first = nextOffset + count > PORT_COUNT ? 0 : nextOffset;
+    nextOffset = first + count;
+    const ports = Array.from({ length: count }, (_, i) => FIRST_PORT + first + i);
+    if ((await Promise.all(ports.map(reserve))).every(Boolean)) return ports;
   }
-  return ports;
+  throw new TransportError(`cannot find ${count} free ports in a row on 127.0.0.1`);
 }
 
 /**
@@ -59,4 +58,18 @@ async function isFree(port: number): Promise<boolean> {
   }
   await once(server.close(), 'close');
   return true;
+}
+
+/** The addresses of one node, as the setting `nodes` lists them. */
+export type LocalAddress = Record<'peer' | 'client' | 'events' | 'http', string> & { id: number };
+
+export async function freeAddress(id: number): Promise<LocalAddress> {
+  const [peer, client, events, http] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`);
+  return {
+    id,
+    peer: `tcp://${peer}`,
+    client: `tcp://${client}`,
+    events: `tcp://${events}`,
+    http: `http://${http}`,
+  };
 }

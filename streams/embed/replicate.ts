@@ -14,17 +14,17 @@ import {
 import { clientErrorReply, RaftmqError } from '../../lib/client/error.ts';
 import { type AdapterOptions, MachineAdapter } from '../../lib/machine/adapter.ts';
 import { type AnyMachine, checkDefinition, type Machine } from '../../lib/machine/definition.ts';
+import { createOpener } from '../../lib/server/embed/open-machine.ts';
+import { type ReplicateOptions, resolveOptions } from '../../lib/server/embed/options.ts';
+import { enableVersions, findCommonVersion } from '../../lib/server/embed/versions.ts';
+import type { MemberOptions } from '../../lib/server/peers/join.ts';
 import { rateLimited } from '../../lib/util/logger.ts';
-import type { MemberOptions } from '../join.ts';
 import type { RunningNode } from '../run-node.ts';
 import { whenIdle } from './idle.ts';
 import { runWhileLeader } from './leader-work.ts';
 import { observeMembers, observeRole, observeState, observeView } from './observe.ts';
-import { createOpener } from './open-machine.ts';
-import { resolveOptions } from './options.ts';
 import { embedNode, runEmbedded } from './start-node.ts';
-import type { EmbeddedNode, Replica, ReplicateOptions } from './types.ts';
-import { enableVersions, findCommonVersion } from './versions.ts';
+import type { EmbeddedNode, Replica } from './types.ts';
 
 /**
  * Starts a node that replicates `machine`. It resolves once the node is running, without waiting

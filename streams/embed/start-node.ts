@@ -4,15 +4,16 @@ import { firstValueFrom } from 'rxjs';
 import type { Config } from '../../config/schema.ts';
 import type { Client } from '../../lib/client/client.ts';
 import { RaftmqError } from '../../lib/client/error.ts';
-import { nodeCredentials } from '../../lib/server/node-credentials.ts';
+import { removeSelf } from '../../lib/server/embed/leave.ts';
+import { type ReplicateOptions, resolveOptions } from '../../lib/server/embed/options.ts';
+import { throwReworded } from '../../lib/server/embed/wording.ts';
+import type { MemberOptions } from '../../lib/server/peers/join.ts';
+import { nodeCredentials } from '../../lib/server/startup/node-credentials.ts';
 import { readIdentity } from '../../lib/storage/data-dir/data-directory.ts';
 import { StorageError } from '../../lib/util/errors.ts';
-import { type MemberOptions, runMember } from '../join.ts';
+import { runMember } from '../run-member.ts';
 import { internalsOf, type RunningNode } from '../run-node.ts';
-import { removeSelf } from './leave.ts';
-import { resolveOptions } from './options.ts';
-import type { EmbeddedNode, ReplicateOptions } from './types.ts';
-import { throwReworded } from './wording.ts';
+import type { EmbeddedNode } from './types.ts';
 
 /** Stopping waits this long for the replies to the pending calls of the node's client. */
 const STOP_WAIT_MS = 1000;

@@ -1,7 +1,6 @@
 import type { Observable } from 'rxjs';
+import type { Remote } from '../../lib/client/calls/remote-machine.ts';
 import type { Client } from '../../lib/client/client.ts';
-import type { Remote } from '../../lib/client/remote-machine.ts';
-import type { Logger } from '../../lib/util/logger.ts';
 
 /** A node's role, as it currently sees it. */
 export type RoleState = {
@@ -65,29 +64,3 @@ export type Replica<
      */
     whileLeader(work: (leadership: Leadership) => Promise<void> | void): () => void;
   };
-
-/** An address is `HOST:PORT`. Peers use PORT, clients PORT + 1, and events PORT + 2. */
-export type ReplicateOptions = {
-  readonly id: number;
-  /** The data directory. The node keeps its files in a subdirectory named after its ID. */
-  readonly data: string;
-  /** `HOST:PORT` for metrics, health checks and the dashboard. If omitted, there are none. */
-  readonly http?: string | undefined;
-  /** Node settings, by dotted path or as nested sections. */
-  readonly settings?: Readonly<Record<string, unknown>> | undefined;
-  /** If omitted, warnings and errors go to standard error. */
-  readonly logger?: Logger | undefined;
-  /** Cancels the start, which waits for a reachable member when the node joins. */
-  readonly signal?: AbortSignal | undefined;
-} & (
-  | {
-      /** The address of each node that creates the cluster, by ID. */
-      readonly members: Readonly<Record<number, string>>;
-    }
-  | {
-      /** This node's address. */
-      readonly listen: string;
-      /** The addresses of members of the running cluster to join. */
-      readonly join: readonly string[];
-    }
-);

@@ -45,7 +45,7 @@ export class ServiceHost {
   readonly #output$ = new Subject<OutputSummary>();
   readonly #shutdown = new ShutdownSignal();
   readonly #peerStatus = new PeerStatus();
-  readonly #traffic = new SnapshotTransfers();
+  readonly #transfers = new SnapshotTransfers();
   /** Set by `attach`, before any other method is called. */
   #stateMachine!: StateMachine;
   #isWatched = false;
@@ -70,9 +70,9 @@ export class ServiceHost {
   }
 
   readonly #methods: Partial<ServiceMethods> = {
-    output: ({ isWatched, traffic, ...summary }) => {
+    output: ({ isWatched, transfers, ...summary }) => {
       this.#isWatched = isWatched;
-      Object.assign(this.#traffic, traffic ?? new SnapshotTransfers());
+      Object.assign(this.#transfers, transfers ?? new SnapshotTransfers());
       this.#output$.next(deserializeOutput(summary));
     },
     peerMessage: (message) => {
@@ -133,7 +133,7 @@ export class ServiceHost {
       },
       logger: this.logger,
       stateMachine,
-      snapshots: { traffic: this.#traffic },
+      snapshots: { transfers: this.#transfers },
       peerStatus: this.#peerStatus,
       startedAt,
       shutdown: this.#shutdown,

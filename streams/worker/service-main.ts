@@ -6,12 +6,15 @@ import { randomInt } from 'node:crypto';
 import { dirname } from 'node:path';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
-import { guardInstalls } from '../../lib/server/install-guard.ts';
-import { computeLimits } from '../../lib/server/limits.ts';
-import { ServiceMetrics } from '../../lib/server/metrics/requests.ts';
-import { createDatabaseOpener, importStateMachine } from '../../lib/server/open-state-machine.ts';
-import { withNameCheck } from '../../lib/server/reserved-operations.ts';
-import { createNodeSpace } from '../../lib/server/space/node-space.ts';
+import { ServiceMetrics } from '../../lib/server/observability/metrics/requests.ts';
+import { guardInstalls } from '../../lib/server/service/install-guard.ts';
+import { withNameCheck } from '../../lib/server/service/reserved-operations.ts';
+import { createNodeSpace } from '../../lib/server/service/space/node-space.ts';
+import { computeLimits } from '../../lib/server/startup/limits.ts';
+import {
+  createDatabaseOpener,
+  importStateMachine,
+} from '../../lib/server/startup/open-state-machine.ts';
 import {
   EXIT_FLAG,
   type ServeOptions,
@@ -50,7 +53,7 @@ process.on('uncaughtException', (reason) => {
 
 async function serve(options: ServeOptions): Promise<void> {
   const { config, identity, dbPath } = workerOptions;
-  const { endpoints, page, access: sharedAccess } = options;
+  const { endpoints, dashboardAuth, access: sharedAccess } = options;
   const limits = computeLimits(config);
   const self = { id: identity.node, ...endpoints, listenHost: config.listen.host };
   const access = sharedAccess
@@ -75,7 +78,7 @@ async function serve(options: ServeOptions): Promise<void> {
       : undefined,
     serviceMetrics,
     accessMetrics: access?.counts,
-    page,
+    dashboardAuth,
     version: version(),
     firstInternalId: randomInt(1, 2 ** 47),
   };

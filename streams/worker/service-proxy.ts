@@ -178,12 +178,12 @@ export class ServiceProxy implements RecoverableStateMachine {
     const isWatched =
       network.hasSubscriberUnder(KEY_TOPIC_PREFIX) ||
       network.hasSubscriberUnder(BATCH_TOPIC_PREFIX);
-    const { traffic = null } = snapshots ?? {};
-    const hasTransfers = traffic?.incoming || traffic?.outgoing.size;
+    const { transfers = null } = snapshots ?? {};
+    const hasTransfers = transfers?.incoming || transfers?.outgoing.size;
     const payload = {
       ...serializeOutput(summary),
       isWatched,
-      traffic: hasTransfers ? traffic : null,
+      transfers: hasTransfers ? transfers : null,
     };
     return { name: 'output', payload };
   }

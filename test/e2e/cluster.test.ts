@@ -4,10 +4,11 @@ import { readdir } from 'node:fs/promises';
 import test from 'ava';
 import { dump } from '../../bench/write-tracker.ts';
 import type { Change } from '../../lib/client/client.ts';
-import { formatMetrics } from '../../lib/server/http/routes.ts';
+import { formatMetrics } from '../../lib/server/observability/http/routes.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
+import { command } from '../integration/cli/command.ts';
 import { fileContext } from '../support/file-context.ts';
-import { command } from '../unit/cli/command.ts';
+import { testIf } from '../support/prerequisite.ts';
 import { retryUntilDone, testCluster } from './cluster.ts';
 
 /** A timeout that only a hang exceeds. */
@@ -54,7 +55,9 @@ test.serial(
   },
 );
 
-test.serial(
+testIf(process.platform === 'linux' && promtool(['--version']) !== null, 'Linux and promtool', {
+  isSerial: true,
+})(
   'the Grafana dashboard and alerts use only exported metrics, and promtool accepts them',
   async (t) => {
     const cluster = (await started).ensureRunning();
@@ -62,8 +65,6 @@ test.serial(
     const metrics = await Promise.all(
       cluster.ids.map(async (id) => (await fetch(`${cluster.address(id).http}/metrics`)).text()),
     );
-    if (process.platform !== 'linux')
-      return t.log('skipped: some metrics are exported only on Linux');
     // Add the metrics that only nodes with authentication export.
     const all = [...metrics, await formatMetrics(new AuthMetrics().metrics)].join('\n');
     for (const file of [
@@ -74,11 +75,10 @@ test.serial(
       t.deepEqual(findUnknownMetrics(file, all), [], file);
     }
     const linted = metrics.map((text) => promtool(['check', 'metrics'], text));
-    if (linted.includes(null)) return t.log('partly skipped: promtool is not installed');
     // This metric breaks a naming rule, but its name is kept for compatibility.
     for (const found of linted) t.regex(`${found}`, /^raftmq_uptime_milliseconds .*\n$/);
     t.regex(`${promtool(['check', 'rules', 'monitoring/alerts.yaml'])}`, /SUCCESS/);
-    const tested = promtool(['test', 'rules', 'test/unit/monitoring/alerts.test.yaml']);
+    const tested = promtool(['test', 'rules', 'test/integration/monitoring/alerts.test.yaml']);
     t.regex(`${tested}`, /SUCCESS/, `${tested}`);
   },
 );

@@ -7,8 +7,9 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
-import { type Client, type ClientOptions, connect, RaftmqError } from '../../lib/client/client.ts';
-import { freePorts } from '../../lib/util/free-ports.ts';
+import { type Client, type ClientOptions, connect } from '../../lib/client/client.ts';
+import { type LocalAddress as Address, freeAddress } from '../../lib/util/free-ports.ts';
+import { until } from '../support/wait.ts';
 import { EventWaiter } from './events.ts';
 
 const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));
@@ -17,8 +18,6 @@ const HOST = '127.0.0.1';
 const START_MS = 60_000;
 const EXIT_MS = 60_000;
 const CATCH_UP_MS = 60_000;
-
-type Address = { id: number; peer: string; client: string; events: string; http: string };
 
 /** Nodes alternate between the runtimes, because behavior must not depend on the runtime. */
 const RUNTIMES: readonly Config['runtime'][] = ['threaded', 'async'];
@@ -89,7 +88,8 @@ export class TestCluster {
   }: ClusterOptions): Promise<TestCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'raftmq-e2e-'));
     const addresses: Address[] = [];
-    for (let id = 1; id <= nodes + reserve; id++) addresses.push(await freeAddress(id, proxyHost));
+    for (let id = 1; id <= nodes + reserve; id++)
+      addresses.push(behindProxy(await freeAddress(id), proxyHost));
     const config = {
       cluster: 'e2e',
       data: join(directory, 'data'),
@@ -314,19 +314,13 @@ function untilRunning(child: ChildProcess): Promise<unknown> {
   });
 }
 
-/** Reserves four ports in a row, because an embedded node derives its ports from the first one. */
-async function freeAddress(id: number, proxyHost = HOST): Promise<Address> {
-  for (;;) {
-    const [port = 0, ...others] = await freePorts(4);
-    if (others.some((other, i) => other !== port + i + 1)) continue;
-    return {
-      id,
-      peer: `tcp://${proxyHost}:${port}`,
-      client: `tcp://${HOST}:${port + 1}`,
-      events: `tcp://${proxyHost}:${port + 2}`,
-      http: `http://${HOST}:${port + 3}`,
-    };
-  }
+function behindProxy(address: Address, proxyHost = HOST): Address {
+  const { peer, events } = address;
+  return {
+    ...address,
+    peer: peer.replace(HOST, proxyHost),
+    events: events.replace(HOST, proxyHost),
+  };
 }
 
 /** Starts a cluster that is closed when the test or test file finishes. */
@@ -343,15 +337,10 @@ export async function testCluster(
  * Retries an idempotent `write` until it is acknowledged. Use it around leader changes, when the
  * outcome of a write may be unknown.
  */
-export async function retryUntilDone<T>(write: () => Promise<T>): Promise<T> {
-  const timeoutMs = performance.now() + START_MS;
-  for (;;) {
-    try {
-      return await write();
-    } catch (reason) {
-      if (!(reason instanceof RaftmqError) || performance.now() > timeoutMs) throw reason;
-    }
-  }
+export function retryUntilDone<T>(write: () => Promise<T>): Promise<T> {
+  return until('a write', async () => ({ result: await write() }), Boolean).then(
+    ({ result }) => result,
+  );
 }
 
 /** Waits for the process to exit. Returns its exit code, or null if a signal killed it. */

@@ -1,41 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { type Client, type MembersResult, RaftmqError } from '../../lib/client/client.ts';
+import { until } from '../support/wait.ts';
 import { retryUntilDone } from './cluster.ts';
-
-/** A timeout that only a hang exceeds. */
-const TIMEOUT_MS = 40_000;
-const POLL_INTERVAL_MS = 20;
-
-/**
- * Repeats a request until its reply satisfies `predicate`. Failed requests are retried.
- *
- * @param description Completes the error message "timed out waiting for …".
- */
-export async function until<T>(
-  description: string,
-  request: () => Promise<T>,
-  predicate: (reply: T) => boolean,
-  timeoutMs = TIMEOUT_MS,
-): Promise<T> {
-  const deadlineMs = performance.now() + timeoutMs;
-  for (;;) {
-    const reply = await orNull(request());
-    if (reply !== null && predicate(reply)) return reply;
-    if (performance.now() > deadlineMs)
-      throw new Error(`timed out waiting for ${description}; last reply: ${JSON.stringify(reply)}`);
-    await pause(POLL_INTERVAL_MS);
-  }
-}
-
-/** Resolves to null instead of rejecting with a `RaftmqError`. */
-export async function orNull<T>(request: Promise<T>): Promise<T | null> {
-  try {
-    return await request;
-  } catch (reason) {
-    if (!(reason instanceof RaftmqError)) throw reason;
-    return null;
-  }
-}
 
 function untilMembers(
   client: Client,

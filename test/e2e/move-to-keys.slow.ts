@@ -1,6 +1,5 @@
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import test from 'ava';
 import { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
@@ -16,6 +15,7 @@ import type { Client } from '../../lib/client/client.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
+import { eventually } from '../support/wait.ts';
 
 /** A longer gap between acknowledged writes means that the cluster was unavailable. */
 const GAP_MS_MAX = 10_000;
@@ -39,7 +39,7 @@ test('a cluster under load enables authentication and rotates its key with rolli
   /** Waits until the node has applied `rev`. */
   const waitForRev = async (node: NodeAddress, rev: number): Promise<void> => {
     await using client = connect([node]);
-    while (!(await client.get('any', { read: 'stale', atLeast: rev }).catch(() => null)));
+    await eventually(() => client.get('any', { read: 'stale', atLeast: rev }));
   };
   const restart = async (plain: Config['access']['plain']): Promise<void> => {
     for (const node of nodes) {
@@ -61,7 +61,7 @@ test('a cluster under load enables authentication and rotates its key with rolli
 
   const first = readSecretFile(join(keys, 'cluster.key_secret'));
   const waitForAllToLog = async (event: RegExp): Promise<void> => {
-    while (logLines.filter((line) => event.test(line)).length < nodes.length) await pause(20);
+    await eventually(() => logLines.filter((line) => event.test(line)).length >= nodes.length);
     logLines.length = 0;
   };
   logLines.length = 0;

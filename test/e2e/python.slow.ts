@@ -3,11 +3,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import { addClient, createClusterKeys } from '../../lib/auth/edit-keys.ts';
+import { startProcess } from '../integration/cli/process.ts';
+import { type FakeNode, fakeCluster, fakeErrorReply } from '../integration/client/fake-node.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
 import { testIf } from '../support/prerequisite.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
-import { startProcess } from '../unit/cli/process.ts';
-import { type FakeNode, fakeCluster, fakeErrorReply } from '../unit/client/fake-node.ts';
+import { eventually } from '../support/wait.ts';
 
 /** The system interpreter, which is the one that Debian's Python packages are installed for. */
 const PYTHON = '/usr/bin/python3';
@@ -174,7 +175,7 @@ python(
     const waiting = run('lock');
     const countWaiters = async (): Promise<number> =>
       (await client.prefix('locks/')).entries.length;
-    while ((await countWaiters()) < 2);
+    await eventually(async () => (await countWaiters()) >= 2);
     await client.put('settings/last', 'written while it waits');
     await lock.release();
     const [, fence = ''] = /^writing page 3 with fence (\d+)$/m.exec(await waiting) ?? [];
@@ -189,7 +190,7 @@ python(
     const cluster = await startInProcessCluster(t, 1);
     const client = cluster.client();
     // The checks use reverse ranges.
-    while (((await client.status()).clusterVersion ?? 0) < 4) await client.get('a');
+    await eventually(async () => ((await client.status()).clusterVersion ?? 0) >= 4);
     const endpoints = cluster.config.nodes[0]?.client;
     const env = { ...process.env, RAFTMQ_ENDPOINTS: endpoints, PYTHONPATH: 'examples/python' };
     const argv = ['-B', 'test/e2e/python-checks.py'];

@@ -2,8 +2,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { freePorts } from '../../lib/util/free-ports.ts';
+import { startProcess } from '../integration/cli/process.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
-import { startProcess } from '../unit/cli/process.ts';
 
 test('the README quick start works: npm start, events, piped commands and Ctrl-C', async (t) => {
   const directory = temporaryDirectory(t);

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import test from 'ava';
 import { dump } from '../../bench/write-tracker.ts';
 import { type Client, RaftmqError } from '../../lib/client/client.ts';
+import { command } from '../integration/cli/command.ts';
 import { fileContext } from '../support/file-context.ts';
 import { fingerprint } from '../support/fingerprint.ts';
-import { command } from '../unit/cli/command.ts';
 import { testCluster } from './cluster.ts';
 import { untilVoters } from './members.ts';
 

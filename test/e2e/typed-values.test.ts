@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import type { Client } from '../../lib/client/client.ts';
 import { Raw } from '../../lib/protocol/msgpack/raw.ts';
-import { command } from '../unit/cli/command.ts';
+import { command } from '../integration/cli/command.ts';
 import { TestCluster } from './cluster.ts';
 
 let cluster: TestCluster;

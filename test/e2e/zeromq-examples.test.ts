@@ -3,7 +3,8 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { Raw } from '../../lib/protocol/msgpack/raw.ts';
-import { startProcess } from '../unit/cli/process.ts';
+import { startProcess } from '../integration/cli/process.ts';
+import { eventually } from '../support/wait.ts';
 import { retryUntilDone, testCluster } from './cluster.ts';
 
 function runExample(t: ExecutionContext, name: string, ...argv: readonly string[]) {
@@ -40,7 +41,10 @@ test('the dealer and subscriber examples work against a node and report when it 
   ).finally(() => {
     isSubscribed = true;
   });
-  while (!isSubscribed) await Promise.race([subscribed, write().then(() => setTimeout(50))]);
+  await eventually(async () => {
+    await Promise.race([subscribed, write().then(() => setTimeout(50))]);
+    return isSubscribed;
+  });
   await subscribed;
 
   const mixed = await runExample(t, 'dealer', requests).finish(COMMANDS.join('\n'));

@@ -1,6 +1,6 @@
 import type { Reply } from '../../lib/protocol/client/request.ts';
 import type { Entry } from '../../lib/raft/log/entry.ts';
-import type { OpenStateMachine } from '../../lib/server/open-state-machine.ts';
+import type { OpenStateMachine } from '../../lib/server/startup/open-state-machine.ts';
 import type { Applied, StateMachine } from '../../lib/storage/state-machine.ts';
 
 /** A custom state machine for tests: `add` increments a counter, and `sum` reads it. */

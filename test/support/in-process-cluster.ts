@@ -1,5 +1,5 @@
 import { type Client, type ClientOptions, connect } from '../../lib/client/client.ts';
-import { freePorts } from '../../lib/util/free-ports.ts';
+import { freeAddress } from '../../lib/util/free-ports.ts';
 import {
   type Config,
   createConfig,
@@ -54,14 +54,11 @@ export async function startInProcessCluster(
   nodeCount: number,
   historyRevs = 100_000,
 ): Promise<InProcessCluster> {
-  const ports = await freePorts(nodeCount * 3);
-  const endpointAt = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
-  const nodes = Array.from({ length: nodeCount }, (_, i) => ({
-    id: i + 1,
-    peer: endpointAt(3 * i),
-    client: endpointAt(3 * i + 1),
-    events: endpointAt(3 * i + 2),
-  }));
+  const nodes = [];
+  for (let id = 1; id <= nodeCount; id += 1) {
+    const { http: _, ...address } = await freeAddress(id);
+    nodes.push(address);
+  }
   const data = temporaryDirectory(t);
   const cluster = new InProcessCluster(
     createConfig({ ...SLOW_ELECTIONS, data, nodes, 'db.historyRevs': historyRevs }),

@@ -1,6 +1,6 @@
 import type { Request } from '../../lib/protocol/client/request.ts';
 import { readString } from '../../lib/protocol/msgpack/scan.ts';
-import type { OpenStateMachine } from '../../lib/server/open-state-machine.ts';
+import type { OpenStateMachine } from '../../lib/server/startup/open-state-machine.ts';
 import type { StateMachine } from '../../lib/storage/state-machine.ts';
 import { StorageError } from '../../lib/util/errors.ts';
 import { createMemoryStateMachine } from '../unit/kv/state-machine-fixture.ts';

@@ -1,9 +1,9 @@
 import type { Config } from '../../../config/schema.ts';
 import { RaftmqError } from '../../client/client.ts';
+import { diagnoseEndpoint } from '../../client/cluster/probe.ts';
 import type { Status } from '../../client/operations.ts';
-import { diagnoseEndpoint } from '../../client/probe.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
-import { computeDatabaseLimits } from '../../server/limits.ts';
+import { computeDatabaseLimits } from '../../server/startup/limits.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import type { Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';

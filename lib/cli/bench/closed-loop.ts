@@ -1,4 +1,4 @@
-import { build, type Histogram } from 'hdr-histogram-js';
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import type { BenchRequest, OnComplete, Target } from './target.ts';
 import type { OperationSource } from './workload.ts';
 
@@ -15,7 +15,7 @@ const IDLE = -1;
  */
 export class ClosedLoop {
   /** Latencies in µs of the requests that succeeded while `isMeasuring` was set. */
-  readonly latencies: Histogram = build({ highestTrackableValue: MAX_LATENCY_MICROS });
+  readonly latencies: RecordableHistogram = createHistogram({ highest: MAX_LATENCY_MICROS });
   /** Failure counts by error code for the whole run, including the warm-up. */
   readonly failures = new Map<string, number>();
   /** Resolves when the operation source is exhausted and no request is in flight. */
@@ -59,7 +59,7 @@ export class ClosedLoop {
     }
     if (this.isMeasuring) {
       const micros = (performance.now() - (this.#sentAt[slot] as number)) * MICROS_PER_MS;
-      this.latencies.recordValue(Math.min(MAX_LATENCY_MICROS, Math.max(1, Math.round(micros))));
+      this.latencies.record(Math.min(MAX_LATENCY_MICROS, Math.max(1, Math.round(micros))));
     }
     if (this.#readySlots.push(slot) === 1) {
       setImmediate(() => this.#send(this.#readySlots.splice(0)));

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { NodeAddress } from '../../../config/values.ts';
 import { type Client, connect } from '../../client/client.ts';
-import { freePorts } from '../../util/free-ports.ts';
+import { freeAddress } from '../../util/free-ports.ts';
 import { toArgv } from '../arguments.ts';
 import { type NodeProcess, spawnNode } from '../processes.ts';
 import { BenchError } from './errors.ts';
@@ -68,10 +68,8 @@ export class RaftmqCluster implements BenchCluster {
   static async start(options: RaftmqClusterOptions): Promise<RaftmqCluster> {
     const addresses: NodeAddress[] = [];
     for (let id = 1; id <= options.nodes; id++) {
-      const ports = await freePorts(4);
-      const [peer = '', client = '', events = ''] = ports.map((port) => `tcp://127.0.0.1:${port}`);
-      const http = options.hasHttp && { http: `http://127.0.0.1:${ports[3]}` };
-      addresses.push({ id, peer, client, events, ...http });
+      const { http, ...address } = await freeAddress(id);
+      addresses.push(options.hasHttp ? { ...address, http } : address);
     }
     const cluster = new RaftmqCluster(addresses, options);
     for (const { id } of addresses) cluster.startNode(id);

@@ -44,9 +44,7 @@ async function runJob(job: DriverJob): Promise<DriverReport> {
   target.close();
 
   const { latencies } = loop;
-  // The histogram returns the upper bound of a bucket, which can exceed the largest sample.
-  const percentileMs = (percentile: number): number =>
-    Math.min(latencies.getValueAtPercentile(percentile), latencies.maxValue) / 1000;
+  const percentileMs = (percentile: number): number => latencies.percentile(percentile) / 1000;
   const stats = {
     p50_ms: percentileMs(50),
     p99_ms: percentileMs(99),
@@ -55,7 +53,7 @@ async function runJob(job: DriverJob): Promise<DriverReport> {
     failures: Object.fromEntries(loop.failures),
     driver_cpu: round3((user + system) / 1000 / elapsedMs),
   };
-  return { operations: latencies.totalCount, elapsedMs, stats, cpuMicros };
+  return { operations: latencies.count, elapsedMs, stats, cpuMicros };
 }
 
 function sendAndExit(message: DriverMessage): void {

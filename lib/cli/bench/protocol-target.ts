@@ -1,6 +1,6 @@
 import { Dealer } from 'zeromq';
-import { ClientAuth } from '../../client/auth.ts';
-import { BATCH_MAX } from '../../client/connection.ts';
+import { ClientAuth } from '../../client/cluster/auth.ts';
+import { BATCH_MAX } from '../../client/cluster/connection.ts';
 import { packFrames } from '../../protocol/client/multi-request.ts';
 import {
   decodeReplies,

@@ -1,4 +1,4 @@
-import { ClientAuth } from '../../client/auth.ts';
+import { ClientAuth } from '../../client/cluster/auth.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';

@@ -4,11 +4,11 @@ import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import { isHttpAddress } from '../../../config/values.ts';
-import type { MemberOptions } from '../../../streams/join.ts';
 import type { RunningNode } from '../../../streams/run-node.ts';
 import { checkEndpoints } from '../../client/options.ts';
 import { NODE_MAX } from '../../protocol/codec.ts';
 import type { Endpoints } from '../../server/context.ts';
+import type { MemberOptions } from '../../server/peers/join.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
@@ -50,7 +50,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     tuneGarbageCollector();
     preloadRxjsBundle();
     // The node's modules are slow to load, so import them only after the arguments are validated.
-    const { runMember } = await import('../../../streams/join.ts');
+    const { runMember } = await import('../../../streams/run-member.ts');
     const starting = new AbortController();
     const { signal } = starting;
     void signals.stopRequested.then(() => starting.abort());

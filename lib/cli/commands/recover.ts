@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { computeDatabaseLimits } from '../../server/limits.ts';
+import { computeDatabaseLimits } from '../../server/startup/limits.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import { checkRecoverable, forceNewCluster } from '../../tools/backup/force-new-cluster.ts';
 import { inspectStoppedNode, type StoppedNode } from '../../tools/backup/stopped-node.ts';

@@ -1,6 +1,6 @@
 import { abortable, interruptible, onAbort } from '../abort.ts';
+import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../calls/validate.ts';
 import { clientError, type RequestOptions } from '../request.ts';
-import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../validate.ts';
 import { type Candidate, CandidateList } from './candidate-list.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';

@@ -1,14 +1,14 @@
 import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { onAbort } from '../abort.ts';
-import { Deadline } from '../deadline.ts';
-import { clientError, type RequestOptions } from '../request.ts';
+import { Deadline } from '../calls/deadline.ts';
 import {
   checkArgument,
   checkCall,
   checkOptions,
   encodeValue,
   REQUEST_OPTIONS,
-} from '../validate.ts';
+} from '../calls/validate.ts';
+import { clientError, type RequestOptions } from '../request.ts';
 import { waitForCleanup } from './clock.ts';
 import { KeepAliveLease } from './keep-alive-lease.ts';
 import type { QueueContext } from './queue-client.ts';

@@ -1,10 +1,10 @@
 import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { abortable, interruptible, onAbort } from '../abort.ts';
+import { checkArgument, checkOptions } from '../calls/validate.ts';
 import { RaftmqError } from '../error.ts';
 import type { ItemStream } from '../item-stream.ts';
 import type { WatchOptions } from '../options.ts';
 import { clientError } from '../request.ts';
-import { checkArgument, checkOptions } from '../validate.ts';
 import type { AnyItem } from '../watch/items.ts';
 import type { Watch } from '../watch/watch.ts';
 

@@ -2,7 +2,7 @@ import { RaftmqError } from '../error.ts';
 import type { Change } from '../operations.ts';
 import type { WatchOptions } from '../options.ts';
 import type { Arguments, RequestOptions, Result } from '../request.ts';
-import { backoffMs } from '../retry.ts';
+import { backoffMs } from '../requests/retry.ts';
 import { type RecipeClock, sleep } from './clock.ts';
 import type { LeaseClient } from './keep-alive-lease.ts';
 

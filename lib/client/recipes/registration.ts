@@ -1,5 +1,5 @@
 import type { Raw } from '../../protocol/msgpack/raw.ts';
-import type { Deadline } from '../deadline.ts';
+import type { Deadline } from '../calls/deadline.ts';
 import { RaftmqError } from '../error.ts';
 import type { GetResult, MissingKeyResult, PutResult } from '../operations.ts';
 import { clientError, type RequestOptions } from '../request.ts';

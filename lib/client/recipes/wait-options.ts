@@ -1,7 +1,7 @@
 import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { onAbort } from '../abort.ts';
+import { checkArgument, checkOptions } from '../calls/validate.ts';
 import { clientError } from '../request.ts';
-import { checkArgument, checkOptions } from '../validate.ts';
 import { type RecipeClock, TIMER_MS_MAX } from './clock.ts';
 
 export type WaitOptions = {

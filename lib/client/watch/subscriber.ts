@@ -8,9 +8,9 @@ import {
   progressTopic,
 } from '../../protocol/events.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
-import type { ClientAuth } from '../auth.ts';
-import { EventSource } from '../event-source.ts';
+import type { ClientAuth } from '../cluster/auth.ts';
 import { warn } from '../warning.ts';
+import { EventSource } from './event-source.ts';
 import { extractPrefixRanges, type PrefixRange } from './revision-range.ts';
 import { DEFAULT_FEED, type FeedStatus } from './watch-state.ts';
 

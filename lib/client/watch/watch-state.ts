@@ -3,8 +3,8 @@ import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import type { Change, ChangesResult, RangeResult } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
 import type { Arguments } from '../request.ts';
-import { estimateChangeBytes } from './estimate-bytes.ts';
 import type { AnyItem } from './items.ts';
+import { estimateChangeBytes } from './items.ts';
 import { extractEntryEnds, type RevisionRange } from './revision-range.ts';
 import { ChangeSequencer, RANGE_OVERHEAD_BYTES } from './sequence.ts';
 

@@ -1,5 +1,5 @@
 import { onAbort } from '../abort.ts';
-import type { ClientAuth } from '../auth.ts';
+import type { ClientAuth } from '../cluster/auth.ts';
 import { RaftmqError } from '../error.ts';
 import type { Change, MembersResult } from '../operations.ts';
 import { type ClientSettings, resolveWatchOptions, type WatchOptions } from '../options.ts';

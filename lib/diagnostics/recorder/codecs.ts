@@ -57,33 +57,33 @@ export function encodeState(state: SavedState, format: number): readonly unknown
   return fields;
 }
 
-const LEADER = is.record<Omit<Leader, 'name'>>({
+const LEADER = is.struct<Omit<Leader, 'name'>>({
   round: is.number,
   nextHeartbeatAt: is.number,
   lastHeartbeatAt: is.since(6, is.number, Number.NEGATIVE_INFINITY),
   announcedCommit: is.number,
   uncommittedBytes: is.number,
-  reads: is.record({
+  reads: is.struct({
     // Before format 4, the leader's own clock was stored here.
     waiting: is.afterRemovedField(4, is.number, is.list(is.number)),
     inflight: is.orNull(
-      is.record({ round: is.number, index: is.number, requestIds: is.list(is.number) }),
+      is.struct({ round: is.number, index: is.number, requestIds: is.list(is.number) }),
     ),
     broadcastAt: is.since(6, is.number, Number.POSITIVE_INFINITY),
     fastQuorum: is.since<readonly NodeId[]>(6, is.list(is.number), []),
   }),
   sentTimeoutNow: is.boolean,
-  lease: is.record({
+  lease: is.struct({
     electedAt: is.number,
     confirmedAt: is.number,
-    unconfirmed: is.list(is.record({ round: is.number, sentAt: is.number })),
+    unconfirmed: is.list(is.struct({ round: is.number, sentAt: is.number })),
     confirmedRound: sinceFormat8(is.number, 0),
     firstRound: sinceFormat8(is.number, 0),
     lastReadAt: sinceFormat8(is.number, Number.NEGATIVE_INFINITY),
   }),
   progress: is.map(
     is.number,
-    is.record({
+    is.struct({
       mode: is.oneOf('probe', 'replicate', 'snapshot'),
       match: is.number,
       next: is.number,
@@ -100,15 +100,15 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
       ackedIndex: is.since(4, is.number, 0),
       ackedAtRound: is.since(4, is.number, 0),
       regressedSince: is.since(4, is.number, Number.POSITIVE_INFINITY),
-      inflight: is.list(is.record({ last: is.number, bytes: is.number })),
+      inflight: is.list(is.struct({ last: is.number, bytes: is.number })),
       deliveredAt: sinceFormat8(is.number, 0),
       bytesInTransit: sinceFormat8(is.number, 0),
       hasSendFailed: sinceFormat8(is.boolean, false),
     }),
   ),
-  change: is.orNull(is.record({ requestId: is.number, index: is.number })),
+  change: is.orNull(is.struct({ requestId: is.number, index: is.number })),
   catchUps: is.list(
-    is.record({
+    is.struct({
       id: is.number,
       round: is.number,
       match: is.number,
@@ -117,16 +117,16 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
     }),
   ),
   departing: is.map(is.number, is.millisOrNull),
-  linkCheck: sinceFormat8(is.record({ round: is.number, sentAt: is.number }), {
+  linkCheck: sinceFormat8(is.struct({ round: is.number, sentAt: is.number }), {
     round: 0,
     sentAt: 0,
   }),
 });
 
-const FAILOVER = is.record<FailoverState>({
+const FAILOVER = is.struct<FailoverState>({
   connected: is.list(is.number),
   leaseGrantedAt: is.number,
-  lostLink: is.orNull(is.record({ leader: is.number, term: is.number, at: is.number })),
+  lostLink: is.orNull(is.struct({ leader: is.number, term: is.number, at: is.number })),
   isLeaderSuspected: is.boolean,
   campaignAt: is.number,
   suspendedUntil: is.number,
@@ -142,15 +142,15 @@ const LAST_SETTING: is.Codec<number> = {
   },
 };
 
-const CANDIDATE = is.record({ votes: is.map(is.number, is.boolean) });
+const CANDIDATE = is.struct({ votes: is.map(is.number, is.boolean) });
 
 /**
  * Codec for the Raft state. Add a new field at the end of its record, but before any `is.trailing`
  * field. A new field needs a new recording format (segment.ts) and a wrapper like `sinceFormat8`.
  */
-export const STATE = is.record<SavedState>({
+export const STATE = is.struct<SavedState>({
   id: is.number,
-  settings: is.record({
+  settings: is.struct({
     heartbeatMs: is.number,
     electionMsMin: is.number,
     electionMsMax: is.number,
@@ -163,11 +163,11 @@ export const STATE = is.record<SavedState>({
     uncommittedBytesMax: is.number,
     keepEntries: LAST_SETTING,
   }),
-  configurations: is.list(is.record({ index: is.number, configuration: CONFIGURATION })),
+  configurations: is.list(is.struct({ index: is.number, configuration: CONFIGURATION })),
   wasMember: is.boolean,
   now: is.number,
   random: is.number,
-  hard: is.record({ term: is.number, vote: is.nodeOrNull }),
+  hard: is.struct({ term: is.number, vote: is.nodeOrNull }),
   commit: is.number,
   applyingIndex: is.number,
   electionDeadline: is.number,
@@ -176,7 +176,7 @@ export const STATE = is.record<SavedState>({
   leaderCommit: is.since(4, is.entryId, ORIGIN),
   snapshot: is.orNull(SNAPSHOT),
   transfer: is.orNull(
-    is.record({
+    is.struct({
       to: is.nodeOrNull,
       term: is.number,
       deadline: is.number,
@@ -185,16 +185,16 @@ export const STATE = is.record<SavedState>({
       requestIds: is.list(is.number),
     }),
   ),
-  log: is.record({
+  log: is.struct({
     base: is.entryId,
     last: is.entryId,
     persisted: is.number,
     epoch: is.number,
-    terms: is.list(is.record({ term: is.number, first: is.number })),
+    terms: is.list(is.struct({ term: is.number, first: is.number })),
     tail: ENTRIES,
   }),
   role: is.variant<RaftRole, 'name'>('name', {
-    follower: is.record({ leader: is.nodeOrNull, lastContactAt: is.number }),
+    follower: is.struct({ leader: is.nodeOrNull, lastContactAt: is.number }),
     precandidate: CANDIDATE,
     candidate: CANDIDATE,
     leader: LEADER,
@@ -302,7 +302,7 @@ const MESSAGE = is.variant<Message, 'kind'>(
 
 /** Most inputs are messages, so their encoder is written by hand to skip the generic field loop. */
 const RECEIVED: is.Codec<Omit<Input<'Received'>, 'kind'>> = {
-  ...is.record({ from: is.number, message: MESSAGE }),
+  ...is.struct({ from: is.number, message: MESSAGE }),
   encode(fields, { from, message }) {
     fields.push(from);
     MESSAGE.encode(fields, message);
@@ -311,23 +311,23 @@ const RECEIVED: is.Codec<Omit<Input<'Received'>, 'kind'>> = {
 
 /** The position of each kind is its stored tag. Add new kinds at the end. */
 const INPUT = is.variant<Input, 'kind'>('kind', {
-  Tick: is.record({}),
+  Tick: is.struct({}),
   Received: RECEIVED,
-  Proposed: is.record({ proposals: PROPOSALS }),
-  ReadIndexRequested: is.record({ byLease: is.ifTrue, requestIds: REQUEST_IDS }),
-  LogPersisted: is.record({ term: is.number, last: is.number, epoch: is.number }),
-  EntriesLoaded: is.record({ to: is.number, entries: ENTRIES }),
-  Unreachable: is.record({ peer: is.number }),
-  TransferRequested: is.record({ requestId: is.number, to: is.nodeOrNull }),
-  ReconfigureRequested: is.record({ requestId: is.number, changes: CHANGES }),
-  SnapshotCreated: is.record({ snapshot: SNAPSHOT, retentionIndex: is.trailing(is.number) }),
-  SnapshotReceived: is.record({ snapshot: SNAPSHOT }),
-  SnapshotSendFinished: is.record({
+  Proposed: is.struct({ proposals: PROPOSALS }),
+  ReadIndexRequested: is.struct({ byLease: is.ifTrue, requestIds: REQUEST_IDS }),
+  LogPersisted: is.struct({ term: is.number, last: is.number, epoch: is.number }),
+  EntriesLoaded: is.struct({ to: is.number, entries: ENTRIES }),
+  Unreachable: is.struct({ peer: is.number }),
+  TransferRequested: is.struct({ requestId: is.number, to: is.nodeOrNull }),
+  ReconfigureRequested: is.struct({ requestId: is.number, changes: CHANGES }),
+  SnapshotCreated: is.struct({ snapshot: SNAPSHOT, retentionIndex: is.trailing(is.number) }),
+  SnapshotReceived: is.struct({ snapshot: SNAPSHOT }),
+  SnapshotSendFinished: is.struct({
     to: is.number,
     term: is.number,
     index: is.number,
     ok: is.boolean,
   }),
-  ExpiryDue: is.record<{ skipMs?: number }>({ skipMs: is.trailing(is.safeUint) }),
-  LinkChanged: is.record({ peer: is.number, up: is.boolean }),
+  ExpiryDue: is.struct<{ skipMs?: number }>({ skipMs: is.trailing(is.safeUint) }),
+  LinkChanged: is.struct({ peer: is.number, up: is.boolean }),
 });

@@ -4,28 +4,34 @@
  * rules, so the state and the inputs are adjusted before each turn.
  */
 import type { Input, Turn } from '../../raft/input.ts';
+import { recordHeartbeatSent } from '../../raft/leader-lease.ts';
 import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Output } from '../../raft/output.ts';
-import type { Leader, RaftState } from '../../raft/state/state.ts';
+import { durableCommitIndex, type Leader, type RaftState } from '../../raft/state/state.ts';
 import { step } from '../../raft/step.ts';
 
 export function stepOlder(state: RaftState, recorded: Turn, format: number): Output {
-  const { role, hard } = state;
+  const { role } = state;
   const turn = format < 8 ? assumeOldestVersion(state, recorded) : recorded;
   if (role.name === 'leader') {
-    acceptLaterRounds(role, hard.term, turn);
+    acceptLaterRounds(state, role, turn);
     if (format < 8) assumeWorkingLinks(role, turn);
   }
   return format < 4 ? stepFormat3(state, turn) : step(state, turn);
 }
 
-/** Earlier releases sent more heartbeats than this one does, and followers replied to them. */
-function acceptLaterRounds(leader: Leader, term: number, { inputs }: Turn): void {
+/**
+ * Earlier releases sent more heartbeats than this one does, and followers replied to them. Treating
+ * such a round as sent keeps the later rounds in step with the recorded replies.
+ */
+function acceptLaterRounds(state: RaftState, leader: Leader, { inputs }: Turn): void {
   for (const input of inputs) {
     const message = input.kind === 'Received' ? input.message : null;
-    if (message?.kind === 'HeartbeatReply' && message.term === term) {
-      leader.round = Math.max(leader.round, message.round);
-    }
+    if (message?.kind !== 'HeartbeatReply' || message.term !== state.hard.term) continue;
+    if (message.round <= leader.round) continue;
+    leader.round = message.round;
+    leader.announcedCommit = durableCommitIndex(state);
+    recordHeartbeatSent(state, leader);
   }
 }
 

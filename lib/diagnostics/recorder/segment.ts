@@ -133,7 +133,7 @@ export function decodeStart(
 }
 
 const TEXT = is.string(1 << 16);
-const START = is.record<SegmentStart>({
+const START = is.struct<SegmentStart>({
   cluster: TEXT,
   node: is.number,
   incarnation: is.number,

@@ -58,9 +58,9 @@ export class CountedTable implements Table {
     this.#table.put(key, value);
   }
 
-  revise(key: ByteSlice, length: number, update: RowUpdate): void {
+  updateInPlace(key: ByteSlice, length: number, update: RowUpdate): void {
     this.#bytes += this.#sizeOf(key, length) - this.rowBytes(key.view);
-    this.#table.revise(key, length, update);
+    this.#table.updateInPlace(key, length, update);
   }
 
   remove(key: Uint8Array): void {
@@ -76,8 +76,8 @@ export class CountedTable implements Table {
     return this.#table.peek(key);
   }
 
-  expect(hashes: Int32Array): void {
-    this.#table.expect?.(hashes);
+  prefetch(hashes: Int32Array): void {
+    this.#table.prefetch?.(hashes);
   }
 
   rows(...bounds: RangeBounds): Iterable<Row> {

@@ -161,7 +161,7 @@ export class Memtable {
     previous: Buffer | null | undefined,
   ): number {
     const row = this.#reserve(key, length);
-    update.revise(previous, 0, this.#blockOf(row), this.#valueAt(row));
+    update.write(previous, 0, this.#blockOf(row), this.#valueAt(row));
     return row;
   }
 
@@ -178,7 +178,7 @@ export class Memtable {
     // A draft cannot hold a lease.
     if (!update.mayDraft && this.#drafts?.isDraft(block, at)) return NO_ROW;
     this.#markWritten(row, length);
-    update.revise(block, at, block, at);
+    update.write(block, at, block, at);
     return row;
   }
 

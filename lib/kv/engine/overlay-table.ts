@@ -87,7 +87,7 @@ export abstract class OverlayTable implements Table {
     this.onWrite(layer, layer.write(key, value));
   }
 
-  revise(key: ByteSlice, length: number, update: RowUpdate): void {
+  updateInPlace(key: ByteSlice, length: number, update: RowUpdate): void {
     this.countWrite(key.length + length);
     let layer = this.layers[0];
     let row = layer.updateInPlace(key, length, update);
@@ -101,7 +101,7 @@ export abstract class OverlayTable implements Table {
     this.onWrite(layer, row);
   }
 
-  expect(hashes: Int32Array): void {
+  prefetch(hashes: Int32Array): void {
     for (const memtable of this.layers) if (memtable.size > 0) memtable.prefetch(hashes);
   }
 
@@ -129,8 +129,8 @@ function* merge(
   memtable: Memtable,
   [from, to, order]: RangeBounds,
 ): Iterable<Buffer> {
-  const sign = order === 'falling' ? -1 : 1;
-  const rows = memtable.between(from, to, order === 'falling')[Symbol.iterator]();
+  const sign = order === 'descending' ? -1 : 1;
+  const rows = memtable.between(from, to, order === 'descending')[Symbol.iterator]();
   let next = rows.next();
   for (const key of keys) {
     let comparison = 1;

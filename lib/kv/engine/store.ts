@@ -61,13 +61,13 @@ export interface Table {
    * Updates a value in place: `update` writes a new value of `length` bytes based on the first
    * PEEK_BYTES of the previous one, and neither is copied. Requires a transaction.
    */
-  revise(key: ByteSlice, length: number, update: RowUpdate): void;
+  updateInPlace(key: ByteSlice, length: number, update: RowUpdate): void;
 
   /**
    * Prefetches the keys with these hashes (`hashKey`), which will be updated next. This is only a
    * hint.
    */
-  expect?(hashes: Int32Array): void;
+  prefetch?(hashes: Int32Array): void;
 
   /** Removes the key if it exists. Requires a transaction. */
   remove(key: Uint8Array): void;
@@ -93,7 +93,7 @@ export interface RowUpdate {
    * @param previous Holds the previous value at `previousAt`. Null if there is none, and undefined
    * if it was not read, in which case the new value must be a draft.
    */
-  revise(previous: Buffer | null | undefined, previousAt: number, target: Buffer, at: number): void;
+  write(previous: Buffer | null | undefined, previousAt: number, target: Buffer, at: number): void;
 }
 
 /**
@@ -111,7 +111,7 @@ export interface DraftMerger {
   finish(draft: Buffer, previous: Buffer | null): void;
 }
 
-/** Implements `Table.revise` with `get` and `put`, for tables that cannot update in place. */
+/** Implements `Table.updateInPlace` with `get` and `put`, for tables that cannot update in place. */
 export function updateByCopy(
   table: Pick<Table, 'get' | 'put'>,
   { view: key }: ByteSlice,
@@ -119,7 +119,7 @@ export function updateByCopy(
   update: RowUpdate,
 ): void {
   const value = Buffer.allocUnsafe(length);
-  update.revise(table.get(key), 0, value, 0);
+  update.write(table.get(key), 0, value, 0);
   table.put(key, value);
 }
 
@@ -137,11 +137,8 @@ export type RangeBounds = readonly [
   order?: ScanOrder,
 ];
 
-/**
- * The scan order: `rising` is ascending and `falling` is descending.
- * @default 'rising'
- */
-export type ScanOrder = 'rising' | 'falling';
+/** @default 'ascending' */
+export type ScanOrder = 'ascending' | 'descending';
 
 /** A key and its value. Both are copies, so the caller may keep them. */
 export type Row = { readonly key: Buffer; readonly value: Buffer };

@@ -6,14 +6,14 @@ import type { WriteBackStore } from '../engine/write-back-store.ts';
 import { estimateGrowth, estimateRewrite } from '../growth.ts';
 import type { KvStateMachine } from '../state-machine.ts';
 import type { ChangeLogLimits } from '../tables/change-log.ts';
+import type { CrashDetectingStore } from './crash-detecting-store.ts';
 import { Defragmentation, Interrupted } from './defragment.ts';
-import type { MarkedLmdbStore } from './marked-store.ts';
 
 /** The ratio of the pages that flushed rows occupy to the size of the rows, in the worst case. */
 const PAGE_OVERHEAD = 2;
 
 export type OpenFile = {
-  readonly file: MarkedLmdbStore;
+  readonly file: CrashDetectingStore;
   /** The write-back cache in front of `file`. */
   readonly tables: WriteBackStore;
   readonly stateMachine: KvStateMachine;

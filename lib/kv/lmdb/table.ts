@@ -74,7 +74,7 @@ export class LmdbTable implements Table {
     this.#write(key, value);
   }
 
-  revise(key: ByteSlice, length: number, update: RowUpdate): void {
+  updateInPlace(key: ByteSlice, length: number, update: RowUpdate): void {
     updateByCopy(this, key, length, update);
   }
 
@@ -92,16 +92,16 @@ export class LmdbTable implements Table {
    */
   *keys(...[from, to, order]: RangeBounds): Iterable<Buffer> {
     if (to?.length === 0) return;
-    const isFalling = order === 'falling';
-    const [start, end] = isFalling ? [to, from] : [from, to];
+    const isDescending = order === 'descending';
+    const [start, end] = isDescending ? [to, from] : [from, to];
     let isFirst = true;
     try {
-      if (start?.length) this.#verifyNeighbor(start, !isFalling);
-      for (const key of this.#openCursor(start ?? EMPTY, isFalling)) {
+      if (start?.length) this.#verifyNeighbor(start, !isDescending);
+      for (const key of this.#openCursor(start ?? EMPTY, isDescending)) {
         const { head, length } = this.#verifyFound(key);
-        if (isFirst && start?.length) this.#checkSide(key, start, isFalling);
+        if (isFirst && start?.length) this.#checkSide(key, start, isDescending);
         isFirst = false;
-        if (end && compareKeys(key, end) < 0 === isFalling) return;
+        if (end && compareKeys(key, end) < 0 === isDescending) return;
         this.#scanned = { key, value: { head: Buffer.from(head), length } };
         yield key;
       }
@@ -127,8 +127,8 @@ export class LmdbTable implements Table {
   }
 
   /** Iterates over the keys from `start` on, or over those below it. An empty key is unbounded. */
-  #openCursor(start: Uint8Array, isFalling: boolean): Iterable<Buffer> {
-    const options: RangeOptions = isFalling
+  #openCursor(start: Uint8Array, isDescending: boolean): Iterable<Buffer> {
+    const options: RangeOptions = isDescending
       ? { reverse: true, start, end: EMPTY, exclusiveStart: true }
       : { start };
     return this.databases.rows.getKeys(options);

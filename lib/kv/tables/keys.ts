@@ -91,13 +91,13 @@ export class KeyTable {
     this.#update.value = value;
     this.#update.rev = rev;
     this.#update.lifetime = lifetime;
-    this.#table.revise(key, VALUE_AT + value.length, this.#update);
+    this.#table.updateInPlace(key, VALUE_AT + value.length, this.#update);
     return this.#update.previousLifetime;
   }
 
-  /** See `Table.expect`. */
+  /** See `Table.prefetch`. */
   prefetch(hashes: Int32Array): void {
-    this.#table.expect?.(hashes);
+    this.#table.prefetch?.(hashes);
   }
 
   remove(key: Uint8Array): void {
@@ -170,12 +170,7 @@ class KeyRowUpdate implements RowUpdate {
   /** Set by `revise`. */
   previousLifetime = 0;
 
-  revise(
-    previous: Buffer | null | undefined,
-    previousAt: number,
-    target: Buffer,
-    at: number,
-  ): void {
+  write(previous: Buffer | null | undefined, previousAt: number, target: Buffer, at: number): void {
     const created = previous ? readU48BE(previous, previousAt + CREATED_AT) : this.rev;
     const version = previous ? readU48BE(previous, previousAt + VERSION_AT) + 1 : 1;
     const previousLifetime = previous ? readU48BE(previous, previousAt + LIFETIME_AT) : 0;

@@ -95,6 +95,10 @@ export function errorReply(
  */
 export type InvalidRequest = { readonly id: RequestId | null; readonly refusal: ErrorReply };
 
+export function isInvalid(decoded: Request | InvalidRequest): decoded is InvalidRequest {
+  return 'refusal' in decoded;
+}
+
 /** Size limits for requests. They apply on arrival only, never to entries that are in the log. */
 export type RequestLimits = {
   readonly valueBytes: number;

@@ -94,13 +94,13 @@ const CODECS = {
   ...createRaftMessageCodecs(ENTRIES, SNAPSHOT_CHUNK),
   ...HANDSHAKE_CODECS,
   /** Client requests that a follower forwards to the leader unchanged. */
-  Forward: is.record({ items: FORWARDED_ITEMS }),
+  Forward: is.struct({ items: FORWARDED_ITEMS }),
   /** The leader's replies to forwarded requests. Each already contains the client's request ID. */
-  ForwardReply: is.record({ items: FORWARDED_ITEMS }),
+  ForwardReply: is.struct({ items: FORWARDED_ITEMS }),
   /** Requests the leader's read index. With `byLease`, the leader may rely on its lease. */
-  ReadIndex: is.record({ internalId: is.safeUint, byLease: is.boolean }),
+  ReadIndex: is.struct({ internalId: is.safeUint, byLease: is.boolean }),
   /** Returns the read index, or null if the sender is not the leader. */
-  ReadIndexReply: is.record({ internalId: is.safeUint, index: OPTIONAL_INDEX }),
+  ReadIndexReply: is.struct({ internalId: is.safeUint, index: OPTIONAL_INDEX }),
 };
 
 type Kind = keyof typeof CODECS;

@@ -13,7 +13,7 @@ const OPTIONAL_NUMBER = is.nullAs(is.safeUint, 0);
 export const MACHINE_NAME_LENGTH_MAX = 256;
 
 /** The part of `ClusterInfo` that is sent only to peers that support cluster version 4. */
-const NODE_DETAILS = is.record({
+const NODE_DETAILS = is.struct({
   isLogEmpty: is.boolean,
   /** The machine ID (see lib/server/peers/machine-identity.ts): a name and a short prefix. */
   machine: is.string(MACHINE_NAME_LENGTH_MAX + 16),
@@ -42,26 +42,17 @@ type ClusterInfoFields = {
  * The reasons for rejecting a node. They are encoded by position, so never reorder or remove one.
  */
 const REASON = is.oneOf(
-  /** Incarnation mismatch: the member with this ID has a different data directory. */
-  'wiped',
-  /** The member with this ID was removed from the cluster. */
-  'removed',
-  /** Cluster name mismatch. */
-  'foreign',
-  /** The node does not support the cluster version that is enabled. */
-  'outdated',
-  /** Duplicate process: another process is running with the same data. */
-  'twin',
-  /**
-   * Cluster ID mismatch: the name is the same, but the cluster ID or the restored backup differs.
-   */
-  'history',
-  /** Log regression: the node has lost entries that it acknowledged. */
-  'forgetful',
+  'IncarnationMismatch',
+  'NotMember',
+  'ClusterNameMismatch',
+  'VersionUnsupported',
+  'DuplicateProcess',
+  'ClusterIdMismatch',
+  'LogRegression',
 );
 export type PeerRejectionReason = is.ValueOf<typeof REASON>;
 
-const REJECTION = is.record({
+const REJECTION = is.struct({
   reason: REASON,
   /** Identifies the rejected node, because another process may have the same ID and address. */
   rejectedIncarnation: is.safeUint,
@@ -84,15 +75,15 @@ export const HANDSHAKE_CODECS = {
    * The sender's current endpoints (`tcp://HOST:PORT`), which may be newer than those in the
    * cluster configuration.
    */
-  Hello: is.record({ peer: ENDPOINT, client: ENDPOINT, events: ENDPOINT }),
+  Hello: is.struct({ peer: ENDPOINT, client: ENDPOINT, events: ENDPOINT }),
   /**
    * The highest cluster version that the sender supports, and its process ID (0 if
    * unknown). It is a separate message, sent before Hello, because version 1 nodes reject a Hello
    * with extra fields.
    */
-  VersionInfo: is.record({ version: VERSION, processId: is.safeUint }),
+  VersionInfo: is.struct({ version: VERSION, processId: is.safeUint }),
   /** Identifies the sender's cluster, because names and addresses can be reused. */
-  ClusterInfo: is.record<ClusterInfoFields>({
+  ClusterInfo: is.struct<ClusterInfoFields>({
     clusterId: OPTIONAL_NUMBER,
     origin: OPTIONAL_NUMBER,
     receiverIncarnation: OPTIONAL_NUMBER,
@@ -107,16 +98,17 @@ export const HANDSHAKE_CODECS = {
   PeerRejection: {
     encode(fields, rejection) {
       REJECTION.encode(fields, rejection);
-      if (rejection.reason === 'twin') fields.push(rejection.processId);
-      if (rejection.reason === 'outdated') fields.push(rejection.version);
+      if (rejection.reason === 'DuplicateProcess') fields.push(rejection.processId);
+      if (rejection.reason === 'VersionUnsupported') fields.push(rejection.version);
     },
     decode(fields, into) {
       const rejection = REJECTION.decode(fields, into);
-      const version = rejection.reason === 'outdated' ? VERSION.decode(fields) : OLDEST_VERSION;
+      const version =
+        rejection.reason === 'VersionUnsupported' ? VERSION.decode(fields) : OLDEST_VERSION;
       return {
         ...rejection,
         version,
-        processId: rejection.reason === 'twin' ? is.safeUint.decode(fields) : 0,
+        processId: rejection.reason === 'DuplicateProcess' ? is.safeUint.decode(fields) : 0,
       };
     },
   } satisfies is.Codec<is.ValueOf<typeof REJECTION> & RequiredVersion & DuplicateProcess>,

@@ -16,7 +16,7 @@ export const CONFIGURATION: is.Codec<Configuration> = {
 
 /** Snapshot metadata without the configuration index, which version 1 nodes do not support. */
 export const SNAPSHOT = is.checked(
-  is.record<Omit<Snapshot, 'configurationIndex'>>({
+  is.struct<Omit<Snapshot, 'configurationIndex'>>({
     index: is.index,
     term: is.term,
     configuration: CONFIGURATION,
@@ -40,13 +40,13 @@ const APPEND_RESULT = is.variant<
 >(
   'result',
   {
-    matched: is.record({ index: is.index }),
-    conflict: is.record({ rejected: is.index, hint: is.entryId }),
+    matched: is.struct({ index: is.index }),
+    conflict: is.struct({ rejected: is.index, hint: is.entryId }),
   },
   { matched: true, conflict: false },
 );
 
-const TERM = is.record({ term: is.term });
+const TERM = is.struct({ term: is.term });
 
 /** Returns an error message if `entry` has a later term than `term`, which no valid log allows. */
 function checkEntryTerm(term: Term, entry: EntryId): string | null {
@@ -57,7 +57,7 @@ function checkEntryTerm(term: Term, entry: EntryId): string | null {
 
 /** `withoutLease` is sent only when it is set, which requires cluster version 4. */
 export const HEARTBEAT_CODEC = is.checked(
-  is.record({
+  is.struct({
     term: is.term,
     commit: is.entryId,
     round: is.index,
@@ -74,24 +74,24 @@ export function createRaftMessageCodecs(
   entries: is.Codec<readonly Entry[]>,
   chunk: is.Codec<Uint8Array>,
 ): is.Variants<Message, 'kind'> {
-  const installSnapshotFields = is.record({
+  const installSnapshotFields = is.struct({
     term: is.term,
     snapshot: SNAPSHOT,
     offset: is.index,
     chunk,
   });
   return {
-    PreVote: is.checked(is.record({ term: is.term, last: is.entryId }), ({ term, last }) =>
+    PreVote: is.checked(is.struct({ term: is.term, last: is.entryId }), ({ term, last }) =>
       checkEntryTerm(term - 1, last),
     ),
-    PreVoteReply: is.record({ term: is.termOrNone, granted: is.boolean }),
+    PreVoteReply: is.struct({ term: is.termOrNone, granted: is.boolean }),
     RequestVote: is.checked(
-      is.record({ term: is.term, last: is.entryId, isTransfer: is.ifTrue }),
+      is.struct({ term: is.term, last: is.entryId, isTransfer: is.ifTrue }),
       ({ term, last }) => checkEntryTerm(term - 1, last),
     ),
-    RequestVoteReply: is.record({ term: is.term, granted: is.boolean }),
+    RequestVoteReply: is.struct({ term: is.term, granted: is.boolean }),
     AppendEntries: is.checked(
-      is.record({ term: is.term, prev: is.entryId, commit: is.index, entries }),
+      is.struct({ term: is.term, prev: is.entryId, commit: is.index, entries }),
       validateAppendEntries,
     ),
     AppendEntriesReply: {
@@ -103,7 +103,7 @@ export function createRaftMessageCodecs(
         APPEND_RESULT.decode(fields, TERM.decode(fields, into)) as Message<'AppendEntriesReply'>,
     },
     Heartbeat: HEARTBEAT_CODEC,
-    HeartbeatReply: is.record({ term: is.term, round: is.index, last: is.entryId }),
+    HeartbeatReply: is.struct({ term: is.term, round: is.index, last: is.entryId }),
     InstallSnapshot: is.checked(
       {
         encode(fields, message) {
@@ -126,7 +126,7 @@ export function createRaftMessageCodecs(
         return `the chunk ends at offset ${end}, but the snapshot has only ${snapshot.bytes} bytes`;
       },
     ),
-    InstallSnapshotReply: is.record({
+    InstallSnapshotReply: is.struct({
       term: is.term,
       index: is.index,
       checksum: is.u32,

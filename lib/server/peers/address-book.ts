@@ -328,7 +328,7 @@ export class AddressBook {
       return known;
     }
     if (this.#nonMembers.size >= NON_MEMBERS_MAX) this.#evictOldest();
-    const isOtherCluster = rejection === 'foreign' || rejection === 'history';
+    const isOtherCluster = rejection === 'ClusterNameMismatch' || rejection === 'ClusterIdMismatch';
     const needsAuxiliaryLink = this.#members.has(from) || isOtherCluster;
     const link = needsAuxiliaryLink ? this.#allocateAuxiliaryLink() : from;
     const nonMember: NonMemberPeer = { hello, link, lastContactAt: now, rejection };

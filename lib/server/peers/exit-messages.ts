@@ -12,19 +12,19 @@ export function describeRejection(
 ): string {
   const { from, cluster, index } = rejection;
   switch (rejection.reason) {
-    case 'outdated':
+    case 'VersionUnsupported':
       return describeUnsupportedVersion(rejection.version, maxSupported);
-    case 'wiped':
+    case 'IncarnationMismatch':
       return `incarnation mismatch: node ${from} knows member ${self} with a different data directory. Either the directory was lost, along with the votes and entries it had acknowledged, or another process is using ID ${self}. Restart this node with its original directory. If that is lost, remove the member (raftmq remove ${self}) and start this node with --join, or give it a new ID.`;
-    case 'forgetful':
+    case 'LogRegression':
       return `acknowledged entries are missing: this node acknowledged entry ${index} to the leader (node ${from}), but its log does not contain that entry. Either the data directory was replaced with an older copy, or the disk lost writes in a power failure (check that it honors fsync). Put the current directory back. If that is lost, remove the member (raftmq remove ${self}) and start this node with --join and an empty data directory.`;
-    case 'removed':
+    case 'NotMember':
       return `not a cluster member: node ${from} reports that node ${self} is not an initial member and has not been added. Start this node with an empty data directory and --join with the client endpoint of a member.`;
-    case 'twin':
+    case 'DuplicateProcess':
       return `duplicate process: node ${from} reports that an older process is running as node ${self} with the same data. A data directory and its copy must never run at the same time: both vote and acknowledge entries as one node, so writes acknowledged in the meantime may be lost. Stop one of the two permanently.`;
-    case 'history':
+    case 'ClusterIdMismatch':
       return describeClusterIdMismatch(self, from);
-    case 'foreign':
+    case 'ClusterNameMismatch':
       return `cluster name mismatch: node ${from} belongs to the cluster ${JSON.stringify(cluster)}. Correct the "cluster" setting or the node addresses.`;
   }
 }

@@ -174,7 +174,7 @@ export class ExitPolicy {
     // A rejection of another incarnation is meant for a different process with this node's ID.
     if (rejection.rejectedIncarnation !== identity.incarnation || this.#isRemoved) return;
     if (!this.#handleRejection(rejection)) return;
-    if (rejection.reason === 'history') throw this.#createOtherClusterError(rejection);
+    if (rejection.reason === 'ClusterIdMismatch') throw this.#createOtherClusterError(rejection);
     throw new IdentityError(describeRejection(rejection, identity.node, versions.maxSupported));
   }
 
@@ -182,20 +182,20 @@ export class ExitPolicy {
   #handleRejection(rejection: PeerRejection): boolean {
     const { identity, addressBook, versions } = this.#context;
     switch (rejection.reason) {
-      case 'forgetful':
+      case 'LogRegression':
         return addressBook.status.last < rejection.index;
-      case 'twin':
+      case 'DuplicateProcess':
         return rejection.processId !== 0 && rejection.processId === identity.processId;
-      case 'outdated':
+      case 'VersionUnsupported':
         // The peer may have missed this node's version advertisement.
         return rejection.version > versions.maxSupported;
-      case 'foreign':
+      case 'ClusterNameMismatch':
         return this.#handleClusterNameMismatch(rejection);
-      case 'history':
+      case 'ClusterIdMismatch':
         return this.#handleClusterIdMismatch(rejection);
-      case 'removed':
+      case 'NotMember':
         return this.#handleNotMember(rejection);
-      case 'wiped':
+      case 'IncarnationMismatch':
         return this.#handleIncarnationMismatch(rejection);
     }
   }

@@ -27,6 +27,17 @@ import { MachineCheck } from './machine-check.ts';
 import { MemberInfoUpdater } from './member-info-updater.ts';
 import { VersionNegotiation } from './version-negotiation.ts';
 
+/** The values of `reason` in the log event `node.refused`, which are public. */
+const LOGGED_REASONS = {
+  IncarnationMismatch: 'wiped',
+  ClusterNameMismatch: 'foreign',
+  VersionUnsupported: 'outdated',
+  DuplicateProcess: 'twin',
+  ClusterIdMismatch: 'history',
+  SameNodeId: 'namesake',
+  MachineMismatch: 'machine',
+} as const;
+
 /**
  * The peer handshake. A node sends three messages over each link, in this order:
  *
@@ -132,7 +143,7 @@ export class Handshake {
 
   #onRejection(rejection: PeerRejection): void {
     const isForSelf = rejection.rejectedIncarnation === this.#context.identity.incarnation;
-    if (isForSelf && rejection.reason === 'history') this.#recordOtherCluster(rejection);
+    if (isForSelf && rejection.reason === 'ClusterIdMismatch') this.#recordOtherCluster(rejection);
     this.#exitPolicy.onRejection(rejection);
   }
 
@@ -195,7 +206,10 @@ export class Handshake {
     const version = this.#versions.consumeAdvertisement(hello);
     if (version === null) return;
     if (this.#isTooOld(version)) {
-      this.#logRejection(hello, 'outdated', { version, switched: this.#versions.clusterVersion });
+      this.#logRejection(hello, 'VersionUnsupported', {
+        version,
+        switched: this.#versions.clusterVersion,
+      });
     }
     if (!member) this.#onNonMemberHello(hello, version);
     else this.#onMemberHello(hello, member, version);
@@ -207,20 +221,20 @@ export class Handshake {
   #checkClusterAndNodeId(hello: Hello): boolean {
     const { identity } = this.#context;
     if (hello.cluster !== identity.cluster) {
-      this.#logRejection(hello, 'foreign', { cluster: hello.cluster });
-      this.#trackNonMember(hello, 'foreign');
+      this.#logRejection(hello, 'ClusterNameMismatch', { cluster: hello.cluster });
+      this.#trackNonMember(hello, 'ClusterNameMismatch');
       return false;
     }
     if (hello.from === identity.node) {
-      this.#logRejection(hello, 'namesake');
+      this.#logRejection(hello, 'SameNodeId');
       return false;
     }
     if (this.#clusterIds.checkMismatch(hello)) {
       // A node without a leader cannot know that the sender is the one that does not belong.
       const canNotify = this.#addressBook.hasOwnLeader;
-      this.#logRejection(hello, 'history');
+      this.#logRejection(hello, 'ClusterIdMismatch');
       this.#recordOtherCluster(hello);
-      this.#trackNonMember(hello, canNotify ? 'history' : null);
+      this.#trackNonMember(hello, canNotify ? 'ClusterIdMismatch' : null);
       return false;
     }
     return true;
@@ -234,18 +248,18 @@ export class Handshake {
     const report = this.#clusterIds.findReport(hello);
     const mismatch = report && this.#machines.findMismatch(report);
     if (!mismatch) return false;
-    this.#logRejection(hello, 'machine', { problem: mismatch.problem });
+    this.#logRejection(hello, 'MachineMismatch', { problem: mismatch.problem });
     this.#findings.recordConflict(hello.from, 'machine');
     if (!this.#addressBook.member(hello.from)) this.#trackNonMember(hello, null);
     return true;
   }
 
   #onNonMemberHello(hello: Hello, version: number): void {
-    if (this.#isTooOld(version)) return this.#trackNonMember(hello, 'outdated');
+    if (this.#isTooOld(version)) return this.#trackNonMember(hello, 'VersionUnsupported');
     // Only a leader whose latest configuration is committed can be sure who is not a member.
     const { role, commit, configurationIndex } = this.#addressBook.status;
     const isCertain = role === 'leader' && commit >= configurationIndex;
-    this.#trackNonMember(hello, isCertain ? 'removed' : null);
+    this.#trackNonMember(hello, isCertain ? 'NotMember' : null);
   }
 
   #onIncarnationMismatch(hello: Hello): void {
@@ -253,19 +267,19 @@ export class Handshake {
     // A follower's member list may be out of date, so it leaves the rejection to its leader.
     const { role, leader } = this.#addressBook.status;
     const canNotify = role === 'leader' || leader === null;
-    this.#logRejection(hello, 'wiped');
-    this.#trackNonMember(hello, canNotify ? 'wiped' : null);
+    this.#logRejection(hello, 'IncarnationMismatch');
+    this.#trackNonMember(hello, canNotify ? 'IncarnationMismatch' : null);
   }
 
   #onMemberHello(hello: Hello, member: Member, version: number): void {
     if (this.#duplicates.findDuplicateProcess(hello.from) !== null) {
-      this.#logRejection(hello, 'twin');
-      return this.#trackNonMember(hello, 'twin');
+      this.#logRejection(hello, 'DuplicateProcess');
+      return this.#trackNonMember(hello, 'DuplicateProcess');
     }
     if (!this.#duplicates.checkAddress(hello, this.#openLinks.has(hello.from))) return;
     this.#addressBook.recordMemberHello(hello);
     if (this.#isTooOld(version)) {
-      return this.#sendRejection({ link: hello.from, hello, rejection: 'outdated' });
+      return this.#sendRejection({ link: hello.from, hello, rejection: 'VersionUnsupported' });
     }
     // A sender that remembers another incarnation of this node has stale data, possibly from an
     // earlier cluster. Do not pin it as the member.
@@ -285,11 +299,8 @@ export class Handshake {
     return version < this.#versions.clusterVersion;
   }
 
-  #logRejection(
-    hello: Hello,
-    reason: PeerRejectionReason | 'namesake' | 'machine',
-    details?: LogFields,
-  ): void {
+  #logRejection(hello: Hello, cause: keyof typeof LOGGED_REASONS, details?: LogFields): void {
+    const reason = LOGGED_REASONS[cause];
     this.#logger.warn('node.refused', { id: hello.from, reason, ...details, peer: hello.peer });
   }
 
@@ -350,6 +361,6 @@ export class Handshake {
     const { network, identity } = this.#context;
     const to = { from: id, cluster: identity.cluster, incarnation: member.incarnation };
     const details = { index: ackedIndex, version: OLDEST_VERSION, processId: 0 };
-    network.toPeer(id, encodeRejection(to, 'forgetful', details, identity));
+    network.toPeer(id, encodeRejection(to, 'LogRegression', details, identity));
   }
 }

@@ -2,7 +2,7 @@ import { isSameSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
-import { isFullDisk } from '../space/reclaimer.ts';
+import { isFullDisk } from '../service/space/reclaimer.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { SnapshotEvent } from './events.ts';
 
@@ -69,7 +69,7 @@ export class SnapshotReceiver {
     const download =
       current && isSameSnapshot(current.snapshot, snapshot) ? current.download : null;
     const receivedBytes = download?.offset ?? 0;
-    const { incoming } = this.#context.traffic;
+    const { incoming } = this.#context.transfers;
     if (incoming) incoming.done = receivedBytes;
     if (outcome === 'no-room') this.#reply(from, snapshot, receivedBytes, 'resume', false);
     else if (download?.offset === snapshot.bytes) return this.#finish(download, snapshot, from);
@@ -120,7 +120,7 @@ export class SnapshotReceiver {
     await this.#abandon();
     const download = await this.#context.store.receive(snapshot);
     const { index, bytes } = snapshot;
-    this.#context.traffic.incoming = { from, index, bytes, done: download.offset };
+    this.#context.transfers.incoming = { from, index, bytes, done: download.offset };
     this.#current = { snapshot, download };
     return download;
   }
@@ -147,7 +147,7 @@ export class SnapshotReceiver {
 
   #clear(): void {
     this.#current = null;
-    this.#context.traffic.incoming = null;
+    this.#context.transfers.incoming = null;
     this.#context.space?.gauges.set({ awaitedBytes: 0 });
   }
 

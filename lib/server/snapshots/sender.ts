@@ -69,7 +69,7 @@ export class SnapshotSender {
     this.#resendTimer = new Timer(context.clock, () => this.#resend());
     this.#unpinSnapshot = context.store.pin(snapshot);
     this.#progress = { to, index: snapshot.index, bytes: snapshot.bytes, done: 0, attempt };
-    context.traffic.outgoing.set(to, this.#progress);
+    context.transfers.outgoing.set(to, this.#progress);
     this.#probe();
   }
 
@@ -79,7 +79,7 @@ export class SnapshotSender {
     this.#probeTimer.stop();
     this.#resendTimer.stop();
     this.#unpinSnapshot();
-    this.#context.traffic.outgoing.delete(this.action.to);
+    this.#context.transfers.outgoing.delete(this.action.to);
   }
 
   onReply({ index, checksum, offset, granted, result }: Message<'InstallSnapshotReply'>): void {

@@ -63,8 +63,8 @@ export class Snapshotter {
    * `everyBytes` overrides both rules.
    */
   takeIfDue(): void {
-    const { clock, stateMachine, log, store, traffic, everyEntries, everyBytes } = this.#context;
-    if (this.#inProgress || traffic.incoming) return;
+    const { clock, stateMachine, log, store, transfers, everyEntries, everyBytes } = this.#context;
+    if (this.#inProgress || transfers.incoming) return;
     const previousIndex = Math.max(store.newest?.index ?? 0, this.#failedAtIndex);
     const newEntries = stateMachine.applied - previousIndex;
     if (newEntries <= 0) return;

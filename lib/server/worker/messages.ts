@@ -12,18 +12,14 @@ import type { Input } from '../../raft/input.ts';
 import { copyRecords, decodeEntry, type Entry, recordBytes } from '../../raft/log/entry.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
-import type {
-  Applied,
-  DigestTracker,
-  SnapshotPoint,
-  StateMachine,
-} from '../../storage/state-machine.ts';
+import type { Applied, SnapshotPoint, StateMachine } from '../../storage/state-machine.ts';
+import type { DigestTracker } from '../../storage/state-machine-hooks.ts';
 import type { AuthOptions } from '../../transport/authenticator.ts';
 import type { PeerEndpoints } from '../../transport/network.ts';
 import { assert } from '../../util/assert.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import type { Endpoints } from '../context.ts';
-import type { DashboardAuth } from '../dashboard/auth.ts';
+import type { DashboardAuth } from '../observability/dashboard/auth.ts';
 import { type OutputSummary, withoutEntries } from '../output-summary.ts';
 import type { PeerFindings } from '../peers/peer-status.ts';
 import type { SnapshotRange } from '../snapshots/downloads.ts';
@@ -41,7 +37,7 @@ export type ServiceMethods = {
       /** True if a client is watching keys, so the service must report key changes. */
       readonly isWatched: boolean;
       /** The snapshot transfers in progress, for `status`, or null if there are none. */
-      readonly traffic: SnapshotTransfers | null;
+      readonly transfers: SnapshotTransfers | null;
     },
   ): void;
   peerMessage(peerMessage: Serialized<PeerMessage>): void;
@@ -110,7 +106,7 @@ export type ServeOptions = {
   readonly space: SharedArrayBuffer | null;
   /** Null if authentication is disabled. Both threads update the same counters. */
   readonly access: (Omit<AuthOptions, 'counts'> & { readonly counts: SharedArrayBuffer }) | null;
-  readonly page: DashboardAuth | undefined;
+  readonly dashboardAuth: DashboardAuth | undefined;
 };
 
 /** What the Raft thread needs to know about the state machine that the service has opened. */

@@ -10,12 +10,12 @@ import {
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Index, Member, NodeId } from '../../raft/types.ts';
-import { createInitialState } from '../../server/boot.ts';
 import type { NodeContext } from '../../server/context.ts';
-import { guardInstalls } from '../../server/install-guard.ts';
 import { PeerStatus } from '../../server/peers/peer-status.ts';
+import { guardInstalls } from '../../server/service/install-guard.ts';
 import { ShutdownSignal } from '../../server/shutdown-signal.ts';
 import { SnapshotTransfers } from '../../server/snapshots/transfers.ts';
+import { createInitialState } from '../../server/startup/boot.ts';
 import type { TurnRecorder } from '../../server/turn-recorder.ts';
 import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
@@ -254,14 +254,14 @@ export class SimNode {
     const { clock, generation } = this.host;
     this.#shutdown = new ShutdownSignal();
     this.peerStatus = new PeerStatus();
-    const traffic = new SnapshotTransfers();
+    const transfers = new SnapshotTransfers();
     const onLog = this.#checkLogEvent.bind(this);
     return {
       clock,
       network: network.open(this.id),
       log: instrumentLog(this.#sim, this, log.store),
       stateMachine,
-      ...(stateMachine.copy && { snapshots: { store: snapshots, ...plan.snapshots, traffic } }),
+      ...(stateMachine.copy && { snapshots: { store: snapshots, ...plan.snapshots, transfers } }),
       logger: { ...SILENT, warn: onLog, error: onLog },
       identity,
       endpoints: createMember(this.id),

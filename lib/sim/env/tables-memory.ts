@@ -140,7 +140,7 @@ class MemoryTable implements Table {
     this.#write(encodeKey(key), Buffer.from(value));
   }
 
-  revise(key: ByteSlice, length: number, revision: RowUpdate): void {
+  updateInPlace(key: ByteSlice, length: number, revision: RowUpdate): void {
     updateByCopy(this, key, length, revision);
   }
 
@@ -190,7 +190,7 @@ class MemoryTable implements Table {
     const low = from === null ? '' : latin1(from);
     const high = to === null ? null : latin1(to);
     const names = this.#sortedKeys.filter((name) => name >= low && (high === null || name < high));
-    return order === 'falling' ? names.reverse() : names;
+    return order === 'descending' ? names.reverse() : names;
   }
 }
 

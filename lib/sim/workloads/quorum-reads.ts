@@ -33,7 +33,7 @@ type Read = {
  */
 const TOO_FEW_PROBABILITY = 0.3;
 
-/** Simulates the client side of quorum reads, as in lib/client/quorum-read.ts. */
+/** Simulates the client side of quorum reads, as in lib/client/requests/quorum-read.ts. */
 export class QuorumReads {
   readonly #sim: QuorumReadContext;
   /** The quorum ID that each node last reported. */

@@ -4,7 +4,7 @@ import type { WatchOptions } from '../../client/options.ts';
 import { sleep } from '../../client/recipes/clock.ts';
 import type { QueueClient } from '../../client/recipes/queue-client.ts';
 import { clientError, type RequestOptions } from '../../client/request.ts';
-import { backoffMs, shouldRetry } from '../../client/retry.ts';
+import { backoffMs, shouldRetry } from '../../client/requests/retry.ts';
 import { decodeRaw } from '../../machine/messages.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';

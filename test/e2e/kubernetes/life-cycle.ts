@@ -4,6 +4,7 @@
  *
  *     npm run pods -- [--ipv6] [--curve] [--threaded]
  */
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -14,6 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { type Client, connect } from '../../../lib/client/client.ts';
+import { eventually } from '../../support/wait.ts';
 import { readBackupContainer, readStatefulSet } from './manifest.ts';
 import { Pods } from './pods.ts';
 
@@ -51,12 +53,8 @@ const pods = new Pods(root, flags.ipv6, {
 let writeCount = 0;
 let backupState = { file: '', writeCount };
 
-async function until(description: string, condition: () => Promise<boolean> | boolean) {
-  const deadline = performance.now() + TIMEOUT_MS;
-  while (!(await condition())) {
-    assert(performance.now() < deadline, `timed out waiting until ${description}`);
-    await sleep(250);
-  }
+function until(description: string, condition: () => Promise<boolean> | boolean): Promise<true> {
+  return eventually(condition, `timed out waiting until ${description}`, TIMEOUT_MS);
 }
 
 /** Uses a client that talks only to one pod. */

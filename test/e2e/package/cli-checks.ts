@@ -1,7 +1,9 @@
 import { deepEqual, match, rejects } from 'node:assert/strict';
 import { COMMANDS, REQUEST_COMMANDS } from '../../../lib/cli/commands.ts';
-import { allocateAddress, Cluster } from './cluster.ts';
-import { type Child, eventually, type Project } from './project.ts';
+import { freeAddress } from '../../../lib/util/free-ports.ts';
+import { eventually } from '../../support/wait.ts';
+import { Cluster } from './cluster.ts';
+import type { Child, Project } from './project.ts';
 
 const OK = /"ok":true/;
 
@@ -74,7 +76,7 @@ export async function checkStreamingCommands(cluster: Cluster): Promise<void> {
 }
 
 export async function checkMembershipCommands(cluster: Cluster): Promise<void> {
-  const { peer, client, events } = await allocateAddress(4);
+  const { peer, client, events } = await freeAddress(4);
   // A change is rejected while the previous one is still in progress.
   const change = (command: string) => eventually(() => cluster.request(`${command} --json`, OK));
   await cluster.request('status --json', /"role"/);

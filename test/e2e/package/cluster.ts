@@ -2,29 +2,15 @@ import { equal } from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeAddress } from '../../../config/values.ts';
-import { freePorts } from '../../../lib/util/free-ports.ts';
-import { type Child, eventually, type Project } from './project.ts';
+import { freeAddress } from '../../../lib/util/free-ports.ts';
+import { eventually } from '../../support/wait.ts';
+import type { Child, Project } from './project.ts';
 
 export type Address = Required<NodeAddress>;
 
-/** Allocates free loopback ports for a node. */
-export async function allocateAddress(id: number): Promise<Address> {
-  const [peer, client, events, http] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`);
-  return {
-    id,
-    peer: `tcp://${peer}`,
-    client: `tcp://${client}`,
-    events: `tcp://${events}`,
-    http: `http://${http}`,
-  };
-}
-
 /** Allocates an address for `replicate`, which stands for three free ports in a row. */
 export async function allocateMachineAddress(): Promise<string> {
-  for (;;) {
-    const [first = 0, , last] = await freePorts(3);
-    if (last === first + 2) return `127.0.0.1:${first}`;
-  }
+  return new URL((await freeAddress(1)).peer).host;
 }
 
 /** A cluster that runs from an installed package. Its name is also the name of its data directory. */
@@ -51,7 +37,7 @@ export class Cluster {
     settings: object = {},
   ): Promise<Cluster> {
     const nodes: Address[] = [];
-    for (let id = 1; id <= size; id++) nodes.push(await allocateAddress(id));
+    for (let id = 1; id <= size; id++) nodes.push(await freeAddress(id));
     // Long timeouts keep the leader stable on a busy machine.
     const raft = { election: [1500, 3000], diskStall: 60_000 };
     const config = { cluster: name, data: name, nodes, raft, ...settings };

@@ -1,9 +1,9 @@
 import { deepEqual, equal, match, ok } from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { eventually } from '../../support/wait.ts';
 import { openBrowser } from '../dashboard/browser.ts';
 import type { Cluster } from './cluster.ts';
-import { eventually } from './project.ts';
 
 async function get(url: string): Promise<string> {
   const response = await fetch(url);

@@ -2,9 +2,9 @@ import { deepEqual, match, ok } from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { freeAddress } from '../../unit/machine/embedding.ts';
+import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { expectWriteEvent } from './cli-checks.ts';
-import { allocateAddress, type Cluster } from './cluster.ts';
+import { allocateMachineAddress, type Cluster } from './cluster.ts';
 import type { Project } from './project.ts';
 
 const PYTHON = '/usr/bin/python3';
@@ -14,8 +14,10 @@ const SKIPPED_EXAMPLES: readonly string[] = ['counter', 'bank', 'job-queue'];
 
 export async function checkLibrary(project: Project): Promise<void> {
   copyFileSync(new URL('./user-program.js', import.meta.url), join(project.path, 'program.js'));
-  const address = JSON.stringify(await allocateAddress(1));
-  await project.spawn(project.node, ['program.js', address, await freeAddress()]).succeeded();
+  const address = JSON.stringify(await freeAddress(1));
+  await project
+    .spawn(project.node, ['program.js', address, await allocateMachineAddress()])
+    .succeeded();
 }
 
 /** Runs every shipped TypeScript example from the place that examples/README.md names. */

@@ -2,8 +2,9 @@ import { deepEqual, equal } from 'node:assert/strict';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '../../../lib/util/free-ports.ts';
+import { eventually } from '../../support/wait.ts';
 import { allocateMachineAddress } from './cluster.ts';
-import { eventually, type Project } from './project.ts';
+import type { Project } from './project.ts';
 
 export async function checkMachine(project: Project): Promise<void> {
   copyFileSync(new URL('./machine-program.js', import.meta.url), join(project.path, 'machine.js'));

@@ -3,24 +3,11 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { eventually } from '../../support/wait.ts';
 
 /** A limit that only a hang exceeds. */
 const TIMEOUT_MS = 120_000;
 const INSTALL_TIMEOUT_MS = 900_000;
-
-/** Calls `attempt` until it succeeds, and throws its last error after the timeout. */
-export async function eventually<T>(attempt: () => T | Promise<T>): Promise<T> {
-  const deadline = performance.now() + TIMEOUT_MS / 2;
-  for (;;) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (performance.now() > deadline) throw error;
-      await sleep(100);
-    }
-  }
-}
 
 /** A child process and its output. */
 export class Child {

@@ -1,13 +1,13 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { createConfig, runNode, SILENT } from '../../../streams/index.ts';
+import { raftmq } from '../../integration/cli/process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/temporary.ts';
-import { raftmq } from '../../unit/cli/process.ts';
+import { eventually } from '../../support/wait.ts';
 import { BLOB_BYTES } from './blob-machine.ts';
 
 const MACHINE = new URL('./blob-machine.js', import.meta.url);
@@ -98,7 +98,7 @@ test.serial('a backup that is interrupted or killed does not block the next one'
       readdirSync(folder).some((name) => {
         return (statSync(join(folder, name, 'lock'), { throwIfNoEntry: false })?.size ?? 0) > 0;
       });
-    while (!hasLocked()) await sleep(10);
+    await eventually(hasLocked);
     waiting.signal(signal);
     await waiting.finish();
     t.is(readdirSync(folder).length, leftovers, signal);

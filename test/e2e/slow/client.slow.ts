@@ -1,7 +1,9 @@
 // biome-ignore-all lint/suspicious/noThenProperty: `then` is a field of a transaction
+
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { eventually } from '../../support/wait.ts';
 
 test('the consumers of one change each get a value of their own', async (t) => {
   const client = (await startInProcessCluster(t, 1)).client();
@@ -26,7 +28,7 @@ test('the consumers of one change each get a value of their own', async (t) => {
       value?.date.setTime(0);
       value?.map.get(1)?.pop();
     }
-    while (mirror.rev < rev) await sleep(5);
+    await eventually(() => mirror.rev >= rev);
     t.deepEqual(mirror.get('k'), stored);
   }
 });
@@ -36,7 +38,10 @@ test('a guard holds across proclaim, and ends with the leadership', async (t) =>
   const election = client.election('a');
   const { guard } = await election.campaign(0, { ttlMs: 60_000 });
   await client.expire('enables version 5', null);
-  while (!('created' in guard.expect)) await client.get('a');
+  await eventually(async () => {
+    await client.get('a');
+    return 'created' in guard.expect;
+  });
   const holds = async () => (await client.txn({ if: [guard] })).succeeded;
   for (let i = 1; i <= 10; i += 1) {
     const proclaimed = election.proclaim(i);
@@ -102,7 +107,7 @@ test('a thousand registrations and a lock work on a client that is at its limit'
   );
   await (await client.lock('a')).release();
   t.like(await admin.deletePrefix('s/'), { deleted: 1000 });
-  while ((await admin.count('s/')) < 1000) await sleep(50);
+  await eventually(async () => (await admin.count('s/')) >= 1000);
   await client.close();
   t.is(await admin.count(), 0);
 });

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer, connect as dialTcp } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { freePorts } from '../../../lib/util/free-ports.ts';
+import { raftmq } from '../../integration/cli/process.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { raftmq } from '../../unit/cli/process.ts';
 
 /** Forwards a port of 127.0.0.1 to `host`, like NAT or `ssh -L`. */
 async function forward(t: ExecutionContext, port: number, host: string, targetPort = port) {

@@ -6,11 +6,12 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { Client, RaftmqError } from '../../../lib/client/client.ts';
-import type { SpaceStatus } from '../../../lib/server/space/gauges.ts';
+import type { SpaceStatus } from '../../../lib/server/service/space/gauges.ts';
+import { command } from '../../integration/cli/command.ts';
 import { testIf } from '../../support/prerequisite.ts';
-import { command } from '../../unit/cli/command.ts';
+import { until } from '../../support/wait.ts';
 import { retryUntilDone, TestCluster } from '../cluster.ts';
-import { until, untilVoters } from '../members.ts';
+import { untilVoters } from '../members.ts';
 
 const TIMEOUT = { timeoutMs: 30_000 };
 

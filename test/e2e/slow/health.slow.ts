@@ -9,8 +9,9 @@ import {
   runNode,
   SILENT,
 } from '../../../streams/index.ts';
+import { command } from '../../integration/cli/command.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { command } from '../../unit/cli/command.ts';
+import { eventually } from '../../support/wait.ts';
 
 const COUNTER = new URL('../../support/counting-machine.js', import.meta.url);
 const PATIENT = ['--timeout', '30000'];
@@ -116,8 +117,10 @@ test.serial('two clusters that meet are reported by health, /readyz and a metric
   await client.put('a', 1, WAIT);
   await start(1);
   for (const id of [1, 2, 3]) {
-    while (!(await (await http(id, '/readyz')).text()).includes('[-]cluster failed'))
+    await eventually(async () => {
       await client.get('a', WAIT);
+      return (await (await http(id, '/readyz')).text()).includes('[-]cluster failed');
+    });
     t.is((await http(id, '/health')).status, 503);
     t.regex(
       await (await http(id, '/metrics')).text(),

@@ -3,10 +3,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { freePorts } from '../../../lib/util/free-ports.ts';
+import { startProcess } from '../../integration/cli/process.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { startProcess } from '../../unit/cli/process.ts';
+import { eventually } from '../../support/wait.ts';
 import { allocateMachineAddress } from '../package/cluster.ts';
-import { eventually } from '../package/project.ts';
 import type { Job } from './job-queue-node.ts';
 
 const PROGRAM = fileURLToPath(new URL('./job-queue-node.js', import.meta.url));

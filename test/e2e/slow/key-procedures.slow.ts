@@ -6,8 +6,8 @@ import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { until } from '../../support/wait.ts';
 import { retryUntilDone, testCluster } from '../cluster.ts';
-import { until } from '../members.ts';
 
 const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
 const WAIT = { timeoutMs: 60_000 };

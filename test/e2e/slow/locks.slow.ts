@@ -1,9 +1,9 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
+import { raftmq, raftmqInTerminal, startProcess } from '../../integration/cli/process.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { raftmq, raftmqInTerminal, startProcess } from '../../unit/cli/process.ts';
+import { eventually } from '../../support/wait.ts';
 import { testCluster } from '../cluster.ts';
 
 const WORKER = fileURLToPath(new URL('./lock-worker.js', import.meta.url));
@@ -25,7 +25,7 @@ test.serial(
     const options = { timeoutMs: 30_000 };
     const isQueued = async () =>
       (await client.prefix('locks/', options)).entries.some(({ created }) => created === fence);
-    while (await isQueued()) await sleep(50);
+    await eventually(async () => !(await isQueued()));
     paused.signal('SIGCONT');
     for (const worker of workers) t.like(await worker.finish(), { code: 0, stderr: '' });
     t.is(await paused.waitForStdout('resumed'), 'resumed in state lost');
@@ -70,9 +70,9 @@ test.serial('raftmq lock leaves the queue on --try, --timeout and a signal', asy
   await client.lock('a', { ttlMs: 60_000 });
   t.like(await lock('a', '--try', '--', 'echo', 'ran').finish(), { code: 75, stdout: '' });
   t.like(await lock('a', '--timeout=2000', '--', 'echo', 'ran').finish(), { code: 75, stdout: '' });
-  while ((await countKeys(client)) > 1) await sleep(20);
+  await eventually(async () => (await countKeys(client)) <= 1);
   const waiter = lock('a', '--', 'echo', 'ran');
-  while ((await countKeys(client)) < 2) await sleep(20);
+  await eventually(async () => (await countKeys(client)) >= 2);
   waiter.signal('SIGINT');
   t.like(await waiter.finish(), { code: 130, stdout: '' });
   t.is(await countKeys(client), 1);

@@ -12,9 +12,9 @@ import {
   SILENT,
   startNode,
 } from '../../../streams/index.ts';
+import { freeAddress, PATIENT, planCluster } from '../../integration/machine/embedding.ts';
 import { testIf } from '../../support/prerequisite.ts';
-import { freeAddress, PATIENT, planCluster } from '../../unit/machine/embedding.ts';
-import { until } from '../members.ts';
+import { until } from '../../support/wait.ts';
 
 const v1 = defineMachine({
   name: 'shop',

@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
+import { planCluster } from '../../integration/machine/embedding.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { planCluster } from '../../unit/machine/embedding.ts';
 
 const pathOf = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 

@@ -1,12 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
+import { command } from '../../integration/cli/command.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { command } from '../../unit/cli/command.ts';
-
-async function waitUntil(isDone: () => Promise<boolean>): Promise<void> {
-  while (!(await isDone())) await sleep(20);
-}
+import { eventually } from '../../support/wait.ts';
 
 /** Commands to run in order, with their exit code and their output on stdout or else stderr. */
 const COMMANDS: readonly (readonly [argv: string, code: number, output: RegExp])[] = [
@@ -76,7 +73,7 @@ test.serial(
     const cluster = await startInProcessCluster(t, 3);
     const client = cluster.client({ session: false });
     await client.request('put', { key: 'brief', value: 1, ttl: 200 });
-    await waitUntil(async () => !(await client.get('brief')).found);
+    await eventually(async () => !(await client.get('brief')).found);
     const ttl = 3_600_000;
     const { lease } = await client.request('lease.grant', { ttl });
     const grantedAt = performance.now();

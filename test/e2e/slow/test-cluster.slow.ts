@@ -1,7 +1,8 @@
 import test from 'ava';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { defineMachine, Rejection } from '../../../streams/index.ts';
-import { PATIENT } from '../../unit/machine/embedding.ts';
+import { PATIENT } from '../../integration/machine/embedding.ts';
+import { eventually } from '../../support/wait.ts';
 
 const settings = { 'raft.election': [300, 600] };
 const HOUR = 3_600_000;
@@ -84,7 +85,10 @@ test.serial('timers that are due together all fire, in order', async (t) => {
   const keys = Array.from({ length: 20_000 }, (_, i) => `${100_000 + i}`);
   await node.commands.remind({ keys, ms: 1 }, PATIENT);
   let fired: [string, number][] = [];
-  while (fired.length < keys.length) fired = await node.queries.fired(undefined, PATIENT);
+  await eventually(async () => {
+    fired = await node.queries.fired(undefined, PATIENT);
+    return fired.length >= keys.length;
+  });
   t.deepEqual(fired.map(([key]) => key).join(), keys.join());
 });
 

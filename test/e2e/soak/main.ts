@@ -7,7 +7,7 @@
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { derivePrng } from '../../../lib/sim/prng.ts';
-import { until } from '../members.ts';
+import { until } from '../../support/wait.ts';
 import {
   type Audit,
   type Fault,

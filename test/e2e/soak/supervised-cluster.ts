@@ -2,8 +2,9 @@ import { EventEmitter, on } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, Status } from '../../../lib/client/client.ts';
+import { orNull, until } from '../../support/wait.ts';
 import { type ClusterOptions, type NodeExit, retryUntilDone, TestCluster } from '../cluster.ts';
-import { hasVoters, orNull, until, untilChanged } from '../members.ts';
+import { hasVoters, untilChanged } from '../members.ts';
 import { checkExit, checkLogEntry, type LogEntry, parseLogLine } from './checks/logs.ts';
 import type { Report } from './report.ts';
 

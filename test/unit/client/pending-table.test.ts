@@ -1,6 +1,6 @@
 import test from 'ava';
-import type { ClientRequest } from '../../../lib/client/pending-request.ts';
-import { PendingRequests } from '../../../lib/client/pending-table.ts';
+import type { ClientRequest } from '../../../lib/client/requests/pending-request.ts';
+import { PendingRequests } from '../../../lib/client/requests/pending-table.ts';
 
 test('the pending table finds requests and keeps their order when it grows and IDs wrap around', (t) => {
   const table = new PendingRequests(() => {}, 0xffff_ffff - 100);

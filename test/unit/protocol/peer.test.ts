@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import {
@@ -18,10 +17,6 @@ import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { NodeId } from '../../../lib/raft/types.ts';
-import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import { runSeed } from '../../../lib/sim/run-seed.ts';
-import type { Tracer } from '../../../lib/sim/trace/tracer.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 import fc from '../../support/fast-check.ts';
 import { snapshot } from '../raft/snapshot-fixture.ts';
@@ -41,9 +36,6 @@ function entriesAfter(prev: number, ...terms: readonly number[]): Entry[] {
   return terms.map((term, i) => makeEntry(prev + 1 + i, term, 'command', Buffer.from(`${term}`)));
 }
 
-/** The number of kinds of Raft message. */
-const RAFT_MESSAGE_KINDS = 11;
-
 /** Makes a message comparable, regardless of how its entries are laid out in memory. */
 function normalize(decoded: PeerMessage | string): unknown {
   if (typeof decoded === 'string' || decoded.kind !== 'Received') return decoded;
@@ -52,30 +44,47 @@ function normalize(decoded: PeerMessage | string): unknown {
   return { ...decoded, message: { ...decoded.message, entries } };
 }
 
-test('every Raft message in a simulation with faults survives a round trip', async (t) => {
-  const kinds = new Set<string>();
-  const checkRoundTrip = (from: NodeId, to: NodeId, message: Message): void => {
-    const decoded = decodePeerMessage(
-      encodeRaftMessage({ from, to, message }, { ...node1, node: from }),
-      { ...node1, node: to },
-      { recordBytes: 1 << 20 },
-    );
-    const expected = { kind: 'Received', from, incarnation: node1.incarnation, message } as const;
-    if (!isDeepStrictEqual(normalize(decoded), normalize(expected)))
-      t.deepEqual(normalize(decoded), normalize(expected));
-    kinds.add(message.kind);
-  };
-  const onTurn: Tracer['onTurn'] = (_, id, { inputs }) => {
-    for (const input of inputs)
-      if (input.kind === 'Received') checkRoundTrip(input.from, id, input.message);
-  };
-  // These faults cause elections, transfers and snapshots within a few seeds.
-  const without = FAULT_NAMES.filter(
-    (name) => !['kill', 'leave', 'transfer', 'pause'].includes(name),
-  );
-  for (let seed = 3; kinds.size < RAFT_MESSAGE_KINDS && seed < 50; seed += 1)
-    await runSeed(seed, { size: 3, connections: 1, without }, [{ onTurn }]);
-  t.is(kinds.size, RAFT_MESSAGE_KINDS, [...kinds].join());
+const last = { index: 2 ** 40, term: 3 };
+const chunk = { index: 9, checksum: 2 ** 32 - 1, offset: 10, granted: 25 };
+
+/** Each kind of message, in each of its forms. */
+const MESSAGES: { [Kind in Message['kind']]: Omit<Message<Kind>, 'kind' | 'term'>[] } = {
+  PreVote: [{ last }, { last: { index: 0, term: 0 } }],
+  PreVoteReply: [{ granted: true }, { granted: false }],
+  RequestVote: [{ last }, { last, isTransfer: true }],
+  RequestVoteReply: [{ granted: true }, { granted: false }],
+  AppendEntries: [
+    { prev: { index: 0, term: 0 }, entries: entriesAfter(0, 1, 1, 3), commit: 0 },
+    { prev: last, entries: [], commit: last.index },
+  ],
+  AppendEntriesReply: [
+    { result: 'matched', index: last.index },
+    { result: 'conflict', rejected: 7, hint: { index: 5, term: 2 } },
+  ] as never,
+  Heartbeat: [
+    { commit: last, round: 0 },
+    { commit: last, round: 2 ** 40, withoutLease: true },
+  ],
+  HeartbeatReply: [{ round: 2 ** 40, last }],
+  InstallSnapshot: [
+    { snapshot: snapshot('9/2'), offset: 0, chunk: Buffer.alloc(0) },
+    { snapshot: snapshot('9/2'), offset: 3, chunk: Buffer.from('chunk') },
+  ],
+  InstallSnapshotReply: (['continue', 'resume', 'complete'] as const).map((result) => ({
+    ...chunk,
+    result,
+  })),
+  TimeoutNow: [{}],
+};
+
+test('every kind of Raft message survives a round trip', (t) => {
+  for (const [kind, forms] of Object.entries(MESSAGES)) {
+    for (const form of forms) {
+      const message = { kind, term: 4, ...form } as Message;
+      const sent = { kind: 'Received', from: 1, incarnation: node1.incarnation, message } as const;
+      t.deepEqual(normalize(decodeAtNode2(encodeToNode2(message))), normalize(sent));
+    }
+  }
 });
 
 test('ReadIndex and ReadIndexReply survive a round trip', (t) => {
@@ -302,8 +311,8 @@ test('the rejected node can decode a rejection, whatever the cluster and ID of t
   };
   // The rejection of a duplicate process includes its process ID.
   for (const [reason, processId] of [
-    ['foreign', 0],
-    ['twin', 812],
+    ['ClusterNameMismatch', 0],
+    ['DuplicateProcess', 812],
   ] as const) {
     const details = { index: 7, version: 1, processId };
     const frames = encodeRejection(hello, reason, details, { ...other, node: 1 });

@@ -120,7 +120,10 @@ test('non-members are limited in number and expire when silent', (t) => {
 
 test('a node with the wrong incarnation gets an auxiliary link, and the member keeps its own', (t) => {
   const { addressBook, dialedPeers } = setUp([member(1), member(2, 22)]);
-  const nonMember = addressBook.recordNonMemberHello(hello(2, 23, 'elsewhere'), 'wiped');
+  const nonMember = addressBook.recordNonMemberHello(
+    hello(2, 23, 'elsewhere'),
+    'IncarnationMismatch',
+  );
   t.true(isAuxiliaryLink(nonMember.link));
   t.is(addressBook.findRecipient(nonMember.link), null);
   t.deepEqual(dialedPeers(), [
@@ -133,7 +136,7 @@ test('a node with the wrong incarnation gets an auxiliary link, and the member k
 
 test('rejected nodes are forgotten when the configuration changes', (t) => {
   const { addressBook } = setUp([member(1), member(2, 22)]);
-  addressBook.recordNonMemberHello(hello(2, 23), 'wiped');
+  addressBook.recordNonMemberHello(hello(2, 23), 'IncarnationMismatch');
   addressBook.onStatus(statusWith([member(1)], 4));
   t.deepEqual(addressBook.nonMembers, []);
 });

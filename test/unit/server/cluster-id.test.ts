@@ -48,7 +48,9 @@ function runHandshake(
   sent();
   // A rejected node is reached over an auxiliary link.
   for (const { id } of network.peers) link$.next({ peer: id, up: true });
-  const rejections = sent().filter((item) => Array.isArray(item) && item[1] === 'history');
+  const rejections = sent().filter(
+    (item) => Array.isArray(item) && item[1] === 'ClusterIdMismatch',
+  );
   return { isNotified: rejections.length > 0, isAccepted: addressBook.checkSender(3, 33) === null };
 }
 
@@ -160,26 +162,26 @@ function assertExits(t: ExecutionContext, errors: readonly unknown[], pattern: R
 
 test('a node rejected for its cluster ID exits after five seconds without a leader', (t) => {
   const { peerMessage$, emitOutput, clock, errors } = setUp();
-  peerMessage$.next(rejection('history'));
+  peerMessage$.next(rejection('ClusterIdMismatch'));
   emitOutput({ leader: null });
   clock.advance(4 * SECOND);
-  peerMessage$.next(rejection('history'));
+  peerMessage$.next(rejection('ClusterIdMismatch'));
   t.deepEqual(errors, [], 'its own cluster may still elect a leader');
   clock.advance(SECOND);
-  peerMessage$.next(rejection('history'));
+  peerMessage$.next(rejection('ClusterIdMismatch'));
   assertExits(t, errors, /cluster ID mismatch: .* move the data directory of node 1 aside/);
 });
 
 test('a node does not exit while the members that have not rejected it form a quorum', (t) => {
   const { peerMessage$, emitOutput, clock, errors } = setUp({ identity: { clusterId: 5 } });
-  peerMessage$.next(rejection('history', { from: 3 }));
+  peerMessage$.next(rejection('ClusterIdMismatch', { from: 3 }));
   emitOutput({ leader: 2 });
   emitOutput({ leader: null });
   clock.advance(60 * SECOND);
-  peerMessage$.next(rejection('history'));
-  peerMessage$.next(rejection('history'));
+  peerMessage$.next(rejection('ClusterIdMismatch'));
+  peerMessage$.next(rejection('ClusterIdMismatch'));
   t.deepEqual(errors, []);
-  peerMessage$.next(rejection('history', { from: 3 }));
+  peerMessage$.next(rejection('ClusterIdMismatch', { from: 3 }));
   assertExits(t, errors, /cluster ID mismatch/);
 });
 
@@ -197,7 +199,7 @@ test('a node rejected by an unknown peer exits if no quorum of its members start
       null,
       'the peer may be a member that this node does not know yet',
     );
-    peerMessage$.next(rejection('history'));
+    peerMessage$.next(rejection('ClusterIdMismatch'));
     peerMessage$.next(clusterInfo(2));
     t.regex(
       addressBook.checkSender(2, 22) ?? '',
@@ -208,10 +210,10 @@ test('a node rejected by an unknown peer exits if no quorum of its members start
     clock.advance(29 * SECOND);
     link$.next({ peer: 4, up: true });
     if (isRunning) peerMessage$.next(hello(4));
-    peerMessage$.next(rejection('history'));
+    peerMessage$.next(rejection('ClusterIdMismatch'));
     t.deepEqual(errors, []);
     clock.advance(SECOND);
-    peerMessage$.next(rejection('history'));
+    peerMessage$.next(rejection('ClusterIdMismatch'));
     if (isRunning) t.deepEqual(errors, [], 'the running members can elect a leader');
     else assertExits(t, errors, /move the data directory of node 1 aside/);
   }
@@ -221,12 +223,12 @@ test('a committed member exits on an incarnation mismatch only after five leader
   const { peerMessage$, emitOutput, clock, errors } = setUp({
     members: [member(1, 11), member(2), member(3)],
   });
-  peerMessage$.next(rejection('wiped', { from: 3 }));
+  peerMessage$.next(rejection('IncarnationMismatch', { from: 3 }));
   emitOutput({ leader: null });
-  peerMessage$.next(rejection('wiped', { from: 3 }));
+  peerMessage$.next(rejection('IncarnationMismatch', { from: 3 }));
   t.deepEqual(errors, []);
   clock.advance(5 * SECOND);
-  peerMessage$.next(rejection('wiped', { from: 3 }));
+  peerMessage$.next(rejection('IncarnationMismatch', { from: 3 }));
   assertExits(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
@@ -238,9 +240,9 @@ test('a leaderless member exits on an incarnation mismatch only if a known membe
   });
   emitOutput({ leader: null });
   clock.advance(5 * SECOND);
-  peerMessage$.next(rejection('wiped', { incarnation: 23 }));
+  peerMessage$.next(rejection('IncarnationMismatch', { incarnation: 23 }));
   t.deepEqual(errors, []);
-  peerMessage$.next(rejection('wiped'));
+  peerMessage$.next(rejection('IncarnationMismatch'));
   assertExits(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
@@ -248,16 +250,16 @@ test('a node ignores a removal notice from a different cluster', (t) => {
   const { peerMessage$, emitOutput, removed } = setUp({ identity: { clusterId: 5 } });
   emitOutput({ leader: 3 });
   peerMessage$.next(clusterInfo(2, { clusterId: 6 }));
-  peerMessage$.next(rejection('removed'));
+  peerMessage$.next(rejection('NotMember'));
   t.deepEqual(removed, []);
   peerMessage$.next(clusterInfo(2, { clusterId: 5 }));
-  peerMessage$.next(rejection('removed'));
+  peerMessage$.next(rejection('NotMember'));
   t.deepEqual(removed, [7]);
 });
 
 test('a member exits immediately when its own leader reports an incarnation mismatch', (t) => {
   const { peerMessage$, errors } = setUp({ members: [member(1, 11), member(2), member(3)] });
-  peerMessage$.next(rejection('wiped'));
+  peerMessage$.next(rejection('IncarnationMismatch'));
   assertExits(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
@@ -424,7 +426,7 @@ test('a duplicate process is rejected at its own address, which is not recorded 
   inputs.length = 0;
   sent();
   link$.next({ peer: auxiliaryLink, up: true });
-  t.deepEqual(sent(), [[2, 'twin']]);
+  t.deepEqual(sent(), [[2, 'DuplicateProcess']]);
   peerMessage$.next(versionInfo(2, 2, OLDER));
   peerMessage$.next(hello(2));
   t.deepEqual(sent(), [], 'the older process is accepted');
@@ -450,8 +452,9 @@ test('a connected member keeps its address when a copy of it appears, until its 
 
 test('only the process named in a duplicate rejection exits', (t) => {
   const { peerMessage$, errors } = setUp();
-  for (const processId of [0, 110, 112]) peerMessage$.next(rejection('twin', { processId }));
+  for (const processId of [0, 110, 112])
+    peerMessage$.next(rejection('DuplicateProcess', { processId }));
   t.deepEqual(errors, []);
-  peerMessage$.next(rejection('twin', { processId: 111 }));
+  peerMessage$.next(rejection('DuplicateProcess', { processId: 111 }));
   t.regex(String(errors[0]), /duplicate process: .* as node 1 with the same data.*Stop one/);
 });

@@ -2,10 +2,10 @@ import test from 'ava';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
+import { becomeMember, type JoinContext } from '../../../lib/server/peers/join.ts';
 import { MEMBER_UPDATE_ID } from '../../../lib/server/peers/member-info-updater.ts';
 import { IdentityError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { becomeMember, type JoinContext } from '../../../streams/join.ts';
 import type { RunningNode } from '../../../streams/run-node.ts';
 import { createNode, step, turn } from '../raft/builders.ts';
 import { receivedWithConfigurationIndex, snapshotReceived } from '../raft/snapshot-fixture.ts';
@@ -90,16 +90,16 @@ test('a leader rejects a member with the wrong incarnation over an auxiliary lin
   emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(hello(2));
   link$.next({ peer: addressBook.nonMembers[0]?.link ?? 0, up: true });
-  t.deepEqual(sent(), [[2, 'wiped']]);
+  t.deepEqual(sent(), [[2, 'IncarnationMismatch']]);
   peerMessage$.next(hello(2));
-  t.deepEqual(sent(), [[2, 'wiped']]);
+  t.deepEqual(sent(), [[2, 'IncarnationMismatch']]);
 });
 
 test('a node from another cluster gets a rejection that carries its own cluster name', (t) => {
   const { peerMessage$, link$, addressBook, sent } = setUp();
   peerMessage$.next(hello(9, { cluster: 'other' }));
   link$.next({ peer: addressBook.nonMembers[0]?.link ?? 0, up: true });
-  t.deepEqual(sent(), [[9, 'foreign']]);
+  t.deepEqual(sent(), [[9, 'ClusterNameMismatch']]);
 });
 
 test('only a leader rejects a node for not being a member', (t) => {
@@ -112,34 +112,34 @@ test('only a leader rejects a node for not being a member', (t) => {
   ]);
   emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(hello(3));
-  t.deepEqual(sent(), [[3, 'removed']]);
+  t.deepEqual(sent(), [[3, 'NotMember']]);
 });
 
 test('a node rejected for an incarnation mismatch exits with the reason and the remedy', (t) => {
   const { peerMessage$, errors } = setUp({ members: [member(1, 4), member(2)] });
-  peerMessage$.next(rejection('wiped'));
+  peerMessage$.next(rejection('IncarnationMismatch'));
   t.true(errors[0] instanceof IdentityError);
   t.regex(String(errors[0]), /incarnation mismatch: node 2 knows member 1 .*raftmq remove 1/);
 });
 
 test('a node ignores a rejection meant for another incarnation of its ID', (t) => {
   const { peerMessage$, errors } = setUp();
-  peerMessage$.next(rejection('wiped', { rejectedIncarnation: 12 }));
-  peerMessage$.next(rejection('foreign', { rejectedIncarnation: 12 }));
+  peerMessage$.next(rejection('IncarnationMismatch', { rejectedIncarnation: 12 }));
+  peerMessage$.next(rejection('ClusterNameMismatch', { rejectedIncarnation: 12 }));
   t.deepEqual(errors, []);
 });
 
 test('a node ignores a rejection based on an older configuration than its own', (t) => {
   const { peerMessage$, errors, removed } = setUp();
-  peerMessage$.next(rejection('wiped', { index: 2 }));
-  peerMessage$.next(rejection('removed', { index: 2 }));
+  peerMessage$.next(rejection('IncarnationMismatch', { index: 2 }));
+  peerMessage$.next(rejection('NotMember', { index: 2 }));
   t.deepEqual([errors, removed], [[], []]);
 });
 
 test('a removed node records its removal once and shuts down without an error', (t) => {
   const { peerMessage$, errors, removed } = setUp();
-  peerMessage$.next(rejection('removed'));
-  peerMessage$.next(rejection('removed'));
+  peerMessage$.next(rejection('NotMember'));
+  peerMessage$.next(rejection('NotMember'));
   t.deepEqual([errors, removed], [[], [7]]);
 });
 
@@ -157,10 +157,10 @@ for (const [description, received] of [
     const { peerMessage$, emitOutput, removed } = setUp();
     const n1 = createNode(1, { term: 1 });
     emitOutput(n1.status);
-    peerMessage$.next(rejection('removed', { index: -1 }));
+    peerMessage$.next(rejection('NotMember', { index: -1 }));
     t.deepEqual(removed, [], 'the node is still a member');
     emitOutput(step(n1, turn(received)).status);
-    peerMessage$.next(rejection('removed'));
+    peerMessage$.next(rejection('NotMember'));
     t.deepEqual(removed, [7]);
   });
 }
@@ -168,25 +168,25 @@ for (const [description, received] of [
 test('a node that was never a member exits with instructions for joining', (t) => {
   const { peerMessage$, emitOutput, errors } = setUp();
   emitOutput({ commit: 0, last: 0 });
-  peerMessage$.next(rejection('removed'));
+  peerMessage$.next(rejection('NotMember'));
   t.regex(String(errors[0]), /not a cluster member: .* node 1 is not an initial .* --join/);
 });
 
 test('a joining node ignores removal notices until it has been added', (t) => {
   const { peerMessage$, emitOutput, removed } = setUp({ isJoining: true });
-  peerMessage$.next(rejection('removed'));
+  peerMessage$.next(rejection('NotMember'));
   t.deepEqual(removed, []);
   emitOutput({ configurationIndex: 6, last: 6 });
-  peerMessage$.next(rejection('removed', { index: 8 }));
+  peerMessage$.next(rejection('NotMember', { index: 8 }));
   t.deepEqual(removed, [8]);
 });
 
 test('a node exits on a cluster name mismatch only if its log is empty', (t) => {
   const { peerMessage$, emitOutput, errors } = setUp();
-  peerMessage$.next(rejection('foreign', { cluster: 'other' }));
+  peerMessage$.next(rejection('ClusterNameMismatch', { cluster: 'other' }));
   t.deepEqual(errors, []);
   emitOutput({ commit: 0, last: 0 });
-  peerMessage$.next(rejection('foreign', { cluster: 'other' }));
+  peerMessage$.next(rejection('ClusterNameMismatch', { cluster: 'other' }));
   t.regex(String(errors[0]), /cluster name mismatch: .* belongs to the cluster "other"/);
 });
 
@@ -197,16 +197,16 @@ test('a leader reports lost entries only to followers that can decode the reject
   sent();
   const regressions = [2, 3].map((id) => ({ id, ackedIndex: 7 }));
   emitOutput({ role: 'leader', leader: 1 }, [], regressions);
-  t.deepEqual(sent(), [[2, 'forgetful']]);
+  t.deepEqual(sent(), [[2, 'LogRegression']]);
 });
 
 test('a node exits when it lacks an entry that it acknowledged, but not when it has the entry', (t) => {
   const { peerMessage$, emitOutput, errors } = setUp();
   emitOutput({ last: 7 });
-  peerMessage$.next(rejection('forgetful', { index: 7 }));
+  peerMessage$.next(rejection('LogRegression', { index: 7 }));
   t.deepEqual(errors, []);
   emitOutput({ last: 6 });
-  peerMessage$.next(rejection('forgetful', { index: 7 }));
+  peerMessage$.next(rejection('LogRegression', { index: 7 }));
   t.regex(String(errors[0]), /acknowledged entry 7 .* Put the current directory back/);
 });
 
@@ -264,7 +264,7 @@ test('a member that does not support the cluster version is rejected and not rec
   sent();
   peerMessage$.next(versionInfo(2, 1));
   peerMessage$.next(hello(2));
-  t.deepEqual([sent(), inputs], [[[2, 'outdated']], []]);
+  t.deepEqual([sent(), inputs], [[[2, 'VersionUnsupported']], []]);
 });
 
 test('a member is not rejected as outdated because a link broke before its hello', (t) => {
@@ -279,14 +279,14 @@ test('a member is not rejected as outdated because a link broke before its hello
   }
   // Version 1 never sends its version.
   peerMessage$.next(hello(2));
-  t.deepEqual(sent(), [[2, 'outdated']]);
+  t.deepEqual(sent(), [[2, 'VersionUnsupported']]);
 });
 
 test('a node rejected for its version exits only if it really lacks that version', (t) => {
   const { peerMessage$, errors } = setUp();
-  peerMessage$.next(rejection('outdated', { version: 2 }));
+  peerMessage$.next(rejection('VersionUnsupported', { version: 2 }));
   t.deepEqual(errors, [], 'the node supports version 2, so its advertisement must have been lost');
-  peerMessage$.next(rejection('outdated', { version: 6 }));
+  peerMessage$.next(rejection('VersionUnsupported', { version: 6 }));
   t.regex(
     String(errors[0]),
     /switched to version 6, but this node supports at most version 2; upgrade raftmq .* version 6/,

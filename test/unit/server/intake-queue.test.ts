@@ -1,5 +1,5 @@
 import test from 'ava';
-import { IntakeQueue } from '../../../lib/server/requests/intake-queue.ts';
+import { IntakeQueue } from '../../../lib/server/service/requests/intake-queue.ts';
 import type { ClientMessage } from '../../../lib/transport/network.ts';
 
 const MIB = Buffer.alloc(1 << 20);

@@ -2,8 +2,8 @@ import test from 'ava';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Envelope } from '../../../lib/raft/message.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import { LearnerAcks } from '../../../lib/server/learner-acks.ts';
-import { SpaceGauges } from '../../../lib/server/space/gauges.ts';
+import { LearnerAcks } from '../../../lib/server/peers/learner-acks.ts';
+import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
 
 const status = (commit: number, voters = [1]) =>
   ({ id: 2, commit, configuration: votersOnly(voters) }) as RaftStatus;

@@ -133,7 +133,7 @@ for (const [title, options, origin, message] of [
     fixture.clock.advance(60_000);
     greet(fixture, 2, { origin, hasLeader: false });
     // An older release rejects even without a leader.
-    fixture.peerMessage$.next(rejection('history'));
+    fixture.peerMessage$.next(rejection('ClusterIdMismatch'));
     t.deepEqual(fixture.errors, []);
     greet(fixture, 3, { origin, hasLeader: false });
     t.regex(String(fixture.errors[0]), message);

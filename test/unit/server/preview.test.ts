@@ -1,6 +1,6 @@
 import test from 'ava';
 import { toText } from '../../../lib/protocol/msgpack/to-text.ts';
-import { formatPreview } from '../../../lib/server/dashboard/preview.ts';
+import { formatPreview } from '../../../lib/server/observability/dashboard/preview.ts';
 import fc from '../../support/fast-check.ts';
 
 test('a preview is the start of the whole text, for values of any size', (t) => {

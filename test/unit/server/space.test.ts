@@ -7,9 +7,9 @@ import { decodePeerMessage, type PeerMessage } from '../../../lib/protocol/peer/
 import type { Input } from '../../../lib/raft/input.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import { computeBudget } from '../../../lib/server/space/budget.ts';
-import { SpaceGauges } from '../../../lib/server/space/gauges.ts';
-import { type SpaceContext, SpaceManager } from '../../../lib/server/space/manager.ts';
+import { computeBudget } from '../../../lib/server/service/space/budget.ts';
+import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
+import { type SpaceContext, SpaceManager } from '../../../lib/server/service/space/manager.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { RESERVE_FILE, Volume } from '../../../lib/storage/space/volume.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';

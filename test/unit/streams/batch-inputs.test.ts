@@ -12,13 +12,13 @@ import { createState } from '../../../lib/raft/state/init.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import { step } from '../../../lib/raft/step.ts';
 import { realClock } from '../../../lib/server/clock.ts';
+import { PauseDetector } from '../../../lib/server/observability/pause-detector.ts';
 import {
   isUrgent,
   mergeSummaries,
   type OutputSummary,
   summarizeOutput,
 } from '../../../lib/server/output-summary.ts';
-import { PauseDetector } from '../../../lib/server/pause-detector.ts';
 import { Timer } from '../../../lib/server/timer.ts';
 import { TurnFilter } from '../../../lib/server/turn-filter.ts';
 import { withRecorder } from '../../../lib/server/turn-recorder.ts';

@@ -2,7 +2,7 @@ import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
 import type { Input } from '../../../lib/raft/input.ts';
 import type { Output } from '../../../lib/raft/output.ts';
-import { PauseDetector } from '../../../lib/server/pause-detector.ts';
+import { PauseDetector } from '../../../lib/server/observability/pause-detector.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
 import { findVersionChange } from '../../../lib/server/status-change.ts';
 import type { LinkEvent } from '../../../lib/transport/network.ts';

@@ -183,7 +183,10 @@ export function createNodeFixture({
     },
     /** Advances the clock until the node has won an election. */
     async becomeLeader(): Promise<void> {
-      while (status?.role !== 'leader') await advance(25);
+      for (let ms = 0; status?.role !== 'leader'; ms += 25) {
+        if (ms > 60_000) throw new Error('the node did not become the leader within a minute');
+        await advance(25);
+      }
       await settle();
       trace.length = 0;
     },

@@ -8,6 +8,7 @@ import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { RaftContext } from '../../../lib/server/context.ts';
+import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
 import type { SnapshotContext } from '../../../lib/server/snapshots/context.ts';
 import { DOWNLOAD_IDLE_MS, SnapshotDownloads } from '../../../lib/server/snapshots/downloads.ts';
 import type { SnapshotEvent } from '../../../lib/server/snapshots/events.ts';
@@ -17,7 +18,6 @@ import { RetentionWarning } from '../../../lib/server/snapshots/retention-warnin
 import { SnapshotSender } from '../../../lib/server/snapshots/sender.ts';
 import { Snapshotter } from '../../../lib/server/snapshots/snapshotter.ts';
 import { SnapshotTransfers } from '../../../lib/server/snapshots/transfers.ts';
-import { SpaceGauges } from '../../../lib/server/space/gauges.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { SnapshotStore } from '../../../lib/storage/snapshot/store.ts';
 import type { Applied } from '../../../lib/storage/state-machine.ts';
@@ -61,7 +61,7 @@ function createSender(store: MemorySnapshots, snapshot: Snapshot, chunkBytes = C
       identity: identity(1),
       store,
       chunkBytes,
-      traffic: new SnapshotTransfers(),
+      transfers: new SnapshotTransfers(),
       getStatus: () => STATUS,
       onEvent: ({ kind }: SnapshotEvent) => sendResults.push(kind === 'sent'),
     } as unknown as SnapshotContext,
@@ -84,7 +84,7 @@ function createReceiver(
   more = {},
 ) {
   const network = new FakeNetwork();
-  const traffic = new SnapshotTransfers();
+  const transfers = new SnapshotTransfers();
   const configurations = [{ index: 0, configuration: bootstrapConfiguration([]) }];
   const status = { term: TERM, commit, configurations } as unknown as RaftStatus;
   const receiver = new SnapshotReceiver({
@@ -92,7 +92,7 @@ function createReceiver(
     identity: identity(2),
     store,
     chunkBytes,
-    traffic,
+    transfers,
     clock: manualClock(),
     getStatus: () => status,
     ...more,
@@ -101,7 +101,7 @@ function createReceiver(
     event: await receiver.receive({ from: 1, message }),
     replies: drainSent<Message<'InstallSnapshotReply'>>(network, 1),
   });
-  return { store, traffic, receive };
+  return { store, transfers, receive };
 }
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -326,7 +326,7 @@ const LINK_CASES: Readonly<Record<string, readonly [Link, number, number, number
     10,
     150,
   ],
-  'a lasting delay from other traffic': [
+  'a lasting delay from other transfers': [
     { kbitPerSecond: 10_000, roundTripMs: 1, disturb: (now) => (now > 500 ? 200 : 0) },
     4e6,
     12,
@@ -421,7 +421,7 @@ function createSnapshotter(bytes: number, entryBytes: number) {
     stateMachine,
     log: { bytesAfter: (index: number) => (stateMachine.applied - index) * entryBytes },
     store,
-    traffic: {},
+    transfers: {},
     everyEntries: 100,
     everyBytes: 256 * MEBIBYTE,
     onEvent: () => {},
@@ -519,8 +519,8 @@ test('no snapshot is taken while the state machine is behind a received snapshot
 test('a node that catches up from the log abandons an incoming snapshot and takes its own again', async (t) => {
   const store = new MemorySnapshots();
   store.createNext = async () => createSnapshotFile(20, 10).snapshot;
-  const traffic = new SnapshotTransfers();
-  const snapshots = { store, traffic, everyEntries: 10, everyBytes: 1e9, chunkBytes: 10 };
+  const transfers = new SnapshotTransfers();
+  const snapshots = { store, transfers, everyEntries: 10, everyBytes: 1e9, chunkBytes: 10 };
   const stateMachine = { applied: 0, copy: () => {} };
   const context = {
     snapshots,
@@ -547,14 +547,14 @@ test('a node that catches up from the log abandons an incoming snapshot and take
   const message = { kind: 'InstallSnapshot', term: 1, snapshot, offset: 0, chunk };
   emitOutput(0, [{ kind: 'chunk', from: 1, message }]);
   await nextTick();
-  t.like(traffic.incoming, { index: 9, done: 10 });
+  t.like(transfers.incoming, { index: 9, done: 10 });
 
   // The leader changes, and the new one has all the entries that this node lacks.
   emitOutput(20);
   stateMachine.applied = 20;
   applied$.next([]);
   await nextTick();
-  t.is(traffic.incoming, null);
+  t.is(transfers.incoming, null);
   t.is(store.taken.length, 1);
   running?.unsubscribe();
 });

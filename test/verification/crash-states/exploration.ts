@@ -1,6 +1,6 @@
 import { type DiskOperation, MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
-import { EMPTY_LOG, type LogModel } from '../../unit/storage/wal-model.ts';
+import { EMPTY_LOG, type LogModel } from '../../integration/storage/wal-model.ts';
 import { type CrashState, enumerateCrashStates, stateKey } from './disk-states.ts';
 import {
   bitFlips,

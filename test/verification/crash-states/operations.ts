@@ -8,8 +8,8 @@ import type {
 } from '../../../lib/sim/env/disk-memory.ts';
 import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
 import { isTemporary } from '../../../lib/storage/wal/segment.ts';
+import { applyWrites, type LogModel, readModel } from '../../integration/storage/wal-model.ts';
 import { entries, hard, ManualTimer, openLog, write } from '../../unit/storage/wal-fixture.ts';
-import { applyWrites, type LogModel, readModel } from '../../unit/storage/wal-model.ts';
 
 /**
  * An operation that a node performs on its log. The names are short because they are typed on the

@@ -10,9 +10,12 @@ import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { Simulation } from '../../../lib/sim/simulation.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
+import { watchScenario } from '../../integration/client/watch/scenario.ts';
+import {
+  ScenarioRunner,
+  type ScenarioStep,
+} from '../../integration/client/watch/scenario-runner.ts';
 import fc from '../../support/fast-check.ts';
-import { watchScenario } from '../../unit/client/watch/scenario.ts';
-import { ScenarioRunner, type ScenarioStep } from '../../unit/client/watch/scenario-runner.ts';
 import { quietPlan } from '../simulation/cluster.ts';
 import { DATABASE_SCENARIOS } from '../simulation/database-scenarios.ts';
 import { FAILOVER_SCENARIOS } from '../simulation/failover-scenarios.ts';

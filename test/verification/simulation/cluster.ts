@@ -1,5 +1,5 @@
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
-import { createRaftSettings, type RaftConfig } from '../../../lib/server/boot.ts';
+import { createRaftSettings, type RaftConfig } from '../../../lib/server/startup/boot.ts';
 import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import type { KvRequest, Operation } from '../../../lib/sim/history/operation.ts';

@@ -1,6 +1,6 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { until } from '../../members.ts';
+import { until } from '../../../support/wait.ts';
 import { type Fault, type Target, withNodes } from '../context.ts';
 import { VERSION_FILE } from '../ledger.ts';
 

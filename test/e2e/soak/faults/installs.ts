@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { orNull } from '../../../support/wait.ts';
 import { retryUntilDone } from '../../cluster.ts';
-import { orNull } from '../../members.ts';
 import type { Fault, Soak } from '../context.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
 

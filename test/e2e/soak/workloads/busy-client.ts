@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type Client, type Lock, RaftmqError } from '../../../../lib/client/client.ts';
-import { until } from '../../members.ts';
+import { until } from '../../../support/wait.ts';
 import type { Workload } from '../context.ts';
 
 const PENDING_MAX = 8;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../members.ts';
+import { until } from '../../../support/wait.ts';
 import type { Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { defineMachine } from '../../../../streams/index.ts';
-import { until } from '../../members.ts';
+import { until } from '../../../support/wait.ts';
 import type { Workload } from '../context.ts';
 import { createLedger } from '../ledger.ts';
 import { settleAll } from '../load.ts';

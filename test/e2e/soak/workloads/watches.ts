@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Change, Client } from '../../../../lib/client/client.ts';
+import { until } from '../../../support/wait.ts';
 import { retryUntilDone } from '../../cluster.ts';
-import { until } from '../../members.ts';
 import { Sequence } from '../checks/sequence.ts';
 import type { Workload } from '../context.ts';
 import { isOutage } from '../load.ts';

@@ -3,7 +3,7 @@ import type { WaitOptions } from '../../../../lib/client/client.ts';
 import type { RevisionRange } from '../../../../lib/client/watch/revision-range.ts';
 import { errorReply } from '../../../../lib/protocol/client/request.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
-import type { PendingRequest } from '../../../../lib/server/requests/pending.ts';
+import type { PendingRequest } from '../../../../lib/server/service/requests/pending.ts';
 import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
 import type { Principal } from '../../../../lib/transport/authenticator.ts';
 import { patch, replace } from '../inject.ts';
@@ -42,7 +42,7 @@ export const NODES = {
     },
   ),
   'learner-acknowledges-before-it-applies': replace(
-    () => import('../../../../lib/server/learner-acks.ts'),
+    () => import('../../../../lib/server/peers/learner-acks.ts'),
     {
       LearnerAcks: (LearnerAcks) =>
         class extends LearnerAcks {
@@ -116,12 +116,12 @@ export const DISK = {
 const WRITER: Principal = { name: 'writer', role: 'write' };
 
 type ReadContext = ConstructorParameters<
-  typeof import('../../../../lib/server/requests/reads.ts').ReadCoordinator
+  typeof import('../../../../lib/server/service/requests/reads.ts').ReadCoordinator
 >[0];
 
 /** Returns a mutation that gives the read handler a different context from the rest of the node. */
 function replaceReadContext(createOverrides: (context: ReadContext) => Partial<ReadContext>) {
-  return replace(() => import('../../../../lib/server/requests/reads.ts'), {
+  return replace(() => import('../../../../lib/server/service/requests/reads.ts'), {
     ReadCoordinator: (ReadCoordinator) =>
       class extends ReadCoordinator {
         constructor(context: ReadContext, queue: ConstructorParameters<typeof ReadCoordinator>[1]) {
@@ -141,11 +141,11 @@ export const CLIENTS = {
     },
   ),
   'uncommitted-writes-not-failed-on-step-down': replace(
-    () => import('../../../../lib/server/requests/writes.ts'),
+    () => import('../../../../lib/server/service/requests/writes.ts'),
     { failUncommittedWrites: () => {} },
   ),
   'read-served-before-it-is-applied': replace(
-    () => import('../../../../lib/server/requests/read-queue.ts'),
+    () => import('../../../../lib/server/service/requests/read-queue.ts'),
     {
       ReadQueue: (ReadQueue) =>
         class extends ReadQueue {
@@ -156,7 +156,7 @@ export const CLIENTS = {
     },
   ),
   'read-ignores-minimum-rev': replace(
-    () => import('../../../../lib/server/requests/read-queue.ts'),
+    () => import('../../../../lib/server/service/requests/read-queue.ts'),
     {
       ReadQueue: (ReadQueue) =>
         class extends ReadQueue {
@@ -177,7 +177,7 @@ export const CLIENTS = {
     },
   })),
   'request-ids-reused-after-restart': replace(
-    () => import('../../../../lib/server/requests/pending.ts'),
+    () => import('../../../../lib/server/service/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
         class extends PendingTable {
@@ -188,7 +188,7 @@ export const CLIENTS = {
     },
   ),
   'leader-disconnect-reported-as-rejected': replace(
-    () => import('../../../../lib/server/requests/forward.ts'),
+    () => import('../../../../lib/server/service/requests/forward.ts'),
     {
       failForwardedTo: (_, { responder, pending }, node) => {
         for (const item of pending.filter(({ forwardedTo }) => forwardedTo === node))
@@ -196,14 +196,17 @@ export const CLIENTS = {
       },
     },
   ),
-  'expiry-never-scheduled': replace(() => import('../../../../lib/server/expiry-scheduler.ts'), {
-    ExpiryScheduler: (ExpiryScheduler) =>
-      class extends ExpiryScheduler {
-        override onLeadershipChange() {}
-      },
-  }),
+  'expiry-never-scheduled': replace(
+    () => import('../../../../lib/server/service/expiry-scheduler.ts'),
+    {
+      ExpiryScheduler: (ExpiryScheduler) =>
+        class extends ExpiryScheduler {
+          override onLeadershipChange() {}
+        },
+    },
+  ),
   'revoked-key-still-authorized': replace(
-    () => import('../../../../lib/server/requests/validate.ts'),
+    () => import('../../../../lib/server/service/requests/validate.ts'),
     {
       Authorizer: (Authorizer) =>
         class extends Authorizer {
@@ -247,7 +250,7 @@ export const WIRE = {
 /** Bugs in keys, sessions and leases: nondeterminism, repeated writes and early expiry. */
 export const DATABASE = {
   'database-used-while-it-is-replaced': replace(
-    () => import('../../../../lib/server/install-guard.ts'),
+    () => import('../../../../lib/server/service/install-guard.ts'),
     {
       guardInstalls: (_, stateMachine) => stateMachine,
     },
@@ -317,7 +320,7 @@ export const SERVICE = {
       real({ ...state, role: { name: 'follower', leader: from, lastContactAt: 0 } }, from, m, out),
   }),
   'writes-at-deposed-leader-wait-for-timeout': replace(
-    () => import('../../../../lib/server/requests/pending.ts'),
+    () => import('../../../../lib/server/service/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
         class extends PendingTable {

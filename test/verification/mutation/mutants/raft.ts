@@ -172,7 +172,7 @@ export const READS = {
       return real(patch(state, { configuration: withLeader }), leader);
     },
   }),
-  'lease-ignores-clock-drift': replace(() => import('../../../../lib/server/boot.ts'), {
+  'lease-ignores-clock-drift': replace(() => import('../../../../lib/server/startup/boot.ts'), {
     createRaftSettings: (real, config) =>
       real(patch(config, { raft: patch(config.raft, { clockDrift: 0 }) })),
   }),

@@ -70,7 +70,7 @@ function sampleMessages(): readonly (readonly Uint8Array[])[] {
       2,
       SENDER,
     ),
-    ...(['twin', 'outdated', 'wiped'] as const).map((reason) =>
+    ...(['DuplicateProcess', 'VersionUnsupported', 'IncarnationMismatch'] as const).map((reason) =>
       encodeRejection(refused, reason, { index: 1, version: 3, processId: 9 }, SENDER),
     ),
   ];

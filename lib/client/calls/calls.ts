@@ -1,0 +1,165 @@
+import { OPERATIONS, type OperationName } from '../../protocol/client/operations.ts';
+import { describeValue } from '../../util/describe-value.ts';
+import type { Coordinator } from '../cluster/coordinator.ts';
+import type * as Op from '../operations.ts';
+import {
+  type Arguments,
+  clientError,
+  NO_OPTIONS,
+  type RawRequestOptions,
+  type RequestOptions,
+  type Result,
+} from '../request.ts';
+import { checkRawArguments } from './arguments.ts';
+import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
+import { Deadline } from './deadline.ts';
+import { readAll } from './read-all.ts';
+import { renameStepTtls, renameTtl, TtlWriter } from './ttl.ts';
+import { type ChangeFunction, createUpdateRequests, Updater } from './update.ts';
+import { checkArgument, checkCall, checkOptions, REQUEST_OPTIONS } from './validate.ts';
+
+const BUILT_IN: RawRequestOptions = { builtIn: true };
+/** Options that older nodes reject even when they are false. */
+const FLAG_OPTIONS = ['reverse', 'keysOnly', 'withTtl'];
+const RAW_OPTIONS = [...REQUEST_OPTIONS, 'builtIn'];
+const READ_ALL_OPTIONS = ['prefix', 'read', 'atLeast', ...REQUEST_OPTIONS];
+
+/** Turns the calls of the client's methods into requests. Each call is validated first. */
+export class Calls {
+  readonly #transport: Coordinator;
+  readonly #updater = new Updater();
+  readonly #ttlWriter: TtlWriter;
+  readonly #send = (op: string, args: Arguments, options: RequestOptions): Promise<Result> =>
+    this.#transport.submit(op, args, {
+      timeoutMs: options.timeoutMs,
+      signal: options.signal,
+      builtIn: true,
+    });
+
+  constructor(transport: Coordinator) {
+    this.#transport = transport;
+    const clusterVersion = (): number => transport.clusterVersion;
+    this.#ttlWriter = new TtlWriter({ request: this.#send, clusterVersion });
+  }
+
+  /** Sends one request. `options` may include optional arguments of the operation. */
+  call(op: OperationName, args: Arguments, options: object & RequestOptions): Promise<Result> {
+    try {
+      const wireArgs = prepareCall(op, args, options);
+      if (options === NO_OPTIONS) return this.#transport.submit(op, wireArgs, BUILT_IN);
+      return this.#send(op, wireArgs, options);
+    } catch (reason) {
+      return Promise.reject(reason);
+    }
+  }
+
+  request(op: string, args: Arguments, options: RawRequestOptions): Promise<Result> {
+    try {
+      if (options !== NO_OPTIONS) checkOptions(String(op), options, RAW_OPTIONS);
+      checkRawArguments(op, args, options.builtIn === true);
+      return this.#transport.submit(op, args, options);
+    } catch (reason) {
+      return Promise.reject(reason);
+    }
+  }
+
+  async putWithTtl(key: string, value: unknown, options: RequestOptions): Promise<Op.PutResult> {
+    const args = prepareCall('put', { key, value }, options);
+    return await this.#ttlWriter.put(args, this.#deadline('put', options));
+  }
+
+  cas<Value>(
+    key: string,
+    expect: Op.Expect,
+    value: unknown,
+    options: RequestOptions,
+  ): Promise<Op.CasResult<Value>> {
+    if (expectsContainer(expect)) return this.#casByValue(key, expect, value, options);
+    return this.call('cas', { key, expect, value }, options) as Promise<Op.CasResult<Value>>;
+  }
+
+  async #casByValue<Value>(
+    key: string,
+    expect: { readonly value: unknown },
+    value: unknown,
+    options: RequestOptions,
+  ): Promise<Op.CasResult<Value>> {
+    const args = prepareCall('cas', { key, expect, value }, options);
+    const deadline = this.#deadline('cas', options);
+    const send = <T>(op: string, fields: Arguments) =>
+      this.#send(op, fields, deadline.requestOptions()) as Promise<T>;
+    const requests: CasRequests<Value> = {
+      cas: (expect, value) => send('cas', { ...args, expect, value }),
+      get: () => send('get', { key }),
+    };
+    return await casByValue(requests, expect, value);
+  }
+
+  async update<Value>(
+    key: string,
+    change: ChangeFunction<Value>,
+    options: RequestOptions,
+  ): Promise<Value | undefined> {
+    const { key: _, ...fields } = prepareCall('cas', { key }, options);
+    if (typeof change !== 'function') {
+      const message = `change must be a function, found ${describeValue(change)}`;
+      throw clientError('update', 'BAD_REQUEST', message);
+    }
+    const deadline = this.#deadline('update', options);
+    const hasVersion = this.#transport.hasVersion.bind(this.#transport);
+    const context = { request: this.#send, hasVersion };
+    const requests = createUpdateRequests<Value>(context, key, fields, deadline);
+    return await this.#updater.update(key, change, requests, deadline);
+  }
+
+  async readAll(options: Op.ReadAllOptions & RequestOptions): Promise<Op.ReadAllResult> {
+    checkOptions('readAll', options, READ_ALL_OPTIONS);
+    const { timeoutMs, signal, prefix = '', ...readOptions } = options;
+    checkArgument('readAll', 'prefix', prefix, OPERATIONS.range.args.prefix);
+    const query = prepareCall('range', { prefix }, readOptions);
+    const deadline = this.#deadline('readAll', options);
+    const reportsLeases = () => this.#transport.hasVersion(4, () => deadline.requestOptions());
+    const request = (op: string, args: Arguments) =>
+      this.#send(op, args, deadline.requestOptions());
+    return await readAll({ request, reportsLeases }, query);
+  }
+
+  async listLeases(options: RequestOptions): Promise<Op.LeaseSummary[]> {
+    type Page = { readonly leases: readonly Op.LeaseSummary[]; readonly more: boolean };
+    const args = prepareCall('lease.list', {}, options);
+    const deadline = this.#deadline('lease.list', options);
+    const all: Op.LeaseSummary[] = [];
+    for (;;) {
+      const page = { ...args, from: (all.at(-1)?.lease ?? -1) + 1 };
+      const { leases, more } = (await this.#send(
+        'lease.list',
+        page,
+        deadline.requestOptions(),
+      )) as Page;
+      all.push(...leases);
+      if (!more) return all;
+    }
+  }
+
+  #deadline(op: string, { timeoutMs = this.#transport.timeoutMs, signal }: RequestOptions) {
+    return new Deadline(op, { timeoutMs, signal });
+  }
+}
+
+/**
+ * Validates a call, and returns the arguments of its request.
+ * @throws {RaftmqError} With code `BAD_REQUEST`.
+ */
+function prepareCall(op: OperationName, args: Arguments, options: object): Arguments {
+  checkCall(op, args, options);
+  const own = op === 'txn' ? renameStepTtls(args) : args;
+  if (options === NO_OPTIONS && !('ttlMs' in own)) return own;
+  const merged: Record<string, unknown> = { ...own };
+  for (const [name, value] of Object.entries(options)) {
+    const isUnset = value === undefined || (value === false && FLAG_OPTIONS.includes(name));
+    // An option that is null must not cancel a positional argument, such as a bound.
+    if (isUnset || REQUEST_OPTIONS.includes(name) || (value === null && name in own)) continue;
+    merged[name] = value;
+  }
+  return renameTtl(op, merged);
+}

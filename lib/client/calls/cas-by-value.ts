@@ -1,0 +1,51 @@
+import { pack } from '../../protocol/msgpack/encode.ts';
+import { Raw } from '../../protocol/msgpack/raw.ts';
+import type * as Op from '../operations.ts';
+
+/** The two requests that `casByValue` makes, bound to one key and to the caller's options. */
+export type CasRequests<Value> = {
+  cas(expect: Op.Expect, value: unknown): Promise<Op.CasResult<Value>>;
+  get(): Promise<Op.GetResult<unknown> | Op.MissingKeyResult>;
+};
+
+/**
+ * Runs a `cas` that expects an array or a map. A node compares large values byte by byte, and
+ * another encoder may have stored the same value in other bytes (float32, wider headers, another
+ * order of integer-like keys). If the node reports a mismatch although its value decodes to the
+ * expected one, the swap is repeated on the condition of that value's rev.
+ */
+export async function casByValue<Value>(
+  requests: CasRequests<Value>,
+  expect: { readonly value: unknown },
+  value: unknown,
+): Promise<Op.CasResult<Value>> {
+  // Both are encoded once, because the caller may change them while a request is in flight.
+  const expected = tryPack(expect.value);
+  const next = tryPack(value);
+  // The ordinary request reports an invalid argument with its path.
+  if (expected === null || next === null) return requests.cas(expect, value);
+  const byValue = { ...expect, value: new Raw(expected) };
+  const isExpected = (stored: unknown): boolean => tryPack(stored)?.equals(expected) === true;
+  for (;;) {
+    const result = await requests.cas(byValue, new Raw(next));
+    if (result.swapped || !isExpected(result.current)) return result;
+    const stored = await requests.get();
+    if (!stored.found || !isExpected(stored.value)) continue;
+    const byRev = await requests.cas({ rev: stored.rev }, new Raw(next));
+    if (byRev.swapped) return byRev;
+  }
+}
+
+/** Whether `expect` names a value that encoders can write in different bytes at any size. */
+export function expectsContainer(expect: Op.Expect): expect is { readonly value: object } {
+  const value = (expect as { readonly value?: unknown } | null | undefined)?.value;
+  return typeof value === 'object' && value !== null && !(value instanceof Raw);
+}
+
+function tryPack(value: unknown): Buffer | null {
+  try {
+    return value === undefined ? null : pack(value);
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,108 @@
+import { RaftmqError } from '../error.ts';
+import type * as Op from '../operations.ts';
+import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
+import type { Deadline } from './deadline.ts';
+import { encodeValue } from './validate.ts';
+
+export type TtlContext = {
+  readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
+  /** The highest cluster version that a node has reported, or 0. */
+  readonly clusterVersion: () => number;
+};
+
+const KEY_TTL_VERSION = 4;
+/** A new or just upgraded cluster enables its next version well within this time. */
+const PROBE_TIMEOUT_MS = 1000;
+/** The errors of nodes that do not know the probe's argument, or may not use it yet. */
+const UNSUPPORTED_CODES: readonly string[] = ['BAD_REQUEST', 'NOT_READY'];
+
+/** Writes keys with a TTL. Below cluster version 4, it grants a lease for each write instead. */
+export class TtlWriter {
+  readonly #context: TtlContext;
+  /** The result of the last probe. A negative one lasts until a status reports a newer version. */
+  #isSupported: boolean | null = null;
+  #probe: Promise<void> | null = null;
+
+  constructor(context: TtlContext) {
+    this.#context = context;
+  }
+
+  async put({ ttl, ...fields }: Arguments, deadline: Deadline): Promise<Op.PutResult> {
+    const { request } = this.#context;
+    // The caller may change the value while the other requests are made.
+    const args = this.#support ? fields : { ...fields, value: encodeValue('put', fields['value']) };
+    if (this.#support === null) await this.#detectSupport(deadline);
+    const expiry = this.#support
+      ? { ttl }
+      : { lease: (await request('lease.grant', { ttl }, deadline.requestOptions()))['lease'] };
+    return (await request(
+      'put',
+      { ...args, ...expiry },
+      deadline.requestOptions(),
+    )) as Op.PutResult;
+  }
+
+  get #support(): boolean | null {
+    return this.#context.clusterVersion() >= KEY_TTL_VERSION || this.#isSupported;
+  }
+
+  /**
+   * The last status is not enough, because it may predate the first leader of a new cluster. A
+   * burst of writes would then use up the cluster's leases.
+   */
+  async #detectSupport(deadline: Deadline): Promise<void> {
+    const { request, clusterVersion } = this.#context;
+    if (clusterVersion() === 0) await request('status', {}, deadline.requestOptions());
+    // The oldest releases report no version.
+    if (this.#support !== null || clusterVersion() === 0) return;
+    // This read waits for a leader, or reports why there is none.
+    await request('get', { key: PROBE_KEY }, deadline.requestOptions());
+    if (this.#support !== null) return;
+    this.#probe ??= this.#runProbe().finally(() => {
+      this.#probe = null;
+    });
+    await deadline.race(this.#probe);
+  }
+
+  async #runProbe(): Promise<void> {
+    const args = { key: PROBE_KEY, withTtl: true };
+    try {
+      await this.#context.request('get', args, { timeoutMs: PROBE_TIMEOUT_MS });
+      this.#isSupported = true;
+    } catch (reason) {
+      if (!(reason instanceof RaftmqError)) throw reason;
+      // After any other error the write uses a lease, which works at every version.
+      if (UNSUPPORTED_CODES.includes(reason.code)) this.#isSupported = false;
+    }
+  }
+}
+
+const PROBE_KEY = '\0';
+
+/**
+ * Renames the option `ttlMs` to the argument `ttl`.
+ * @throws {RaftmqError} If it is combined with `lease`.
+ */
+export function renameTtl<Fields extends Op.PutOptions & Op.TtlOptions>(
+  op: string,
+  { ttlMs, ...fields }: Fields,
+): Omit<Fields, 'ttlMs'> {
+  if (ttlMs === undefined) return fields;
+  if (fields.lease !== undefined)
+    throw clientError(op, 'BAD_REQUEST', 'specify either lease or ttlMs, not both');
+  return { ...fields, ttl: ttlMs };
+}
+
+/** Renames `ttlMs` in the steps of a transaction. */
+export function renameStepTtls(txn: Op.Txn): Arguments {
+  const hasTtl = (step: unknown): step is Op.TtlOptions =>
+    (step as Op.TtlOptions | null)?.ttlMs !== undefined;
+  let args: Arguments = txn;
+  for (const branch of ['then', 'else'] as const) {
+    const steps = txn?.[branch];
+    if (!Array.isArray(steps) || !steps.some(hasTtl)) continue;
+    const renamed = steps.map((step) => (hasTtl(step) ? renameTtl('txn', step) : step));
+    args = { ...args, [branch]: renamed };
+  }
+  return args;
+}

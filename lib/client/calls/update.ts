@@ -1,0 +1,146 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
+import { RaftmqError } from '../error.ts';
+import type * as Op from '../operations.ts';
+import type { Arguments, RequestOptions, Result } from '../request.ts';
+import type { Deadline } from './deadline.ts';
+
+export type ChangeFunction<Value> = (
+  value: Value | undefined,
+) => Value | undefined | Promise<Value | undefined>;
+
+/** The parts of the client that an update uses. */
+export type UpdateContext = {
+  readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
+  readonly hasVersion: (version: number, options: () => RequestOptions) => Promise<boolean>;
+};
+
+/** The requests that one update makes, bound to its key. */
+export type UpdateRequests<Value> = {
+  get(): Promise<Op.GetResult<Value> | Op.MissingKeyResult>;
+  /** Writes `value` if the key is still as in `current`, and returns whether it did. */
+  swap(current: Op.GetResult<Value> | Op.MissingKeyResult, value: Value): Promise<boolean>;
+};
+
+/** A `change` that runs for longer than this stops holding up the other updates of its key. */
+const SLOW_CHANGE_MS = 1000;
+const CONFLICT_BACKOFF_MS_MAX = 1000;
+/** The error codes with which a request fails when the cluster cannot serve it. */
+const OUTAGE_CODES: ReadonlySet<string> = new Set(['UNREACHABLE', 'NO_LEADER', 'TIMEOUT']);
+
+/** Gives an update its turn. `outage` is the error of the preceding update, if an outage caused it. */
+type Waiter = (outage: RaftmqError | null) => void;
+
+/**
+ * Runs the read-modify-write loops of a client. Of several concurrent attempts on one key only one
+ * succeeds, so the updates of a key take turns, and back off after a conflict with another client.
+ */
+export class Updater {
+  /** The waiting updates of each key that has a running one, in order of arrival. */
+  readonly #queues = new Map<string, Set<Waiter>>();
+
+  async update<Value>(
+    key: string,
+    change: ChangeFunction<Value>,
+    requests: UpdateRequests<Value>,
+    deadline: Deadline,
+  ): Promise<Value | undefined> {
+    const earlierOutage = this.#queues.has(key) ? await this.#waitForTurn(key, deadline) : null;
+    if (!this.#queues.has(key)) this.#queues.set(key, new Set());
+    let hasTurn = true;
+    const endTurn = (outage: RaftmqError | null = null): void => {
+      if (hasTurn) this.#passTurn(key, outage);
+      hasTurn = false;
+    };
+    // A slow `change` may be waiting for another update of the same key.
+    const runChange: ChangeFunction<Value> = (value) => {
+      const next = change(value);
+      if (typeof (next as Partial<Promise<unknown>> | null)?.then !== 'function') return next;
+      const timer = setTimeout(endTurn, SLOW_CHANGE_MS);
+      return deadline.race(Promise.resolve(next)).finally(() => clearTimeout(timer));
+    };
+    try {
+      // Without this, each queued update would wait for the default timeout in turn.
+      if (earlierOutage && !deadline.hasTimeout && deadline.elapsedMs >= TIMEOUT_MS_DEFAULT)
+        throw new RaftmqError('update', { ...earlierOutage.reply, outcome: 'rejected' });
+      return await retryUntilSwapped(runChange, requests, deadline);
+    } catch (reason) {
+      const isOutage = reason instanceof RaftmqError && OUTAGE_CODES.has(reason.code);
+      if (isOutage && !deadline.hasTimeout) endTurn(reason);
+      throw reason;
+    } finally {
+      endTurn();
+    }
+  }
+
+  async #waitForTurn(key: string, deadline: Deadline): Promise<RaftmqError | null> {
+    const queue = this.#queues.get(key) as Set<Waiter>;
+    let waiter: Waiter = () => {};
+    const turn = new Promise<RaftmqError | null>((resolve) => {
+      waiter = resolve;
+    });
+    queue.add(waiter);
+    try {
+      return await deadline.race(turn);
+    } catch (reason) {
+      // If the turn has come in the meantime, the next update must get it.
+      if (!queue.delete(waiter)) this.#passTurn(key, null);
+      throw reason;
+    }
+  }
+
+  #passTurn(key: string, outage: RaftmqError | null): void {
+    const queue = this.#queues.get(key);
+    const [next] = queue ?? [];
+    if (next === undefined) this.#queues.delete(key);
+    else {
+      queue?.delete(next);
+      next(outage);
+    }
+  }
+}
+
+async function retryUntilSwapped<Value>(
+  change: ChangeFunction<Value>,
+  requests: UpdateRequests<Value>,
+  deadline: Deadline,
+): Promise<Value | undefined> {
+  for (let conflicts = 1; ; conflicts += 1) {
+    const startedAtMs = performance.now();
+    const current = await requests.get();
+    const next = await change(current.value);
+    if (next === undefined) return current.value;
+    if (await requests.swap(current, next)) return next;
+    // Contenders spread out until their attempts no longer overlap.
+    const attemptMs = performance.now() - startedAtMs;
+    const windowMs = Math.min(attemptMs * 2 ** conflicts, CONFLICT_BACKOFF_MS_MAX);
+    await deadline.race(pause(Math.random() * windowMs));
+  }
+}
+
+/** @param fields The arguments for each write. Without a lease or a TTL, the key keeps its own. */
+export function createUpdateRequests<Value>(
+  { request, hasVersion }: UpdateContext,
+  key: string,
+  fields: Arguments,
+  deadline: Deadline,
+): UpdateRequests<Value> {
+  const { lease, ttl, ...wireFields } = fields;
+  const options = (): RequestOptions => deadline.requestOptions();
+  const send = (op: string, args: Arguments) => request(op, { ...args, ...wireFields }, options());
+  const cas = async (args: Arguments) => (await send('cas', { key, ...args }))['swapped'] === true;
+  return {
+    get: () => send('get', { key }) as Promise<Op.GetResult<Value> | Op.MissingKeyResult>,
+    async swap(current, value) {
+      const expect = current.found ? { rev: current.rev } : { absent: true };
+      const keepsLifetime = current.found && lease === undefined && ttl === undefined;
+      if (!keepsLifetime) return await cas({ expect, value, lease, ttl });
+      if (await hasVersion(3, options)) return await cas({ expect, value, lease: 'keep' });
+      // Below cluster version 3, only `put` takes a lease, and only by its ID.
+      if (current.lease === undefined) return await cas({ expect, value });
+      const steps = [{ op: 'put', key, value, lease: current.lease }];
+      // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
+      return (await send('txn', { if: [{ key, expect }], then: steps }))['succeeded'] === true;
+    },
+  };
+}

@@ -1,0 +1,329 @@
+/**
+ * Validates the arguments of the client's methods before anything is sent. A node checks a request
+ * too, but to a node, an argument that is undefined by mistake looks like an omitted one. The
+ * table of operations drives both checks.
+ */
+
+import {
+  BOUND_BYTES_MAX,
+  CHANGE_OPERATIONS,
+  CHANGES_MAX,
+  KEY_BYTES_MAX,
+  type OperationLookup,
+  READ_MODES,
+  TXN_ITEMS_MAX,
+  TXN_OPERATIONS,
+} from '../../protocol/client/arguments.ts';
+import { isInt64 } from '../../protocol/client/int64.ts';
+import {
+  type Argument,
+  type ArgumentTable,
+  CONDITION,
+  OPERATIONS,
+  type OperationName,
+} from '../../protocol/client/operations.ts';
+import { pack } from '../../protocol/msgpack/encode.ts';
+import { Raw } from '../../protocol/msgpack/raw.ts';
+import { describeValue } from '../../util/describe-value.ts';
+import { validateEndpoint } from '../../util/endpoint.ts';
+import { findUnknownOptions, isAbortSignal, isOptionsObject } from '../options.ts';
+import { type Arguments, clientError, NO_OPTIONS } from '../request.ts';
+
+/** A description of what is wrong, or null if nothing is. */
+type Problem = string | null;
+
+type Rule = {
+  /** Completes the sentence "NAME must be …". */
+  readonly expected: string | ((argument: Argument) => string);
+  readonly accepts: (value: unknown, argument: Argument) => boolean;
+  /** Checks the contents of an accepted value. */
+  readonly inspect?: (name: string, value: never, argument: Argument) => Problem;
+};
+
+const INTEGER: Rule = {
+  expected: ({ min, max }) => `an integer from ${min} to ${max}`,
+  accepts: (value, { min, max }) => isInteger(value, min, max),
+};
+
+const RULES: { readonly [Type in Argument['type']]: Rule } = {
+  key: {
+    expected: `a string of 1 to ${KEY_BYTES_MAX} bytes`,
+    accepts: (key) => key !== '' && isString(key, KEY_BYTES_MAX),
+  },
+  bound: {
+    expected: `a string of at most ${BOUND_BYTES_MAX} bytes`,
+    accepts: (bound) => isString(bound, BOUND_BYTES_MAX),
+  },
+  value: { expected: 'data that can be stored, such as null', accepts: isStorable },
+  expect: {
+    expected:
+      'one of { value }, { rev } or { created } with a revision from 1, or { absent: true }',
+    accepts: isExpectation,
+  },
+  leaseOption: {
+    expected: "a lease ID, such as lease.id, or 'keep'",
+    accepts: (lease) => lease === 'keep' || isInteger(lease, 1),
+  },
+  uint: INTEGER,
+  member: INTEGER,
+  int64: {
+    expected: 'a signed 64-bit integer',
+    accepts: (by) => (typeof by === 'bigint' ? isInt64(by) : Number.isSafeInteger(by)),
+  },
+  boolean: { expected: 'true or false', accepts: (flag) => typeof flag === 'boolean' },
+  mode: {
+    expected: `one of ${READ_MODES.join(', ')}`,
+    accepts: (mode) => READ_MODES.includes(mode as string),
+  },
+  quorum: { expected: 'an array of quorum IDs', accepts: Array.isArray },
+  endpoint: {
+    expected: 'an endpoint such as tcp://10.0.0.1:7101',
+    accepts: (endpoint) => typeof endpoint === 'string' && validateEndpoint(endpoint) === null,
+  },
+  node: {
+    expected: 'an object { id, peer, client, events }',
+    accepts: isOptionsObject,
+    inspect: (name, node: Arguments, { fields = {} }) =>
+      locate(name, findFieldProblem(node, fields)),
+  },
+  conditions: listRule(0, TXN_ITEMS_MAX, (item) => findFieldProblem(item, CONDITION)),
+  steps: listRule(0, TXN_ITEMS_MAX, (step) => findItemProblem(step, TXN_OPERATIONS)),
+  changes: listRule(1, CHANGES_MAX, (change) => findItemProblem(change, CHANGE_OPERATIONS)),
+};
+
+function listRule(min: number, max: number, inspectItem: (item: Arguments) => Problem): Rule {
+  return {
+    expected: `an array of ${min === 0 ? 'at most' : `${min} to`} ${max} objects`,
+    accepts: (list) => Array.isArray(list) && list.length >= min && list.length <= max,
+    inspect(name, list: readonly unknown[]) {
+      for (let i = 0; i < list.length; i += 1) {
+        const item = list[i];
+        if (!isOptionsObject(item))
+          return `${name}[${i}] must be an object, found ${describeValue(item)}`;
+        const problem = inspectItem(item);
+        if (problem !== null) return `${name}[${i}]: ${problem}`;
+      }
+      return null;
+    },
+  };
+}
+
+function isInteger(value: unknown, min = 0, max = Number.MAX_SAFE_INTEGER): boolean {
+  const number = typeof value === 'bigint' ? Number(value) : value;
+  return Number.isInteger(number) && (number as number) >= min && (number as number) <= max;
+}
+
+function isString(value: unknown, bytesMax: number): boolean {
+  // One UTF-16 code unit takes at most three bytes, so most strings need not be measured.
+  return (
+    typeof value === 'string' &&
+    (value.length * 3 <= bytesMax || Buffer.byteLength(value) <= bytesMax)
+  );
+}
+
+/** The encoder checks the contents of a value, but would omit a field of these types. */
+function isStorable(value: unknown): boolean {
+  return value !== undefined && typeof value !== 'function' && typeof value !== 'symbol';
+}
+
+function isExpectation(expect: unknown): boolean {
+  if (!isOptionsObject(expect)) return false;
+  const [name, other] = Object.keys(expect).filter((field) => expect[field] !== undefined);
+  if (other !== undefined) return false;
+  if (name === 'rev' || name === 'created') return isInteger(expect[name], 1);
+  return name === 'value' ? isStorable(expect[name]) : expect['absent'] === true;
+}
+
+function locate(name: string, problem: Problem): Problem {
+  return problem && `${name}: ${problem}`;
+}
+
+function findValueProblem(name: string, value: unknown, argument: Argument): Problem {
+  const { accepts, expected, inspect } = RULES[argument.type];
+  if (accepts(value, argument)) return inspect?.(name, value as never, argument) ?? null;
+  const requirement = typeof expected === 'string' ? expected : expected(argument);
+  return `${name} must be ${requirement}, found ${describeValue(value)}`;
+}
+
+/** Looks up an argument by its name in the library, which calls `ttl` `ttlMs`. */
+function findArgument(table: ArgumentTable, name: string): Argument | undefined {
+  const wireName = name === 'ttlMs' ? 'ttl' : name;
+  return Object.hasOwn(table, wireName) ? table[wireName] : undefined;
+}
+
+function libraryName(name: string): string {
+  return name === 'ttl' ? 'ttlMs' : name;
+}
+
+/** Checks an object with the fields in `table`. An optional field may be undefined or null. */
+function findFieldProblem(
+  fields: Arguments,
+  table: ArgumentTable,
+  extraNames: readonly string[] = [],
+): Problem {
+  for (const name of Object.keys(fields)) {
+    const value = fields[name];
+    const argument = findArgument(table, name);
+    // An increment by null is a mistake, although a node would add 1.
+    const isOmitted = value === undefined || (value === null && argument?.type !== 'int64');
+    if (isOmitted || extraNames.includes(name)) continue;
+    if (argument === undefined) {
+      const names = Object.keys(table).map(libraryName).join(', ');
+      return `unknown argument ${JSON.stringify(name)}; valid arguments are ${names}`;
+    }
+    const problem = findValueProblem(name, value, argument);
+    if (problem !== null) return problem;
+  }
+  for (const name in table) {
+    const argument = table[name] as Argument;
+    if (argument.optional || fields[name] != null) continue;
+    const problem = findValueProblem(name, fields[name], argument);
+    if (problem !== null) return problem;
+  }
+  return null;
+}
+
+const ITEM_NAMES = ['op'];
+
+/** Checks a step of a `txn`, or a membership change. */
+function findItemProblem(item: Arguments, allowed: OperationLookup): Problem {
+  const operation = allowed.get(item['op'] as string);
+  if (operation === undefined)
+    return `op must be one of ${[...allowed.keys()].join(', ')}, found ${describeValue(item['op'])}`;
+  return findOmission(operation.op, item) ?? findFieldProblem(item, operation.args, ITEM_NAMES);
+}
+
+/**
+ * Finds a missing argument that a node would accept, with a far larger effect than the caller
+ * intended. Unlike the other checks, this one also applies to `request`.
+ */
+export function findOmission(op: string, args: Arguments): Problem {
+  if (op === 'delete.range') {
+    const name = ['from', 'to', 'prefix'].find((it) => it in args && args[it] === undefined);
+    const advice = name === 'prefix' ? 'omit it' : 'pass null for an open bound';
+    return name === undefined
+      ? null
+      : `${name} is undefined, which would widen the range; ${advice}`;
+  }
+  if (op === 'expire' && args['ttlMs'] === undefined && args['ttl'] === undefined)
+    return 'the TTL is undefined; pass a number of milliseconds, or null to clear the TTL';
+  return null;
+}
+
+/** Fields of every request, for callers that set them directly. */
+const WIRE_FIELDS = ['timeout', 'session', 'seq', 'history'];
+const TXN_EXTRA_NAMES = [...WIRE_FIELDS, 'acked'];
+export const REQUEST_OPTIONS = ['timeoutMs', 'signal'];
+
+/** The arguments for which null has a meaning: an open bound, or no TTL. */
+function isNullable(op: OperationName, name: string): boolean {
+  if (op === 'expire') return name === 'ttlMs';
+  return op === 'delete.range' && name !== 'prefix';
+}
+
+/**
+ * Checks a call of a method.
+ *
+ * @param args The positional arguments by name, each of which must be present.
+ * @param options The request options, and any optional arguments of the operation.
+ * @throws {RaftmqError} With code `BAD_REQUEST`.
+ */
+export function checkCall(op: OperationName, args: Arguments, options: object): void {
+  const table: ArgumentTable = OPERATIONS[op].args;
+  if (op === 'txn') throwIf(op, findTxnProblem(args));
+  else {
+    for (const name in args) {
+      if (args[name] === null && isNullable(op, name)) continue;
+      const problem = findValueProblem(name, args[name], findArgument(table, name) as Argument);
+      if (problem !== null)
+        throwIf(op, isNullable(op, name) ? `${problem}; or pass null` : problem);
+    }
+  }
+  if (options === NO_OPTIONS) return;
+  checkOptions(op, options, listOptions(op));
+  if (op === 'delete.range') throwIf(op, findOmission(op, options as Arguments));
+  for (const [name, value] of Object.entries(options)) {
+    const argument = findArgument(table, name);
+    if (argument && value != null) throwIf(op, findValueProblem(name, value, argument));
+  }
+}
+
+function findTxnProblem(txn: unknown): Problem {
+  if (isOptionsObject(txn)) return findFieldProblem(txn, OPERATIONS.txn.args, TXN_EXTRA_NAMES);
+  return `the transaction must be an object { if, then, else }, found ${describeValue(txn)}`;
+}
+
+const OPTION_NAMES = new Map<OperationName, readonly string[]>();
+
+function listOptions(op: OperationName): readonly string[] {
+  let names = OPTION_NAMES.get(op);
+  if (names === undefined) {
+    const args = Object.entries<Argument>(OPERATIONS[op].args);
+    const own = args.flatMap(([name, { optional }]) => (optional ? libraryName(name) : []));
+    names = [...own, ...REQUEST_OPTIONS, ...WIRE_FIELDS];
+    OPTION_NAMES.set(op, names);
+  }
+  return names;
+}
+
+/**
+ * Checks that `options` is an object, has only these names, and has a real `signal`.
+ * @throws {RaftmqError} With code `BAD_REQUEST`.
+ */
+export function checkOptions(op: string, options: unknown, names: readonly string[]): void {
+  if (!isOptionsObject(options)) {
+    const example = `{ ${names.slice(0, 2).join(', ')} }`;
+    throwIf(
+      op,
+      `the options must be an object such as ${example}, found ${describeValue(options)}`,
+    );
+    return;
+  }
+  throwIf(op, findUnknownOptions(options, names)[0] ?? null);
+  const { signal } = options;
+  if (signal != null && !isAbortSignal(signal))
+    throwIf(op, `signal must be an AbortSignal, found ${describeValue(signal)}`);
+}
+
+/**
+ * Checks one argument of a method that is not an operation, such as the key of `register`.
+ * @throws {RaftmqError} With code `BAD_REQUEST`.
+ */
+export function checkArgument(op: string, name: string, value: unknown, argument: Argument): void {
+  throwIf(op, findValueProblem(name, value, argument));
+}
+
+/**
+ * Checks the options of `close`, and returns `waitMs`.
+ * @throws {RaftmqError} With code `BAD_REQUEST`.
+ */
+export function checkCloseOptions(options: { readonly waitMs?: number | undefined }): number {
+  checkOptions('close', options, ['waitMs']);
+  const waitMs = options.waitMs ?? 0;
+  const isValid = typeof waitMs === 'number' && !Number.isNaN(waitMs);
+  throwIf('close', isValid ? null : `waitMs must be a number, found ${describeValue(waitMs)}`);
+  return waitMs;
+}
+
+/**
+ * Encodes a value that is sent later, so that an error is reported now, and later changes to the
+ * caller's object have no effect.
+ * @throws {RaftmqError} With code `BAD_REQUEST`.
+ */
+export function encodeValue(op: string, value: unknown): Raw {
+  checkArgument(op, 'value', value, OPERATIONS.put.args.value);
+  try {
+    // The map puts the name into the path of an error. Its header and key take seven bytes.
+    return new Raw(pack({ value }).subarray(7));
+  } catch (reason) {
+    throw clientError(op, 'BAD_REQUEST', describeEncodingError(reason));
+  }
+}
+
+export function describeEncodingError(reason: unknown): string {
+  return `cannot encode the arguments as msgpack: ${(reason as Error).message}`;
+}
+
+function throwIf(op: string, problem: Problem): void {
+  if (problem !== null) throw clientError(op, 'BAD_REQUEST', problem);
+}

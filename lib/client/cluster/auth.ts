@@ -1,0 +1,184 @@
+import { statSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import { capability } from 'zeromq';
+import { type ClientCredentials, readClientCredentials } from '../../auth/keyring.ts';
+import type * as Dial from '../../transport/dial.ts';
+import { unambiguous } from '../../util/characters.ts';
+import { ConfigError } from '../../util/errors.ts';
+import { type MechanismProbe, probeMechanism } from './probe.ts';
+
+export type ClientAuthOptions = {
+  /** The path of the client's NAME.key_secret file, or null to connect without authentication. */
+  readonly file: string | null;
+  /** Whether to fall back to plaintext for nodes that do not use keys yet. */
+  readonly plain?: boolean | undefined;
+};
+
+/** Holds the client's CURVE credentials. */
+export class ClientAuth {
+  readonly #options: ClientAuthOptions;
+  /** The cluster key that each endpoint accepted last, with which a new socket starts. */
+  readonly acceptedKeys = new Map<string, string | null>();
+  keys: ClientCredentials | null;
+
+  /** @throws {ConfigError} If the key file cannot be used. */
+  constructor(options: ClientAuthOptions = { file: null }) {
+    this.#options = options;
+    const { file, plain = false } = options;
+    this.keys = file === null ? null : readClientCredentials(file);
+    if (file === null && plain) {
+      const message = 'plain: requires keys; a client without keys always connects in plaintext';
+      throw new ConfigError([message]);
+    }
+    if (this.keys !== null && !capability.curve) throw new ConfigError([CURVE_UNAVAILABLE]);
+  }
+
+  /** The cluster public keys to try, in order. Null stands for a plaintext connection. */
+  get serverKeys(): readonly (string | null)[] {
+    if (this.keys === null) return [null];
+    return [...this.keys.serverKeys, ...(this.#options.plain === true ? [null] : [])];
+  }
+
+  get file(): string {
+    return this.#options.file ?? '';
+  }
+
+  /** Each socket needs its own strategy, or two would skip the right key by both moving on. */
+  strategyFor(endpoint: string): ClientDialStrategy {
+    return new ClientDialStrategy(this, endpoint);
+  }
+
+  /** Reads the key file again, because the cluster key or the client key may have been rotated. */
+  reloadKeys(): void {
+    const { file } = this.#options;
+    try {
+      // A pipe can be read only once.
+      if (file !== null && statSync(file).isFile()) {
+        const keys = readClientCredentials(file);
+        if (!isDeepStrictEqual(keys, this.keys)) this.keys = keys;
+      }
+    } catch {
+      // Keep using the keys that were loaded before.
+    }
+  }
+}
+
+const CURVE_UNAVAILABLE =
+  'keys: the zeromq package was built without CURVE support; install its prebuilt binary';
+
+/** The number of early closes per cluster key after which a key mismatch is reported. */
+const EARLY_CLOSES_MAX = 3;
+/**
+ * A handshake that fails within this time, plus network latency, is an early close, which suggests
+ * a wrong cluster key. A node that is out of file descriptors also closes connections, but later.
+ */
+const EARLY_CLOSE_MS = 20;
+
+/** Redial delays: to try the next key, for a node that may be starting, and after a rejection. */
+const REDIAL_MS = { nextKey: 10, starting: 100, rejected: 1000 } as const;
+
+export class ClientDialStrategy implements Dial.DialStrategy {
+  /** The reason that authentication fails, or null if no failure is known. */
+  authError: string | null = null;
+  readonly endpoint: string;
+  readonly #auth: ClientAuth;
+  /** The index in `ClientAuth.serverKeys` of the key being tried. */
+  #keyIndex: number;
+  /** The keys with which the current socket was created. */
+  #dialedKeys: ClientCredentials | null;
+  /** The number of consecutive handshakes that the node closed early. */
+  #earlyCloses = 0;
+
+  constructor(auth: ClientAuth, endpoint: string) {
+    this.#auth = auth;
+    this.endpoint = endpoint;
+    this.#dialedKeys = auth.keys;
+    const accepted = auth.acceptedKeys.get(endpoint);
+    this.#keyIndex = accepted === undefined ? 0 : Math.max(0, auth.serverKeys.indexOf(accepted));
+  }
+
+  /** The CURVE options for a new socket. Empty for a plaintext connection. */
+  get credentials() {
+    const { keys } = this.#auth;
+    this.#dialedKeys = keys;
+    const curveServerKey = this.#serverKey;
+    if (keys === null || curveServerKey === null) return {};
+    const { publicKey: curvePublicKey, secretKey: curveSecretKey } = keys.pair;
+    return { curveServerKey, curvePublicKey, curveSecretKey };
+  }
+
+  get #serverKey(): string | null {
+    const { serverKeys } = this.#auth;
+    return serverKeys[this.#keyIndex % serverKeys.length] ?? null;
+  }
+
+  onAccepted(): void {
+    this.#auth.acceptedKeys.set(this.endpoint, this.#serverKey);
+    this.authError = null;
+    this.#earlyCloses = 0;
+  }
+
+  /** Diagnoses a failed handshake, and returns the redial delay in milliseconds. */
+  async onRejected({ status, code }: Dial.HandshakeError, tookMs: number): Promise<number> {
+    // An error ends watches, so it is reported only for the keys that are in the files now.
+    this.#auth.reloadKeys();
+    const { keys, file } = this.#auth;
+    if (keys !== this.#dialedKeys) {
+      this.authError = null;
+      this.#earlyCloses = 0;
+      return REDIAL_MS.nextKey;
+    }
+    if (keys === null) {
+      if (code !== 'ERR_ZMTP_MECHANISM_MISMATCH') return REDIAL_MS.starting;
+      return this.#recordAuthError(KEY_REQUIRED);
+    }
+    if (status !== undefined) return this.#recordAuthError(formatUnknownKey(keys, file));
+    const probe = await probeMechanism(this.endpoint);
+    if (probe === null) return REDIAL_MS.starting;
+    const isPlaintext = this.#serverKey === null;
+    if (isPlaintext !== (probe.mechanism === 'NULL')) return this.#switchMechanism(probe);
+    if (isPlaintext || tookMs > EARLY_CLOSE_MS + 2 * probe.tookMs) return REDIAL_MS.starting;
+    this.#earlyCloses++;
+    this.#keyIndex = (this.#keyIndex + 1) % keys.serverKeys.length;
+    if (this.#earlyCloses < EARLY_CLOSES_MAX * keys.serverKeys.length) return REDIAL_MS.nextKey;
+    return this.#recordAuthError(formatClusterKeyMismatch(file));
+  }
+
+  /** Switches between CURVE and plaintext to match the node. Returns the redial delay. */
+  #switchMechanism({ mechanism }: MechanismProbe): number {
+    const isPlaintext = mechanism === 'NULL';
+    const index = this.#auth.serverKeys.findIndex(
+      (serverKey) => (serverKey === null) === isPlaintext,
+    );
+    if (index < 0) return this.#recordAuthError(KEYS_NOT_ENABLED);
+    this.#keyIndex = index;
+    return REDIAL_MS.nextKey;
+  }
+
+  #recordAuthError(message: string): number {
+    this.authError = message;
+    this.#earlyCloses = 0;
+    return REDIAL_MS.rejected;
+  }
+}
+
+const KEY_REQUIRED =
+  'the cluster requires a key: pass the NAME.key_secret file created for this client ' +
+  '(--keys FILE, or the keys option of connect)';
+const KEYS_NOT_ENABLED =
+  'the cluster does not use keys: omit the key, or add --plain (plain: true in connect) ' +
+  'while the cluster is being migrated to keys';
+
+function formatUnknownKey({ name }: ClientCredentials, file: string): string {
+  return (
+    `the cluster does not recognize the key of ${unambiguous(name)} in ${file}: ` +
+    'add it with raftmq keys add and install it on every node'
+  );
+}
+
+function formatClusterKeyMismatch(file: string): string {
+  return (
+    `cluster key mismatch: ${file} was created for a different cluster. Check the key file and ` +
+    'the endpoints. If the cluster key was rotated, put the new cluster.key next to the key file'
+  );
+}

@@ -1,0 +1,427 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts';
+import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { type ClientErrorReply, RaftmqError } from '../error.ts';
+import type { MembersResult, Status } from '../operations.ts';
+import type { ClientSettings, EventsOptions } from '../options.ts';
+import type { Arguments, RequestOptions, Result, SubmitOptions } from '../request.ts';
+import { Dispatcher, type DispatcherContext } from '../requests/dispatcher.ts';
+import { backoffMs, LEADER_CHANGE_CODES, UNAVAILABLE_CODES } from '../requests/retry.ts';
+import { runOrWarn, warn } from '../warning.ts';
+import { ActiveEventStream, type EventStream } from '../watch/events.ts';
+import { FATAL_CODES } from '../watch/watch-state.ts';
+import { WatchManager } from '../watch/watches.ts';
+import { ClientAuth } from './auth.ts';
+import type { Connection, ConnectionListener } from './connection.ts';
+import { LeaderSearch, STALL_MS } from './leader-search.ts';
+import { NodePool } from './nodes.ts';
+import { detectOutage, type QuorumOutage } from './outage.ts';
+import { StateTracker } from './state.ts';
+
+/** The minimum interval between two refreshes of all nodes' statuses. */
+const REFRESH_COOLDOWN_MS = 100;
+/** A status reply is still accepted for this long after the node has been marked unresponsive. */
+const STATUS_GRACE_MS = 10_000;
+/**
+ * The slowest rate at which a node is assumed to process requests. Large requests extend its
+ * timeout accordingly.
+ */
+const MIN_BYTES_PER_MS = 2000;
+/** The average interval at which an idle client polls one node, to keep its state accurate. */
+const IDLE_POLL_MS = 2000;
+/** The interval at which it polls all nodes after the loss of the leader, until it is unavailable. */
+const LEADERLESS_POLL_MS = 200;
+/** The maximum number of quick status retries for an unidentified node. They span a few seconds. */
+const STATUS_RETRIES_MAX = 20;
+
+/** The interval at which the quorum is checked while requests are pending. */
+const OUTAGE_CHECK_MS = 300;
+const DRAIN_POLL_MS = 5;
+const UPKEEP: SubmitOptions = { isUpkeep: true };
+/**
+ * ZeroMQ closes a socket within milliseconds, but may never do so if the process is out of file
+ * descriptors.
+ */
+const CLOSE_TIMEOUT_MS = 5000;
+
+/**
+ * Ties together the node pool, the dispatcher and the watches, and monitors the nodes with status
+ * requests. It polls newly connected nodes to verify their identity, the serving node while
+ * requests are being made, and all nodes when the leader may have changed. A node that does not
+ * reply is marked unresponsive. An idle client polls less often.
+ */
+export class Coordinator implements ConnectionListener, DispatcherContext {
+  readonly #settings: ClientSettings;
+  readonly #nodes: NodePool;
+  readonly #dispatcher: Dispatcher;
+  readonly #auth: ClientAuth;
+  readonly #leaderSearch: LeaderSearch;
+  readonly watches: WatchManager;
+  readonly states = new StateTracker();
+  readonly #eventStreams = new Set<ActiveEventStream>();
+  #isClosed = false;
+  #pollTimer: NodeJS.Timeout | undefined;
+  #hasNewRequests = false;
+  #isIdle = true;
+  #polledAtMs = Number.NEGATIVE_INFINITY;
+  #refreshedAtMs = Number.NEGATIVE_INFINITY;
+  /** The current outage, or null if none has been detected. */
+  #outage: QuorumOutage | null = null;
+  #outageTimer: NodeJS.Timeout | null = null;
+  #leaderlessTimer: NodeJS.Timeout | null = null;
+
+  constructor(settings: ClientSettings) {
+    const auth = new ClientAuth({ file: settings.keys, plain: settings.plain });
+    this.#settings = settings;
+    this.#nodes = new NodePool(settings, auth, this);
+    this.#dispatcher = new Dispatcher(settings, this.#nodes, this);
+    this.#auth = auth;
+    this.#leaderSearch = new LeaderSearch({
+      requests: this.#dispatcher,
+      candidates: () =>
+        this.#nodes
+          .connected()
+          .filter((it) => it.clusterMatch === 'same' && it.polledInEpoch !== it.epoch),
+      requestStatus: (connection) => this.#requestStatus(connection),
+    });
+    this.watches = new WatchManager(
+      (op, args) => this.#dispatcher.submit(op, args, UPKEEP),
+      () => this.#nodes.cluster.clusterId,
+      auth,
+      settings,
+    );
+    this.#schedulePoll(settings.silenceMs);
+  }
+
+  get rawValues(): boolean {
+    return this.#settings.rawValues;
+  }
+
+  /** The client's `timeoutMs` option, if it is set. */
+  get timeoutMs(): number | undefined {
+    return this.#settings.timeoutMs ?? undefined;
+  }
+
+  /** The highest cluster version that a node has reported, or 0. */
+  get clusterVersion(): number {
+    return this.#nodes.clusterVersion;
+  }
+
+  /**
+   * Resolves to whether the cluster has enabled `version`. A lower known version may be out of date,
+   * so a node is asked again. Call it after a request has succeeded.
+   */
+  async hasVersion(version: number, limits: () => RequestOptions): Promise<boolean> {
+    // The oldest releases report no version.
+    if (this.clusterVersion >= version || this.clusterVersion === 0) return this.clusterVersion > 0;
+    const { timeoutMs, signal } = limits();
+    const { clusterVersion = 0 } = (await this.submit(
+      'status',
+      {},
+      { timeoutMs, signal },
+    )) as Status;
+    return clusterVersion >= version;
+  }
+
+  /** Keeps the backlog of requests short enough for the renewals of a lease with this TTL. */
+  onLeaseRenewed(ttlMs: number): void {
+    this.#dispatcher.queue.window.onLeaseRenewed(ttlMs, performance.now());
+  }
+
+  /** Polls a node in the background, unless the newest cluster version is known to be enabled. */
+  refreshVersion(): void {
+    const node = this.clusterVersion < NEWEST_VERSION ? this.#nodes.choose() : null;
+    if (node !== null) this.#requestStatus(node);
+  }
+
+  submit(op: string, args: Arguments, options: SubmitOptions): Promise<Result> {
+    return this.#dispatcher.submit(op, args, options);
+  }
+
+  /** @throws {ConfigError} If a topic or an option is invalid. */
+  openEvents(topics: string | readonly string[], options: EventsOptions): EventStream {
+    const context = {
+      auth: this.#auth,
+      rawValues: this.rawValues,
+      clusterId: () => this.#nodes.cluster.clusterId,
+      publishers: () => this.watches.fetchPublishers(),
+      isFatal: ({ code }: RaftmqError) => FATAL_CODES.has(code),
+    };
+    const stream = new ActiveEventStream(context, topics, options);
+    if (!stream.hasEnded) this.#eventStreams.add(stream);
+    stream.onEnded = () => void stream.released.then(() => this.#eventStreams.delete(stream));
+    return stream;
+  }
+
+  /** Waits up to `waitMs` for all pending requests to settle. */
+  async drain(waitMs: number): Promise<void> {
+    const endMs = performance.now() + waitMs;
+    while (this.#dispatcher.isBusy && performance.now() < endMs) await pause(DRAIN_POLL_MS);
+  }
+
+  async close(): Promise<void> {
+    const watchesClosed = this.watches.close();
+    const streams = [...this.#eventStreams];
+    for (const stream of streams) stream.close();
+    this.#isClosed = true;
+    this.#leaderSearch.close();
+    clearTimeout(this.#pollTimer);
+    if (this.#outageTimer !== null) clearTimeout(this.#outageTimer);
+    if (this.#leaderlessTimer !== null) clearTimeout(this.#leaderlessTimer);
+    await this.#dispatcher.close();
+    const closed = Promise.all([
+      watchesClosed,
+      this.#nodes.close(),
+      ...streams.map(({ released }) => released),
+    ]);
+    await Promise.race([closed, pause(CLOSE_TIMEOUT_MS, undefined, { ref: false })]);
+  }
+
+  onUp(connection: Connection): void {
+    this.#nodes.onAuthAccepted();
+    this.#requestStatus(connection);
+  }
+
+  onDown(connection: Connection): void {
+    if (this.#nodes.isLeader(connection)) this.#leaderSearch.start();
+    this.#nodes.clearLeader(connection);
+    this.#refreshLeader();
+    this.#updateState();
+  }
+
+  onLost(connection: Connection, epoch: number): void {
+    this.#dispatcher.onLost(connection, epoch);
+    if (!connection.up) this.#nodes.dropIfRemoved(connection);
+  }
+
+  onAuthRejected(): void {
+    this.#nodes.onAuthRejected();
+    this.#dispatcher.queue.scheduleFlush(); // Queued requests may have to fail now.
+  }
+
+  onReply(connection: Connection, decoded: DecodedReply | string): void {
+    this.#dispatcher.onReply(connection, decoded);
+  }
+
+  onMessage(connection: Connection): void {
+    connection.lastContactAtMs = performance.now();
+    if (!connection.isUnresponsive) return;
+    connection.isUnresponsive = false;
+    this.#dispatcher.queue.scheduleFlush();
+  }
+
+  onErrorReply(connection: Connection, { code, leader }: ErrorReply): void {
+    if (UNAVAILABLE_CODES.has(code)) this.#nodes.coolDown(connection);
+    if (code === 'NO_LEADER') connection.noLeaderAtMs = performance.now();
+    if (LEADER_CHANGE_CODES.has(code)) this.#leaderSearch.start();
+    if (code === 'NOT_LEADER' && leader !== undefined) this.#nodes.followRedirect(leader);
+    // Verify the node's identity again. For UNAUTHORIZED, this also reveals whether the node
+    // rejects the whole connection.
+    else if (code === 'OTHER_HISTORY' || code === 'UNAUTHORIZED') this.#requestStatus(connection);
+    else if (UNAVAILABLE_CODES.has(code) || code === 'LEADERSHIP_LOST' || code === 'TIMEOUT')
+      this.#refreshLeader();
+  }
+
+  onServed(connection: Connection): void {
+    if (this.states.state === 'ready') return;
+    this.states.update(true);
+    this.#requestStatus(connection);
+  }
+
+  /** Updates `states`. The nodes' last statuses may be old, so a loss of the leader is confirmed. */
+  #updateState(): void {
+    const { canReachLeader } = this.#nodes;
+    this.states.update(canReachLeader);
+    if (canReachLeader || this.#isClosed || this.states.state === 'unavailable') return;
+    this.#leaderlessTimer ??= setTimeout(() => {
+      this.#leaderlessTimer = null;
+      if (!this.#nodes.canReachLeader) runOrWarn(() => this.#refreshLeader());
+    }, LEADERLESS_POLL_MS);
+  }
+
+  /** Records a new request, and polls more often if the client was idle. */
+  wake(): void {
+    this.#hasNewRequests = true;
+    this.#scheduleOutageCheck();
+    this.#leaderSearch.onRequest();
+    if (!this.#isIdle || this.#isClosed) return;
+    this.#isIdle = false;
+    const elapsedMs = performance.now() - this.#polledAtMs;
+    if (elapsedMs >= this.#settings.silenceMs) this.#poll();
+    else this.#schedulePoll(this.#settings.silenceMs - elapsedMs);
+  }
+
+  /** Polls all nodes after an event that suggests a leader change. */
+  #refreshLeader(): void {
+    const now = performance.now();
+    if (now - this.#refreshedAtMs < REFRESH_COOLDOWN_MS) return;
+    this.#refreshedAtMs = now;
+    this.#requestStatuses(this.#nodes.connected());
+  }
+
+  #requestStatus(connection: Connection): void {
+    const { epoch } = connection;
+    if (this.#isClosed || !connection.up || connection.polledInEpoch === epoch) return;
+    connection.polledInEpoch = epoch;
+    const isSameEpoch = (): boolean => connection.up && connection.epoch === epoch;
+    const responseTimer = this.#startResponseTimer(connection, isSameEpoch);
+    // The long timeout accepts a late reply, whether the node or this process was busy.
+    this.#dispatcher
+      .submit('status', {}, { timeoutMs: this.#settings.silenceMs + STATUS_GRACE_MS }, connection)
+      .finally(() => {
+        clearTimeout(responseTimer);
+        if (connection.polledInEpoch === epoch) connection.polledInEpoch = null;
+      })
+      .then(
+        (status) => isSameEpoch() && this.#onStatus(connection, status as Status),
+        (reason: unknown) => {
+          if (!(reason instanceof RaftmqError)) throw reason;
+          if (!isSameEpoch() || reason.code === 'TIMEOUT') return;
+          // Any authenticated client may request the status, so the node no longer accepts the
+          // credentials of this connection.
+          if (reason.code === 'UNAUTHORIZED') connection.redial();
+          // The node is alive but not ready to report its status.
+          else this.#retryStatus(connection);
+        },
+      )
+      .catch(warn);
+  }
+
+  /** Starts a timer that marks the node unresponsive unless a message arrives from it first. */
+  #startResponseTimer(connection: Connection, isSameEpoch: () => boolean): NodeJS.Timeout {
+    const startedAtMs = performance.now();
+    const check = (): void => {
+      connection.polledInEpoch = null; // Allow the next poll to send another request.
+      const isUnresponsive = isSameEpoch() && connection.lastContactAtMs < startedAtMs;
+      if (this.#isClosed || !isUnresponsive) return;
+      connection.isUnresponsive = true;
+      this.#dispatcher.onUnresponsive(connection);
+      this.#refreshLeader();
+      this.#updateState();
+    };
+    // The node must first read, and possibly persist, the requests that were sent earlier.
+    const timeoutMs = this.#settings.silenceMs + connection.inflightBytes / MIN_BYTES_PER_MS;
+    // If this process was busy, a reply may be waiting. `setImmediate` lets it be read first.
+    return setTimeout(() => setImmediate(() => runOrWarn(check)), timeoutMs);
+  }
+
+  #requestStatuses(connections: Iterable<Connection>): void {
+    for (const connection of connections) this.#requestStatus(connection);
+  }
+
+  #schedulePoll(ms: number): void {
+    clearTimeout(this.#pollTimer);
+    if (!this.#isClosed) this.#pollTimer = setTimeout(() => runOrWarn(() => this.#poll()), ms);
+  }
+
+  #poll(): void {
+    const { silenceMs } = this.#settings;
+    const isBusy = this.#hasNewRequests || this.#dispatcher.isBusy || this.watches.isAnyOpen;
+    this.#polledAtMs = performance.now();
+    this.#hasNewRequests = false;
+    this.#isIdle = !isBusy;
+    // Jitter keeps clients that started together from polling in lockstep.
+    const idleMs = Math.max(silenceMs, IDLE_POLL_MS * (0.75 + Math.random() / 2));
+    this.#schedulePoll(isBusy ? silenceMs : idleMs);
+    this.#nodes.checkAddresses();
+    const hasLeader = this.#nodes.choose()?.leaderId != null;
+    const pollsAll = !hasLeader || (isBusy && !this.#nodes.knowsLeader);
+    this.#requestStatuses(pollsAll ? this.#nodes.connected() : this.#nodesToPoll());
+  }
+
+  /** Returns the preferred node, the nodes with requests in flight, and the unverified nodes. */
+  #nodesToPoll(): Iterable<Connection> {
+    const preferred = this.#nodes.choose() ?? [];
+    return new Set(
+      [preferred, this.#dispatcher.connectionsInUse(), this.#nodes.unverified()].flat(),
+    );
+  }
+
+  #onStatus(connection: Connection, status: Status): void {
+    connection.supportsMultiRequest = status.packed === true;
+    connection.quorumId = status.quorumId ?? null;
+    for (const op of status.customWrites ?? []) this.#dispatcher.customWrites.add(op);
+    const previousClusterId = this.#nodes.cluster.clusterId;
+    const previousTerm = this.#nodes.leaderTerm;
+    const hadLeader = connection.leaderId !== null;
+    this.#nodes.updateFromStatus(connection, status);
+    if (hadLeader && connection.leaderId === null) this.#refreshLeader();
+    this.#updateState();
+    if (this.#nodes.leaderTerm > previousTerm) this.#onLeaderElected(previousTerm > 0);
+    const { clusterMatch } = connection;
+    if (clusterMatch === 'unknown') this.#retryStatus(connection);
+    else connection.statusRetries = 0;
+    // Nodes that were matched by cluster name alone must be checked against the new ID.
+    if (this.#nodes.cluster.clusterId !== previousClusterId)
+      this.#requestStatuses(this.#nodes.connected());
+    // Queued requests may be able to proceed, or may have to fail.
+    this.#dispatcher.queue.scheduleFlush();
+    if (clusterMatch !== 'same') return;
+    if (this.#nodes.isNewerMembership(status.membersIndex ?? -1)) this.#requestMembers(connection);
+    this.watches.observeClusterRev(status.rev);
+  }
+
+  /** Moves waiting requests to a new leader, without waiting for a backoff or a node timeout. */
+  #onLeaderElected(hadLeader: boolean): void {
+    this.#dispatcher.onLeaderElected();
+    if (!hadLeader || !this.#leaderSearch.isActive) return;
+    for (const connection of new Set(this.#dispatcher.connectionsInUse())) {
+      if (this.#nodes.isLeader(connection)) continue;
+      // A node that still replies may be forwarding to the former leader, or may be that leader.
+      const isSilent = performance.now() - connection.lastContactAtMs >= STALL_MS;
+      if (isSilent && connection.polledInEpoch !== null) connection.isUnresponsive = true;
+      this.#dispatcher.resendStalled(connection);
+    }
+  }
+
+  /**
+   * Polls a node again with backoff, because it is not ready or does not know its cluster ID yet.
+   */
+  #retryStatus(connection: Connection): void {
+    connection.statusRetries += 1;
+    const retries = connection.statusRetries;
+    // Beyond this, regular polling is enough.
+    if (retries > STATUS_RETRIES_MAX) return;
+    const retry = (): void => runOrWarn(() => this.#requestStatus(connection));
+    setTimeout(retry, backoffMs(retries, Math.random())).unref();
+  }
+
+  #requestMembers(connection: Connection): void {
+    this.#dispatcher
+      .submit('members', {}, { timeoutMs: this.#settings.silenceMs }, connection)
+      .then((reply) => {
+        const { members, index, committed } = reply as MembersResult;
+        if (committed === false) return; // An uncommitted change may be rolled back.
+        this.#nodes.updateMembers(members, index);
+        this.#dispatcher.queue.scheduleFlush();
+      })
+      .catch((reason: unknown) => {
+        // The next status reply triggers another attempt.
+        if (!(reason instanceof RaftmqError)) warn(reason);
+      });
+  }
+
+  outage(): ClientErrorReply | null {
+    return this.#outage?.errorReply ?? null;
+  }
+
+  #scheduleOutageCheck(): void {
+    if (this.#isClosed) return;
+    this.#outageTimer ??= setTimeout(() => this.#checkOutage().catch(warn), OUTAGE_CHECK_MS);
+  }
+
+  /**
+   * Checks for a quorum while requests are pending, and fails them early if an outage is certain.
+   */
+  async #checkOutage(): Promise<void> {
+    const previous = this.#outage;
+    const { isBusy } = this.#dispatcher;
+    this.#outage = isBusy ? await detectOutage(this.#nodes, this.#settings.awaitStart) : null;
+    this.#outageTimer = null;
+    if (this.#dispatcher.isBusy) this.#scheduleOutageCheck();
+    // Require two consecutive checks, because a restarting node is briefly down.
+    const isCertain = this.#outage?.isCertain && previous?.isCertain;
+    if (this.#outage && isCertain && !this.#isClosed)
+      this.#dispatcher.onOutage(this.#outage.errorReply);
+  }
+}

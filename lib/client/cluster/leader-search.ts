@@ -1,0 +1,90 @@
+import { runOrWarn } from '../warning.ts';
+import type { Connection } from './connection.ts';
+
+export type LeaderSearchContext = {
+  readonly requests: {
+    readonly isBusy: boolean;
+    /** The number of application requests that have succeeded. */
+    readonly successCount: number;
+    /** Whether some request is backing off because no node could serve it. */
+    readonly isWaitingForLeader: boolean;
+  };
+  /** Returns the nodes that are connected and have no status request in flight. */
+  readonly candidates: () => readonly Connection[];
+  readonly requestStatus: (connection: Connection) => void;
+};
+
+/** Pending requests that get no result for this long may be waiting for an unreachable leader. */
+export const STALL_MS = 150;
+const STALL_CHECK_MS = 50;
+const POLL_MS_MIN = 3;
+const POLL_MS_MAX = 250;
+/** The polling interval, and thus the delay that the client adds, as a part of the time waited. */
+const POLL_FRACTION = 0.08;
+
+/**
+ * Finds a new leader soon after its election, by polling one node at a time while requests make no
+ * progress. The load is the same however many requests are waiting, and falls as an outage lasts.
+ */
+export class LeaderSearch {
+  readonly #context: LeaderSearchContext;
+  #timer: NodeJS.Timeout | null = null;
+  #successCount = 0;
+  #progressAtMs = 0;
+  /** The time since which requests have been held up, or null if there is no search. */
+  #startedAtMs: number | null = null;
+  #pollCount = Math.floor(Math.random() * 1000);
+  #isClosed = false;
+
+  constructor(context: LeaderSearchContext) {
+    this.#context = context;
+  }
+
+  get isActive(): boolean {
+    return this.#startedAtMs !== null;
+  }
+
+  /** Starts checking for a stall. Call it for each new request. */
+  onRequest(): void {
+    if (this.#timer !== null) return;
+    this.#progressAtMs = performance.now();
+    this.#schedule(STALL_CHECK_MS);
+  }
+
+  /** Starts a search without waiting for a stall, because the leader is probably gone. */
+  start(): void {
+    if (this.isActive) return;
+    this.#startedAtMs = performance.now();
+    this.#successCount = this.#context.requests.successCount;
+    this.#schedule(POLL_MS_MIN);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    if (this.#timer !== null) clearTimeout(this.#timer);
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    if (!this.#isClosed) this.#timer = setTimeout(() => runOrWarn(() => this.#check()), delayMs);
+  }
+
+  #check(): void {
+    const { requests, candidates, requestStatus } = this.#context;
+    const now = performance.now();
+    this.#timer = null;
+    if (requests.successCount !== this.#successCount || !requests.isBusy) {
+      this.#successCount = requests.successCount;
+      this.#progressAtMs = now;
+      if (!requests.isWaitingForLeader) this.#startedAtMs = null;
+    }
+    if (!requests.isBusy) return;
+    if (now - this.#progressAtMs >= STALL_MS) this.#startedAtMs ??= this.#progressAtMs;
+    if (this.#startedAtMs === null) return this.#schedule(STALL_CHECK_MS);
+    const intervalMs = (now - this.#startedAtMs) * POLL_FRACTION;
+    this.#schedule(Math.min(Math.max(intervalMs, POLL_MS_MIN), POLL_MS_MAX));
+    const nodes = candidates();
+    const next = nodes[this.#pollCount++ % nodes.length];
+    if (next) requestStatus(next);
+  }
+}

@@ -1,0 +1,382 @@
+import { validateEndpoint } from '../../util/endpoint.ts';
+import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import type { Member, Status } from '../operations.ts';
+import type { ClientSettings } from '../options.ts';
+import type { ClientAuth } from './auth.ts';
+import { type ClusterIdentity, Connection, type ConnectionListener } from './connection.ts';
+
+/** The maximum number of discovered nodes that a client connects to, in addition to its seeds. */
+const DISCOVERED_MAX = 32;
+/** How long other nodes are preferred after a node reports that it cannot serve requests. */
+const COOLDOWN_MS = 500;
+/** After one node rejects the client's credentials, the others have this long to accept them. */
+const AUTH_GRACE_MS = 1000;
+
+/**
+ * Tracks the nodes that the client knows and chooses one for each batch, preferably the leader.
+ * Unresponsive nodes are skipped, so that queued requests remain certain to have had no effect.
+ */
+export class NodePool {
+  /**
+   * The cluster that this client belongs to: from the options, or else from the first node that
+   * replies.
+   */
+  cluster: ClusterIdentity;
+  readonly #connections = new Set<Connection>();
+  /** Resolves when the sockets of removed nodes have closed. */
+  #closing: Promise<void> = Promise.resolve();
+  readonly #settings: ClientSettings;
+  readonly #auth: ClientAuth;
+  readonly #listener: ConnectionListener;
+  /** The time of the first authentication failure since the last successful connection. */
+  #authRejectedAtMs: number | null = null;
+  #leaderId: number | null = null;
+  /** The highest term that a node of this cluster has reported. */
+  #term = 0;
+  /** The highest term in which a leader is known to have been elected. */
+  leaderTerm = 0;
+  /** The highest cluster version that a node has reported, or 0. */
+  clusterVersion = 0;
+  /** The log index of the latest known membership. */
+  #membersIndex = -1;
+  #members: readonly Member[] = [];
+
+  constructor(settings: ClientSettings, auth: ClientAuth, listener: ConnectionListener) {
+    this.cluster = { name: settings.cluster, clusterId: settings.history };
+    this.#settings = settings;
+    this.#auth = auth;
+    this.#listener = listener;
+    for (const endpoint of settings.endpoints) this.#add(endpoint, true);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([
+      this.#closing,
+      ...[...this.#connections].map((connection) => connection.close()),
+    ]);
+  }
+
+  connected(): Connection[] {
+    return [...this.#connections].filter(({ up }) => up);
+  }
+
+  /** Returns the connected nodes that are avoided until they reply to a status request. */
+  unverified(): Connection[] {
+    return this.connected().filter(
+      ({ isUnresponsive, clusterMatch, term }) =>
+        isUnresponsive ||
+        (clusterMatch === 'same' ? term < this.#term : clusterMatch !== 'different'),
+    );
+  }
+
+  /** Resolves the names of the connected nodes again if they are not the expected ones. */
+  checkAddresses(): void {
+    for (const connection of this.connected()) {
+      const { isUnresponsive, clusterMatch, endpoint, advertisedEndpoint, isSeed } = connection;
+      const isOtherNode = !isSeed && advertisedEndpoint !== endpoint;
+      if (isUnresponsive || clusterMatch === 'different' || isOtherNode) connection.checkAddress();
+    }
+  }
+
+  get knowsLeader(): boolean {
+    return this.#leaderId !== null;
+  }
+
+  /** Whether some available node had a leader at the time of its last status. */
+  get canReachLeader(): boolean {
+    for (const node of this.#connections)
+      if (isAvailable(node) && node.leaderId !== null) return true;
+    return false;
+  }
+
+  /** Whether a node is available, or has at least replied within this time. */
+  hasReplied(withinMs: number): boolean {
+    const sinceMs = performance.now() - withinMs;
+    return this.connected().some(
+      (node) =>
+        isAvailable(node) || (node.clusterMatch === 'same' && node.lastContactAtMs > sinceMs),
+    );
+  }
+
+  isLeader({ id }: Connection): boolean {
+    return id !== null && id === this.#leaderId;
+  }
+
+  onAuthAccepted(): void {
+    this.#authRejectedAtMs = null;
+  }
+
+  onAuthRejected(): void {
+    this.#authRejectedAtMs ??= performance.now();
+  }
+
+  /** Returns the best node for the next request, or null if none is available. */
+  choose(): Connection | null {
+    const now = performance.now();
+    let best: Connection | null = null;
+    let bestRank = -1;
+    for (const connection of this.#connections) {
+      if (!isAvailable(connection)) continue;
+      const { isSeed, cooldownUntilMs, term } = connection;
+      // A client with a single seed prefers that node, and uses others only while it cannot serve.
+      const isPreferred = isSeed || this.#settings.endpoints.length > 1;
+      // A node in an earlier term may be cut off from the others.
+      const rank =
+        (cooldownUntilMs > now || term < this.#term ? 0 : 4) +
+        (isPreferred ? 2 : 0) +
+        (this.isLeader(connection) ? 1 : 0);
+      if (rank <= bestRank) continue;
+      best = connection;
+      bestRank = rank;
+    }
+    return best;
+  }
+
+  /** Prefers other nodes for a while, because this one reported that it cannot serve requests. */
+  coolDown(connection: Connection): void {
+    connection.cooldownUntilMs = performance.now() + COOLDOWN_MS;
+    this.clearLeader(connection);
+  }
+
+  /** Stops treating this node as the leader, because it has stepped down or is unreachable. */
+  clearLeader({ id }: Connection): void {
+    if (id === this.#leaderId) this.#leaderId = null;
+  }
+
+  /** Records a node's status. When nodes disagree about the leader, the later term wins. */
+  updateFromStatus(connection: Connection, status: Status): void {
+    connection.cluster = { name: status.cluster, clusterId: status.history ?? null };
+    connection.clusterMatch = this.#matchCluster(connection.cluster, connection.isSeed);
+    if (connection.clusterMatch !== 'same') return;
+    const { node: id, term, leader, uptime, clusterVersion = 0 } = status;
+    connection.id = id;
+    connection.hasMatched = true;
+    connection.term = term;
+    connection.leaderId = leader;
+    connection.startedAtMs = performance.now() - uptime;
+    this.#applyMembership(connection);
+    this.clusterVersion = Math.max(this.clusterVersion, clusterVersion);
+    if (term > this.#term || (term === this.#term && leader !== null)) {
+      this.#term = term;
+      this.#leaderId = leader;
+    }
+    if (leader === null || term <= this.leaderTerm) return;
+    this.leaderTerm = term;
+    for (const node of this.#connections) if (this.isLeader(node)) this.#prefer(node);
+  }
+
+  /** Forgets the reasons to avoid a node, because it has become the leader. */
+  #prefer(leader: Connection): void {
+    leader.cooldownUntilMs = 0;
+    leader.term = this.#term;
+  }
+
+  /**
+   * Compares a node's cluster with the client's. The cluster ID is decisive, because names and
+   * addresses can be reused. A client that has no cluster ID yet adopts the first one reported.
+   */
+  #matchCluster(reported: ClusterIdentity, isSeed: boolean): Connection['clusterMatch'] {
+    const { name, clusterId } = this.cluster;
+    if (name !== null && reported.name !== name) return 'different';
+    // A node that has just started may not have learned the cluster ID yet.
+    if (clusterId !== null && reported.clusterId === null) return 'unknown';
+    if (clusterId !== null && reported.clusterId !== clusterId) return 'different';
+    // An advertised address may lead to another cluster, so a seed has the say while there is one.
+    const isNewId = clusterId === null && reported.clusterId !== null;
+    if (isNewId && !isSeed && this.connected().some((it) => it.isSeed && isAvailable(it)))
+      return 'unknown';
+    this.cluster = reported;
+    return 'same';
+  }
+
+  /** Handles an error reply that names the leader, and connects to the leader if necessary. */
+  followRedirect({ id, client }: { readonly id: number; readonly client: string }): void {
+    const leader = this.#byId(id) ?? this.#byEndpoint(client) ?? this.#connect(client);
+    if (leader === null) return;
+    this.#leaderId = id;
+    if (!isIdentified(leader)) leader.id = id;
+    if (leader.id === id) this.#prefer(leader);
+  }
+
+  isNewerMembership(index: number): boolean {
+    return this.#settings.follow && index > this.#membersIndex;
+  }
+
+  /**
+   * Connects to new members and disconnects from removed ones. Seed endpoints stay connected,
+   * because the client may need them to find the cluster again.
+   */
+  updateMembers(members: readonly Member[], index: number): void {
+    if (!this.isNewerMembership(index) || members.length === 0) return;
+    this.#membersIndex = index;
+    this.#members = members;
+    for (const { id, client } of members) this.#addMember(id, client);
+    for (const connection of this.#connections) {
+      this.#applyMembership(connection);
+      if (connection.isRemoved) this.clearLeader(connection);
+      if (connection.isRemoved && !connection.up) this.dropIfRemoved(connection);
+    }
+  }
+
+  #applyMembership(connection: Connection): void {
+    if (this.#members.length === 0) return;
+    const member = this.#members.find(({ id }) => id === connection.id);
+    const isListed = this.#members.some(({ client }) => client === connection.endpoint);
+    const isRemovable = !connection.isSeed || (connection.id !== null && member === undefined);
+    connection.isVoter = member?.role === 'voter';
+    connection.advertisedEndpoint = member?.client ?? null;
+    connection.isRemoved = !isListed && isRemovable;
+  }
+
+  #addMember(id: number, endpoint: string): void {
+    const sameId = this.#byId(id);
+    if (sameId?.endpoint === endpoint) return;
+    const sameEndpoint = this.#byEndpoint(endpoint);
+    if (sameId?.isSeed) {
+      // Do not open a second connection to a seed that is listed under a different address.
+      if (sameId.up && (!sameEndpoint || isIdentified(sameId))) return;
+      // The node has probably moved. If it is only down, its next status will restore the ID.
+      sameId.id = null;
+    }
+    const connection = sameEndpoint ?? this.#connect(endpoint);
+    // Behind a forwarded port, the advertised address of one node may lead to another.
+    if (connection !== null && !isIdentified(connection)) connection.id = id;
+  }
+
+  /** Stops redialing a disconnected node if it has been removed from the cluster. */
+  dropIfRemoved(connection: Connection): void {
+    const { isRemoved, isSeed } = connection;
+    if (!isRemoved || isSeed || !this.#connections.delete(connection)) return;
+    this.#closing = Promise.all([this.#closing, connection.remove()]).then(() => {});
+  }
+
+  /**
+   * The error for all requests when waiting cannot help, because most nodes belong to another
+   * cluster or none accepts the client's credentials. Otherwise null.
+   */
+  get fatalError(): ClientErrorReply | null {
+    const members = [...this.#connections].filter((it) => !it.isRemoved && isTrusted(it));
+    const authFailure = this.#authFailure(members);
+    if (authFailure !== null) return authFailure;
+    const foreign = this.#foreignNodes();
+    const isAnyMatching = members.some(({ up, clusterMatch }) => up && clusterMatch === 'same');
+    if (isAnyMatching || foreign.length * 2 <= members.length) return null;
+    const message =
+      `cluster mismatch: ${this.#describeClusterMismatch(foreign)}. Either the cluster was ` +
+      're-created or restored, or another cluster uses its addresses. No request was sent there. ' +
+      'To use that cluster, close this client and connect again; earlier sessions, leases and ' +
+      'revisions are not valid there';
+    return clientErrorReply('OTHER_HISTORY', message);
+  }
+
+  /** Returns an authentication error if every reachable node rejects the client's credentials. */
+  #authFailure(members: readonly Connection[]): ClientErrorReply | null {
+    const rejecting = members.filter(({ up, authError }) => !up && authError !== null);
+    const [first] = rejecting;
+    if (first === undefined || members.some(({ up }) => up)) return null;
+    const elapsedMs = performance.now() - (this.#authRejectedAtMs ?? performance.now());
+    if (rejecting.length < members.length && elapsedMs < AUTH_GRACE_MS) return null;
+    return clientErrorReply('UNAUTHORIZED', `${first.authError} (${formatEndpoints(rejecting)})`);
+  }
+
+  /** Returns the voters, or all known nodes until the membership is known. */
+  voters(): readonly Connection[] {
+    const all = [...this.#connections];
+    const voters = all.filter(({ isVoter }) => isVoter);
+    return voters.length > 0 ? voters : all;
+  }
+
+  /** Describes the failure to reach any node, including the cause if it is known. */
+  describeUnreachable(): string {
+    const [socketError] = [...this.#connections].flatMap(
+      (connection) => connection.socketError ?? [],
+    );
+    const foreign = this.#foreignNodes();
+    const reason =
+      socketError ?? (foreign.length > 0 ? this.#describeClusterMismatch(foreign) : '');
+    const outcome = this.connected().length > 0 ? 'answered' : 'could be reached';
+    return `no node ${outcome} at ${formatEndpoints(this.#connections)}${reason && `: ${reason}`}`;
+  }
+
+  #foreignNodes(): readonly Connection[] {
+    return this.connected().filter(
+      (connection) =>
+        connection.clusterMatch === 'different' && !connection.isRemoved && isTrusted(connection),
+    );
+  }
+
+  /** Describes the cluster that the client expects and the ones that it found instead. */
+  #describeClusterMismatch(foreign: readonly Connection[]): string {
+    const found = groupEndpoints(
+      foreign.map((connection) => [
+        formatCluster(connection.cluster as ClusterIdentity),
+        connection.endpoint,
+      ]),
+    );
+    const descriptions = found.map(([name, endpoints]) => `found ${name} at ${endpoints}`);
+    return `this client expects ${formatCluster(this.cluster)}, but ${descriptions.join('; ')}`;
+  }
+
+  #connect(endpoint: string): Connection | null {
+    const { endpoints, follow } = this.#settings;
+    const connectionsMax = endpoints.length + (follow ? DISCOVERED_MAX : 0);
+    if (this.#connections.size >= connectionsMax || validateEndpoint(endpoint) !== null)
+      return null;
+    return this.#add(endpoint, false);
+  }
+
+  #add(endpoint: string, isSeed: boolean): Connection {
+    const strategy = this.#auth.strategyFor(endpoint);
+    const connection = new Connection(strategy, isSeed, this.#listener);
+    this.#connections.add(connection);
+    return connection;
+  }
+
+  #byId(id: number | null): Connection | null {
+    if (id === null) return null;
+    return (
+      [...this.#connections].find((connection) => connection.id === id && !connection.isRemoved) ??
+      null
+    );
+  }
+
+  #byEndpoint(endpoint: string): Connection | null {
+    return [...this.#connections].find((connection) => connection.endpoint === endpoint) ?? null;
+  }
+}
+
+/** Whether the node's own status gave its ID, on the current connection. */
+function isIdentified({ up, clusterMatch }: Connection): boolean {
+  return up && clusterMatch === 'same';
+}
+
+/**
+ * Whether the endpoint says anything about the client's cluster. A discovered address that has
+ * never led there may mean something else on this host.
+ */
+function isTrusted({ isSeed, hasMatched }: Connection): boolean {
+  return isSeed || hasMatched;
+}
+
+export function isAvailable({ up, clusterMatch, isRemoved, isUnresponsive }: Connection): boolean {
+  return up && clusterMatch === 'same' && !isRemoved && !isUnresponsive;
+}
+
+/** Groups endpoints by label, and joins each group into a comma-separated list. */
+export function groupEndpoints(
+  pairs: readonly (readonly [label: string, endpoint: string])[],
+): (readonly [label: string, endpoints: string])[] {
+  return [...new Set(pairs.map(([label]) => label))].map((label) => {
+    const matching = pairs.filter((pair) => pair[0] === label);
+    return [label, matching.map(([, endpoint]) => endpoint).join(', ')];
+  });
+}
+
+function formatEndpoints(connections: Iterable<Connection>): string {
+  return [...connections].map(({ endpoint }) => endpoint).join(', ');
+}
+
+function formatCluster({ name, clusterId }: ClusterIdentity): string {
+  const label = name === null ? 'a cluster' : `cluster ${JSON.stringify(name)}`;
+  return clusterId === null ? label : `${label} with ID ${clusterId}`;
+}

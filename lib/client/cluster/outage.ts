@@ -1,0 +1,89 @@
+import { majority } from '../../util/majority.ts';
+import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import type { Connection } from './connection.ts';
+import { groupEndpoints, isAvailable, type NodePool } from './nodes.ts';
+import { diagnoseEndpoint, probeMechanism, type UnreachableReason } from './probe.ts';
+
+/** If a node started within this time, other nodes may be about to start too. */
+const STARTUP_GRACE_MS = 10_000;
+
+/** A loss of quorum. `isCertain` means that it will last until an operator starts more nodes. */
+export type QuorumOutage = { readonly errorReply: ClientErrorReply; readonly isCertain: boolean };
+
+type MissingNode = UnreachableReason & { readonly id: number | null; readonly endpoint: string };
+
+/**
+ * Probes the unavailable voters and describes the outage. Returns null if a quorum is available.
+ * @param waitForCluster Whether a cluster with no running nodes is assumed to be starting.
+ */
+export async function detectOutage(
+  nodes: NodePool,
+  waitForCluster: boolean,
+): Promise<QuorumOutage | null> {
+  const voters = nodes.voters();
+  const quorumSize = majority(voters.length);
+  const unavailable = voters.filter((node) => !isAvailable(node));
+  if (voters.length - unavailable.length >= quorumSize) return null;
+  const available = voters.filter(isAvailable);
+  // This client may be able to reach only some nodes, as it is through a forwarded port.
+  if (nodes.connected().some(hasLeader)) return null;
+  if ((await Promise.all(available.map(isForwarded))).includes(true)) return null;
+  const missing = await Promise.all(
+    unavailable.map(async ({ id, endpoint, up, clusterMatch }) => ({
+      id,
+      endpoint,
+      ...(up && clusterMatch === 'different' ? OTHER_CLUSTER : await diagnoseEndpoint(endpoint)),
+    })),
+  );
+  const errorReply = createOutageError(missing, voters.length, quorumSize);
+  const downCount = missing.filter((node) => node.isCertain).length;
+  if (voters.length - downCount >= quorumSize) return { errorReply, isCertain: false };
+  if (unavailable.length === voters.length) return { errorReply, isCertain: !waitForCluster };
+  const lastStartedAtMs = Math.max(...available.map((node) => node.startedAtMs ?? Infinity));
+  return { errorReply, isCertain: performance.now() - lastStartedAtMs > STARTUP_GRACE_MS };
+}
+
+/** A `NO_LEADER` reply outweighs a status for this long, which covers the longest retry backoff. */
+const NO_LEADER_MEMORY_MS = 600;
+
+function hasLeader(node: Connection): boolean {
+  const isDoubtful = performance.now() - node.noLeaderAtMs < NO_LEADER_MEMORY_MS;
+  return isAvailable(node) && node.leaderId !== null && !isDoubtful;
+}
+
+const OTHER_CLUSTER = { reason: 'the node at {at} belongs to another cluster', isCertain: false };
+
+/**
+ * Whether a running node cannot be reached at its own advertised address. The addresses of the
+ * other nodes then say nothing about whether those are running.
+ */
+async function isForwarded({ endpoint, advertisedEndpoint }: Connection): Promise<boolean> {
+  if (advertisedEndpoint === null || advertisedEndpoint === endpoint) return false;
+  return (await probeMechanism(advertisedEndpoint)) === null;
+}
+
+function createOutageError(
+  missing: readonly MissingNode[],
+  voterCount: number,
+  quorumSize: number,
+): ClientErrorReply {
+  const reasons = groupEndpoints(missing.map(({ reason, endpoint }) => [reason, endpoint]))
+    .map(([reason, endpoints]) => reason.replace('{at}', endpoints))
+    .join('; ');
+  const availableCount = voterCount - missing.length;
+  if (availableCount === 0)
+    return clientErrorReply('UNREACHABLE', `no node could be reached: ${reasons}`);
+  const availability = `${availableCount} of ${voterCount} nodes ${availableCount === 1 ? 'is' : 'are'} available`;
+  const message =
+    `${availability}, but a quorum requires ${quorumSize}: ` +
+    `start ${formatNodesToStart(missing, quorumSize - availableCount)} (${reasons})`;
+  return clientErrorReply('NO_LEADER', message);
+}
+
+function formatNodesToStart(missing: readonly MissingNode[], shortfall: number): string {
+  const ids = missing.map(({ id, endpoint }) => id ?? endpoint);
+  if (missing.length === shortfall) return `node ${ids.join(' and ')}`;
+  return shortfall === 1
+    ? `node ${ids.join(' or ')}`
+    : `${shortfall} of the nodes ${ids.join(', ')}`;
+}

@@ -1,0 +1,97 @@
+import { connect } from 'node:net';
+import { parseEndpoint } from '../../util/endpoint.ts';
+
+const PROBE_TIMEOUT_MS = 1000;
+/** The byte offsets of the security mechanism name in a ZMTP greeting. */
+const MECHANISM_FIELD = { from: 12, to: 32 };
+/**
+ * A ZMTP 3.1 greeting (RFC 37): signature, version, the NULL mechanism, and padding to 64 bytes.
+ */
+const ZMTP_GREETING = Buffer.alloc(64);
+ZMTP_GREETING.set([0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 1]);
+ZMTP_GREETING.write('NULL', MECHANISM_FIELD.from);
+
+/** The security mechanism of a ZeroMQ socket, and the time that it took to find out. */
+export type MechanismProbe = { readonly mechanism: string; readonly tookMs: number };
+
+/**
+ * Reads the security mechanism at an endpoint. Returns null if no greeting arrives, as happens
+ * behind some proxies.
+ */
+export async function probeMechanism(endpoint: string): Promise<MechanismProbe | null> {
+  const { from, to } = MECHANISM_FIELD;
+  const startMs = performance.now();
+  // Send only as much of the greeting as the peer needs to reveal its mechanism.
+  const { received } = await exchange(
+    endpoint,
+    ZMTP_GREETING.subarray(0, from),
+    ({ length }) => length >= to,
+  );
+  const mechanism = received.slice(from, to).replace(/\0.*/s, '');
+  return received.length < to ? null : { mechanism, tookMs: performance.now() - startMs };
+}
+
+/**
+ * The reason that no node replies at an endpoint. `reason` contains `{at}` as a placeholder for the
+ * endpoint. `isCertain` means that the problem will last until an operator fixes it.
+ */
+export type UnreachableReason = { readonly reason: string; readonly isCertain: boolean };
+
+/** Probes a client endpoint over plain TCP to find out why no node replies there. */
+export async function diagnoseEndpoint(endpoint: string): Promise<UnreachableReason> {
+  const { received, errorCode } = await exchange(endpoint, ZMTP_GREETING, (bytes) =>
+    SOCKET_TYPE.test(bytes),
+  );
+  const knownReason = CONNECT_ERRORS[errorCode];
+  if (knownReason !== undefined) return { reason: knownReason, isCertain: true };
+  if (errorCode !== '')
+    return { reason: `cannot connect to {at} (${errorCode})`, isCertain: false };
+  if (received.length > 0 && received[0] !== '\xff') {
+    return { reason: 'the service at {at} is not a raftmq node', isCertain: true };
+  }
+  if (/PUB$/.test(SOCKET_TYPE.exec(received)?.[1] ?? '')) {
+    return { reason: '{at} is an events port; use the client port instead', isCertain: true };
+  }
+  return { reason: '{at} accepts connections but does not reply', isCertain: false };
+}
+
+const CONNECT_ERRORS: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'nothing is listening at {at}',
+  ENOTFOUND: 'cannot resolve the host of {at}',
+};
+
+/** Matches the socket type in a ZMTP READY command: the name, a four-byte length, and the value. */
+const SOCKET_TYPE = /Socket-Type\0\0\0.([A-Z]+)/s;
+
+/**
+ * Sends `greeting` and reads until `isComplete` returns true, the peer disconnects or the probe
+ * times out.
+ * @returns The received bytes as a Latin-1 string, and the error code if the connection failed.
+ */
+async function exchange(
+  endpoint: string,
+  greeting: Uint8Array,
+  isComplete: (received: string) => boolean,
+) {
+  const parsed = parseEndpoint(endpoint);
+  if (typeof parsed === 'string') return { received: '', errorCode: '' };
+  const { host, port } = parsed;
+  const socket = connect({ host, port, autoSelectFamily: true });
+  socket.setEncoding('latin1').setTimeout(PROBE_TIMEOUT_MS, () => socket.destroy());
+  socket.write(greeting);
+  let received = '';
+  try {
+    for await (const chunk of socket) {
+      received += chunk;
+      if (isComplete(received)) break;
+    }
+    return { received, errorCode: '' };
+  } catch (reason) {
+    // A name with several addresses fails with one error for each of them.
+    const errors: NodeJS.ErrnoException[] =
+      reason instanceof AggregateError ? reason.errors : [reason];
+    const { syscall = 'read', code = '' } =
+      errors.find((it) => it.code === 'ECONNREFUSED') ?? errors[0] ?? {};
+    return { received, errorCode: syscall === 'read' ? '' : code };
+  }
+}

@@ -1,0 +1,441 @@
+import { FastRequestEncoder } from '../../protocol/client/fast-request.ts';
+import { takesSessionSeq } from '../../protocol/client/operations.ts';
+import {
+  type DecodedReply,
+  decodeRequest,
+  type ErrorReply,
+  encodeRequest,
+  isInvalid,
+  NO_ROUTING,
+  type RequestRouting,
+  TIMEOUT_MS_DEFAULT,
+} from '../../protocol/client/request.ts';
+import { onAbort } from '../abort.ts';
+import { toWireArguments } from '../calls/arguments.ts';
+import { describeEncodingError } from '../calls/validate.ts';
+import type { Connection } from '../cluster/connection.ts';
+import type { NodePool } from '../cluster/nodes.ts';
+import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
+import type { ClientSettings } from '../options.ts';
+import {
+  type Arguments,
+  clientError,
+  isTimeout,
+  NO_OPTIONS,
+  type Result,
+  type SubmitOptions,
+  TIMEOUT_RANGE,
+} from '../request.ts';
+import { warn } from '../warning.ts';
+import { PendingLimits } from './pending-limits.ts';
+import {
+  ClientRequest,
+  createDeadlineError,
+  isInDoubt,
+  isSafeToResend,
+  type RequestSpec,
+  withFinalOutcome,
+} from './pending-request.ts';
+import { PendingRequests } from './pending-table.ts';
+import { backoffMs, needsClusterId, shouldRetry } from './retry.ts';
+import { SendQueue } from './send-queue.ts';
+import { SessionManager } from './session.ts';
+
+export type DispatcherContext = {
+  readonly onErrorReply: (connection: Connection, errorReply: ErrorReply) => void;
+  /** Called for each request that is not internal, so that an idle client polls more often. */
+  readonly wake: () => void;
+  /** Called when a request succeeds that only a node with a leader could have served. */
+  readonly onServed: (connection: Connection) => void;
+  /** Returns the error that describes a detected outage, or null if there is none. */
+  readonly outage: () => ClientErrorReply | null;
+};
+
+/** Extra time after the deadline for the node's own timeout reply to arrive. */
+const DEADLINE_GRACE_MS = 250;
+const SESSION_OPERATIONS: ReadonlySet<string> = new Set([
+  'session.open',
+  'session.keep',
+  'session.close',
+]);
+const ABORTED_MESSAGE = 'the request was aborted by its signal';
+/**
+ * The number of redirects followed without backoff. The limit prevents a tight loop when two
+ * nodes name each other as the leader.
+ */
+const REDIRECTS_MAX = 2;
+/**
+ * Tracks each request until it gets a reply, its deadline passes or the client is closed.
+ *
+ *     awaiting seq ──► queued ──► sent ──► settled
+ *                        ▲          │ rejected or lost, and safe to resend
+ *                        └──────────┘
+ *
+ * Writes get a sequence number from the session, which makes them idempotent; they wait until one
+ * is available.
+ */
+export class Dispatcher {
+  /** The operations that are named like reads, but are writes of this cluster's state machine. */
+  readonly customWrites = new Set<string>();
+  readonly #settings: ClientSettings;
+  readonly #nodes: NodePool;
+  readonly #context: DispatcherContext;
+  readonly #pending = new PendingRequests((pending) => this.#onDeadline(pending));
+  readonly #fastPath = new FastRequestEncoder();
+  readonly queue: SendQueue;
+  readonly #session: SessionManager;
+  readonly #limits: PendingLimits;
+  /** The numbers of pending and of successful requests, without the internal ones. */
+  #pendingCount = 0;
+  successCount = 0;
+  /** The requests that are backing off because no node could serve them, with their timers. */
+  readonly #waitingForLeader = new Map<ClientRequest, NodeJS.Timeout>();
+  #isClosed = false;
+  /** Describes the last reply that could not be decoded, which is a likely cause of a timeout. */
+  #decodeErrorHint = '';
+
+  constructor(settings: ClientSettings, nodes: NodePool, context: DispatcherContext) {
+    this.#settings = settings;
+    this.#nodes = nodes;
+    this.#context = context;
+    this.#limits = new PendingLimits(settings);
+    this.queue = new SendQueue(nodes, {
+      requestStatus: (node) => this.submit('status', {}, NO_OPTIONS, node),
+      fail: (pending, reply) => this.#fail(pending, reply),
+    });
+    this.#session = new SessionManager(settings.session, {
+      submit: (op, args, options) => this.submit(op, args, options),
+      enqueue: (pending) => this.queue.add(pending),
+      clusterId: () => nodes.cluster.clusterId,
+    });
+  }
+
+  /**
+   * Sends a request and resolves with its reply. With `target`, it is sent once, to that node only.
+   */
+  submit(
+    op: string,
+    callerArgs: Arguments,
+    options: SubmitOptions,
+    target: Connection | null = null,
+  ): Promise<Result> {
+    return new Promise((resolve) => {
+      const { signal } = options;
+      const isBuiltIn = options.builtIn === true;
+      const args = toWireArguments(op, callerArgs, isBuiltIn);
+      const explicitTimeoutMs = options.timeoutMs ?? args['timeout'] ?? this.#settings.timeoutMs;
+      const timeoutMs = explicitTimeoutMs ?? TIMEOUT_MS_DEFAULT;
+      if (this.#isClosed) throw clientError(op, 'CLOSED', 'the client is closed');
+      if (signal?.aborted) throw clientError(op, 'ABORTED', ABORTED_MESSAGE);
+      if (!isTimeout(timeoutMs))
+        throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
+      const isInternal = target !== null || SESSION_OPERATIONS.has(op);
+      const origin = isInternal ? 'internal' : options.isUpkeep ? 'upkeep' : 'application';
+      if (origin === 'application') this.#limits.check(op);
+      if (!isInternal) this.#context.wake();
+      const isRepeatable = isInternal || options.isRepeatable === true;
+      const usesSession = !isRepeatable && this.#session.covers(op, args, isBuiltIn);
+      const sessionFields = usesSession ? this.#session.allocateSeq() : null;
+      const mustWait = usesSession && sessionFields === null;
+      const id = this.#pending.nextId();
+      const spec: RequestSpec = {
+        op,
+        isBuiltIn,
+        origin,
+        isRepeatable,
+        customWrites: this.customWrites,
+        target,
+        timeoutMs,
+        hasExplicitTimeout: isInternal || explicitTimeoutMs !== null,
+        isLinearizableRead: target === null && isLinearizableKeyRead(op, args),
+        resolve,
+      };
+      const routing = sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(spec, args));
+      const pending = new ClientRequest(
+        id,
+        spec,
+        this.#encode(id, spec, args, routing),
+        sessionFields,
+      );
+      this.#pending.add(pending, timeoutMs);
+      this.#updateCounts(pending, 1);
+      if (signal) this.#abortOnSignal(signal, pending);
+      if (mustWait) this.#session.wait(pending);
+      else this.queue.add(pending);
+    });
+  }
+
+  /**
+   * Returns the cluster ID field for a request that would mean something else in another cluster.
+   */
+  #clusterIdFields({ op, isBuiltIn }: RequestSpec, args: Arguments): RequestRouting {
+    const clusterId =
+      needsClusterId(op, args, isBuiltIn) && !('history' in args)
+        ? this.#nodes.cluster.clusterId
+        : null;
+    return clusterId === null ? NO_ROUTING : { history: clusterId };
+  }
+
+  #encode(
+    id: number,
+    { op, origin, timeoutMs }: RequestSpec,
+    args: Arguments,
+    routing: RequestRouting,
+  ): Uint8Array {
+    try {
+      const wireTimeoutMs = timeoutMs === TIMEOUT_MS_DEFAULT ? undefined : timeoutMs;
+      const fastPathFrame =
+        wireTimeoutMs === undefined ? this.#fastPath.encode(id, op, args, routing) : null;
+      const frame = fastPathFrame ?? encodeRequest(id, op, args, wireTimeoutMs, routing);
+      if (origin !== 'internal') this.#checkSize(op, frame.length);
+      if (origin === 'application') this.#limits.check(op, frame.length);
+      return frame;
+    } catch (reason) {
+      this.#session.settle(routing, false);
+      if (reason instanceof RaftmqError) throw reason;
+      throw clientError(op, 'BAD_REQUEST', describeEncodingError(reason));
+    }
+  }
+
+  #checkSize(op: string, bytes: number): void {
+    const { requestBytesMax } = this.#settings;
+    if (bytes > requestBytesMax) {
+      const message = `the request is ${bytes} bytes, which exceeds requestBytesMax (${requestBytesMax})`;
+      throw clientError(op, 'TOO_LARGE', message);
+    }
+  }
+
+  #abortOnSignal(signal: AbortSignal, pending: ClientRequest): void {
+    pending.cleanup = onAbort(signal, () => this.#cancel(pending, 'ABORTED', ABORTED_MESSAGE));
+  }
+
+  get isBusy(): boolean {
+    return this.#pendingCount > 0;
+  }
+
+  get isWaitingForLeader(): boolean {
+    return this.#waitingForLeader.size > 0;
+  }
+
+  /** Returns the connections that have requests in flight. */
+  connectionsInUse(): Connection[] {
+    return this.#pending.all.flatMap(({ sentOn }) => (sentOn?.up ? sentOn : []));
+  }
+
+  onReply(connection: Connection, decoded: DecodedReply | string): void {
+    if (typeof decoded === 'string') {
+      this.#decodeErrorHint = `; a reply from ${connection.endpoint} could not be decoded: ${decoded}`;
+      return;
+    }
+    const { id, reply } = decoded;
+    if (id === null && !reply.ok) {
+      this.#decodeErrorHint = `; ${connection.endpoint} reported: ${reply.message}`;
+      this.#failUnreadable(connection);
+    }
+    const pending = id === null ? null : this.#pending.find(id);
+    // This is a late reply, or a duplicate reply to a request that was resent.
+    if (pending === null) return;
+    if (pending.spec.origin === 'application')
+      this.queue.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
+    if (reply.ok) {
+      if (pending.quorum !== null && 'term' in reply)
+        this.#confirmQuorumRead(pending, reply).catch(warn);
+      else {
+        if (needsLeader(pending)) this.#context.onServed(connection);
+        this.#resolve(pending, reply);
+      }
+    } else if (pending.sentOn === connection) this.#onErrorReply(connection, pending, reply);
+  }
+
+  /** A node cannot name a request whose ID it could not read, so this parses them as it does. */
+  #failUnreadable(connection: Connection): void {
+    for (const pending of this.#pending.all) {
+      if (pending.sentOn !== connection) continue;
+      const request = decodeRequest(pending.frame);
+      if (isInvalid(request) && request.id === null) this.#fail(pending, request.refusal);
+    }
+  }
+
+  #resolve(pending: ClientRequest, result: Result): void {
+    this.#remove(pending, true);
+    if (pending.spec.origin !== 'internal') this.successCount += 1;
+    pending.spec.resolve(result);
+  }
+
+  /**
+   * Completes a quorum read. The leader of `term` has replied, but the result is only valid if a
+   * quorum confirms that no later leader was elected.
+   */
+  async #confirmQuorumRead(pending: ClientRequest, { term, ...result }: Result): Promise<void> {
+    const isConfirmed = await pending.quorum?.confirmsTerm(term);
+    if (pending.isSettled) return;
+    if (isConfirmed) this.#resolve(pending, result);
+    else if (pending.attempts === 1) this.#resend(pending);
+  }
+
+  /** Resends or fails the requests sent in `epoch`, whose replies can no longer arrive. */
+  onLost(connection: Connection, epoch: number): void {
+    for (const pending of this.#pending.all) {
+      if (pending.sentOn !== connection || pending.sentInEpoch !== epoch) continue;
+      if (isSafeToResend(pending)) this.#resend(pending);
+      else {
+        const message = `the connection to ${connection.endpoint} was lost before the reply arrived`;
+        this.#fail(pending, clientErrorReply('CONNECTION_LOST', message, 'unknown'));
+      }
+    }
+  }
+
+  /** Moves queued requests, and in-flight requests that are safe to resend, to another node. */
+  onUnresponsive(connection: Connection): void {
+    for (const pending of this.#pending.all) {
+      if (pending.sentOn === connection && isSafeToResend(pending)) this.#resend(pending);
+    }
+    this.queue.scheduleFlush();
+  }
+
+  /** Retries the requests that are waiting for a leader, without the rest of their backoff. */
+  onLeaderElected(): void {
+    for (const [pending, timer] of this.#waitingForLeader) {
+      clearTimeout(timer);
+      this.queue.add(pending);
+    }
+    this.#waitingForLeader.clear();
+  }
+
+  /** Resends the requests that `connection` may be holding for a former leader, where it is safe. */
+  resendStalled(connection: Connection): void {
+    for (const pending of this.#pending.all) {
+      // A snapshot or a defragmentation needs no leader, and can take long.
+      const { op } = pending.spec;
+      const isStalled = pending.sentOn === connection && op !== 'snapshot' && op !== 'defrag';
+      if (isStalled && isSafeToResend(pending)) this.#resend(pending);
+    }
+  }
+
+  /**
+   * Fails requests early when the cluster has lost its quorum. Requests with an explicit timeout
+   * keep waiting, as do those that may have taken effect.
+   */
+  onOutage(errorReply: ClientErrorReply): void {
+    for (const pending of this.#pending.all) {
+      const isOutcomeUnknown = pending.sentOn !== null || isInDoubt(pending);
+      if (!pending.spec.hasExplicitTimeout && !isOutcomeUnknown) this.#fail(pending, errorReply);
+    }
+  }
+
+  /** Rejects all pending and future requests, and then closes the session. */
+  close(): Promise<void> {
+    const message = 'the client was closed before the reply arrived';
+    for (const pending of this.#pending.all) this.#cancel(pending, 'CLOSED', message);
+    const sessionClosed = this.#session.close(this.#nodes.choose() !== null);
+    this.#isClosed = true;
+    return sessionClosed.finally(() => this.#pending.close());
+  }
+
+  /**
+   * Resends a request, to another node if possible. A late reply to the earlier attempt still
+   * counts.
+   */
+  #resend(pending: ClientRequest): void {
+    pending.sentOn?.release(pending);
+    pending.mayHaveExecuted = true;
+    this.queue.add(pending);
+  }
+
+  #onErrorReply(connection: Connection, pending: ClientRequest, errorReply: ErrorReply): void {
+    this.#context.onErrorReply(connection, errorReply);
+    if (errorReply.code === 'SESSION_EXPIRED' && this.#session.renumber(pending)) return;
+    const { op, target } = pending.spec;
+    if (target !== null || !shouldRetry(errorReply, op, isSafeToResend(pending))) {
+      return this.#fail(pending, errorReply);
+    }
+    if (errorReply.outcome === 'unknown') pending.mayHaveExecuted = true;
+    pending.lastError = errorReply;
+    if (op === 'session.open') this.#session.onOpenRejected(errorReply);
+    pending.sentOn?.release(pending);
+    if (pending.isOverdue) return this.#fail(pending, this.#deadlineError(pending));
+    if (errorReply.leader && pending.attempts <= REDIRECTS_MAX) return this.queue.add(pending);
+    const retry = (): void => {
+      this.#waitingForLeader.delete(pending);
+      if (!pending.isSettled) this.queue.add(pending);
+    };
+    const timer = setTimeout(retry, backoffMs(pending.attempts, Math.random())).unref();
+    if (errorReply.code !== 'BUSY') this.#waitingForLeader.set(pending, timer);
+  }
+
+  #onDeadline(pending: ClientRequest): void {
+    if (pending.sentOn === null) this.#fail(pending, this.#deadlineError(pending));
+    else if (pending.isOverdue) {
+      const message = `no reply within ${pending.spec.timeoutMs} ms${this.#decodeErrorHint}`;
+      this.#fail(pending, clientErrorReply('TIMEOUT', message, 'unknown'));
+    } else {
+      // Wait a little longer for the node's reply, which may give a definite outcome.
+      pending.isOverdue = true;
+      this.#pending.setDeadline(pending, DEADLINE_GRACE_MS);
+    }
+  }
+
+  #deadlineError(pending: ClientRequest): ClientErrorReply {
+    const describeUnreachable = (): string | null =>
+      this.#isBacklogged(pending) ? null : this.#nodes.describeUnreachable();
+    const outage = this.#context.outage();
+    return createDeadlineError(pending, describeUnreachable, outage, this.#decodeErrorHint);
+  }
+
+  /** Whether a request that was never sent has only waited for its turn. */
+  #isBacklogged({ spec, sessionFields }: ClientRequest): boolean {
+    const needsSession = sessionFields === null && takesSessionSeq(spec.op, spec.isBuiltIn);
+    if (needsSession && !spec.isRepeatable && this.#session.isOpening) return false;
+    return this.#nodes.hasReplied(spec.timeoutMs);
+  }
+
+  #cancel(pending: ClientRequest, code: 'ABORTED' | 'CLOSED', message: string): void {
+    const outcome = pending.sentOn === null ? 'rejected' : 'unknown';
+    this.#fail(pending, clientErrorReply(code, message, outcome));
+  }
+
+  #fail(pending: ClientRequest, errorReply: ClientErrorReply): void {
+    this.#remove(pending, false);
+    const { op, resolve } = pending.spec;
+    resolve(rejectWithAsyncStack(new RaftmqError(op, withFinalOutcome(pending, errorReply))));
+  }
+
+  #updateCounts({ spec, bytes }: ClientRequest, delta: 1 | -1): void {
+    if (spec.origin !== 'internal') this.#pendingCount += delta;
+    if (spec.origin === 'application') this.#limits.update(bytes, delta);
+  }
+
+  #remove(pending: ClientRequest, succeeded: boolean): void {
+    pending.isSettled = true;
+    pending.sentOn?.release(pending);
+    this.#pending.remove(pending);
+    this.#updateCounts(pending, -1);
+    this.#session.remove(pending, succeeded);
+    if (pending.lastError !== null) this.#waitingForLeader.delete(pending);
+    pending.cleanup?.();
+    this.queue.scheduleFlush();
+  }
+}
+
+/** Whether the request is a linearizable `get` or `range`. */
+function isLinearizableKeyRead(op: string, { read }: Arguments): boolean {
+  return (op === 'get' || op === 'range') && (read === undefined || read === 'linearizable');
+}
+
+/** Whether the request is a write or a linearizable read. */
+function needsLeader({ spec, sessionFields }: ClientRequest): boolean {
+  return (
+    sessionFields !== null || spec.isLinearizableRead || takesSessionSeq(spec.op, spec.isBuiltIn)
+  );
+}
+
+/**
+ * Rejects with an error that was created in a socket callback. After two microtasks the caller is
+ * awaiting the promise, so V8 can include the caller in the async stack trace.
+ */
+async function rejectWithAsyncStack(error: RaftmqError): Promise<never> {
+  await null;
+  await null;
+  Error.captureStackTrace(error);
+  throw error;
+}

@@ -1,0 +1,146 @@
+import { isIdempotentOperation, isReadOnly } from '../../protocol/client/operations.ts';
+import type { RequestRouting } from '../../protocol/client/request.ts';
+import type { Connection } from '../cluster/connection.ts';
+import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import type { Result } from '../request.ts';
+import type { QuorumCheck } from './quorum-read.ts';
+
+export type RequestSpec = {
+  readonly op: string;
+  /** Whether `op` is known to be an operation of the key-value database (see `findOperation`). */
+  readonly isBuiltIn: boolean;
+  /**
+   * The part of the client that made the request. An `internal` request polls a node or manages the
+   * session. Only `application` requests are limited, and the others overtake those that wait.
+   */
+  readonly origin: 'application' | 'upkeep' | 'internal';
+  /** Whether it does no harm if the request is executed twice. */
+  readonly isRepeatable: boolean;
+  /** The cluster's `customWrites`, which may become known only after the request was sent. */
+  readonly customWrites: ReadonlySet<string>;
+  /** If set, the request is sent once, to this node only, and bypasses the queue. */
+  readonly target: Connection | null;
+  readonly timeoutMs: number;
+  /**
+   * Whether the caller chose the timeout. If so, the request does not fail early during an outage.
+   */
+  readonly hasExplicitTimeout: boolean;
+  /**
+   * Whether this is a linearizable `get` or `range`, which can be a quorum read (quorum-read.ts).
+   */
+  readonly isLinearizableRead: boolean;
+  readonly resolve: (result: Result | Promise<never>) => void;
+};
+
+export class ClientRequest {
+  readonly id: number;
+  readonly spec: RequestSpec;
+  /** The size of the frame as first encoded. It counts toward `pendingBytesMax`. */
+  readonly bytes: number;
+  frame: Uint8Array;
+  /** The session ID and sequence number of a write, or null if it has none. */
+  sessionFields: RequestRouting | null;
+  isSettled = false;
+  /** The connection that carries the current attempt, or null if no attempt is in flight. */
+  sentOn: Connection | null = null;
+  sentInEpoch = 0;
+  sentAtMs = 0;
+  attempts = 0;
+  /** Whether an earlier attempt may have been executed, or may still be. */
+  mayHaveExecuted = false;
+  /** The deadline on the `performance.now()` clock. */
+  deadlineMs = 0;
+  /** Whether the deadline has passed and only the grace period remains. */
+  isOverdue = false;
+  lastError: ClientErrorReply | null = null;
+  /** The quorum check that accompanied the first attempt of a quorum read. */
+  quorum: QuorumCheck | null = null;
+  /** Removes the abort listener when the request settles. */
+  cleanup: (() => void) | null = null;
+
+  constructor(
+    id: number,
+    spec: RequestSpec,
+    frame: Uint8Array,
+    sessionFields: RequestRouting | null,
+  ) {
+    this.id = id;
+    this.spec = spec;
+    this.bytes = frame.length;
+    this.frame = frame;
+    this.sessionFields = sessionFields;
+  }
+}
+
+/** Whether the request can be resent even though an earlier attempt may have been executed. */
+export function isSafeToResend({ spec, sessionFields }: ClientRequest): boolean {
+  const { op, isBuiltIn, isRepeatable, customWrites, target } = spec;
+  const isIdempotent =
+    isRepeatable ||
+    sessionFields !== null ||
+    (isIdempotentOperation(op, isBuiltIn) && !customWrites.has(op));
+  return isIdempotent && target === null;
+}
+
+/** Whether the request is a write that an earlier attempt may have applied. */
+export function isInDoubt({ spec, mayHaveExecuted }: ClientRequest): boolean {
+  return (
+    mayHaveExecuted && (!isReadOnly(spec.op, spec.isBuiltIn) || spec.customWrites.has(spec.op))
+  );
+}
+
+/**
+ * Sets the outcome to `unknown` if the write is in doubt, because an error reply describes only the
+ * last attempt. `LEASE_EXPIRED` is an exception: it is the result of the write itself.
+ */
+export function withFinalOutcome(
+  pending: ClientRequest,
+  errorReply: ClientErrorReply,
+): ClientErrorReply {
+  const isCertain = !isInDoubt(pending) || errorReply.code === 'LEASE_EXPIRED';
+  return isCertain ? errorReply : { ...errorReply, outcome: 'unknown' };
+}
+
+/**
+ * Creates the error for a request that reaches its deadline with no attempt in flight.
+ * `describeUnreachable` is used if the request never received an error reply. It returns null if
+ * the cluster is serving this client, which means that the request waited behind others.
+ */
+export function createDeadlineError(
+  pending: ClientRequest,
+  describeUnreachable: () => string | null,
+  outage: ClientErrorReply | null,
+  hint: string,
+): ClientErrorReply {
+  const { attempts, spec } = pending;
+  const { timeoutMs } = spec;
+  // An error other than NO_LEADER is more specific than the outage, so it takes precedence.
+  const isOutageLikely = pending.lastError === null || pending.lastError.code === 'NO_LEADER';
+  const lastError = (isOutageLikely ? outage : null) ?? pending.lastError;
+  if (isInDoubt(pending)) {
+    const detail = lastError === null ? hint : `; last error: ${lastError.message}`;
+    const message =
+      `request timed out after ${timeoutMs} ms (attempts: ${attempts}); ` +
+      `it may still take effect${detail}`;
+    return clientErrorReply('TIMEOUT', message, 'unknown');
+  }
+  if (lastError === null) return createUnsentError(describeUnreachable(), timeoutMs);
+  if (lastError === outage) return outage;
+  if (attempts > 0) {
+    const message = `${lastError.message} (attempts: ${attempts} in ${timeoutMs} ms)`;
+    return { ...lastError, message };
+  }
+  const code = lastError.outcome === 'rejected' ? lastError.code : 'UNREACHABLE';
+  return clientErrorReply(code, `cannot open a session for the write: ${lastError.message}`);
+}
+
+function createUnsentError(unreachable: string | null, timeoutMs: number): ClientErrorReply {
+  if (unreachable !== null) {
+    const message = `${unreachable} within ${timeoutMs} ms; is the cluster running?`;
+    return clientErrorReply('UNREACHABLE', message);
+  }
+  const message =
+    `the request was not sent within ${timeoutMs} ms, because it waited behind a backlog of earlier ` +
+    'requests of this client; start fewer at once, or raise timeoutMs';
+  return clientErrorReply('TIMEOUT', message);
+}

@@ -1,0 +1,91 @@
+import { runOrWarn } from '../warning.ts';
+import type { ClientRequest } from './pending-request.ts';
+
+const ID_MAX = 0xffff_ffff;
+const SLOTS_MIN = 64;
+const CHECK_INTERVAL_MS = 25;
+
+/**
+ * The table of pending requests. Request IDs index a ring of slots, and a single timer checks all
+ * deadlines. A `Map` with one timer per request would cost more than all other per-request work.
+ */
+export class PendingRequests {
+  #slots: (ClientRequest | null)[] = new Array(SLOTS_MIN).fill(null);
+  #size = 0;
+  #lastId: number;
+  readonly #onDeadline: (pending: ClientRequest) => void;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(onDeadline: (pending: ClientRequest) => void, lastId = 0) {
+    this.#onDeadline = onDeadline;
+    this.#lastId = lastId;
+  }
+
+  /**
+   * Returns an unused request ID. IDs are 32 bits: short on the wire, yet a node has discarded an
+   * ID long before it is reused.
+   */
+  nextId(): number {
+    if (this.#size * 2 >= this.#slots.length) this.#grow();
+    do this.#lastId = this.#lastId === ID_MAX ? 1 : this.#lastId + 1;
+    while (this.#slots[this.#slotIndex(this.#lastId)] !== null);
+    return this.#lastId;
+  }
+
+  /** Adds a request with a deadline `delayMs` from now. Its ID must be the last result of `nextId`. */
+  add(pending: ClientRequest, delayMs: number): void {
+    this.#slots[this.#slotIndex(pending.id)] = pending;
+    this.#size += 1;
+    this.setDeadline(pending, delayMs);
+  }
+
+  find(id: number): ClientRequest | null {
+    const pending = this.#slots[this.#slotIndex(id)];
+    return pending?.id === id ? pending : null;
+  }
+
+  remove(pending: ClientRequest): void {
+    if (this.find(pending.id) !== pending) return;
+    this.#slots[this.#slotIndex(pending.id)] = null;
+    this.#size -= 1;
+  }
+
+  /** The pending requests, oldest first. */
+  get all(): ClientRequest[] {
+    const age = ({ id }: ClientRequest): number => (this.#lastId - id) >>> 0;
+    return this.#slots.filter((pending) => pending !== null).sort((a, b) => age(b) - age(a));
+  }
+
+  /** Sets the deadline to `delayMs` from now. It may fire up to one check interval late. */
+  setDeadline(pending: ClientRequest, delayMs: number): void {
+    // V8 stores a small integer without allocating.
+    pending.deadlineMs = Math.ceil(performance.now() + delayMs);
+    this.#timer ??= setInterval(() => this.#checkDeadlines(), CHECK_INTERVAL_MS);
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+
+  #checkDeadlines(): void {
+    const now = performance.now();
+    for (const pending of this.#slots) {
+      if (pending === null || pending.deadlineMs > now) continue;
+      pending.deadlineMs = Number.POSITIVE_INFINITY; // The callback may set a new deadline.
+      runOrWarn(() => this.#onDeadline(pending));
+    }
+    if (this.#size > 0) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+
+  #slotIndex(id: number): number {
+    return id & (this.#slots.length - 1);
+  }
+
+  #grow(): void {
+    const { all } = this;
+    this.#slots = new Array(this.#slots.length * 2).fill(null);
+    for (const pending of all) this.#slots[this.#slotIndex(pending.id)] = pending;
+  }
+}

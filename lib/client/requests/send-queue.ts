@@ -1,0 +1,143 @@
+import { setTimeout as pause, setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { type Connection, RECONNECT_MS } from '../cluster/connection.ts';
+import type { NodePool } from '../cluster/nodes.ts';
+import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import type { Result } from '../request.ts';
+import { warn } from '../warning.ts';
+import type { ClientRequest } from './pending-request.ts';
+import { QuorumReadPlanner } from './quorum-read.ts';
+import { SendWindow } from './send-window.ts';
+
+/**
+ * A request for a specific node fails on a disconnect, because another process may listen there
+ * next.
+ */
+const NODE_DISCONNECTED = clientErrorReply('UNREACHABLE', 'the connection to the node was lost');
+/** The maximum number of event loop iterations that a flush waits for pending disconnect events. */
+const YIELDS_MAX = 3;
+/**
+ * The queue is flushed early at this length, so that the node can start work while the caller is
+ * still creating requests. Smaller batches cost the node more than the overlap gains.
+ */
+const EAGER_FLUSH_SIZE = 512;
+/**
+ * The largest batch of reads for which the client checks the quorum itself. For larger batches, the
+ * leader's own check is cheaper.
+ */
+const QUORUM_READ_BATCH_MAX = 4;
+/** The delay before retrying a message that ZeroMQ did not accept. */
+const SEND_RETRY_MS = 5;
+
+type SendQueueContext = {
+  readonly requestStatus: (node: Connection) => Promise<Result>;
+  /** Settles a request that cannot be sent. */
+  readonly fail: (pending: ClientRequest, reply: ClientErrorReply) => void;
+};
+
+/** Sends requests in batches, in the next event loop iteration, to the best node at that time. */
+export class SendQueue {
+  readonly window = new SendWindow();
+  readonly #nodes: NodePool;
+  readonly #fail: SendQueueContext['fail'];
+  readonly #quorumReads: QuorumReadPlanner;
+  #queue: ClientRequest[] = [];
+  #isFlushScheduled = false;
+  #isSending = false;
+  #flushedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(nodes: NodePool, { requestStatus, fail }: SendQueueContext) {
+    this.#nodes = nodes;
+    this.#fail = fail;
+    this.#quorumReads = new QuorumReadPlanner(nodes, requestStatus);
+  }
+
+  /**
+   * Schedules a flush of the queue. Call it whenever queued requests may be able to proceed or
+   * fail.
+   */
+  scheduleFlush(): void {
+    if (this.#isFlushScheduled || this.#queue.length === 0) return;
+    this.#isFlushScheduled = true;
+    setImmediate(() => this.#flush().catch(warn));
+  }
+
+  add(pending: ClientRequest): void {
+    const { target } = pending.spec;
+    if (target !== null) this.#sendToTarget(pending, target).catch(warn);
+    else {
+      this.#queue.push(pending);
+      const isBatchFull = this.#queue.length % EAGER_FLUSH_SIZE === 0;
+      // Do not flush during a send: if that send fails, this batch would overtake it.
+      if (isBatchFull && !this.#isSending && this.#hasFlushedRecently)
+        this.#sendBatch().catch(warn);
+      this.scheduleFlush();
+    }
+  }
+
+  /** Sends a request to a specific node immediately, bypassing the queue. */
+  async #sendToTarget(pending: ClientRequest, connection: Connection): Promise<void> {
+    const { epoch } = connection;
+    while (connection.up && connection.epoch === epoch && !pending.isSettled) {
+      if (await connection.send([pending])) return;
+      await pause(SEND_RETRY_MS);
+    }
+    if (!pending.isSettled) this.#fail(pending, NODE_DISCONNECTED);
+  }
+
+  async #flush(): Promise<void> {
+    // If the process was paused or blocked, a disconnect event may be waiting. Yield so that it is
+    // handled before anything is sent on that connection.
+    for (let yields = 0; yields < YIELDS_MAX && !this.#hasFlushedRecently; yields += 1) {
+      this.#flushedAtMs = performance.now();
+      await yieldToEventLoop();
+    }
+    this.#flushedAtMs = performance.now();
+    let isSent = true;
+    while (isSent && this.#queue.length > 0) isSent = await this.#sendBatch();
+    this.#isFlushScheduled = false;
+  }
+
+  get #hasFlushedRecently(): boolean {
+    return performance.now() - this.#flushedAtMs < RECONNECT_MS / 2;
+  }
+
+  /** Sends one message of queued requests. Returns false if no node can accept it now. */
+  async #sendBatch(): Promise<boolean> {
+    const connection = this.#nodes.choose();
+    if (connection === null) {
+      this.#onNoNodeAvailable();
+      return false;
+    }
+    const capacity = this.window.capacity(connection.inflightCount, performance.now());
+    const batch = connection.dequeueBatch(this.#queue, capacity);
+    if (batch.length === 0) return false;
+    this.#isSending = true;
+    const quorum = isQuorumReadBatch(batch) ? this.#quorumReads.selectQuorum(connection) : null;
+    const sent = connection.send(batch, quorum);
+    this.window.onSent(connection.inflightCount);
+    if (quorum !== null) for (const pending of batch) pending.quorum = quorum;
+    quorum?.start();
+    const isSent = await sent;
+    this.#isSending = false;
+    if (isSent) return true;
+    this.#queue.unshift(...batch);
+    setTimeout(() => this.scheduleFlush(), SEND_RETRY_MS);
+    return false;
+  }
+
+  /**
+   * Leaves requests in the queue, unless a fatal error means that no node will become available.
+   */
+  #onNoNodeAvailable(): void {
+    const { fatalError } = this.#nodes;
+    const queued = this.#queue.filter(({ isSettled }) => !isSettled);
+    this.#queue = fatalError === null ? queued : [];
+    if (fatalError !== null) for (const pending of queued) this.#fail(pending, fatalError);
+  }
+}
+
+function isQuorumReadBatch(batch: readonly ClientRequest[]): boolean {
+  const isEligible = ({ spec, attempts }: ClientRequest): boolean =>
+    spec.isLinearizableRead && attempts === 0;
+  return batch.length <= QUORUM_READ_BATCH_MAX && batch.every(isEligible);
+}

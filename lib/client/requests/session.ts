@@ -1,0 +1,275 @@
+import { takesSessionSeq } from '../../protocol/client/operations.ts';
+import {
+  type ErrorReply,
+  type RequestRouting,
+  SESSION_WINDOW,
+} from '../../protocol/client/request.ts';
+import { pack } from '../../protocol/msgpack/encode.ts';
+import { scanMap } from '../../protocol/msgpack/scan.ts';
+import { RaftmqError } from '../error.ts';
+import { TIMER_MS_MAX } from '../recipes/clock.ts';
+import type { Arguments, RequestOptions, Result } from '../request.ts';
+import { warn } from '../warning.ts';
+import type { ClientRequest } from './pending-request.ts';
+
+const RENEWALS_PER_TTL = 3;
+const OPEN_RETRY_MS = 50;
+/** The maximum time that closing the client waits for the session to close. */
+const CLOSE_TIMEOUT_MS = 500;
+
+type OpenSession = {
+  readonly id: number;
+  nextSeq: number;
+  /**
+   * No write up to this sequence number will be resent. `reportedAcked` is the last value sent to
+   * the cluster.
+   */
+  acked: number;
+  reportedAcked: number;
+  /** The sequence numbers above `acked` that will not be resent either. */
+  readonly settled: Set<number>;
+  /** Whether a write has succeeded since the renewal timer last fired. */
+  wasUsed: boolean;
+  readonly timer: NodeJS.Timeout;
+};
+
+export type SessionManagerContext = {
+  readonly submit: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
+  readonly enqueue: (pending: ClientRequest) => void;
+  readonly clusterId: () => number | null;
+};
+
+/**
+ * A client session (Raft thesis §6.3). The cluster deduplicates writes by session and sequence
+ * number, so a retried write is applied only once. The session is opened on the first write, and
+ * reopened if it expires.
+ */
+export class SessionManager {
+  readonly #context: SessionManagerContext;
+  /** The writes that wait for a sequence number. The library's own are served first. */
+  readonly #waiting = { upkeep: new Set<ClientRequest>(), application: new Set<ClientRequest>() };
+  #current: OpenSession | null = null;
+  #isOpening = false;
+  /** False if sessions are disabled, or the cluster does not support them. */
+  #isEnabled: boolean;
+  #openRetryTimer: NodeJS.Timeout | undefined;
+
+  constructor(isEnabled: boolean, context: SessionManagerContext) {
+    this.#isEnabled = isEnabled;
+    this.#context = context;
+  }
+
+  /** Whether the request needs a sequence number. One that already has session fields does not. */
+  covers(op: string, args: Arguments, isBuiltIn: boolean): boolean {
+    return (
+      this.#isEnabled && takesSessionSeq(op, isBuiltIn) && !('session' in args) && !('seq' in args)
+    );
+  }
+
+  /** Allocates the next sequence number. Returns null if the write must `wait` for one. */
+  allocateSeq(): RequestRouting | null {
+    const current = this.#current;
+    if (current === null) {
+      this.#open().catch(warn);
+      return null;
+    }
+    const { id: session, reportedAcked, acked } = current;
+    if (current.nextSeq > acked + SESSION_WINDOW) return null;
+    const seq = current.nextSeq++;
+    if (acked === reportedAcked) return { session, seq };
+    current.reportedAcked = acked;
+    return { session, seq, acked };
+  }
+
+  /** Holds a write until a sequence number is available. */
+  wait(pending: ClientRequest): void {
+    this.#queueOf(pending).add(pending);
+  }
+
+  /** Whether writes are waiting for the session to open. */
+  get isOpening(): boolean {
+    return this.#isEnabled && this.#current === null;
+  }
+
+  #queueOf({ spec }: ClientRequest): Set<ClientRequest> {
+    return spec.origin === 'application' ? this.#waiting.application : this.#waiting.upkeep;
+  }
+
+  *#allWaiting(): Generator<ClientRequest> {
+    yield* this.#waiting.upkeep;
+    yield* this.#waiting.application;
+  }
+
+  /** Records why the session cannot be opened yet, for the waiting writes that time out. */
+  onOpenRejected(errorReply: ErrorReply): void {
+    for (const pending of this.#allWaiting()) pending.lastError = errorReply;
+  }
+
+  remove(pending: ClientRequest, succeeded: boolean): void {
+    this.#queueOf(pending).delete(pending);
+    if (pending.sessionFields) this.settle(pending.sessionFields, succeeded);
+  }
+
+  /** Records that the write with this sequence number will not be resent. */
+  settle({ session, seq = 0 }: RequestRouting, succeeded: boolean): void {
+    const current = this.#current;
+    if (current === null || current.id !== session) return;
+    if (succeeded) current.wasUsed = true;
+    const wasFull = current.nextSeq > current.acked + SESSION_WINDOW;
+    if (seq === current.acked + 1) current.acked = seq;
+    else current.settled.add(seq);
+    while (current.settled.size > 0 && current.settled.delete(current.acked + 1))
+      current.acked += 1;
+    // A microtask runs after the whole batch of replies has settled, but before their callers can
+    // submit new writes.
+    if (wasFull && current.nextSeq <= current.acked + SESSION_WINDOW)
+      queueMicrotask(() => this.#assignWaiting());
+  }
+
+  /**
+   * Moves a write from an expired session to a new one. Returns false if that is unsafe because the
+   * write may have been applied.
+   */
+  renumber(pending: ClientRequest): boolean {
+    const { sessionFields, mayHaveExecuted, isOverdue } = pending;
+    if (!sessionFields) return false;
+    if (this.#current?.id === sessionFields.session) this.#discard();
+    if (mayHaveExecuted || isOverdue) return false;
+    pending.sessionFields = null;
+    pending.sentOn?.release(pending);
+    pending.frame = rewriteFrame(pending.frame, ({ session, seq, acked, ...fields }) => fields);
+    this.wait(pending);
+    this.#assignWaiting();
+    return true;
+  }
+
+  /** Closes the session, and notifies the cluster if a node is reachable. */
+  async close(isReachable: boolean): Promise<void> {
+    const current = this.#current;
+    this.#isEnabled = false;
+    clearTimeout(this.#openRetryTimer);
+    if (!current) return;
+    this.#discard();
+    if (!isReachable) return;
+    const options = { timeoutMs: CLOSE_TIMEOUT_MS };
+    // Errors are ignored, because the session expires on its own.
+    await this.#context.submit('session.close', { session: current.id }, options).catch(() => {});
+  }
+
+  #discard(): void {
+    clearInterval(this.#current?.timer);
+    this.#current = null;
+  }
+
+  #assignWaiting(): void {
+    for (const pending of this.#allWaiting()) {
+      const sessionFields = this.#isEnabled ? this.allocateSeq() : null;
+      if (this.#isEnabled && sessionFields === null) return;
+      this.#enqueue(pending, sessionFields);
+    }
+  }
+
+  #enqueue(pending: ClientRequest, sessionFields: RequestRouting | null): void {
+    this.#queueOf(pending).delete(pending);
+    pending.sessionFields = sessionFields;
+    pending.frame = sessionFields
+      ? appendSessionFields(pending.frame, sessionFields)
+      : this.#withClusterId(pending.frame);
+    this.#context.enqueue(pending);
+  }
+
+  /**
+   * Adds the cluster ID to a write without a session. A session would identify the cluster
+   * implicitly.
+   */
+  #withClusterId(frame: Uint8Array): Uint8Array {
+    const history = this.#context.clusterId();
+    return history === null ? frame : rewriteFrame(frame, (fields) => ({ history, ...fields }));
+  }
+
+  async #open(): Promise<void> {
+    if (this.#isOpening || !this.#isEnabled) return;
+    this.#isOpening = true;
+    try {
+      const { session, ttl } = await this.#context.submit('session.open', {}, {});
+      if (this.#isEnabled) this.#start(Number(session), Number(ttl));
+    } catch (reason) {
+      if (!(reason instanceof RaftmqError)) throw reason;
+      if (this.#isEnabled && reason.code !== 'UNKNOWN_OP') return this.#onOpenFailed(reason);
+      this.#isEnabled = false;
+    } finally {
+      this.#isOpening = false;
+    }
+    this.#assignWaiting();
+  }
+
+  #onOpenFailed({ reply }: RaftmqError): void {
+    for (const pending of this.#allWaiting()) {
+      // A client that may not open a session may not write either. Send the write anyway, so that
+      // it gets its own error from the node.
+      if (reply.code === 'UNAUTHORIZED') this.#enqueue(pending, null);
+      else pending.lastError = reply;
+    }
+    // Any write that is still waiting will trigger another attempt to open a session.
+    this.#openRetryTimer = setTimeout(() => this.#assignWaiting(), OPEN_RETRY_MS);
+  }
+
+  #start(id: number, ttl: number): void {
+    const intervalMs = Math.min(Math.max(1, ttl / RENEWALS_PER_TTL), TIMER_MS_MAX);
+    const timer = setInterval(() => void this.#renewOrClose(current).catch(warn), intervalMs);
+    const settled = new Set<number>();
+    const current: OpenSession = {
+      id,
+      nextSeq: 1,
+      acked: 0,
+      reportedAcked: 0,
+      settled,
+      wasUsed: false,
+      timer,
+    };
+    this.#current = current;
+  }
+
+  /**
+   * Runs periodically and handles a session that has not been used since the last run. It renews
+   * the session if writes are pending, and otherwise closes it to free cluster resources.
+   */
+  async #renewOrClose(current: OpenSession): Promise<void> {
+    const { wasUsed, nextSeq, acked } = current;
+    current.wasUsed = false;
+    if (wasUsed) return;
+    const isIdle = acked === nextSeq - 1;
+    if (isIdle) this.#discard();
+    try {
+      const op = isIdle ? 'session.close' : 'session.keep';
+      await this.#context.submit(op, { session: current.id }, {});
+    } catch (reason) {
+      if (!(reason instanceof RaftmqError)) throw reason;
+      // Other errors are transient, or will surface on the next write.
+      if (reason.code === 'SESSION_EXPIRED' && this.#current === current) this.#discard();
+    }
+  }
+}
+
+/** The header of the largest msgpack fixmap, whose size is stored in its first byte. */
+const FIXMAP_HEADER_MAX = 0x8f;
+
+/** Appends the session fields to an encoded request that has none. */
+function appendSessionFields(frame: Uint8Array, sessionFields: RequestRouting): Uint8Array {
+  const header = (frame[0] as number) + Object.keys(sessionFields).length;
+  if (header > FIXMAP_HEADER_MAX)
+    return rewriteFrame(frame, (fields) => ({ ...fields, ...sessionFields }));
+  const extended = Buffer.concat([frame, pack(sessionFields).subarray(1)]);
+  extended[0] = header;
+  return extended;
+}
+
+/**
+ * Changes the fields of an encoded request. It starts from the frame instead of the arguments,
+ * because the caller may have mutated those since.
+ */
+function rewriteFrame(frame: Uint8Array, change: (fields: Arguments) => Arguments): Uint8Array {
+  const entries = scanMap(frame);
+  // A malformed frame is sent unchanged, so that the node reports the error.
+  return typeof entries === 'string' ? frame : pack(change(Object.fromEntries(entries)));
+}

@@ -1,0 +1,95 @@
+import { existsSync, rmSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Disk } from '../../storage/fs/disk.ts';
+import { withFile } from '../../storage/fs/files.ts';
+import { withStorageError } from '../../storage/fs/node-disk.ts';
+import { StorageError } from '../../util/errors.ts';
+import { MARKER_NAME, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
+import { LmdbStore } from './store.ts';
+import { WritebackPacer } from './writeback-pacer.ts';
+
+/**
+ * An LMDB store whose shutdown marker says whether the file can be trusted. The marker is updated
+ * on a clean close, and removed if the file is corrupt or a sync fails.
+ */
+export class CrashDetectingStore extends LmdbStore {
+  readonly #disk: Disk;
+  readonly #name: string;
+  readonly #marker: ShutdownMarker;
+  readonly #pacer = new WritebackPacer(() => this.#syncInBackground());
+  #isAbandoned = false;
+
+  constructor(disk: Disk, name: string, marker: ShutdownMarker) {
+    super(join(disk.path, name), () => removeMarker(disk.path));
+    this.#disk = disk;
+    this.#name = name;
+    this.#marker = marker;
+  }
+
+  /** @throws {StorageError} also if a background sync has failed. */
+  override transaction(work: () => undefined, flush?: () => undefined): void {
+    this.#pacer.throwIfFailed();
+    super.transaction(work, flush);
+    this.#pacer.onWrite();
+  }
+
+  /** See `WritebackPacer.pause`. */
+  pause(): Promise<void> {
+    return this.#pacer.pause();
+  }
+
+  /** Syncs the file, and only then marks it as closed. */
+  override async close(): Promise<void> {
+    // The path may now refer to a different, incomplete file.
+    if (this.#isAbandoned) return;
+    await this.#pacer.stop();
+    await super.close();
+    // The marker was removed because the file is damaged, so it must stay untrusted.
+    if (!existsSync(join(this.#disk.path, MARKER_NAME))) return;
+    await withFile(this.#disk, this.#name, (file) => this.#distrustOnError(file.sync()));
+    await writeMarker(this.#disk, { ...this.#marker, state: 'closed' }).catch((error: unknown) => {
+      // The marker still says `open`, which is safe: at worst, the next start rebuilds the file.
+      if (!(error instanceof StorageError && error.code === 'FULL')) throw error;
+    });
+  }
+
+  /** Closes the file without syncing it or updating the marker. */
+  async abandon(): Promise<void> {
+    this.#isAbandoned = true;
+    await this.#pacer.stop();
+    await super.close();
+  }
+
+  /** Opens the file each time, because a defragmentation replaces it. */
+  async #syncInBackground(): Promise<void> {
+    const path = join(this.#disk.path, this.#name);
+    // Skipping a sync loses nothing, so a lack of file descriptors must not stop the node.
+    const file = await open(path, 'r+').catch(() => null);
+    if (file === null) return;
+    try {
+      await this.#distrustOnError(withStorageError('sync', path, file.datasync()));
+    } finally {
+      await file.close();
+    }
+  }
+
+  async #distrustOnError(sync: Promise<void>): Promise<void> {
+    try {
+      await sync;
+    } catch (error) {
+      // Some data did not reach the disk, and the page cache may drop it at any time.
+      removeMarker(this.#disk.path);
+      throw error;
+    }
+  }
+}
+
+/** Removes the marker, which makes the next start rebuild the database. */
+function removeMarker(directory: string): void {
+  try {
+    rmSync(join(directory, MARKER_NAME), { force: true });
+  } catch {
+    // The caller is about to throw an error that reports the damage anyway.
+  }
+}

@@ -1,0 +1,109 @@
+import { type Client, type ClientOptions, connect } from '../../../client/client.ts';
+import { RaftmqError } from '../../../client/error.ts';
+import type {
+  KeyDetails,
+  KeyListing,
+  KeyQuery,
+  KeyVersion,
+} from '../../../protocol/dashboard-events.ts';
+import { formatPreview } from './preview.ts';
+
+const MAX_KEYS = 50;
+/** The number of characters shown for a value in a list. */
+const MAX_PREVIEW_LENGTH = 200;
+/** The number of characters shown for the selected value. */
+const MAX_VALUE_LENGTH = 100_000;
+/** The maximum number of versions shown for a key. */
+const MAX_VERSIONS = 100;
+/** The maximum number of pages of changes that one query reads to find those versions. */
+const MAX_CHANGE_PAGES = 20;
+/** The number of keys whose versions are cached: one for each browser that can be connected. */
+const MAX_CACHED_KEYS = 24;
+/** Stale reads let the dashboard show keys even when there is no leader. */
+const LOCAL_READ = { read: 'stale', timeoutMs: 2000 } as const;
+
+/**
+ * Reads keys for the dashboard. It uses the local node's client port, because the state machine may
+ * run on another thread or be a custom one.
+ */
+export class KeyReader {
+  readonly #client: Client;
+  /** The versions of recently selected keys, each complete up to the revision `upTo`. */
+  readonly #versionCache = new Map<
+    string,
+    { readonly versions: readonly KeyVersion[]; readonly upTo: number }
+  >();
+
+  constructor(options: ClientOptions) {
+    this.#client = connect({ ...options, follow: false, session: false });
+  }
+
+  async query({ prefix, key }: KeyQuery): Promise<KeyListing> {
+    try {
+      const { entries, more } = await this.#client.prefix(prefix, {
+        ...LOCAL_READ,
+        limit: MAX_KEYS,
+      });
+      const keys = entries.map(
+        ({ key, value, rev }) => [key, rev, formatPreview(value, MAX_PREVIEW_LENGTH)] as const,
+      );
+      if (key === null) return { prefix, keys, more, chosen: null, versions: [] };
+      const [chosen, versions] = await Promise.all([this.#readKey(key), this.#readVersions(key)]);
+      return { prefix, keys, more, chosen, versions };
+    } catch (error) {
+      if (!(error instanceof RaftmqError)) throw error;
+      if (error.code === 'UNKNOWN_OP')
+        return { problem: 'This cluster runs a custom state machine, which has no keys.' };
+      return { problem: error.message };
+    }
+  }
+
+  async #readKey(key: string): Promise<KeyDetails> {
+    const result = await this.#client.get(key, LOCAL_READ);
+    if (!result.found) return { key, found: false };
+    const { value, rev, created, version } = result;
+    return {
+      key,
+      found: true,
+      value: formatPreview(value, MAX_VALUE_LENGTH),
+      rev,
+      created,
+      version,
+    };
+  }
+
+  /** Returns the versions of a key, as far back as the change log retains them. */
+  async #readVersions(key: string): Promise<readonly KeyVersion[]> {
+    let { versions, upTo } = this.#versionCache.get(key) ?? { versions: [], upTo: 0 };
+    for (let page = 0, more = true; more && page < MAX_CHANGE_PAGES; page += 1) {
+      const next = await this.#readChanges(key, upTo);
+      const changes = next.changes.filter((change) => change.key === key);
+      const newVersions = changes.map((change): KeyVersion => {
+        return [
+          change.rev,
+          'value' in change ? formatPreview(change.value, MAX_PREVIEW_LENGTH) : null,
+        ];
+      });
+      versions = [...versions, ...newVersions].slice(-MAX_VERSIONS);
+      more = next.more;
+      upTo = more ? (next.changes.at(-1)?.rev ?? upTo) : next.at;
+    }
+    if (this.#versionCache.size >= MAX_CACHED_KEYS) this.#versionCache.clear();
+    this.#versionCache.set(key, { versions, upTo });
+    return versions;
+  }
+
+  async #readChanges(key: string, since: number) {
+    try {
+      return await this.#client.changes(since, { ...LOCAL_READ, prefix: key });
+    } catch (error) {
+      const oldest = error instanceof RaftmqError ? error.reply.oldest : undefined;
+      if (oldest === undefined) throw error;
+      return await this.#client.changes(oldest, { ...LOCAL_READ, prefix: key });
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#client.close();
+  }
+}

@@ -1,0 +1,93 @@
+import type { DataDirectory } from '../../../storage/data-dir/data-directory.ts';
+import type { CleanupStack } from '../../../util/cleanup-stack.ts';
+import { replaceHost } from '../../../util/endpoint.ts';
+import type { Logger } from '../../../util/logger.ts';
+import { labelBy, type MetricValues } from '../../../util/metrics.ts';
+import { realClock } from '../../clock.ts';
+import type { RaftContext } from '../../context.ts';
+import { buildStatusReply } from '../../service/requests/local-queries.ts';
+import { DASHBOARD_ROUTES } from '../dashboard/assets.ts';
+import type { RecentEvents } from '../dashboard/recent-events.ts';
+import { collectMetrics, type PartialStatus } from '../metrics/collect.ts';
+import { NodeHealth } from '../metrics/health.ts';
+import {
+  collectConnectionMetrics,
+  collectProcessMetrics,
+  createDiskMetricsReader,
+} from '../metrics/process.ts';
+import { RaftMetrics } from '../metrics/raft.ts';
+import { ServiceMetrics } from '../metrics/requests.ts';
+import { adminRoutes } from './routes.ts';
+import { type HttpHandler, openHttp, type Routes } from './server.ts';
+
+/**
+ * The HTTP server of a node, for health checks, metrics and the dashboard. It opens as soon as the
+ * data directory is locked, and closes last. Monitoring can therefore see that a node is alive, and
+ * why it is not ready, while it replays a large log.
+ */
+export class AdminServer {
+  /** The metrics that the node updates. */
+  readonly metrics = { serviceMetrics: new ServiceMetrics(), raftMetrics: new RaftMetrics() };
+  readonly #health = new NodeHealth(realClock);
+  readonly #routes: Record<string, HttpHandler> = {
+    ...adminRoutes({
+      status: () => this.#status(),
+      healthy: () => this.#health.isHealthy,
+      metrics: () => this.#collectMetrics(),
+      // Any response proves that the event loop is running.
+      live: () => [{ name: 'loop', failure: null }],
+      ready: () => this.#health.ready(),
+    }),
+    ...DASHBOARD_ROUTES,
+  };
+  readonly #address: string;
+  readonly #recentEvents: RecentEvents;
+  #readDiskMetrics: ReturnType<typeof createDiskMetricsReader> | null = null;
+  #context: RaftContext | null = null;
+
+  /**
+   * @param address `http://HOST:PORT`
+   * @param listenHost the host to bind instead of HOST, unless it is empty.
+   */
+  constructor(address: string, recentEvents: RecentEvents, listenHost = '') {
+    this.#address = replaceHost(address, listenHost);
+    this.#recentEvents = recentEvents;
+  }
+
+  /** @throws {TransportError} if the address cannot be bound. */
+  async open(directory: DataDirectory, logger: Logger, cleanup: CleanupStack): Promise<void> {
+    this.#readDiskMetrics = createDiskMetricsReader(directory);
+    cleanup.add(await openHttp(this.#address, this.#routes, logger));
+    const sample = (now: number): void => {
+      const { state, freshness } = this.metrics.raftMetrics;
+      if (this.#context && state) freshness.sample(now, state, this.#context.stateMachine.applied);
+    };
+    cleanup.add({ close: this.metrics.serviceMetrics.loops.raft.monitor(sample) });
+  }
+
+  /** Connects the server to the node once recovery is complete, and adds `routes`. */
+  attach(context: RaftContext, routes: Routes = {}): void {
+    this.#context = context;
+    this.#health.attach(context);
+    Object.assign(this.#routes, routes);
+  }
+
+  #status(): PartialStatus {
+    const { state } = this.metrics.raftMetrics;
+    return this.#context && state ? buildStatusReply(this.#context, state.status) : {};
+  }
+
+  async #collectMetrics(): Promise<MetricValues> {
+    return {
+      ...this.#health.metrics,
+      raftmq_log_messages_total: labelBy(
+        'level',
+        Object.entries(this.#recentEvents.logCountsByLevel),
+      ),
+      ...(this.#context && collectMetrics(this.#context, this.#status())),
+      ...collectProcessMetrics(),
+      ...(this.#context && (await collectConnectionMetrics(this.#context.endpoints))),
+      ...(await this.#readDiskMetrics?.()),
+    };
+  }
+}

@@ -1,0 +1,230 @@
+import { partitionBySize } from '../../../protocol/client/multi-request.ts';
+import {
+  BATCH_TOPIC_PREFIX,
+  type BatchTopic,
+  batchTopic,
+  createHeartbeatFields,
+  type EventFields,
+  encodeEvent,
+  HEARTBEAT_TOPIC,
+  KEY_TOPIC_PREFIX,
+  type KeyChange,
+  keyTopic,
+  NODE_PROGRESS_TOPIC,
+  PROGRESS_TOPIC_PREFIX,
+  type PreviousRevs,
+  progressTopic,
+  type Topic,
+} from '../../../protocol/events.ts';
+import { Raw } from '../../../protocol/msgpack/raw.ts';
+import type { Snapshot } from '../../../raft/log/snapshot.ts';
+import type { Message } from '../../../raft/message.ts';
+import type { Output } from '../../../raft/output.ts';
+import { committedClusterId } from '../../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../../raft/state/status.ts';
+import type { Millis } from '../../../raft/types.ts';
+import type { Applied, Change } from '../../../storage/state-machine.ts';
+import type { LinkEvent } from '../../../transport/network.ts';
+import type { RaftContext } from '../../context.ts';
+import { type SnapshotEvent, snapshotPeerFields } from '../../snapshots/events.ts';
+import type { StatusChange } from '../../status-change.ts';
+import { buildMembersReply } from '../requests/local-queries.ts';
+import { PROGRESS_INTERVAL_MS, WatchProgress } from './watch-progress.ts';
+
+/** The minimum interval between two `raft.commit` events. */
+const COMMIT_INTERVAL_MS = 10;
+/** `node.start` is published only if a subscriber connects within this time after startup. */
+const ANNOUNCE_START_TIMEOUT_MS = 5000;
+/** The maximum size of the keys and values in one batch event. */
+const BATCH_BYTES_MAX = 64 << 10;
+
+/** A change, with the rev of the last change that its log entry made. */
+type EntryChange = Change & { readonly entryEndRev: number };
+
+/**
+ * Publishes this node's events to its subscribers (see docs/events.md). The leader's heartbeat is
+ * one of these events, and peers subscribe to it in the same way as clients.
+ */
+export class EventPublisher {
+  readonly #context: RaftContext;
+  /** The sequence number of the last published event. */
+  #seq = 0;
+  #isStartAnnounced = false;
+  #publishedCommit = 0;
+  #commitPublishedAt = Number.NEGATIVE_INFINITY;
+  #pendingSnapshot: Snapshot | null = null;
+  readonly #progress: WatchProgress<EntryChange>;
+  #progressRound = 0;
+  #progressPublishedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(context: RaftContext) {
+    this.#context = context;
+    this.#progress = new WatchProgress(context.stateMachine.rev);
+  }
+
+  /** Publishes an event, unless its topic has no subscriber. */
+  publish<T extends Topic>(topic: T, fields: EventFields[T]): void {
+    const { network, clock, identity } = this.#context;
+    if (!network.hasSubscriber(topic)) return;
+    this.#seq += 1;
+    const event = { node: identity.node, at: clock.wall(), seq: this.#seq, ...fields };
+    network.publish(topic, encodeEvent(event));
+  }
+
+  /** Publishes the leader's heartbeat. One publish reaches every follower. */
+  publishHeartbeat(heartbeat: Message<'Heartbeat'>): void {
+    const { identity, reporter, clock } = this.#context;
+    this.publish(HEARTBEAT_TOPIC, createHeartbeatFields(heartbeat, identity));
+    reporter?.recentEvents.onHeartbeatSent(heartbeat, clock.now());
+  }
+
+  onLeadershipChange({ previous, status }: StatusChange): void {
+    const { role, term, leader } = status;
+    if (!this.#isStartAnnounced) this.#announceStart();
+    if (role !== previous?.role) this.publish('raft.role', { role, term });
+    if (leader !== previous?.leader) this.publish('raft.leader', { leader, term });
+    this.#context.reporter?.reportSoon();
+  }
+
+  onMembershipChange({ previous, status }: StatusChange): void {
+    if (this.#context.reporter) this.#context.reporter.members = status.configuration.members;
+    if (!previous || status.configuration === previous.configuration) return;
+    const { members, joint, index } = buildMembersReply(status);
+    this.publish('raft.members', { members, joint, index });
+  }
+
+  onNotices({ applyBatch }: Output): void {
+    this.#pendingSnapshot = applyBatch?.install ?? this.#pendingSnapshot;
+  }
+
+  /** Publishes the periodic events. They need no timer, because each heartbeat starts a turn. */
+  onTurn(output: Output): void {
+    const { status } = output;
+    const { now } = output.state;
+    const { stateMachine, reporter } = this.#context;
+    reporter?.onTurn(output, this.#context, this);
+    if (!this.#isStartAnnounced) this.#announceStart();
+    if (now - this.#progressPublishedAt >= PROGRESS_INTERVAL_MS) this.#publishProgress(status, now);
+    if (
+      status.commit === this.#publishedCommit ||
+      now - this.#commitPublishedAt < COMMIT_INTERVAL_MS
+    ) {
+      return;
+    }
+    this.#publishedCommit = status.commit;
+    this.#commitPublishedAt = now;
+    const { applied, rev } = stateMachine;
+    this.publish('raft.commit', { commit: status.commit, applied, rev });
+  }
+
+  #publishProgress(status: RaftStatus, now: Millis): void {
+    const { network, stateMachine } = this.#context;
+    this.#progressPublishedAt = now;
+    this.#progress.setSubscriptions(
+      network.listSubscriptions(PROGRESS_TOPIC_PREFIX),
+      network.listSubscriptions(BATCH_TOPIC_PREFIX),
+    );
+    this.#progress.skipTo(stateMachine.rev);
+    const clusterId = committedClusterId(status);
+    const clusterIdField = clusterId === null ? {} : { history: clusterId };
+    for (const { prefix, ...fields } of this.#progress.nextNotifications()) {
+      this.publish(progressTopic(prefix), { ...fields, ...clusterIdField });
+    }
+    // Only an exact subscription counts, so that subscribers of all topics are not flooded.
+    if (network.listSubscriptions(NODE_PROGRESS_TOPIC).length === 0) return;
+    // This event comes last, so a full queue that dropped the notifications drops it too.
+    this.#progressRound += 1;
+    const fields = {
+      rev: stateMachine.rev,
+      every: this.#progress.everyMs,
+      round: this.#progressRound,
+    };
+    this.publish(NODE_PROGRESS_TOPIC, { ...fields, batches: true, ...clusterIdField });
+  }
+
+  /** Publishes `node.start` once there is a subscriber, since reconnecting takes a moment. */
+  #announceStart(): void {
+    const { startedAt, network, version, clock } = this.#context;
+    const isLate = clock.now() - startedAt >= ANNOUNCE_START_TIMEOUT_MS;
+    if (!isLate && !network.hasSubscriber('node.start')) return;
+    this.#isStartAnnounced = true;
+    if (!isLate) this.publish('node.start', { version });
+  }
+
+  onShutdown(): void {
+    this.publish('node.stop', { version: this.#context.version });
+  }
+
+  /** Publishes that a snapshot was taken, sent or received. See also `#publishIfInstalled`. */
+  onSnapshot(event: SnapshotEvent): void {
+    if (event.kind === 'failed' || event.kind === 'damaged' || event.kind === 'lost') return;
+    const { kind, snapshot } = event;
+    const { index, bytes } = snapshot;
+    this.publish('raft.snapshot', { kind, index, bytes, ...snapshotPeerFields(event) });
+  }
+
+  #publishIfInstalled({ index, bytes }: Snapshot): void {
+    if (this.#context.stateMachine.applied < index) return;
+    this.#pendingSnapshot = null;
+    this.publish('raft.snapshot', { kind: 'installed', index, bytes });
+  }
+
+  onApplied(batch: readonly Applied[]): void {
+    if (this.#pendingSnapshot) this.#publishIfInstalled(this.#pendingSnapshot);
+    const { network } = this.#context;
+    const [progressTopics, batchTopics] = [
+      network.listSubscriptions(PROGRESS_TOPIC_PREFIX),
+      network.listSubscriptions(BATCH_TOPIC_PREFIX),
+    ];
+    this.#progress.setSubscriptions(progressTopics, batchTopics);
+    const hasKeySubscribers = network.hasSubscriberUnder(KEY_TOPIC_PREFIX);
+    // Usually no client is watching, so the changes need no processing.
+    if (progressTopics.length === 0 && batchTopics.length === 0 && !hasKeySubscribers) return;
+    for (const { changes, count = 1 } of batch) {
+      for (const { rev, key, value } of changes) {
+        // A result that covers several entries has one change for each of them.
+        const entryEndRev = count > 1 ? rev : (changes.at(-1) as Change).rev;
+        const change = { rev, key, value, entryEndRev };
+        const previousRevs = this.#progress.record(change);
+        if (hasKeySubscribers) this.#publishChange(change, previousRevs);
+      }
+    }
+    for (const { prefix, after, changes } of this.#progress.drainBatches()) {
+      this.#publishBatch(batchTopic(prefix), after, changes);
+    }
+  }
+
+  #publishChange(change: EntryChange, after: PreviousRevs): void {
+    const topic = keyTopic(change.key);
+    if (!this.#context.network.hasSubscriber(topic)) return;
+    const fields = toKeyChange(change, change.rev < change.entryEndRev);
+    this.publish(topic, after.length === 0 ? fields : { ...fields, after });
+  }
+
+  #publishBatch(topic: BatchTopic, since: number, all: readonly EntryChange[]): void {
+    let after = since;
+    let nextIndex = 0;
+    const bytesOf = ({ key, value }: Change): number => key.length + (value?.length ?? 0);
+    for (const part of partitionBySize(all, BATCH_BYTES_MAX, bytesOf)) {
+      const { rev } = part.at(-1) as Change;
+      const changes = part.map((change) => {
+        nextIndex += 1;
+        return toKeyChange(change, all[nextIndex]?.entryEndRev === change.entryEndRev);
+      });
+      this.publish(topic, { after, rev, changes, boundaries: true });
+      after = rev;
+    }
+  }
+
+  onLink(link: LinkEvent): void {
+    const { peer, up } = link;
+    this.#context.reporter?.onLink(link);
+    this.publish(up ? 'peer.up' : 'peer.down', { peer });
+  }
+}
+
+function toKeyChange({ rev, key, value }: Change, continues: boolean): KeyChange {
+  const change: KeyChange =
+    value === null ? { rev, key, deleted: true } : { rev, key, value: new Raw(value) };
+  return continues ? { ...change, continues } : change;
+}

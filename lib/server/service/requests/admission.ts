@@ -1,0 +1,231 @@
+import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
+import {
+  decodeRequest,
+  type ErrorReply,
+  errorReply,
+  isInvalid,
+  type Reply,
+  type Request,
+  type RequestId,
+} from '../../../protocol/client/request.ts';
+import type { Forward } from '../../../protocol/peer/envelope.ts';
+import type { ReceivedForwardedItem } from '../../../protocol/peer/forwarded-batch.ts';
+import type { ClientMessage, ClientRoute } from '../../../transport/network.ts';
+import { checkReservedName } from '../reserved-operations.ts';
+import type { AdminRequests } from './admin.ts';
+import { isBuiltIn, metricName } from './built-in.ts';
+import { replyToCheck } from './consistency-check.ts';
+import { UNREAD_REPLIES } from './errors.ts';
+import { handleLocalQuery } from './local-queries.ts';
+import type { PendingRequest, RequestKind } from './pending.ts';
+import type { Requester } from './reply-buffer.ts';
+import type { RequestContext } from './responder.ts';
+import {
+  type FramePart,
+  readIds,
+  recoverId,
+  splitForwarded,
+  splitFrames,
+} from './split-requests.ts';
+import { Authorizer, checkClusterId, classifyRequest } from './validate.ts';
+
+/** A rejected message with more requests than this gets one error, without an ID. */
+const REJECTED_IDS_MAX = 64;
+const INTAKE_FULL = errorReply(
+  'BUSY',
+  'too many unprocessed requests, so this whole message was rejected; wait for replies and retry',
+);
+
+/**
+ * Splits incoming messages into requests, validates them, and adds them to the pending table.
+ * Invalid requests and node-local queries get an immediate reply instead.
+ */
+export class Admission {
+  readonly #context: RequestContext;
+  readonly #authorizer: Authorizer;
+  readonly #admin: Pick<AdminRequests, 'isTransferring'>;
+  /** True once this node has stopped accepting requests. */
+  isClosing = false;
+
+  constructor(context: RequestContext, admin: Pick<AdminRequests, 'isTransferring'>) {
+    this.#context = context;
+    this.#authorizer = new Authorizer(context);
+    this.#admin = admin;
+  }
+
+  fromClients(messages: readonly ClientMessage[]): readonly PendingRequest[] {
+    const admitted: PendingRequest[] = [];
+    for (const { client, frames } of messages) {
+      const parts = splitFrames(this.#context, frames);
+      const count = countRequests(parts);
+      this.#admitAll(parts, createRequester(client, count, count > frames.length), admitted);
+    }
+    return admitted;
+  }
+
+  /** Rejects a message with little work, because such messages arrive faster than any others. */
+  reject({ client, frames }: ClientMessage): void {
+    const ids = readIds(frames, REJECTED_IDS_MAX) ?? [null];
+    const requester = createRequester(client, ids.length, ids.length > frames.length);
+    for (const id of ids) this.#reply(requester, id, '', INTAKE_FULL);
+  }
+
+  /**
+   * Admits requests that another node forwarded because it considers this node the leader. Requests
+   * with consecutive IDs arrived together at that node, so they are kept together.
+   */
+  fromNode({ from: node, items: requests }: Forward): readonly PendingRequest[] {
+    const admitted: PendingRequest[] = [];
+    for (let i = 0; i < requests.length; ) {
+      const { internalId } = requests[i] as ReceivedForwardedItem;
+      const frames: Uint8Array[] = [];
+      for (; requests[i]?.internalId === internalId + frames.length; i += 1) {
+        frames.push((requests[i] as ReceivedForwardedItem).frame);
+      }
+      this.#admitAll(
+        splitForwarded(this.#context, frames),
+        { kind: 'node', node, internalId },
+        admitted,
+      );
+    }
+    return admitted;
+  }
+
+  /** Admits a fast-path batch as a unit if it passes every check, and otherwise one by one. */
+  #admitAll(
+    parts: readonly FramePart[],
+    firstRequester: Requester,
+    admitted: PendingRequest[],
+  ): void {
+    let position = 0;
+    for (const part of parts) {
+      const requester =
+        firstRequester.kind === 'node'
+          ? { ...firstRequester, internalId: firstRequester.internalId + position }
+          : firstRequester;
+      if (part instanceof Uint8Array) this.#admit(part, requester, admitted);
+      else if (!(part instanceof FastPathBatch)) this.#reply(requester, part.id, '', part.refusal);
+      else if (this.#canAdmitBatch(part, requester)) {
+        admitted.push(this.#add(requester, part, part.op === 'get' ? 'read' : 'write'));
+      } else this.#admitAll(part.requests, requester, admitted);
+      position += requestCountOf(part);
+    }
+  }
+
+  #add(requester: Requester, request: Request | FastPathBatch, kind: RequestKind): PendingRequest {
+    return this.#context.pending.add(requester, request, kind, this.#context.clock.now());
+  }
+
+  #canAdmitBatch(batch: FastPathBatch, requester: Requester): boolean {
+    const { ids, bytes, op, clusterId, isInSession } = batch;
+    const { stateMachine } = this.#context;
+    const status = this.#context.getStatus();
+    const principal = requester.kind === 'client' && requester.client.principal;
+    const request = { op, history: clusterId, session: isInSession ? 1 : null };
+    try {
+      return (
+        stateMachine.keys !== undefined &&
+        this.#context.pending.hasCapacity(ids.length, bytes) &&
+        !this.#isShuttingDownFor(requester) &&
+        !this.#context.replies.isSlowConsumer(requester) &&
+        (!principal || this.#authorizer.isAllowed(principal, op)) &&
+        (status === null || checkClusterId(request, status) === null) &&
+        (op === 'get' || this.#context.spaceManager?.guard.admitBatch(batch) !== false)
+      );
+    } catch {
+      // `#admit` repeats these checks for each request, and reports the exception.
+      return false;
+    }
+  }
+
+  #admit(frame: Uint8Array, requester: Requester, admitted: PendingRequest[]): void {
+    let op: string | null = null;
+    try {
+      const { limits, stateMachine } = this.#context;
+      const request = decodeRequest(frame, limits, isBuiltIn(stateMachine));
+      if (isInvalid(request)) return this.#reply(requester, request.id, '', request.refusal);
+      op = request.op;
+      const result = this.#check(request, requester);
+      if (typeof result === 'string') admitted.push(this.#add(requester, request, result));
+      else this.#reply(requester, request.id, op, result);
+    } catch (error) {
+      this.#reply(
+        requester,
+        recoverId(frame),
+        op ?? '',
+        this.#context.exceptions.report(error, op),
+      );
+    }
+  }
+
+  /**
+   * Encodes the reply before counting it, so that a reply that cannot be encoded is not counted.
+   */
+  #reply(requester: Requester, id: RequestId | null, op: string, reply: Reply | ErrorReply): void {
+    this.#context.replies.reply(requester, id, reply);
+    if (requester.kind === 'client') {
+      this.#context.serviceMetrics?.requests.recordReply(
+        metricName(this.#context.stateMachine, op),
+        reply,
+        0,
+      );
+    }
+  }
+
+  /** Returns the kind of a request to be queued, or the reply to send immediately. */
+  #check(request: Request, requester: Requester): RequestKind | Reply | ErrorReply {
+    const { stateMachine, pending } = this.#context;
+    const status = this.#context.getStatus();
+    // A forwarded request has already been authorized by the node that received it.
+    const principal = (requester.kind === 'client' && requester.client.principal) || null;
+    const reply =
+      (principal && this.#authorizer.check(principal, request.op)) ??
+      (status && checkClusterId(request, status)) ??
+      checkReservedName(request, stateMachine) ??
+      handleLocalQuery(request.op, this.#context, status, principal);
+    if (reply?.ok && request.op === 'digest' && requester.kind === 'node' && stateMachine.digests) {
+      return replyToCheck(stateMachine.digests);
+    }
+    if (reply) return reply;
+    if (this.#isShuttingDownFor(requester)) {
+      return errorReply('SHUTTING_DOWN', 'this node is shutting down; retry on another node');
+    }
+    if (!pending.hasCapacityFor(request)) {
+      return errorReply('BUSY', 'too many pending requests on this node; retry with backoff');
+    }
+    if (this.#context.replies.isSlowConsumer(requester)) return UNREAD_REPLIES;
+    const kind = classifyRequest(request, stateMachine, status);
+    return (kind === 'write' && this.#context.spaceManager?.guard.admit(request)) || kind;
+  }
+
+  /**
+   * Returns true if the request should be rejected with `SHUTTING_DOWN`. Requests forwarded during
+   * a leadership transfer are exempt, since their clients would conclude that the forwarding node
+   * is shutting down.
+   */
+  #isShuttingDownFor({ kind }: Requester): boolean {
+    return this.isClosing && !(kind === 'node' && this.#admin.isTransferring);
+  }
+}
+
+function countRequests(parts: readonly FramePart[]): number {
+  let count = 0;
+  for (const part of parts) count += requestCountOf(part);
+  return count;
+}
+
+function requestCountOf(part: FramePart): number {
+  return part instanceof FastPathBatch ? part.ids.length : 1;
+}
+
+/** Creates the requester for a client message that holds `requestCount` requests. */
+function createRequester(
+  client: ClientRoute,
+  requestCount: number,
+  isMultiRequest: boolean,
+): Requester {
+  const key = client.route.toString('latin1') + (isMultiRequest ? '+' : '');
+  const reqSocketReplies =
+    client.envelope.length > 0 ? { remaining: requestCount, bytes: 0, frames: [] } : null;
+  return { kind: 'client', client, key, reqSocketReplies, isMultiRequest };
+}

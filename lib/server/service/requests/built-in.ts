@@ -1,0 +1,26 @@
+import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
+import { findOperation } from '../../../protocol/client/operations.ts';
+import type { StateMachine } from '../../../storage/state-machine.ts';
+import type { BuiltInHooks } from '../../../storage/state-machine-hooks.ts';
+import type { PendingRequest } from './pending.ts';
+
+export function isBuiltIn({ isKeyValueDatabase }: BuiltInHooks): boolean {
+  return isKeyValueDatabase === true;
+}
+
+/** Returns the name under which the metrics count a request. Custom operations are `other`. */
+export function metricName(
+  stateMachine: BuiltInHooks & Pick<StateMachine, 'machineName'>,
+  op: string,
+): string {
+  if (op === 'call' || op === 'query') return stateMachine.machineName === undefined ? 'other' : op;
+  return findOperation(op, isBuiltIn(stateMachine)) ? op : 'other';
+}
+
+/** Returns whether a read must be served by the leader (see `LogTime.readsClock`). */
+export function readsClock(
+  { logTime }: Pick<StateMachine, 'logTime'>,
+  { request }: PendingRequest,
+): boolean {
+  return !(request instanceof FastPathBatch) && logTime?.readsClock?.(request) === true;
+}

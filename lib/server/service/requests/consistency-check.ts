@@ -1,0 +1,113 @@
+import { MachineDigests } from '../../../machine/digests.ts';
+import { decodeReply, encodeRequest, type Reply } from '../../../protocol/client/request.ts';
+import { isUint } from '../../../protocol/codec.ts';
+import { isObject } from '../../../protocol/msgpack/decode.ts';
+import { encodeForward, type ForwardReply } from '../../../protocol/peer/envelope.ts';
+import { committedClusterId } from '../../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../../raft/state/status.ts';
+import type { Index, Millis, NodeId } from '../../../raft/types.ts';
+import type { DigestTracker, StateDigest } from '../../../storage/state-machine-hooks.ts';
+import { Timer } from '../../timer.ts';
+import type { RequestContext } from './responder.ts';
+
+/** The minimum interval between two checks starts short, to report mistakes in new code early. */
+const FIRST_INTERVAL_MS = 250;
+const CHECK_INTERVAL_MS = 10_000;
+
+/**
+ * Detects databases that have diverged, which would otherwise go unnoticed.
+ *
+ * After computing a new digest, a node requests other nodes' digests with the `digest` operation. A
+ * follower asks the leader and the leader asks all followers, so both sides notice a mismatch. An
+ * idle cluster computes no new digests, so it sends nothing.
+ */
+export class ConsistencyCheck {
+  readonly #context: RequestContext;
+  readonly #timer: Timer;
+  #intervalMs = FIRST_INTERVAL_MS;
+  #requestedAt: Millis = Number.NEGATIVE_INFINITY;
+  /** The index of this node's newest digest at the time of the last check. */
+  #checkedIndex: Index = 0;
+  /** The nodes that have not yet replied to the last check, by internal request ID. */
+  readonly #outstanding = new Map<number, NodeId>();
+
+  constructor(context: RequestContext) {
+    this.#context = context;
+    this.#timer = new Timer(context.clock, () => this.onApplied());
+  }
+
+  stop(): void {
+    this.#timer.stop();
+  }
+
+  /** Starts a check if there is a new digest and the interval has passed. */
+  onApplied(): void {
+    const status = this.#context.getStatus();
+    const newestIndex = this.#context.stateMachine.digests?.recent.at(-1)?.index ?? 0;
+    if (newestIndex === this.#checkedIndex || !status?.leader) return;
+    const now = this.#context.clock.now();
+    const clusterId = committedClusterId(status);
+    if (clusterId === null) return;
+    const waitMs = this.#requestedAt + this.#intervalMs - now;
+    if (waitMs > 0) {
+      // The cluster may become idle, so a later call is not certain.
+      if (!this.#timer.isPending) this.#timer.start(waitMs);
+      return;
+    }
+    this.#intervalMs = Math.min(2 * this.#intervalMs, CHECK_INTERVAL_MS);
+    this.#checkedIndex = newestIndex;
+    this.#requestedAt = now;
+    this.#outstanding.clear();
+    const { network, identity } = this.#context;
+    const frame = encodeRequest(1, 'digest', { history: clusterId });
+    for (const node of selectPeers(status, identity.node)) {
+      const internalId = this.#context.pending.allocateIds();
+      this.#outstanding.set(internalId, node);
+      // An unreachable node is covered by a later check.
+      for (const frames of encodeForward([{ internalId, frame }], node, identity)) {
+        network.toPeer(node, frames);
+      }
+    }
+  }
+
+  onReply(from: NodeId, { items: replies }: ForwardReply): void {
+    if (this.#outstanding.size === 0) return;
+    for (const { internalId, frame } of replies) {
+      if (this.#outstanding.get(internalId) !== from) continue;
+      this.#outstanding.delete(internalId);
+      const decoded = decodeReply(frame);
+      if (typeof decoded !== 'object' || !decoded.reply.ok) continue;
+      const digests = decoded.reply['machineDigests'] ?? decoded.reply['digests'];
+      if (Array.isArray(digests)) this.#compare(from, digests.filter(isDigest));
+    }
+  }
+
+  #compare(node: NodeId, digests: readonly StateDigest[]): void {
+    const { logger, stateMachine } = this.#context;
+    const wasAlreadyDiffering = stateMachine.digests?.differing.includes(node);
+    const comparison = stateMachine.digests?.compare(node, digests);
+    if (comparison?.isSame === false && !wasAlreadyDiffering) {
+      const { index } = comparison;
+      if (stateMachine.machineName === undefined) logger.error('database.differs', { node, index });
+      else logger.error('machine.nondeterministic', { peer: node, index });
+    }
+  }
+}
+
+/**
+ * Returns the reply to another node's check. Older releases compute the digests of embedded machines
+ * differently, so those digests are sent in a field that such a node does not read.
+ */
+export function replyToCheck(digests: DigestTracker): Reply {
+  const field = digests instanceof MachineDigests ? 'machineDigests' : 'digests';
+  return { ok: true, [field]: digests.recent };
+}
+
+function selectPeers({ leader, configuration }: RaftStatus, self: NodeId): readonly NodeId[] {
+  if (leader !== null && leader !== self) return [leader];
+  return configuration.members.map(({ id }) => id).filter((id) => id !== self);
+}
+
+function isDigest(value: unknown): value is StateDigest {
+  return isObject(value) && isUint(value['index']) && isUint(value['sum']);
+}

@@ -1,0 +1,287 @@
+import { errorReply, type Request } from '../../../protocol/client/request.ts';
+import type { PeerMessage } from '../../../protocol/peer/envelope.ts';
+import type { RejectedRequests } from '../../../raft/output.ts';
+import type { RaftStatus } from '../../../raft/state/status.ts';
+import type { NodeId } from '../../../raft/types.ts';
+import type { Applied } from '../../../storage/state-machine.ts';
+import type { ClientMessage, LinkEvent } from '../../../transport/network.ts';
+import type { ServiceContext } from '../../context.ts';
+import type { OutputSummary } from '../../output-summary.ts';
+import { isSameLeadership } from '../../status-change.ts';
+import { DEFRAG_UNSUPPORTED } from '../space/manager.ts';
+import { AdminRequests } from './admin.ts';
+import { Admission } from './admission.ts';
+import { readsClock } from './built-in.ts';
+import { ConsistencyCheck } from './consistency-check.ts';
+import { toErrorReply } from './errors.ts';
+import { deadlineExceeded, failForwardedTo, forward, shortenForwardDeadlines } from './forward.ts';
+import { type PendingRequest, PendingTable } from './pending.ts';
+import { ReadQueue } from './read-queue.ts';
+import { ReadCoordinator } from './reads.ts';
+import { ReplyBuffer } from './reply-buffer.ts';
+import { RequestExceptions } from './request-exceptions.ts';
+import { type RequestContext, Responder } from './responder.ts';
+import { SnapshotRequests } from './snapshot-requests.ts';
+import {
+  assignLogIndexes,
+  failUncommittedWrites,
+  failWritesInSnapshot,
+  propose,
+  replyToWrites,
+} from './writes.ts';
+
+/** A read that has waited this long for its index to be applied is forwarded to the leader. */
+const DELAYED_READ_MS = 250;
+
+/**
+ * Handles client requests. Every request gets exactly one reply: a result, an error with the
+ * outcome `rejected` (it had no effect and never will), or an error with the outcome `unknown`.
+ *
+ *     message ─► Admission ─┬─ read ──────────────► ReadCoordinator ─► ReadQueue ─┐
+ *                           ├─ write, on leader ──► writes.ts ────────────────────┤
+ *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► Responder
+ *                           ├─ snapshot ──────────► SnapshotRequests ─────────────┤       │
+ *                           ├─ on a follower ─────► forward.ts ───────────────────┘       │
+ *                           └─ invalid, or a node-local query ───────────────────► ReplyBuffer
+ *
+ * The components never call back into this class. It passes them the core's output, the applied
+ * entries and the messages from other nodes.
+ *
+ * Requests and replies are batched in both directions, because a message costs much more than its
+ * contents. Simple puts and gets stay in fast-path batches (lib/protocol/client/fast-batch.ts) from
+ * arrival to reply.
+ */
+export class RequestHandler {
+  readonly #context: RequestContext;
+  readonly #admission: Admission;
+  readonly #readQueue: ReadQueue;
+  readonly #reads: ReadCoordinator;
+  readonly #admin: AdminRequests;
+  readonly #snapshots: SnapshotRequests;
+  readonly #consistencyCheck: ConsistencyCheck;
+  #status: RaftStatus | null = null;
+
+  constructor(
+    service: ServiceContext,
+    core: Pick<RequestContext, 'submit' | 'snapshotter' | 'spaceManager'>,
+  ) {
+    const pending = new PendingTable(service.firstInternalId, service.limits);
+    const connectedPeers = new Set<NodeId>();
+    const replies = new ReplyBuffer({ ...service, connectedPeers });
+    const exceptions = new RequestExceptions(service);
+    const responder = new Responder({ ...service, pending, replies, exceptions });
+    const getStatus = (): RaftStatus | null => this.#status;
+    const context = {
+      ...service,
+      ...core,
+      pending,
+      connectedPeers,
+      replies,
+      responder,
+      exceptions,
+      getStatus,
+    };
+    this.#context = context;
+    this.#readQueue = new ReadQueue(context);
+    this.#snapshots = new SnapshotRequests(context, (pending) => this.#reads.add([pending]));
+    this.#reads = new ReadCoordinator(context, {
+      add: (pending, index) => {
+        if (pending.kind === 'snapshot') this.#snapshots.onReadIndex(pending, index);
+        else this.#readQueue.add(pending, index);
+      },
+    });
+    this.#admin = new AdminRequests(context);
+    this.#admission = new Admission(context, this.#admin);
+    this.#consistencyCheck = new ConsistencyCheck(context);
+  }
+
+  /** True if no request is pending and no leadership transfer for a shutdown is in progress. */
+  get isIdle(): boolean {
+    return this.#context.pending.size === 0 && !this.#admin.isTransferring;
+  }
+
+  /** Sends the buffered replies. The caller must call it after any other method. */
+  flush(): void {
+    this.#context.replies.flush();
+  }
+
+  /** True while a reply is waiting for space on a peer link, so the caller must keep ticking. */
+  get hasBacklog(): boolean {
+    return this.#context.replies.hasBacklog;
+  }
+
+  /** The requests of all `messages` share one proposal, read index or forwarded message. */
+  onClientMessages(messages: readonly ClientMessage[]): void {
+    this.#dispatch(this.#admission.fromClients(messages));
+  }
+
+  /** Replies `BUSY` to the requests of messages for which the intake queue has no room. */
+  rejectClientMessages(messages: readonly ClientMessage[]): void {
+    for (const message of messages) this.#admission.reject(message);
+  }
+
+  /** Handles messages from other nodes' request handlers, and ignores all other peer messages. */
+  onPeerMessage(message: PeerMessage): void {
+    if (message.kind === 'Forward') this.#dispatch(this.#admission.fromNode(message));
+    if (message.kind === 'ForwardReply') {
+      this.#context.responder.onForwardReply(message.from, message);
+      this.#consistencyCheck.onReply(message.from, message);
+    }
+    if (message.kind === 'ReadIndex') this.#reads.onReadIndex(message.from, message);
+    if (message.kind === 'ReadIndexReply') {
+      this.#reads.onReadIndexReply(message.from, message);
+      this.#readQueue.serve();
+    }
+  }
+
+  /** Routes admitted requests to the read path, the core or the leader. */
+  #dispatch(admitted: readonly PendingRequest[]): void {
+    const isLeader = this.#status?.leader === this.#context.identity.node;
+    const writes: PendingRequest[] = [];
+    const reads: PendingRequest[] = [];
+    const toForward: PendingRequest[] = [];
+    for (const pending of admitted) {
+      if (pending.kind === 'read' && (isLeader || !readsClock(this.#context.stateMachine, pending)))
+        reads.push(pending);
+      else if (isDefrag(pending)) handleDefrag(this.#context, pending);
+      else if (pending.kind === 'snapshot') this.#snapshots.handle(pending);
+      else if (!isLeader) toForward.push(pending);
+      else if (pending.kind === 'write') writes.push(pending);
+      else this.#admin.submit(pending);
+    }
+    if (writes.length > 0) propose(this.#context, writes);
+    if (toForward.length > 0) forward(this.#context, toForward);
+    if (reads.length > 0) this.#reads.add(reads);
+    this.#readQueue.serve();
+  }
+
+  onOutput(output: OutputSummary): void {
+    const { accepted, rejected, readable, applyBatch, status } = output;
+    const previous = this.#status;
+    this.#status = status;
+    if (applyBatch?.install) {
+      this.#readQueue.pause(applyBatch.install.index);
+      failWritesInSnapshot(this.#context, applyBatch.install.index);
+    }
+    this.#admin.onOutput(output);
+    const guard = this.#context.spaceManager?.guard;
+    for (const batch of accepted) {
+      assignLogIndexes(this.#context, batch);
+      guard?.onDecided(batch.requestIds, status.last);
+    }
+    for (const rejection of rejected) {
+      this.#onRejected(rejection);
+      guard?.onDecided(rejection.requestIds, status.last);
+    }
+    for (const { requestIds, index } of readable) this.#reads.onCoreResult(requestIds, index);
+    // This must follow the results above, which the core may have produced before the change.
+    if (!previous || !isSameLeadership(previous, status))
+      this.#onLeadershipChange(previous, status);
+    if (readable.length > 0) this.#readQueue.serve();
+  }
+
+  #onLeadershipChange(previous: RaftStatus | null, { leader }: RaftStatus): void {
+    if (previous?.role === 'leader') {
+      failUncommittedWrites(this.#context, previous.commit, LEADERSHIP_LOST);
+      this.#admin.failSubmitted(LEADERSHIP_LOST);
+    }
+    if (previous?.leader === leader) return;
+    if (previous?.leader) shortenForwardDeadlines(this.#context, previous.leader);
+    this.#reads.failRequests((target) => target !== leader);
+  }
+
+  #onRejected(rejection: RejectedRequests): void {
+    const error = toErrorReply(rejection, this.#status);
+    for (const requestId of rejection.requestIds) {
+      if (this.#admin.deferIfBlocked(requestId, rejection)) continue;
+      const pending = this.#context.pending.find(requestId);
+      if (pending) this.#context.responder.reply(pending, error);
+    }
+    this.#reads.onCoreResult(rejection.requestIds, null);
+  }
+
+  /** Replies to the applied writes, and serves the reads that were waiting for them. */
+  onApplied(batch: readonly Applied[]): void {
+    replyToWrites(this.#context, batch);
+    this.#consistencyCheck.onApplied();
+    this.#snapshots.onApplied();
+    this.#readQueue.serve();
+  }
+
+  onLink({ peer, up }: LinkEvent): void {
+    if (up) this.#context.connectedPeers.add(peer);
+    else {
+      this.#context.connectedPeers.delete(peer);
+      failForwardedTo(this.#context, peer);
+      this.#reads.failRequests((leader) => leader === peer);
+    }
+  }
+
+  onTick(): void {
+    const now = this.#context.clock.now();
+    this.#admin.onTick(now);
+    this.#context.serviceMetrics?.setGauge('pendingRequests', this.#context.pending.size);
+    this.#context.serviceMetrics?.setGauge('pendingBytes', this.#context.pending.bytes);
+    const leader = this.#status?.leader ?? null;
+    for (const pending of this.#context.pending.filter(({ deadline }) => deadline <= now)) {
+      this.#context.responder.reply(pending, deadlineExceeded(pending, leader));
+    }
+    this.#reads.failRequests(() => false);
+    // Reads do not have to wait for this node's disk if the leader can serve them.
+    const canForward = leader !== null && leader !== this.#context.identity.node;
+    const maxWaitMs = canForward ? DELAYED_READ_MS : Number.POSITIVE_INFINITY;
+    forward(this.#context, this.#readQueue.removeDelayed(maxWaitMs));
+  }
+
+  /** Stops accepting requests. A leader also starts a leadership transfer. */
+  close(): void {
+    this.#admission.isClosing = true;
+    if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
+  }
+
+  /** Cancels the handler's timers, once the node has stopped. */
+  stop(): void {
+    this.#consistencyCheck.stop();
+  }
+
+  /** Fails all pending requests. Reads are rejected; other requests may still take effect. */
+  failAll(): void {
+    this.#admin.isTransferring = false;
+    const unknownOutcome = errorReply(
+      'LEADERSHIP_LOST',
+      'this node shut down before the outcome was known; the request may still take effect',
+    );
+    const shuttingDown = errorReply(
+      'SHUTTING_DOWN',
+      'this node is shutting down; retry on another node',
+    );
+    for (const pending of this.#context.pending.filter(() => true)) {
+      this.#context.responder.reply(
+        pending,
+        pending.kind === 'read' ? shuttingDown : unknownOutcome,
+      );
+    }
+  }
+}
+
+const LEADERSHIP_LOST = errorReply(
+  'LEADERSHIP_LOST',
+  'this node lost leadership before the request was committed; it may still take effect',
+);
+
+/** A custom state machine's own operation of that name has a different kind. */
+function isDefrag({ kind, request }: PendingRequest): boolean {
+  return kind === 'snapshot' && request.op === 'defrag';
+}
+
+/** Defragments this node's database, whether or not the node is the leader. */
+function handleDefrag(
+  { spaceManager, responder, replies }: RequestContext,
+  pending: PendingRequest,
+): void {
+  if (!spaceManager) return void responder.reply(pending, DEFRAG_UNSUPPORTED);
+  void spaceManager.defragment(pending.request as Request).then((reply) => {
+    responder.reply(pending, reply);
+    replies.flush();
+  });
+}

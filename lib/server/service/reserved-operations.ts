@@ -1,0 +1,77 @@
+import { findOperation } from '../../protocol/client/operations.ts';
+import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
+import { quote } from '../../protocol/quote.ts';
+import type { StateMachine } from '../../storage/state-machine.ts';
+import { ConfigError } from '../../util/errors.ts';
+import type { OpenStateMachine } from '../startup/open-state-machine.ts';
+
+/**
+ * The operations that a node handles itself, even if a custom state machine defines them. The list
+ * is final: a state machine takes precedence over any operation that is added later.
+ */
+const RESERVED: ReadonlySet<string> = new Set([
+  'status',
+  'members',
+  'snapshot',
+  'transfer',
+  'member.add',
+  'member.promote',
+  'member.demote',
+  'member.remove',
+  'member.update',
+  'member.change',
+]);
+
+/**
+ * Wraps a function that opens a custom state machine, to report operations with reserved names.
+ * A node that already has a log only warns, so that an upgrade does not take it down.
+ */
+export function withNameCheck(open: OpenStateMachine): OpenStateMachine {
+  return async (path, logLast, logger) => {
+    const stateMachine = await open(path, logLast, logger);
+    // A state machine that accepts any name does not define these in particular.
+    if (isRouted(stateMachine, 'no.such.operation')) return stateMachine;
+    const ops = [...RESERVED].filter((op) => isRouted(stateMachine, op));
+    if (ops.length === 0) return stateMachine;
+    if (logLast > 0) {
+      logger.warn('operation.reserved', { ops });
+      return stateMachine;
+    }
+    await stateMachine.close();
+    throw new ConfigError(ops.map((op) => `the state machine defines ${op}, ${ADVICE}`));
+  };
+}
+
+/** Rejects a request for a reserved operation whose arguments are meant for the state machine. */
+export function checkReservedName(
+  { op, args }: Request,
+  stateMachine: Pick<StateMachine, 'route'>,
+): ErrorReply | null {
+  if (!RESERVED.has(op) || !isRouted(stateMachine, op)) return null;
+  // The steps of a backup are requests for `snapshot` with arguments of their own.
+  if (op === 'snapshot' && args.has('backup')) return null;
+  const known = findOperation(op)?.args ?? {};
+  const unknown = [...args.keys()].find((name) => !Object.hasOwn(known, name));
+  if (unknown === undefined) return null;
+  return errorReply('BAD_REQUEST', `cannot pass ${quote(unknown)} to ${op}, ${ADVICE}`);
+}
+
+const ADVICE = 'an operation that the node handles itself; give yours another name';
+
+/** Returns whether the state machine accepts `op` as one of its own operations. */
+export function isRouted(stateMachine: Pick<StateMachine, 'route'>, op: string): boolean {
+  const route = routeOf(stateMachine, op);
+  return route === 'write' || route === 'read';
+}
+
+/** Like `route`, but returns null if it throws, as some state machines do for an unknown operation. */
+export function routeOf(
+  stateMachine: Pick<StateMachine, 'route'>,
+  op: string,
+): 'write' | 'read' | null {
+  try {
+    return stateMachine.route(op);
+  } catch {
+    return null;
+  }
+}

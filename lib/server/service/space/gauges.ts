@@ -1,0 +1,94 @@
+import type { NodeId } from '../../../raft/types.ts';
+import type { MetricValues } from '../../../util/metrics.ts';
+
+/** A limit that a node has reached. */
+export type SpaceLimit = 'disk' | 'quota';
+
+/** The `space` field of the `status` reply. All sizes are in bytes. */
+export type SpaceStatus = {
+  /** Omitted if the file system does not report its size. */
+  readonly free?: number;
+  /** The free space below which this node's disk counts as full. */
+  readonly required: number;
+  /** `stored` and `quota` are omitted if no quota is set. */
+  readonly stored?: number;
+  readonly quota?: number;
+  /** The limit that has been reached and the node that reached it, or null. */
+  readonly limit: SpaceLimit | null;
+  readonly node: NodeId | null;
+};
+
+const GAUGES = [
+  'free',
+  'required',
+  'stored',
+  'quota',
+  /** The ID of a node whose disk is full, or 0. */
+  'fullNode',
+  /** The ID of this node if its quota is reached, or 0. */
+  'overQuotaNode',
+  /** 1 while snapshots must keep as little of the log as possible. */
+  'isReclaiming',
+  /** The highest applied index at which the disk is known to have room. */
+  'roomAtIndex',
+  /** The free space that a snapshot from the leader is waiting for, or 0. The Raft thread sets it. */
+  'awaitedBytes',
+  'fileBytes',
+  'usedBytes',
+  'defragmentations',
+] as const;
+type Gauge = (typeof GAUGES)[number];
+
+/**
+ * The results of the latest space check. They are in shared memory, because the client service
+ * writes them and the Raft thread reads them.
+ */
+export class SpaceGauges {
+  readonly memory: SharedArrayBuffer;
+  readonly #values: Float64Array;
+
+  /** @param memory The `memory` of an instance on another thread, to share its values. */
+  constructor(memory = new SharedArrayBuffer(GAUGES.length * Float64Array.BYTES_PER_ELEMENT)) {
+    this.memory = memory;
+    this.#values = new Float64Array(memory);
+  }
+
+  get(name: Gauge): number {
+    return this.#values[GAUGES.indexOf(name)] as number;
+  }
+
+  set(values: Partial<Record<Gauge, number>>): void {
+    for (const [name, value] of Object.entries(values)) {
+      this.#values[GAUGES.indexOf(name as Gauge)] = value;
+    }
+  }
+
+  get status(): SpaceStatus {
+    const [free, quota] = [this.get('free'), this.get('quota')];
+    const [fullNode, overQuotaNode] = [this.get('fullNode'), this.get('overQuotaNode')];
+    return {
+      ...(Number.isFinite(free) && { free }),
+      required: this.get('required'),
+      ...(quota > 0 && { stored: this.get('stored'), quota }),
+      limit: (fullNode > 0 && 'disk') || (overQuotaNode > 0 && 'quota') || null,
+      node: fullNode || overQuotaNode || null,
+    };
+  }
+
+  /** @param self This node's ID. Each node reports only the limits that it has reached itself. */
+  metrics(self: NodeId): MetricValues {
+    const quota = this.get('quota');
+    return {
+      raftmq_no_space: [
+        [{ limit: 'disk' }, this.get('fullNode') === self ? 1 : 0],
+        [{ limit: 'quota' }, this.get('overQuotaNode') === self ? 1 : 0],
+      ],
+      raftmq_disk_required_bytes: this.get('required'),
+      raftmq_database_file_bytes: this.get('fileBytes'),
+      raftmq_database_in_use_bytes: this.get('usedBytes'),
+      raftmq_database_defragmentations_total: this.get('defragmentations'),
+      raftmq_database_quota_bytes: quota,
+      raftmq_database_stored_bytes: this.get('stored'),
+    };
+  }
+}

@@ -1,0 +1,78 @@
+import { readdirSync, statSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { readPageCacheId } from '../../../kv/lmdb/page-cache.ts';
+import { nodePaths } from '../../../storage/data-dir/data-directory.ts';
+import { classifyFileName } from '../../../storage/snapshot/format.ts';
+import { Volume } from '../../../storage/space/volume.ts';
+import { SpaceGauges } from './gauges.ts';
+
+/** The space on a node's file system and the node's share of it, in bytes. */
+export type DiskUsage = {
+  readonly free: number;
+  readonly size: number;
+  /** Null if the node has never had space for a reserve file. */
+  readonly reserve: number | null;
+  readonly log: number;
+  /** The size of all snapshot files, including incomplete ones. */
+  readonly snapshots: number;
+  readonly newestSnapshot: number;
+};
+
+/** A node's access to its disk space. Tests and the simulator replace the disk. */
+export type NodeSpace = {
+  readonly gauges: SpaceGauges;
+  /** The setting `db.quotaBytes`, or 0 if there is no quota. */
+  readonly quotaBytes: number;
+  /** Identifies the file system, so that nodes can detect that they share one. */
+  readonly volumeId: string;
+  readonly volume: Pick<Volume, 'ensureFree' | 'fillReserve'>;
+  measure(): DiskUsage;
+};
+
+/**
+ * @param path the node's data directory.
+ * @param memory the memory of the gauges, if another thread has already created them.
+ */
+export function createNodeSpace(
+  path: string,
+  quotaBytes: number,
+  memory?: SharedArrayBuffer,
+): NodeSpace {
+  const { walPath, snapshotsPath } = nodePaths(path);
+  const volume = new Volume(path);
+  // Containers on one host have different host names, but the same boot ID and device numbers.
+  const volumeId = `${readPageCacheId(path).boot ?? hostname()}/${statSync(path).dev}`;
+  const measure = (): DiskUsage => {
+    const snapshots = listFiles(snapshotsPath);
+    const newest = snapshots.findLast(({ name }) => classifyFileName(name) === 'snapshot');
+    return {
+      ...volume.measure(),
+      reserve: volume.reserveBytes,
+      log: totalBytes(listFiles(walPath)),
+      snapshots: totalBytes(snapshots),
+      newestSnapshot: newest?.bytes ?? 0,
+    };
+  };
+  return { gauges: new SpaceGauges(memory), quotaBytes, volumeId, volume, measure };
+}
+
+type FileSize = { readonly name: string; readonly bytes: number };
+
+/** Lists files by name. A file may be renamed or removed meanwhile, and then counts as empty. */
+function listFiles(path: string): readonly FileSize[] {
+  try {
+    return readdirSync(path)
+      .sort()
+      .map((name) => {
+        return { name, bytes: statSync(join(path, name), { throwIfNoEntry: false })?.size ?? 0 };
+      });
+  } catch {
+    // The process may be out of file descriptors. Lasting problems are reported by the next write.
+    return [];
+  }
+}
+
+function totalBytes(files: readonly FileSize[]): number {
+  return files.reduce((sum, { bytes }) => sum + bytes, 0);
+}

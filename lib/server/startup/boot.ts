@@ -1,0 +1,159 @@
+import { randomInt } from 'node:crypto';
+import type { Config } from '../../../config/schema.ts';
+import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
+import { type Snapshot, snapshotConfiguration } from '../../raft/log/snapshot.ts';
+import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
+import type { RaftSettings } from '../../raft/settings.ts';
+import { createState } from '../../raft/state/init.ts';
+import type { RaftState } from '../../raft/state/state.ts';
+import type { Configuration, ConfigurationAt, Index, Member, NodeId } from '../../raft/types.ts';
+import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
+import { realDisk } from '../../storage/fs/node-disk.ts';
+import type { RecoveredLog } from '../../storage/log-store.ts';
+import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
+import { leavingSpace, Volume } from '../../storage/space/volume.ts';
+import type { RecoverableStateMachine } from '../../storage/state-machine.ts';
+import type { Logger } from '../../util/logger.ts';
+import { realClock } from '../clock.ts';
+import type { RaftContext } from '../context.ts';
+import { findMember } from '../peers/join-options.ts';
+import { computeRetentionIndex } from '../snapshots/retention.ts';
+import { SnapshotTransfers } from '../snapshots/transfers.ts';
+import type { KeyringWatcher } from './keyring-watcher.ts';
+import type { OpenStateMachine } from './open-state-machine.ts';
+
+/**
+ * The amount of the log tail that is loaded into memory at startup. It is enough for peers that are
+ * slightly behind; others are served from disk. Filling the whole entry cache would slow startup.
+ */
+const TAIL_BYTES_MAX = 4 << 20;
+
+/** The inputs from which a node is assembled, in either runtime. */
+export type NodeSetup = {
+  readonly config: Config;
+  readonly identity: NodeIdentity;
+  readonly logger: Logger;
+  readonly directory: DataDirectory;
+  /** A custom state machine, as a function or a module URL, or null for the built-in database. */
+  readonly customStateMachine: OpenStateMachine | URL | null;
+  /** Null if authentication is disabled. */
+  readonly keyringWatcher: KeyringWatcher | null;
+};
+
+/** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */
+export async function recoverFiles(
+  { config, directory: { path, walDisk, snapshotsPath }, identity: owner, logger }: NodeSetup,
+  openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
+): Promise<RecoveredNode<RecoverableStateMachine>> {
+  const volume = new Volume(path);
+  const snapshots = leavingSpace(realDisk(snapshotsPath), volume);
+  const files = { wal: walDisk, snapshots, openStateMachine };
+  const recovered = await recoverNode(files, {
+    owner,
+    segmentBytes: config.wal.segmentBytes,
+    tailBytes: Math.min(config.raft.windowBytes, TAIL_BYTES_MAX),
+    timer: realClock,
+    volume,
+  });
+  for (const note of recovered.notes) logger.info('log.note', { note });
+  return recovered;
+}
+
+/** Returns the `snapshots` field of the context, or no field if snapshots are unsupported. */
+export function createSnapshotOptions(
+  { snapshot }: Config,
+  { snapshots, stateMachine }: RecoveredNode<RecoverableStateMachine>,
+): Pick<RaftContext, 'snapshots'> {
+  if (!stateMachine.copy || !stateMachine.install) return {};
+  return { snapshots: { ...snapshot, store: snapshots, transfers: new SnapshotTransfers() } };
+}
+
+/** Returns the start options that come from the environment. The simulator supplies its own. */
+export function createStartOptions(config: Config) {
+  return {
+    settings: createRaftSettings(config),
+    keepBytes: config.snapshot.keepBytes,
+    seed: randomInt(1, 2 ** 32),
+    now: realClock.now(),
+  };
+}
+
+type StartOptions = Readonly<ReturnType<typeof createStartOptions>> & {
+  readonly id: NodeId;
+  /** The cluster's initial members, as recorded in the data directory. */
+  readonly initialMembers: readonly Member[];
+  /** True if no node has run from this data directory before. */
+  readonly isNew: boolean;
+};
+
+/** Creates the Raft state from which a node resumes. */
+export function createInitialState(
+  { id, initialMembers, isNew, settings, keepBytes, seed, now }: StartOptions,
+  { log, snapshot, stateMachine: { applied } }: RecoveredNode<RecoverableStateMachine>,
+): RaftState {
+  const { hard, base, last, terms, tail, store } = log;
+  return createState({
+    id,
+    configurations: restoreConfigurations(bootstrapConfiguration(initialMembers), snapshot, log),
+    wasMember: findMember(initialMembers, id) !== null,
+    settings,
+    seed,
+    hard,
+    log: { base, last, terms, tail },
+    snapshot,
+    retentionIndex: snapshot ? computeRetentionIndex(snapshot.index, store, keepBytes) : 0,
+    applied,
+    now,
+    // A restarted node may have acknowledged a heartbeat without persisting its term, so it must
+    // assume that it has just heard from a leader.
+    lastContactAt: isNew ? Number.NEGATIVE_INFINITY : now,
+  });
+}
+
+/**
+ * Returns the configurations of a recovered log, starting with the one in effect at its base.
+ *
+ * A compacted log starts from its snapshot's configuration, unless the log itself holds a
+ * configuration entry between its base and the snapshot index. In that case the configuration at
+ * the base is unknown. Nothing depends on that configuration, so the first one in the log is used
+ * instead.
+ */
+export function restoreConfigurations(
+  initial: Configuration,
+  snapshot: Snapshot | null,
+  { base, configurations }: Pick<RecoveredLog, 'base' | 'configurations'>,
+): readonly ConfigurationAt[] {
+  const [firstInLog] = configurations;
+  if (base.index === 0 || !snapshot) {
+    return [{ index: base.index, configuration: initial }, ...configurations];
+  }
+  if (firstInLog && firstInLog.index <= snapshot.index) {
+    return [{ ...firstInLog, index: base.index }, ...configurations];
+  }
+  const { index, configuration } = snapshotConfiguration(snapshot);
+  return [{ index: Math.min(index, base.index), configuration }, ...configurations];
+}
+
+/** The part of the configuration that the settings of the Raft core are derived from. */
+export type RaftConfig = {
+  readonly raft: Config['raft'];
+  readonly snapshot: Pick<Config['snapshot'], 'keepEntries'>;
+};
+
+/** Derives the timeouts and limits of the Raft core, for a real node and for a simulated one. */
+export function createRaftSettings({ raft, snapshot }: RaftConfig): RaftSettings {
+  return {
+    heartbeatMs: raft.heartbeat,
+    electionMsMin: raft.election[0],
+    electionMsMax: raft.election[1],
+    leaseMs: raft.election[0] / (1 + raft.clockDrift / 100),
+    diskStallMs: raft.diskStall,
+    inflightMessagesMax: raft.inflightMessages,
+    inflightBytesMax: raft.inflightBytes,
+    messageBytesMax: raft.messageBytes,
+    // The cache holds at least one message, so up-to-date followers are never served from disk.
+    windowBytesMax: Math.max(raft.windowBytes, raft.messageBytes),
+    uncommittedBytesMax: raft.uncommittedBytes,
+    keepEntries: snapshot.keepEntries,
+  };
+}

@@ -1,0 +1,65 @@
+import { totalmem } from 'node:os';
+import { type Config, MESSAGE_BYTES_MAX, VALUE_BYTES_MAX } from '../../../config/schema.ts';
+import type { KvLimits } from '../../kv/state-machine.ts';
+import { REQUEST_OVERHEAD_BYTES } from '../../protocol/client/request.ts';
+import type { NetworkLimits } from '../../transport/sockets.ts';
+import type { NodeLimits } from '../context.ts';
+
+/** The send queue limit per peer, in messages. It exceeds the leader's in-flight limit. */
+const PEER_QUEUE_MESSAGES_MAX = 1024;
+const PEER_REPLY_BYTES = 64 << 20;
+/**
+ * An oversized client frame up to this size gets an error reply. A client that sends a larger frame
+ * is disconnected.
+ */
+const CLIENT_FRAME_BYTES_MAX = 16 << 20;
+/** The space that a reply may need in addition to one value. */
+const REPLY_OVERHEAD_BYTES = 1 << 20;
+
+/**
+ * Derives a node's size limits from its configuration.
+ *
+ * The limits on peer messages are constants. What a peer sends depends on its own settings, which
+ * change one node at a time, and on the entries that are already in the log. A follower that
+ * rejected one entry could never accept any later entry.
+ */
+export function computeLimits({ client, raft }: Config): NodeLimits & NetworkLimits {
+  return {
+    ...client,
+    applyMs: raft.heartbeat / 3,
+    recordBytes: maxRecordBytes(VALUE_BYTES_MAX),
+    peerFrameBytes: 2 * MESSAGE_BYTES_MAX,
+    clientFrameBytes: Math.max(CLIENT_FRAME_BYTES_MAX, 2 * maxRecordBytes(client.valueBytes)),
+    peerMessages: PEER_QUEUE_MESSAGES_MAX,
+    // A healthy link carries entries, forwarded requests, and replies or snapshot chunks.
+    peerQueueBytes: raft.inflightBytes + client.pendingBytes + PEER_REPLY_BYTES,
+  };
+}
+
+/** Returns the maximum size of an entry or reply that holds a value of `valueBytes`. */
+function maxRecordBytes(valueBytes: number): number {
+  return valueBytes + REQUEST_OVERHEAD_BYTES + REPLY_OVERHEAD_BYTES;
+}
+
+/** Derives the limits of the built-in key-value database from the configuration. */
+export function computeDatabaseLimits({ client, db }: Config): KvLimits {
+  return {
+    valueBytes: client.valueBytes,
+    history: { revs: db.historyRevs, bytes: db.historyBytes },
+    sessions: client.sessions,
+    leases: client.leases,
+  };
+}
+
+/**
+ * Returns the size that `db.memtableBytes: 0` stands for. A node holds two memtables while it
+ * flushes one, and their indexes add a third to their size.
+ */
+export function defaultMemtableBytes(memoryBytes = availableMemoryBytes()): number {
+  return Math.min(256 << 20, Math.max(64 << 20, Math.floor(memoryBytes / 32)));
+}
+
+/** Without a container limit, `constrainedMemory` is 0, undefined or huge, depending on the version. */
+function availableMemoryBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+}

@@ -1,0 +1,53 @@
+import { dirname } from 'node:path';
+import type { Config } from '../../../config/schema.ts';
+import { openDatabase } from '../../kv/open.ts';
+import { Volume } from '../../storage/space/volume.ts';
+import type { StateMachine } from '../../storage/state-machine.ts';
+import { ConfigError } from '../../util/errors.ts';
+import type { Logger } from '../../util/logger.ts';
+import { computeDatabaseLimits, defaultMemtableBytes } from './limits.ts';
+
+/**
+ * Opens an application's custom state machine.
+ *
+ * @param path a directory reserved for the state machine. Its contents must be derivable from the
+ * log and snapshots, because the directory may be deleted.
+ * @param logLast the index of the last log entry. If the state machine has applied a later entry,
+ * the log has lost data and this function must throw.
+ */
+export type OpenStateMachine = (
+  path: string,
+  logLast: number,
+  logger: Logger,
+) => Promise<StateMachine>;
+
+/** Returns a function that opens the built-in key-value database with the configured limits. */
+export function createDatabaseOpener(config: Config): OpenStateMachine {
+  const limits = computeDatabaseLimits(config);
+  return async (directory, lastLogIndex, logger) => {
+    const space = {
+      volume: new Volume(dirname(directory)),
+      countsStoredBytes: config.db.quotaBytes > 0,
+      memtableBytes: config.db.memtableBytes || defaultMemtableBytes(),
+    };
+    const { machine, notes } = await openDatabase({ directory, lastLogIndex, limits, ...space });
+    for (const note of notes) logger.warn('database.note', { note });
+    return machine;
+  };
+}
+
+/**
+ * Imports a module and returns its `openStateMachine` export, which may also be named
+ * `openMachine`.
+ *
+ * @param url an absolute module URL, such as the result of `import.meta.resolve`.
+ * @throws {ConfigError} if the module exports no such function.
+ */
+export async function importStateMachine(url: string): Promise<OpenStateMachine> {
+  const exports = (await import(url)) as Readonly<Record<string, unknown>>;
+  const open = exports['openMachine'] ?? exports['openStateMachine'];
+  if (typeof open === 'function') return open as OpenStateMachine;
+  throw new ConfigError([
+    `the state machine module ${url} must export a function named openStateMachine or openMachine`,
+  ]);
+}

@@ -1,0 +1,96 @@
+import type { FastGetResult } from '../protocol/client/fast-reply.ts';
+import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
+import type { Index, NodeId } from '../raft/types.ts';
+import type { ManagedStorage } from './space/managed-storage.ts';
+
+/**
+ * The optional abilities of the key-value database and of machines from `defineMachine`. An
+ * application's own state machine needs none of them. `StateMachine` extends this interface only
+ * because these members were released as part of it.
+ */
+export interface StateMachineHooks {
+  /**
+   * State digests, which nodes compare to detect divergence. Omit this if the state machine
+   * computes none.
+   */
+  readonly digests?: DigestTracker | undefined;
+
+  /**
+   * Optional counts for metrics. They are read after every batch, so reading them must be cheap.
+   */
+  readonly sizes?: StateMachineSizes | undefined;
+
+  /**
+   * The fast path for simple puts and gets, which bypasses `check` and request decoding. Provide it
+   * only if the state machine accepts such requests with any key and value. Omit it if the state
+   * machine defines its own operations.
+   */
+  readonly keys?: FastPath | undefined;
+
+  /** Lets the node measure and reclaim the space of the built-in database. */
+  readonly managedStorage?: ManagedStorage | undefined;
+
+  /**
+   * Serves a read that could block the event loop for too long, instead of `read`. Entries are
+   * applied between its steps, and a snapshot may be installed.
+   *
+   * @returns null if `read` should serve the request.
+   */
+  readInSteps?(request: Request): ReadSteps | null;
+}
+
+/** The members that are not public. */
+export interface BuiltInHooks {
+  /**
+   * True for the key-value database. Every name in the table of operations then has its built-in
+   * meaning, whereas another state machine may use the names that are not reserved.
+   */
+  readonly isKeyValueDatabase?: boolean | undefined;
+  /** Connects a machine from `defineMachine` to the handshake and to `status`. */
+  readonly deployment?: Deployment | undefined;
+}
+
+export interface Deployment {
+  /** The hashes of the names of the commands, for the handshake. */
+  readonly commands: Uint8Array | undefined;
+  /** Why the last snapshot could not be encoded, or null. */
+  readonly snapshotProblem: string | null;
+  /** Why the last trial of `upgrade` failed, or null. */
+  readonly upgradeProblem: string | null;
+  /** Receives the machine version of a peer, and its commands if it reports them. */
+  onPeerCommands(peer: NodeId, version: number, commands: Uint8Array | undefined): void;
+  /** Returns whether a node that stops gracefully should take a snapshot first. */
+  needsSnapshot(): boolean;
+}
+
+/** A read that yields between its steps and returns its reply. It is closed if it times out. */
+export type ReadSteps = Generator<undefined, Reply | ErrorReply | undefined>;
+
+export interface FastPath {
+  /** The current revision. */
+  readonly rev: number;
+  /**
+   * Looks up a key and stores the result in `found`, which is valid until the next call to the
+   * state machine.
+   *
+   * @returns false if the key does not exist.
+   */
+  find(key: Uint8Array, found: FastGetResult): boolean;
+}
+
+export type StateMachineSizes = { readonly sessions: number; readonly leases: number };
+
+/** The checksum (`sum`) of the state after the entry at `index` was applied. */
+export type StateDigest = { readonly index: Index; readonly sum: number };
+
+/** The result of comparing the newest digest that two nodes have in common. */
+export type DigestComparison = { readonly index: Index; readonly isSame: boolean };
+
+export interface DigestTracker {
+  /** The most recent digests, oldest first. */
+  readonly recent: readonly StateDigest[];
+  /** The nodes whose state differed from this node's at the last comparison. */
+  readonly differing: readonly NodeId[];
+  /** Compares another node's digests with the local ones. Returns null if they share no index. */
+  compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null;
+}

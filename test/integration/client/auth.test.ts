@@ -1,0 +1,212 @@
+import { copyFileSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { Packr } from 'msgpackr';
+import { Router } from 'zeromq';
+import { encodeZ85 } from '../../../lib/auth/curve.ts';
+import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
+import { readKeyring } from '../../../lib/auth/keyring.ts';
+import { type ClientOptions, connect } from '../../../lib/client/client.ts';
+import { ConfigError } from '../../../lib/util/errors.ts';
+import { eventually } from '../../support/wait.ts';
+import { expectError } from './client-fixture.ts';
+import { FakeNode, FakeStore, fakeErrorReply } from './fake-node.ts';
+
+/** Holds the keys of two clusters and their clients. No node knows the key of `eve`. */
+const root = mkdtempSync(join(tmpdir(), 'raftmq-access-'));
+test.after.always(() => {
+  zapHandler.close();
+  rmSync(root, { recursive: true });
+});
+const file = (name: string): string => join(root, `${name}.key_secret`);
+const [ours, theirs] = ['ours', 'theirs'].map((name) => {
+  createClusterKeys(join(root, name), 'cluster');
+  return join(root, name);
+}) as [string, string];
+addClient(ours, 'alice', 'write', { publicFile: null, outputDirectory: root });
+addClient(theirs, 'bob', 'write', { publicFile: null, outputDirectory: root });
+const known = new Set(readKeyring(ours).clients.keys());
+addClient(ours, 'eve', 'write', { publicFile: null, outputDirectory: root });
+
+/** The ZAP handler (ZeroMQ RFC 27) that authenticates clients for the fake nodes. */
+const zapHandler = new Router({ linger: 0 });
+test.before(async () => {
+  await zapHandler.bind('inproc://zeromq.zap.01');
+  void (async () => {
+    for await (const [route, , version, id, , , , , key] of zapHandler) {
+      const status = known.has(encodeZ85(key ?? Buffer.alloc(0))) ? '200' : '400';
+      await zapHandler.send([route ?? '', '', version ?? '', id ?? '', status, '', '', '']);
+    }
+  })();
+});
+
+type Kind = 'keyed' | 'plain';
+
+async function open(t: ExecutionContext, kinds: readonly Kind[], keys = ours): Promise<FakeNode[]> {
+  const store = new FakeStore();
+  const nodes = kinds.map((kind, index) => ({ kind, node: new FakeNode(index + 1, store) }));
+  for (const { kind, node } of nodes) await node.open(kind === 'keyed' ? keyed(keys) : {});
+  t.teardown(() => {
+    for (const { node } of nodes) node.close();
+  });
+  return nodes.map(({ node }) => node);
+}
+
+function keyed(directory: string): Partial<Router> {
+  const curveSecretKey = readKeyring(directory).cluster.secretKey;
+  return { curveServer: true, curveSecretKey, zapDomain: 'clients', zapEnforceDomain: true };
+}
+
+function connectTo(
+  t: ExecutionContext,
+  nodes: readonly FakeNode[],
+  options: Partial<ClientOptions>,
+) {
+  const endpoints = nodes.map(({ endpoint }) => endpoint);
+  const client = connect({ endpoints, session: false, ...options });
+  t.teardown(() => client.close());
+  return client;
+}
+
+const packr = new Packr({ useRecords: false, int64AsType: 'number' });
+
+/** A long timeout, to show that an authentication error is reported well before the deadline. */
+const DEADLINE_MS = 30_000;
+
+const failsEarly = test.macro({
+  exec: async (t, kinds: readonly Kind[], options: Partial<ClientOptions>, cause: RegExp) => {
+    const nodes = await open(t, kinds);
+    const client = connectTo(t, nodes, { timeoutMs: DEADLINE_MS, session: true, ...options });
+    const startMs = performance.now();
+    const error = await expectError(t, client.get('a'));
+    const written = await expectError(t, client.put('a', 1));
+    t.is(written?.message.slice('put'.length), error?.message.slice('get'.length));
+    t.is(error?.code, 'UNAUTHORIZED');
+    t.is(error?.outcome, 'rejected');
+    t.regex(error?.message ?? '', cause);
+    t.true(performance.now() - startMs < DEADLINE_MS / 2);
+  },
+  title: (name = '') => `a request fails early with the cause when ${name}`,
+});
+
+test('the client has no key', failsEarly, ['keyed', 'keyed'], {}, /requires a key: .*--keys FILE/);
+test(
+  'the client key is unknown',
+  failsEarly,
+  ['keyed'],
+  { keys: file('eve') },
+  /does not recognize the key of eve in/,
+);
+test(
+  'the key belongs to another cluster',
+  failsEarly,
+  ['keyed'],
+  { keys: file('bob') },
+  /cluster key mismatch: /,
+);
+test(
+  'the cluster does not use keys',
+  failsEarly,
+  ['plain'],
+  { keys: file('alice') },
+  /does not use keys: .*--plain/,
+);
+test('an authentication error is reported even if another node is down', async (t) => {
+  const [node, gone] = (await open(t, ['keyed', 'keyed'])) as [FakeNode, FakeNode];
+  gone.close();
+  const client = connectTo(t, [node, gone], { timeoutMs: DEADLINE_MS });
+  t.is((await expectError(t, client.get('a')))?.code, 'UNAUTHORIZED');
+});
+
+const connects = test.macro({
+  exec: async (t, kinds: readonly Kind[], options: Partial<ClientOptions>) => {
+    const client = connectTo(t, await open(t, kinds), { timeoutMs: DEADLINE_MS, ...options });
+    await client.put('a', 1);
+    t.is((await client.get('a')).value, 1);
+  },
+  title: (name = '') => `a client connects ${name}`,
+});
+
+test('with a valid key', connects, ['keyed', 'keyed'], { keys: file('alice') });
+test(
+  'without a key to the one node that does not require one yet',
+  connects,
+  ['keyed', 'plain'],
+  {},
+);
+const migrating = { keys: file('alice'), plain: true };
+test('to plaintext nodes when plain is set', connects, ['plain'], migrating);
+test('with its key when plain is set', connects, ['keyed'], migrating);
+
+test('a client reconnects after a node enables keys, and after the cluster key is rotated', async (t) => {
+  const [node] = (await open(t, ['plain'])) as [FakeNode];
+  const client = connectTo(t, [node], { ...migrating, timeoutMs: DEADLINE_MS });
+  await client.put('a', 1);
+  node.close();
+  await node.open(keyed(ours));
+  t.is((await client.get('a')).value, 1);
+  node.close();
+  await node.open(keyed(theirs));
+  t.is((await expectError(t, client.get('a')))?.code, 'UNAUTHORIZED');
+  const next = join(root, 'next.key');
+  copyFileSync(join(theirs, 'cluster.key'), `${next}.new`);
+  renameSync(`${next}.new`, next);
+  t.teardown(() => rmSync(next));
+  t.like(await eventually(() => client.get('a')), { ok: true });
+});
+
+test('a client redials when the node rejects every request on a connection', async (t) => {
+  const store = new FakeStore();
+  const router = new Router({ linger: 0 });
+  await router.bind('tcp://127.0.0.1:*');
+  t.teardown(() => router.close());
+  const routes: string[] = [];
+  void (async () => {
+    for await (const [route = Buffer.alloc(0), ...frames] of router) {
+      const name = route.toString('hex');
+      if (!routes.includes(name)) routes.push(name);
+      const replies = frames.map((frame) => {
+        const request = packr.unpack(frame);
+        const isKnown = name !== routes[0];
+        const reply = isKnown ? store.execute(request, 1) : fakeErrorReply('UNAUTHORIZED');
+        return packr.pack({ id: request.id, ...reply });
+      });
+      await router.send([route, ...replies]);
+    }
+  })();
+  const endpoints = [router.lastEndpoint ?? ''];
+  const client = connect({ endpoints, session: false, timeoutMs: DEADLINE_MS });
+  t.teardown(() => client.close());
+  t.false((await client.get('a')).found);
+  t.is(routes.length, 2);
+});
+
+test('a proxy with no backends causes UNREACHABLE instead of an authentication error', async (t) => {
+  const server = createServer((socket) => socket.destroy());
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  t.teardown(() => server.close());
+  const { port } = server.address() as { port: number };
+  const endpoints = [`tcp://127.0.0.1:${port}`];
+  for (const keys of [file('alice'), undefined]) {
+    const client = connect({ endpoints, keys, timeoutMs: 500 });
+    t.is((await expectError(t, client.get('a')))?.code, 'UNREACHABLE');
+    await client.close();
+  }
+});
+
+test('connect rejects an unusable key file', (t) => {
+  const endpoints = ['tcp://127.0.0.1:7201'];
+  const problem = (options: Partial<ClientOptions>): string =>
+    t.throws(() => connect({ endpoints, ...options }), { instanceOf: ConfigError })?.message ?? '';
+  t.regex(
+    problem({ keys: join(root, 'nobody') }),
+    /cannot read .*nobody: no such file or directory/,
+  );
+  t.regex(
+    problem({ keys: join(ours, 'clients/alice.key') }),
+    /contains only a public key: .*key_secret/,
+  );
+  t.regex(problem({ plain: true }), /plain: requires keys/);
+});

@@ -1,0 +1,333 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
+import type { ExecutionContext } from 'ava';
+import test from 'ava';
+import { RecordingSummary } from '../../../lib/cli/format/replay-summary.ts';
+import { formatOutput, formatState } from '../../../lib/diagnostics/format.ts';
+import { decodeTurn, encodeTurn, STATE } from '../../../lib/diagnostics/recorder/codecs.ts';
+import { computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
+import {
+  RecordingError,
+  type RecordingSegment,
+  readRecording,
+  readSegment,
+} from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
+import { encodeBlock, FORMAT } from '../../../lib/diagnostics/recorder/segment.ts';
+import { decodeFields, encodeFields, FieldReader } from '../../../lib/protocol/codec.ts';
+import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import type { Input, Turn } from '../../../lib/raft/input.ts';
+import type { MembershipChange } from '../../../lib/raft/membership/change.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
+import type { Output } from '../../../lib/raft/output.ts';
+import { restoreState, type SavedState } from '../../../lib/raft/state/init.ts';
+import type { RaftState } from '../../../lib/raft/state/state.ts';
+import type { Millis, NodeId } from '../../../lib/raft/types.ts';
+import { runSeed } from '../../../lib/sim/run-seed.ts';
+import { InvariantViolation } from '../../../lib/util/errors.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { createNode, step, turn } from '../../unit/raft/builders.ts';
+import { createMember } from '../../unit/raft/membership-fixture.ts';
+import {
+  receivedWithConfigurationIndex,
+  snapshotReceived,
+} from '../../unit/raft/snapshot-fixture.ts';
+import { findLongest, type MemoryRecording, recordSeed, SMALL } from './tape.ts';
+
+const SEED = 6;
+const RECORDINGS = await recordSeed(SEED);
+/** The recording of one node process, which tests truncate, alter and corrupt. */
+const RECORDING = findLongest(RECORDINGS.filter(receivesMessages), 200);
+
+function receivesMessages({ segment }: MemoryRecording): boolean {
+  return segment.turns.some(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
+}
+
+/** Returns a list after a round trip through msgpack. */
+function roundTrip(value: unknown): unknown[] {
+  const unpacked = unpack(pack(value));
+  if (typeof unpacked === 'string') throw new Error(unpacked);
+  return unpacked.value as unknown[];
+}
+
+function packState(state: SavedState): Buffer {
+  return pack(encodeFields(STATE, state));
+}
+
+test('a decoded state and turn produce the same output and next state as the originals', async (t) => {
+  let turns = 0;
+  const roles = new Set<string>();
+  /** The encoded state of each node before its next turn. */
+  const packedStates = new Map<NodeId, Buffer>();
+  const onStart = (_: Millis, id: NodeId, state: RaftState) =>
+    void packedStates.set(id, packState(state));
+  const onTurn = (_: Millis, id: NodeId, original: Turn, output: Output): void => {
+    const before = unpack(packedStates.get(id) as Buffer) as { value: unknown[] };
+    const state = restoreState(
+      decodeFields(STATE, new FieldReader(before.value as unknown[], FORMAT)),
+    );
+    const decodedTurn = decodeTurn(roundTrip(encodeTurn(original)), FORMAT);
+    const replayed = step(state, decodedTurn);
+    packedStates.set(id, packState(output.state));
+    turns += 1;
+    roles.add(output.status.role);
+    const isSame =
+      computeDigest(replayed) === computeDigest(output) &&
+      replayed.wakeAt === output.wakeAt &&
+      formatOutput(replayed).join() === formatOutput(output).join() &&
+      packState(state).equals(packedStates.get(id) as Buffer);
+    if (!isSame) t.fail(`${formatState(output.state)} is not ${formatState(state)}`);
+  };
+  const { violation } = await runSeed(SEED, SMALL, [{ onStart, onTurn }]);
+  t.is(violation, null);
+  t.log(`${turns} turns`);
+  t.true(turns > 1000);
+  t.deepEqual([...roles].sort(), ['candidate', 'follower', 'leader', 'precandidate']);
+});
+
+test('every node process of a simulated cluster with faults replays to its end', (t) => {
+  for (const { segment } of RECORDINGS) {
+    let last = 0;
+    for (const { number, isVerified } of replay([segment])) {
+      last = number;
+      if (!isVerified) t.fail(`turn ${number} is not verified`);
+    }
+    t.is(last, segment.turns.length);
+  }
+  t.true(RECORDINGS.length > 3);
+});
+
+test('replay reports a turn whose time, inputs or digest were altered', (t) => {
+  const { segment } = RECORDING;
+  const { turns } = segment;
+  const turnIndex = turns.findIndex(({ turn }) =>
+    turn.inputs.some(({ kind }) => kind === 'Received'),
+  );
+  const altered = turns[turnIndex];
+  if (!altered) return t.fail('nothing was received');
+  const variants = [
+    { ...altered, turn: { ...altered.turn, now: altered.turn.now + 2 ** -20 } },
+    { ...altered, turn: { ...altered.turn, inputs: [] } },
+    { ...altered, digest: ((altered.digest ?? 0) ^ 1) >>> 0 },
+  ];
+  for (const variant of variants) {
+    const forged = { ...segment, turns: turns.with(turnIndex, variant) };
+    const error = t.throws(() => [...replay([forged])], { instanceOf: RecordingError });
+    t.regex(
+      error.message,
+      new RegExp(`^tape: turn ${turnIndex + 1} differs from what was recorded`),
+    );
+  }
+});
+
+test('replay reports the exception of a last turn that crashed the node', (t) => {
+  const { segment } = RECORDING;
+  const invalidInput = { kind: 'Unheard' } as unknown as Input;
+  const turns = [{ turn: { now: 0, inputs: [invalidInput] }, digest: null }];
+  const [replayed] = [...replay([{ ...segment, turns }])];
+  t.false(replayed?.isVerified);
+  t.true(
+    replayed && 'thrown' in replayed.result && replayed.result.thrown instanceof InvariantViolation,
+  );
+});
+
+test('replay reports a segment that starts from a different state than the previous one ended in', (t) => {
+  const { segment } = RECORDING;
+  const start = { ...segment.start, turnsBefore: segment.turns.length };
+  const { startState } = segment;
+  const next = {
+    ...segment,
+    name: 'next',
+    start,
+    startState: { ...startState, random: startState.random + 1 },
+  };
+  const error = t.throws(() => [...replay([segment, next])], { instanceOf: RecordingError });
+  t.regex(error.message, /^next: turn \d+ differs .* the state after it is n\d+ /);
+});
+
+test('a truncated recording replays its complete blocks and reports the torn bytes', (t) => {
+  const { bytes, segment } = RECORDING;
+  const turnCounts = [];
+  for (let length = bytes.length; length > bytes.length - 300; length -= 7) {
+    const cut = readSegment(bytes.subarray(0, length), 'cut');
+    turnCounts.push(cut.turns.length);
+    t.is([...replay([cut])].length, cut.turns.length);
+    if (cut.end.kind === 'torn') t.true(cut.end.bytes > 0);
+    else t.is(cut.end.kind, 'open');
+  }
+  t.true((turnCounts.at(-1) ?? 0) < segment.turns.length);
+});
+
+test('a flipped bit ends the recording before the affected block, or makes it unreadable', (t) => {
+  const { bytes, segment } = RECORDING;
+  for (let at = 0; at < bytes.length; at += 131) {
+    const corrupted = Buffer.from(bytes);
+    corrupted[at] = (corrupted[at] as number) ^ 0x10;
+    try {
+      const read = readSegment(corrupted, 'corrupted');
+      t.true(read.turns.length < segment.turns.length);
+      t.is([...replay([read])].length, read.turns.length);
+    } catch (error) {
+      if (!(error instanceof RecordingError)) return t.fail(`byte ${at}: ${error}`);
+    }
+  }
+});
+
+test('random bytes with valid checksums either replay or throw a RecordingError', (t) => {
+  const { bytes } = RECORDING;
+  let random = 1;
+  const randomInt = (below: number): number => {
+    random = (Math.imul(random, 0x5bd1e995) + 0x3c6ef372) >>> 0;
+    return Math.floor((random / 2 ** 32) * below);
+  };
+  const startLength = bytes.readUInt32LE(16);
+  const head = bytes.subarray(0, 16);
+  const start = bytes.subarray(25, 25 + startLength);
+  const rest = bytes.subarray(25 + startLength);
+  let rejected = 0;
+  for (let run = 0; run < 2000; run += 1) {
+    const body = Buffer.from(run % 2 === 0 ? start : rest.subarray(9, 9 + rest.readUInt32LE(0)));
+    for (let n = 1 + randomInt(3); n > 0; n -= 1) body[randomInt(body.length)] = randomInt(256);
+    const forged =
+      run % 2 === 0
+        ? Buffer.concat([head, encodeBlock('S', body), rest])
+        : Buffer.concat([head, encodeBlock('S', start), encodeBlock('T', body)]);
+    try {
+      for (const replayed of replay([readSegment(forged, 'forged')])) t.truthy(replayed.number);
+    } catch (error) {
+      rejected += 1;
+      if (!(error instanceof RecordingError))
+        return t.fail(`run ${run}: ${(error as Error).stack}`);
+    }
+  }
+  t.log(`${rejected} rejected`);
+  t.true(rejected > 500);
+});
+
+for (const [preposition, received] of [
+  ['with', receivedWithConfigurationIndex('9/1', 4, {})],
+  ['without', snapshotReceived('9/1')],
+] as const) {
+  test(`a recording preserves a snapshot ${preposition} a configuration index`, (t) => {
+    const { snapshot } = received;
+    const n2 = createNode(2, { term: 1 });
+    step(n2, turn(received));
+    const decodedState = decodeFields(
+      STATE,
+      new FieldReader(roundTrip(encodeFields(STATE, n2)) as unknown[], FORMAT),
+    );
+    t.deepEqual(decodedState.snapshot, snapshot);
+    t.is(decodedState.wasMember, true);
+    t.deepEqual(restoreState(decodedState).status, n2.status);
+
+    const chunk = Buffer.alloc(0);
+    const message = { kind: 'InstallSnapshot', term: 1, snapshot, offset: 9, chunk } as const;
+    const inputs: readonly Input[] = [
+      received,
+      { kind: 'SnapshotCreated', snapshot },
+      { kind: 'Received', from: 1, message },
+    ];
+    const decoded = decodeTurn(roundTrip(encodeTurn({ now: 5, inputs })), FORMAT);
+    t.deepEqual(decoded, { now: 5, inputs: [...inputs] });
+  });
+}
+
+const VERSIONED_MEMBER = { ...createMember(2), version: 2 };
+
+test('a recording preserves the supported version of a member in a membership change', (t) => {
+  const changes: readonly MembershipChange[] = [
+    { kind: 'update', member: VERSIONED_MEMBER },
+    { kind: 'add', member: { ...createMember(4), version: 3 }, as: 'learner' },
+    { kind: 'remove', id: 3 },
+  ];
+  const turn = {
+    now: 1,
+    inputs: [{ kind: 'ReconfigureRequested', requestId: 7, changes }],
+  } as const;
+  t.deepEqual(decodeTurn(roundTrip(encodeTurn(turn)), FORMAT), turn);
+});
+
+test('a recording preserves the enabled cluster version and the index of each configuration', (t) => {
+  const configurations = [
+    { index: 0, configuration: bootstrapConfiguration([createMember(1), VERSIONED_MEMBER]) },
+    {
+      index: 7,
+      configuration: bootstrapConfiguration(
+        [{ ...createMember(1), version: 2 }, VERSIONED_MEMBER],
+        2,
+      ),
+    },
+  ];
+  const fields = encodeFields(STATE, { ...RECORDING.segment.startState, configurations });
+  const decodedState = decodeFields(STATE, new FieldReader(fields, FORMAT));
+  t.deepEqual(decodedState.configurations, configurations);
+});
+
+/** Returns the last segment of a recording that an older version wrote. */
+function olderSegment(t: ExecutionContext, name: string): RecordingSegment | undefined {
+  const file = `test/fixtures/${name}`;
+  if (name.endsWith('.flight.gz')) return readSegment(gunzipSync(readFileSync(file)), name);
+  const directory = temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', file, '-C', directory]);
+  return [...readRecording(join(directory, 'flight'))].at(-1);
+}
+
+for (const [name, format, committed] of [
+  ['version-1.tar.gz', 3, 29],
+  ['version-2.tar.gz', 3, 33],
+  ['recording-4.flight.gz', 4, 6757],
+] as const) {
+  test(`a format ${format} recording replays to its end without being verified: ${name}`, (t) => {
+    const segment = olderSegment(t, name);
+    if (!segment) return t.fail('it is empty');
+    t.deepEqual([segment.format, segment.isOlder, segment.end.kind], [format, true, 'closed']);
+    let [turns, commit] = [0, 0];
+    const roles = new Set<string>();
+    for (const { isVerified, result, state } of replay([segment])) {
+      turns += 1;
+      commit = state.commit;
+      roles.add(state.role.name);
+      t.false(isVerified);
+      t.true('outcome' in result);
+    }
+    t.is(turns, segment.turns.length);
+    t.is([...roles].at(-1), 'leader');
+    t.is(commit, committed, 'the commit index matches the original run');
+  });
+}
+
+test('a format 8 recording is shown to its end, although this release refuses its lease read', (t) => {
+  const segment = olderSegment(t, 'recording-8.flight.gz') as RecordingSegment;
+  const summary = new RecordingSummary();
+  summary.addSegment(segment);
+  for (const replayed of replay([segment])) {
+    summary.addTurn(replayed);
+    t.true('outcome' in replayed.result && replayed.isOlder && !replayed.isVerified);
+  }
+  t.is(segment.format, 8);
+  t.like(summary.runs, [{ older: true, turns: segment.turns.length, alarms: [] }]);
+});
+
+test('the state of a leader in format 5 is decoded although fields were added later', (t) => {
+  const segment = olderSegment(t, 'recording-5.flight.gz');
+  const { format, startState, turns } = segment ?? {};
+  t.deepEqual(
+    [format, startState?.commit, startState?.log.last, turns?.length],
+    [5, 31, FORMAT_5_LAST_ENTRY, 60],
+  );
+  t.is(startState?.role.name === 'leader' && startState.role.progress.get(2)?.inflightBytes, 370);
+});
+
+const FORMAT_5_LAST_ENTRY = { index: 34, term: 2 };
+
+test('a format 6 recording replays to its end', (t) => {
+  const segment = olderSegment(t, 'recording-6.flight.gz');
+  if (!segment) return t.fail('it is empty');
+  t.deepEqual([segment.format, segment.end.kind, segment.turns.length], [6, 'closed', 104]);
+  const states = Array.from(replay([segment]), ({ state }) => `${state.role.name} ${state.commit}`);
+  t.true(states.some((item) => item.startsWith('leader')));
+  t.is(states.at(-1), 'follower 70');
+});

@@ -1,0 +1,149 @@
+# promtool test rules test/integration/monitoring/alerts.test.yaml
+rule_files: [../../../monitoring/alerts.yaml]
+evaluation_interval: 1m
+
+tests:
+  # Each job has one fault and is named after the only alert that must fire. The job DiskFull also fires DiskFilling.
+  - interval: 1m
+    input_series:
+      - { series: 'raftmq_voters{job="NoLeader"}', values: '3x60' }
+      - { series: 'raftmq_is_leader{job="NoLeader"}', values: '0x60' }
+      # All nodes of this cluster have stopped responding.
+      - { series: 'raftmq_voters{job="NoLeader2"}', values: '3x9 stale' }
+      - { series: 'raftmq_is_leader{job="NoLeader2"}', values: '1x9 stale' }
+
+      - { series: 'raftmq_requests_refused_total{job="RequestsFail", code="BUSY"}', values: '0+2x60' }
+      - { series: 'raftmq_requests_refused_total{job="RequestsFail", code="BAD_REQUEST"}', values: '0+50x60' }
+      - { series: 'raftmq_requests_total{job="RequestsFail", op="put", result="ok"}', values: '0+100x60' }
+
+      - { series: 'raftmq_leader_changes_total{job="LeaderChanges"}', values: '0+1x60' }
+      - { series: 'raftmq_members{job="LeaderChanges"}', values: '3x60' }
+
+      - { series: 'up{job="NodeDown", instance="a"}', values: '1x9 0x50' }
+      - { series: 'raftmq_node_info{job="NodeDown", instance="a"}', values: '1x9 stale' }
+      - { series: 'up{job="something else"}', values: '0x60' }
+
+      - { series: 'process_start_time_seconds{job="NodeRestarts", instance="a"}', values: '0+60x60' }
+      - { series: 'raftmq_ready{job="NodeRestarts", instance="a"}', values: '0x60' }
+
+      - { series: 'raftmq_failures_tolerated{job="MajorityAtRisk", instance="a"}', values: '0x30 stale' }
+      - { series: 'raftmq_failures_tolerated{job="MajorityAtRisk", instance="b"}', values: '_x30 0x30' }
+      - { series: 'raftmq_voters{job="MajorityAtRisk"}', values: '3x60' }
+      - { series: 'raftmq_is_leader{job="MajorityAtRisk"}', values: '1x60' }
+
+      - { series: 'raftmq_ready_check{job="NodeCutOff", instance="a", check="leader"}', values: '0x60' }
+      - { series: 'raftmq_is_leader{job="NodeCutOff", instance="b"}', values: '1x60' }
+
+      - { series: 'raftmq_link_up{job="LinkDown", instance="a", peer="2"}', values: '0x60' }
+      - { series: 'raftmq_node_info{job="LinkDown", instance="b", node="2"}', values: '1x60' }
+
+      - { series: 'raftmq_ready_check{job="NodeBehind", check="database"}', values: '0x60' }
+      - { series: 'raftmq_snapshot_attempts{job="SnapshotsRepeated"}', values: '3x60' }
+      - { series: 'raftmq_conflicting_nodes{job="SplitCluster", reason="cluster"}', values: '1x60' }
+      - { series: 'raftmq_conflicting_nodes{job="SplitCluster", reason="data"}', values: '0x60' }
+      - { series: 'raftmq_conflicting_nodes{job="NodeRejected", reason="machine"}', values: '1x60' }
+      - { series: 'raftmq_databases_differing{job="DatabasesDiffer"}', values: '1x60' }
+      - { series: 'raftmq_snapshots_total{job="SnapshotsFail", event="failed"}', values: '0x30 1x30' }
+      - { series: 'raftmq_ready_check{job="DiskStalled", check="disk"}', values: '0x60' }
+
+      - { series: 'raftmq_disk_free_bytes{job="DiskFilling"}', values: '10x60' }
+      - { series: 'raftmq_disk_size_bytes{job="DiskFilling"}', values: '100x60' }
+
+      - { series: 'raftmq_disk_free_bytes{job="DiskFull"}', values: '3x60' }
+      - { series: 'raftmq_disk_size_bytes{job="DiskFull"}', values: '100x60' }
+
+      - { series: 'raftmq_no_space{job="NoSpace", limit="disk"}', values: '1x60' }
+
+      - { series: 'raftmq_database_stored_bytes{job="SpaceLow"}', values: '95x60' }
+      - { series: 'raftmq_database_quota_bytes{job="SpaceLow"}', values: '100x60' }
+
+      - { series: 'raftmq_log_sync_duration_seconds_bucket{job="SlowSyncs", le="0.25"}', values: '0+90x60' }
+      - { series: 'raftmq_log_sync_duration_seconds_bucket{job="SlowSyncs", le="1"}', values: '0+100x60' }
+      - { series: 'raftmq_log_sync_duration_seconds_bucket{job="SlowSyncs", le="+Inf"}', values: '0+100x60' }
+
+      - { series: 'raftmq_event_loop_delay_seconds_bucket{job="LoopStalls", le="0.1"}', values: '0+580x60' }
+      - { series: 'raftmq_event_loop_delay_seconds_bucket{job="LoopStalls", le="1"}', values: '0+600x60' }
+      - { series: 'raftmq_event_loop_delay_seconds_bucket{job="LoopStalls", le="+Inf"}', values: '0+600x60' }
+
+      - { series: 'raftmq_event_loop_active_seconds_total{job="LoopBusy"}', values: '0+58x60' }
+
+      - { series: 'process_open_fds{job="FilesShort", instance="a"}', values: '90x60' }
+      - { series: 'process_max_fds{job="FilesShort", instance="a"}', values: '100x60' }
+      - { series: 'raftmq_node_info{job="FilesShort", instance="a"}', values: '1x60' }
+
+      - { series: 'raftmq_handshakes_refused_total{job="NodesRefused", port="peer"}', values: '0+1x60' }
+      - { series: 'raftmq_handshakes_refused_total{job="NodesRefused", port="client"}', values: '0+9x60' }
+      - { series: 'raftmq_cluster_version_spoken{job="UpgradeUnfinished", instance="a"}', values: '3x60' }
+      - { series: 'raftmq_cluster_version{job="UpgradeUnfinished"}', values: '2x60' }
+      - { series: 'raftmq_log_messages_total{job="ErrorsLogged", level="error"}', values: '0x50 1x10' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - { labels: '{alertname="RaftmqNoLeader", job="NoLeader"}', value: 1 }
+          - { labels: '{alertname="RaftmqNoLeader", job="NoLeader2"}', value: 1 }
+          - { labels: '{alertname="RaftmqRequestsFail", job="RequestsFail"}', value: 1 }
+          - { labels: '{alertname="RaftmqLeaderChanges", job="LeaderChanges"}', value: 1 }
+          - { labels: '{alertname="RaftmqNodeDown", job="NodeDown"}', value: 1 }
+          - { labels: '{alertname="RaftmqNodeRestarts", job="NodeRestarts"}', value: 1 }
+          - { labels: '{alertname="RaftmqMajorityAtRisk", job="MajorityAtRisk"}', value: 1 }
+          - { labels: '{alertname="RaftmqNodeCutOff", job="NodeCutOff"}', value: 1 }
+          - { labels: '{alertname="RaftmqLinkDown", job="LinkDown"}', value: 1 }
+          - { labels: '{alertname="RaftmqNodeBehind", job="NodeBehind"}', value: 1 }
+          - { labels: '{alertname="RaftmqSnapshotsRepeated", job="SnapshotsRepeated"}', value: 1 }
+          - { labels: '{alertname="RaftmqSplitCluster", job="SplitCluster"}', value: 1 }
+          - { labels: '{alertname="RaftmqNodeRejected", job="NodeRejected"}', value: 1 }
+          - { labels: '{alertname="RaftmqDatabasesDiffer", job="DatabasesDiffer"}', value: 1 }
+          - { labels: '{alertname="RaftmqSnapshotsFail", job="SnapshotsFail"}', value: 1 }
+          - { labels: '{alertname="RaftmqDiskStalled", job="DiskStalled"}', value: 1 }
+          - { labels: '{alertname="RaftmqDiskFilling", job="DiskFilling"}', value: 1 }
+          - { labels: '{alertname="RaftmqDiskFull", job="DiskFull"}', value: 1 }
+          - { labels: '{alertname="RaftmqDiskFilling", job="DiskFull"}', value: 1 }
+          - { labels: '{alertname="RaftmqNoSpace", job="NoSpace"}', value: 1 }
+          - { labels: '{alertname="RaftmqSpaceLow", job="SpaceLow"}', value: 1 }
+          - { labels: '{alertname="RaftmqSlowSyncs", job="SlowSyncs"}', value: 1 }
+          - { labels: '{alertname="RaftmqLoopStalls", job="LoopStalls"}', value: 1 }
+          - { labels: '{alertname="RaftmqLoopBusy", job="LoopBusy"}', value: 1 }
+          - { labels: '{alertname="RaftmqFilesShort", job="FilesShort"}', value: 1 }
+          - { labels: '{alertname="RaftmqNodesRefused", job="NodesRefused"}', value: 1 }
+          - { labels: '{alertname="RaftmqErrorsLogged", job="ErrorsLogged"}', value: 1 }
+      # The upgrade alert stays pending for a day.
+      - expr: count by (alertname, job) (ALERTS{alertstate="pending"})
+        eval_time: 1h
+        exp_samples:
+          - { labels: '{alertname="RaftmqUpgradeUnfinished", job="UpgradeUnfinished"}', value: 1 }
+
+  # No alert fires when three nodes are each stopped for two minutes in turn while they are the leader.
+  # No alert fires for a single-node cluster either, although it tolerates no failure.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="r", instance="a"}', values: '1x9 0 0 1x50' }
+      - { series: 'up{job="r", instance="b"}', values: '1x13 0 0 1x46' }
+      - { series: 'up{job="r", instance="c"}', values: '1x17 0 0 1x42' }
+      - { series: 'raftmq_node_info{job="r", instance="a", node="1"}', values: '1x9 stale _ 1x50' }
+      - { series: 'raftmq_node_info{job="r", instance="b", node="2"}', values: '1x13 stale _ 1x46' }
+      - { series: 'raftmq_node_info{job="r", instance="c", node="3"}', values: '1x17 stale _ 1x42' }
+      - { series: 'raftmq_voters{job="r", instance="a"}', values: '3x9 stale _ 3x50' }
+      - { series: 'raftmq_voters{job="r", instance="b"}', values: '3x13 stale _ 3x46' }
+      - { series: 'raftmq_members{job="r", instance="b"}', values: '3x13 stale _ 3x46' }
+      - { series: 'raftmq_is_leader{job="r", instance="a"}', values: '1x9 stale _ 0x50' }
+      - { series: 'raftmq_is_leader{job="r", instance="b"}', values: '0x10 1x2 stale _ 0x46' }
+      - { series: 'raftmq_is_leader{job="r", instance="c"}', values: '0x14 1x2 stale _ 0x42' }
+      - { series: 'raftmq_is_leader{job="r", instance="d"}', values: '0x18 1x42' }
+      - { series: 'raftmq_failures_tolerated{job="r", instance="b"}', values: '_x10 0 1 1 stale' }
+      - { series: 'raftmq_failures_tolerated{job="r", instance="c"}', values: '_x14 0 1 1 stale' }
+      - { series: 'raftmq_leader_changes_total{job="r", instance="a"}', values: '1x9 stale _ 1 1 2 2 2 2 3x46' }
+      - { series: 'raftmq_ready_check{job="r", instance="a", check="leader"}', values: '1x9 stale _ 0 1x50' }
+      - { series: 'raftmq_ready_check{job="r", instance="a", check="database"}', values: '1x9 stale _ 0 0 0 1x50' }
+      - { series: 'raftmq_link_up{job="r", instance="b", peer="1"}', values: '1x9 0 0 1x50' }
+      - { series: 'process_start_time_seconds{job="r", instance="a"}', values: '1x9 stale _ 700x50' }
+      - { series: 'raftmq_log_messages_total{job="r", instance="a", level="error"}', values: '0x9 stale _ 0x50' }
+      - { series: 'raftmq_requests_total{job="r", op="put", result="ok"}', values: '0+600x60' }
+      - { series: 'raftmq_requests_refused_total{job="r", code="LEADERSHIP_LOST"}', values: '0x9 20x4 40x4 60x43' }
+      - { series: 'raftmq_cluster_version_spoken{job="r", instance="a"}', values: '2x9 stale _ 3x50' }
+      - { series: 'raftmq_cluster_version{job="r", instance="b"}', values: '2x20 3x40' }
+      - { series: 'raftmq_failures_tolerated{job="one"}', values: '0x60' }
+      - { series: 'raftmq_voters{job="one"}', values: '1x60' }
+      - { series: 'raftmq_is_leader{job="one"}', values: '1x60' }
+    promql_expr_test:
+      - { expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: [] }

@@ -1,0 +1,13 @@
+import test from 'ava';
+import { runSeed } from '../../../lib/sim/run-seed.ts';
+
+/** A sample of cheap seeds. campaign.slow.ts runs enough of them to cover most kinds of fault. */
+const SEEDS = [5032, 5033, 5034, 5037];
+
+for (const seed of SEEDS) {
+  test.serial(`seed ${seed} runs without a violation`, async (t) => {
+    const { violation, tally } = await runSeed(seed, { troubleMs: 700 });
+    t.is(violation, null);
+    t.true(tally.elections > 0);
+  });
+}

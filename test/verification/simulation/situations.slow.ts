@@ -135,6 +135,7 @@ const SITUATIONS: readonly Situation[] = [
       snapshots: { everyEntries: 60 },
     },
     reaches: ['flushOverlapped', 'snapshotOverlapped'],
+    seeds: [2],
   },
   {
     title: 'the writes of a session take effect once although they are committed out of order',

@@ -18,6 +18,9 @@ import {
   resolveClientOptions,
   type WatchOptions,
 } from './options.ts';
+import { listQueues, Queue, type QueueReadOptions } from './queues/queue.ts';
+import { Queues } from './queues/queues.ts';
+import type { QueueInfo } from './queues/types.ts';
 import { SYSTEM_CLOCK } from './recipes/clock.ts';
 import { Contenders } from './recipes/contenders.ts';
 import { Election } from './recipes/election.ts';
@@ -41,6 +44,8 @@ import type { Watch, WatchObserver } from './watch/watch.ts';
 export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './calls/remote-machine.ts';
 export type * from './deprecated.ts';
 export type * from './operations.ts';
+export type * from './queues/types.ts';
+export type { Worker } from './queues/worker.ts';
 export type { Election, ElectionLeader } from './recipes/election.ts';
 export type { LockState } from './recipes/lock.ts';
 export type {
@@ -54,6 +59,7 @@ export type {
   KeepAliveLease,
   Lock,
   Mirror,
+  Queue,
   RawRequestOptions,
   Ready,
   RegisterOptions,
@@ -94,20 +100,22 @@ export function connect(options: ClientOptions): Client {
  * The client keeps the process alive until it is closed.
  */
 export class Client {
-  readonly #transport: Coordinator;
+  readonly #coordinator: Coordinator;
   readonly #calls: Calls;
   readonly #contenders: Contenders;
   readonly #leases: HeldLeases;
+  readonly #queues: Queues;
   /** Set by the first call to `close`. Resolves when the sockets have closed. */
   #closed: Promise<void> | null = null;
 
   constructor(options: ClientOptions) {
     const settings = resolveClientOptions(options);
-    this.#transport = new Coordinator(settings);
-    this.#calls = new Calls(this.#transport);
-    const context = { client: new UpkeepClient(this.#transport), clock: SYSTEM_CLOCK };
+    this.#coordinator = new Coordinator(settings);
+    this.#calls = new Calls(this.#coordinator);
+    const context = { client: new UpkeepClient(this.#coordinator), clock: SYSTEM_CLOCK };
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
+    this.#queues = new Queues(this.#calls, context, settings);
   }
 
   /**
@@ -116,7 +124,7 @@ export class Client {
    * if (client.state === 'unavailable') console.log('mirrors and watches may be out of date');
    */
   get state(): ClientState {
-    return this.#transport.states.state;
+    return this.#coordinator.states.state;
   }
 
   /**
@@ -127,7 +135,7 @@ export class Client {
    * }
    */
   states(): ItemStream<ClientState> {
-    return this.#transport.states.openStream();
+    return this.#coordinator.states.openStream();
   }
 
   /**
@@ -426,6 +434,27 @@ export class Client {
   }
 
   /**
+   * Returns a handle for the durable work queue `name`. The first publish creates the queue.
+   * @example
+   * const emails = client.queue('emails');
+   * await emails.publish({ to: 'ada@example.com' });
+   * const worker = emails.work(({ value }) => console.log(value), { concurrency: 8 });
+   * await worker.close();
+   */
+  queue<Value = unknown>(name: string): Queue<Value> {
+    return new Queue<Value>(this.#queues, name);
+  }
+
+  /**
+   * Lists the work queues by name, with their counts.
+   * @example
+   * for (const { name, ready, dead } of await client.queues()) console.log(name, ready, dead);
+   */
+  queues(options: QueueReadOptions = NO_OPTIONS): Promise<QueueInfo[]> {
+    return listQueues(this.#queues, options);
+  }
+
+  /**
    * Returns a local `Map` of the keys under `prefix` that is kept up to date. Resolves once all
    * current keys are loaded. `signal` limits only that wait.
    * @example
@@ -473,7 +502,7 @@ export class Client {
   ): Watch<WatchItem<Value>>;
   watch<Value = unknown>(options?: WatchOptions): Watch<Op.Change<Value>>;
   watch(options: WatchOptions = {}): Watch<Op.Change> | Watch<AnyItem> {
-    return this.#transport.watches.open(options);
+    return this.#coordinator.watches.open(options);
   }
 
   /**
@@ -489,7 +518,7 @@ export class Client {
    * }
    */
   events(topics: string | readonly string[] = [], options: EventsOptions = {}): EventStream {
-    return this.#transport.openEvents(topics, options);
+    return this.#coordinator.openEvents(topics, options);
   }
 
   /**
@@ -600,7 +629,7 @@ export class Client {
    */
   machine<Definition = unknown>(name: string): RemoteOf<Definition> {
     return createRemote<Definition>(name, (op, args, options) =>
-      this.#transport.submit(op, args, options),
+      this.#coordinator.submit(op, args, options),
     );
   }
 
@@ -620,26 +649,30 @@ export class Client {
   }
 
   /**
-   * Releases the client's locks, leaderships, leases and registrations, closes all sockets and rejects
-   * pending requests. With `waitMs`, it first waits up to that long for their replies.
+   * Releases the client's locks, leaderships, leases, registrations and jobs, closes all sockets and
+   * rejects pending requests. With `waitMs`, it first waits up to that long for their replies.
    * @example
    * client.put('last/words', 'goodbye');
    * await client.close({ waitMs: 1000 });
    */
   async close(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
     const waitMs = checkCloseOptions(options);
-    if (waitMs > 0) await this.#transport.drain(waitMs);
+    if (waitMs > 0) await this.#coordinator.drain(waitMs, () => this.#queues.isPublishing);
     this.#closed ??= this.#close();
     await this.#closed;
   }
 
   async #close(): Promise<void> {
-    this.#transport.states.close();
-    const released = Promise.all([this.#contenders.close(), this.#leases.close()]);
+    this.#coordinator.states.close();
+    const released = Promise.all([
+      this.#contenders.close(),
+      this.#leases.close(),
+      this.#queues.close(),
+    ]);
     // Wait only if there is something to release. Otherwise close synchronously, so that the client
     // rejects further requests immediately.
-    if (this.#contenders.isBusy || this.#leases.isBusy) await released;
-    await this.#transport.close();
+    if (this.#contenders.isBusy || this.#leases.isBusy || this.#queues.hasConsumers) await released;
+    await this.#coordinator.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -201,7 +201,20 @@ export type TxnOp =
       readonly op: 'range';
       readonly prefix?: string | undefined;
       readonly countOnly?: boolean | undefined;
-    } & Omit<PrefixOptions, keyof ReadOptions>);
+    } & Omit<PrefixOptions, keyof ReadOptions>)
+  | {
+      readonly op: 'queue.publish';
+      readonly queue: string;
+      readonly values: readonly unknown[];
+      readonly delayMs?: number | undefined;
+      readonly once?: string | undefined;
+    }
+  | {
+      readonly op: 'queue.ack';
+      readonly queue: string;
+      readonly claim: number;
+      readonly ids: readonly number[];
+    };
 
 export type Condition = { readonly key: string; readonly expect: Expect };
 

@@ -62,10 +62,11 @@ export function applyEntries(
 }
 
 function recordDigest(database: KvDatabase, index: Index): void {
-  const { clusterId, digests, state, now, sessions } = database;
+  const { clusterId, digests, state, now, sessions, queues } = database;
   if (clusterId === 0) return;
   const counters = [state.rev, now, sessions.count, state.leases.count];
-  digests.record(index, state.isVersion4 ? [...counters, state.keyDeadlines.count] : counters);
+  if (state.isVersion4) counters.push(state.keyDeadlines.count, ...queues.digestCounters);
+  digests.record(index, counters);
 }
 
 function applyEntry(database: KvDatabase, entry: Entry): Applied {

@@ -6,16 +6,19 @@ import { asBuffer } from '../protocol/msgpack/walk.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime } from '../storage/state-machine.ts';
 import type { Digests } from './digests.ts';
+import { advanceQueues, onLeaseEnded } from './queues/cleanup.ts';
+import type { QueueStore } from './queues/store.ts';
 import type { KvState } from './state.ts';
 import type { ExpiryIndex } from './tables/expiry-index.ts';
 import { LEASE_KEYS_MAX } from './tables/leases.ts';
 import type { KvSession, SessionTable } from './tables/sessions.ts';
 
-/** The replicated state that log entries are applied to: keys, sessions, leases and log time. */
+/** The replicated state that log entries are applied to: keys, sessions, leases, queues and log time. */
 export type KvDatabase = LogTime & {
   readonly deadlines: ExpiryIndex;
   readonly sessions: SessionTable;
   readonly state: KvState;
+  readonly queues: QueueStore;
   /** Log time in ms. */
   now: number;
   /** The number of clock entries applied since the database was opened. */
@@ -48,17 +51,19 @@ export function remainingMs({ now, lagMs }: KvDatabase, expiresAt: number): numb
 }
 
 const TTL_NAME = Buffer.from('ttl');
+const PUBLISH_NAME = Buffer.from('queue.publish');
 
 /** Returns whether a write starts or renews a TTL, so that log time must be current before it. */
 export function isTimed(request: Request): boolean {
   const { op, session, args, frame } = request;
   if (session !== null || findOperation(op, true)?.renewsTtl || args.has('ttl')) return true;
   // Searching the bytes first spares most transactions a second parse.
-  if (op !== 'txn' || !asBuffer(frame).includes(TTL_NAME)) return false;
+  const bytes = asBuffer(frame);
+  if (op !== 'txn' || !(bytes.includes(TTL_NAME) || bytes.includes(PUBLISH_NAME))) return false;
   const command = parseCommand(request);
   if ('ok' in command || command.op !== 'txn') return false;
   const steps = [...(command.then ?? []), ...(command.else ?? [])];
-  return steps.some((step) => 'ttl' in step && step.ttl !== null);
+  return steps.some((step) => step.op === 'queue.publish' || ('ttl' in step && step.ttl !== null));
 }
 
 /** Returns whether a read reports `remaining` and may wait for the leader. */
@@ -69,8 +74,11 @@ export function readsClock({ op, args }: Request): boolean {
 }
 
 /** Returns the earliest log time at which something may expire, or null if nothing can. */
-export function nextExpiry(deadlines: ExpiryIndex, { keyDeadlines }: KvState): number | null {
-  const [first, second] = [deadlines.next, keyDeadlines.next];
+export function nextExpiry({ deadlines, state, queues, now }: KvDatabase): number | null {
+  return earlier(earlier(deadlines.next, state.keyDeadlines.next), queues.nextDeadline(now));
+}
+
+function earlier(first: number | null, second: number | null): number | null {
   return first === null || second === null ? (first ?? second) : Math.min(first, second);
 }
 
@@ -95,12 +103,13 @@ export function advanceLogTime(database: KvDatabase, ms: number): void {
   const { now, deadlines, sessions, state } = database;
   let budget = MAX_EXPIRED_PER_ENTRY;
   for (const { kind, id } of deadlines.due(now, MAX_EXPIRED_PER_ENTRY)) {
-    if (budget <= 0) return;
+    if (budget <= 0) break;
     budget -= 1;
     if (kind === 'session') expireSession(sessions, id, now);
-    else budget -= expireLease(state, id, now);
+    else budget -= expireLease(database, id);
   }
   if (budget > 0) state.expireKeys(now, budget);
+  advanceQueues(database);
 }
 
 function expireSession(sessions: SessionTable, id: number, now: number): void {
@@ -111,7 +120,7 @@ function expireSession(sessions: SessionTable, id: number, now: number): void {
 }
 
 /** Expires a lease unless it was renewed, and returns the number of deleted keys. */
-function expireLease(state: KvState, id: number, now: number): number {
+function expireLease({ state, queues, now }: KvDatabase, id: number): number {
   const lease = state.leases.find(id);
   if (!lease) return 0;
   if (lease.expiresAt > now) {
@@ -119,5 +128,6 @@ function expireLease(state: KvState, id: number, now: number): number {
     return 0;
   }
   state.revokeLease(lease);
+  onLeaseEnded(queues, id, 'expired');
   return lease.keys;
 }

@@ -2,6 +2,7 @@ import { type Command, parseCommand } from '../protocol/client/command.ts';
 import { findOperation, type TxnStep } from '../protocol/client/operations.ts';
 import type { Request } from '../protocol/client/request.ts';
 import { asBuffer } from '../protocol/msgpack/walk.ts';
+import { countBytes } from './queues/publish.ts';
 import type { SessionTable } from './tables/sessions.ts';
 
 /**
@@ -14,6 +15,12 @@ const NEVER_GROWING: ReadonlySet<string> = new Set([
   'delete.range',
   'lease.keep',
   'lease.revoke',
+  'queue.take',
+  'queue.ack',
+  'queue.release',
+  'queue.retry',
+  'queue.purge',
+  'queue.delete',
   'session.open',
   'session.keep',
   'session.close',
@@ -40,15 +47,18 @@ function listBranches(request: Request): readonly (readonly (Command | TxnStep)[
 }
 
 /**
- * Returns the most that a write would add to the total size of the keys and values. It ignores
- * conditions, and the keys that a range delete would remove.
+ * Returns the most that a write would add to the total size of the keys, values and jobs. It
+ * ignores conditions, and what a range delete or an acknowledgement would remove.
  *
  * @param sizeOf Returns the current size of a key and its value, or 0 if the key does not exist.
  */
 export function estimateGrowth(request: Request, sizeOf: (key: Uint8Array) => number): number {
   const growthOf = (steps: readonly (Command | TxnStep)[]): number => {
     const growthByKey = new Map<string, number>();
+    let jobBytes = 0;
     for (const step of steps) {
+      if (step.op === 'queue.publish')
+        jobBytes += countBytes(step) + (step.once?.bytes.length ?? 0);
       if (!('key' in step) || step.op === 'get' || step.op === 'expire') continue;
       const { text, bytes } = step.key;
       const valueBytes = 'value' in step ? step.value.bytes.length : COMPUTED_VALUE_BYTES;
@@ -57,7 +67,7 @@ export function estimateGrowth(request: Request, sizeOf: (key: Uint8Array) => nu
       const unchanged = step.op === 'cas' ? (growthByKey.get(text) ?? 0) : growth;
       growthByKey.set(text, Math.max(growth, unchanged));
     }
-    return [...growthByKey.values()].reduce((sum, growth) => sum + growth, 0);
+    return [...growthByKey.values()].reduce((sum, growth) => sum + growth, jobBytes);
   };
   return Math.max(0, ...listBranches(request).map(growthOf));
 }

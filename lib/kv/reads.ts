@@ -5,6 +5,7 @@ import type { Raw } from '../protocol/msgpack/raw.ts';
 import { ChangesRead } from './changes-read.ts';
 import { type KvDatabase, remainingMs } from './expiry.ts';
 import { type KeyRange, MAX_REPLY_BYTES, toBounds } from './key-range.ts';
+import { QUEUE_READ_HANDLERS } from './queues/reads.ts';
 import type { KvState } from './state.ts';
 import { leaseExpired, rewordForClient } from './stored-errors.ts';
 import type { StoredMetadata } from './tables/keys.ts';
@@ -50,6 +51,7 @@ const READ_HANDLERS: {
     }
     return { leases, more, at: database.state.rev };
   },
+  ...QUEUE_READ_HANDLERS,
 };
 
 /** Executes a read against the current state. */

@@ -36,7 +36,9 @@ export class SnapshottableKvStateMachine extends KvStateMachine {
   }
 
   mayGrow(request: Request): boolean {
-    return mayGrow(request);
+    // A worker needs a lease in order to drain a queue. `client.leases` bounds the space of leases.
+    const hasJobs = this.context.database.queues.catalog.totals.jobs > 0;
+    return !(request.op === 'lease.grant' && hasJobs) && mayGrow(request);
   }
 
   isDuplicate(request: Request): boolean {

@@ -14,6 +14,7 @@ import {
 } from '../protocol/client/request.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index, Term } from '../raft/types.ts';
+import type { QueueHooks } from '../storage/queue-hooks.ts';
 import type { Applied, ApplyBudget, LogTime, NodeStateMachine } from '../storage/state-machine.ts';
 import type {
   DigestTracker,
@@ -31,6 +32,8 @@ import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
 import { isTimed, type KvDatabase, nextExpiry, readsClock } from './expiry.ts';
 import type { KeyRange } from './key-range.ts';
+import { createQueueHooks } from './queues/hooks.ts';
+import { QueueStore } from './queues/store.ts';
 import { executeRead } from './reads.ts';
 import { RunningCount } from './running-count.ts';
 import { KvState } from './state.ts';
@@ -65,6 +68,7 @@ export type KvLimits = {
  * - `sessions`: client sessions and their cached replies (`SessionTable`)
  * - `leases` and `leased`: leases and their keys (`LeaseTable`)
  * - `deadlines`: expiry times (`ExpiryIndex` and `KeyDeadlines`)
+ * - `queues` and `jobs`: work queues (`QueueStore`)
  * - `meta`: the applied index and other counters (`writeMeta`)
  *
  * All tables change in one transaction per batch of entries, so they are always consistent.
@@ -98,6 +102,7 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     deadlines,
     sessions,
     state,
+    queues: new QueueStore(tables),
     now: logTime,
     entries: 0,
     lagMs: () => 0,
@@ -105,7 +110,7 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     appliedVersion,
     digests: new Digests(state, digests, limits.digestEvery),
     get next() {
-      return nextExpiry(deadlines, state);
+      return nextExpiry(database);
     },
     isTimed,
     readsClock,
@@ -113,7 +118,8 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
       database.lagMs = lagMs;
     },
   };
-  return new KvStateMachine({ tables, meta, limits, applied, database });
+  const queueHooks = createQueueHooks(database);
+  return new KvStateMachine({ tables, meta, limits, applied, database, queueHooks });
 }
 
 /** The open tables and state of a state machine. Restoring a snapshot replaces all of it. */
@@ -123,6 +129,7 @@ export type KvContext = {
   readonly limits: KvLimits;
   applied: EntryId;
   readonly database: KvDatabase;
+  readonly queueHooks: QueueHooks;
 };
 
 /** The key-value state machine. See `openKvStateMachine`. */
@@ -171,6 +178,10 @@ export class KvStateMachine implements NodeStateMachine {
     return this.#state;
   }
 
+  get queues(): QueueHooks {
+    return this.context.queueHooks;
+  }
+
   get applyPausedUntil(): Promise<unknown> | null {
     return this.context.tables.busyUntil ?? null;
   }
@@ -194,6 +205,8 @@ export class KvStateMachine implements NodeStateMachine {
       last = entry;
     }
     let results: readonly Applied[] = [];
+    const { activity } = this.#database.queues;
+    if (activity.size > 0) activity.clear();
     this.context.tables.transaction(() => {
       results = applyEntries(this.#database, entries, budget);
       const count = results.reduce((sum, result) => sum + (result.count ?? 1), 0);
@@ -206,10 +219,11 @@ export class KvStateMachine implements NodeStateMachine {
 
   /** Writes the state that is held only in memory to the tables. */
   readonly #flush = (): undefined => {
-    const { state, sessions, now: logTime, clusterId, digests } = this.#database;
+    const { state, sessions, queues, now: logTime, clusterId, digests } = this.#database;
     const { rev, changeLog } = state;
     changeLog.flush(rev);
     sessions.flush();
+    queues.catalog.flush();
     const metaFields = { logTime, clusterId, digests: digests.persistentState() };
     writeMeta(this.context.meta, {
       applied: this.context.applied,
@@ -277,14 +291,17 @@ export class KvStateMachine implements NodeStateMachine {
   }
 
   /**
-   * Returns a hash of all keys, sessions and leases. It is equal on nodes that have applied the
+   * Returns a hash of all keys, sessions, leases and queues. It is equal on nodes that have applied the
    * same entries. Unlike the incremental `digests`, it reads the whole database.
    */
   digest(): string {
-    this.context.tables.transaction(() => this.#database.sessions.flush());
-    const { state, sessions, deadlines, now } = this.#database;
+    const { state, sessions, deadlines, queues, now } = this.#database;
+    this.context.tables.transaction(() => {
+      sessions.flush();
+      queues.catalog.flush();
+    });
     const hash = createHash('sha256').update(u48(this.rev)).update(u48(now));
-    for (const part of [state.values, state.leases, sessions, deadlines]) {
+    for (const part of [state.values, state.leases, sessions, deadlines, queues]) {
       for (const { key, value: row } of part.rows()) {
         hash.update(u48(key.length)).update(key).update(u48(row.length)).update(row);
       }

@@ -80,7 +80,7 @@ export class KvState implements FastPath {
     }
     // A blind write would not learn of a lease or TTL that it has to release.
     const mayDraft =
-      lifetime === PERMANENT && this.leases.count === 0 && this.keyDeadlines.count === 0;
+      lifetime === PERMANENT && this.leases.keyCount === 0 && this.keyDeadlines.count === 0;
     const previous = this.values.put(key, value, this.#rev, lifetime, mayDraft);
     const current = lifetime === 'keep' ? previous : lifetime;
     if (current !== previous) {

@@ -7,6 +7,9 @@ import { incremented } from './counter.ts';
 import { findStepError } from './dry-run.ts';
 import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
 import { listKeys, RANGE_KEYS_MAX } from './key-range.ts';
+import { onLeaseEnded } from './queues/cleanup.ts';
+import { findQueueStepError } from './queues/dry-run.ts';
+import { QUEUE_WRITE_HANDLERS } from './queues/writes.ts';
 import {
   executeCount,
   executeGet,
@@ -30,7 +33,7 @@ import type { KvSession } from './tables/sessions.ts';
  * The implementation of each write. A handler depends only on the command and the database, so that
  * all nodes behave identically. A condition that does not hold is a result, not an error.
  *
- * @param id The ID for a session or lease that the write creates.
+ * @param id The ID for a session, lease or claim that the write creates.
  * @returns The reply fields (docs/protocol.md) except `index`, or an error reply if the write had
  * no effect. A txn step must not fail, because earlier steps cannot be undone, so `findStepError`
  * has to predict every error of an operation that can be a step.
@@ -95,7 +98,11 @@ const WRITE_HANDLERS: WriteHandlers = {
   'lease.keep': withLease((lease, { state, now }) => {
     state.leases.renew(lease, expiryTime(now, lease.ttlMs));
   }),
-  'lease.revoke': withLease((lease, { state }) => state.revokeLease(lease)),
+  'lease.revoke': withLease((lease, { state, queues }, { unused }) => {
+    state.revokeLease(lease);
+    onLeaseEnded(queues, lease.id, unused ? 'unused' : 'revoked');
+  }),
+  ...QUEUE_WRITE_HANDLERS,
 };
 
 export function executeWrite(
@@ -134,12 +141,14 @@ function withSession(change: (session: KvSession, database: KvDatabase) => void)
   };
 }
 
-function withLease(change: (lease: Lease, database: KvDatabase) => void) {
-  return (database: KvDatabase, { lease: id }: { readonly lease: number }) => {
-    const { state } = database;
+function withLease<Command extends { readonly lease: number }>(
+  change: (lease: Lease, database: KvDatabase, command: Command) => void,
+) {
+  return (database: KvDatabase, command: Command) => {
+    const [{ state }, id] = [database, command.lease];
     const lease = state.leases.find(id);
     if (!lease) return leaseExpired(id);
-    change(lease, database);
+    change(lease, database, command);
     return { lease: id, ttl: lease.ttlMs, rev: state.rev };
   };
 }
@@ -153,7 +162,10 @@ function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultField
   );
   const steps = (succeeded ? command.then : command.else) ?? [];
   if (isReplyTooLarge(state, steps)) return txnReplyTooLarge(TXN_REPLY_BYTES);
-  const error = checkLeases(state, steps) ?? findStepError(database, steps);
+  const error =
+    checkLeases(state, steps) ??
+    findQueueStepError(database.queues, steps) ??
+    findStepError(database, steps);
   if (error) return error;
   return { succeeded, results: steps.map((step) => executeStep(database, step)), rev: state.rev };
 }

@@ -1,6 +1,7 @@
 import type { FastGetResult } from '../protocol/client/fast-reply.ts';
 import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
 import type { Index, NodeId } from '../raft/types.ts';
+import type { QueueHooks } from './queue-hooks.ts';
 import type { ManagedStorage } from './space/managed-storage.ts';
 
 /**
@@ -48,6 +49,8 @@ export interface BuiltInHooks {
   readonly isKeyValueDatabase?: boolean | undefined;
   /** Connects a machine from `defineMachine` to the handshake and to `status`. */
   readonly deployment?: Deployment | undefined;
+  /** The work queues of the key-value database. It is undefined while a snapshot is installed. */
+  readonly queues?: QueueHooks | undefined;
 }
 
 export interface Deployment {

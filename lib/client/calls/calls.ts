@@ -14,7 +14,7 @@ import { checkRawArguments } from './arguments.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { Deadline } from './deadline.ts';
 import { readAll } from './read-all.ts';
-import { renameStepTtls, renameTtl, TtlWriter } from './ttl.ts';
+import { renameStepTimes, renameTimes, TtlWriter } from './ttl.ts';
 import { type ChangeFunction, createUpdateRequests, Updater } from './update.ts';
 import { checkArgument, checkCall, checkOptions, REQUEST_OPTIONS } from './validate.ts';
 
@@ -26,28 +26,29 @@ const READ_ALL_OPTIONS = ['prefix', 'read', 'atLeast', ...REQUEST_OPTIONS];
 
 /** Turns the calls of the client's methods into requests. Each call is validated first. */
 export class Calls {
-  readonly #transport: Coordinator;
+  readonly #coordinator: Coordinator;
   readonly #updater = new Updater();
   readonly #ttlWriter: TtlWriter;
-  readonly #send = (op: string, args: Arguments, options: RequestOptions): Promise<Result> =>
-    this.#transport.submit(op, args, {
+  /** Sends a request of the key-value database whose arguments are already valid. */
+  readonly send = (op: string, args: Arguments, options: RequestOptions): Promise<Result> =>
+    this.#coordinator.submit(op, args, {
       timeoutMs: options.timeoutMs,
       signal: options.signal,
       builtIn: true,
     });
 
-  constructor(transport: Coordinator) {
-    this.#transport = transport;
-    const clusterVersion = (): number => transport.clusterVersion;
-    this.#ttlWriter = new TtlWriter({ request: this.#send, clusterVersion });
+  constructor(coordinator: Coordinator) {
+    this.#coordinator = coordinator;
+    const clusterVersion = (): number => coordinator.clusterVersion;
+    this.#ttlWriter = new TtlWriter({ request: this.send, clusterVersion });
   }
 
   /** Sends one request. `options` may include optional arguments of the operation. */
   call(op: OperationName, args: Arguments, options: object & RequestOptions): Promise<Result> {
     try {
       const wireArgs = prepareCall(op, args, options);
-      if (options === NO_OPTIONS) return this.#transport.submit(op, wireArgs, BUILT_IN);
-      return this.#send(op, wireArgs, options);
+      if (options === NO_OPTIONS) return this.#coordinator.submit(op, wireArgs, BUILT_IN);
+      return this.send(op, wireArgs, options);
     } catch (reason) {
       return Promise.reject(reason);
     }
@@ -57,7 +58,7 @@ export class Calls {
     try {
       if (options !== NO_OPTIONS) checkOptions(String(op), options, RAW_OPTIONS);
       checkRawArguments(op, args, options.builtIn === true);
-      return this.#transport.submit(op, args, options);
+      return this.#coordinator.submit(op, args, options);
     } catch (reason) {
       return Promise.reject(reason);
     }
@@ -87,7 +88,7 @@ export class Calls {
     const args = prepareCall('cas', { key, expect, value }, options);
     const deadline = this.#deadline('cas', options);
     const send = <T>(op: string, fields: Arguments) =>
-      this.#send(op, fields, deadline.requestOptions()) as Promise<T>;
+      this.send(op, fields, deadline.requestOptions()) as Promise<T>;
     const requests: CasRequests<Value> = {
       cas: (expect, value) => send('cas', { ...args, expect, value }),
       get: () => send('get', { key }),
@@ -106,8 +107,8 @@ export class Calls {
       throw clientError('update', 'BAD_REQUEST', message);
     }
     const deadline = this.#deadline('update', options);
-    const hasVersion = this.#transport.hasVersion.bind(this.#transport);
-    const context = { request: this.#send, hasVersion };
+    const hasVersion = this.#coordinator.hasVersion.bind(this.#coordinator);
+    const context = { request: this.send, hasVersion };
     const requests = createUpdateRequests<Value>(context, key, fields, deadline);
     return await this.#updater.update(key, change, requests, deadline);
   }
@@ -118,9 +119,8 @@ export class Calls {
     checkArgument('readAll', 'prefix', prefix, OPERATIONS.range.args.prefix);
     const query = prepareCall('range', { prefix }, readOptions);
     const deadline = this.#deadline('readAll', options);
-    const reportsLeases = () => this.#transport.hasVersion(4, () => deadline.requestOptions());
-    const request = (op: string, args: Arguments) =>
-      this.#send(op, args, deadline.requestOptions());
+    const reportsLeases = () => this.#coordinator.hasVersion(4, () => deadline.requestOptions());
+    const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
     return await readAll({ request, reportsLeases }, query);
   }
 
@@ -131,7 +131,7 @@ export class Calls {
     const all: Op.LeaseSummary[] = [];
     for (;;) {
       const page = { ...args, from: (all.at(-1)?.lease ?? -1) + 1 };
-      const { leases, more } = (await this.#send(
+      const { leases, more } = (await this.send(
         'lease.list',
         page,
         deadline.requestOptions(),
@@ -141,7 +141,7 @@ export class Calls {
     }
   }
 
-  #deadline(op: string, { timeoutMs = this.#transport.timeoutMs, signal }: RequestOptions) {
+  #deadline(op: string, { timeoutMs = this.#coordinator.timeoutMs, signal }: RequestOptions) {
     return new Deadline(op, { timeoutMs, signal });
   }
 }
@@ -152,7 +152,7 @@ export class Calls {
  */
 function prepareCall(op: OperationName, args: Arguments, options: object): Arguments {
   checkCall(op, args, options);
-  const own = op === 'txn' ? renameStepTtls(args) : args;
+  const own = op === 'txn' ? renameStepTimes(args) : args;
   if (options === NO_OPTIONS && !('ttlMs' in own)) return own;
   const merged: Record<string, unknown> = { ...own };
   for (const [name, value] of Object.entries(options)) {
@@ -161,5 +161,5 @@ function prepareCall(op: OperationName, args: Arguments, options: object): Argum
     if (isUnset || REQUEST_OPTIONS.includes(name) || (value === null && name in own)) continue;
     merged[name] = value;
   }
-  return renameTtl(op, merged);
+  return renameTimes(op, merged);
 }

@@ -2,7 +2,7 @@ import { RaftmqError } from '../error.ts';
 import type * as Op from '../operations.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
 import type { Deadline } from './deadline.ts';
-import { encodeValue } from './validate.ts';
+import { DURATION_NAMES, encodeValue } from './validate.ts';
 
 export type TtlContext = {
   readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
@@ -80,28 +80,30 @@ export class TtlWriter {
 const PROBE_KEY = '\0';
 
 /**
- * Renames the option `ttlMs` to the argument `ttl`.
- * @throws {RaftmqError} If it is combined with `lease`.
+ * Gives durations such as `ttlMs` their wire names.
+ * @throws {RaftmqError} If `ttlMs` is combined with `lease`.
  */
-export function renameTtl<Fields extends Op.PutOptions & Op.TtlOptions>(
-  op: string,
-  { ttlMs, ...fields }: Fields,
-): Omit<Fields, 'ttlMs'> {
-  if (ttlMs === undefined) return fields;
-  if (fields.lease !== undefined)
+export function renameTimes(op: string, fields: Arguments): Arguments {
+  if (fields['ttlMs'] !== undefined && fields['lease'] !== undefined)
     throw clientError(op, 'BAD_REQUEST', 'specify either lease or ttlMs, not both');
-  return { ...fields, ttl: ttlMs };
+  let renamed = fields;
+  for (const [name, wireName] of DURATION_NAMES) {
+    if (!(name in renamed)) continue;
+    const { [name]: ms, ...others } = renamed;
+    renamed = ms === undefined ? others : { ...others, [wireName]: ms };
+  }
+  return renamed;
 }
 
-/** Renames `ttlMs` in the steps of a transaction. */
-export function renameStepTtls(txn: Op.Txn): Arguments {
-  const hasTtl = (step: unknown): step is Op.TtlOptions =>
-    (step as Op.TtlOptions | null)?.ttlMs !== undefined;
+/** Renames the durations in the steps of a transaction. */
+export function renameStepTimes(txn: Op.Txn): Arguments {
+  const hasTime = (step: Arguments | null): boolean =>
+    step?.['ttlMs'] !== undefined || step?.['delayMs'] !== undefined;
   let args: Arguments = txn;
   for (const branch of ['then', 'else'] as const) {
     const steps = txn?.[branch];
-    if (!Array.isArray(steps) || !steps.some(hasTtl)) continue;
-    const renamed = steps.map((step) => (hasTtl(step) ? renameTtl('txn', step) : step));
+    if (!Array.isArray(steps) || !steps.some(hasTime)) continue;
+    const renamed = steps.map((step) => (hasTime(step) ? renameTimes('txn', step) : step));
     args = { ...args, [branch]: renamed };
   }
   return args;

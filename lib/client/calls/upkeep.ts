@@ -1,48 +1,60 @@
 import type { Coordinator } from '../cluster/coordinator.ts';
 import type { Change, LeaseResult, RevokeResult } from '../operations.ts';
 import type { WatchOptions } from '../options.ts';
-import type { QueueClient } from '../recipes/queue-client.ts';
+import type { RecipeRequests } from '../recipes/recipe-requests.ts';
 import type { Arguments, RequestOptions, Result } from '../request.ts';
 import type { Watch } from '../watch/watch.ts';
 
 /**
  * These writes need no session, so a full session window cannot delay them. Repeating them is
- * harmless, because a recipe deletes only a key that is named after its own lease.
+ * harmless, because a recipe deletes only a key that is named after its own lease, and a
+ * worker numbers its takes.
  */
-const REPEATABLE: ReadonlySet<string> = new Set(['lease.keep', 'lease.revoke', 'delete']);
+const REPEATABLE: ReadonlySet<string> = new Set([
+  'lease.keep',
+  'lease.revoke',
+  'delete',
+  'queue.take',
+]);
 
 /**
- * The client that locks, elections, leases and registrations use. Its requests are exempt from the
+ * The client that locks, elections, leases, registrations and workers use. Its requests are exempt from the
  * limits on pending requests, and overtake the application's requests that have to wait.
  */
-export class UpkeepClient implements QueueClient {
-  readonly #transport: Coordinator;
+export class UpkeepClient implements RecipeRequests {
+  readonly #coordinator: Coordinator;
 
-  constructor(transport: Coordinator) {
-    this.#transport = transport;
+  constructor(coordinator: Coordinator) {
+    this.#coordinator = coordinator;
   }
 
   get clusterVersion(): number {
-    return this.#transport.clusterVersion;
+    return this.#coordinator.clusterVersion;
   }
 
   request(op: string, args: Arguments, options: RequestOptions = {}): Promise<Result> {
     const { timeoutMs, signal } = options;
     const isRepeatable = REPEATABLE.has(op);
-    return this.#transport.submit(op, args, { timeoutMs, signal, isUpkeep: true, isRepeatable });
+    return this.#coordinator.submit(op, args, {
+      timeoutMs,
+      signal,
+      builtIn: true,
+      isUpkeep: true,
+      isRepeatable,
+    });
   }
 
   async grantLease(ttl: number, options?: RequestOptions): Promise<LeaseResult> {
-    this.#transport.onLeaseRenewed(Number(ttl));
+    this.#coordinator.onLeaseRenewed(Number(ttl));
     const result = await this.request('lease.grant', { ttl }, options);
     // The last status may predate the first leader, and a lock's guard depends on the version.
-    this.#transport.refreshVersion();
+    this.#coordinator.refreshVersion();
     return result as LeaseResult;
   }
 
   async renewLease(lease: number, options?: RequestOptions): Promise<LeaseResult> {
     const result = (await this.request('lease.keep', { lease }, options)) as LeaseResult;
-    this.#transport.onLeaseRenewed(result.ttl);
+    this.#coordinator.onLeaseRenewed(result.ttl);
     return result;
   }
 
@@ -51,6 +63,6 @@ export class UpkeepClient implements QueueClient {
   }
 
   watch(options: WatchOptions): Watch<Change> {
-    return this.#transport.watches.open(options);
+    return this.#coordinator.watches.open(options);
   }
 }

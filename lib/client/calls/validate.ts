@@ -22,6 +22,14 @@ import {
   OPERATIONS,
   type OperationName,
 } from '../../protocol/client/operations.ts';
+import {
+  isQueueName,
+  JOBS_PER_OPERATION_MAX,
+  QUEUE_NAME_BYTES_MAX,
+  REASON_BYTES_MAX,
+  RELEASE_KINDS,
+  type ReleaseKind,
+} from '../../protocol/client/queue-operations.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { describeValue } from '../../util/describe-value.ts';
@@ -89,7 +97,33 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
   conditions: listRule(0, TXN_ITEMS_MAX, (item) => findFieldProblem(item, CONDITION)),
   steps: listRule(0, TXN_ITEMS_MAX, (step) => findItemProblem(step, TXN_OPERATIONS)),
   changes: listRule(1, CHANGES_MAX, (change) => findItemProblem(change, CHANGE_OPERATIONS)),
+  queue: {
+    expected: `a string of 1 to ${QUEUE_NAME_BYTES_MAX} bytes without control characters`,
+    accepts: (name) => isQueueName(name) && name.isWellFormed(),
+  },
+  values: jobListRule('values', isStorable),
+  ids: jobListRule('job IDs', (id, { min, max }) => isInteger(id, min, max)),
+  releaseKind: {
+    expected: `one of ${RELEASE_KINDS.join(', ')}`,
+    accepts: (kind) => RELEASE_KINDS.includes(kind as ReleaseKind),
+  },
+  reason: {
+    expected: `a string of at most ${REASON_BYTES_MAX} bytes`,
+    accepts: (reason) => isString(reason, REASON_BYTES_MAX),
+  },
 };
+
+function jobListRule(items: string, acceptsItem: Rule['accepts']): Rule {
+  return {
+    expected: `an array of 1 to ${JOBS_PER_OPERATION_MAX} ${items}`,
+    accepts: (list, argument) =>
+      Array.isArray(list) &&
+      list.length > 0 &&
+      list.length <= JOBS_PER_OPERATION_MAX &&
+      // Unlike `every`, a spread does not skip the holes of a sparse array.
+      [...list].every((item) => acceptsItem(item, argument)),
+  };
+}
 
 function listRule(min: number, max: number, inspectItem: (item: Arguments) => Problem): Rule {
   return {
@@ -145,14 +179,21 @@ function findValueProblem(name: string, value: unknown, argument: Argument): Pro
   return `${name} must be ${requirement}, found ${describeValue(value)}`;
 }
 
-/** Looks up an argument by its name in the library, which calls `ttl` `ttlMs`. */
+/** The wire names of the durations, which the library calls by a name that has the unit. */
+export const DURATION_NAMES: ReadonlyMap<string, string> = new Map([
+  ['ttlMs', 'ttl'],
+  ['delayMs', 'delay'],
+  ['backoffMs', 'backoff'],
+]);
+
+/** Looks up an argument by its name in the library. */
 function findArgument(table: ArgumentTable, name: string): Argument | undefined {
-  const wireName = name === 'ttlMs' ? 'ttl' : name;
+  const wireName = DURATION_NAMES.get(name) ?? name;
   return Object.hasOwn(table, wireName) ? table[wireName] : undefined;
 }
 
 function libraryName(name: string): string {
-  return name === 'ttl' ? 'ttlMs' : name;
+  return DURATION_NAMES.has(`${name}Ms`) ? `${name}Ms` : name;
 }
 
 /** Checks an object with the fields in `table`. An optional field may be undefined or null. */

@@ -13,7 +13,7 @@ export type ClusterIdentity = { readonly name: string | null; readonly clusterId
 
 /** The fields of a pending request that a connection reads and updates. */
 type OutgoingRequest = {
-  readonly spec: { readonly op: string; readonly origin: string };
+  readonly spec: { readonly op: string; readonly origin: string; readonly waitMs?: number };
   readonly frame: Uint8Array;
   readonly isSettled: boolean;
   sentOn: Connection | null;
@@ -227,7 +227,7 @@ export class Connection {
 
   #countInflight({ frame, spec }: OutgoingRequest, delta: 1 | -1): void {
     this.inflightBytes += delta * frame.length;
-    if (spec.origin === 'application') this.inflightCount += delta;
+    if (spec.origin === 'application' && !spec.waitMs) this.inflightCount += delta;
   }
 
   /** Disconnects and dials again, for a node that rejects every request on this connection. */

@@ -153,10 +153,11 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     return stream;
   }
 
-  /** Waits up to `waitMs` for all pending requests to settle. */
-  async drain(waitMs: number): Promise<void> {
+  /** Waits up to `waitMs` for all pending requests to settle, and while `hasMore` returns true. */
+  async drain(waitMs: number, hasMore: () => boolean): Promise<void> {
     const endMs = performance.now() + waitMs;
-    while (this.#dispatcher.isBusy && performance.now() < endMs) await pause(DRAIN_POLL_MS);
+    const isBusy = (): boolean => this.#dispatcher.isBusy || hasMore();
+    while (isBusy() && performance.now() < endMs) await pause(DRAIN_POLL_MS);
   }
 
   async close(): Promise<void> {

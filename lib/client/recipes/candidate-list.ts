@@ -1,7 +1,7 @@
 import { readAll } from '../calls/read-all.ts';
 import type { Change, KeyValue } from '../operations.ts';
 import type { Arguments, RequestOptions } from '../request.ts';
-import type { QueueClient } from './queue-client.ts';
+import type { RecipeRequests } from './recipe-requests.ts';
 
 export type Candidate = Pick<KeyValue, 'value' | 'rev' | 'created'>;
 
@@ -14,7 +14,7 @@ export class CandidateList {
 
   /** Reads the candidates as of one revision, even if that takes several pages. */
   static async read(
-    client: QueueClient,
+    client: RecipeRequests,
     prefix: string,
     options: RequestOptions,
   ): Promise<CandidateList> {

@@ -4,14 +4,14 @@ import { clientError, type RequestOptions } from '../request.ts';
 import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from './clock.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
 import { Lock, type LockState } from './lock.ts';
+import { type Position, QueueEntry } from './queue-entry.ts';
 import {
   backOff,
   hasCode,
   isTransient,
-  type QueueContext,
+  type RecipeEnvironment,
   retryTransient,
-} from './queue-client.ts';
-import { type Position, QueueEntry } from './queue-entry.ts';
+} from './recipe-requests.ts';
 
 export type ContenderState = 'waiting' | LockState;
 
@@ -54,7 +54,7 @@ export class Contender {
   readonly acquired: Promise<Lock | null>;
   /** Resolves once the contender has reached a final state and removed its keys. */
   readonly finished: Promise<unknown>;
-  readonly #context: QueueContext;
+  readonly #context: RecipeEnvironment;
   readonly #spec: ContenderSpec;
   /** Aborts on the transition to a final state. */
   readonly #ended = new AbortController();
@@ -66,7 +66,7 @@ export class Contender {
   /** The number of consecutive attempts whose lease ran out although no request failed. */
   #lostLeases = 0;
 
-  constructor(context: QueueContext, spec: ContenderSpec) {
+  constructor(context: RecipeEnvironment, spec: ContenderSpec) {
     this.#context = context;
     this.#spec = spec;
     const waiting = this.#wait();

@@ -1,7 +1,7 @@
 import { clientError } from '../request.ts';
 import { waitForCleanup } from './clock.ts';
 import { Contender, type ContenderSpec } from './contender.ts';
-import { hasCode, isTransient, type QueueContext } from './queue-client.ts';
+import { hasCode, isTransient, type RecipeEnvironment } from './recipe-requests.ts';
 
 /**
  * The number of calls that one client lets join a queue at once. A waiter reads the keys of all
@@ -11,14 +11,14 @@ const JOINS_MAX = 64;
 
 /** Tracks the contenders of one client, so that closing the client removes them from their queues. */
 export class Contenders {
-  readonly context: QueueContext;
+  readonly context: RecipeEnvironment;
   readonly #awaitStart: boolean;
   readonly #unfinished = new Set<Contender>();
   readonly #joins = new ConcurrencyLimit(JOINS_MAX);
   #isClosed = false;
 
   /** @param awaitStart Whether a new waiter waits for a cluster that it cannot reach. */
-  constructor(context: QueueContext, awaitStart = true) {
+  constructor(context: RecipeEnvironment, awaitStart = true) {
     this.context = context;
     this.#awaitStart = awaitStart;
   }

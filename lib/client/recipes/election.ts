@@ -5,7 +5,7 @@ import { type Candidate, CandidateList } from './candidate-list.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
 import type { Lock } from './lock.ts';
-import { backOff, hasCode, isTransient, retryTransient } from './queue-client.ts';
+import { backOff, hasCode, isTransient, retryTransient } from './recipe-requests.ts';
 import { startWait, type WaitOptions } from './wait-options.ts';
 import { WaitQueue } from './wait-queue.ts';
 

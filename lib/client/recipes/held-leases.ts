@@ -11,7 +11,7 @@ import {
 import { clientError, type RequestOptions } from '../request.ts';
 import { waitForCleanup } from './clock.ts';
 import { KeepAliveLease } from './keep-alive-lease.ts';
-import type { QueueContext } from './queue-client.ts';
+import type { RecipeEnvironment } from './recipe-requests.ts';
 import { type RegisterOptions, Registration } from './registration.ts';
 import { DEFAULT_TTL_MS } from './wait-options.ts';
 
@@ -19,11 +19,11 @@ type Held = { readonly signal: AbortSignal; close(): Promise<void> };
 
 /** Tracks the leases and registrations of one client, so that closing the client deletes their keys. */
 export class HeldLeases {
-  readonly #context: QueueContext;
+  readonly #context: RecipeEnvironment;
   readonly #held = new Set<Held>();
   #isClosed = false;
 
-  constructor(context: QueueContext) {
+  constructor(context: RecipeEnvironment) {
     this.#context = context;
   }
 

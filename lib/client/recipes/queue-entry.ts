@@ -11,7 +11,7 @@ import type {
 } from '../operations.ts';
 import { type Arguments, clientError, type RequestOptions } from '../request.ts';
 import type { KeepAliveLease } from './keep-alive-lease.ts';
-import { hasCode, type QueueContext, retryTransient } from './queue-client.ts';
+import { hasCode, type RecipeEnvironment, retryTransient } from './recipe-requests.ts';
 
 /** The place of an entry in its queue. `predecessor` is null if the entry is the oldest. */
 export type Position = {
@@ -41,14 +41,14 @@ export class QueueEntry {
   fence = 0;
   /** The latest known revision of the key. */
   rev = 0;
-  readonly #context: QueueContext;
+  readonly #context: RecipeEnvironment;
   readonly #prefix: string;
   /** All older keys, and this one, sort before this bound. It is unknown until the first read. */
   #end: string | undefined;
   /** Whether reads include the lease of a key. Older nodes omit it. */
   #isLeaseReported = false;
 
-  constructor(context: QueueContext, prefix: string, lease: KeepAliveLease) {
+  constructor(context: RecipeEnvironment, prefix: string, lease: KeepAliveLease) {
     this.#context = context;
     this.#prefix = prefix;
     this.lease = lease;

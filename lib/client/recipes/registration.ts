@@ -6,7 +6,7 @@ import { clientError, type RequestOptions } from '../request.ts';
 import { FATAL_CODES } from '../watch/watch-state.ts';
 import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from './clock.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
-import { hasCode, type QueueContext, retryTransient } from './queue-client.ts';
+import { hasCode, type RecipeEnvironment, retryTransient } from './recipe-requests.ts';
 
 export type RegisterOptions = RequestOptions & {
   /**
@@ -27,7 +27,7 @@ const REPAIR_INTERVAL_MS = { min: 100, max: 2000 };
 
 /** A leased key that is written again whenever it disappears, until the registration is closed. */
 export class Registration {
-  readonly #context: QueueContext;
+  readonly #context: RecipeEnvironment;
   readonly #spec: RegistrationSpec;
   readonly #ended = new AbortController();
   /** The leases that the key may be attached to. Only the last one is renewed. */
@@ -37,7 +37,7 @@ export class Registration {
   #closed: Promise<void> | null = null;
 
   /** @internal */
-  constructor(context: QueueContext, spec: RegistrationSpec) {
+  constructor(context: RecipeEnvironment, spec: RegistrationSpec) {
     this.#context = context;
     this.#spec = spec;
   }

@@ -5,7 +5,7 @@ import { clientError } from '../request.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
 import type { Lock } from './lock.ts';
-import { retryTransient } from './queue-client.ts';
+import { retryTransient } from './recipe-requests.ts';
 import { DEFAULT_TTL_MS, startWait, type WaitOptions } from './wait-options.ts';
 
 export type { WaitOptions };

@@ -85,7 +85,7 @@ export class Dispatcher {
   readonly queue: SendQueue;
   readonly #session: SessionManager;
   readonly #limits: PendingLimits;
-  /** The numbers of pending and of successful requests, without the internal ones. */
+  /** The numbers of pending and of successful requests, without the internal and parked ones. */
   #pendingCount = 0;
   successCount = 0;
   /** The requests that are backing off because no node could serve them, with their timers. */
@@ -146,6 +146,7 @@ export class Dispatcher {
         customWrites: this.customWrites,
         target,
         timeoutMs,
+        waitMs: op === 'queue.take' && isTimeout(args['wait']) ? args['wait'] : 0,
         hasExplicitTimeout: isInternal || explicitTimeoutMs !== null,
         isLinearizableRead: target === null && isLinearizableKeyRead(op, args),
         resolve,
@@ -157,7 +158,7 @@ export class Dispatcher {
         this.#encode(id, spec, args, routing),
         sessionFields,
       );
-      this.#pending.add(pending, timeoutMs);
+      this.#pending.add(pending, timeoutMs + spec.waitMs);
       this.#updateCounts(pending, 1);
       if (signal) this.#abortOnSignal(signal, pending);
       if (mustWait) this.#session.wait(pending);
@@ -235,7 +236,7 @@ export class Dispatcher {
     const pending = id === null ? null : this.#pending.find(id);
     // This is a late reply, or a duplicate reply to a request that was resent.
     if (pending === null) return;
-    if (pending.spec.origin === 'application')
+    if (pending.spec.origin === 'application' && pending.spec.waitMs === 0)
       this.queue.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
     if (reply.ok) {
       if (pending.quorum !== null && 'term' in reply)
@@ -401,7 +402,7 @@ export class Dispatcher {
   }
 
   #updateCounts({ spec, bytes }: ClientRequest, delta: 1 | -1): void {
-    if (spec.origin !== 'internal') this.#pendingCount += delta;
+    if (spec.origin !== 'internal' && spec.waitMs === 0) this.#pendingCount += delta;
     if (spec.origin === 'application') this.#limits.update(bytes, delta);
   }
 

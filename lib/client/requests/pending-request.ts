@@ -22,6 +22,11 @@ export type RequestSpec = {
   readonly target: Connection | null;
   readonly timeoutMs: number;
   /**
+   * The time for which a node may park the request, in addition to its timeout. Such a request is
+   * neither a backlog nor a sign of a stall.
+   */
+  readonly waitMs: number;
+  /**
    * Whether the caller chose the timeout. If so, the request does not fail early during an outage.
    */
   readonly hasExplicitTimeout: boolean;
@@ -89,15 +94,18 @@ export function isInDoubt({ spec, mayHaveExecuted }: ClientRequest): boolean {
   );
 }
 
+/** The errors that are the result of applying a write, which a session repeats for a retry. */
+const RESULT_CODES: readonly string[] = ['LEASE_EXPIRED', 'QUEUE_FULL', 'JOB_LOST'];
+
 /**
  * Sets the outcome to `unknown` if the write is in doubt, because an error reply describes only the
- * last attempt. `LEASE_EXPIRED` is an exception: it is the result of the write itself.
+ * last attempt. The errors in `RESULT_CODES` are an exception.
  */
 export function withFinalOutcome(
   pending: ClientRequest,
   errorReply: ClientErrorReply,
 ): ClientErrorReply {
-  const isCertain = !isInDoubt(pending) || errorReply.code === 'LEASE_EXPIRED';
+  const isCertain = !isInDoubt(pending) || RESULT_CODES.includes(errorReply.code);
   return isCertain ? errorReply : { ...errorReply, outcome: 'unknown' };
 }
 

@@ -45,19 +45,22 @@ export class LmdbMaintenance implements ManagedStorage {
     const openFile = this.#getOpenFile();
     if (openFile === null || this.#isStopped) return null;
     const { bufferedBytes, journalBytes, memtableBytes, hasUnflushedDeletes } = openFile.tables;
+    const { state, queues } = openFile.stateMachine.context.database;
     return {
       ...openFile.file.measure(),
       journalBytes,
-      historyBytes: openFile.stateMachine.context.database.state.changeLog.bytes,
+      historyBytes: state.changeLog.bytes,
       // The journal has every write to a key, but only the last one is flushed.
       unflushedBytes: bufferedBytes + Math.min(journalBytes, memtableBytes) * PAGE_OVERHEAD,
       copyBytes: this.#defragmentation?.copyBytes ?? 0,
-      hasUnflushedDeletes,
+      hasUnflushedDeletes: hasUnflushedDeletes || queues.values.hasDeletes,
     };
   }
 
   get storedBytes(): number | null {
-    return this.#getOpenFile()?.keys?.bytes ?? null;
+    const openFile = this.#getOpenFile();
+    if (!openFile?.keys) return null;
+    return openFile.keys.bytes + openFile.stateMachine.context.database.queues.storedBytes;
   }
 
   estimateGrowth(request: Request): number {
@@ -87,7 +90,9 @@ export class LmdbMaintenance implements ManagedStorage {
   async flush(): Promise<void> {
     await this.#maintain(async ({ file, tables, stateMachine }) => {
       const pause = (): Promise<void> => this.#interruptAfter(file.pause());
-      const { changeLog } = stateMachine.context.database.state;
+      const { state, queues } = stateMachine.context.database;
+      const { changeLog } = state;
+      queues.values.hasDeletes = false;
       let previousBytes: number;
       do {
         previousBytes = changeLog.bytes;

@@ -31,16 +31,25 @@ export class LeaseTable {
   readonly #leased: Table;
   readonly #deadlines: ExpiryIndex;
   #count = 0;
+  #keyCount = 0;
 
   constructor(table: Table, leased: Table, deadlines: ExpiryIndex) {
     this.#table = table;
     this.#leased = leased;
     this.#deadlines = deadlines;
-    for (const _ of table.keys(null, null)) this.#count += 1;
+    for (const { keys } of this.from(0)) {
+      this.#count += 1;
+      this.#keyCount += keys;
+    }
   }
 
   get count(): number {
     return this.#count;
+  }
+
+  /** The number of keys that are attached to any lease. */
+  get keyCount(): number {
+    return this.#keyCount;
   }
 
   find(id: number): Lease | null {
@@ -85,6 +94,7 @@ export class LeaseTable {
     this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
     this.#table.remove(u48(id));
     this.#count -= 1;
+    this.#keyCount -= lease.keys;
     const keys = this.keysOf(lease);
     for (const key of keys) this.#leased.remove(leasedKey(id, key));
     return keys;
@@ -103,7 +113,9 @@ export class LeaseTable {
 
   #addKeys(id: number, delta: number): void {
     const lease = this.find(id);
-    if (lease) this.#write({ ...lease, keys: lease.keys + delta });
+    if (!lease) return;
+    this.#write({ ...lease, keys: lease.keys + delta });
+    this.#keyCount += delta;
   }
 
   /** Yields the rows of both tables in their stored form. */

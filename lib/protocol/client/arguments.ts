@@ -18,10 +18,17 @@ import {
   OPERATIONS,
   type OperationSpec,
   type ParsedArguments,
-  READ_OPTIONS,
   type TxnStep,
   takesMemberIdOnly,
 } from './operations.ts';
+import {
+  isQueueName,
+  JOBS_PER_OPERATION_MAX,
+  QUEUE_NAME_BYTES_MAX,
+  REASON_BYTES_MAX,
+  RELEASE_KINDS,
+} from './queue-operations.ts';
+import { READ_OPTIONS } from './read-options.ts';
 import { type ErrorReply, errorReply, type Request } from './request.ts';
 
 /** The maximum length of a key in UTF-8 bytes. The minimum is 1. */
@@ -90,7 +97,7 @@ const ARGUMENT_TYPES: {
   },
   bound: {
     expected: `a string of at most ${BOUND_BYTES_MAX} bytes`,
-    read: (span) => (span.end - span.contentStart > BOUND_BYTES_MAX ? null : span.readString()),
+    read: (span) => readShortString(span, BOUND_BYTES_MAX),
   },
   uint: UINT,
   int64: {
@@ -131,7 +138,42 @@ const ARGUMENT_TYPES: {
     (item, context) => readListItem(item, context, TXN_OPERATIONS) as TxnStep,
   ),
   changes: listType(1, CHANGES_MAX, readChange),
+  queue: {
+    expected: `a name of 1 to ${QUEUE_NAME_BYTES_MAX} bytes without control characters`,
+    read(span) {
+      const name = readShortString(span, QUEUE_NAME_BYTES_MAX);
+      return isQueueName(name) ? name : null;
+    },
+  },
+  values: {
+    expected: `a list of 1 to ${JOBS_PER_OPERATION_MAX} values`,
+    read: (span, context) => readJobList(span)?.map((item) => readValue(item, context)) ?? null,
+  },
+  ids: {
+    expected: `a list of 1 to ${JOBS_PER_OPERATION_MAX} job IDs`,
+    read(span, context, name, argument) {
+      const ids = readJobList(span)?.map((item) => UINT.read(item, context, name, argument));
+      return ids?.every((id) => id !== null) ? ids : null;
+    },
+  },
+  releaseKind: {
+    expected: `one of ${RELEASE_KINDS.join(', ')}`,
+    read: (span) => RELEASE_KINDS.find((kind) => kind === span.readName()) ?? null,
+  },
+  reason: {
+    expected: `a string of at most ${REASON_BYTES_MAX} bytes`,
+    read: (span) => readShortString(span, REASON_BYTES_MAX),
+  },
 };
+
+function readShortString(span: Span, bytesMax: number): string | null {
+  return span.end - span.contentStart > bytesMax ? null : span.readString();
+}
+
+function readJobList(span: Span): readonly Span[] | null {
+  const items = scanArray(span, JOBS_PER_OPERATION_MAX);
+  return typeof items === 'string' || items.length === 0 ? null : items;
+}
 
 function listType<Item>(
   itemsMin: 0 | 1,
@@ -319,6 +361,8 @@ export function parseArguments<Table extends ArgumentTable>(
 function findConflict(parsed: Readonly<Record<string, unknown>>): string | null {
   const { op, ttl, lease, from, to, prefix, all } = parsed;
   if (ttl && lease) return 'a key has either a ttl or a lease; omit one of the two';
+  if (op === 'queue.release' && parsed['delay'] && parsed['as'] !== 'retry')
+    return 'delay applies only to a retry; omit it, or set as to "retry"';
   if (op !== 'delete.range' || all) return null;
   // An unset variable in a script must not delete the whole database.
   if (prefix === '') return 'an empty prefix matches every key; set all: true if that is intended';

@@ -4,6 +4,8 @@ import { NODE_MAX } from '../codec.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
 import { MACHINE_OPERATIONS } from './machine-operations.ts';
+import { QUEUE_OPERATIONS, type ReleaseKind } from './queue-operations.ts';
+import { READ_OPTIONS } from './read-options.ts';
 
 /**
  * Describes one client operation (docs/protocol.md). Parsing, routing, authorization, retries and
@@ -24,7 +26,15 @@ export type OperationSpec = {
    * The state that the operation accesses. `key` means the single key in its arguments, and `keys`
    * means any number of keys.
    */
-  readonly touches: 'key' | 'keys' | 'leases' | 'sessions' | 'members' | 'node' | 'machine';
+  readonly touches:
+    | 'key'
+    | 'keys'
+    | 'leases'
+    | 'sessions'
+    | 'queues'
+    | 'members'
+    | 'node'
+    | 'machine';
   /** Whether a client may safely retry the operation when its outcome is unknown. */
   readonly isIdempotent: boolean;
   /** Set if the operation starts or renews a TTL, which is measured in log time. */
@@ -90,16 +100,6 @@ const ENDPOINT = { type: 'endpoint' } as const;
  */
 const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, defaultValue: 100 } as const;
 const LIMIT = { ...STEP_LIMIT, max: 10_000, defaultValue: 1_000, inStep: STEP_LIMIT } as const;
-
-/**
- * The options of every read: the consistency level, the minimum revision, and, for a quorum read,
- * the nodes that the client asks to confirm the leader's term.
- */
-export const READ_OPTIONS = {
-  read: { type: 'mode', optional: true, defaultValue: 'linearizable' },
-  atLeast: { ...UINT, optional: true, defaultValue: 0 },
-  quorum: { type: 'quorum', optional: true },
-} as const satisfies ArgumentTable;
 
 export const CONDITION = { key: KEY, expect: EXPECT } as const;
 
@@ -218,7 +218,7 @@ export const OPERATIONS = {
   },
   'lease.revoke': {
     ...LEASE,
-    args: { lease: POSITIVE_UINT },
+    args: { lease: POSITIVE_UINT, unused: { ...FLAG, since: 5 } },
     help: 'revoke a lease and delete its keys',
   },
   'lease.get': {
@@ -249,6 +249,7 @@ export const OPERATIONS = {
     args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } },
   },
   'session.close': { ...SESSION, args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } } },
+  ...QUEUE_OPERATIONS,
   status: { ...LOCAL_QUERY, help: 'show the status of one node' },
   members: { ...LOCAL_QUERY, help: 'list the members of the cluster' },
   digest: { ...LOCAL_QUERY, since: 3 },
@@ -384,6 +385,11 @@ export type ArgumentValues = {
   readonly conditions: readonly ParsedArguments<typeof CONDITION>[];
   readonly steps: readonly TxnStep[];
   readonly changes: readonly MemberChange[];
+  readonly queue: string;
+  readonly values: readonly Raw[];
+  readonly ids: readonly number[];
+  readonly releaseKind: ReleaseKind;
+  readonly reason: string;
 };
 
 /** A key as a string, and as the UTF-8 bytes that determine its order (a view of the frame). */

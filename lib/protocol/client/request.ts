@@ -74,6 +74,8 @@ export const ERROR_CODES = {
   OTHER_HISTORY: 'rejected',
   INTERNAL_ERROR: 'rejected',
   NO_SPACE: 'rejected',
+  QUEUE_FULL: 'rejected',
+  JOB_LOST: 'rejected',
   TIMEOUT: 'unknown',
   LEADERSHIP_LOST: 'unknown',
   FAILED: 'unknown',

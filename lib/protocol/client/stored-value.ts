@@ -10,7 +10,7 @@ export class StoredValue extends Raw {}
 /** The fields of replies and events that hold a stored value. */
 const VALUE_FIELDS: readonly unknown[] = ['value', 'current'];
 /** The fields that hold a list of maps, each of which may contain stored values. */
-const LIST_FIELDS: readonly unknown[] = ['entries', 'changes', 'results'];
+const LIST_FIELDS: readonly unknown[] = ['entries', 'changes', 'results', 'jobs'];
 
 /** Decodes a frame like `decodeReplies`, but returns the values of keys as `StoredValue`. */
 export function decodeRepliesWithRawValues(frame: Buffer): readonly (DecodedReply | string)[] {

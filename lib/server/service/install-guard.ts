@@ -49,7 +49,7 @@ class InstallGuard implements GuardedStateMachine {
   declare readonly isDuplicate?: (request: Request) => boolean;
   declare readonly copy?: NonNullable<StateMachine['copy']>;
   declare readonly install?: NonNullable<StateMachine['install']>;
-  readonly #real: StateMachine;
+  readonly #real: NodeStateMachine;
   #current: StateAccess;
   readonly #deferredChecks = new WeakMap<Request, () => ErrorReply | null>();
   #installing: Promise<void> | null = null;
@@ -108,6 +108,10 @@ class InstallGuard implements GuardedStateMachine {
 
   get managedStorage(): StateMachine['managedStorage'] {
     return this.#current.managedStorage;
+  }
+
+  get queues(): NodeStateMachine['queues'] {
+    return this.isInstalling ? undefined : this.#real.queues;
   }
 
   route(op: string): 'write' | 'read' | null {

@@ -2,7 +2,7 @@ import { RaftmqError } from '../../client/error.ts';
 import type { Change, LeaseResult, RevokeResult } from '../../client/operations.ts';
 import type { WatchOptions } from '../../client/options.ts';
 import { sleep } from '../../client/recipes/clock.ts';
-import type { QueueClient } from '../../client/recipes/queue-client.ts';
+import type { RecipeRequests } from '../../client/recipes/recipe-requests.ts';
 import { clientError, type RequestOptions } from '../../client/request.ts';
 import { backoffMs, shouldRetry } from '../../client/requests/retry.ts';
 import { decodeRaw } from '../../machine/messages.ts';
@@ -30,7 +30,7 @@ const LOST_REPLY: ErrorReply = { ok: false, code: 'TIMEOUT', outcome: 'unknown',
  * The client that locks and elections use in a simulated process. It has no session, so it never
  * retries a write with an unknown outcome, and its watches poll.
  */
-export class SimRecipeClient implements QueueClient {
+export class SimRecipeClient implements RecipeRequests {
   readonly #sim: RecipeContext;
   readonly #host: SimHost;
   readonly #prng: Prng;

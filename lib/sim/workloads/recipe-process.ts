@@ -3,7 +3,7 @@ import { sleep } from '../../client/recipes/clock.ts';
 import { Contenders } from '../../client/recipes/contenders.ts';
 import { Election } from '../../client/recipes/election.ts';
 import type { Lock } from '../../client/recipes/lock.ts';
-import { hasCode, isTransient } from '../../client/recipes/queue-client.ts';
+import { hasCode, isTransient } from '../../client/recipes/recipe-requests.ts';
 import { WaitQueue } from '../../client/recipes/wait-queue.ts';
 import type { Millis } from '../../raft/types.ts';
 import { SimHost } from '../env/host.ts';

@@ -13,7 +13,7 @@ export type StorageUsage = {
   readonly unflushedBytes: number;
   /** The size of the copy that a defragmentation in progress has written so far. */
   readonly copyBytes: number;
-  /** Whether keys were deleted since the last `flush`, so that `usedBytes` may be too high. */
+  /** Whether keys or jobs were deleted since the last `flush`, so that `usedBytes` may be too high. */
   readonly hasUnflushedDeletes: boolean;
 };
 
@@ -22,7 +22,7 @@ export interface ManagedStorage {
   /** Null while a snapshot is being installed, and once the state machine is closing. */
   readonly usage: StorageUsage | null;
 
-  /** The total size of the keys and values. It is null unless a quota is set. */
+  /** The total size of the keys, values and jobs. It is null unless a quota is set. */
   readonly storedBytes: number | null;
 
   /** Returns an upper bound of the bytes that applying a valid write would add to `storedBytes`. */

@@ -5,7 +5,7 @@ import type { WatchOptions } from '../../../lib/client/options.ts';
 import { Contenders } from '../../../lib/client/recipes/contenders.ts';
 import { Election } from '../../../lib/client/recipes/election.ts';
 import { HeldLeases } from '../../../lib/client/recipes/held-leases.ts';
-import type { QueueClient } from '../../../lib/client/recipes/queue-client.ts';
+import type { RecipeRequests } from '../../../lib/client/recipes/recipe-requests.ts';
 import { WaitQueue } from '../../../lib/client/recipes/wait-queue.ts';
 import type { Arguments, Result } from '../../../lib/client/request.ts';
 import { isReadOnly } from '../../../lib/protocol/client/operations.ts';
@@ -78,7 +78,7 @@ export class MemoryCluster {
 
   connect() {
     const request = (op: string, args: Arguments) => this.#send(op, args) as Promise<never>;
-    const client: QueueClient = {
+    const client: RecipeRequests = {
       request,
       grantLease: (ttl) => request('lease.grant', { ttl }),
       renewLease: (lease) => request('lease.keep', { lease }),

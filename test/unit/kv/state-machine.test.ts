@@ -81,6 +81,16 @@ const EXAMPLES: readonly (readonly [fields: TestRequest, reply: object])[] = [
   ],
 ];
 
+const QUEUE_SETTINGS = { maxAttempts: 5, maxBytes: 9, backoff: 1000 };
+const QUEUE_COUNTS = { ready: 0, running: 0, delayed: 0, dead: 1, bytes: 1, age: 0 };
+const QUEUE_SUMMARY = {
+  queue: 'q',
+  ...QUEUE_COUNTS,
+  published: 2,
+  acknowledged: 1,
+  ...QUEUE_SETTINGS,
+};
+
 /** The examples that need cluster version 4 or 5. They run after the others. */
 const LATER_EXAMPLES: typeof EXAMPLES = [
   [
@@ -107,6 +117,47 @@ const LATER_EXAMPLES: typeof EXAMPLES = [
   [
     { op: 'expire', key: 'c', ttl: 9 },
     { found: true, rev: 8, index: 17 },
+  ],
+  [
+    { op: 'queue.configure', queue: 'q', maxBytes: 9 },
+    { ...QUEUE_SETTINGS, index: 18 },
+  ],
+  [
+    { op: 'queue.publish', queue: 'q', values: [7, 8] },
+    { ids: [1, 2], index: 19 },
+  ],
+  [
+    { op: 'queue.take', queue: 'q', lease: 15, limit: 2 },
+    { claim: 20, index: 20 },
+  ],
+  [
+    { op: 'queue.ack', queue: 'q', claim: 20, ids: [1, 3] },
+    { lost: [3], index: 21 },
+  ],
+  [
+    { op: 'queue.release', queue: 'q', claim: 20, ids: [2], as: 'dead', reason: 'bad' },
+    { lost: [], index: 22 },
+  ],
+  [
+    { op: 'queue.info', queue: 'q' },
+    { found: true, ...QUEUE_SUMMARY },
+  ],
+  [{ op: 'queue.list' }, { queues: [QUEUE_SUMMARY], more: false }],
+  [
+    { op: 'queue.dead', queue: 'q' },
+    { jobs: [{ id: 2, value: 8, attempts: 1, reason: 'bad' }], more: false },
+  ],
+  [
+    { op: 'queue.retry', queue: 'q' },
+    { retried: 1, next: null, index: 23 },
+  ],
+  [
+    { op: 'queue.purge', queue: 'q' },
+    { purged: 1, index: 24 },
+  ],
+  [
+    { op: 'queue.delete', queue: 'q' },
+    { deleted: true, index: 25 },
   ],
 ];
 

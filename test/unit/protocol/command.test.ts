@@ -7,11 +7,8 @@ import {
   parseMembershipChanges,
 } from '../../../lib/protocol/client/command.ts';
 import { MACHINE_OPERATIONS } from '../../../lib/protocol/client/machine-operations.ts';
-import {
-  OPERATIONS,
-  type OperationSpec,
-  READ_OPTIONS,
-} from '../../../lib/protocol/client/operations.ts';
+import { OPERATIONS, type OperationSpec } from '../../../lib/protocol/client/operations.ts';
+import { READ_OPTIONS } from '../../../lib/protocol/client/read-options.ts';
 import {
   decodeRequest,
   type ErrorCode,
@@ -72,7 +69,7 @@ for (const [op, args, command] of [
   ['session.close', { session: 4 }, { session: 4 }],
   ['lease.grant', { ttl: 5, session: 4, seq: 1 }, { ttl: 5 }],
   ['lease.keep', { lease: 4 }, { lease: 4 }],
-  ['lease.revoke', { lease: 4 }, { lease: 4 }],
+  ['lease.revoke', { lease: 4 }, { lease: 4, unused: false }],
   ['range', {}, { ...unbounded, limit: 1000, ...readDefaults }],
   [
     'range',

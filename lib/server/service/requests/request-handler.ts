@@ -8,6 +8,7 @@ import type { ClientMessage, LinkEvent } from '../../../transport/network.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { OutputSummary } from '../../output-summary.ts';
 import { isSameLeadership } from '../../status-change.ts';
+import { ParkedTakes } from '../queues/parked-takes.ts';
 import { DEFRAG_UNSUPPORTED } from '../space/manager.ts';
 import { AdminRequests } from './admin.ts';
 import { Admission } from './admission.ts';
@@ -39,13 +40,14 @@ const DELAYED_READ_MS = 250;
  *
  *     message ─► Admission ─┬─ read ──────────────► ReadCoordinator ─► ReadQueue ─┐
  *                           ├─ write, on leader ──► writes.ts ────────────────────┤
+ *                           ├─ take with a wait ──► ParkedTakes, then as a write ─┤
  *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► Responder
  *                           ├─ snapshot ──────────► SnapshotRequests ─────────────┤       │
  *                           ├─ on a follower ─────► forward.ts ───────────────────┘       │
  *                           └─ invalid, or a node-local query ───────────────────► ReplyBuffer
  *
- * The components never call back into this class. It passes them the core's output, the applied
- * entries and the messages from other nodes.
+ * This class passes the components the core's output, the applied entries and the messages from
+ * other nodes. Only `ParkedTakes` calls back into it, to route the takes that it wakes.
  *
  * Requests and replies are batched in both directions, because a message costs much more than its
  * contents. Simple puts and gets stay in fast-path batches (lib/protocol/client/fast-batch.ts) from
@@ -59,6 +61,7 @@ export class RequestHandler {
   readonly #admin: AdminRequests;
   readonly #snapshots: SnapshotRequests;
   readonly #consistencyCheck: ConsistencyCheck;
+  readonly #takes: ParkedTakes;
   #status: RaftStatus | null = null;
 
   constructor(
@@ -93,6 +96,7 @@ export class RequestHandler {
     this.#admin = new AdminRequests(context);
     this.#admission = new Admission(context, this.#admin);
     this.#consistencyCheck = new ConsistencyCheck(context);
+    this.#takes = new ParkedTakes(context, (woken) => this.#dispatch(woken));
   }
 
   /** True if no request is pending and no leadership transfer for a shutdown is in progress. */
@@ -112,7 +116,7 @@ export class RequestHandler {
 
   /** The requests of all `messages` share one proposal, read index or forwarded message. */
   onClientMessages(messages: readonly ClientMessage[]): void {
-    this.#dispatch(this.#admission.fromClients(messages));
+    this.#dispatch(this.#takes.intercept(this.#admission.fromClients(messages)));
   }
 
   /** Replies `BUSY` to the requests of messages for which the intake queue has no room. */
@@ -122,8 +126,11 @@ export class RequestHandler {
 
   /** Handles messages from other nodes' request handlers, and ignores all other peer messages. */
   onPeerMessage(message: PeerMessage): void {
-    if (message.kind === 'Forward') this.#dispatch(this.#admission.fromNode(message));
+    if (message.kind === 'Forward') {
+      this.#dispatch(this.#takes.intercept(this.#admission.fromNode(message)));
+    }
     if (message.kind === 'ForwardReply') {
+      for (const item of message.items) this.#takes.onForwardReply(message.from, item);
       this.#context.responder.onForwardReply(message.from, message);
       this.#consistencyCheck.onReply(message.from, message);
     }
@@ -161,6 +168,7 @@ export class RequestHandler {
     this.#status = status;
     if (applyBatch?.install) {
       this.#readQueue.pause(applyBatch.install.index);
+      this.#takes.onInstall();
       failWritesInSnapshot(this.#context, applyBatch.install.index);
     }
     this.#admin.onOutput(output);
@@ -186,6 +194,7 @@ export class RequestHandler {
       this.#admin.failSubmitted(LEADERSHIP_LOST);
     }
     if (previous?.leader === leader) return;
+    if (leader === null) this.#takes.onLeaderLost();
     if (previous?.leader) shortenForwardDeadlines(this.#context, previous.leader);
     this.#reads.failRequests((target) => target !== leader);
   }
@@ -202,7 +211,8 @@ export class RequestHandler {
 
   /** Replies to the applied writes, and serves the reads that were waiting for them. */
   onApplied(batch: readonly Applied[]): void {
-    replyToWrites(this.#context, batch);
+    replyToWrites(this.#context, batch, this.#takes);
+    this.#takes.onApplied(batch.length === 0);
     this.#consistencyCheck.onApplied();
     this.#snapshots.onApplied();
     this.#readQueue.serve();
@@ -227,6 +237,7 @@ export class RequestHandler {
       this.#context.responder.reply(pending, deadlineExceeded(pending, leader));
     }
     this.#reads.failRequests(() => false);
+    this.#takes.onTick();
     // Reads do not have to wait for this node's disk if the leader can serve them.
     const canForward = leader !== null && leader !== this.#context.identity.node;
     const maxWaitMs = canForward ? DELAYED_READ_MS : Number.POSITIVE_INFINITY;
@@ -236,12 +247,14 @@ export class RequestHandler {
   /** Stops accepting requests. A leader also starts a leadership transfer. */
   close(): void {
     this.#admission.isClosing = true;
+    this.#takes.close();
     if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
   }
 
   /** Cancels the handler's timers, once the node has stopped. */
   stop(): void {
     this.#consistencyCheck.stop();
+    this.#takes.stop();
   }
 
   /** Fails all pending requests. Reads are rejected; other requests may still take effect. */

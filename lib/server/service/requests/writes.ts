@@ -4,6 +4,8 @@ import type { Proposal } from '../../../raft/input.ts';
 import type { AcceptedProposals } from '../../../raft/output.ts';
 import type { Index } from '../../../raft/types.ts';
 import { type Applied, replyForIndex } from '../../../storage/state-machine.ts';
+import { StorageError } from '../../../util/errors.ts';
+import type { ParkedTakes } from '../queues/parked-takes.ts';
 import { toSendableReply } from './check-reply.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
@@ -49,14 +51,19 @@ export function assignLogIndexes(
 }
 
 /** Replies to the requests that are waiting for these applied entries. */
-export function replyToWrites(context: RequestContext, batch: readonly Applied[]): void {
+export function replyToWrites(
+  context: RequestContext,
+  batch: readonly Applied[],
+  takes: ParkedTakes,
+): void {
   for (const applied of batch) {
     const end = applied.index + (applied.count ?? 1);
     for (let index = applied.index; index < end; ) {
       const pending = context.pending.findFromIndex(index);
       if (pending === null || pending.index >= end) break;
       index = Math.min(end, pending.end);
-      replyToRange(context, pending, applied, Math.max(applied.index, pending.index), index);
+      const first = Math.max(applied.index, pending.index);
+      replyToRange(context, takes, pending, applied, first, index);
     }
   }
 }
@@ -64,6 +71,7 @@ export function replyToWrites(context: RequestContext, batch: readonly Applied[]
 /** Replies to the requests for the entries from `first` (inclusive) to `end` (exclusive). */
 function replyToRange(
   { responder, exceptions }: RequestContext,
+  takes: ParkedTakes,
   pending: PendingRequest,
   applied: Applied,
   first: Index,
@@ -77,8 +85,11 @@ function replyToRange(
   }
   try {
     const id = pending.idAt(position);
-    if (id !== null) responder.reply(pending, toSendableReply(reply, id), position, position + 1);
+    const complete = id === null ? null : takes.completeReply(pending, toSendableReply(reply, id));
+    if (complete !== null) responder.reply(pending, complete, position, position + 1);
   } catch (error) {
+    // Reading the jobs of a take can find a damaged database, which must stop the node.
+    if (error instanceof StorageError) throw error;
     const failure = exceptions.reportUnsendable(error, pending.request.op);
     responder.reply(pending, failure, position, position + 1);
   }

@@ -203,8 +203,8 @@ export class SpaceGuard {
     this.#context.onQuotaExceeded();
     return errorReply(
       'NO_SPACE',
-      `the write would add ${growth} bytes to the ${stored} bytes of keys and values, which ` +
-        `exceeds the quota of ${quotaBytes} bytes; delete keys or raise db.quotaBytes`,
+      `the write would add ${growth} bytes to the ${stored} bytes of keys, values and jobs, ` +
+        `which exceeds the quota of ${quotaBytes} bytes; delete keys or raise db.quotaBytes`,
     );
   }
 

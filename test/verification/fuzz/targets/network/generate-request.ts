@@ -82,6 +82,11 @@ const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => 
   conditions: (random) => listOf(random, () => argumentsFor(CONDITION, random)),
   steps: (random) => listOf(random, () => step(random)),
   changes: (random) => listOf(random, () => memberChange(random)),
+  queue: (random) => random.pick(['a', 'b', ...KEYS]),
+  values: (random) => listOf(random, () => hostileValue(random)),
+  ids: (random) => listOf(random, () => random.pick([1, 2, 3, ...NUMBERS])),
+  releaseKind: (random) => random.pick(['retry', 'dead', 'unused']),
+  reason: (random) => random.pick(['', ...KEYS]),
 };
 
 function argumentsFor(table: ArgumentTable, random: Prng): Fields {

@@ -7,14 +7,14 @@ import { type RecipeClock, sleep } from './clock.ts';
 import type { LeaseClient } from './keep-alive-lease.ts';
 
 /** The requests that locks, elections and registrations are built on. */
-export interface QueueClient extends LeaseClient {
+export interface RecipeRequests extends LeaseClient {
   /** The highest cluster version that a node has reported, if any has. */
   readonly clusterVersion?: number;
   request(op: string, args: Arguments, options?: RequestOptions): Promise<Result>;
   watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> };
 }
 
-export type QueueContext = { readonly client: QueueClient; readonly clock: RecipeClock };
+export type RecipeEnvironment = { readonly client: RecipeRequests; readonly clock: RecipeClock };
 
 /** The errors that an outage, a failover or an overload causes. A later attempt may succeed. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set<RaftmqError['code']>([

@@ -1,0 +1,164 @@
+import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
+import { RaftmqError } from '../error.ts';
+import { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
+import { backOff, hasCode } from '../recipes/recipe-requests.ts';
+import { clientError } from '../request.ts';
+import { FATAL_CODES } from '../watch/watch-state.ts';
+import { Delivery, type DeliveryListener, type TakenJob } from './delivery.ts';
+import { Settler } from './settler.ts';
+import { type ConsumerEnvironment, WorkerLease } from './worker-lease.ts';
+
+export type ConsumerSpec = {
+  readonly queue: string;
+  readonly concurrency: number;
+  readonly ttlMs: number;
+};
+
+export type ConsumerListener = DeliveryListener & {
+  /** Receives a job, which uses a slot until it is passed to `freeSlot`. */
+  onDelivery(delivery: Delivery): void;
+};
+
+/** A node may give a job to the parked take of a worker that has died, so takes are renewed. */
+const WAIT_MS = { min: 1000, max: 10_000 };
+const WAITS_PER_TTL = 3;
+
+type TakeResult = { readonly claim: number | null; readonly jobs: readonly TakenJob[] };
+
+/**
+ * Takes jobs for the free slots of a worker, with one take in flight. It outlasts outages, and
+ * replaces a lease that was lost.
+ */
+export class Consumer {
+  /** Resolves when the consumer has stopped, all its jobs are settled and its leases have ended. */
+  readonly ended: Promise<void>;
+  readonly #environment: ConsumerEnvironment;
+  readonly #spec: ConsumerSpec;
+  readonly #listener: ConsumerListener;
+  readonly #settler: Settler;
+  readonly #stopped = new AbortController();
+  readonly #leases = new Set<WorkerLease>();
+  readonly #occupied = new Set<Delivery>();
+  #onSlotFreed: (() => void) | null = null;
+
+  constructor(environment: ConsumerEnvironment, spec: ConsumerSpec, listener: ConsumerListener) {
+    this.#environment = environment;
+    this.#spec = spec;
+    this.#listener = listener;
+    this.#settler = new Settler(environment, spec.queue);
+    this.ended = this.#run();
+  }
+
+  /** Aborts when the consumer takes no more jobs. Its reason has the code `CLOSED` unless it failed. */
+  get signal(): AbortSignal {
+    return this.#stopped.signal;
+  }
+
+  freeSlot(delivery: Delivery): void {
+    if (this.#occupied.delete(delivery)) this.#wake();
+  }
+
+  /** Takes no more jobs. Those that are running can still be settled. */
+  stop(reason: unknown = clientError('queue.take', 'CLOSED', 'the worker was closed')): void {
+    this.#stopped.abort(reason);
+    for (const lease of this.#leases) lease.retire();
+    this.#wake();
+  }
+
+  /** Stops without waiting for running jobs, which are aborted and return to the queue. */
+  async abort(): Promise<void> {
+    this.stop(clientError('queue.take', 'CLOSED', 'the client was closed'));
+    await this.#settler.drain();
+    for (const lease of this.#leases) lease.revoke();
+    await this.ended;
+  }
+
+  /** Returns a job that has not started. If that fails, the job returns when its lease ends. */
+  returnUnused(delivery: Delivery): void {
+    delivery.settle({ as: 'unused' }).catch(() => {});
+  }
+
+  async #run(): Promise<void> {
+    const { clock } = this.#environment;
+    for (let failures = 1; !this.signal.aborted; failures += 1) {
+      try {
+        const lease = await this.#openLease();
+        if (await this.#takeWhileHeld(lease).finally(() => lease.retire())) failures = 1;
+      } catch (reason) {
+        if (isFatal(reason)) this.stop(reason);
+      }
+      await backOff(clock, failures, this.signal);
+    }
+    await Promise.all([...this.#leases].map(({ ended }) => ended));
+  }
+
+  async #openLease(): Promise<WorkerLease> {
+    const { client, clock } = this.#environment;
+    const options = { signal: this.signal };
+    const kept = await KeepAliveLease.open(client, this.#spec.ttlMs, options, clock);
+    const lease = new WorkerLease(this.#environment, kept);
+    this.#leases.add(lease);
+    void lease.ended.then(() => this.#leases.delete(lease));
+    return lease;
+  }
+
+  /** Returns whether any take succeeded. */
+  async #takeWhileHeld(lease: WorkerLease): Promise<boolean> {
+    let hasSucceeded = false;
+    for (let failures = 0; ; ) {
+      await this.#waitForSlot();
+      if (this.signal.aborted || lease.signal.aborted) return hasSucceeded;
+      try {
+        await this.#take(lease);
+        [hasSucceeded, failures] = [true, 0];
+      } catch (reason) {
+        if (isFatal(reason)) throw reason;
+        if (hasCode(reason, 'LEASE_EXPIRED')) lease.abandon(reason);
+        failures += 1;
+        await backOff(this.#environment.clock, failures, this.signal);
+      }
+    }
+  }
+
+  /** The deferral lets the jobs that finish together be settled first, and share the next take. */
+  async #waitForSlot(): Promise<void> {
+    while (this.#occupied.size >= this.#spec.concurrency && !this.signal.aborted) {
+      await new Promise<void>((resolve) => {
+        this.#onSlotFreed = resolve;
+      });
+    }
+    await new Promise<void>((resolve) => this.#environment.defer(resolve));
+  }
+
+  #wake(): void {
+    this.#onSlotFreed?.();
+    this.#onSlotFreed = null;
+  }
+
+  async #take(lease: WorkerLease): Promise<void> {
+    const { queue, concurrency, ttlMs } = this.#spec;
+    const limit = Math.min(concurrency - this.#occupied.size, JOBS_PER_OPERATION_MAX);
+    const wait = Math.min(Math.max(Math.floor(ttlMs / WAITS_PER_TTL), WAIT_MS.min), WAIT_MS.max);
+    const args = { queue, lease: lease.id, limit, wait, serial: lease.serial };
+    const options = { signal: lease.signal };
+    const result = await this.#environment.client.request('queue.take', args, options);
+    const { claim: id, jobs } = result as TakeResult;
+    if (id === null || lease.signal.aborted) return;
+    lease.serial += 1;
+    const claim = { id, lease };
+    // All jobs are held before the first one runs, because its handler may close the worker.
+    const deliveries = jobs.map((job) => new Delivery(job, claim, this.#settler, this.#listener));
+    for (const delivery of deliveries) {
+      if (this.signal.aborted || delivery.isAborted) this.returnUnused(delivery);
+      else {
+        this.#occupied.add(delivery);
+        this.#listener.onDelivery(delivery);
+      }
+    }
+  }
+}
+
+/** An outage, a full disk and a limit on leases can all pass. */
+function isFatal(reason: unknown): boolean {
+  return !(reason instanceof RaftmqError) || FATAL_CODES.has(reason.code);
+}

@@ -1,0 +1,162 @@
+import { QUEUE_OPERATIONS, REASON_BYTES_MAX } from '../../protocol/client/queue-operations.ts';
+import { describeValue } from '../../util/describe-value.ts';
+import { renameStepTimes } from '../calls/ttl.ts';
+import { checkArgument, checkCall, checkOptions, encodeValue } from '../calls/validate.ts';
+import type { TxnOp } from '../operations.ts';
+import { clientError, NO_OPTIONS } from '../request.ts';
+import type { Claim, LostIds, Release, Settler } from './settler.ts';
+import type { Job } from './types.ts';
+
+/** A job as `queue.take` returns it. */
+export type TakenJob = { readonly id: number; readonly attempt: number; readonly value: unknown };
+
+/** Tells the consumer of a job when it stops needing the worker's capacity. */
+export type DeliveryListener = {
+  /** Called when the job is being settled or has been aborted. It may be called again. */
+  onStopped(delivery: Delivery): void;
+  /** Called once, when the job has been settled or can no longer be. */
+  onEnded(delivery: Delivery): void;
+};
+
+/** The state of a job that this process holds. The application sees only `job`. */
+export class Delivery {
+  readonly job: Job;
+  /** The request that is settling the job, or has settled it. It is null again if that fails. */
+  settlement: Promise<void> | null = null;
+  readonly #claim: Claim;
+  readonly #settler: Settler;
+  readonly #listener: DeliveryListener;
+  /** Most handlers never read the signal, and a controller costs more than the rest of a job. */
+  #controller: AbortController | null = null;
+  #aborted: { readonly reason: unknown } | null = null;
+
+  constructor(taken: TakenJob, claim: Claim, settler: Settler, listener: DeliveryListener) {
+    this.#claim = claim;
+    this.#settler = settler;
+    this.#listener = listener;
+    this.job = new DeliveredJob(taken, this);
+    claim.lease.hold(this);
+  }
+
+  /** Whether the job may go to another worker. Reading this checks the clock. */
+  get isAborted(): boolean {
+    return this.#claim.lease.signal.aborted || this.#aborted !== null;
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.isAborted && this.#aborted) this.#controller.abort(this.#aborted.reason);
+    return this.#controller.signal;
+  }
+
+  abort(reason: unknown): void {
+    this.#aborted ??= { reason };
+    this.#controller?.abort(reason);
+    this.#listener.onStopped(this);
+  }
+
+  /** Acknowledges the job, or releases it if `release` is given. */
+  settle(release: Release | null, steps: readonly unknown[] = []): Promise<void> {
+    const op = release === null ? 'queue.ack' : 'queue.release';
+    const { id } = this.job;
+    if (this.settlement !== null) {
+      const message = `job ${id} was already settled, or has timed out; settle each job once`;
+      return Promise.reject(clientError(op, 'JOB_LOST', message));
+    }
+    const request =
+      steps.length > 0
+        ? this.#settler.acknowledgeWith(this.#claim, id, steps)
+        : this.#settler.settle(this.#claim, id, release);
+    this.settlement = request.then(
+      (lost) => this.#onReply(op, lost),
+      (reason: unknown) => this.#onError(reason),
+    );
+    this.#listener.onStopped(this);
+    return this.settlement;
+  }
+
+  #onReply(op: string, lost: LostIds): void {
+    const { id } = this.job;
+    this.#end(true);
+    if (!lost.includes(id)) return;
+    const message = `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, or its queue was deleted`;
+    const error = clientError(op, 'JOB_LOST', message);
+    this.abort(error);
+    throw error;
+  }
+
+  #onError(reason: unknown): never {
+    if (this.#claim.lease.signal.aborted) this.#end(false);
+    else this.settlement = null;
+    throw reason;
+  }
+
+  #end(isSettled: boolean): void {
+    this.#claim.lease.forget(this, isSettled);
+    this.#listener.onEnded(this);
+  }
+}
+
+/** Its methods are bound, so that a handler can destructure its argument. */
+class DeliveredJob implements Job {
+  readonly id: number;
+  readonly value: unknown;
+  readonly attempt: number;
+  readonly #delivery: Delivery;
+
+  constructor({ id, value, attempt }: TakenJob, delivery: Delivery) {
+    this.id = id;
+    this.value = value;
+    this.attempt = attempt;
+    this.#delivery = delivery;
+  }
+
+  get signal(): AbortSignal {
+    return this.#delivery.signal;
+  }
+
+  readonly ack: Job['ack'] = (options) => {
+    return options === undefined ? this.#delivery.settle(null) : this.#ackWith(options);
+  };
+
+  readonly retry: Job['retry'] = async (options = {}) => {
+    checkOptions('queue.release', options, ['delayMs']);
+    const delay = options.delayMs ?? undefined;
+    const argument = QUEUE_OPERATIONS['queue.release'].args.delay;
+    if (delay !== undefined) checkArgument('queue.release', 'delayMs', delay, argument);
+    await this.#delivery.settle({
+      as: 'retry',
+      delay: delay === undefined ? delay : Number(delay),
+    });
+  };
+
+  readonly fail: Job['fail'] = (reason) => {
+    const text = reason === undefined ? undefined : describeReason(reason);
+    return this.#delivery.settle({ as: 'dead', reason: text });
+  };
+
+  async #ackWith(options: { readonly then?: readonly TxnOp[] | undefined }): Promise<void> {
+    checkOptions('queue.ack', options, ['then']);
+    checkCall('txn', options, NO_OPTIONS);
+    const steps = (renameStepTimes(options)['then'] ?? []) as readonly unknown[];
+    // The request may be sent again, when the caller may have changed the values.
+    await this.#delivery.settle(
+      null,
+      steps.map((step) => encodeValue('queue.ack', step)),
+    );
+  }
+}
+
+/** Returns the text of whatever a handler has thrown, within the limit of a reason. */
+export function describeReason(reason: unknown): string {
+  let text: string;
+  try {
+    const message = (reason as Error | null | undefined)?.message || reason;
+    text = typeof message === 'string' ? message : describeValue(reason);
+  } catch {
+    text = 'the handler threw a value that cannot be described';
+  }
+  const bytes = Buffer.alloc(REASON_BYTES_MAX);
+  // `write` never stores a part of a character.
+  return bytes.toString('utf8', 0, bytes.write(text.slice(0, REASON_BYTES_MAX)));
+}

@@ -1,0 +1,75 @@
+import type { Raw } from '../../protocol/msgpack/raw.ts';
+import { onAbort } from '../abort.ts';
+import { clientErrorReply, RaftmqError } from '../error.ts';
+import type { PendingLimits } from '../requests/pending-limits.ts';
+import type { PublishOptions } from './types.ts';
+
+/** The time after its timeout for which a job that was sent still waits for a definite outcome. */
+const SENT_GRACE_MS = 300;
+
+/** A call of `publish` that has no result yet. */
+export class OutgoingJob {
+  readonly value: Raw;
+  readonly delay: number;
+  readonly once: string | null;
+  readonly timeoutMs: number | undefined;
+  readonly bytes: number;
+  readonly createdAtMs = performance.now();
+  readonly result: Promise<{ readonly id: number }>;
+  isSent = false;
+  isSettled = false;
+  readonly #limits: PendingLimits;
+  #resolve!: (result: { readonly id: number }) => void;
+  #reject!: (reason: unknown) => void;
+  #timer: NodeJS.Timeout | undefined;
+  #stopListening: (() => void) | undefined;
+
+  /** @throws {RaftmqError} With code `TOO_MANY_PENDING`. */
+  constructor(value: Raw, options: PublishOptions, limits: PendingLimits) {
+    const { delayMs, once, timeoutMs, signal } = options;
+    this.value = value;
+    this.delay = Number(delayMs ?? 0);
+    this.once = once ?? null;
+    this.timeoutMs = timeoutMs ?? undefined;
+    this.bytes = value.bytes.length + (once ? Buffer.byteLength(once) : 0);
+    this.#limits = limits;
+    limits.check('queue.publish', this.bytes);
+    limits.update(this.bytes, 1);
+    this.result = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+    if (timeoutMs) this.#timer = setTimeout(() => this.#onTimeout(), timeoutMs);
+    const abort = (): void => this.#cancel('ABORTED', 'the request was aborted by its signal');
+    if (signal?.aborted) abort();
+    else if (signal) this.#stopListening = onAbort(signal, abort);
+  }
+
+  resolve(id: number): void {
+    if (this.#settle()) this.#resolve({ id });
+  }
+
+  reject(reason: unknown): void {
+    if (this.#settle()) this.#reject(reason);
+  }
+
+  #onTimeout(): void {
+    const message = `the job was not published within ${this.timeoutMs} ms`;
+    if (!this.isSent) return this.#cancel('TIMEOUT', message);
+    this.#timer = setTimeout(() => this.#cancel('TIMEOUT', message), SENT_GRACE_MS);
+  }
+
+  #cancel(code: 'ABORTED' | 'TIMEOUT', message: string): void {
+    const reply = clientErrorReply(code, message, this.isSent ? 'unknown' : 'rejected');
+    this.reject(new RaftmqError('queue.publish', reply));
+  }
+
+  #settle(): boolean {
+    if (this.isSettled) return false;
+    this.isSettled = true;
+    this.#limits.update(this.bytes, -1);
+    clearTimeout(this.#timer);
+    this.#stopListening?.();
+    return true;
+  }
+}

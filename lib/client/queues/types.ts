@@ -1,0 +1,96 @@
+/** The argument and result types of work queues. See docs/queues.md. */
+
+import type { TxnOp } from '../operations.ts';
+import type { RequestOptions } from '../request.ts';
+
+export type PublishOptions = RequestOptions & {
+  /** No worker gets the job until this many milliseconds have passed. */
+  readonly delayMs?: number | undefined;
+  /** A publish with the same key within 24 hours adds no job, and returns the first one's ID. */
+  readonly once?: string | undefined;
+};
+
+type ConsumerOptions = {
+  /**
+   * The most jobs that run at once.
+   * @default 1
+   */
+  readonly concurrency?: number | undefined;
+  /**
+   * How long the jobs of this worker wait after it has died, in milliseconds. It does not limit how
+   * long a job may run.
+   * @default 30000
+   */
+  readonly ttlMs?: number | undefined;
+};
+
+export type WorkOptions = ConsumerOptions & {
+  /** A job that runs for longer has its signal aborted and is retried. By default there is no limit. */
+  readonly timeoutMs?: number | undefined;
+};
+
+export type JobsOptions = ConsumerOptions & {
+  /** Ends the stream. The jobs that it has yielded can still be settled. */
+  readonly signal?: AbortSignal | undefined;
+};
+
+/**
+ * One delivery of a job. It is settled by one call of `ack`, `retry` or `fail`. They reject with
+ * `JOB_LOST` if the job was already settled, or may have gone to another worker.
+ */
+export type Job<Value = unknown> = {
+  readonly id: number;
+  readonly value: Value;
+  /** The number of this delivery, from 1. */
+  readonly attempt: number;
+  /** Aborts before the job can go to another worker. */
+  readonly signal: AbortSignal;
+  /**
+   * Removes the job from the queue. The steps in `then` commit atomically with that. If one of them
+   * fails, nothing changes, and the job can be settled again.
+   */
+  readonly ack: (options?: { readonly then?: readonly TxnOp[] | undefined }) => Promise<void>;
+  /** Returns the job after `delayMs` or the queue's backoff. Without attempts left, it is dead. */
+  readonly retry: (options?: { readonly delayMs?: number | undefined }) => Promise<void>;
+  /** Makes the job a dead letter at once. `reason` is a string or an error. */
+  readonly fail: (reason?: unknown) => Promise<void>;
+};
+
+export type QueueSettings = {
+  /**
+   * The number of deliveries after which a job becomes a dead letter.
+   * @default 5
+   */
+  readonly maxAttempts: number;
+  /**
+   * The limit on the size of the values of all jobs, including dead letters. It is at most 1 GiB.
+   * @default 268435456
+   */
+  readonly maxBytes: number;
+  /**
+   * The delay before the first retry. It doubles with each attempt, up to an hour.
+   * @default 1000
+   */
+  readonly backoffMs: number;
+};
+
+export type QueueInfo = QueueSettings & {
+  readonly name: string;
+  readonly ready: number;
+  readonly running: number;
+  readonly delayed: number;
+  readonly dead: number;
+  readonly bytes: number;
+  /** How long the oldest ready job has been ready, or 0 if there is none. */
+  readonly ageMs: number;
+  /** The numbers of jobs since the queue was created. */
+  readonly published: number;
+  readonly acknowledged: number;
+};
+
+export type DeadLetter<Value = unknown> = {
+  readonly id: number;
+  readonly value: Value;
+  readonly attempts: number;
+  readonly reason: string;
+};

@@ -1,0 +1,91 @@
+import { onAbort } from '../abort.ts';
+import { RaftmqError } from '../error.ts';
+import { RELEASE_WAIT_MS_MAX } from '../recipes/clock.ts';
+import type { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
+import type { RecipeEnvironment } from '../recipes/recipe-requests.ts';
+import { clientError } from '../request.ts';
+
+export type ConsumerEnvironment = RecipeEnvironment & {
+  /** Runs a task once all pending promise callbacks have run, so that their requests share a batch. */
+  readonly defer: (task: () => void) => void;
+};
+
+type HeldJob = { abort(reason: unknown): void };
+
+/** A lease of a worker, and the jobs that it holds. It is revoked once it is retired and has none. */
+export class WorkerLease {
+  /**
+   * Numbers the takes that deliver jobs. A take that is repeated after an unknown outcome gets the
+   * same claim, so no job is left with a worker that has never seen it.
+   */
+  serial = 1;
+  /** Resolves when the lease has been revoked, or left to expire. */
+  readonly ended: Promise<void>;
+  readonly #environment: ConsumerEnvironment;
+  readonly #lease: KeepAliveLease;
+  readonly #jobs = new Set<HeldJob>();
+  #onEnded!: () => void;
+  #isRetired = false;
+  #isRevoked = false;
+  /** Whether a job has started and was not settled, so that it must lose its attempt. */
+  #hasUnsettledJobs = false;
+
+  constructor(environment: ConsumerEnvironment, lease: KeepAliveLease) {
+    this.#environment = environment;
+    this.#lease = lease;
+    this.ended = new Promise((resolve) => {
+      this.#onEnded = resolve;
+    });
+    const { signal } = lease;
+    onAbort(signal, () => {
+      for (const job of [...this.#jobs]) job.abort(signal.reason);
+    });
+  }
+
+  get id(): number {
+    return this.#lease.id;
+  }
+
+  /** Aborts as soon as the lease may have expired. Reading it checks the clock. */
+  get signal(): AbortSignal {
+    return this.#lease.signal;
+  }
+
+  /** Stops renewing the lease, and aborts its jobs. */
+  abandon(reason: unknown): void {
+    this.#lease.abandon(reason);
+  }
+
+  hold(job: HeldJob): void {
+    this.#jobs.add(job);
+  }
+
+  /** @param isSettled False if the cluster may still count the job as running. */
+  forget(job: HeldJob, isSettled: boolean): void {
+    this.#jobs.delete(job);
+    this.#hasUnsettledJobs ||= !isSettled;
+    if (this.#isRetired && this.#jobs.size === 0) this.revoke();
+  }
+
+  /** Declares that the lease takes no more jobs. */
+  retire(): void {
+    this.#isRetired = true;
+    if (this.#jobs.size === 0) this.revoke();
+  }
+
+  /** Ends the lease now. `unused` covers the jobs of a take whose reply has not arrived. */
+  revoke(): void {
+    if (this.#isRevoked) return;
+    this.#isRevoked = true;
+    const unused = this.#jobs.size === 0 && !this.#hasUnsettledJobs;
+    this.abandon(clientError('queue.take', 'CLOSED', 'the worker was closed'));
+    const args = { lease: this.id, unused };
+    this.#environment.client
+      .request('lease.revoke', args, { timeoutMs: RELEASE_WAIT_MS_MAX })
+      .catch((reason: unknown) => {
+        // The lease expires instead, because it is no longer renewed.
+        if (!(reason instanceof RaftmqError)) throw reason;
+      })
+      .finally(this.#onEnded);
+  }
+}

@@ -1,0 +1,82 @@
+import type { ParsedOperation, TxnStep } from '../../protocol/client/operations.ts';
+import type { ErrorReply } from '../../protocol/client/request.ts';
+import { NEW_QUEUE, QUEUES_MAX } from './catalog.ts';
+import { jobLost, queueFull, tooManyJobs, tooManyQueues } from './errors.ts';
+import { countBytes } from './publish.ts';
+import type { QueueStore } from './store.ts';
+
+/** Limits the work of one entry, and the size of its reply. */
+const TXN_JOBS_MAX = 10_000;
+
+/** Returns the error that a queue step of a txn would produce, or null. */
+export function findQueueStepError(
+  queues: QueueStore,
+  steps: readonly TxnStep[],
+): ErrorReply | null {
+  let dryRun: QueueDryRun | undefined;
+  let jobs = 0;
+  for (const step of steps) {
+    if (step.op !== 'queue.publish' && step.op !== 'queue.ack') continue;
+    jobs += (step.op === 'queue.ack' ? step.ids : step.values).length;
+    if (jobs > TXN_JOBS_MAX) return tooManyJobs(TXN_JOBS_MAX);
+    dryRun ??= new QueueDryRun(queues);
+    const error = step.op === 'queue.ack' ? dryRun.acknowledge(step) : dryRun.publish(step);
+    if (error) return error;
+  }
+  return null;
+}
+
+/** Tracks the effects that steps would have on later ones, without changing the database. */
+class QueueDryRun {
+  readonly #queues: QueueStore;
+  /** The change in the size of each queue. */
+  readonly #growth = new Map<string, number>();
+  /** By queue and claim, the size of each job that is still held. */
+  readonly #held = new Map<string, Map<number, number>>();
+  readonly #onceKeys = new Set<string>();
+  #createdCount = 0;
+
+  constructor(queues: QueueStore) {
+    this.#queues = queues;
+  }
+
+  publish(step: ParsedOperation<'queue.publish'>): ErrorReply | null {
+    const { queue: name, once } = step;
+    const { catalog, onceKeys } = this.#queues;
+    const queue = catalog.find(name);
+    if (once) {
+      // A queue name cannot contain the separator.
+      const key = `${name}\0${once.text}`;
+      if (this.#onceKeys.has(key) || (queue && onceKeys.find(queue.id, once.bytes))) return null;
+      this.#onceKeys.add(key);
+    }
+    if (queue === null && !this.#growth.has(name)) {
+      this.#createdCount += 1;
+      if (catalog.count + this.#createdCount > QUEUES_MAX) return tooManyQueues(name, QUEUES_MAX);
+    }
+    const { bytes, maxBytes } = queue ?? NEW_QUEUE;
+    const [growth, added] = [this.#growth.get(name) ?? 0, countBytes(step)];
+    this.#growth.set(name, growth + added);
+    if (bytes + growth + added <= maxBytes) return null;
+    return queueFull(name, bytes + growth, added, maxBytes);
+  }
+
+  acknowledge({ queue: name, claim, ids }: ParsedOperation<'queue.ack'>): ErrorReply | null {
+    const key = `${name}\0${claim}`;
+    const held = this.#held.get(key) ?? this.#readClaim(name, claim);
+    this.#held.set(key, held);
+    for (const id of new Set(ids)) {
+      const bytes = held.get(id);
+      if (bytes === undefined) return jobLost(name, id);
+      held.delete(id);
+      this.#growth.set(name, (this.#growth.get(name) ?? 0) - bytes);
+    }
+    return null;
+  }
+
+  #readClaim(name: string, id: number): Map<number, number> {
+    const queue = this.#queues.catalog.find(name);
+    const jobs = (queue && this.#queues.claims.find(queue.id, id))?.jobs ?? [];
+    return new Map(jobs.map((job) => [job.id, job.bytes]));
+  }
+}

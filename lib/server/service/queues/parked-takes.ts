@@ -1,0 +1,284 @@
+import { parseOperation } from '../../../protocol/client/command.ts';
+import {
+  decodeRequest,
+  type ErrorReply,
+  errorReply,
+  type Reply,
+  type Request,
+} from '../../../protocol/client/request.ts';
+import { readHeader } from '../../../protocol/msgpack/header.ts';
+import { isNil, readString, readUint, scanMap } from '../../../protocol/msgpack/scan.ts';
+import { MESSAGE_DEPTH_MAX } from '../../../protocol/msgpack/walk.ts';
+import type { ForwardedItem } from '../../../protocol/peer/forwarded-batch.ts';
+import type { Index, NodeId } from '../../../raft/types.ts';
+import { isBuiltIn } from '../requests/built-in.ts';
+import { notLeader } from '../requests/errors.ts';
+import type { PendingRequest } from '../requests/pending.ts';
+import type { RequestContext } from '../requests/responder.ts';
+import { WaitingLine, type WaitingTake } from './waiting-line.ts';
+
+const NO_JOBS: Reply = { ok: true, claim: null, jobs: [] };
+const TOO_MANY_WAITING = errorReply(
+  'BUSY',
+  'too many takes are waiting on this node; retry with backoff, or on another node',
+);
+const INSTALLING = errorReply(
+  'NOT_READY',
+  'this node is installing a snapshot; retry shortly, or on another node',
+);
+
+/**
+ * Holds each `queue.take` with `wait` on the node that received it, until that node's database has
+ * a job for it. A parked take is not in the log, so it writes nothing, and it can be rejected
+ * without doubt about its outcome. A take that loses its job to another one is parked again.
+ *
+ *     admitted ─► parked ─► woken: proposed or forwarded ─► reply with jobs
+ *                  │  ▲          │ no job was left
+ *                  │  └──────────┘
+ *                  └─► the wait ends ─► empty reply
+ */
+export class ParkedTakes {
+  readonly #context: RequestContext;
+  readonly #dispatch: (writes: readonly PendingRequest[]) => void;
+  readonly #lines = new Map<string, WaitingLine>();
+  /** The lines to examine again even if their queue does not change. */
+  readonly #unsettled = new Set<WaitingLine>();
+  #parkedCount = 0;
+  #parkedBytes = 0;
+  /** The reply to a take that would be parked, once the node is shutting down. */
+  #closedWith: ErrorReply | null = null;
+
+  /** @param dispatch Proposes or forwards the takes that were woken. */
+  constructor(context: RequestContext, dispatch: (writes: readonly PendingRequest[]) => void) {
+    this.#context = context;
+    this.#dispatch = dispatch;
+  }
+
+  /**
+   * Parks the waiting takes among admitted requests. Returns the other requests, followed by the
+   * takes to wake. The leader wakes takes for a publish at once, so both share one commit.
+   */
+  intercept(admitted: readonly PendingRequest[]): readonly PendingRequest[] {
+    if (!isBuiltIn(this.#context.stateMachine) || !admitted.some(isTakeOrPublish)) return admitted;
+    const leases = new Map<WaitingLine, Set<number>>();
+    const others = admitted.filter((pending) => {
+      const take = this.#toWaitingTake(pending);
+      if (take === null) return true;
+      this.#context.pending.markReplied(pending, 0);
+      const line = this.#park(take);
+      if (line) leases.set(line, (leases.get(line) ?? new Set()).add(take.command.lease));
+      return false;
+    });
+    const incoming = this.#countIncoming(others);
+    for (const line of new Set([...leases.keys(), ...incoming.keys()])) {
+      others.push(...this.#wake(line, incoming.get(line), leases.get(line)));
+    }
+    return others;
+  }
+
+  /**
+   * Wakes the takes for which the applied entries have provided jobs.
+   * @param isReplaced True if a snapshot has replaced the state, so that any queue may have changed.
+   */
+  onApplied(isReplaced: boolean): void {
+    const activity = this.#context.stateMachine.queues?.activity;
+    if (this.#lines.size === 0 || !activity) return;
+    const lines = new Set(isReplaced ? this.#lines.values() : this.#unsettled);
+    for (const queue of activity.keys()) {
+      const line = this.#lines.get(queue);
+      if (line) lines.add(line);
+    }
+    const woken = [...lines].flatMap((line) => this.#wake(line, 0, activity.get(line.queue)));
+    if (woken.length > 0) this.#dispatch(woken);
+  }
+
+  /** Passes on the jobs that were expected to go to takes that have failed. */
+  onTick(): void {
+    const woken = [...this.#unsettled].flatMap((line) => this.#wake(line));
+    if (woken.length > 0) this.#dispatch(woken);
+  }
+
+  /** Adds the jobs to the result of an applied take. Returns null if the take waits again. */
+  completeReply(pending: PendingRequest, reply: Reply | ErrorReply): Reply | ErrorReply | null {
+    const { queues } = this.#context.stateMachine;
+    const request = pending.request as Request;
+    if (request.op !== 'queue.take' || !reply.ok || !queues) return reply;
+    // The reply that a session has cached is still encoded.
+    const { claim: field } = reply as { readonly claim?: number | null | { bytes: Uint8Array } };
+    const claim = typeof field === 'object' && field !== null ? readUint(field) : (field ?? null);
+    if (this.#onResult(pending, claim === null, pending.index)) return null;
+    return { ...reply, jobs: claim === null ? [] : queues.readClaim(queueOf(request), claim) };
+  }
+
+  /** Examines the leader's reply to a forwarded request. A take that waits again gets no reply. */
+  onForwardReply(from: NodeId, { internalId, frame }: ForwardedItem): void {
+    if (this.#unsettled.size === 0) return;
+    const pending = this.#context.pending.find(internalId);
+    if (pending?.forwardedTo !== from || pending.request.op !== 'queue.take') return;
+    const fields = scanMap(frame, MESSAGE_DEPTH_MAX);
+    if (typeof fields === 'string') return;
+    const [claim, index] = [fields.get('claim'), fields.get('index')];
+    if (claim && index) this.#onResult(pending, isNil(claim), readUint(index) ?? 0);
+  }
+
+  onLeaderLost(): void {
+    this.#rejectAll(notLeader(null, null));
+  }
+
+  onInstall(): void {
+    this.#rejectAll(INSTALLING);
+  }
+
+  close(): void {
+    this.#closedWith = errorReply(
+      'SHUTTING_DOWN',
+      'this node is shutting down; retry on another node',
+    );
+    this.#rejectAll(this.#closedWith);
+  }
+
+  /** Cancels the timers, once the node has stopped. */
+  stop(): void {
+    for (const { parked } of this.#lines.values()) for (const take of parked) take.cancelTimer?.();
+  }
+
+  /** A forwarded take has already waited on the node that received it. */
+  #toWaitingTake({ request, requester, receivedAt }: PendingRequest): WaitingTake | null {
+    if (request.op !== 'queue.take' || requester.kind !== 'client') return null;
+    const command = parseOperation<'queue.take'>(request as Request);
+    if ('ok' in command || command.wait === 0) return null;
+    // The copy keeps a parked take from retaining the whole message that it came in.
+    const copy = decodeRequest(Buffer.from((request as Request).frame), undefined, true) as Request;
+    const until = receivedAt + command.wait;
+    return { requester, request: copy, command, until, share: 0, cancelTimer: null };
+  }
+
+  /** Returns the number of ready jobs that the leader is about to propose for each line. */
+  #countIncoming(requests: readonly PendingRequest[]): ReadonlyMap<WaitingLine, number> {
+    const incoming = new Map<WaitingLine, number>();
+    if (this.#parkedCount === 0 || this.#context.getStatus()?.role !== 'leader') return incoming;
+    for (const pending of requests) {
+      const request = pending.request as Request;
+      if (request.op !== 'queue.publish') continue;
+      const line = this.#lines.get(queueOf(request));
+      const [values, delay] = [request.args.get('values'), request.args.get('delay')];
+      if (!line || !values || (delay && readUint(delay))) continue;
+      incoming.set(line, (incoming.get(line) ?? 0) + readHeader(values.bytes, 0).length);
+    }
+    return incoming;
+  }
+
+  /** Returns the line of the take, or null if the take was rejected instead. */
+  #park(take: WaitingTake): WaitingLine | null {
+    const error = this.#findObstacle();
+    if (error) {
+      this.#context.responder.reply(this.#toPending(take), error);
+      return null;
+    }
+    const { clock } = this.#context;
+    const line = this.#lines.get(take.command.queue) ?? new WaitingLine(take.command.queue);
+    this.#lines.set(line.queue, line);
+    line.parked.add(take);
+    this.#parkedCount += 1;
+    this.#parkedBytes += take.request.frame.length;
+    const waitMs = Math.max(0, take.until - clock.now());
+    take.cancelTimer = clock.after(waitMs, () => this.#endWait(line, take));
+    return line;
+  }
+
+  #findObstacle(): ErrorReply | null {
+    const { stateMachine, limits, getStatus } = this.#context;
+    if (this.#closedWith) return this.#closedWith;
+    if (!stateMachine.queues) return INSTALLING;
+    if (!getStatus()?.leader) return notLeader(null, null);
+    const isFull =
+      this.#parkedCount >= limits.pendingRequests || this.#parkedBytes >= limits.pendingBytes;
+    return isFull ? TOO_MANY_WAITING : null;
+  }
+
+  #unpark(line: WaitingLine, take: WaitingTake): PendingRequest {
+    take.cancelTimer?.();
+    line.parked.delete(take);
+    this.#parkedCount -= 1;
+    this.#parkedBytes -= take.request.frame.length;
+    return this.#toPending(take);
+  }
+
+  /** The request's `timeout` starts again, so it does not include the wait. */
+  #toPending({ requester, request }: WaitingTake): PendingRequest {
+    return this.#context.pending.add(requester, request, 'write', this.#context.clock.now());
+  }
+
+  #wake(line: WaitingLine, incoming = 0, leases?: ReadonlySet<number>): readonly PendingRequest[] {
+    const { queues, applied } = this.#context.stateMachine;
+    for (const pending of line.woken.keys())
+      if (pending.remaining === 0) line.woken.delete(pending);
+    const isCurrent = applied >= line.settledAt;
+    const woken: PendingRequest[] = [];
+    for (const take of queues && isCurrent ? line.select(queues, incoming, leases) : []) {
+      const pending = this.#unpark(line, take);
+      if (!this.#admitWrite(pending)) continue;
+      line.woken.set(pending, take);
+      woken.push(pending);
+    }
+    if (line.woken.size > 0 || !isCurrent) this.#unsettled.add(line);
+    else this.#unsettled.delete(line);
+    this.#dropIfEmpty(line);
+    return woken;
+  }
+
+  /** The disk may have filled up during the wait. */
+  #admitWrite(pending: PendingRequest): boolean {
+    const error = this.#context.spaceManager?.guard.admit(pending.request as Request);
+    if (error) this.#context.responder.reply(pending, error);
+    return !error;
+  }
+
+  #dropIfEmpty(line: WaitingLine): void {
+    if (line.parked.size === 0 && !this.#unsettled.has(line)) this.#lines.delete(line.queue);
+  }
+
+  /** Records the result of a take that was applied at `index`. Returns true if it waits again. */
+  #onResult(pending: PendingRequest, isEmpty: boolean, index: Index): boolean {
+    const line = this.#lines.get(queueOf(pending.request as Request));
+    const take = line?.woken.get(pending);
+    if (!line || !take) return false;
+    line.woken.delete(pending);
+    line.settledAt = Math.max(line.settledAt, index);
+    // A session has cached the empty result, and would only repeat it.
+    const mayWait = take.request.session === null && this.#context.clock.now() < take.until;
+    if (!isEmpty || !mayWait) return false;
+    this.#context.pending.markReplied(pending, 0);
+    this.#park(take);
+    return true;
+  }
+
+  /**
+   * A take in a session is logged even without a job. Otherwise an earlier attempt with the same
+   * `seq` could still claim jobs after the client has seen an empty reply.
+   */
+  #endWait(line: WaitingLine, take: WaitingTake): void {
+    const pending = this.#unpark(line, take);
+    this.#dropIfEmpty(line);
+    if (take.request.session === null) this.#context.responder.reply(pending, NO_JOBS);
+    else if (this.#admitWrite(pending)) this.#dispatch([pending]);
+    this.#context.replies.flush();
+  }
+
+  #rejectAll(error: ErrorReply): void {
+    for (const line of this.#lines.values()) {
+      for (const take of line.parked)
+        this.#context.responder.reply(this.#unpark(line, take), error);
+      this.#dropIfEmpty(line);
+    }
+  }
+}
+
+function isTakeOrPublish({ request: { op } }: PendingRequest): boolean {
+  return op === 'queue.take' || op === 'queue.publish';
+}
+
+function queueOf({ args }: Request): string {
+  const queue = args.get('queue');
+  return (queue && readString(queue)) ?? '';
+}

@@ -1,0 +1,67 @@
+import type { ParsedOperation } from '../../../protocol/client/operations.ts';
+import type { Request } from '../../../protocol/client/request.ts';
+import type { Index, Millis } from '../../../raft/types.ts';
+import type { QueueHooks } from '../../../storage/queue-hooks.ts';
+import type { PendingRequest } from '../requests/pending.ts';
+import type { Requester } from '../requests/reply-buffer.ts';
+
+/** A `queue.take` that may wait for a job. */
+export type WaitingTake = {
+  readonly requester: Requester;
+  readonly request: Request;
+  readonly command: ParsedOperation<'queue.take'>;
+  /** The end of the wait. */
+  readonly until: Millis;
+  /** The number of ready jobs that the take is expected to get, once it is woken. */
+  share: number;
+  cancelTimer: (() => void) | null;
+};
+
+const NO_LEASES: ReadonlySet<number> = new Set();
+
+/** The takes that wait for one queue on this node. It decides which of them to wake. */
+export class WaitingLine {
+  readonly queue: string;
+  /** In the order of arrival. */
+  readonly parked = new Set<WaitingTake>();
+  /** The woken takes whose results are not known yet. */
+  readonly woken = new Map<PendingRequest, WaitingTake>();
+  /** The log index of the last take that was woken. The local counts are too high before it. */
+  settledAt: Index = 0;
+
+  constructor(queue: string) {
+    this.queue = queue;
+  }
+
+  /**
+   * Returns only as many takes as there are jobs for.
+   *
+   * @param incoming The number of jobs in the publishes that are being proposed ahead of the takes.
+   * @param leases The leases whose takes may have become repeats, which need no ready job.
+   */
+  select(queues: QueueHooks, incoming = 0, leases = NO_LEASES): readonly WaitingTake[] {
+    const selected: WaitingTake[] = [];
+    let { ready, isolated } = queues.countReady(this.queue);
+    for (const { share } of this.woken.values()) ready -= share;
+    isolated = Math.max(0, Math.min(isolated, ready));
+    let ordinary = Math.max(0, ready - isolated);
+    let expected = incoming;
+    for (const take of this.parked) {
+      const hasJobs = ordinary + isolated + expected > 0;
+      if (!hasJobs && leases.size === 0) break;
+      if (!hasJobs && !leases.has(take.command.lease)) continue;
+      const preview = queues.previewTake(take.command);
+      const limit = preview === 'decided' ? 0 : take.command.limit;
+      const ownIsolated = preview === 'any' ? Math.min(1, isolated) : 0;
+      const ownOrdinary = Math.min(limit - ownIsolated, ordinary);
+      const ownExpected = Math.min(limit - ownIsolated - ownOrdinary, expected);
+      take.share = ownIsolated + ownOrdinary;
+      if (take.share + ownExpected === 0 && preview !== 'decided') continue;
+      isolated -= ownIsolated;
+      ordinary -= ownOrdinary;
+      expected -= ownExpected;
+      selected.push(take);
+    }
+    return selected;
+  }
+}

@@ -24,7 +24,8 @@ export type ExternalMember = {
 
 export type ExternalSystem = {
   readonly name: string;
-  readonly targetModule: URL;
+  /** Omitted for a system that the benchmark drives from its own process. */
+  readonly targetModule?: URL;
   readonly isLeader: (clientEndpoint: string) => Promise<boolean>;
 };
 
@@ -44,7 +45,7 @@ export class ExternalCluster implements BenchCluster {
     members: readonly ExternalMember[],
   ) {
     this.system = name;
-    this.targetModule = targetModule.href;
+    this.targetModule = targetModule?.href ?? '';
     this.addresses = members;
     this.#isLeader = isLeader;
     this.crashed = new Promise((_, reject) => {

@@ -43,6 +43,18 @@ for (const [line, mode] of CLIENT_MODES) {
   });
 }
 
+test('bench:queues measures a load of jobs', (t) => {
+  const argv = ['--loads', 'jobs:4', '--rounds', '1', '--seconds', '1', '--json'];
+  const { status, stdout, stderr } = runBenchScript(
+    'queues',
+    ...argv,
+    '--data',
+    temporaryDirectory(t),
+  );
+  t.is(status, 0, stderr);
+  t.like(JSON.parse(stdout.split('\n')[0] ?? ''), { load: 'jobs:4', system: 'raftmq' });
+});
+
 test('bench:cost lists its options with --help', (t) => {
   const { status, stdout } = runBenchScript('cost', '--help');
   t.regex(stdout, /--other DIR/);

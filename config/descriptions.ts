@@ -35,7 +35,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
     'The number of changes retained for `changes` requests and for watchers that reconnect.',
   'db.historyBytes': 'The maximum total size of the keys and values in the retained changes.',
   'db.quotaBytes':
-    'The limit on the total size of all keys and values, or 0 for no limit. A write that would exceed it is rejected with `NO_SPACE`.',
+    'The limit on the total size of all keys, values and jobs, or 0 for no limit. A write that would exceed it is rejected with `NO_SPACE`.',
   'db.memtableBytes':
     'The memory for recent writes to keys. A larger value speeds up writes to a large database and lengthens restarts. 0 selects 1/32 of the memory of the host or container, from 64 to 256 MiB.',
   'snapshot.everyEntries':

@@ -17,6 +17,9 @@ export type Release = {
 /** The jobs that were not settled, because their claim no longer held them. */
 export type LostIds = readonly number[];
 
+/** A request with this many IDs is accepted however low `client.valueBytes` is. */
+const BATCH_IDS_MAX = 256;
+
 type Batch = { readonly ids: number[]; readonly lost: Promise<LostIds> };
 
 /** Acknowledges and releases the jobs of one worker. Those that are settled together share a request. */
@@ -40,7 +43,7 @@ export class Settler {
   settle(claim: Claim, id: number, release: Release | null): Promise<LostIds> {
     const key = release === null ? claim.id : JSON.stringify([claim.id, release]);
     const batch = this.#batches.get(key) ?? this.#startBatch(key, claim, release);
-    batch.ids.push(id);
+    if (batch.ids.push(id) === BATCH_IDS_MAX) this.#batches.delete(key);
     return batch.lost;
   }
 

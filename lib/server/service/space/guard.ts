@@ -71,7 +71,7 @@ export class SpaceGuard {
     return stored >= quotaBytes || (stored >= storedBytes && clock.now() - at < QUOTA_REACHED_MS);
   }
 
-  /** The size of the keys and values, or null if no quota applies. */
+  /** The size of the keys, values and jobs, or null if no quota applies. */
   get #storedBytes(): number | null {
     const { quotaBytes, stateMachine } = this.#context;
     return quotaBytes > 0 ? (stateMachine.managedStorage?.storedBytes ?? null) : null;

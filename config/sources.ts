@@ -40,13 +40,16 @@ export function addProgramSettings(
 
 const VARIABLE_PREFIX = 'RAFTMQ_';
 
-/** Variables that configure CLI commands, or that `raftmq lock` sets. They are not node settings. */
+/** Variables that configure CLI commands, or that `lock` and `work` set. They are not settings. */
 const CLI_VARIABLES: readonly string[] = [
   'RAFTMQ_CONFIG',
   'RAFTMQ_ENDPOINTS',
   'RAFTMQ_KEYS',
   'RAFTMQ_FENCE',
   'RAFTMQ_LOCK_KEY',
+  'RAFTMQ_QUEUE',
+  'RAFTMQ_JOB_ID',
+  'RAFTMQ_JOB_ATTEMPT',
 ];
 
 /** Matches the `NAME=value` pairs that Kubernetes and Docker inject for a service named raftmq. */

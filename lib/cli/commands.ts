@@ -19,6 +19,13 @@ import {
   TYPED,
 } from './options.ts';
 import { programName } from './program.ts';
+import {
+  PUBLISH_MANUAL,
+  PUBLISH_OPTIONS,
+  QUEUES_OPTIONS,
+  WORK_MANUAL,
+  WORK_OPTIONS,
+} from './queues/options.ts';
 import { LINE_COMMANDS, type LineCommand, usage, WATCH } from './request-parser.ts';
 import { formatListing } from './terminal.ts';
 
@@ -160,6 +167,27 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     wrapsProgram: true,
     manual: LOCK_MANUAL,
     load: () => import('./commands/lock.ts'),
+  },
+  publish: {
+    synopsis: 'QUEUE [VALUE]',
+    summary: 'add a job to a work queue, or one for each line of standard input',
+    options: PUBLISH_OPTIONS,
+    manual: PUBLISH_MANUAL,
+    load: () => import('./commands/publish.ts'),
+  },
+  work: {
+    synopsis: 'QUEUE -- COMMAND...',
+    summary: 'run a command for each job of a work queue',
+    options: WORK_OPTIONS,
+    wrapsProgram: true,
+    manual: WORK_MANUAL,
+    load: () => import('./commands/work.ts'),
+  },
+  queues: {
+    synopsis: '[QUEUE]',
+    summary: 'list the work queues, or show, configure, purge or delete one',
+    options: QUEUES_OPTIONS,
+    load: () => import('./commands/queues.ts'),
   },
   shell: {
     synopsis: '',

@@ -29,7 +29,7 @@ export const STOP_MESSAGE = 'stop';
  * Signals within this interval count as one. A single Ctrl-C arrives twice under npm: from the
  * terminal, and forwarded by npm.
  */
-const DUPLICATE_SIGNAL_MS = 500;
+export const DUPLICATE_SIGNAL_MS = 500;
 
 type SignalSource = EventEmitter & { readonly connected?: boolean };
 

@@ -30,7 +30,7 @@ export function parseTypedExpectation(word: Word): object {
 /** The fields of a request that can contain further values. */
 const NESTED_FIELDS = ['expect', 'if', 'then', 'else'];
 
-/** Converts every `value` of a JSON request from typed JSON, including those inside a `txn`. */
+/** Converts the `value` and `values` of a JSON request from typed JSON, also inside a `txn`. */
 export function convertTypedFields(
   request: Readonly<Record<string, unknown>>,
   path = '',
@@ -40,6 +40,9 @@ export function convertTypedFields(
   const fields = Object.entries(request).map(([name, field]) => {
     const fieldPath = path + name;
     if (name === 'value') return [name, new Raw(fromTypedJson(field, fieldPath))];
+    if (name === 'values' && request['op'] === 'queue.publish' && Array.isArray(field)) {
+      return [name, field.map((item, i) => new Raw(fromTypedJson(item, `${fieldPath}[${i}]`)))];
+    }
     if (!NESTED_FIELDS.includes(name)) return [name, field];
     if (!Array.isArray(field)) return [name, convert(field, fieldPath)];
     return [name, field.map((item, i) => convert(item, `${fieldPath}[${i}]`))];

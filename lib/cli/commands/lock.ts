@@ -1,10 +1,10 @@
-import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortable } from '../../client/abort.ts';
 import { type Client, connect, type Lock, RaftmqError } from '../../client/client.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
 import { Job } from '../lock/job.ts';
 import { LOCK_OPTIONS } from '../lock/options.ts';
 import { SignalRelay } from '../lock/signal-relay.ts';
@@ -21,10 +21,6 @@ type JobSpec = {
 const EXIT_LOCK_LOST = 1;
 /** `EX_TEMPFAIL` in sysexits.h. */
 const EXIT_NOT_ACQUIRED = 75;
-/** The exit codes that shells use. */
-const EXIT_CANNOT_EXECUTE = 126;
-const EXIT_NOT_FOUND = 127;
-const EXIT_SIGNAL_BASE = 128;
 
 const CONNECT_TIMEOUT_MS = 5000;
 const EXIT_POLL_MS = 50;
@@ -104,10 +100,7 @@ async function runJob(
   try {
     job = await Job.start(program, argv, variables);
   } catch (reason) {
-    const { code, message } = reason as NodeJS.ErrnoException;
-    const cause = code === 'ENOENT' ? 'command not found' : message;
-    warn(`raftmq: cannot run ${JSON.stringify(program)}: ${cause}`);
-    return code === 'ENOENT' ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE;
+    return reportStartFailure(program, reason);
   }
   relay.job = job;
   await abortable(job.exited, lock.signal).catch(() => {});
@@ -130,8 +123,4 @@ async function terminate(job: Job, killAfterMs: number | undefined): Promise<voi
   await Promise.race([job.exited, sleep(killAfterMs)]);
   while (performance.now() < deadlineMs && job.isRunning) await sleep(EXIT_POLL_MS);
   job.signalAll('SIGKILL');
-}
-
-function exitCodeOf(signal: NodeJS.Signals): number {
-  return EXIT_SIGNAL_BASE + constants.signals[signal];
 }

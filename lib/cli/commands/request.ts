@@ -1,4 +1,3 @@
-import { buffer } from 'node:stream/consumers';
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
@@ -6,8 +5,6 @@ import { StoredValue } from '../../protocol/client/stored-value.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable, REPLACEMENT, unicodeEscape } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
-import { decodeText } from '../../util/decode.ts';
-import type { ConfigError } from '../../util/errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
 import { formatFailure, formatReply } from '../format/reply.ts';
@@ -17,8 +14,8 @@ import { formatInvocation } from '../program.ts';
 import { flagArguments } from '../request-flags.ts';
 import { type LineCommand, parseRaw, parseWords, takesValue } from '../request-parser.ts';
 import { type CliRequest, formatKeyEscapes, submitRequest } from '../request-runner.ts';
+import { readValue } from '../stdin-value.ts';
 import { paintFor, warn } from '../terminal.ts';
-import { parseJsonOrText } from '../tokenizer.ts';
 import { loadTypedArguments } from '../typed-input.ts';
 
 /**
@@ -127,26 +124,6 @@ async function parseArguments(
   const isValue = (i: number): boolean =>
     ['value', 'expect'].includes(command.parameters[i]?.type ?? '');
   return parseWords(command, isTyped ? await loadTypedArguments(words, isValue) : words, isTyped);
-}
-
-/**
- * Reads a value from standard input. For text, it strips the trailing newline that `get` and
- * editors add.
- */
-async function readValue(isBytes: boolean): Promise<unknown> {
-  const bytes = await buffer(process.stdin);
-  if (isBytes) return bytes;
-  const decoded = decodeText(bytes);
-  if ('problem' in decoded) {
-    return throwConfigError(
-      `standard input: ${decoded.problem}, or use --bytes to store the raw bytes`,
-    );
-  }
-  try {
-    return parseJsonOrText({ text: decoded.text.replace(/\r?\n$/, ''), quote: '', column: 1 });
-  } catch (reason) {
-    return throwConfigError(`standard input: ${(reason as ConfigError).message}`);
-  }
 }
 
 function isSuccess({ found, swapped }: Result): boolean {

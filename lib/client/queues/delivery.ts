@@ -111,6 +111,10 @@ class DeliveredJob implements Job {
     this.#delivery = delivery;
   }
 
+  static returnUnused(job: Job): Promise<void> {
+    return (job as DeliveredJob).#delivery.settle({ as: 'unused' });
+  }
+
   get signal(): AbortSignal {
     return this.#delivery.signal;
   }
@@ -146,6 +150,9 @@ class DeliveredJob implements Job {
     );
   }
 }
+
+/** Returns a job without using an attempt. `raftmq work` does so if its command cannot start. */
+export const { returnUnused } = DeliveredJob;
 
 /** Returns the text of whatever a handler has thrown, within the limit of a reason. */
 export function describeReason(reason: unknown): string {

@@ -1,0 +1,96 @@
+import { type Client, connect, type Queue } from '../../client/client.ts';
+import { toJson } from '../../protocol/msgpack/to-text.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { plural } from '../../util/plural.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { type OptionValues, parseOptionValues } from '../options.ts';
+import { formatInvocation } from '../program.ts';
+import { reportRequestFailure } from '../queues/failure.ts';
+import { formatCounts, formatDeadLetter, formatSettings } from '../queues/format.ts';
+import { QUEUES_OPTIONS } from '../queues/options.ts';
+import { parseQueueName, rejectExtraArgument } from '../queues/queue-name.ts';
+import { BufferedOutput, printLine, warn } from '../terminal.ts';
+
+type Options = OptionValues<typeof QUEUES_OPTIONS>;
+
+const USAGE = 'queues [QUEUE]';
+const ACTIONS = ['retry-dead', 'purge', 'delete'] as const;
+const SETTINGS = ['max-attempts', 'max-bytes', 'backoff'] as const;
+
+/**
+ * `raftmq queues`: lists the queues, or shows or changes one of them.
+ *
+ * @returns 1 if the queue does not exist or a request failed.
+ */
+export async function run(args: ParsedArgs): Promise<number> {
+  const options = parseOptionValues(args.options, QUEUES_OPTIONS);
+  const isJson = options.json === true;
+  const isGiven = (flag: keyof Options): boolean => options[flag] !== undefined;
+  const setting = SETTINGS.find(isGiven);
+  const [action, other] = [...ACTIONS.filter(isGiven), ...(setting ? [setting] : [])];
+  if (other) throwConfigError(`--${action} and --${other} cannot be combined; choose one`);
+  const [word, extra] = args.positionals;
+  rejectExtraArgument(extra, USAGE);
+  const usage = action ? `queues QUEUE --${action}` : USAGE;
+  const name = word === undefined && !action ? null : parseQueueName(word, usage);
+  const endpoints = resolveEndpoints(args, 'client');
+  const connection = { ...resolveCredentials(args), ...parseTimeout(args) };
+  await using client = connect({ endpoints, ...connection, awaitStart: false });
+  try {
+    if (name === null) await listQueues(client, isJson);
+    else if (!setting && !(await exists(client, name))) {
+      const remedy = `to list the queues, run: ${formatInvocation('queues')}`;
+      warn(`raftmq: there is no queue ${toJson(name)}; ${remedy}`);
+      return 1;
+    } else if (action) {
+      const [result, text] = await change(client.queue(name), options);
+      printLine(isJson ? toJson(result) : text);
+    } else await showQueue(client.queue(name), isJson);
+    return 0;
+  } catch (reason) {
+    return reportRequestFailure(reason, isJson);
+  }
+}
+
+/** The library reports an unknown queue as an empty one, which would hide a misspelled name. */
+async function exists(client: Client, queue: string): Promise<boolean> {
+  return (await client.request('queue.info', { queue }, { builtIn: true }))['found'] === true;
+}
+
+async function listQueues(client: Client, isJson: boolean): Promise<void> {
+  const queues = await client.queues();
+  const output = new BufferedOutput();
+  for (const line of isJson ? queues.map(toJson) : formatCounts(queues)) await output.line(line);
+  await output.flush();
+}
+
+async function showQueue(queue: Queue, isJson: boolean): Promise<void> {
+  const info = await queue.info();
+  const totals = `${info.published} published, ${info.acknowledged} acknowledged`;
+  const summary = [...formatCounts([info]), '', totals, formatSettings(info)];
+  printLine(isJson ? toJson(info) : summary.join('\n'));
+  const output = new BufferedOutput();
+  try {
+    for await (const letter of queue.deadLetters()) {
+      await output.line(isJson ? toJson(letter) : formatDeadLetter(letter));
+    }
+  } finally {
+    await output.flush();
+  }
+}
+
+async function change(queue: Queue, options: Options): Promise<[result: object, text: string]> {
+  if (options['retry-dead']) {
+    const result = await queue.retryDead();
+    return [result, `retried ${plural(result.retried, 'dead letter')}`];
+  }
+  if (options.purge) {
+    const result = await queue.purge();
+    return [result, `purged ${plural(result.purged, 'job')}`];
+  }
+  if (options.delete) return [await queue.delete(), 'deleted'];
+  const { 'max-attempts': maxAttempts, 'max-bytes': maxBytes, backoff: backoffMs } = options;
+  const settings = await queue.configure({ maxAttempts, maxBytes, backoffMs });
+  return [settings, formatSettings(settings)];
+}

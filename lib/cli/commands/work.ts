@@ -1,0 +1,73 @@
+import { once } from 'node:events';
+import { abortable } from '../../client/abort.ts';
+import { connect } from '../../client/client.ts';
+import { hasCode } from '../../client/recipes/recipe-requests.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { plural } from '../../util/plural.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
+import { parseOptionValues } from '../options.ts';
+import { DUPLICATE_SIGNAL_MS } from '../processes.ts';
+import { CommandWorker } from '../queues/command-worker.ts';
+import { findProgramProblem } from '../queues/job-process.ts';
+import { WORK_OPTIONS } from '../queues/options.ts';
+import { parseQueueName } from '../queues/queue-name.ts';
+import { warn } from '../terminal.ts';
+
+const USAGE = 'work QUEUE -- COMMAND [ARG...]';
+const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
+
+/**
+ * `raftmq work`: runs a command for each job of a queue, until a signal stops it.
+ *
+ *     raftmq work thumbnails --concurrency 4 -- ./resize.sh
+ *
+ * @returns 0 after a graceful stop, or one of the other codes in docs/commands.md.
+ */
+export async function run(args: ParsedArgs): Promise<number> {
+  const options = parseOptionValues(args.options, WORK_OPTIONS);
+  const [name, program, ...argv] = args.positionals;
+  const queue = parseQueueName(name, USAGE);
+  if (!program) throwConfigError(`the command is missing; usage: raftmq ${USAGE}`);
+  const endpoints = resolveEndpoints(args, 'client');
+  const problem = findProgramProblem(program);
+  if (problem !== null) return reportStartFailure(program, problem);
+
+  await using client = connect({ endpoints, ...resolveCredentials(args) });
+  // A worker sits through any outage, so a wrong endpoint would otherwise leave it silently idle.
+  await client.status();
+  // The library would repeat a fatal error as a process warning.
+  process.removeAllListeners('warning');
+  const commands = new CommandWorker(client.queue(queue), { ...options, program, argv });
+  const { worker } = commands;
+  const killed = handleStopSignals(commands);
+  await once(worker.signal, 'abort');
+  await abortable(worker.close(), killed).catch(() => {});
+  if (killed.aborted) return exitCodeOf(killed.reason);
+  if (commands.startFailure !== null) return reportStartFailure(program, commands.startFailure);
+  if (!hasCode(worker.signal.reason, 'CLOSED')) throw worker.signal.reason;
+  return 0;
+}
+
+/** Closes the worker on the first signal. The result aborts with the name of a second signal. */
+function handleStopSignals(commands: CommandWorker): AbortSignal {
+  const killed = new AbortController();
+  let firstAtMs: number | null = null;
+  const onSignal = (signal: NodeJS.Signals): void => {
+    if (firstAtMs === null) {
+      firstAtMs = performance.now();
+      void commands.worker.close();
+      if (commands.runningCount === 0) return;
+      const jobs = plural(commands.runningCount, 'running job');
+      warn(`raftmq: waiting for ${jobs}; send ${signal} again to stop at once`);
+    } else if (performance.now() - firstAtMs > DUPLICATE_SIGNAL_MS) {
+      commands.killAll();
+      killed.abort(signal);
+    }
+  };
+  for (const signal of STOP_SIGNALS) process.on(signal, () => onSignal(signal));
+  // The commands have their own process groups, so nothing else would end them.
+  process.on('exit', () => commands.killAll());
+  return killed.signal;
+}

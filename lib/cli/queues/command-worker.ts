@@ -1,0 +1,93 @@
+import { abortable } from '../../client/abort.ts';
+import type { Job, Queue, Worker } from '../../client/client.ts';
+import { returnUnused } from '../../client/queues/delivery.ts';
+import { toText } from '../../protocol/msgpack/to-text.ts';
+import { printable } from '../../util/characters.ts';
+import type { OptionValues } from '../options.ts';
+import { warn } from '../terminal.ts';
+import { JobProcess } from './job-process.ts';
+import type { WORK_OPTIONS } from './options.ts';
+
+export type CommandSpec = OptionValues<typeof WORK_OPTIONS> & {
+  readonly program: string;
+  readonly argv: readonly string[];
+};
+
+const KILL_AFTER_MS_DEFAULT = 5000;
+
+/** Runs a command for each job of a queue. */
+export class CommandWorker {
+  readonly worker: Worker;
+  /** The error that kept the command from starting, after which the worker closes. */
+  startFailure: unknown = null;
+  readonly #queue: string;
+  readonly #spec: CommandSpec;
+  readonly #processes = new Set<JobProcess>();
+
+  constructor(queue: Queue, spec: CommandSpec) {
+    this.#queue = queue.name;
+    this.#spec = spec;
+    const options = { concurrency: spec.concurrency, ttlMs: spec.ttl };
+    this.worker = queue.work((job) => this.#handle(job), options);
+  }
+
+  get runningCount(): number {
+    return this.#processes.size;
+  }
+
+  killAll(): void {
+    for (const running of this.#processes) running.signal('SIGKILL');
+  }
+
+  async #handle(job: Job): Promise<void> {
+    let running: JobProcess;
+    try {
+      running = await this.#start(job);
+    } catch (reason) {
+      // Every other job would fail in the same way, and none of them is at fault.
+      this.startFailure ??= reason;
+      void this.worker.close();
+      return await returnUnused(job);
+    }
+    this.#processes.add(running);
+    const failure = await this.#supervise(running, job.signal);
+    this.#processes.delete(running);
+    if (failure === null) return;
+    warn(`raftmq: job ${job.id} failed on attempt ${job.attempt}: ${printable(failure)}`);
+    throw new Error(failure);
+  }
+
+  #start({ id, attempt, value }: Job): Promise<JobProcess> {
+    const { program, argv } = this.#spec;
+    const variables = {
+      RAFTMQ_QUEUE: this.#queue,
+      RAFTMQ_JOB_ID: `${id}`,
+      RAFTMQ_JOB_ATTEMPT: `${attempt}`,
+    };
+    const input = typeof value === 'string' || value instanceof Uint8Array ? value : toText(value);
+    return JobProcess.start({ program, argv, variables, input });
+  }
+
+  /**
+   * Returns why the job failed, or null. The library's own `timeoutMs` is not used, because it would
+   * retry the job and start the next one while the command may still be running.
+   */
+  async #supervise(running: JobProcess, signal: AbortSignal): Promise<string | null> {
+    const { timeout: timeoutMs, 'kill-after': killAfterMs = KILL_AFTER_MS_DEFAULT } = this.#spec;
+    let timer: NodeJS.Timeout | undefined;
+    const timedOut = new Promise<never>((_, reject) => {
+      if (timeoutMs === undefined) return;
+      timer = setTimeout(reject, timeoutMs, new Error(`timed out after ${timeoutMs} ms`));
+    });
+    try {
+      const exit = await abortable(Promise.race([running.exited, timedOut]), signal);
+      if (exit.code === 0) return null;
+      return exit.code === null ? `killed by ${exit.signal}` : `exited with code ${exit.code}`;
+    } catch (reason) {
+      await running.terminate(killAfterMs);
+      return (reason as Error).message;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}

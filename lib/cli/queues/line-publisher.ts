@@ -1,0 +1,88 @@
+import { type Arguments, type Client, RaftmqError } from '../../client/client.ts';
+import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
+import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
+import type { Line } from './line-batches.ts';
+
+export type PublishSpec = {
+  readonly queue: string;
+  readonly delay: number | undefined;
+  readonly once: string | undefined;
+};
+
+export type OnPublished = (lines: readonly Line[], ids: readonly number[]) => Promise<void>;
+
+/** The errors that one line of a batch can cause for all of them. */
+const LINE_ERROR_CODES: readonly string[] = ['TOO_LARGE', 'QUEUE_FULL', 'NO_SPACE', 'BAD_REQUEST'];
+
+/**
+ * Publishes lines with one atomic request at a time, so that the published lines are always a prefix
+ * of the input. `Queue.publish` would continue with the jobs after one that has failed.
+ */
+export class LinePublisher {
+  /** The most lines that one request can hold. */
+  readonly linesMax: number;
+  readonly #client: Client;
+  readonly #spec: PublishSpec;
+  readonly #onPublished: OnPublished;
+  #lastPublished = 0;
+  /** The last line of a request whose outcome is not known. */
+  #lastUncertain: number | null = null;
+
+  constructor(client: Client, spec: PublishSpec, onPublished: OnPublished) {
+    this.#client = client;
+    this.#spec = spec;
+    this.#onPublished = onPublished;
+    this.linesMax = spec.once === undefined ? JOBS_PER_OPERATION_MAX : TXN_ITEMS_MAX;
+  }
+
+  /** @throws {RaftmqError} for the first line that cannot be published. */
+  async publish(lines: readonly Line[]): Promise<void> {
+    const last = (lines.at(-1) as Line).number;
+    let ids: readonly number[];
+    try {
+      this.#lastUncertain = last;
+      ids = await this.#request(lines);
+    } catch (reason) {
+      if (!(reason instanceof RaftmqError) || reason.outcome !== 'rejected') throw reason;
+      this.#lastUncertain = null;
+      if (lines.length === 1 || !LINE_ERROR_CODES.includes(reason.code)) throw reason;
+      const half = Math.floor(lines.length / 2);
+      await this.publish(lines.slice(0, half));
+      return await this.publish(lines.slice(half));
+    }
+    [this.#lastPublished, this.#lastUncertain] = [last, null];
+    await this.#onPublished(lines, ids);
+  }
+
+  /** Says which lines are in the queue, for a command that ends early. */
+  describeProgress(): string {
+    const [published, uncertain] = [this.#lastPublished, this.#lastUncertain];
+    const done = published === 0 ? [] : [`published ${describeLines(1, published)}`];
+    if (uncertain === null) {
+      if (published === 0) return 'no line was published';
+      return `${done}, but not line ${published + 1} or any later one`;
+    }
+    const remedy = this.#spec.once ? '; it is safe to repeat the command with the same input' : '';
+    const unknown = `${describeLines(published + 1, uncertain)} may have been published`;
+    return `${[...done, unknown].join('; ')}; no later line was published${remedy}`;
+  }
+
+  async #request(lines: readonly Line[]): Promise<readonly number[]> {
+    const { queue, delay, once } = this.#spec;
+    const send = (op: string, args: Arguments) => this.#client.request(op, args, { builtIn: true });
+    if (once === undefined) {
+      const values = lines.map(({ value }) => value);
+      return (await send('queue.publish', { queue, values, delay }))['ids'] as number[];
+    }
+    // A key for each line makes the result independent of how a repeated run divides the input.
+    const then = lines.map(({ number, value }) => {
+      return { op: 'queue.publish', queue, values: [value], delay, once: `${once}/${number}` };
+    });
+    const { results } = await send('txn', { then });
+    return (results as readonly { readonly ids: number[] }[]).flatMap(({ ids }) => ids);
+  }
+}
+
+function describeLines(first: number, last: number): string {
+  return first === last ? `line ${first}` : `lines ${first} to ${last}`;
+}

@@ -1,0 +1,19 @@
+import { isQueueName, QUEUE_NAME_BYTES_MAX } from '../../protocol/client/queue-operations.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+
+/** @throws {ConfigError} if the name is missing or invalid. */
+export function parseQueueName(name: string | undefined, usage: string): string {
+  if (!name) return throwConfigError(`the queue name is missing; usage: raftmq ${usage}`);
+  if (isQueueName(name)) return name;
+  return throwConfigError(
+    `invalid queue name ${JSON.stringify(name)}; use at most ${QUEUE_NAME_BYTES_MAX} bytes, without control characters`,
+  );
+}
+
+/** @throws {ConfigError} if there is an argument after the last one that the command takes. */
+export function rejectExtraArgument(extra: string | undefined, usage: string): void {
+  if (extra === undefined) return;
+  throwConfigError(
+    `unexpected argument ${JSON.stringify(extra)} (quote arguments that contain whitespace); usage: raftmq ${usage}`,
+  );
+}

@@ -1,0 +1,154 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import { listProcesses } from '../../../lib/cli/lock/process-table.ts';
+import { DUPLICATE_SIGNAL_MS } from '../../../lib/cli/processes.ts';
+import type { Queue, QueueInfo } from '../../../lib/client/client.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { eventually, until } from '../../support/wait.ts';
+import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
+import { raftmq, raftmqInTerminal } from './process.ts';
+
+async function setUp(t: ExecutionContext, ...values: readonly unknown[]) {
+  const cluster = await startInProcessCluster(t, 1);
+  const client = cluster.client();
+  const queue = client.queue('q');
+  await queue.configure({ maxAttempts: 2, backoffMs: 0 });
+  const ids = await Promise.all(values.map(async (value) => (await queue.publish(value)).id));
+  const connection = ['--endpoints', `${cluster.config.nodes[0]?.client}`];
+  const work = (...argv: string[]) => raftmqInTerminal(t, 'work', 'q', ...connection, ...argv);
+  return { client, queue, ids, work, connection, directory: temporaryDirectory(t) };
+}
+
+function waitForCount(queue: Queue, name: keyof QueueInfo, count: number): Promise<QueueInfo> {
+  const isReached = (info: QueueInfo): boolean => info[name] === count;
+  return until(`${count} ${name} jobs`, () => queue.info(), isReached);
+}
+
+async function listReasons(queue: Queue): Promise<readonly string[]> {
+  const reasons: string[] = [];
+  for await (const { reason } of queue.deadLetters()) reasons.push(reason);
+  return reasons;
+}
+
+/** Waits for the end of the process whose ID is the last word of `line`. */
+async function waitForExit(line: string): Promise<void> {
+  const pid = Number(line.split(' ').at(-1));
+  await eventually(() => listProcesses().every((it) => it.pid !== pid));
+}
+
+test.serial('work passes each value and the variables of its job to the command', async (t) => {
+  const bytes = Buffer.of(255, 0, 10);
+  const { queue, ids, work, directory } = await setUp(t, 'a "b"\n', bytes, { a: [1] });
+  const script = 'cat > "$0/$RAFTMQ_QUEUE-$RAFTMQ_JOB_ID-$RAFTMQ_JOB_ATTEMPT"';
+  const worker = work('--', 'sh', '-c', script, directory);
+  await waitForCount(queue, 'acknowledged', 3);
+  t.deepEqual(
+    ids.map((id) => readFileSync(join(directory, `q-${id}-1`))),
+    [Buffer.from('a "b"\n'), bytes, Buffer.from('{"a":[1]}')],
+  );
+  worker.signal('SIGTERM');
+  t.like(await worker.finish(), { code: 0, stdout: '' });
+});
+
+test.serial('a command of work can run raftmq, and need not read its input', async (t) => {
+  const { queue, work } = await setUp(t, 'x'.repeat(900_000));
+  // This loads the configuration, which rejects unknown RAFTMQ_ variables.
+  const worker = work(process.execPath, resolve('dist/lib/cli/main.js'), 'node', '--id', '99');
+  t.regex(await worker.waitForStderr('raftmq: '), /--id 99: unknown node/);
+  await waitForCount(queue, 'dead', 1);
+  t.deepEqual(await listReasons(queue), ['exited with code 2']);
+});
+
+test.serial('work kills a command that exceeds --timeout, with its children', async (t) => {
+  const { queue, work } = await setUp(t, 1);
+  await queue.configure({ maxAttempts: 1 });
+  const script = 'trap "" TERM; sleep 100 & echo "child $!"; wait';
+  const worker = work('--timeout', '2000', '--kill-after', '100', 'sh', '-c', script);
+  await waitForExit(await worker.waitForStdout('child'));
+  await waitForCount(queue, 'dead', 1);
+  t.deepEqual(await listReasons(queue), ['timed out after 2000 ms']);
+});
+
+test.serial('work stops a command whose lease has ended, and continues', async (t) => {
+  const { client, queue, work } = await setUp(t, 1);
+  const script = '[ $RAFTMQ_JOB_ATTEMPT = 2 ] || { echo "pid $$"; exec sleep 100; }';
+  const worker = work('--ttl', '4000', 'sh', '-c', script);
+  const line = await worker.waitForStdout('pid');
+  const { leases } = await client.request('lease.list');
+  await client.request('lease.revoke', { lease: (leases as { lease: number }[])[0]?.lease });
+  await waitForExit(line);
+  t.like(await waitForCount(queue, 'acknowledged', 1), { dead: 0 });
+});
+
+test.serial('Ctrl-C lets the running commands finish, and starts no other', async (t) => {
+  const { queue, work, directory } = await setUp(t, 1, 2, 3);
+  const gate = join(directory, 'gate');
+  const script = 'echo "job $(cat)"; for i in $(seq 900); do [ -e "$0" ] && exit; sleep 0.1; done';
+  const worker = work('--concurrency', '2', 'sh', '-c', script, gate);
+  await Promise.all(['job 1', 'job 2'].map(worker.waitForStdout));
+  worker.signal('SIGINT');
+  await worker.waitForStderr('raftmq: waiting for');
+  writeFileSync(gate, '');
+  t.is((await worker.finish()).code, 0);
+  t.like(await queue.info(), { acknowledged: 2, ready: 1, running: 0 });
+});
+
+test.serial('a second signal kills the commands, and returns their jobs', async (t) => {
+  const { queue, work } = await setUp(t, 1);
+  const worker = work('sh', '-c', 'trap "" TERM; echo "pid $$"; exec sleep 100');
+  const line = await worker.waitForStdout('pid');
+  worker.signal('SIGTERM');
+  await worker.waitForStderr('raftmq: waiting for');
+  await sleep(DUPLICATE_SIGNAL_MS + 50);
+  worker.signal('SIGTERM');
+  t.is((await worker.finish()).code, 143);
+  await waitForExit(line);
+  t.like(await waitForCount(queue, 'ready', 1), { acknowledged: 0 });
+});
+
+test.serial('a command that cannot start stops the worker, and costs no attempt', async (t) => {
+  const { queue, work, directory } = await setUp(t, 1, 2, 3);
+  await queue.configure({ maxAttempts: 1 });
+  // Only the attempt to start this script reveals that its interpreter is missing.
+  const script = join(directory, 'script');
+  writeFileSync(script, `#!${join(directory, 'missing')}\n`, { mode: 0o755 });
+  for (const [program, code] of [
+    ['no-such-command', 127],
+    [directory, 126],
+    [script, 127],
+  ] as const) {
+    const result = await work('--concurrency', '2', program).finish();
+    t.is(result.code, code);
+    t.regex(result.stderr, /^raftmq: cannot run ".+": .+\n$/);
+  }
+  t.like(await queue.info(), { ready: 3, running: 0, dead: 0 });
+});
+
+test.serial('work fails if the cluster rejects the worker', async (t) => {
+  const node = (await fakeCluster(1))[0] as FakeNode;
+  t.teardown(() => node.close());
+  const denied = { ok: false, code: 'UNAUTHORIZED', outcome: 'rejected', message: 'read only' };
+  node.behaviour = ({ op }) => (op === 'lease.grant' ? denied : undefined);
+  const { code, stderr } = await raftmq(
+    t,
+    'work',
+    'q',
+    '--endpoints',
+    node.endpoint,
+    'true',
+  ).finish();
+  t.is(code, 1);
+  t.regex(stderr, /^raftmq: error: .*read only.*\n$/);
+});
+
+test.serial('publish fails if its reader leaves before all lines are published', async (t) => {
+  const { connection } = await setUp(t);
+  const { child, finish, waitForStderr } = raftmq(t, 'publish', 'q', ...connection);
+  child.stdout.destroy();
+  child.stdin.write('first\n');
+  await waitForStderr('published line 1, but not line 2');
+  t.is((await finish()).code, 1);
+});

@@ -2,6 +2,7 @@ import { readdirSync } from 'node:fs';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import type { Links } from './links.ts';
 import type { Load } from './load.ts';
+import type { JobCounts } from './queues/job-counts.ts';
 import type { Report } from './report.ts';
 import type { Requests } from './requests.ts';
 import type { SupervisedCluster } from './supervised-cluster.ts';
@@ -17,6 +18,7 @@ export type Target = {
 export type Soak = {
   readonly report: Report;
   readonly load: Load;
+  readonly jobCounts: JobCounts;
   /** The cluster that runs the key-value database. */
   readonly kv: Target;
   /** The cluster that runs the embedded machine. */

@@ -22,6 +22,7 @@ import { Load } from './load.ts';
 import { Nemesis } from './nemesis.ts';
 import { INITIAL_MEMBERS, Phases } from './phases.ts';
 import { readProcess } from './process-usage.ts';
+import { JobCounts } from './queues/job-counts.ts';
 import { Requests } from './requests.ts';
 import type { SupervisedCluster } from './supervised-cluster.ts';
 
@@ -65,7 +66,8 @@ async function startClusters(harness: Harness): Promise<Soak> {
   const machine = await harness.createCluster({ name: 'machine', binary: LEDGER_NODE, ...shape });
   const links = await Links.open(kv.nodes);
   const targets = { kv: await startTarget(kv), machine: await startTarget(machine) };
-  return { report, load: new Load(report), links, binary, checksTiming, ...targets };
+  const [load, jobCounts] = [new Load(report), new JobCounts()];
+  return { report, load, jobCounts, links, binary, checksTiming, ...targets };
 }
 
 async function startWorkloads(soak: Soak): Promise<ReadonlyMap<string, Audit>> {
@@ -94,6 +96,7 @@ await Harness.run(async (harness) => {
   });
   harness.addSummary(() => {
     phases.printTables();
+    report.printFields('Queues', soak.jobCounts);
     const { memoryMib = 0, cpuMs = 0 } = readProcess(process.pid) ?? {};
     const percent = Math.round((cpuMs * 100) / report.elapsedMs);
     report.print(`The harness itself used ${percent}% of a core, and ends with ${memoryMib} MiB.`);

@@ -1,6 +1,8 @@
+import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
+import { until } from '../../../support/wait.ts';
 import { retryUntilDone, type TestCluster } from '../../cluster.ts';
 import { RollingUpgrade } from '../../rolling.ts';
 import { auditWrites } from '../checks/replicas.ts';
@@ -12,7 +14,7 @@ import type { SupervisedCluster } from '../supervised-cluster.ts';
  * Tests a rolling upgrade from another build of raftmq, with real processes under load. Three nodes
  * start with the build at PATH and are restarted one at a time with this build. One node is rolled
  * back along the way, which must work until the cluster enables the new version and must fail
- * afterwards. Finally, every acknowledged write must be on every node.
+ * afterwards. Finally, queues must work, and every acknowledged write must be on every node.
  *
  *     npm run upgrade -- --from PATH [--leader first|last] [--outstanding 16]
  */
@@ -36,6 +38,7 @@ await Harness.run(async (harness) => {
   const rolling = new RollingUpgrade(nodes, nodes.load(outstanding, nodes.client(), 5));
   await upgrade(report, cluster, rolling);
   await checkRollbackRejected(report, rolling);
+  await report.attempt('queues', () => checkQueues(report, cluster));
   await auditWrites(report, cluster, rolling.load);
 });
 
@@ -106,6 +109,22 @@ async function checkRollbackRejected(report: Report, rolling: RollingUpgrade): P
   cluster.boot(id);
   await rolling.waitForCatchUp(id);
   await load.waitForAcks(100);
+}
+
+/** Checks that a client from before the upgrade can pass a job through a queue. */
+async function checkQueues(report: Report, { client }: SupervisedCluster): Promise<void> {
+  const queue = client.queue<string>('upgraded');
+  await retryUntilDone(() => queue.publish('job', { once: 'job' }));
+  const values = new Set<string>();
+  const worker = queue.work(({ value }) => values.add(value));
+  const { published, acknowledged } = await until(
+    'the job to be acknowledged',
+    () => queue.info(),
+    (info) => info.acknowledged > 0,
+  );
+  await worker.close();
+  assert.deepEqual([published, ...values], [1, 'job']);
+  report.printFields('queues', { published, acknowledged });
 }
 
 /** Returns the number of snapshots that a node has installed. */

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import type { Workload } from '../context.ts';
 import { isOutage, settleAll } from '../load.ts';
 
-const PREFIX = 'queue/';
+const PREFIX = 'fifo/';
 const INTERVAL_MS = 200;
 const BATCH_KEYS = 400;
 /** The keys of each batch that are deleted one by one. A range delete removes the others. */
 const SINGLE_DELETES = 40;
-/** The number of batches in the queue. A key waits this long, so it may outlive a failover. */
+/** The number of batches that are stored. A key waits this long, so it may outlive a failover. */
 const BACKLOG = 10;
 
 /** The revision of each acknowledged put, or null for a rejected one. Unknown outcomes are absent. */
@@ -17,7 +17,7 @@ function toKey(number: number): string {
   return `${PREFIX}${String(number).padStart(12, '0')}`;
 }
 
-/** A work queue: it puts ever new keys, and deletes them soon after. */
+/** Puts ever new keys, and deletes them in the same order soon after. */
 export const start: Workload = async ({ kv: { cluster, requests }, load }) => {
   const { client } = cluster;
   const batches: Batch[] = [];
@@ -53,12 +53,12 @@ export const start: Workload = async ({ kv: { cluster, requests }, load }) => {
     batches.shift();
   }
 
-  load.every('queue', INTERVAL_MS, async () => {
+  load.every('key FIFO', INTERVAL_MS, async () => {
     if (batches[0] && batches.length >= BACKLOG) await consume(batches[0]);
     await produce();
   });
   // This read starts before every key that was ever deleted, as a consumer without a cursor does.
-  load.every('queue', 1000, async () => {
+  load.every('key FIFO', 1000, async () => {
     const oldest = toKey(batches[0]?.first ?? 0);
     const { entries } = await requests.read(() => client.prefix(PREFIX, { limit: 1 }));
     const [head] = entries;

@@ -1,0 +1,159 @@
+import test from 'ava';
+import type { QueueInfo } from '../../../lib/client/client.ts';
+import {
+  checkDeadLetters,
+  createValue,
+  DeliveryOrder,
+  type JobCounters,
+  type JobPlan,
+  JobTracker,
+  WorkerProgress,
+} from './checks/jobs.ts';
+
+/** Returns a tracker with job 1, which has the ID 7 and adds to both counters. */
+function setUp(plan: Partial<JobPlan> = {}) {
+  const problems: string[] = [];
+  const tracker = new JobTracker((problem) => problems.push(problem));
+  const job = tracker.create({ bytes: 10, isInTxn: true, hasResult: true, ...plan });
+  tracker.confirm(job, 7);
+  const deliver = (fields: object = {}) => {
+    const { signal } = new AbortController();
+    const delivery = {
+      id: 7,
+      attempt: job.attempt + 1,
+      value: createValue(job),
+      signal,
+      ...fields,
+    };
+    tracker.start(delivery);
+    return delivery;
+  };
+  const finish = (): void => tracker.stop(job, deliver(), true);
+  const drain = (info: Partial<QueueInfo> = {}, counters: Partial<JobCounters> = {}): void => {
+    const counts = { dead: 0, bytes: 0, published: 1, acknowledged: 1, ...info } as QueueInfo;
+    tracker.checkDrained(counts, { published: 1, results: 1, ...counters });
+  };
+  return { problems, tracker, job, deliver, finish, drain };
+}
+
+type Scenario = (context: ReturnType<typeof setUp>) => unknown;
+
+const drainedWith =
+  (info: Partial<QueueInfo>, counters?: Partial<JobCounters>): Scenario =>
+  ({ finish, drain }) => [finish(), drain(info, counters)];
+
+const FAULTS: readonly (readonly [fault: string, problem: RegExp, scenario: Scenario])[] = [
+  [
+    'a lost job',
+    /^job 1 with the ID 7 was lost$/,
+    ({ drain }) => drain({ published: 0, acknowledged: 0 }, { published: 0, results: 0 }),
+  ],
+  ['a duplicated job', /two IDs 7 and 8/, ({ deliver }) => deliver({ id: 8 })],
+  ['a repeated publish with a new ID', /two IDs/, ({ tracker, job }) => tracker.confirm(job, 8)],
+  [
+    'an altered job',
+    /was altered/,
+    ({ deliver }) => deliver({ value: { number: 1, padding: Buffer.alloc(10) } }),
+  ],
+  ['an invented job', /never published/, ({ deliver }) => deliver({ value: { number: 2 } })],
+  [
+    'reordered jobs',
+    /^job 2 has the ID 6, but job 1 has the ID 7$/,
+    ({ tracker, job }) => {
+      const next = tracker.create({ bytes: 1 });
+      tracker.confirm(next, 6);
+      tracker.checkOrder([job, next]);
+    },
+  ],
+  [
+    'a delivery after a rejection',
+    /was rejected/,
+    ({ tracker, job, deliver }) => [tracker.abandon(job, 'rejected'), deliver()],
+  ],
+  [
+    'a rejection after a delivery',
+    /was rejected/,
+    ({ tracker, job, deliver }) => [deliver(), tracker.abandon(job, 'rejected')],
+  ],
+  ['a job that runs twice at once', /two places/, ({ deliver }) => [deliver(), deliver()]],
+  ['a repeated attempt', /followed/, ({ finish, deliver }) => [finish(), deliver({ attempt: 1 })]],
+  [
+    'a job that returns after its acknowledgement',
+    /returned after/,
+    ({ tracker, job, finish, deliver }) => [finish(), tracker.acknowledge(job), deliver()],
+  ],
+  [
+    'a second acknowledgement',
+    /acknowledged twice/,
+    ({ tracker, job }) => [tracker.acknowledge(job), tracker.acknowledge(job)],
+  ],
+  ['a repeated result', /acknowledgements, not 1/, drainedWith({}, { results: 2 })],
+  ['a missing result', /acknowledgements, not 1/, drainedWith({}, { results: 0 })],
+  ['a part of a transaction', /publishes, not 1/, drainedWith({}, { published: 0 })],
+  ['leaked bytes', /has 3 bytes/, drainedWith({ bytes: 3 })],
+  ['a dead letter', /has 1 dead/, drainedWith({ dead: 1 })],
+  ['a wrong total of publishes', /has 2 published/, drainedWith({ published: 2 })],
+  ['a wrong total of acknowledgements', /has 0 acknowledged/, drainedWith({ acknowledged: 0 })],
+];
+
+for (const [fault, problem, scenario] of FAULTS) {
+  test(`the job tracker reports ${fault}`, (t) => {
+    const context = setUp();
+    scenario(context);
+    t.is(context.problems.length, 1);
+    t.regex(context.problems[0] ?? '', problem);
+  });
+}
+
+test('the job tracker reports a job that arrives before its delay has passed', (t) => {
+  const { problems, deliver } = setUp({ delayMs: 3_600_000 });
+  deliver();
+  t.regex(problems.join(), /^job 1 was delivered \d+ ms early$/);
+});
+
+test('the job tracker accepts a redelivery after an abort, and an unknown publish that is missing', (t) => {
+  const { problems, tracker, deliver, finish, drain } = setUp();
+  const first = new AbortController();
+  deliver({ signal: first.signal });
+  first.abort();
+  finish();
+  tracker.abandon(tracker.create({ bytes: 1 }), 'unknown');
+  drain();
+  t.deepEqual(problems, []);
+});
+
+test('the job tracker forgets finished jobs, but not one that is still due', (t) => {
+  const { problems, tracker, job, deliver, drain } = setUp();
+  const delivery = deliver();
+  tracker.stop(job, delivery, false);
+  for (let i = 0; i < 100_000; i++) tracker.stop(tracker.create({ bytes: 1 }), delivery, true);
+  t.true(tracker.size <= 40_000);
+  drain();
+  t.deepEqual(problems, ['job 1 with the ID 7 was lost']);
+});
+
+test('the progress check reports a worker that stays idle while jobs are published', (t) => {
+  const progress = new WorkerProgress(2);
+  t.is(progress.onBatch(), null);
+  progress.onJob();
+  t.is(progress.onBatch(), null);
+  t.is(progress.onBatch(), 'the worker ran no job while 2 batches were published');
+});
+
+test('the order check reports a job that arrives late or for a second time', (t) => {
+  const order = new DeliveryOrder();
+  t.is(order.next({ id: 5, attempt: 1 }), null);
+  t.regex(order.next({ id: 4, attempt: 1 }) ?? '', /after the ID 5/);
+  t.regex(order.next({ id: 6, attempt: 2 }) ?? '', /attempt 2/);
+});
+
+test('the dead letter check reports a missing, repeated or altered letter', (t) => {
+  const letter = { id: 1, value: 'a', attempts: 2, reason: 'a fails' };
+  const expired = { ...letter, reason: 'the lease of the worker expired during the last attempt' };
+  t.is(checkDeadLetters([letter], [letter]), null);
+  t.is(checkDeadLetters([expired], [letter]), null);
+  const changes = [{ value: 'b' }, { attempts: 3 }, { reason: '' }];
+  for (const letters of [[], [letter, letter], ...changes.map((c) => [{ ...letter, ...c }])]) {
+    t.regex(checkDeadLetters(letters, [letter]) ?? '', /^the dead letters are/);
+  }
+});

@@ -289,6 +289,40 @@ groups:
             Each connection uses a file descriptor, and new clients are rejected at the limit. Raise the limit
             (LimitNOFILE or ulimit -n), and look for an application that opens a new client for each request.
 
+      # Queues. These rules read the leader, because a node that is cut off reports old values.
+      # An alert without the label `queue` is about the queues that have no time series of their own.
+
+      - alert: RaftmqQueueBacklogOld
+        expr: |
+          max by (job, queue) (
+            (raftmq_queue_oldest_age_seconds or raftmq_other_queues_oldest_age_seconds)
+              and on (job, instance) raftmq_is_leader == 1
+          ) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A job in {{ or $labels.queue "a queue" }} of {{ $labels.job }} has waited {{ $value | humanizeDuration }} for a worker'
+          runbook: >-
+            No job is lost, but the workers are not keeping up. raftmq queues shows the counts of every queue. If no
+            job is running, start the workers, and check that they use this queue name and a key with the write role.
+            If jobs are running but none is acknowledged, the handlers hang or fail, so read their logs and set
+            timeoutMs. Otherwise add workers or raise their concurrency.
+
+      - alert: RaftmqQueueNearlyFull
+        expr: |
+          max by (job, queue) (
+            (raftmq_queue_bytes / raftmq_queue_limit_bytes or raftmq_other_queues_usage_ratio)
+              and on (job, instance) raftmq_is_leader == 1
+          ) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The jobs in {{ or $labels.queue "a queue" }} of {{ $labels.job }} use {{ $value | humanizePercentage }} of its size limit'
+          runbook: >-
+            At the limit, publishes fail with QUEUE_FULL. raftmq queues shows which jobs take up the space. For ready
+            jobs, see RaftmqQueueBacklogOld. Dead letters count too, so fix their cause and run raftmq queues QUEUE
+            --retry-dead. If the backlog is expected, raise the queue's maxBytes, up to 1 GiB.
+
       # Maintenance
 
       - alert: RaftmqNodesRefused

@@ -4,7 +4,8 @@ import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
 import type { Index } from '../lib/raft/types.ts';
 import type { NodeContext, RaftContext } from '../lib/server/context.ts';
-import { guardInstalls } from '../lib/server/service/install-guard.ts';
+import { scanQueues, shareScans } from '../lib/server/observability/queue-scan.ts';
+import { type GuardedStateMachine, guardInstalls } from '../lib/server/service/install-guard.ts';
 import { withNameCheck } from '../lib/server/service/reserved-operations.ts';
 import type { NodeSetup } from '../lib/server/startup/boot.ts';
 import { computeLimits } from '../lib/server/startup/limits.ts';
@@ -12,7 +13,7 @@ import {
   createDatabaseOpener,
   importStateMachine,
 } from '../lib/server/startup/open-state-machine.ts';
-import type { RecoverableStateMachine, StateMachine } from '../lib/storage/state-machine.ts';
+import type { RecoverableStateMachine } from '../lib/storage/state-machine.ts';
 import type { KeyringTarget, RaftNetwork } from '../lib/transport/network.ts';
 import { openNetwork, openRaftNetwork } from '../lib/transport/open-network.ts';
 import { assert } from '../lib/util/assert.ts';
@@ -54,7 +55,7 @@ export function createRuntime(setup: NodeSetup): Runtime {
 
 function createAsyncRuntime(setup: NodeSetup): Runtime {
   const { config, logger, directory, customStateMachine: custom } = setup;
-  let stateMachine: StateMachine;
+  let stateMachine: GuardedStateMachine;
   return {
     openStateMachine: async (logLast) => {
       const imported = custom instanceof URL ? await importStateMachine(custom.href) : custom;
@@ -66,7 +67,23 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
       const network = cleanup.add(await openNetwork(createNetworkOptions(setup, common)));
       setup.keyringWatcher?.watch(network);
       const firstInternalId = randomInt(1, 2 ** 47);
-      const context: NodeContext = { ...common, network, stateMachine, firstInternalId };
+      // The HTTP server stays open after the database has closed.
+      let isOpen = true;
+      cleanup.add({
+        close: () => {
+          isOpen = false;
+        },
+      });
+      const readQueues = shareScans(() =>
+        scanQueues(() => (isOpen ? stateMachine.queues : undefined)),
+      );
+      const context: NodeContext = {
+        ...common,
+        network,
+        stateMachine,
+        firstInternalId,
+        readQueues,
+      };
       return { context, run: (initialState) => raftNode(initialState, context) };
     },
   };
@@ -108,7 +125,13 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
         return network.setPeers(peers);
       };
       keyringWatcher?.watch({ setKeyring });
-      const context = { ...common, network: { ...network, setPeers }, stateMachine: proxy };
+      const readQueues = shareScans(() => proxy.channel.call('scanQueues'));
+      const context = {
+        ...common,
+        network: { ...network, setPeers },
+        stateMachine: proxy,
+        readQueues,
+      };
       const service = proxy.service({ ...common, network });
       return { context, run: (initialState) => raftLoop(initialState, context, service) };
     },

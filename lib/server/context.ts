@@ -14,6 +14,7 @@ import type { DashboardAuth } from './observability/dashboard/auth.ts';
 import type { Reporter } from './observability/dashboard/reporter.ts';
 import type { RaftMetrics } from './observability/metrics/raft.ts';
 import type { ServiceMetrics } from './observability/metrics/requests.ts';
+import type { QueueReader } from './observability/queue-scan.ts';
 import type { PeerStatus } from './peers/peer-status.ts';
 import type { GuardedStateMachine } from './service/install-guard.ts';
 import type { NodeSpace } from './service/space/node-space.ts';
@@ -42,6 +43,8 @@ export type RaftContext = CommonContext & {
   readonly snapshots?: SnapshotOptions;
   /** Omitted if the node does not serve metrics. */
   readonly raftMetrics?: RaftMetrics | undefined;
+  /** Reads the work queues for the metrics and the dashboard, if present. It never rejects. */
+  readonly readQueues?: QueueReader;
   /** Records every turn, if present. */
   readonly recorder?: TurnRecorder | null;
   /** Receives the function with which `raftmq/testing` submits inputs that move log time forward. */

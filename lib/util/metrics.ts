@@ -52,7 +52,7 @@ export const METRICS = {
   raftmq_requests_total:
     'Total number of client requests received by this node, by operation and result. A request with the result unknown may have taken effect.',
   raftmq_requests_refused_total:
-    'Total number of client requests that returned an error, by error code.',
+    'Total number of client requests that returned an error, by error code. Excludes takes rejected with NO_LEADER or SHUTTING_DOWN.',
   raftmq_request_exceptions_total:
     'Total number of requests that failed because this node threw an exception.',
   raftmq_request_duration_seconds:
@@ -65,6 +65,19 @@ export const METRICS = {
     'Total number of times that a client or subscriber exceeded a limit on unread data, by action taken.',
   raftmq_sessions: 'Number of open client sessions.',
   raftmq_leases: 'Number of active leases.',
+  raftmq_queues: 'Number of work queues.',
+  raftmq_queue_jobs: 'Number of jobs in a queue, by queue and state.',
+  raftmq_queue_bytes: 'Total size of the jobs in a queue, including dead letters, in bytes.',
+  raftmq_queue_limit_bytes: 'Size beyond which a queue rejects jobs with QUEUE_FULL, in bytes.',
+  raftmq_queue_oldest_age_seconds:
+    'Time for which the oldest ready job of a queue has been ready, in seconds, or 0 if there is none.',
+  raftmq_queue_published_total: 'Total number of jobs published to a queue since it was created.',
+  raftmq_queue_acknowledged_total:
+    'Total number of jobs of a queue that were acknowledged since it was created.',
+  raftmq_other_queues_oldest_age_seconds:
+    'Highest age of a ready job among the queues that have no time series of their own, in seconds.',
+  raftmq_other_queues_usage_ratio:
+    'Highest ratio of size to limit among the queues that have no time series of their own.',
   raftmq_apply_duration_seconds:
     'Time to apply one batch of entries to the state machine, in seconds.',
   raftmq_event_loop_delay_seconds:

@@ -2,6 +2,7 @@ import { merge, Subject, type Subscription, share, tap } from 'rxjs';
 import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Millis } from '../../lib/raft/types.ts';
 import type { ServiceContext } from '../../lib/server/context.ts';
+import { scanQueues } from '../../lib/server/observability/queue-scan.ts';
 import type { OutputSummary } from '../../lib/server/output-summary.ts';
 import { PeerStatus } from '../../lib/server/peers/peer-status.ts';
 import { ShutdownSignal } from '../../lib/server/shutdown-signal.ts';
@@ -47,8 +48,9 @@ export class ServiceHost {
   readonly #peerStatus = new PeerStatus();
   readonly #transfers = new SnapshotTransfers();
   /** Set by `attach`, before any other method is called. */
-  #stateMachine!: StateMachine;
+  #stateMachine!: ServiceContext['stateMachine'];
   #isWatched = false;
+  #hasEnded = false;
   #lastProgress: RpcMessage<RaftMethods> | null = null;
   #subscription: Subscription | null = null;
 
@@ -99,6 +101,7 @@ export class ServiceHost {
       await stateMachine.install(readChunks(next));
       this.#reportApplied([]);
     },
+    scanQueues: () => scanQueues(() => (this.#hasEnded ? undefined : this.#stateMachine.queues)),
     shutdown: () => this.#shutdown.request(),
     close: () => this.end(),
   };
@@ -162,6 +165,7 @@ export class ServiceHost {
   }
 
   end(): void {
+    this.#hasEnded = true;
     this.#subscription?.unsubscribe();
     this.#close();
   }

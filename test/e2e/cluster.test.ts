@@ -9,6 +9,7 @@ import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
 import { command } from '../integration/cli/command.ts';
 import { fileContext } from '../support/file-context.ts';
 import { testIf } from '../support/prerequisite.ts';
+import { eventually } from '../support/wait.ts';
 import { retryUntilDone, testCluster } from './cluster.ts';
 
 /** A timeout that only a hang exceeds. */
@@ -62,9 +63,13 @@ testIf(process.platform === 'linux' && promtool(['--version']) !== null, 'Linux 
   async (t) => {
     const cluster = (await started).ensureRunning();
     await cluster.leader();
-    const metrics = await Promise.all(
-      cluster.ids.map(async (id) => (await fetch(`${cluster.address(id).http}/metrics`)).text()),
-    );
+    // A queue has time series only once it exists. Its name needs escaping.
+    await retryUntilDone(() => cluster.client().queue('a "b" \\ c').publish('job'));
+    const scrape = async (id: number): Promise<string | false> => {
+      const text = await (await fetch(`${cluster.address(id).http}/metrics`)).text();
+      return text.includes('raftmq_queue_jobs{') && text;
+    };
+    const metrics = await Promise.all(cluster.ids.map((id) => eventually(() => scrape(id))));
     // Add the metrics that only nodes with authentication export.
     const all = [...metrics, await formatMetrics(new AuthMetrics().metrics)].join('\n');
     for (const file of [

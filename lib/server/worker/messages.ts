@@ -20,6 +20,7 @@ import { assert } from '../../util/assert.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import type { Endpoints } from '../context.ts';
 import type { DashboardAuth } from '../observability/dashboard/auth.ts';
+import type { QueueOverview } from '../observability/queue-scan.ts';
 import { type OutputSummary, withoutEntries } from '../output-summary.ts';
 import type { PeerFindings } from '../peers/peer-status.ts';
 import type { SnapshotRange } from '../snapshots/downloads.ts';
@@ -49,6 +50,7 @@ export type ServiceMethods = {
    */
   copy(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint>;
   install(next: () => Promise<Uint8Array | null>): Promise<void>;
+  scanQueues(): Promise<QueueOverview | null>;
   shutdown(): void;
   /** Closes all resources and ends the thread. */
   close(): void;

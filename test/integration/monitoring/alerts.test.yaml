@@ -71,6 +71,26 @@ tests:
       - { series: 'process_max_fds{job="FilesShort", instance="a"}', values: '100x60' }
       - { series: 'raftmq_node_info{job="FilesShort", instance="a"}', values: '1x60' }
 
+      - { series: 'raftmq_is_leader{job="QueueBacklogOld", instance="a"}', values: '1x60' }
+      - { series: 'raftmq_queue_oldest_age_seconds{job="QueueBacklogOld", instance="a", queue="old"}', values: '0+60x60' }
+      - { series: 'raftmq_queue_oldest_age_seconds{job="QueueBacklogOld", instance="a", queue="busy"}', values: '600x60' }
+      - { series: 'raftmq_other_queues_oldest_age_seconds{job="QueueBacklogOld", instance="a"}', values: '0x60' }
+      # This follower is cut off, and still has a job that has long been acknowledged.
+      - { series: 'raftmq_is_leader{job="QueueBacklogOld", instance="b"}', values: '0x60' }
+      - { series: 'raftmq_queue_oldest_age_seconds{job="QueueBacklogOld", instance="b", queue="busy"}', values: '2000x60' }
+      # The queue has no time series of its own.
+      - { series: 'raftmq_is_leader{job="QueueBacklogOld2", instance="a"}', values: '1x60' }
+      - { series: 'raftmq_queue_oldest_age_seconds{job="QueueBacklogOld2", instance="a", queue="idle"}', values: '0x60' }
+      - { series: 'raftmq_other_queues_oldest_age_seconds{job="QueueBacklogOld2", instance="a"}', values: '0+60x60' }
+      - { series: 'raftmq_is_leader{job="QueueNearlyFull", instance="a"}', values: '1x60' }
+      - { series: 'raftmq_queue_bytes{job="QueueNearlyFull", instance="a", queue="full"}', values: '90x60' }
+      - { series: 'raftmq_queue_limit_bytes{job="QueueNearlyFull", instance="a", queue="full"}', values: '100x60' }
+      - { series: 'raftmq_queue_bytes{job="QueueNearlyFull", instance="a", queue="large"}', values: '90x60' }
+      - { series: 'raftmq_queue_limit_bytes{job="QueueNearlyFull", instance="a", queue="large"}', values: '1000x60' }
+      # The queue has no time series of its own.
+      - { series: 'raftmq_is_leader{job="QueueNearlyFull2", instance="a"}', values: '1x60' }
+      - { series: 'raftmq_other_queues_usage_ratio{job="QueueNearlyFull2", instance="a"}', values: '0.9x60' }
+
       - { series: 'raftmq_handshakes_refused_total{job="NodesRefused", port="peer"}', values: '0+1x60' }
       - { series: 'raftmq_handshakes_refused_total{job="NodesRefused", port="client"}', values: '0+9x60' }
       - { series: 'raftmq_cluster_version_spoken{job="UpgradeUnfinished", instance="a"}', values: '3x60' }
@@ -105,6 +125,10 @@ tests:
           - { labels: '{alertname="RaftmqLoopStalls", job="LoopStalls"}', value: 1 }
           - { labels: '{alertname="RaftmqLoopBusy", job="LoopBusy"}', value: 1 }
           - { labels: '{alertname="RaftmqFilesShort", job="FilesShort"}', value: 1 }
+          - { labels: '{alertname="RaftmqQueueBacklogOld", job="QueueBacklogOld"}', value: 1 }
+          - { labels: '{alertname="RaftmqQueueBacklogOld", job="QueueBacklogOld2"}', value: 1 }
+          - { labels: '{alertname="RaftmqQueueNearlyFull", job="QueueNearlyFull"}', value: 1 }
+          - { labels: '{alertname="RaftmqQueueNearlyFull", job="QueueNearlyFull2"}', value: 1 }
           - { labels: '{alertname="RaftmqNodesRefused", job="NodesRefused"}', value: 1 }
           - { labels: '{alertname="RaftmqErrorsLogged", job="ErrorsLogged"}', value: 1 }
       # The upgrade alert stays pending for a day.

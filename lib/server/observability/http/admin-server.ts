@@ -15,6 +15,7 @@ import {
   collectProcessMetrics,
   createDiskMetricsReader,
 } from '../metrics/process.ts';
+import { collectQueueMetrics } from '../metrics/queues.ts';
 import { RaftMetrics } from '../metrics/raft.ts';
 import { ServiceMetrics } from '../metrics/requests.ts';
 import { adminRoutes } from './routes.ts';
@@ -78,6 +79,7 @@ export class AdminServer {
   }
 
   async #collectMetrics(): Promise<MetricValues> {
+    const queues = (await this.#context?.readQueues?.()) ?? null;
     return {
       ...this.#health.metrics,
       raftmq_log_messages_total: labelBy(
@@ -85,6 +87,7 @@ export class AdminServer {
         Object.entries(this.#recentEvents.logCountsByLevel),
       ),
       ...(this.#context && collectMetrics(this.#context, this.#status())),
+      ...collectQueueMetrics(queues),
       ...collectProcessMetrics(),
       ...(this.#context && (await collectConnectionMetrics(this.#context.endpoints))),
       ...(await this.#readDiskMetrics?.()),

@@ -15,6 +15,14 @@ const OP_INDEXES: ReadonlyMap<string, number> = new Map(OPS.map((op, opIndex) =>
 const RESULTS = ['ok', 'rejected', 'unknown'] as const;
 const CODE_LABELS = Object.keys(ERROR_CODES);
 
+/**
+ * Every idle worker has a take waiting, which a leader change or a restart rejects. Counting these
+ * as errors would make the error rate of a rolling restart grow with the number of idle workers.
+ */
+function isInterruptedTake(op: string, { code }: ErrorReply): boolean {
+  return op === 'queue.take' && (code === 'NO_LEADER' || code === 'SHUTTING_DOWN');
+}
+
 /** Counts the outcomes and latencies of this node's client requests. */
 class RequestMetrics {
   static readonly SLOTS = OPS.length * (RESULTS.length + Histogram.SLOTS) + CODE_LABELS.length + 1;
@@ -38,7 +46,9 @@ class RequestMetrics {
     const opIndex = OP_INDEXES.get(op) ?? OPS.length - 1;
     const result = reply.ok ? 'ok' : reply.outcome;
     (this.#results[opIndex * RESULTS.length + RESULTS.indexOf(result)] as number) += count;
-    if (!reply.ok) (this.#errors[CODE_LABELS.indexOf(reply.code)] as number) += count;
+    if (!reply.ok && !isInterruptedTake(op, reply)) {
+      (this.#errors[CODE_LABELS.indexOf(reply.code)] as number) += count;
+    }
     // Rejections are immediate, so including them would make a slow node look fast.
     if (result !== 'rejected') this.#durations[opIndex]?.add(ms, count);
   }

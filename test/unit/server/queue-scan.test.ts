@@ -1,0 +1,86 @@
+import test from 'ava';
+import { formatMetrics } from '../../../lib/server/observability/http/routes.ts';
+import { collectQueueMetrics } from '../../../lib/server/observability/metrics/queues.ts';
+import {
+  type QueueOverview,
+  scanQueues,
+  shareScans,
+} from '../../../lib/server/observability/queue-scan.ts';
+import type { QueueSummary } from '../../../lib/storage/queue-hooks.ts';
+
+const IDLE = {
+  ...{ ready: 0, running: 0, delayed: 0, dead: 0, bytes: 0, age: 0 },
+  ...{ published: 0, acknowledged: 0, maxAttempts: 5, maxBytes: 1000, backoff: 1000 },
+};
+
+/** Creates the queues q00000, q00001 and so on, which are idle apart from `changes`. */
+function createQueues(count: number, changes: Record<number, Partial<QueueSummary>> = {}) {
+  const all = Array.from({ length: count }, (_, i) => {
+    return { ...IDLE, queue: `q${String(i).padStart(5, '0')}`, ...changes[i] };
+  });
+  return {
+    list: (from: string, limit: number) => all.filter(({ queue }) => queue >= from).slice(0, limit),
+  };
+}
+
+test('a queue scan counts each queue once, whatever the page boundaries', async (t) => {
+  for (const count of [0, 1, 100, 101, 249, 250, 251, 500, 501]) {
+    const queues = createQueues(count);
+    const overview = await scanQueues(() => queues);
+    const shown = Math.min(count, 100);
+    t.deepEqual(
+      [overview?.count, overview?.first.length, overview?.busiest.length],
+      [count, shown, shown],
+    );
+  }
+});
+
+test('the metrics of 10,000 queues are bounded and reveal a backlog in any of them', async (t) => {
+  const queues = createQueues(10_000, {
+    99: { ready: 1, age: 9_000_000, bytes: 1000 },
+    100: { dead: 3, bytes: 900 },
+    9999: { ready: 1, age: 5_000_000 },
+  });
+  const overview = await scanQueues(() => queues);
+  const lines = (await formatMetrics(collectQueueMetrics(overview))).split('\n');
+  t.is(lines.filter((line) => line.startsWith('raftmq_')).length, 100 * 9 + 3);
+  for (const line of [
+    'raftmq_queues 10000',
+    'raftmq_queue_oldest_age_seconds{queue="q00099"} 9000',
+    'raftmq_other_queues_oldest_age_seconds 5000',
+    'raftmq_other_queues_usage_ratio 0.9',
+  ]) {
+    t.true(lines.includes(line), line);
+  }
+  t.deepEqual(
+    overview?.busiest.slice(0, 4).map(({ queue }) => queue),
+    ['q00099', 'q09999', 'q00100', 'q00000'],
+  );
+});
+
+test('a queue scan yields between pages, and gives up if the database goes away', async (t) => {
+  let queues: ReturnType<typeof createQueues> | undefined = createQueues(1000);
+  setImmediate(() => {
+    queues = undefined;
+  });
+  t.is(await scanQueues(() => queues), null);
+});
+
+test('a blocked queue scan yields null, and is not repeated until it has ended', async (t) => {
+  // The timeout of the reader does not keep the process alive.
+  const keepAlive = setInterval(() => {}, 1000);
+  t.teardown(() => clearInterval(keepAlive));
+  const overview = await scanQueues(() => createQueues(1));
+  const scans: ((overview: QueueOverview | null) => void)[] = [];
+  const read = shareScans(() => new Promise((resolve) => scans.push(resolve)), 1);
+  t.deepEqual([await read(), await read(), scans.length], [null, null, 1]);
+  scans[0]?.(null);
+  await Promise.resolve();
+  const next = read();
+  scans[1]?.(overview);
+  t.is(await next, overview);
+});
+
+test('a queue scan that fails yields null', async (t) => {
+  t.is(await shareScans(() => Promise.reject(new Error('the thread has exited')))(), null);
+});

@@ -15,6 +15,7 @@ import { renderKeys } from './keys-view.ts';
 import { LiveConnection } from './live.ts';
 import { DashboardModel } from './model.ts';
 import { renderLegend, renderNodes } from './nodes-view.ts';
+import { describeQueues, renderQueues } from './queues-view.ts';
 import { buildTimeline, type Timeline } from './timeline.ts';
 import {
   chooseTimeRange,
@@ -87,6 +88,7 @@ function renderAll(isUserAction = false): void {
   // Time stops while disconnected, so that the last known state stays on screen.
   if (model.isConnected) model.now = performance.now();
   renderCluster();
+  renderQueueSection();
   renderKeyBrowser();
   const second = Math.floor(model.now / REFRESH_MS);
   if (second === renderedSecond && !isUserAction) return;
@@ -159,12 +161,18 @@ function renderElection(): void {
   renderedTerm = term;
 }
 
+function renderQueueSection(): void {
+  element('queues').hidden = model.queues.count === 0;
+  renderInto('queues-summary', describeQueues(model.queues));
+  renderInto('queue-table', renderQueues(model.queues));
+}
+
 function renderKeyBrowser(): void {
   element('store').hidden = model.hello === null;
   element('prefix').hidden = model.hello?.seesKeys === false;
   if (model.hello?.seesKeys === false) {
     const hint =
-      "To browse keys, open the dashboard on the node's host, or use a login link from " +
+      "To see keys and queues, open the dashboard on the node's host, or use a login link from " +
       '`raftmq page`.';
     return renderInto('keys', renderInlineCode(hint));
   }

@@ -5,6 +5,7 @@ import {
   type KeyListing,
   type NodeReport,
   type NodeTimeline,
+  type QueueListing,
 } from '../protocol/dashboard-events.ts';
 import { majority } from '../util/majority.ts';
 import { Rates } from './rates.ts';
@@ -21,6 +22,8 @@ const MAX_RETAINED_EVENTS = 2000;
  * the node is still reachable.
  */
 const LATE_REPORT_MS = 1000;
+
+const NO_QUEUES: QueueListing = { count: 0, rows: [] };
 
 export type DisplayRole = 'leader' | 'follower' | 'learner' | 'candidate' | 'down';
 
@@ -48,12 +51,17 @@ export class DashboardModel {
   keys: KeyListing | null = null;
   /** The listed keys that changed most recently, for highlighting. */
   changedKeys: ReadonlySet<string> = new Set();
+  queues = NO_QUEUES;
   /** Increases whenever timeline events arrive. */
   eventsVersion = 0;
 
   handleMessage(message: DashboardMessage, now: number): void {
     this.error = null;
-    if ('hello' in message) this.hello = message.hello;
+    if ('hello' in message) {
+      this.hello = message.hello;
+      // The node sends no listing if the queues are gone, or if this viewer may no longer see them.
+      this.queues = NO_QUEUES;
+    } else if ('queues' in message) this.queues = message.queues;
     else if ('report' in message) {
       const node = Object.assign(this.#node(message.node), {
         report: message.report,

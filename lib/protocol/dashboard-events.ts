@@ -142,7 +142,16 @@ export type KeyDetails =
 /** One version of a key. `value` is null for a deletion. */
 export type KeyVersion = readonly [rev: number, value: string | null];
 
+/** The number of work queues, and a limited selection of them. */
+export type QueueListing = { readonly count: number; readonly rows: readonly QueueRow[] };
+
+/** The state of a queue, with the fields of `queue.info` (docs/protocol.md). */
+export type QueueRow = { readonly queue: string } & Readonly<
+  Record<'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age', number>
+>;
+
 export type DashboardMessage =
+  | { readonly queues: QueueListing }
   | { readonly hello: DashboardHello }
   | { readonly node: NodeId; readonly report: NodeReport }
   | { readonly node: NodeId; readonly news: TimelineUpdate };
@@ -151,6 +160,6 @@ export type DashboardHello = {
   readonly node: NodeId;
   readonly cluster: string;
   readonly version: string;
-  /** Whether this viewer is allowed to see database keys. */
+  /** Whether this viewer is allowed to see database keys and queues. */
   readonly seesKeys: boolean;
 };

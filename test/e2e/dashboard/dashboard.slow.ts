@@ -80,6 +80,20 @@ browserTest('the dashboard renders user data as text and contacts only its own n
   t.deepEqual(errors, []);
 });
 
+browserTest('the dashboard shows the queues while there are any, with names as text', async (t) => {
+  const { page, errors } = await open(t);
+  t.true(await page.isHidden('#queues'));
+  const queue = cluster.client().queue(`${MARKUP}\u202e`);
+  await Promise.all([queue.publish(1), queue.publish(2), queue.publish(3, { delayMs: 3_600_000 })]);
+  await page.getByRole('cell', { name: '3 bytes' }).waitFor(WAIT);
+  const cells = await page.locator('#queues tbody tr > *').allTextContents();
+  t.deepEqual(cells.slice(0, 5), [`${MARKUP}\\u202e`, '2', '0', '1', '0']);
+  t.is(await page.locator('img').count(), 0);
+  await queue.delete();
+  await page.waitForSelector('#queues', { ...WAIT, state: 'hidden' });
+  t.deepEqual(errors, []);
+});
+
 browserTest(
   'the dashboard logs in behind a proxy with a password and a path prefix without a trailing slash',
   async (t) => {
@@ -97,9 +111,16 @@ browserTest(
 browserTest(
   'the dashboard passes accessibility checks in light and dark mode, and works by keyboard',
   async (t) => {
+    const queue = cluster.client().queue('emails');
+    await queue.publish('job');
+    for await (const job of queue.jobs()) {
+      await job.fail('no such address');
+      break;
+    }
     for (const scheme of ['light', 'dark'] as const) {
       const { page } = await open(t, scheme);
       await page.waitForSelector('.keys button', WAIT);
+      await page.waitForSelector('#queues .dead', WAIT);
       await page.evaluate(readFileSync(AXE, 'utf8'));
       const { violations, passes } = await page.evaluate<AxeResults>('axe.run()');
       t.deepEqual(
@@ -122,7 +143,7 @@ async function useKeyboard(t: ExecutionContext, page: Page): Promise<void> {
     const what = 'document.activeElement.dataset.do ?? document.activeElement.id';
     reached.push(await page.evaluate<string>(what));
   }
-  for (const part of ['span', 'timeline', 'election', 'diagram', 'prefix', 'key']) {
+  for (const part of ['queue-table', 'span', 'timeline', 'election', 'diagram', 'prefix', 'key']) {
     t.true(reached.includes(part), `${part} is not among ${reached}`);
   }
   await page.keyboard.press('Enter');

@@ -7,6 +7,7 @@ import { ClientAuth } from '../../../client/cluster/auth.ts';
 import type {
   DashboardMessage,
   NodeReport,
+  QueueListing,
   TimelineUpdate,
 } from '../../../protocol/dashboard-events.ts';
 import type { DecodedEvent } from '../../../protocol/events.ts';
@@ -19,6 +20,7 @@ import { sendJson } from '../http/server.ts';
 import { type AccessLevel, readToken, resolveAccessLevel } from './auth.ts';
 import { ReportCollector } from './collector.ts';
 import { KeyReader } from './key-reader.ts';
+import { QueueFeed } from './queue-feed.ts';
 import type { Reporter } from './reporter.ts';
 
 const LOGIN_REQUIRED =
@@ -38,6 +40,7 @@ const MAX_BUFFERED_BYTES = 8 << 20;
  *
  *     Reporter of each node ──PUB page.*──► ReportCollector ──server-sent events──► browsers
  *     client port of this node ───────────► KeyReader ────────replies─────────────► browsers
+ *     database of this node ──────────────► QueueFeed ────────server-sent events──► browsers
  */
 export class DashboardServer {
   readonly #context: RaftContext;
@@ -48,6 +51,7 @@ export class DashboardServer {
   /** The endpoint and credentials for reading keys and subscribing to other nodes. */
   readonly #clientOptions: ClientOptions;
   readonly #ownEventsEndpoint: string;
+  readonly #queueFeed: QueueFeed | undefined;
   /** The open event streams and their access levels. */
   readonly #browsers = new Map<ServerResponse, AccessLevel>();
   /** Events that are waiting to be sent to all browsers. */
@@ -60,13 +64,15 @@ export class DashboardServer {
   } | null = null;
 
   constructor(context: RaftContext, { access, listen }: Config, keys: KeyringWatcher | null) {
-    const { identity, endpoints, dashboardAuth: auth, reporter } = context;
+    const { identity, endpoints, dashboardAuth: auth, reporter, readQueues } = context;
     assert(
       auth !== undefined && reporter !== undefined,
       'the dashboard requires an HTTP address and a reporter',
     );
     this.#context = context;
     this.#reporter = reporter;
+    this.#queueFeed =
+      readQueues && new QueueFeed(readQueues, (listing) => this.#sendQueues(listing));
     this.#ownEventsEndpoint = toLocalEndpoint(endpoints.events, listen.host);
     const redeem = createTicketRedeemer(auth.secret, identity.node);
     this.#redeemTicket = (ticket) => redeem(ticket, keys?.keyring ?? null);
@@ -190,9 +196,14 @@ export class DashboardServer {
   #flush(): void {
     const text = this.#pendingText;
     this.#pendingText = '';
-    for (const response of this.#browsers.keys()) {
-      if (response.writableLength > MAX_BUFFERED_BYTES) response.destroy();
-      else response.write(text);
+    for (const response of this.#browsers.keys()) writeOrDisconnect(response, text);
+  }
+
+  /** Queue names are user data, so they need the same access as keys. */
+  #sendQueues(queues: QueueListing): void {
+    const text = formatEvent({ queues });
+    for (const [response, level] of this.#browsers) {
+      if (level === 'keys') writeOrDisconnect(response, text);
     }
   }
 
@@ -204,7 +215,14 @@ export class DashboardServer {
       // Send a comment as a keep-alive, because the browser treats silence as a node failure.
       else response.write(':\n\n');
     }
+    if ([...this.#browsers.values()].includes('keys'))
+      void this.#queueFeed?.poll(this.#context.clock.now());
   }
+}
+
+function writeOrDisconnect(response: ServerResponse, text: string): void {
+  if (response.writableLength > MAX_BUFFERED_BYTES) response.destroy();
+  else response.write(text);
 }
 
 function formatEvent(message: DashboardMessage): string {

@@ -1,0 +1,37 @@
+import { html, type TemplateResult } from 'lit-html';
+import { repeat } from 'lit-html/directives/repeat.js';
+import type { QueueListing, QueueRow } from '../protocol/dashboard-events.ts';
+import { unambiguous } from '../util/characters.ts';
+import { formatBytes, formatCount, formatDuration, formatInteger } from './format.ts';
+
+const COLUMNS = ['Queue', 'Ready', 'Running', 'Delayed', 'Dead', 'Size', 'Oldest ready job'];
+
+/**
+ * Renders the queues in the order of their names, so that rows stay in place. Names are untrusted
+ * input and must only be rendered as text.
+ */
+export function renderQueues({ rows }: QueueListing): TemplateResult {
+  const sorted = [...rows].sort((a, b) => (a.queue < b.queue ? -1 : 1));
+  return html`<table aria-labelledby="queues-title">
+    <thead><tr>${COLUMNS.map((name) => html`<th scope="col">${name}</th>`)}</tr></thead>
+    <tbody>${repeat(sorted, ({ queue }) => queue, renderRow)}</tbody>
+  </table>`;
+}
+
+function renderRow({ queue, ready, running, delayed, dead, bytes, age }: QueueRow): TemplateResult {
+  return html`<tr>
+    <th scope="row">${unambiguous(queue)}</th>
+    <td>${formatInteger(ready)}</td>
+    <td>${formatInteger(running)}</td>
+    <td>${formatInteger(delayed)}</td>
+    <td class=${dead > 0 ? 'dead' : ''}>${formatInteger(dead)}</td>
+    <td>${formatBytes(bytes)}</td>
+    <td>${ready > 0 ? formatDuration(age) : 'none'}</td>
+  </tr>`;
+}
+
+export function describeQueues({ count, rows }: QueueListing): string {
+  const total = formatCount(count, 'queue');
+  if (rows.length === count) return total;
+  return `${formatInteger(rows.length)} of ${total}, chosen by the age and size of their backlog`;
+}

@@ -174,7 +174,7 @@ function encodeFields<Name extends string>(
   return u48s(Object.keys(layout).map((name) => fields[name as Name]));
 }
 
-function decodeFields<Name extends string>(
+export function decodeFields<Name extends string>(
   layout: Readonly<Record<Name, number>>,
   row: Buffer | null,
 ): Record<Name, number> {

@@ -13,6 +13,7 @@ import { isDirectory } from '../../storage/fs/files.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type CheckResult, fatal, isSystemError, note, ok, warning } from './finding.ts';
+import { QueueCounter } from './queue-counter.ts';
 
 /**
  * Checks whether a starting node would trust the database, and whether it is intact and consistent
@@ -46,10 +47,11 @@ export async function* checkDatabase(
     return 0;
   }
   try {
-    const applied = await verifyDatabase(directory);
+    const queues = new QueueCounter();
+    const applied = await verifyDatabase(directory, queues);
     const error = logLast === null ? null : checkAheadOfLog(directory, applied, logLast);
     if (error !== null) yield fatal(error);
-    else yield ok(`${directory}/${FILE_NAME}: applied up to entry ${applied}`);
+    else yield ok(`${directory}/${FILE_NAME}: applied up to entry ${applied}${queues.describe()}`);
     return applied;
   } catch (thrown) {
     if (lockHolder(root) !== null) {
@@ -78,7 +80,7 @@ function describeRebuild(directory: string, cause: string): string {
 const NOT_A_DIRECTORY = { code: 'ENOTDIR', message: 'ENOTDIR: not a directory' };
 
 /** Verifies the file of a database that is not in use, and returns its applied index. */
-async function verifyDatabase(directory: string): Promise<Index> {
+async function verifyDatabase(directory: string, queues: QueueCounter): Promise<Index> {
   const path = join(directory, FILE_NAME);
   const meta = new Map<string, Buffer>();
   let hasKeys = false;
@@ -86,6 +88,7 @@ async function verifyDatabase(directory: string): Promise<Index> {
   await verifyFile({ path, damaged }, (table, key, value) => {
     if (table === 'meta') meta.set(key.view.toString('hex'), Buffer.from(value.view));
     hasKeys ||= table === 'keys';
+    queues.onRow(table, key, value);
   });
   const get = (key: Uint8Array): Buffer | null =>
     meta.get(Buffer.from(key).toString('hex')) ?? null;

@@ -1,0 +1,23 @@
+import type { ByteSlice } from '../../kv/engine/byte-slice.ts';
+import { decodeFields, NEW_QUEUE } from '../../kv/queues/catalog.ts';
+import { ROW_KINDS } from '../../kv/queues/rows.ts';
+import { plural } from '../../util/plural.ts';
+
+/** Counts the work queues and their jobs while the rows of a database are being verified. */
+export class QueueCounter {
+  #queues = 0;
+  #jobs = 0;
+
+  onRow(table: string, key: ByteSlice, value: ByteSlice): void {
+    if (table !== 'queues' || key.bytes[key.start] !== ROW_KINDS.queue) return;
+    const { ready, isolated, delayed, dead, running } = decodeFields(NEW_QUEUE, value.view);
+    this.#queues += 1;
+    this.#jobs += ready + isolated + delayed + dead + running;
+  }
+
+  /** Returns the end of a sentence about the database, which is empty if it has no queues. */
+  describe(): string {
+    if (this.#queues === 0) return '';
+    return `, with ${plural(this.#jobs, 'job')} in ${plural(this.#queues, 'queue')}`;
+  }
+}

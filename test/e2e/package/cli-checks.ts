@@ -58,6 +58,15 @@ export async function checkLeaseCommands(cluster: Cluster): Promise<void> {
   await rejects(cluster.request('get cli/leased', /^/), /exited with 1/);
 }
 
+export async function checkQueueCommands(cluster: Cluster): Promise<void> {
+  await cluster.request('publish letters', /^\d+\n\d+\n$/, 'alpha\nbeta\n');
+  const worker = cluster.project.start(`work letters ${cluster.configFlag} -- cat`);
+  await worker.printed(/alphabeta/);
+  await worker.stop();
+  await worker.succeeded();
+  await cluster.request('queues letters', /2 published, 2 acknowledged/);
+}
+
 /** Writes a key until the subscriber prints it, because a new subscription misses earlier events. */
 export async function expectWriteEvent(cluster: Cluster, subscriber: Child): Promise<void> {
   await eventually(async () => {

@@ -34,7 +34,8 @@ async function runExample(cluster: Cluster, name: string): Promise<void> {
   const env = { RAFTMQ_ENDPOINTS: cluster.endpoints('client') };
   const start = (args: readonly string[] = [], input = '') =>
     project.spawn(project.node, [file, ...args], { env, input });
-  // The two raw ZeroMQ examples take their endpoint as an argument.
+  // The raw ZeroMQ examples take their endpoint as an argument.
+  if (name === 'plain-queue') return match(await start([first.client]).succeeded(), /: blue$/m);
   if (name === 'subscriber') return await expectWriteEvent(cluster, start([first.events]));
   if (name === 'dealer') {
     return match(await start([first.client], 'put raw hello\nget raw\n').succeeded(), /"hello"/);
@@ -91,13 +92,28 @@ export async function useMachine(): Promise<number[]> {
   return [await node.commands.add(1), await remote.queries.total(), await leader.commands.add(1)];
 }`;
 
+const QUEUE_TYPES = `
+export async function useQueue(): Promise<void> {
+  const { client } = await startNode({ id: 1, data: 'data', members: { 1: 'host:1' } });
+  const emails: Queue<{ to: string }> = client.queue('emails');
+  const published = await emails.publish({ to: 'ada' }, { delayMs: 1, once: 'ada' });
+  assertSame<typeof published.id, number>(true);
+  const worker: Worker = emails.work(({ value }) => assertSame<typeof value.to, string>(true));
+  await worker.close();
+  for await (const job of emails.jobs()) assertSame<typeof job, Job<{ to: string }>>(true);
+  for await (const dead of emails.deadLetters()) assertSame<typeof dead, DeadLetter<{ to: string }>>(true);
+  const queues = await client.queues();
+  assertSame<typeof queues, QueueInfo[]>(true);
+}`;
+
 export async function checkTypes(project: Project): Promise<void> {
   const source = `import { connect } from 'raftmq';
-    import { createConfig, defineMachine, replicate } from 'raftmq/node';
+    import type { DeadLetter, Job, Queue, QueueInfo, Worker } from 'raftmq';
+    import { createConfig, defineMachine, replicate, startNode } from 'raftmq/node';
     import * as sim from 'raftmq/sim';
     import { testCluster } from 'raftmq/testing';
     export const used = [connect({ endpoints: [] }).get('a'), createConfig({}), sim];
-    ${MACHINE_TYPES}`;
+    ${MACHINE_TYPES}${QUEUE_TYPES}`;
   for (const file of ['types.ts', 'types.cts']) writeFileSync(join(project.path, file), source);
   const options = ['--noEmit', '--strict', '--target', 'es2022', '--types', 'node'];
   const tsc = 'node_modules/typescript/bin/tsc';

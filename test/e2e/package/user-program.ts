@@ -46,4 +46,13 @@ const members = { 1: process.argv[3] ?? '' };
 const embedded = await startNode({ id: 1, data: mkdtempSync('embedded-'), members });
 await embedded.ready;
 equal((await embedded.client.increment('n', 1, { timeoutMs: 60_000 })).value, 1);
+const emails = embedded.client.queue<{ to: string }>('emails');
+const { id } = await emails.publish({ to: 'ada' }, { timeoutMs: 60_000 });
+await new Promise((resolve) => {
+  const worker = emails.work((job) => {
+    resolve(worker.close());
+    deepEqual([job.id, job.value], [id, { to: 'ada' }]);
+  });
+});
+equal((await emails.info({ timeoutMs: 60_000 })).acknowledged, 1);
 await embedded.stop();

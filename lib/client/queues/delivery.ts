@@ -1,5 +1,5 @@
+import { inspect } from 'node:util';
 import { QUEUE_OPERATIONS, REASON_BYTES_MAX } from '../../protocol/client/queue-operations.ts';
-import { describeValue } from '../../util/describe-value.ts';
 import { renameStepTimes } from '../calls/ttl.ts';
 import { checkArgument, checkCall, checkOptions, encodeValue } from '../calls/validate.ts';
 import type { TxnOp } from '../operations.ts';
@@ -158,12 +158,19 @@ export const { returnUnused } = DeliveredJob;
 export function describeReason(reason: unknown): string {
   let text: string;
   try {
-    const message = (reason as Error | null | undefined)?.message || reason;
-    text = typeof message === 'string' ? message : describeValue(reason);
+    // The `AggregateError` of a failed connection has no message of its own.
+    const isWrapper = reason instanceof AggregateError && reason.message === '';
+    text = isWrapper ? reason.errors.map(messageOf).join('; ') : messageOf(reason);
   } catch {
     text = 'the handler threw a value that cannot be described';
   }
   const bytes = Buffer.alloc(REASON_BYTES_MAX);
   // `write` never stores a part of a character.
   return bytes.toString('utf8', 0, bytes.write(text.slice(0, REASON_BYTES_MAX)));
+}
+
+function messageOf(reason: unknown): string {
+  const message = (reason as Error | null | undefined)?.message || reason;
+  if (typeof message === 'string') return message;
+  return reason instanceof Error ? String(reason) : inspect(reason, { breakLength: Infinity });
 }

@@ -49,6 +49,11 @@ export class Delivery {
     return this.#controller.signal;
   }
 
+  /** Whether the job was aborted and its handler has read the signal, so it may have given up. */
+  get isInterrupted(): boolean {
+    return this.#controller !== null && this.isAborted;
+  }
+
   abort(reason: unknown): void {
     this.#aborted ??= { reason };
     this.#controller?.abort(reason);

@@ -66,6 +66,8 @@ export class Worker {
     let release: Release | null = null;
     try {
       await this.#callHandler(delivery);
+      // The cluster may still accept an acknowledgement, which would lose an unfinished job.
+      if (delivery.isInterrupted) throw delivery.signal.reason;
     } catch (reason) {
       release = { as: 'retry', reason: describeReason(reason) };
     }

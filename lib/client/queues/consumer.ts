@@ -1,4 +1,4 @@
-import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
+import { JOBS_PER_OPERATION_MAX, QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
 import { RaftmqError } from '../error.ts';
 import { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
 import { backOff, hasCode } from '../recipes/recipe-requests.ts';
@@ -17,6 +17,8 @@ export type ConsumerSpec = {
 export type ConsumerListener = DeliveryListener & {
   /** Receives a job, which uses a slot until it is passed to `freeSlot`. */
   onDelivery(delivery: Delivery): void;
+  /** If present, the consumer outlasts a cluster version without queues, and reports each failure. */
+  onUnsupported?(error: RaftmqError): void;
 };
 
 /** A node may give a job to the parked take of a worker that has died, so takes are renewed. */
@@ -108,11 +110,14 @@ export class Consumer {
     for (let failures = 0; ; ) {
       await this.#waitForSlot();
       if (this.signal.aborted || lease.signal.aborted) return hasSucceeded;
+      const { clusterVersion = 0 } = this.#environment.client;
       try {
         await this.#take(lease);
         [hasSucceeded, failures] = [true, 0];
       } catch (reason) {
-        if (isFatal(reason)) throw reason;
+        if (isUnsupported(reason, clusterVersion) && this.#listener.onUnsupported) {
+          this.#listener.onUnsupported(reason);
+        } else if (isFatal(reason)) throw reason;
         if (hasCode(reason, 'LEASE_EXPIRED')) lease.abandon(reason);
         failures += 1;
         await backOff(this.#environment.clock, failures, this.signal);
@@ -156,6 +161,12 @@ export class Consumer {
       }
     }
   }
+}
+
+/** An older release does not know the operation, and a newer one rejects it as invalid. */
+function isUnsupported(reason: unknown, clusterVersion: number): reason is RaftmqError {
+  if (clusterVersion >= QUEUE_OPERATIONS['queue.take'].since) return false;
+  return hasCode(reason, 'UNKNOWN_OP') || hasCode(reason, 'BAD_REQUEST');
 }
 
 /** An outage, a full disk and a limit on leases can all pass. */

@@ -19,6 +19,7 @@ export class Worker {
   readonly #environment: ConsumerEnvironment;
   readonly #spec: WorkerSpec;
   readonly #running = new Set<Promise<void>>();
+  #hasReportedUnsupported = false;
 
   /** @internal */
   constructor(environment: ConsumerEnvironment, spec: WorkerSpec) {
@@ -31,6 +32,7 @@ export class Worker {
       },
       onStopped: () => {},
       onEnded: () => {},
+      onUnsupported: (error) => this.#onUnsupported(error),
     });
     onAbort(this.signal, () => {
       const { reason } = this.signal;
@@ -60,6 +62,14 @@ export class Worker {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
+  }
+
+  /** During a rolling upgrade, an application starts its workers before the cluster has queues. */
+  #onUnsupported({ message }: Error): void {
+    if (this.#hasReportedUnsupported) return;
+    this.#hasReportedUnsupported = true;
+    const warning = `the worker of the queue ${this.#spec.queue} is waiting for an upgrade: ${message}`;
+    process.emitWarning(warning, 'RaftmqWarning');
   }
 
   async #run(delivery: Delivery): Promise<void> {

@@ -1,0 +1,98 @@
+import { once } from 'node:events';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
+import { freeAddress } from '../../../lib/util/free-ports.ts';
+import { createConfig } from '../../../streams/index.ts';
+import { InProcessCluster } from '../../support/in-process-cluster.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { eventually } from '../../support/wait.ts';
+import { collect, outcomeOf, range, takeAll, untilCounts } from './queue-fixture.ts';
+
+async function startWith(t: ExecutionContext, settings: object, overrides = {}) {
+  const { http: _, ...address } = await freeAddress(1);
+  const data = temporaryDirectory(t);
+  const cluster = new InProcessCluster(createConfig({ ...settings, data, nodes: [address] }));
+  t.teardown(() => cluster.close());
+  await cluster.boot(1, overrides);
+  return cluster;
+}
+
+test.serial('the role read may inspect a queue, but not change it or take jobs', async (t) => {
+  const root = temporaryDirectory(t);
+  const keys = join(root, 'keys');
+  createClusterKeys(keys, 'cluster');
+  for (const role of ['read', 'write'] as const) {
+    addClient(keys, role, role, { publicFile: null, outputDirectory: root });
+  }
+  const cluster = await startWith(t, { 'access.keys': keys });
+  const connectAs = (role: string) => cluster.client({ keys: join(root, `${role}.key_secret`) });
+  const [reader, writer] = [connectAs('read'), connectAs('write')];
+  await writer.queue('q').publish('job');
+  const { lease } = await writer.grantLease(60_000);
+
+  const queue = reader.queue('q');
+  t.like(
+    await reader.queues(),
+    [await queue.info()].map(({ name }) => ({ name, ready: 1 })),
+  );
+  t.deepEqual(await collect(queue.deadLetters()), []);
+  const writes = [
+    ...[queue.publish(1), queue.configure({}), queue.retryDead(), queue.purge(), queue.delete()],
+    reader.request('queue.take', { queue: 'q', lease, wait: 60_000 }),
+    reader.request('queue.ack', { queue: 'q', claim: 1, ids: [1] }),
+    reader.request('queue.release', { queue: 'q', claim: 1, ids: [1], as: 'dead' }),
+  ];
+  const outcomes = await Promise.all(writes.map(outcomeOf));
+  t.deepEqual([...new Set(outcomes)], ['UNAUTHORIZED rejected']);
+  await t.throwsAsync(collect(queue.jobs()), { code: 'UNAUTHORIZED' });
+  const warned = once(process, 'warning');
+  const worker = queue.work(() => t.fail());
+  t.regex((await warned)[0].message, /worker of the queue q has stopped/);
+  t.is(worker.signal.reason.code, 'UNAUTHORIZED');
+  await worker.close();
+  t.like(await takeAll(writer, 'q'), [{ value: 'job', attempt: 1 }]);
+});
+
+for (const runtime of ['async', 'threaded']) {
+  test.serial(`a new worker drains a queue that has filled the quota (${runtime})`, async (t) => {
+    const cluster = await startWith(t, { runtime, 'db.quotaBytes': 1 << 20 });
+    const queue = cluster.client().queue('q');
+    const value = 'x'.repeat(50_000);
+    const outcomes = await Promise.all(range(30).map(() => outcomeOf(queue.publish(value))));
+    t.deepEqual(outcomes, [...Array(20).fill('ok'), ...Array(10).fill('NO_SPACE rejected')]);
+    const client = cluster.client();
+    t.is(await outcomeOf(client.put('key', value)), 'NO_SPACE rejected');
+    const worker = client.queue('q').work((job) => job.attempt > 1 || job.retry({ delayMs: 0 }));
+    await untilCounts(queue, { acknowledged: 20, bytes: 0 });
+    await worker.close();
+    t.is(await outcomeOf(queue.publish(value)), 'ok');
+  });
+}
+
+test.serial(
+  'queues name the cluster version that they need, and work once it is raised',
+  async (t) => {
+    const cluster = await startWith(t, {}, { clusterVersion: 4 });
+    const client = cluster.client();
+    const queue = client.queue('q');
+    const seen: unknown[] = [];
+    const warned = once(process, 'warning');
+    const worker = queue.work(({ value }) => void seen.push(value));
+    const calls = [
+      queue.publish(0),
+      queue.publish(1, { once: 'a' }),
+      queue.info(),
+      client.queues(),
+    ];
+    const message = /cluster version 5/;
+    await Promise.all(calls.map((call) => t.throwsAsync(call, { message })));
+    await t.throwsAsync(collect(queue.jobs()), { message });
+    t.regex((await warned)[0].message, message);
+    await cluster.stop(1);
+    await cluster.boot(1);
+    await eventually(() => queue.publish(2, { once: 'b' }));
+    await eventually(() => seen.length > 0 || worker.signal.aborted);
+    t.deepEqual(seen, [2]);
+  },
+);

@@ -1,15 +1,19 @@
 import { checkDefinition, defineMachine } from '../machine/definition.ts';
-import { kvSystem } from './kv-system.ts';
+import { kvSystem, queueSystem } from './kv-system.ts';
 import { createMachineSystem, type GeneratedCall } from './machine-system.ts';
 import type { Prng } from './prng.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 
 /** One seed in this many runs an embedded machine. */
 const MACHINE_SEED_EVERY = 8;
+/** In each cycle of this many seeds, those with these remainders use work queues. */
+const QUEUE_SEED_CYCLE = 32;
+const QUEUE_SEED_REMAINDERS = [24, 25, 26, 27];
 
 /** Returns the system that `raftmq simulate` tests with a seed. */
 export function selectSystem(seed: number): SystemUnderTest<unknown> {
-  return (seed + 1) % MACHINE_SEED_EVERY === 0 ? machineSystem : kvSystem;
+  if ((seed + 1) % MACHINE_SEED_EVERY === 0) return machineSystem;
+  return QUEUE_SEED_REMAINDERS.includes(seed % QUEUE_SEED_CYCLE) ? queueSystem : kvSystem;
 }
 
 const SEATS = 6;

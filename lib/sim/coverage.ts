@@ -62,6 +62,10 @@ export const COVERAGE_POINTS = {
   sessionExpired: 'a client writes in an expired session',
   leaseExpired: 'a client writes with an expired lease',
   overtaken: 'a paused lock holder finds that another client has taken over',
+  takeWoken: 'a waiting take gets a job that was published after the take was sent',
+  jobRedelivered: 'a worker starts a job that has been started before',
+  jobLost: 'a worker tries to settle a job that it no longer holds',
+  deadLetterRetried: 'a dead letter returns to its queue',
   watchGap: 'a watch detects a gap and fetches the missing changes',
   watchReread: 'a watch falls behind compaction and rereads all keys',
 } as const satisfies Record<string, string>;

@@ -7,6 +7,7 @@ import type {
   KvRequest,
   OperationResult,
 } from './history/operation.ts';
+import { checkQueueResults, hideQueueResults } from './history/queue-results.ts';
 import { checkWitness } from './history/witness.ts';
 import type { ClientsPlan, Plan } from './plan.ts';
 import type { Prng } from './prng.ts';
@@ -23,8 +24,8 @@ export const kvSystem: SystemUnderTest<KvRequest> = {
     openInMemory(tables, { ...LIMITS, history: { revs, bytes: 1 << 20 } }, writeBack),
   asking: (plan) => new KvWorkload(plan),
   checkHistory: (history) => {
-    const [violation] = checkWitness(history, new DatabaseModel());
-    return violation ? `${violation.rule}: ${violation.sentence}` : null;
+    const [violation] = checkWitness(hideQueueResults(history), new DatabaseModel());
+    return violation ? `${violation.rule}: ${violation.sentence}` : checkQueueResults(history);
   },
   digest: (stateMachine) => {
     if (!(stateMachine instanceof SnapshottableKvStateMachine)) return '';
@@ -35,6 +36,9 @@ export const kvSystem: SystemUnderTest<KvRequest> = {
   hasTurns: true,
   watched: ({ clients }) => (clients.isWatched ? ['', 'k1', 'absent'] : []),
 };
+
+/** The same database, with producers and workers of a queue among its clients. */
+export const queueSystem: SystemUnderTest<KvRequest> = { ...kvSystem, hasQueues: true };
 
 const WRITES: readonly string[] = [
   'put',

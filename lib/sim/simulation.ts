@@ -24,6 +24,7 @@ import { Fingerprint, type Tracer } from './trace/tracer.ts';
 import { invariant, Violation } from './violation.ts';
 import { SimClients } from './workloads/clients.ts';
 import { LeaderReads } from './workloads/leader-reads.ts';
+import { QueueWorkload } from './workloads/queues/workload.ts';
 import { RECIPE_KINDS, RecipeWorkload } from './workloads/recipes.ts';
 import { WatchWorkload } from './workloads/watches.ts';
 
@@ -50,6 +51,7 @@ export class Simulation implements SimContext {
   readonly clients: SimClients;
   readonly watches: WatchWorkload;
   readonly recipes: readonly RecipeWorkload[];
+  readonly queues: QueueWorkload | null;
   /** The nodes whose data is damaged or that stay down permanently, each with the reason. */
   readonly unrecoverable = new Map<NodeId, string>();
   /** The nodes that must not be restarted: they are damaged, removed, or have not joined yet. */
@@ -75,6 +77,7 @@ export class Simulation implements SimContext {
     this.clients = new SimClients(this, system.asking(plan));
     const hasRecipes = system.hasTurns && plan.clients.hasPrograms;
     this.recipes = hasRecipes ? RECIPE_KINDS.map((kind) => new RecipeWorkload(this, kind)) : [];
+    this.queues = system.hasQueues ? new QueueWorkload(this) : null;
   }
 
   node(id: NodeId): SimNode {

@@ -21,6 +21,8 @@ export type SystemUnderTest<A> = {
   watchLives?(plan: Plan): LifetimeChecker<A>;
   /** Enables the lock and election workload, which needs the key-value operations. */
   readonly hasTurns?: true;
+  /** Enables the work queue workload, which needs the key-value operations. */
+  readonly hasQueues?: true;
   /** Returns the key prefixes to watch, which needs the key-value operations. */
   watched?(plan: Plan): readonly string[];
 };

@@ -50,6 +50,7 @@ export async function runLivenessPhase(
     return length === 1 ? null : `there are ${length} leaders`;
   });
   sim.clients.stop();
+  await sim.queues?.checkLiveness();
   for (const workload of sim.recipes) await workload.checkLiveness();
   const ms = cluster.electionTimeouts(CONVERGED_ELECTION_TIMEOUTS) + sim.plan.clients.timeoutMs;
   const membershipMs = sim.plan.spares.length > 0 ? MEMBERSHIP_MS : 0;

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { idForEntry } from '../../kv/session-ids.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type { Freshness, KvCondition, KvRequest, ReplayModel, ReplyFields } from './operation.ts';
+import { QueueModel } from './queue-model.ts';
 
 /** The lease of a key, or the log time at which its own TTL expires. */
 type Lifetime = { readonly lease?: number | undefined; readonly expiresAt?: number | undefined };
@@ -34,6 +35,7 @@ const READS: readonly string[] = ['get', 'range', 'changes', 'lease.get', 'lease
 export class DatabaseModel implements ReplayModel<KvRequest> {
   readonly keys = new Map<string, StoredValue>();
   readonly changes: Change[] = [];
+  readonly queues = new QueueModel();
   /** By rev. Changes from before cluster version 4 have no details. */
   readonly #details = new Map<number, ChangeDetails>();
   readonly #sessions = new Map<number, Session>();
@@ -48,12 +50,17 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     return this.changes.length;
   }
 
+  /** The log time. */
+  get now(): number {
+    return this.#now;
+  }
+
   freshness({ op, read, atLeast = 0 }: KvRequest): Freshness | null {
     return READS.includes(op) ? { isStale: read === 'stale', atLeast } : null;
   }
 
-  mayRepeat({ seq }: KvRequest): boolean {
-    return seq !== undefined;
+  mayRepeat({ op, seq }: KvRequest): boolean {
+    return seq !== undefined || op === 'queue.take';
   }
 
   /** Sets the cluster ID. Changing it ends all sessions of the previous cluster. */
@@ -76,7 +83,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     for (const [id, item] of due.sort(([, a], [, b]) => a.checkAt - b.checkAt)) {
       item.checkAt = item.expiresAt;
       if (item.expiresAt > this.#now) continue;
-      if (!this.#sessions.delete(id)) this.#revokeLease(id);
+      if (!this.#sessions.delete(id)) this.#revokeLease(id, 'expired');
     }
     const expired = [...this.keys]
       .filter(([, { expiresAt = Number.POSITIVE_INFINITY }]) => expiresAt <= this.#now)
@@ -114,10 +121,10 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       const lease = Number(request.lease);
       const found = this.#leases.get(lease) as Expiring;
       if (op === 'lease.keep') found.expiresAt = this.#expiryTime(found.ttl);
-      else this.#revokeLease(lease);
+      else this.#revokeLease(lease, request.unused ? 'unused' : 'revoked');
       return { lease, ttl: found.ttl, rev: this.rev, index };
     }
-    const reply = op === 'txn' ? this.#txn(request) : this.#write(request);
+    const reply = op === 'txn' ? this.#txn(request) : this.#write(request, index);
     return reply['ok'] === false ? reply : { ...reply, index };
   }
 
@@ -141,7 +148,8 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     return this.#now + ttl + CLOCK_STEP_MS;
   }
 
-  #revokeLease(lease: number): void {
+  #revokeLease(lease: number, end: 'expired' | 'revoked' | 'unused'): void {
+    this.queues.endLease(lease, end);
     this.#leases.delete(lease);
     for (const key of this.#keysOf(lease)) this.#delete(key);
   }
@@ -158,11 +166,12 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       .sort(byteOrder);
   }
 
-  /** Runs the steps, and rolls all of them back if one fails. */
+  /** Runs the steps, and rolls the keys back if one fails. Steps of queues are not rolled back. */
   #txn(request: KvRequest): ReplyFields {
     const succeeded = (request.if ?? []).every((condition) => this.#evaluate(condition));
     const steps = (succeeded ? request.then : request.else) ?? [];
     if (steps.some((step) => this.#namesExpiredLease(step))) return errorReply('LEASE_EXPIRED');
+    if (steps.some((step) => this.queues.findLost(step).length > 0)) return errorReply('JOB_LOST');
     const [keysBefore, revBefore] = [[...this.keys], this.rev];
     const results = steps.map((step) =>
       this.freshness(step) ? this.#readKeys(step, this.#isVersion4) : this.#write(step),
@@ -175,8 +184,10 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     return error;
   }
 
-  #write(request: KvRequest): ReplyFields {
+  #write(request: KvRequest, index = 0): ReplyFields {
     const { op, key = '', value, by = 1 } = request;
+    if (op.startsWith('queue.'))
+      return this.queues.write(request, this.#now, idForEntry(this.#clusterId, index));
     const found = this.keys.get(key);
     if (op === 'put') {
       this.#put(key, value, request);

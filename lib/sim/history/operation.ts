@@ -32,6 +32,7 @@ export type KvRequest = {
   readonly withTtl?: boolean;
   readonly withLeases?: boolean;
   readonly lease?: number | 'keep';
+  readonly unused?: boolean;
   readonly ttl?: number;
   readonly session?: number;
   readonly seq?: number;

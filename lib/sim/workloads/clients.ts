@@ -201,14 +201,14 @@ export class SimClients {
   }
 
   #send(pending: PendingRequest): void {
-    const { id, client, request, timeoutMs, attempts } = pending;
+    const { id, client, request, attempts } = pending;
     const { number, node } = client;
     const { eventQueue } = this.#sim;
     this.#sim.trace('onClient', number, node, () => `sends ${id}: ${formatRequest(request)}`);
     pending.node = node;
     pending.servedBy = `n${node} (generation ${this.#sim.node(node).host.generation})`;
     pending.sentMs = eventQueue.now;
-    eventQueue.after(clientTimeoutMs(timeoutMs), () => this.#onTimeout(id, attempts));
+    eventQueue.after(clientTimeoutMs(pending), () => this.#onTimeout(id, attempts));
     const isFresh = attempts === 1 && this.#workload.isFresh?.(request) === true;
     const isQuorumRead =
       isFresh && (client.usesFullQuorum || client.prng.happens(QUORUM_READ_PROBABILITY));
@@ -345,9 +345,9 @@ export class SimClients {
     const pending = this.#pending.get(id);
     const { eventQueue } = this.#sim;
     if (pending?.attempts !== attempts) return eventQueue.markCancelled();
-    const { node, client, timeoutMs } = pending;
+    const { node, client } = pending;
     const { isServing, host } = this.#sim.node(node);
-    const wasAvailable = host.unavailableUntil < eventQueue.now - clientTimeoutMs(timeoutMs);
+    const wasAvailable = host.unavailableUntil < eventQueue.now - clientTimeoutMs(pending);
     if (isServing && wasAvailable && !this.#quorumReads.hasReply(id))
       this.#reportViolation(`n${node} never replied to request ${id}`);
     client.node = this.#pickNode(client);
@@ -395,6 +395,8 @@ function encodeFrame({ id, request, timeoutMs }: PendingRequest, extra: object =
   return encodeRequest(id, op, { ...args, ...extra }, timeoutMs);
 }
 
-function clientTimeoutMs(timeoutMs: Millis): Millis {
-  return timeoutMs * (1 + GRACE_FRACTION) + GRACE_MS;
+/** The timeout of a take starts after its wait. */
+function clientTimeoutMs({ request, timeoutMs }: PendingRequest): Millis {
+  const { op, wait = 0 } = request as { op: string; wait?: Millis };
+  return (op === 'queue.take' ? wait : 0) + timeoutMs * (1 + GRACE_FRACTION) + GRACE_MS;
 }

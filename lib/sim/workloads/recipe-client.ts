@@ -9,7 +9,7 @@ import { decodeRaw } from '../../machine/messages.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
-import type { Millis } from '../../raft/types.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';
 import type { SimHost } from '../env/host.ts';
 import type { ReplyFields } from '../history/operation.ts';
@@ -34,12 +34,13 @@ export class SimRecipeClient implements RecipeRequests {
   readonly #sim: RecipeContext;
   readonly #host: SimHost;
   readonly #prng: Prng;
-  #node = 1;
+  #node: NodeId;
 
-  constructor(sim: RecipeContext, host: SimHost, prng: Prng) {
+  constructor(sim: RecipeContext, host: SimHost, prng: Prng, node: NodeId = 1) {
     this.#sim = sim;
     this.#host = host;
     this.#prng = prng;
+    this.#node = node;
   }
 
   async grantLease(ttl: number, options?: RequestOptions): Promise<LeaseResult> {
@@ -99,6 +100,11 @@ export class SimRecipeClient implements RecipeRequests {
       });
     });
   }
+}
+
+export function ignoreRequestError(reason: unknown): null {
+  if (reason instanceof RaftmqError) return null;
+  throw reason;
 }
 
 /** A recipe encodes its value in advance, but the history compares decoded requests with the log. */

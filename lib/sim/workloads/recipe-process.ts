@@ -1,4 +1,3 @@
-import { RaftmqError } from '../../client/error.ts';
 import { sleep } from '../../client/recipes/clock.ts';
 import { Contenders } from '../../client/recipes/contenders.ts';
 import { Election } from '../../client/recipes/election.ts';
@@ -9,7 +8,7 @@ import type { Millis } from '../../raft/types.ts';
 import { SimHost } from '../env/host.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { invariant } from '../violation.ts';
-import { type RecipeContext, SimRecipeClient } from './recipe-client.ts';
+import { ignoreRequestError, type RecipeContext, SimRecipeClient } from './recipe-client.ts';
 
 /** The workload that a process belongs to, which checks what the process reports. */
 type Workload = {
@@ -152,9 +151,4 @@ export class RecipeProcess {
   #sleep(ttls: number): Promise<void> {
     return sleep(this.host.clock, this.#prng.between(0, ttls * this.#workload.ttlMs));
   }
-}
-
-function ignoreRequestError(reason: unknown): null {
-  if (reason instanceof RaftmqError) return null;
-  throw reason;
 }

@@ -10,6 +10,8 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   watches: async () => (await import('./detectors.ts')).detectWithWatchModel,
   locks: async () => (await import('./detectors.ts')).detectWithLockHolders,
   turns: async () => (await import('./detectors.ts')).detectWithRecipes,
+  workers: async () => (await import('./detectors.ts')).detectWithWorkers,
+  queues: async () => (await import('./detectors.ts')).detectWithQueues,
   failover: async () => (await import('./detectors.ts')).detectWithFailover,
   scenarios: async () => (await import('./detectors.ts')).detectWithRaftScenarios,
   links: async () => (await import('./detectors.ts')).detectWithLinkScenarios,

@@ -3,7 +3,7 @@ import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
 import { checkAvailability } from '../../../lib/sim/checkers/latency.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { isSpare } from '../../../lib/sim/identity.ts';
-import { kvSystem } from '../../../lib/sim/kv-system.ts';
+import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
 import { generatePlan } from '../../../lib/sim/plan.ts';
 import { type RunResult, runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
@@ -52,6 +52,19 @@ export const detectWithRecipes = createSeedDetector(async (seed) => {
 export const detectWithLockHolders = createSeedDetector(async (seed) => {
   const clients = { connections: 1, perConnection: 0, hasPrograms: true, hasLeaseReads: true };
   return (await runPlan(quietPlan(1, { seed, troubleMs: 60_000, clients }), kvSystem)).violation;
+});
+
+/** Runs the queue workload on three nodes with accurate clocks and little other traffic. */
+export const detectWithQueues = createSeedDetector(async (seed) => {
+  const changes = { size: 3, connections: 1, calm: 20, without: ['jump', 'drift'] } as const;
+  return (await runPlan(generatePlan(seed, changes), queueSystem)).violation;
+});
+
+/** Runs only the queue workload on one healthy node, which makes many jobs cheap. */
+export const detectWithWorkers = createSeedDetector(async (seed) => {
+  const clients = { perConnection: 0, hasLeaseReads: true };
+  const plan = quietPlan(1, { seed, troubleMs: 15_000, clients, snapshots: { everyEntries: 200 } });
+  return (await runPlan(plan, queueSystem)).violation;
 });
 
 /** Runs three nodes whose only fault is a partition at commit, which makes many leader changes cheap to simulate. */

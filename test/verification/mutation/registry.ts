@@ -15,6 +15,7 @@ import {
 } from './mutants/node.ts';
 import { KV_OPERATIONS } from './mutants/operations.ts';
 import { ORIGINS } from './mutants/origins.ts';
+import { QUEUES } from './mutants/queues.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
 
@@ -48,6 +49,7 @@ const GROUPS: readonly (readonly [
   ['database', 'database sim', DATABASE],
   ['operations', 'database sim', KV_OPERATIONS],
   ['turns', 'locks turns sim', { ...RECIPES, ...LOCK_LIFE_CYCLE }],
+  ['queues', 'workers queues', QUEUES],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],
 ];

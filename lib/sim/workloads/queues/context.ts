@@ -1,0 +1,23 @@
+import type { Millis } from '../../../raft/types.ts';
+import type { JobChecker } from '../../checkers/jobs.ts';
+import type { RecipeContext } from '../recipe-client.ts';
+
+/** The queue that the workers take jobs from. */
+export const QUEUE = 'jobs';
+/** Some acknowledgements increment this key and publish to this queue, which has no workers. */
+export const COUNTER_KEY = 'acknowledged';
+export const RECEIPTS_QUEUE = 'receipts';
+
+/** What the processes of the queue workload share. */
+export type QueueContext = {
+  readonly sim: RecipeContext;
+  readonly checker: JobChecker;
+  readonly ttlMs: Millis;
+  readonly options: {
+    readonly maxAttempts: number;
+    readonly maxBytes: number;
+    readonly backoff: number;
+  };
+  /** Once this is true, nothing is published and no worker is disturbed. */
+  readonly isDraining: boolean;
+};

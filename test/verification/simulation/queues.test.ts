@@ -1,0 +1,13 @@
+import test from 'ava';
+import { queueSystem } from '../../../lib/sim/kv-system.ts';
+import { runPlan } from '../../../lib/sim/run-seed.ts';
+import { quietPlan } from './cluster.ts';
+
+test('workers finish every job of a queue, although they pause, close and crash', async (t) => {
+  const clients = { perConnection: 0, hasLeaseReads: true };
+  const plan = quietPlan(1, { seed: 1, troubleMs: 6000, clients });
+  const { violation, coverage } = await runPlan(plan, queueSystem);
+  t.is(violation, null);
+  for (const point of ['takeWoken', 'jobRedelivered', 'jobLost', 'deadLetterRetried'] as const)
+    t.true(coverage[point] > 0, point);
+});

@@ -4,7 +4,8 @@ import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
 import type { Index } from '../lib/raft/types.ts';
 import type { NodeContext, RaftContext } from '../lib/server/context.ts';
-import { scanQueues, shareScans } from '../lib/server/observability/queue-scan.ts';
+import { scanQueues } from '../lib/server/observability/queue-scan.ts';
+import { shareScans } from '../lib/server/observability/shared-scans.ts';
 import { type GuardedStateMachine, guardInstalls } from '../lib/server/service/install-guard.ts';
 import { withNameCheck } from '../lib/server/service/reserved-operations.ts';
 import type { NodeSetup } from '../lib/server/startup/boot.ts';
@@ -74,7 +75,7 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
           isOpen = false;
         },
       });
-      const readQueues = shareScans(() =>
+      const readQueues = shareScans(common.clock, () =>
         scanQueues(() => (isOpen ? stateMachine.queues : undefined)),
       );
       const context: NodeContext = {
@@ -125,7 +126,7 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
         return network.setPeers(peers);
       };
       keyringWatcher?.watch({ setKeyring });
-      const readQueues = shareScans(() => proxy.channel.call('scanQueues'));
+      const readQueues = shareScans(common.clock, () => proxy.channel.call('scanQueues'));
       const context = {
         ...common,
         network: { ...network, setPeers },

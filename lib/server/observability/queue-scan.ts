@@ -5,8 +5,6 @@ import type { QueueHooks, QueueSummary } from '../../storage/queue-hooks.ts';
 export const SHOWN_QUEUES_MAX = 100;
 /** The number of queues that a scan reads before it yields to the event loop. */
 const PAGE_SIZE = 250;
-/** A scrape must succeed even if the thread that has the database is blocked. */
-const TIMEOUT_MS = 2000;
 
 /** A summary of all queues, whose size does not depend on their number. */
 export type QueueOverview = {
@@ -58,24 +56,4 @@ function compareBacklogs(a: QueueSummary, b: QueueSummary): number {
 
 function countJobs({ ready, running, delayed, dead }: QueueSummary): number {
   return ready + running + delayed + dead;
-}
-
-/**
- * Returns a reader whose concurrent callers share one scan. They get null if the scan fails or is
- * late, so that the other metrics and the rest of the dashboard stay available.
- */
-export function shareScans(scan: QueueReader, timeoutMs = TIMEOUT_MS): QueueReader {
-  let current: Promise<QueueOverview | null> | null = null;
-  return () => {
-    current ??= new Promise((resolve) => {
-      const timer = setTimeout(resolve, timeoutMs, null).unref();
-      const finish = (overview: QueueOverview | null): void => {
-        clearTimeout(timer);
-        current = null;
-        resolve(overview);
-      };
-      scan().then(finish, () => finish(null));
-    });
-    return current;
-  };
 }

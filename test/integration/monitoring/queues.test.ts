@@ -9,7 +9,7 @@ import { SILENT } from '../../../lib/util/logger.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { runNode } from '../../../streams/run-node.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { eventually } from '../../support/wait.ts';
+import { eventually, until } from '../../support/wait.ts';
 
 const NAME = 'a "b" \\ é';
 const LABEL = 'queue="a \\"b\\" \\\\ é"';
@@ -89,7 +89,9 @@ for (const runtime of ['async', 'threaded']) {
     t.like(local.at(-1), { count: 1, rows: [row] });
 
     await call('delete');
-    const names = Object.keys(await scrape());
+    // A slow scrape repeats the previous values.
+    const remaining = await until('the deletion', scrape, (found) => found['raftmq_queues'] === 0);
+    const names = Object.keys(remaining);
     t.deepEqual(
       names.filter((name) => name.startsWith('raftmq_queue_')),
       [],

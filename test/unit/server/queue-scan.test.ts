@@ -1,12 +1,10 @@
 import test from 'ava';
 import { formatMetrics } from '../../../lib/server/observability/http/routes.ts';
 import { collectQueueMetrics } from '../../../lib/server/observability/metrics/queues.ts';
-import {
-  type QueueOverview,
-  scanQueues,
-  shareScans,
-} from '../../../lib/server/observability/queue-scan.ts';
+import { type QueueOverview, scanQueues } from '../../../lib/server/observability/queue-scan.ts';
+import { shareScans } from '../../../lib/server/observability/shared-scans.ts';
 import type { QueueSummary } from '../../../lib/storage/queue-hooks.ts';
+import { manualClock } from '../../support/manual-clock.ts';
 
 const IDLE = {
   ...{ ready: 0, running: 0, delayed: 0, dead: 0, bytes: 0, age: 0 },
@@ -66,21 +64,25 @@ test('a queue scan yields between pages, and gives up if the database goes away'
   t.is(await scanQueues(() => queues), null);
 });
 
-test('a blocked queue scan yields null, and is not repeated until it has ended', async (t) => {
-  // The timeout of the reader does not keep the process alive.
-  const keepAlive = setInterval(() => {}, 1000);
-  t.teardown(() => clearInterval(keepAlive));
-  const overview = await scanQueues(() => createQueues(1));
+test('a late queue scan yields the previous result for two minutes, and is not repeated', async (t) => {
+  const clock = manualClock();
   const scans: ((overview: QueueOverview | null) => void)[] = [];
-  const read = shareScans(() => new Promise((resolve) => scans.push(resolve)), 1);
-  t.deepEqual([await read(), await read(), scans.length], [null, null, 1]);
-  scans[0]?.(null);
+  const read = shareScans(clock, () => new Promise((resolve) => scans.push(resolve)));
+  const readLate = () => {
+    const result = read();
+    clock.advance(2000);
+    return result;
+  };
+  t.deepEqual([await readLate(), await readLate(), scans.length], [null, null, 1]);
+  const overview = await scanQueues(() => createQueues(1));
+  scans[0]?.(overview);
   await Promise.resolve();
-  const next = read();
-  scans[1]?.(overview);
-  t.is(await next, overview);
+  t.is(await readLate(), overview);
+  clock.advance(120_000);
+  t.deepEqual([await read(), scans.length], [null, 2]);
 });
 
 test('a queue scan that fails yields null', async (t) => {
-  t.is(await shareScans(() => Promise.reject(new Error('the thread has exited')))(), null);
+  const read = shareScans(manualClock(), () => Promise.reject(new Error('the thread exited')));
+  t.is(await read(), null);
 });

@@ -132,6 +132,15 @@ test('the job tracker forgets finished jobs, but not one that is still due', (t)
   t.deepEqual(problems, ['job 1 with the ID 7 was lost']);
 });
 
+test('the job tracker counts a confirmed job as waiting until its first delivery', (t) => {
+  const { tracker, job, finish } = setUp();
+  tracker.confirm(job, 7);
+  t.is(tracker.waiting, 1);
+  finish();
+  finish();
+  t.is(tracker.waiting, 0);
+});
+
 test('the progress check reports a worker that stays idle while jobs are published', (t) => {
   const progress = new WorkerProgress(2);
   t.is(progress.onBatch(), null);

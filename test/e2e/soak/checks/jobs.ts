@@ -46,6 +46,7 @@ export class JobTracker {
   readonly #expected: JobCounters = { published: 0, results: 0 };
   #retired: [older: number[], newer: number[]] = [[], []];
   #created = 0;
+  #waiting = 0;
   #delivered = 0;
   #lastInOrder = { number: 0, id: 0 };
 
@@ -56,6 +57,11 @@ export class JobTracker {
 
   get size(): number {
     return this.#jobs.size;
+  }
+
+  /** The number of confirmed jobs that wait for their first delivery. */
+  get waiting(): number {
+    return this.#waiting;
   }
 
   create(plan: JobPlan): TrackedJob {
@@ -76,6 +82,7 @@ export class JobTracker {
   }
 
   confirm(job: TrackedJob, id: number): void {
+    if (job.outcome !== 'confirmed' && !job.isDelivered) this.#waiting += 1;
     job.outcome = 'confirmed';
     this.#identify(job, id);
   }
@@ -159,6 +166,7 @@ export class JobTracker {
   #countFirstDelivery(job: TrackedJob): void {
     job.isDelivered = true;
     this.#delivered += 1;
+    if (job.outcome === 'confirmed') this.#waiting -= 1;
     if (job.isInTxn) this.#expected.published += job.number;
     if (job.hasResult) this.#expected.results += job.number;
     this.#checkNotRejected(job);

@@ -9,6 +9,8 @@ import { Workers } from '../queues/workers.ts';
 
 const INTERVAL_MS = 250;
 const BATCH_JOBS = 15;
+/** On a busy host, the producer slows down at this backlog, so that an audit can drain it in time. */
+const WAITING_JOBS_MAX = 60;
 /** A worker may be idle for this long while the cluster accepts jobs. */
 const IDLE_MS_MAX = 40_000;
 const TEMPORARY_WORKER_INTERVAL_MS = 4000;
@@ -43,7 +45,8 @@ async function startQueue(
 
   load.every(`queue ${name}`, INTERVAL_MS, async () => {
     await queue.repeatUnknown();
-    const plans = Array.from({ length: BATCH_JOBS }, () => planJob(random));
+    const length = queue.tracker.waiting < WAITING_JOBS_MAX ? BATCH_JOBS : 1;
+    const plans = Array.from({ length }, () => planJob(random));
     const jobs = await queue.publish(plans);
     const problem = progress.onBatch();
     if (problem !== null) queue.fail(problem);

@@ -1,7 +1,7 @@
 import test from 'ava';
-import type { Client, Job } from '../../../lib/client/client.ts';
+import { LinePublisher } from '../../../lib/cli/queues/line-publisher.ts';
+import { type Client, type Job, RaftmqError } from '../../../lib/client/client.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
 import { command } from './command.ts';
 
 const cleanups: (() => unknown)[] = [];
@@ -113,19 +113,23 @@ test.serial('publish stops at the first line that does not fit, and --once resum
 });
 
 test.serial('publish names the lines whose outcome is unknown', async (t) => {
-  const node = (await fakeCluster(1))[0] as FakeNode;
-  t.teardown(() => node.close());
-  node.behaviour = ({ op, values }) => {
-    if (op !== 'queue.publish') return undefined;
-    if ((values as unknown[])[0] === 'first') return { ok: true, ids: [1] };
-    return { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'no quorum' };
+  const reply = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'no quorum' } as const;
+  let requests = 0;
+  const request = async (op: string) => {
+    requests += 1;
+    if (requests === 1) return { ids: [1] };
+    throw new RaftmqError(op, reply);
   };
-  const publish = command('publish', 'q', '--endpoints', node.endpoint, '--timeout', '1000');
-  publish.stdin.write('first\n');
-  await publish.waitForStdout('1\n');
-  const { code, stderr } = await publish.finish('second\n');
-  t.is(code, 1);
-  t.regex(stderr, /published line 1; line 2 may have been published; no later line was/);
+  const spec = { queue: 'q', delay: undefined, once: undefined };
+  const publisher = new LinePublisher({ request } as unknown as Client, spec, async () => {});
+  await publisher.publish([{ number: 1, value: 1 }]);
+  const lines = [2, 3].map((number) => ({ number, value: number }));
+  await t.throwsAsync(publisher.publish(lines), { code: 'TIMEOUT' });
+  t.is(requests, 2, 'the lines must not be sent again');
+  t.is(
+    publisher.describeProgress(),
+    'published line 1; lines 2 to 3 may have been published; no later line was published',
+  );
 });
 
 test.serial(

@@ -14,9 +14,15 @@ import {
 import { type PageReader, type PageSource, readPages } from './page-reader.ts';
 import { CHECKSUM_BYTES, parseTableName } from './row-checksum.ts';
 import { TreeWalker } from './tree-walker.ts';
-import { listTables, verifyTable } from './verify-file.ts';
+import { listTables, type StoredTable, verifyTable } from './verify-file.ts';
 
 type WriteChunk = (bytes: Uint8Array) => Promise<void>;
+
+/** The format that older releases read. It omits everything that row-checksum.ts describes. */
+export type OlderFormat = {
+  /** The tables that those releases do not have. They are omitted if they are empty. */
+  readonly laterTables: readonly string[];
+};
 
 /**
  * Streams a copy of an LMDB file without its free pages, which can be most of the file after many
@@ -26,34 +32,38 @@ type WriteChunk = (bytes: Uint8Array) => Promise<void>;
  * LMDB's own compacting copy (`mdb_env_copy2`) is not usable: lmdb 3.5.9 crashes on a write to such
  * a copy (see `FIRST_TRANSACTION` in page-format.ts), and making it would load all pages into
  * resident memory.
- *
- * @param withChecksums If false, the copy omits everything that row-checksum.ts describes.
  */
 export function copyFile(
   source: PageSource,
   write: WriteChunk,
-  withChecksums = true,
+  olderFormat: OlderFormat | null = null,
 ): Promise<void> {
   return readPages(source, async (reader) => {
     const walker = new TreeWalker(reader);
     const stored = await listTables(reader, walker);
-    const tables = stored.filter(({ isHeads }) => withChecksums || !isHeads);
+    const tables = stored.filter((table) => olderFormat === null || isKept(table, olderFormat));
     for (const table of tables) await verifyTable(walker, table);
-    await new LmdbCopy(reader, walker.usedPages, withChecksums).write(tables.length, write);
+    const plainTables = olderFormat && new Set(tables.map(({ name }) => name));
+    await new LmdbCopy(reader, walker.usedPages, plainTables).write(tables.length, write);
   });
+}
+
+function isKept({ name, isHeads, tree }: StoredTable, { laterTables }: OlderFormat): boolean {
+  return !isHeads && !(tree.root === null && laterTables.includes(name));
 }
 
 class LmdbCopy {
   readonly #reader: PageReader;
-  readonly #withChecksums: boolean;
+  /** The tables of a copy without checksums, or null if the copy keeps the checksums. */
+  readonly #plainTables: ReadonlySet<string> | null;
   /** The new number of each page, or 0 if the page is not copied. */
   readonly #newNumbers: Uint32Array;
   readonly #pageCount: number;
   readonly #original: Buffer;
 
-  constructor(reader: PageReader, usedPages: Uint8Array, withChecksums: boolean) {
+  constructor(reader: PageReader, usedPages: Uint8Array, plainTables: ReadonlySet<string> | null) {
     this.#reader = reader;
-    this.#withChecksums = withChecksums;
+    this.#plainTables = plainTables;
     this.#original = Buffer.alloc(reader.pageBytes);
     this.#newNumbers = new Uint32Array(usedPages.length);
     let count = FIRST_DATA_PAGE;
@@ -66,7 +76,7 @@ class LmdbCopy {
   async write(tables: number, write: WriteChunk): Promise<void> {
     const { meta, pageBytes, pageCount, chunkPages } = this.#reader;
     const { root, depth } = mainTree(meta);
-    assert(this.#withChecksums || depth <= 1, 'the list of tables must fit in one page');
+    assert(!this.#plainTables || depth <= 1, 'the list of tables must fit in one page');
     const newRoot = root && this.#newNumber(root);
     await write(buildMetaPages(meta, { root: newRoot, tables, pages: this.#pageCount }));
     /** The remaining pages of an overflow value. They have no header. */
@@ -81,7 +91,7 @@ class LmdbCopy {
         if (overflowPagesLeft === 0) {
           const page = bytes.subarray(at, at + pageBytes);
           overflowPagesLeft = pageSpan(page);
-          if (!this.#withChecksums) this.#removeChecksums(page, number === root);
+          if (this.#plainTables) this.#removeChecksums(page, number === root);
           renumber(page, this.#newNumber(number), this.#newNumber);
         }
         overflowPagesLeft -= 1;
@@ -105,7 +115,8 @@ class LmdbCopy {
     }
     const tables = Array.from({ length: node.count }, (_, index) => {
       const table = parseTableName(node.moveTo(index).key);
-      return table?.isHeads === false ? [{ index, key: Buffer.from(`${table.name}\0`) }] : [];
+      const isListed = table?.isHeads === false && this.#plainTables?.has(table.name);
+      return isListed ? [{ index, key: Buffer.from(`${table.name}\0`) }] : [];
     });
     for (const { index, key } of tables.flat().sort((a, b) => a.key.compare(b.key))) {
       leaf.add(node.moveTo(index), 0, key);

@@ -10,6 +10,7 @@ import { CountedTable } from '../engine/counted-table.ts';
 import type { Tables } from '../engine/store.ts';
 import { U48_BYTES } from '../engine/u48.ts';
 import { DEFAULT_LIMITS, WriteBackStore } from '../engine/write-back-store.ts';
+import { QUEUE_TABLES } from '../queues/store.ts';
 import type { DatabaseFile, WriteBytes } from '../snapshot-support.ts';
 import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
 import { KEY_DRAFT_MERGER } from '../tables/keys.ts';
@@ -22,6 +23,8 @@ import { FORMAT, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
 import { verifyFile } from './verify-file.ts';
 
 export const FILE_NAME = 'data.mdb';
+
+const OLDER_FORMAT = { laterTables: Object.values(QUEUE_TABLES) };
 
 /** The size of the metadata in a row of `KeyTable`, which does not count against the quota. */
 const KEY_METADATA_BYTES = 4 * U48_BYTES;
@@ -131,8 +134,8 @@ export class LmdbDatabaseFile implements DatabaseFile {
     const { database } = stateMachine.context;
     const start = (): { readonly done: Promise<SnapshotPoint> } => {
       const { applied: index, appliedTerm: term, rev } = stateMachine;
-      const withChecksums = hasApplied(database, 'snapshotChecksums');
-      const copying = file.copy(write, { withChecksums });
+      const olderFormat = hasApplied(database, 'snapshotChecksums') ? null : OLDER_FORMAT;
+      const copying = file.copy(write, { olderFormat });
       return { done: copying.then(() => ({ applied: { index, term }, rev })) };
     };
     const allowsJournal = hasApplied(database, 'snapshotJournal');

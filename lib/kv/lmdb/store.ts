@@ -3,7 +3,7 @@ import { open, type RootDatabase } from 'lmdb';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, type StorageError } from '../../util/errors.ts';
 import type { Row, Table, Tables } from '../engine/store.ts';
-import { copyFile } from './compacting-copy.ts';
+import { copyFile, type OlderFormat } from './compacting-copy.ts';
 import { corruptionError, isSpuriousBadTxn, translateLmdbError } from './errors.ts';
 import { extendFile, findHeaderError } from './file-checks.ts';
 import { headsName, parseTableName, storedName } from './row-checksum.ts';
@@ -29,8 +29,8 @@ const CONVERSION_STEP = { rows: 1024, bytes: 1 << 20 };
 export type WriteObserver = (table: string, key: Uint8Array, value: Uint8Array | null) => void;
 
 export type CopyOptions = {
-  /** If false, the copy has the format that older releases read. The default is true. */
-  readonly withChecksums?: boolean;
+  /** If set, the copy has the format that older releases read. */
+  readonly olderFormat?: OlderFormat | null;
   /** Called between steps. It throws in order to abort the copy. */
   readonly throwIfAborted?: () => void;
 };
@@ -209,7 +209,7 @@ export class LmdbStore implements Tables {
    */
   copy(
     write: (bytes: Uint8Array) => Promise<void>,
-    { withChecksums = true, throwIfAborted }: CopyOptions = {},
+    { olderFormat, throwIfAborted }: CopyOptions = {},
   ): Promise<void> {
     assert(!this.#isWriting, 'cannot copy the store inside a transaction');
     const reader = this.#env.useReadTransaction();
@@ -221,7 +221,7 @@ export class LmdbStore implements Tables {
         throwIfAborted?.();
       },
     };
-    const copying = copyFile(source, write, withChecksums)
+    const copying = copyFile(source, write, olderFormat)
       .catch((error: unknown) => {
         throw this.#translateError(error);
       })

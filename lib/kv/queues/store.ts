@@ -7,6 +7,8 @@ import { JobValues } from './job-values.ts';
 import { OnceKeys } from './once-keys.ts';
 import { SummedTable } from './rows.ts';
 
+export const QUEUE_TABLES = { index: 'queues', values: 'jobs' } as const;
+
 /**
  * While jobs are ready, the store claims that something expires this far ahead. The leader then
  * advances log time once a minute, so that the age of a backlog survives restarts.
@@ -46,11 +48,11 @@ export class QueueStore {
   readonly #tables: readonly SummedTable[];
 
   constructor(tables: Tables) {
-    const table = tables.open('queues');
+    const table = tables.open(QUEUE_TABLES.index);
     this.catalog = new QueueCatalog(table);
     const { counters } = this.catalog;
     const index = new SummedTable(table, counters);
-    const values = new SummedTable(tables.open('jobs'), counters);
+    const values = new SummedTable(tables.open(QUEUE_TABLES.values), counters);
     this.#tables = [index, values];
     this.values = new JobValues(values);
     this.lists = new JobLists(index);

@@ -1,4 +1,7 @@
-import { JOBS_PER_OPERATION_MAX, QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
+import {
+  JOBS_PER_OPERATION_MAX,
+  QUEUE_OPERATIONS,
+} from '../../protocol/client/queue-operations.ts';
 import { RaftmqError } from '../error.ts';
 import { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
 import { backOff, hasCode } from '../recipes/recipe-requests.ts';
@@ -24,6 +27,7 @@ export type ConsumerListener = DeliveryListener & {
 /** A node may give a job to the parked take of a worker that has died, so takes are renewed. */
 const WAIT_MS = { min: 1000, max: 10_000 };
 const WAITS_PER_TTL = 3;
+const TAKE_VERSION = QUEUE_OPERATIONS['queue.take'].since;
 
 type TakeResult = { readonly claim: number | null; readonly jobs: readonly TakenJob[] };
 
@@ -117,7 +121,7 @@ export class Consumer {
       } catch (reason) {
         if (isUnsupported(reason, clusterVersion) && this.#listener.onUnsupported) {
           this.#listener.onUnsupported(reason);
-        } else if (isFatal(reason)) throw reason;
+        } else if (isFatal(reason) && !isFromLaggingNode(reason, clusterVersion)) throw reason;
         if (hasCode(reason, 'LEASE_EXPIRED')) lease.abandon(reason);
         failures += 1;
         await backOff(this.#environment.clock, failures, this.signal);
@@ -165,8 +169,14 @@ export class Consumer {
 
 /** An older release does not know the operation, and a newer one rejects it as invalid. */
 function isUnsupported(reason: unknown, clusterVersion: number): reason is RaftmqError {
-  if (clusterVersion >= QUEUE_OPERATIONS['queue.take'].since) return false;
+  if (clusterVersion >= TAKE_VERSION) return false;
   return hasCode(reason, 'UNKNOWN_OP') || hasCode(reason, 'BAD_REQUEST');
+}
+
+/** A node that has not received the upgrade of the cluster yet rejects a take until it catches up. */
+function isFromLaggingNode(reason: unknown, clusterVersion: number): boolean {
+  if (clusterVersion < TAKE_VERSION || !hasCode(reason, 'BAD_REQUEST')) return false;
+  return (reason as RaftmqError).message.includes(`requires cluster version ${TAKE_VERSION}`);
 }
 
 /** An outage, a full disk and a limit on leases can all pass. */

@@ -29,6 +29,8 @@ const PARAMETERS = {
   txn: [{}, undefined, { than: [] }, { if: [undefined] }, { then: {} }, ...NOT_AN_OBJECT],
   node: [NODE, undefined, { ...NODE, id: undefined }, { ...NODE, peer: 5 }, ...NOT_AN_OBJECT],
   changes: [[{ op: 'remove', id: 1 }], undefined, null, [], [{ op: 'remove' }], 5],
+  settings: [{}, undefined, { maxAttempts: 0 }, { backoffMs: '5' }, { size: 1 }, ...NOT_AN_OBJECT],
+  ids: [[1], null, 5, 'a', {}, ['1'], [-1], [undefined], ...OTHER_TYPES],
   operation: ['get', undefined, null, 5, {}],
   args: [{ key: 'a' }, null, 'a', 5, ['a']],
   options: [
@@ -80,8 +82,21 @@ const METHODS: Readonly<Record<string, readonly (keyof typeof PARAMETERS)[]>> = 
   changeMembers: ['changes', 'options'],
   transfer: ['optionalNumber', 'options'],
   machine: ['name'],
+  queue: ['name'],
+  queues: ['options'],
   request: ['operation', 'args', 'options'],
   close: ['options'],
+};
+
+const QUEUE_METHODS: typeof METHODS = {
+  publish: ['value', 'options'],
+  work: ['change', 'options'],
+  jobs: ['options'],
+  configure: ['settings', 'options'],
+  info: ['options'],
+  retryDead: ['ids', 'options'],
+  purge: ['options'],
+  delete: ['options'],
 };
 
 /** Returns the problems of calling a method with each wrong argument in turn. */
@@ -137,6 +152,11 @@ test('every method rejects each wrong argument at once, and sends nothing', asyn
   ];
   for (const [method, kinds] of Object.entries(METHODS))
     problems.push(...(await tryWrongArguments(client, method, kinds)));
+  const queue = client.queue('a');
+  for (const [method, kinds] of Object.entries(QUEUE_METHODS))
+    problems.push(...(await tryWrongArguments(queue, method, kinds)));
+  const deadLetters = { call: (it: never) => queue.deadLetters(it).next() };
+  problems.push(...(await tryWrongArguments(deadLetters, 'call', ['options'])));
   t.deepEqual(problems, []);
   await client.get('last');
   t.like(nodes[0]?.requests, { length: 1 });

@@ -35,6 +35,8 @@ function openSocket(t: ExecutionContext, Type: typeof Dealer | typeof Request, e
 
 /** Parks takes on the node of `socket`. The reply to the status shows that they have arrived. */
 async function park(socket: ReturnType<typeof openSocket>, queue: string, leases: number[]) {
+  // A node that has not applied a lease yet would log its take, and park it again behind the others.
+  await socket.call({ id: 0, op: 'get', key: 'mark' });
   const takes = leases.map((lease, i) => ({ id: i + 1, op: 'queue.take', queue, lease }));
   await socket.send(...takes.map((take) => ({ ...take, wait: 60_000 })));
   const { id } = await socket.call({ id: 0, op: 'status' });

@@ -1,12 +1,14 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { Dealer } from 'zeromq';
 import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { InProcessCluster } from '../../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
+import { openSocket, park } from './plain-socket.ts';
 import { collect, outcomeOf, range, takeAll, untilCounts } from './queue-fixture.ts';
 
 async function startWith(t: ExecutionContext, settings: object, overrides = {}) {
@@ -69,6 +71,18 @@ for (const runtime of ['async', 'threaded']) {
     t.is(await outcomeOf(queue.publish(value)), 'ok');
   });
 }
+
+test.serial('a node that cannot park more takes still delivers ready jobs', async (t) => {
+  const cluster = await startWith(t, { 'client.pendingRequests': 4 });
+  const client = cluster.client();
+  const { lease } = await client.grantLease(600_000);
+  const socket = openSocket(t, Dealer, cluster.config.nodes[0]?.client as string);
+  for (const _ of range(4)) await park(socket, 'idle', [lease]);
+  const take = { id: 2, op: 'queue.take', lease, wait: 60_000 };
+  t.like(await socket.call({ ...take, queue: 'busy' }), { code: 'BUSY' });
+  await client.queue('busy').publish('job');
+  t.like(await socket.call({ ...take, queue: 'busy' }), { jobs: [{ value: 'job' }] });
+});
 
 test.serial(
   'queues name the cluster version that they need, and work once it is raised',

@@ -1,12 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { Dealer, Request } from 'zeromq';
-import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
-import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { eventually } from '../../support/wait.ts';
+import { openSocket, park, type Reply } from './plain-socket.ts';
 import { range, startSharedCluster, untilCounts } from './queue-fixture.ts';
-
-type Reply = Record<string, unknown>;
 
 /** One cluster for all tests, which are serial because some count its log entries. */
 const { cluster, close } = await startSharedCluster(3);
@@ -19,29 +16,6 @@ const { leader: leaderId } = await eventually(async () => {
 const leader = cluster.config.nodes.find(({ id }) => id === leaderId)?.client as string;
 const follower = cluster.config.nodes.find(({ id }) => id !== leaderId)?.client as string;
 test.after.always(close);
-
-function openSocket(t: ExecutionContext, Type: typeof Dealer | typeof Request, endpoint: string) {
-  const socket = new Type({ linger: 0, receiveTimeout: 60_000 });
-  socket.connect(endpoint);
-  t.teardown(() => socket.close());
-  const unread: Buffer[] = [];
-  const send = (...requests: object[]) => socket.send(requests.map((request) => pack(request)));
-  const receive = async (): Promise<Reply> => {
-    if (unread.length === 0) unread.push(...(await socket.receive()));
-    return unpackMap(unread.shift() as Buffer) as Reply;
-  };
-  return { send, receive, call: (request: object) => send(request).then(receive) };
-}
-
-/** Parks takes on the node of `socket`. The reply to the status shows that they have arrived. */
-async function park(socket: ReturnType<typeof openSocket>, queue: string, leases: number[]) {
-  // A node that has not applied a lease yet would log its take, and park it again behind the others.
-  await socket.call({ id: 0, op: 'get', key: 'mark' });
-  const takes = leases.map((lease, i) => ({ id: i + 1, op: 'queue.take', queue, lease }));
-  await socket.send(...takes.map((take) => ({ ...take, wait: 60_000 })));
-  const { id } = await socket.call({ id: 0, op: 'status' });
-  if (id !== 0) throw new Error(`take ${id} did not wait`);
-}
 
 /** Returns the number of log entries that are committed during `action`. */
 async function countEntries(action: () => Promise<unknown>): Promise<number> {

@@ -147,6 +147,9 @@ export class ParkedTakes {
     if (request.op !== 'queue.take' || requester.kind !== 'client') return null;
     const command = parseOperation<'queue.take'>(request as Request);
     if ('ok' in command || command.wait === 0) return null;
+    // Otherwise the idle workers of other queues could keep a worker from its jobs.
+    if (this.#isFull && this.#context.stateMachine.queues?.countReady(command.queue).ready)
+      return null;
     // The copy keeps a parked take from retaining the whole message that it came in.
     const copy = decodeRequest(Buffer.from((request as Request).frame), undefined, true) as Request;
     const until = receivedAt + command.wait;
@@ -187,13 +190,16 @@ export class ParkedTakes {
   }
 
   #findObstacle(): ErrorReply | null {
-    const { stateMachine, limits, getStatus } = this.#context;
+    const { stateMachine, getStatus } = this.#context;
     if (this.#closedWith) return this.#closedWith;
     if (!stateMachine.queues) return INSTALLING;
     if (!getStatus()?.leader) return notLeader(null, null);
-    const isFull =
-      this.#parkedCount >= limits.pendingRequests || this.#parkedBytes >= limits.pendingBytes;
-    return isFull ? TOO_MANY_WAITING : null;
+    return this.#isFull ? TOO_MANY_WAITING : null;
+  }
+
+  get #isFull(): boolean {
+    const { pendingRequests, pendingBytes } = this.#context.limits;
+    return this.#parkedCount >= pendingRequests || this.#parkedBytes >= pendingBytes;
   }
 
   #unpark(line: WaitingLine, take: WaitingTake): PendingRequest {

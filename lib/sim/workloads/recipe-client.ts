@@ -24,7 +24,12 @@ export type RecipeContext = SimContext & {
 /** The request timeout, in maximum election timeouts. */
 const REQUEST_ELECTION_TIMEOUTS = 10;
 const POLL_MS = 50;
-const LOST_REPLY: ErrorReply = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'lost' };
+export const LOST_REPLY: ErrorReply = {
+  ok: false,
+  code: 'TIMEOUT',
+  outcome: 'unknown',
+  message: 'lost',
+};
 
 /**
  * The client that locks and elections use in a simulated process. It has no session, so it never

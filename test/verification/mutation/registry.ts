@@ -69,6 +69,7 @@ const FIRST_DETECTOR: Readonly<Record<string, string>> = {
   'compaction-implies-past-membership': 'membership',
   'snapshot-has-fields-unknown-to-older-versions': 'membership',
   'older-binary-opens-newer-directory': 'membership',
+  'queue-counts-are-flushed-only-once': 'queues',
   'expiry-never-scheduled': 'database',
   'quorum-read-without-quorum': 'failover',
   'check-quorum-satisfied-by-one-follower': 'scenarios',

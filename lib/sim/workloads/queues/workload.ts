@@ -62,13 +62,15 @@ export class QueueWorkload implements QueueContext {
     const { configuration } = this.sim.checker.oracle.log.latestConfiguration;
     if (enabledVersion(configuration) >= OPERATIONS['queue.take'].since) {
       await this.#finish(this.#drain(), 'the queue was not drained');
-      await this.#finish(this.#wakeParkedTake(), 'a parked take did not get a published job');
+      // A leader wakes its own takes when it proposes a publish, and for a delayed job only later.
+      for (const delay of [0, this.ttlMs])
+        await this.#finish(this.#wakeParkedTake(delay), 'a parked take did not get a job');
     }
     for (const { host } of this.#clients) host.stop();
   }
 
-  #startProcess(): SimQueueClient {
-    const client = new SimQueueClient(this, this.#clients.length);
+  #startProcess({ mayUseSession = true } = {}): SimQueueClient {
+    const client = new SimQueueClient(this, this.#clients.length, mayUseSession);
     this.#clients.push(client);
     return client;
   }
@@ -113,13 +115,14 @@ export class QueueWorkload implements QueueContext {
   }
 
   /** Workers renew their takes, which would hide a missed wake-up. This take does not. */
-  async #wakeParkedTake(): Promise<void> {
-    const [taker, publisher] = [this.#startProcess(), this.#startProcess()];
-    const queue = 'parked';
+  async #wakeParkedTake(delay: Millis): Promise<void> {
+    // A take in a session may return early without a job.
+    const taker = this.#startProcess({ mayUseSession: false });
+    const publisher = this.#startProcess();
+    const queue = `parked${delay}`;
     const { lease } = await taker.insist('lease.grant', { ttl: ENDLESS_MS });
     const publish = async (): Promise<void> => {
       await sleep(publisher.host.clock, this.sim.plan.settings.electionMsMax);
-      const delay = publisher.prng.pick([0, this.ttlMs]);
       await publisher.insist('queue.publish', { queue, values: ['wake'], delay, once: 'wake' });
     };
     const [{ claim }] = await Promise.all([

@@ -1,3 +1,5 @@
+import type { Table } from '../../../../lib/kv/engine/store.ts';
+import { ROW_KINDS } from '../../../../lib/kv/queues/rows.ts';
 import { patch, replace } from '../inject.ts';
 
 /** Bugs in work queues: in the database, in the parked takes of a node, and in the client library. */
@@ -30,12 +32,21 @@ export const QUEUES = {
   'publish-ignores-its-delay': replace(() => import('../../../../lib/kv/queues/publish.ts'), {
     publish: (publish, database, command) => publish(database, patch(command, { delay: null })),
   }),
-  'queue-catalog-is-not-flushed': replace(() => import('../../../../lib/kv/queues/catalog.ts'), {
-    QueueCatalog: (QueueCatalog) =>
-      class extends QueueCatalog {
-        override flush(): void {}
-      },
-  }),
+  'queue-counts-are-flushed-only-once': replace(
+    () => import('../../../../lib/kv/queues/catalog.ts'),
+    {
+      QueueCatalog: (QueueCatalog) =>
+        class extends QueueCatalog {
+          constructor(table: Table) {
+            const put: Table['put'] = (key, value) => {
+              if (key[0] !== ROW_KINDS.queue || table.get(key) === null) table.put(key, value);
+            };
+            const [get, rows] = [table.get.bind(table), table.rows.bind(table)];
+            super(patch(table, { put, get, rows }));
+          }
+        },
+    },
+  ),
   'parked-takes-are-not-woken-after-apply': replace(
     () => import('../../../../lib/server/service/queues/parked-takes.ts'),
     {

@@ -106,7 +106,7 @@ export const METRICS = {
   raftmq_database_file_bytes: 'Size of the database file, in bytes.',
   raftmq_database_in_use_bytes: 'Size of the pages of the database file that are in use, in bytes.',
   raftmq_database_stored_bytes:
-    'Total size of the keys and values, in bytes, or 0 if no quota is set.',
+    'Total size of the keys, values and jobs, in bytes, or 0 if no quota is set.',
   raftmq_database_quota_bytes: 'The setting db.quotaBytes, or 0 if no quota is set.',
   raftmq_database_defragmentations_total:
     'Total number of times that the database file was defragmented.',

@@ -78,10 +78,12 @@ test.serial('a node that cannot park more takes still delivers ready jobs', asyn
   const { lease } = await client.grantLease(600_000);
   const socket = openSocket(t, Dealer, cluster.config.nodes[0]?.client as string);
   for (const _ of range(4)) await park(socket, 'idle', [lease]);
-  const take = { id: 2, op: 'queue.take', lease, wait: 60_000 };
+  const take = { id: 2, op: 'queue.take', lease, wait: 60_000, serial: 1 };
   t.like(await socket.call({ ...take, queue: 'busy' }), { code: 'BUSY' });
   await client.queue('busy').publish('job');
-  t.like(await socket.call({ ...take, queue: 'busy' }), { jobs: [{ value: 'job' }] });
+  // The second take repeats the first, as after a lost reply.
+  for (const _ of range(2))
+    t.like(await socket.call({ ...take, queue: 'busy' }), { jobs: [{ value: 'job' }] });
 });
 
 test.serial(

@@ -148,12 +148,19 @@ export class ParkedTakes {
     const command = parseOperation<'queue.take'>(request as Request);
     if ('ok' in command || command.wait === 0) return null;
     // Otherwise the idle workers of other queues could keep a worker from its jobs.
-    if (this.#isFull && this.#context.stateMachine.queues?.countReady(command.queue).ready)
-      return null;
+    if (this.#isFull && !this.#needsToWait(command)) return null;
     // The copy keeps a parked take from retaining the whole message that it came in.
     const copy = decodeRequest(Buffer.from((request as Request).frame), undefined, true) as Request;
     const until = receivedAt + command.wait;
     return { requester, request: copy, command, until, share: 0, cancelTimer: null };
+  }
+
+  #needsToWait(command: WaitingTake['command']): boolean {
+    const { queues } = this.#context.stateMachine;
+    if (!queues) return true;
+    return (
+      queues.countReady(command.queue).ready === 0 && queues.previewTake(command) !== 'decided'
+    );
   }
 
   /** Returns the number of ready jobs that the leader is about to propose for each line. */

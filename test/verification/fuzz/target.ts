@@ -4,7 +4,7 @@ import type { Prng } from '../../../lib/sim/prng.ts';
 export type FuzzTarget = {
   /** A unique kebab-case name. `npm run fuzz -- --only` selects targets by it. */
   readonly name: string;
-  /** How many inputs `npm test` tries. Defaults to 2,000; lower it if an input is expensive. */
+  /** How many inputs the tests try. Defaults to 2,000; lower it if an input is expensive. */
   readonly quickInputs?: number;
   /** If set, `npm run fuzz` tries exactly this many inputs, however long that takes. */
   readonly fullInputs?: number;

@@ -16,7 +16,7 @@ for (const name of ['ada', 'grace', 'edsger']) await emails.publish({ to: `${nam
 const worker = emails.work(
   ({ value, attempt }) => {
     // Throwing retries the job after a delay. Returning acknowledges it.
-    if (value.to.startsWith('grace') && attempt === 1) throw new Error('the mail server is busy');
+    if (value.to.startsWith('grace') && attempt === 1) throw new Error('the SMTP server is busy');
     console.log(`sent to ${value.to} on attempt ${attempt}`);
   },
   { concurrency: 2 },

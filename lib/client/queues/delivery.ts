@@ -10,7 +10,7 @@ import type { Job } from './types.ts';
 /** A job as `queue.take` returns it. */
 export type TakenJob = { readonly id: number; readonly attempt: number; readonly value: unknown };
 
-/** Tells the consumer of a job when it stops needing the worker's capacity. */
+/** Notifies the consumer of a job when it stops needing the worker's capacity. */
 export type DeliveryListener = {
   /** Called when the job is being settled or has been aborted. It may be called again. */
   onStopped(delivery: Delivery): void;

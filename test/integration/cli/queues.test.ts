@@ -135,33 +135,33 @@ test.serial('publish names the lines whose outcome is unknown', async (t) => {
 test.serial(
   'queues shows, retries, purges and deletes, and escapes control characters',
   async (t) => {
-    const configured = await run('queues mail --max-attempts 2 --backoff 0');
+    const configured = await run('queues sms --max-attempts 2 --backoff 0');
     t.is(configured.stdout, 'max-attempts 2, max-bytes 268435456, backoff 0 ms\n');
-    const { id } = await client.queue('mail').publish('\u001b[2J\u009b');
-    for await (const job of client.queue('mail').jobs()) {
+    const { id } = await client.queue('sms').publish('\u001b[2J\u009b');
+    for await (const job of client.queue('sms').jobs()) {
       await job.fail('\u001b[31m\nred');
       break;
     }
     t.regex((await run('queues')).stdout, /^QUEUE +READY .*\nfirst +1 +0 +0 +0 +1 +[\d.]+ s\n/);
-    const { lines } = await run('queues mail');
-    t.regex(`${lines[1]}`, /^mail +0 +0 +0 +1 +\d+ +-$/);
+    const { lines } = await run('queues sms');
+    t.regex(`${lines[1]}`, /^sms +0 +0 +0 +1 +\d+ +-$/);
     const reason = '\\u001b[31m\\u000ared';
     t.is(lines.at(-1), `dead letter ${id} after 1 attempt (${reason}): "\\u001b[2J\\u009b"`);
     t.like(
-      (await run('queues mail --json')).lines.map((line) => JSON.parse(line)),
+      (await run('queues sms --json')).lines.map((line) => JSON.parse(line)),
       [
-        { name: 'mail', dead: 1, maxAttempts: 2 },
+        { name: 'sms', dead: 1, maxAttempts: 2 },
         { id, value: '\u001b[2J\u009b', attempts: 1 },
       ],
     );
-    t.is((await run('queues mail --retry-dead')).stdout, 'retried 1 dead letter\n');
-    t.like(await client.queue('mail').info(), { ready: 1, dead: 0 });
-    t.is((await run('queues mail --purge --json')).stdout, '{"purged":1}\n');
-    t.is((await run('queues mail --delete')).stdout, 'deleted\n');
-    for (const commandLine of ['queues mail', 'queues mail --purge']) {
+    t.is((await run('queues sms --retry-dead')).stdout, 'retried 1 dead letter\n');
+    t.like(await client.queue('sms').info(), { ready: 1, dead: 0 });
+    t.is((await run('queues sms --purge --json')).stdout, '{"purged":1}\n');
+    t.is((await run('queues sms --delete')).stdout, 'deleted\n');
+    for (const commandLine of ['queues sms', 'queues sms --purge']) {
       const { code, stderr } = await run(commandLine);
       t.is(code, 1);
-      t.regex(stderr, /^raftmq: there is no queue "mail"/);
+      t.regex(stderr, /^raftmq: there is no queue "sms"/);
     }
   },
 );

@@ -33,7 +33,7 @@ export class WorkerProcess {
   /** Resolves when the process has ended. While the queue is being drained, it keeps running. */
   async run(): Promise<void> {
     const { host, prng } = this.#client;
-    // A cluster version without queues rejects this, and would stop a worker for good.
+    // A cluster version without queues rejects this, and would end a stream of jobs.
     await this.#client.insist('queue.configure', { queue: QUEUE, ...this.#context.options });
     const consumer = prng.happens(0.5) ? this.#startWorker() : this.#startStream();
     const { signal } = consumer;

@@ -106,10 +106,16 @@ async function runDetector(
   const [stdout, stderr, [, exitSignal]] = await Promise.all([...outputs, once(child, 'close')]);
   const last = lastLine(stdout);
   if (last.startsWith('{"finding"')) return JSON.parse(last) as DetectorResult;
+  // A mutant that cannot be loaded must not count as killed.
+  if (!stdout.startsWith('started'))
+    throw new Error(`the detector ${detector} did not start with ${mutant?.name}:\n${stderr}`);
   const finding: Finding =
     exitSignal === 'SIGXCPU' || exitSignal === 'SIGKILL'
       ? { kind: 'liveness', rule: 'the detector exceeded its CPU time limit' }
-      : { kind: 'crash', rule: lastLine(stderr) };
+      : {
+          kind: 'crash',
+          rule: /^\w*(?:Error|Violation)\b.*/m.exec(stderr)?.[0] ?? lastLine(stderr),
+        };
   return { finding, isReached: true, cpuMs: limitSeconds * 1000 };
 }
 

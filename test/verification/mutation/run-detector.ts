@@ -9,7 +9,7 @@ import { isReached } from './registry.ts';
  *
  *     node dist/test/verification/mutation/run-detector.js sim --seconds 30 --first-seed 1
  *
- * The result is printed as JSON on the last line of the output.
+ * The first line of the output is `started`, and the last one is the result as JSON.
  */
 export type DetectorResult = {
   readonly finding: Finding | null;
@@ -31,6 +31,7 @@ const load = DETECTORS[name];
 if (!load)
   throw new Error(`unknown detector ${name}; use one of ${Object.keys(DETECTORS).join(', ')}`);
 
+console.log('started');
 const finding = await runDetector();
 const result: DetectorResult = { finding, isReached: isReached(), cpuMs: Math.round(cpuUsedMs()) };
 process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0));

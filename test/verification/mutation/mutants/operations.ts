@@ -1,8 +1,8 @@
 import type { ByteSlice } from '../../../../lib/kv/engine/byte-slice.ts';
-import { expiryTime } from '../../../../lib/kv/expiry.ts';
 import { expiringAt, type Lifetime } from '../../../../lib/kv/tables/lifetime.ts';
 import type { Key } from '../../../../lib/protocol/client/operations.ts';
 import type { Raw } from '../../../../lib/protocol/msgpack/raw.ts';
+import { CLOCK_STEP_MS } from '../../../../lib/raft/log-clock.ts';
 import { replace } from '../inject.ts';
 
 /** Bugs in counters, per-key TTLs and the marks of log entry boundaries. */
@@ -29,7 +29,7 @@ export const KV_OPERATIONS = {
     executeWrite(real, database, command, id) {
       const result = real(database, command, id);
       if (command.op !== 'increment' || command.ttl === null || !('value' in result)) return result;
-      const lifetime = expiringAt(expiryTime(database.now, command.ttl));
+      const lifetime = expiringAt(database.now + command.ttl + CLOCK_STEP_MS);
       database.state.put(command.key, result['value'] as Raw, lifetime);
       return result;
     },

@@ -1,28 +1,14 @@
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, readdirSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import test from 'ava';
 import { outcomeOf, untilCounts } from '../../integration/queues/queue-fixture.ts';
-import { testIf } from '../../support/prerequisite.ts';
 import { eventually } from '../../support/wait.ts';
 import { TestCluster, testCluster } from '../cluster.ts';
 import { untilVoters } from '../members.ts';
+import { mountSmallDisk, smallDiskTest } from '../small-disk.ts';
+import { MIB, measureDiskMib } from '../soak/process-usage.ts';
 import { jobValues, Ledger } from './ledger.ts';
-
-const MIB = 1 << 20;
-const canMount =
-  spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'none', tmpdir()]).status === 0;
-const smallDiskTest = testIf(canMount, 'root on Linux, to mount a tmpfs', { isSerial: true });
 
 function connect(cluster: TestCluster) {
   return cluster.connect({ endpoints: [cluster.address(1).client], timeoutMs: 60_000 });
-}
-
-function measureDiskUse(directory: string): number {
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .map((path) => statSync(join(directory, path), { throwIfNoEntry: false })?.blocks ?? 0)
-    .reduce((bytes, blocks) => bytes + 512 * blocks, 0);
 }
 
 test.serial('disk use levels off while the first job is held', async (t) => {
@@ -46,11 +32,11 @@ test.serial('disk use levels off while the first job is held', async (t) => {
     }
   };
   await pass('warm-up', 5);
-  const before = measureDiskUse(cluster.dataOf(1));
+  const before = await measureDiskMib(cluster.dataOf(1));
   // Another 8 MiB make twenty times the limit of the queue.
   await pass('load', 18);
   await worker.close();
-  await eventually(() => measureDiskUse(cluster.dataOf(1)) < before + 4 * MIB);
+  await eventually(async () => (await measureDiskMib(cluster.dataOf(1))) < before + 4);
   await held?.retry({ delayMs: 0 });
   t.like(await ledger.verify(t), [{ value: 'first/0', attempt: 2 }]);
 });
@@ -58,14 +44,7 @@ test.serial('disk use levels off while the first job is held', async (t) => {
 smallDiskTest('a full queue and a full disk reject jobs, keep a lock, and drain', async (t) => {
   const settings = { raft: { election: [1500, 3000] } };
   const cluster = await TestCluster.start({ nodes: 1, reserve: 1, settings, deferStart: true });
-  const disk = cluster.dataOf(1);
-  t.teardown(async () => {
-    for (const id of cluster.ids) await cluster.kill(id).catch(() => {}); // It may not have started.
-    spawnSync('umount', ['-l', disk]);
-    await cluster.close();
-  });
-  mkdirSync(disk, { recursive: true });
-  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=40m', 'none', disk]);
+  mountSmallDisk(t, cluster, cluster.dataOf(1), 40);
   cluster.boot(1);
   const client = connect(cluster);
   const ledger = new Ledger(client, 'q');

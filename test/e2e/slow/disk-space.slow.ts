@@ -1,23 +1,18 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { appendFileSync, mkdirSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { Client, RaftmqError } from '../../../lib/client/client.ts';
 import type { SpaceStatus } from '../../../lib/server/service/space/gauges.ts';
 import { command } from '../../integration/cli/command.ts';
-import { testIf } from '../../support/prerequisite.ts';
 import { until } from '../../support/wait.ts';
 import { retryUntilDone, TestCluster } from '../cluster.ts';
 import { untilVoters } from '../members.ts';
+import { mountSmallDisk, smallDiskTest } from '../small-disk.ts';
 
 const TIMEOUT = { timeoutMs: 30_000 };
-
-const canMount =
-  spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'none', tmpdir()]).status === 0;
-const smallDiskTest = testIf(canMount, 'root on Linux, to mount a tmpfs', { isSerial: true });
 
 /**
  * Starts a cluster with a tmpfs of `mebibytes` at `below` in its data directory. Returns null if this
@@ -29,13 +24,7 @@ async function startOnSmallDisk(t: ExecutionContext, nodes: number, mebibytes: n
   const reserve = Number(below) > nodes ? 1 : 0;
   const cluster = await TestCluster.start({ nodes, reserve, settings, deferStart: true });
   const disk = join(cluster.data, below);
-  t.teardown(async () => {
-    for (const id of cluster.ids) await cluster.kill(id).catch(() => {}); // It may not have started.
-    spawnSync('umount', ['-l', disk]);
-    await cluster.close();
-  });
-  mkdirSync(disk, { recursive: true });
-  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'none', disk]);
+  mountSmallDisk(t, cluster, disk, mebibytes);
   const client = cluster.ensureRunning(cluster.ids.slice(0, nodes)).client();
   await retryUntilDone(() => client.put('stock', 12, TIMEOUT));
   return { cluster, client, disk };

@@ -2,6 +2,7 @@ import test from 'ava';
 import { LinePublisher } from '../../../lib/cli/queues/line-publisher.ts';
 import { type Client, type Job, RaftmqError } from '../../../lib/client/client.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
 import { command } from './command.ts';
 
 const cleanups: (() => unknown)[] = [];
@@ -130,6 +131,22 @@ test.serial('publish names the lines whose outcome is unknown', async (t) => {
     publisher.describeProgress(),
     'published line 1; lines 2 to 3 may have been published; no later line was published',
   );
+});
+
+test.serial('publish exits with 1 after a line whose outcome is unknown', async (t) => {
+  const node = (await fakeCluster(1))[0] as FakeNode;
+  t.teardown(() => node.close());
+  node.behaviour = ({ op, values }) => {
+    if (op !== 'queue.publish') return undefined;
+    if ((values as unknown[])[0] === 'first') return { ok: true, ids: [1] };
+    return { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'no quorum' };
+  };
+  const publish = command('publish', 'q', '--endpoints', node.endpoint, '--timeout', '5000');
+  publish.stdin.write('first\n');
+  await publish.waitForStdout('1\n');
+  const { code, stderr } = await publish.finish('second\n');
+  t.is(code, 1);
+  t.regex(stderr, /published line 1; line 2 may have been published; no later line was/);
 });
 
 test.serial(

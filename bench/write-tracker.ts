@@ -150,10 +150,7 @@ export class WriteTracker {
    */
   async verifyNodes(clients: ReadonlyMap<number, Client>, rev: number): Promise<readonly string[]> {
     const nodes = await Promise.all(
-      [...clients].map(async ([id, client]) => {
-        await client.get('any', { read: 'stale', atLeast: rev, timeoutMs: STALL_TIMEOUT_MS });
-        return { id, contents: await dump(client, PREFIX) };
-      }),
+      [...clients].map(async ([id, client]) => ({ id, contents: await dump(client, PREFIX, rev) })),
     );
     const errors = nodes.flatMap(({ id, contents }) => {
       return this.verifyContents(contents).map((error) => `node ${id}: ${error}`);
@@ -171,12 +168,25 @@ function describeKeys(keys: readonly unknown[], problem: string): readonly strin
   return [`${keys.length} ${problem}: ${keys.slice(0, MAX_REPORTED_KEYS).join(', ')}`];
 }
 
-/** Reads all keys under a prefix with stale reads. Maps each key to the string "REV VALUE". */
-export async function dump(client: Client, prefix: string): Promise<Map<string, string>> {
+/**
+ * Reads all keys under a prefix with stale reads. Maps each key to the string "REV VALUE".
+ *
+ * @param atLeast the revision that the node must have applied before it serves a page.
+ */
+export async function dump(
+  client: Client,
+  prefix: string,
+  atLeast?: number,
+): Promise<Map<string, string>> {
   const contents = new Map<string, string>();
+  const options = {
+    limit: PAGE_SIZE,
+    read: 'stale',
+    atLeast,
+    timeoutMs: STALL_TIMEOUT_MS,
+  } as const;
   let from: string | null = prefix;
   while (from !== null) {
-    const options = { limit: PAGE_SIZE, read: 'stale', timeoutMs: STALL_TIMEOUT_MS } as const;
     const page = await client.range(from, `${prefix}\u{10ffff}`, options);
     for (const { key, value, rev } of page.entries) contents.set(key, `${rev} ${value}`);
     from = page.more ? `${page.entries.at(-1)?.key}\0` : null;

@@ -188,7 +188,7 @@ test.serial(
     await load.close();
     t.deepEqual(await cluster.verifyWrites(load), []);
 
-    const client = cluster.client([missed]);
+    const client = cluster.singleNodeClient(missed);
     const snapshot = await client.snapshot();
     t.true(snapshot.index > (index as number) && snapshot.bytes > 0);
     // The node has the same data after a restart, and all nodes report the same membership.
@@ -199,7 +199,7 @@ test.serial(
     t.deepEqual([...(await dump(again, ''))], [...before]);
     const [first, ...others] = await Promise.all(
       cluster.ids.map(async (id) => {
-        const { index: since, members } = await cluster.client([id]).members();
+        const { index: since, members } = await cluster.singleNodeClient(id).members();
         return { since, members };
       }),
     );

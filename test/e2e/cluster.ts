@@ -239,7 +239,10 @@ export class TestCluster {
     await this.signal(id, 'SIGKILL');
   }
 
-  /** Returns a client for the given nodes. It is closed with the cluster. */
+  /**
+   * Returns a client that starts with the given nodes. It discovers the others and may send any
+   * request to them, so use `singleNodeClient` to inspect one node. It is closed with the cluster.
+   */
   client(ids: readonly number[] = this.ids): Client {
     return this.connect({ endpoints: ids.map((id) => this.address(id).client) });
   }
@@ -272,9 +275,9 @@ export class TestCluster {
     return { leader: event['leader'] as number, term: event['term'] as number };
   }
 
-  /** Waits until node `id` has applied `rev`, and returns a client for that node. */
+  /** Waits until node `id` has applied `rev`, and returns a client for only that node. */
   async caughtUp(id: number, rev: number): Promise<Client> {
-    const client = this.client([id]);
+    const client = this.singleNodeClient(id);
     await client.get('any', { read: 'stale', atLeast: rev, timeoutMs: CATCH_UP_MS });
     return client;
   }
@@ -285,7 +288,7 @@ export class TestCluster {
     ids: readonly number[] = this.ids,
   ): Promise<readonly string[]> {
     const { rev } = await retryUntilDone(() => this.client(ids).put('last', 'write'));
-    return load.verifyNodes(new Map(ids.map((id) => [id, this.client([id])])), rev);
+    return load.verifyNodes(new Map(ids.map((id) => [id, this.singleNodeClient(id)])), rev);
   }
 
   /** Returns the end of every node's output, for diagnosing failures. */

@@ -128,7 +128,7 @@ test.serial('the membership is updated when a node restarts with new endpoints',
   cluster.boot(3, ...cluster.endpointFlags(4));
   await moved;
   const { rev } = await client.put('a', 1);
-  const movedClient = cluster.connect({ endpoints: [clientEndpoint] });
+  const movedClient = cluster.connect({ endpoints: [clientEndpoint], follow: false });
   t.like(await movedClient.get('a', { read: 'stale', atLeast: rev, timeoutMs: 20_000 }), {
     value: 1,
   });

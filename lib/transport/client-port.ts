@@ -1,9 +1,9 @@
 import { type Context, Router } from 'zeromq';
 import { scanMap } from '../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../protocol/msgpack/walk.ts';
-import type { Authenticator } from './authenticator.ts';
+import type { Authenticator, Principal } from './authenticator.ts';
 import { listenAt } from './listen.ts';
-import type { ClientMessage, Network, NodeEndpoints } from './network.ts';
+import type { ClientMessage, ClientRoute, Network, NodeEndpoints } from './network.ts';
 import { receiveMessages } from './receive.ts';
 import { ReplyQueues, type ReplyQueuesOptions } from './reply-queues.ts';
 import { clientPortOptions, LINGER_MS, type NetworkLimits } from './sockets.ts';
@@ -33,9 +33,8 @@ export function openClientPort(context: Context, options: ClientPortOptions) {
     fromClients: receiveMessages(socket, (frames) => {
       const message = readClientMessage(frames);
       if (message === null || !authenticator?.serverKeyPair) return message;
-      const { route, envelope } = message.client;
-      const principal = authenticator.findPrincipal(route);
-      return { client: { route, envelope, principal }, frames: message.frames };
+      const client = new AuthenticatedRoute(message.client, authenticator);
+      return { client, frames: message.frames };
     }),
     toClient: (client, frames) => replies.send(client, frames),
     isSlowClient: (client, unsentBytes) => replies.isSlow(client, unsentBytes),
@@ -46,6 +45,23 @@ export function openClientPort(context: Context, options: ClientPortOptions) {
       await close();
     },
   } satisfies Pick<Network, 'fromClients' | 'toClient' | 'isSlowClient' | 'close'>;
+}
+
+/** Looks up the principal on each use, because a key can be revoked while a request waits. */
+class AuthenticatedRoute implements ClientRoute {
+  readonly route: Buffer;
+  readonly envelope: readonly Buffer[];
+  readonly #authenticator: Authenticator;
+
+  constructor({ route, envelope }: ClientRoute, authenticator: Authenticator) {
+    this.route = route;
+    this.envelope = envelope;
+    this.#authenticator = authenticator;
+  }
+
+  get principal(): Principal {
+    return this.#authenticator.findPrincipal(this.route);
+  }
 }
 
 /** Splits a message into its routing ID, optional envelope and request frames. */

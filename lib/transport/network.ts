@@ -91,7 +91,10 @@ export type ClientRoute = {
    * replies, and each proxy adds one frame. A direct DEALER has no envelope.
    */
   readonly envelope: readonly Buffer[];
-  /** The authenticated client. Absent if authentication is disabled, which permits everything. */
+  /**
+   * The authenticated client, with its current role. Absent if authentication is disabled, which
+   * permits everything.
+   */
   readonly principal?: Principal;
 };
 

@@ -1,5 +1,6 @@
 import type { ExecutionContext } from 'ava';
 import type { Dealer, Request } from 'zeromq';
+import { ClientAuth } from '../../../lib/client/cluster/auth.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 
@@ -9,8 +10,10 @@ export function openSocket(
   t: ExecutionContext,
   Type: typeof Dealer | typeof Request,
   endpoint: string,
+  keyFile: string | null = null,
 ) {
-  const socket = new Type({ linger: 0, receiveTimeout: 60_000 });
+  const { credentials } = new ClientAuth({ file: keyFile }).strategyFor(endpoint);
+  const socket = new Type({ linger: 0, receiveTimeout: 60_000, ...credentials });
   socket.connect(endpoint);
   t.teardown(() => socket.close());
   const unread: Buffer[] = [];

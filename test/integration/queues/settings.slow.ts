@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Dealer } from 'zeromq';
-import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
+import { addClient, createClusterKeys, removeKeys } from '../../../lib/auth/edit-keys.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { InProcessCluster } from '../../support/in-process-cluster.ts';
@@ -57,6 +57,32 @@ test.serial('the role read may inspect a queue, but not change it or take jobs',
 });
 
 for (const runtime of ['async', 'threaded']) {
+  test.serial(`a take whose key is revoked while it waits gets no job (${runtime})`, async (t) => {
+    const root = temporaryDirectory(t);
+    const keys = join(root, 'keys');
+    createClusterKeys(keys, 'cluster');
+    for (const name of ['alice', 'bob']) {
+      addClient(keys, name, 'write', { publicFile: null, outputDirectory: root });
+    }
+    const cluster = await startWith(t, { runtime, 'access.keys': keys });
+    const parkAs = async (name: string) => {
+      const file = join(root, `${name}.key_secret`);
+      const client = cluster.client({ keys: file });
+      const { lease } = await client.grantLease(600_000);
+      const socket = openSocket(t, Dealer, cluster.config.nodes[0]?.client as string, file);
+      await park(socket, 'q', [lease]);
+      return { client, socket };
+    };
+    const [bob, alice] = [await parkAs('bob'), await parkAs('alice')];
+    removeKeys(keys, 'bob');
+    await eventually(async () => !(await bob.socket.call({ id: 0, op: 'status' }))['ok']);
+
+    // The queue does not change again after the delay, so Bob's rejection must wake Alice's take.
+    await alice.client.queue('q').publish('job', { delayMs: 1 });
+    t.like(await bob.socket.receive(), { id: 1, code: 'UNAUTHORIZED', outcome: 'rejected' });
+    t.like(await alice.socket.receive(), { id: 1, jobs: [{ value: 'job', attempt: 1 }] });
+  });
+
   test.serial(`a new worker drains a queue that has filled the quota (${runtime})`, async (t) => {
     const cluster = await startWith(t, { runtime, 'db.quotaBytes': 1 << 20 });
     const queue = cluster.client().queue('q');

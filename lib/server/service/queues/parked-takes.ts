@@ -11,6 +11,7 @@ import { isNil, readString, readUint, scanMap } from '../../../protocol/msgpack/
 import { MESSAGE_DEPTH_MAX } from '../../../protocol/msgpack/walk.ts';
 import type { ForwardedItem } from '../../../protocol/peer/forwarded-batch.ts';
 import type { Index, NodeId } from '../../../raft/types.ts';
+import type { Admission } from '../requests/admission.ts';
 import { isBuiltIn } from '../requests/built-in.ts';
 import { notLeader } from '../requests/errors.ts';
 import type { PendingRequest } from '../requests/pending.ts';
@@ -39,6 +40,7 @@ const INSTALLING = errorReply(
  */
 export class ParkedTakes {
   readonly #context: RequestContext;
+  readonly #admission: Pick<Admission, 'recheckWrite'>;
   readonly #dispatch: (writes: readonly PendingRequest[]) => void;
   readonly #lines = new Map<string, WaitingLine>();
   /** The lines to examine again even if their queue does not change. */
@@ -49,8 +51,13 @@ export class ParkedTakes {
   #closedWith: ErrorReply | null = null;
 
   /** @param dispatch Proposes or forwards the takes that were woken. */
-  constructor(context: RequestContext, dispatch: (writes: readonly PendingRequest[]) => void) {
+  constructor(
+    context: RequestContext,
+    admission: Pick<Admission, 'recheckWrite'>,
+    dispatch: (writes: readonly PendingRequest[]) => void,
+  ) {
     this.#context = context;
+    this.#admission = admission;
     this.#dispatch = dispatch;
   }
 
@@ -228,21 +235,22 @@ export class ParkedTakes {
       if (pending.remaining === 0) line.woken.delete(pending);
     const isCurrent = applied >= line.settledAt;
     const woken: PendingRequest[] = [];
-    for (const take of queues && isCurrent ? line.select(queues, incoming, leases) : []) {
+    const selected = queues && isCurrent ? line.select(queues, incoming, leases) : [];
+    for (const take of selected) {
       const pending = this.#unpark(line, take);
       if (!this.#admitWrite(pending)) continue;
       line.woken.set(pending, take);
       woken.push(pending);
     }
-    if (line.woken.size > 0 || !isCurrent) this.#unsettled.add(line);
+    // The jobs of a rejected take go to the next takes when the line is examined again.
+    if (line.woken.size > 0 || selected.length > 0 || !isCurrent) this.#unsettled.add(line);
     else this.#unsettled.delete(line);
     this.#dropIfEmpty(line);
     return woken;
   }
 
-  /** The disk may have filled up during the wait. */
   #admitWrite(pending: PendingRequest): boolean {
-    const error = this.#context.spaceManager?.guard.admit(pending.request as Request);
+    const error = this.#admission.recheckWrite(pending.request as Request, pending.requester);
     if (error) this.#context.responder.reply(pending, error);
     return !error;
   }

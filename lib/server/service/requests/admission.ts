@@ -10,6 +10,7 @@ import {
 } from '../../../protocol/client/request.ts';
 import type { Forward } from '../../../protocol/peer/envelope.ts';
 import type { ReceivedForwardedItem } from '../../../protocol/peer/forwarded-batch.ts';
+import type { Principal } from '../../../transport/authenticator.ts';
 import type { ClientMessage, ClientRoute } from '../../../transport/network.ts';
 import { checkReservedName } from '../reserved-operations.ts';
 import type { AdminRequests } from './admin.ts';
@@ -61,6 +62,13 @@ export class Admission {
       this.#admitAll(parts, createRequester(client, count, count > frames.length), admitted);
     }
     return admitted;
+  }
+
+  /** Checks a write that has waited, during which its key may be revoked or the disk fill up. */
+  recheckWrite(request: Request, requester: Requester): ErrorReply | null {
+    const principal = principalOf(requester);
+    const denial = principal && this.#authorizer.check(principal, request.op);
+    return denial ?? this.#context.spaceManager?.guard.admit(request) ?? null;
   }
 
   /** Rejects a message with little work, because such messages arrive faster than any others. */
@@ -120,7 +128,7 @@ export class Admission {
     const { ids, bytes, op, clusterId, isInSession } = batch;
     const { stateMachine } = this.#context;
     const status = this.#context.getStatus();
-    const principal = requester.kind === 'client' && requester.client.principal;
+    const principal = principalOf(requester);
     const request = { op, history: clusterId, session: isInSession ? 1 : null };
     try {
       return (
@@ -176,8 +184,7 @@ export class Admission {
   #check(request: Request, requester: Requester): RequestKind | Reply | ErrorReply {
     const { stateMachine, pending } = this.#context;
     const status = this.#context.getStatus();
-    // A forwarded request has already been authorized by the node that received it.
-    const principal = (requester.kind === 'client' && requester.client.principal) || null;
+    const principal = principalOf(requester);
     const reply =
       (principal && this.#authorizer.check(principal, request.op)) ??
       (status && checkClusterId(request, status)) ??
@@ -228,4 +235,9 @@ function createRequester(
   const reqSocketReplies =
     client.envelope.length > 0 ? { remaining: requestCount, bytes: 0, frames: [] } : null;
   return { kind: 'client', client, key, reqSocketReplies, isMultiRequest };
+}
+
+/** A forwarded request has none, because the node that received it has already authorized it. */
+function principalOf(requester: Requester): Principal | null {
+  return (requester.kind === 'client' && requester.client.principal) || null;
 }

@@ -96,7 +96,7 @@ export class RequestHandler {
     this.#admin = new AdminRequests(context);
     this.#admission = new Admission(context, this.#admin);
     this.#consistencyCheck = new ConsistencyCheck(context);
-    this.#takes = new ParkedTakes(context, (woken) => this.#dispatch(woken));
+    this.#takes = new ParkedTakes(context, this.#admission, (woken) => this.#dispatch(woken));
   }
 
   /** True if no request is pending and no leadership transfer for a shutdown is in progress. */

@@ -64,10 +64,14 @@ export async function orNull<T>(request: Promise<T>): Promise<T | null> {
 }
 
 /** Rejects with `failure` if `promise` does not settle within the timeout. */
-export function withTimeout<T>(promise: Promise<T>, failure: string): Promise<T> {
+export function withTimeout<T>(
+  promise: Promise<T>,
+  failure: string,
+  timeoutMs = TIMEOUT_MS,
+): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const expired = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`${failure} within ${TIMEOUT_MS} ms`)), TIMEOUT_MS);
+    timer = setTimeout(() => reject(new Error(`${failure} within ${timeoutMs} ms`)), timeoutMs);
   });
   return Promise.race([promise, expired]).finally(() => clearTimeout(timer));
 }

@@ -2,9 +2,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
+import { withTimeout } from '../../support/wait.ts';
 
 const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
-/** Long enough that only a hang exceeds it. */
+/** The limit on each wait for a process. Only a hang exceeds it. */
 const TIMEOUT_MS = 90_000;
 
 /** Spawns `raftmq` with the given arguments. */
@@ -42,7 +43,7 @@ export function startProcess(
       printed[output] += text;
     });
   }
-  const closed = once(child, 'close', { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  const closed = once(child, 'close');
   let isClosed = false;
   child.once('close', () => {
     isClosed = true;
@@ -59,7 +60,7 @@ export function startProcess(
     }
   };
   t.teardown(() => signal('SIGKILL'));
-  const waitForLine = async (
+  const findLine = async (
     output: 'stdout' | 'stderr',
     pattern: string | RegExp,
   ): Promise<string> => {
@@ -72,17 +73,18 @@ export function startProcess(
         throw new Error(
           `the process exited without printing ${pattern}:\n${printed.stdout}${printed.stderr}`,
         );
-      const nextChunk = once(child[output], 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) });
-      await Promise.race([nextChunk, closed]);
+      await Promise.race([once(child[output], 'data'), closed]);
     }
   };
+  const waitForLine = (output: 'stdout' | 'stderr', pattern: string | RegExp) =>
+    withTimeout(findLine(output, pattern), `the process did not print ${pattern}`, TIMEOUT_MS);
   return {
     child,
     signal,
     /** Writes `input`, if given, and waits for the process to exit. */
     async finish(input?: string | Buffer) {
       if (input !== undefined) child.stdin.end(input);
-      const [code] = await closed;
+      const [code] = await withTimeout(closed, 'the process did not exit', TIMEOUT_MS);
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },
     /** Waits for a matching line on standard output, and returns it. */

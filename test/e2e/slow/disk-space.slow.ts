@@ -26,7 +26,9 @@ async function startOnSmallDisk(t: ExecutionContext, nodes: number, mebibytes: n
   const disk = join(cluster.data, below);
   mountSmallDisk(t, cluster, disk, mebibytes);
   const client = cluster.ensureRunning(cluster.ids.slice(0, nodes)).client();
-  await retryUntilDone(() => client.put('stock', 12, TIMEOUT));
+  const { rev } = await retryUntilDone(() => client.put('stock', 12, TIMEOUT));
+  // A quorum commits while a node may still be starting, and the space of that node does not count.
+  for (const id of cluster.ids.slice(0, nodes)) await (await cluster.caughtUp(id, rev)).close();
   return { cluster, client, disk };
 }
 

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
-import { filter, firstValueFrom } from 'rxjs';
+import { firstValueFrom } from 'rxjs';
 import { formatMemberTable } from '../../../lib/cli/member-table.ts';
 import { connect } from '../../../lib/client/client.ts';
 import {
@@ -14,7 +14,7 @@ import {
 } from '../../../streams/index.ts';
 import { freeAddress, PATIENT, planCluster } from '../../integration/machine/embedding.ts';
 import { testIf } from '../../support/prerequisite.ts';
-import { until } from '../../support/wait.ts';
+import { eventually, until } from '../../support/wait.ts';
 
 const v1 = defineMachine({
   name: 'shop',
@@ -119,9 +119,9 @@ test.serial(
     await first.stop();
     const node = await started(t, replicate(createV2(), options(1)));
     const totals: number[] = [];
-    const total$ = node.select(({ sums }) => sums.total);
-    total$.subscribe((total) => totals.push(total));
-    const untilTotal = (total: number) => firstValueFrom(total$.pipe(filter((it) => it === total)));
+    node.select(({ sums }) => sums.total).subscribe((total) => totals.push(total));
+    // A new subscription would emit at once, and could be ahead of this one.
+    const untilTotal = (total: number) => eventually(() => totals.includes(total));
     await untilTotal(10);
     await old.commands.buy(1, PATIENT);
     await untilTotal(11);

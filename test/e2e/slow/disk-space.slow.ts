@@ -14,10 +14,7 @@ import { mountSmallDisk, smallDiskTest } from '../small-disk.ts';
 
 const TIMEOUT = { timeoutMs: 30_000 };
 
-/**
- * Starts a cluster with a tmpfs of `mebibytes` at `below` in its data directory. Returns null if this
- * user cannot mount one.
- */
+/** Starts a cluster with a tmpfs of `mebibytes` at `below` in its data directory. */
 async function startOnSmallDisk(t: ExecutionContext, nodes: number, mebibytes: number, below = '') {
   const raft = nodes > 1 ? { election: [1500, 3000] } : {};
   const settings = { raft, wal: { segmentBytes: 16 << 20 } };

@@ -62,14 +62,37 @@ export async function acquireLock(root: string): Promise<number> {
     if (fd !== null) return fd;
     const holder = lockHolder(root);
     if (holder !== null || performance.now() > deadline) {
-      throw new StorageError(
-        'LOCKED',
-        `${root} is locked by another process${holder ? ` (pid ${holder})` : ''}: stop that ` +
-          'process, or give this node its own directory',
-      );
+      throw new StorageError('LOCKED', describeHolder(root, holder));
     }
     await setTimeout(RETRY_DELAY_MS);
   }
+}
+
+function describeHolder(root: string, holder: string | null): string {
+  if (isOwnPid(holder)) {
+    return (
+      `${root} is locked by a node that this process (pid ${holder}) has already started, perhaps ` +
+      'before a module was reloaded: stop that node first, or keep it on globalThis and reuse it'
+    );
+  }
+  return (
+    `${root} is locked by another process${holder ? ` (pid ${holder})` : ''}: stop that ` +
+    'process, or give this node its own directory'
+  );
+}
+
+let ownerPid = process.pid;
+
+/**
+ * Makes the locks of this process name `pid` as their holder. A node that runs in a child process
+ * names its application, because that is the process for an operator to stop.
+ */
+export function setLockOwner(pid: number): void {
+  ownerPid = pid;
+}
+
+export function isOwnPid(holder: string | null): boolean {
+  return holder === `${ownerPid}`;
 }
 
 function tryAcquireLock(path: string): number | null {
@@ -79,7 +102,7 @@ function tryAcquireLock(path: string): number | null {
     try {
       if (!tryLock(fd, true)) return null;
       ftruncateSync(fd);
-      writeSync(fd, `${process.pid}\n`);
+      writeSync(fd, `${ownerPid}\n`);
       isAcquired = true;
       return fd;
     } finally {

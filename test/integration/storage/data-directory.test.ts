@@ -63,7 +63,7 @@ test('a data directory cannot be opened while it is locked', async (t) => {
   const directory = await openDataDirectory(path, NODE);
   const { code, message } = await failToOpen(t, path);
   t.is(code, 'LOCKED');
-  t.regex(message, new RegExp(`${path} is locked by another process \\(pid ${process.pid}\\)`));
+  t.regex(message, new RegExp(`${path} is locked by .* this process \\(pid ${process.pid}\\)`));
   await directory.close();
   await (await openDataDirectory(path, NODE)).close();
 });

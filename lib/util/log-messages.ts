@@ -35,6 +35,18 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     otherwise: 'dropped {lines} log lines: {reason}',
   },
 
+  // Embedded nodes
+  'start.waiting': {
+    by: 'why',
+    lock: 'waiting up to {timeoutMs} ms for the process with pid {holder} to release {path}',
+    otherwise: 'waiting for DNS to resolve {hosts}, to find the member that belongs to this host',
+  },
+  'ready.waiting': 'not ready after {ms} ms, because this node has not caught up yet: {reason}',
+  'thread.blocked':
+    "the application's event loop, which also runs this node, was blocked or paused for " +
+    '{blockedMs} ms, which can cause elections with raft.election = [{now}]; move long tasks to ' +
+    'a worker thread, or set raft.election = [{election}] on all nodes',
+
   // Raft
   role: {
     by: 'role',
@@ -63,6 +75,15 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     gone: 'stepped down as leader of term {term}: too few nodes are connected to form a quorum',
     paused: 'stepped down as leader of term {term}: process was paused for {pausedMs} ms',
     otherwise: 'stepped down as leader of term {term}: no quorum replied in time',
+  },
+  'leader.waiting': {
+    by: 'why',
+    gone:
+      'waiting for a majority of the nodes {voters}: cannot reach node {nodes} at {addresses}; ' +
+      'start those nodes, or check their addresses and the firewall',
+    otherwise:
+      'waiting for a leader, although a majority of the nodes {voters} is reachable; ' +
+      'check their logs, and that they can connect to this node',
   },
   'link.slow':
     'the round trip to node {peer} takes {ms} ms, so elections may fail with ' +

@@ -26,6 +26,7 @@ import { FindingsTracker } from './findings-tracker.ts';
 import { MachineCheck } from './machine-check.ts';
 import { MemberInfoUpdater } from './member-info-updater.ts';
 import { VersionNegotiation } from './version-negotiation.ts';
+import { WaitReporter } from './wait-reporter.ts';
 
 /** The values of `reason` in the log event `node.refused`, which are public. */
 const LOGGED_REASONS = {
@@ -60,8 +61,8 @@ export class Handshake {
   readonly #findings: FindingsTracker;
   readonly #exitPolicy: ExitPolicy;
   readonly #memberUpdater: MemberInfoUpdater;
+  readonly #waitReporter: WaitReporter;
   readonly #openLinks = new Set<number>();
-  #isFirstInterval = true;
 
   /** @param submit passes an input to the Raft core. */
   constructor(context: RaftContext, addressBook: AddressBook, submit: (input: Input) => void) {
@@ -86,6 +87,7 @@ export class Handshake {
       duplicates,
     });
     this.#memberUpdater = new MemberInfoUpdater(context, addressBook, submit);
+    this.#waitReporter = new WaitReporter(context, addressBook);
     this.onMembershipChange(addressBook.status);
   }
 
@@ -98,6 +100,7 @@ export class Handshake {
 
   onStatusChange(status: RaftStatus): void {
     this.#exitPolicy.onStatus(status);
+    this.#waitReporter.onStatus(status);
     this.#memberUpdater.updateIfNeeded();
   }
 
@@ -127,10 +130,7 @@ export class Handshake {
     this.#addressBook.removeExpired();
     for (const link of this.#openLinks) this.#sendHandshake(link);
     this.#findings.onInterval();
-    const nodes = this.#addressBook.awaitedNodes;
-    if (nodes.length > 0 && !this.#isFirstInterval)
-      this.#logger.warn('bootstrap.waiting', { nodes });
-    this.#isFirstInterval = false;
+    this.#waitReporter.onInterval(this.#openLinks);
   }
 
   onMessage(message: PeerMessage): void {

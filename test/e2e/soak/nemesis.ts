@@ -18,12 +18,15 @@ const OVERDUE_MS = 30_000;
 const OUTAGE_WARNINGS: readonly string[] = [
   'leader.left',
   'leader.lost',
+  'leader.waiting',
   'link.reset',
   'link.slow',
   'peer.down',
+  'ready.waiting',
   'reply.undelivered',
   'snapshot.again',
   'snapshot.retaining',
+  'thread.blocked',
 ];
 
 type Lane = { readonly faults: readonly Fault[]; readonly random: Prng; deck: Fault[] };

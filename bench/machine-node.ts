@@ -1,9 +1,9 @@
 /** One node of `npm run bench:machine`. It answers each IPC message with its longest pause in ms. */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { checkDefinition } from '../lib/machine/definition.ts';
-import { createStderrLogger } from '../lib/server/embed/options.ts';
+import { createStderrLogger } from '../lib/server/embed/logger.ts';
 import { createConfig } from '../lib/server/startup/create-config.ts';
-import { startReplica } from '../streams/embed/replicate.ts';
+import { startReplica } from '../streams/embed/replica.ts';
 import { table } from './machine-target.ts';
 
 const id = Number(process.argv[2]);

@@ -22,6 +22,7 @@ export { Raw } from '../lib/protocol/msgpack/raw.ts';
 export { readString, readUint } from '../lib/protocol/msgpack/scan.ts';
 export { type Entry, payloadOf } from '../lib/raft/log/entry.ts';
 export { decodeClock } from '../lib/raft/log-clock.ts';
+export type { EmbeddedNode } from '../lib/server/embed/embedded-node.ts';
 export type { ReplicateOptions } from '../lib/server/embed/options.ts';
 export type { MemberOptions } from '../lib/server/peers/join.ts';
 export { createConfig } from '../lib/server/startup/create-config.ts';
@@ -35,14 +36,11 @@ export type {
 export { ConfigError, IdentityError, StorageError, TransportError } from '../lib/util/errors.ts';
 export { type Logger, SILENT } from '../lib/util/logger.ts';
 export * from './deprecated.ts';
-export { replicate } from './embed/replicate.ts';
-export { startNode } from './embed/start-node.ts';
 export type {
-  EmbeddedNode,
   Leadership,
   Replica,
   ReplicaMember,
   RoleState,
 } from './embed/types.ts';
-export { runMember } from './run-member.ts';
-export { type OpenStateMachine, type RunningNode, runNode } from './run-node.ts';
+export type { OpenStateMachine, RunningNode } from './run-node.ts';
+export { replicate, runMember, runNode, startNode } from './start.ts';

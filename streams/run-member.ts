@@ -1,3 +1,4 @@
+import { concatWith, defer, EMPTY, from, switchMap } from 'rxjs';
 import {
   becomeMember,
   type JoinContext,
@@ -7,17 +8,22 @@ import {
 } from '../lib/server/peers/join.ts';
 import { INITIAL_MEMBER, type JoinOptions } from '../lib/server/peers/join-options.ts';
 import { nodeCredentials } from '../lib/server/startup/node-credentials.ts';
-import { type RunningNode, runNode, withDeprecatedMembers } from './run-node.ts';
+import { NotMemberError } from '../lib/util/errors.ts';
+import {
+  internalsOf,
+  type RunningNode,
+  runNode,
+  withDeprecatedMembers,
+  withInternals,
+} from './run-node.ts';
 
-/**
- * Runs a node. With `join`, it first waits until a member is reachable, and then asks the cluster
- * in the background to add the node, unless it is already a member. If the cluster rejects the node
- * permanently, the node stops and `closed` rejects with the reason.
- *
- * @throws the reason of `signal` if it aborts, and otherwise the errors of `runNode`. Nothing stays
- * open after an error.
- */
+/** Runs a node that may have to join. start.ts has the contract of this public function. */
 export async function runMember(options: MemberOptions): Promise<RunningNode> {
+  const node = await enterCluster(options, false);
+  return options.autoJoin ? joinIfRejected(options, node) : node;
+}
+
+async function enterCluster(options: MemberOptions, mustJoin: boolean): Promise<RunningNode> {
   const { config, listens = null, signal } = options;
   signal?.throwIfAborted();
   const endpoints = options.autoJoin ? await planAutoJoin(options) : options.join;
@@ -25,7 +31,7 @@ export async function runMember(options: MemberOptions): Promise<RunningNode> {
   // Most nodes never join, so they do not pay for loading the client library.
   const { connect } = await import('../lib/client/client.ts');
   const client = connect({ endpoints, ...nodeCredentials(config.access) });
-  const context = { ...options, client, endpoints };
+  const context = { ...options, client, endpoints, mustJoin };
   // Closing the client fails its pending request, which ends the search for the cluster.
   const onAbort = (): void => void client.close();
   signal?.addEventListener('abort', onAbort);
@@ -71,4 +77,44 @@ function joinInBackground(context: JoinContext, node: RunningNode): RunningNode 
   const closed = Promise.all([nodeClosed, joined]).then(() => {});
   const stop = (): Promise<void> => Promise.all([node.stop(), closed]).then(() => {});
   return withDeprecatedMembers({ ...node, closed, stop });
+}
+
+/**
+ * Lets nodes start in any order. A new node that found no cluster waits to bootstrap one. If the
+ * cluster then turns out to exist without it, the node starts again and joins.
+ */
+function joinIfRejected(options: MemberOptions, first: RunningNode): RunningNode {
+  const stopping = new AbortController();
+  const { signal } = stopping;
+  let current = first;
+  const restart = async (error: unknown): Promise<RunningNode | null> => {
+    if (!(error instanceof NotMemberError)) throw error;
+    try {
+      current = await enterCluster({ ...options, signal }, true);
+      // `stop` may have been called just before the assignment.
+      if (signal.aborted) await current.stop();
+      return current;
+    } catch (reason) {
+      if (reason === signal.reason) return null;
+      throw reason;
+    }
+  };
+  const second = first.closed.then(() => null, restart);
+  const closed = second.then((node) => node?.closed);
+  const laterStatus$ = from(second.catch(() => null)).pipe(switchMap((it) => it?.status$ ?? EMPTY));
+  const node = withDeprecatedMembers({
+    ...first,
+    closed,
+    status: () => current.status(),
+    status$: defer(() =>
+      current === first ? first.status$.pipe(concatWith(laterStatus$)) : current.status$,
+    ),
+    machineVersions: () => current.machineVersions(),
+    stop: () => {
+      stopping.abort();
+      current.stop().catch(() => {}); // `closed` reports the error.
+      return closed;
+    },
+  });
+  return withInternals(node, () => internalsOf(current));
 }

@@ -88,24 +88,14 @@ const INTERNALS = Symbol('internals');
 export type NodeInternals = { readonly context: RaftContext; submit(input: Input): void };
 
 export function internalsOf(node: RunningNode): NodeInternals {
-  return (node as RunningNode & { readonly [INTERNALS]: NodeInternals })[INTERNALS];
+  return (node as RunningNode & { readonly [INTERNALS]: () => NodeInternals })[INTERNALS]();
 }
 
-/**
- * Starts one node of a cluster. Locks its data directory, recovers the log and the state machine,
- * opens the sockets, and runs until the node is stopped or fails.
- *
- * @param openStateMachine a custom state machine, as a function or as the URL of a module that
- * exports it as `openStateMachine`. The `threaded` runtime requires a URL. If omitted, the node
- * runs the built-in key-value database.
- * @param joinOptions the node's endpoints, and whether it joins an existing cluster. If omitted,
- * the node is an initial member and takes its endpoints from `config`.
- * @throws {ConfigError} if the node's endpoints are unknown, or the runtime cannot use the state
- * machine.
- * @throws {StorageError} if the data directory belongs to another node or cannot be recovered
- * safely.
- * @throws {TransportError} if a socket cannot be bound.
- */
+export function withInternals(node: RunningNode, getInternals: () => NodeInternals): RunningNode {
+  return Object.assign(node, { [INTERNALS]: getInternals });
+}
+
+/** Assembles and starts a node. start.ts has the contract of this public function. */
 export async function runNode(
   config: Config,
   id: NodeId,
@@ -197,9 +187,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
   }
   // `lost` never resolves. It rejects, which fails the node, if the directory disappears.
   const node$ = run(initialState).pipe(takeUntil(from(cleanup.add(directory.watch()).lost)));
-  return Object.assign(supervise(node$, context, shutdown, cleanup), {
-    [INTERNALS]: { context, submit },
-  });
+  return withInternals(supervise(node$, context, shutdown, cleanup), () => ({ context, submit }));
 }
 
 /** Passes inputs to the Raft loop, which does not exist yet when the context is created. */

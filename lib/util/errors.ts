@@ -48,6 +48,9 @@ export class IdentityError extends Error {
   override readonly name = 'IdentityError';
 }
 
+/** A node with an empty log started as an initial member, but its cluster exists without it. */
+export class NotMemberError extends IdentityError {}
+
 export class TransportError extends Error {
   override readonly name = 'TransportError';
 }

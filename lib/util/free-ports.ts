@@ -1,4 +1,4 @@
-import { createSocket } from 'node:dgram';
+import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { TransportError } from './errors.ts';
@@ -20,37 +20,61 @@ let nextOffset = (process.pid * STRIDE) % PORT_COUNT;
  * other caller of this function gets them, even while a node is down and its port is unbound.
  */
 export async function freePorts(count: number): Promise<readonly number[]> {
-  for (let tried = 0; tried < PORT_COUNT; tried += count) {
+  return (await reservePorts(count)).ports;
+}
+
+export type PortReservation = { readonly ports: readonly number[]; release(): void };
+
+/**
+ * Reserves consecutive unused loopback TCP ports.
+ *
+ * @param preferred the first port of a range to try before any other.
+ */
+export async function reservePorts(count: number, preferred?: number): Promise<PortReservation> {
+  let reservation = preferred === undefined ? null : await reserveRange(preferred, count);
+  for (let tried = 0; reservation === null && tried < PORT_COUNT; tried += count) {
     // The range is taken before the first wait, so that concurrent calls do not interleave.
     const first = nextOffset + count > PORT_COUNT ? 0 : nextOffset;
     nextOffset = first + count;
-    const ports = Array.from({ length: count }, (_, i) => FIRST_PORT + first + i);
-    if ((await Promise.all(ports.map(reserve))).every(Boolean)) return ports;
+    reservation = await reserveRange(FIRST_PORT + first, count);
   }
+  if (reservation !== null) return reservation;
   throw new TransportError(`cannot find ${count} free ports in a row on 127.0.0.1`);
+}
+
+async function reserveRange(first: number, count: number): Promise<PortReservation | null> {
+  const ports = Array.from({ length: count }, (_, i) => first + i);
+  const locks = await Promise.all(ports.map(reserve));
+  const release = (): void => {
+    for (const lock of locks) lock?.close();
+  };
+  if (!locks.includes(null)) return { ports, release };
+  release();
+  return null;
 }
 
 /**
  * Reserves a TCP port by binding the UDP port with the same number. The UDP socket acts as a lock
  * between processes, and the operating system releases it when this process exits.
  */
-async function reserve(port: number): Promise<boolean> {
+async function reserve(port: number): Promise<Socket | null> {
   const lock = createSocket('udp4');
   try {
     lock.bind({ port, address: '127.0.0.1', exclusive: true });
     await once(lock, 'listening');
   } catch {
     lock.close();
-    return false;
+    return null;
   }
   lock.unref();
-  if (await isFree(port)) return true;
+  if (await isFree(port)) return lock;
   lock.close();
-  return false;
+  return null;
 }
 
 async function isFree(port: number): Promise<boolean> {
-  const server = createServer().listen(port, '127.0.0.1');
+  // Without `exclusive`, a worker of node:cluster would share a listener with the other workers.
+  const server = createServer().listen({ port, host: '127.0.0.1', exclusive: true });
   try {
     await once(server, 'listening');
   } catch {

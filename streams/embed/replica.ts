@@ -13,9 +13,10 @@ import {
 } from 'rxjs';
 import { clientErrorReply, RaftmqError } from '../../lib/client/error.ts';
 import { type AdapterOptions, MachineAdapter } from '../../lib/machine/adapter.ts';
-import { type AnyMachine, checkDefinition, type Machine } from '../../lib/machine/definition.ts';
+import type { AnyMachine } from '../../lib/machine/definition.ts';
+import { type EmbeddedNode, embedNode } from '../../lib/server/embed/embedded-node.ts';
 import { createOpener } from '../../lib/server/embed/open-machine.ts';
-import { type ReplicateOptions, resolveOptions } from '../../lib/server/embed/options.ts';
+import type { EmbeddedOptions } from '../../lib/server/embed/options.ts';
 import { enableVersions, findCommonVersion } from '../../lib/server/embed/versions.ts';
 import type { MemberOptions } from '../../lib/server/peers/join.ts';
 import { rateLimited } from '../../lib/util/logger.ts';
@@ -23,32 +24,15 @@ import type { RunningNode } from '../run-node.ts';
 import { whenIdle } from './idle.ts';
 import { runWhileLeader } from './leader-work.ts';
 import { observeMembers, observeRole, observeState, observeView } from './observe.ts';
-import { embedNode, runEmbedded } from './start-node.ts';
-import type { EmbeddedNode, Replica } from './types.ts';
-
-/**
- * Starts a node that replicates `machine`. It resolves once the node is running, without waiting
- * for a leader, so the nodes of a cluster can be started one after another.
- *
- * @throws {ConfigError} if the machine or an option is invalid.
- * @throws {StorageError} if the data directory belongs to another node or machine, or is damaged.
- * @throws {TransportError} if a port cannot be bound.
- */
-export async function replicate<State, Commands, Queries>(
-  machine: Machine<State, Commands, Queries>,
-  options: ReplicateOptions,
-): Promise<Replica<State, Commands, Queries>> {
-  const definition = checkDefinition(machine);
-  const { replica } = await startReplica(definition, resolveOptions(definition.name, options));
-  return replica as Replica<State, Commands, Queries>;
-}
+import { controlNode, runEmbedded } from './run-embedded.ts';
+import type { Replica } from './types.ts';
 
 type AnyReplica = Replica<unknown, unknown, unknown>;
 
-/** Like `replicate`, with the options of a node. */
+/** Starts a node that replicates `machine` on this thread. */
 export async function startReplica(
   machine: AnyMachine,
-  options: MemberOptions,
+  options: EmbeddedOptions,
   createAdapter = (adapterOptions: AdapterOptions) => new MachineAdapter(machine, adapterOptions),
 ): Promise<{ readonly replica: AnyReplica; readonly node: RunningNode }> {
   const { config, id } = options;
@@ -76,7 +60,7 @@ export async function startReplica(
   });
   void node.closed.catch(() => {}).then(() => changed$.complete());
   const stopping$ = new ReplaySubject<void>(1);
-  const embedded = await embedNode(options, node, {
+  const embedded = await embedNode(options, controlNode(id, node), {
     onStopping: () => stopping$.next(),
     afterSync: () => untilInitialized(adapter, changed$.pipe(takeUntil(stopping$))),
     onStopped: () => {

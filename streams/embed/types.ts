@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { Remote } from '../../lib/client/calls/remote-machine.ts';
-import type { Client } from '../../lib/client/client.ts';
+import type { EmbeddedNode } from '../../lib/server/embed/embedded-node.ts';
 
 /** A node's role, as it currently sees it. */
 export type RoleState = {
@@ -13,24 +13,6 @@ export type ReplicaMember = { readonly id: number; readonly role: 'voter' | 'lea
 
 /** One term of leadership. `signal` aborts when the node learns that the term is over, or stops. */
 export type Leadership = { readonly term: number; readonly signal: AbortSignal };
-
-/** A node that runs in this process. */
-export type EmbeddedNode = {
-  readonly id: number;
-  /** A client of this node. It is closed when the node stops. */
-  readonly client: Client;
-  /**
-   * Resolves once the node has applied everything that was committed when it started, which needs a
-   * majority. Rejects if the node stops first.
-   */
-  readonly ready: Promise<void>;
-  /** Resolves once the node has stopped or was removed. Rejects with the cause if it fails. */
-  readonly closed: Promise<void>;
-  /** Stops the node. It remains a member, and a leader first transfers leadership. */
-  stop(): Promise<void>;
-  /** Removes the node from the cluster permanently, and stops it. */
-  leave(): Promise<void>;
-};
 
 type StateOf<T> = T extends { initial(): infer State; commands: unknown } ? State : T;
 type CommandsOf<T> = T extends { commands: infer Commands } ? Commands : unknown;

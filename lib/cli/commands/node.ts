@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import { isHttpAddress } from '../../../config/values.ts';
@@ -9,6 +8,7 @@ import { checkEndpoints } from '../../client/options.ts';
 import { NODE_MAX } from '../../protocol/codec.ts';
 import type { Endpoints } from '../../server/context.ts';
 import type { MemberOptions } from '../../server/peers/join.ts';
+import { tuneProcess } from '../../server/startup/tune-process.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
@@ -17,7 +17,6 @@ import { printError, toErrorReport } from '../errors.ts';
 import { isPretty, openLogger } from '../format/log.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
 import { handleSignals } from '../signals.ts';
-import { tuneGarbageCollector } from '../v8-flags.ts';
 
 /** A graceful shutdown normally takes far less time, so a node that exceeds this is stuck. */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
@@ -47,8 +46,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     onIgnored: (signal) => logger.info('signal.ignored', { signal }),
   });
   const start = async () => {
-    tuneGarbageCollector();
-    preloadRxjsBundle();
+    tuneProcess();
     // The node's modules are slow to load, so import them only after the arguments are validated.
     const { runMember } = await import('../../../streams/run-member.ts');
     const starting = new AbortController();
@@ -59,19 +57,6 @@ export async function run(args: ParsedArgs): Promise<number> {
     );
   };
   return await serve(start, logger, signals, onError);
-}
-
-/**
- * Substitutes the single-file RxJS bundle for its 220 modules, which take about 100 ms to load on
- * every start.
- */
-function preloadRxjsBundle(): void {
-  const require = createRequire(import.meta.url);
-  const entryPoint = require.resolve('rxjs');
-  const bundle = join(dirname(entryPoint), '../bundles/rxjs.umd.js');
-  if (!existsSync(bundle)) return;
-  require(bundle);
-  require.cache[entryPoint] = require.cache[bundle];
 }
 
 function parseNodeId({ options }: ParsedArgs, config: Config): number {

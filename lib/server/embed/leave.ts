@@ -1,9 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
 import { RaftmqError } from '../../client/error.ts';
-import type { RaftStatus } from '../../raft/state/status.ts';
-
-type LeavingNode = { status(): RaftStatus | null };
+import type { NodeControl } from './node-control.ts';
 
 const RETRY_FOR_MS = 10_000;
 const RETRY_DELAY_MS = 50;
@@ -11,7 +9,7 @@ const RETRY_DELAY_MS = 50;
 const TRANSIENT_CODES: ReadonlySet<string> = new Set(['CONFIG_IN_PROGRESS', 'LEADERSHIP_LOST']);
 
 /** Removes the node `id` from its cluster, through a client of that node. */
-export async function removeSelf(id: number, node: LeavingNode, client: Client): Promise<void> {
+export async function removeSelf(id: number, node: NodeControl, client: Client): Promise<void> {
   const deadline = performance.now() + RETRY_FOR_MS;
   for (;;) {
     try {
@@ -19,14 +17,10 @@ export async function removeSelf(id: number, node: LeavingNode, client: Client):
       return;
     } catch (error) {
       // A removed node stops by itself, sometimes before it can relay the reply.
-      if (wasRemoved(node, id)) return;
+      if (!node.isMember()) return;
       const isTransient = error instanceof RaftmqError && TRANSIENT_CODES.has(error.code);
       if (!isTransient || performance.now() > deadline) throw error;
     }
     await sleep(RETRY_DELAY_MS);
   }
-}
-
-function wasRemoved(node: LeavingNode, id: number): boolean {
-  return node.status()?.configuration.members.every((member) => member.id !== id) ?? false;
 }

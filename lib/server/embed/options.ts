@@ -1,31 +1,43 @@
-import type { Config } from '../../../config/schema.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import { ConfigError } from '../../util/errors.ts';
-import { formatLogMessage, formatLogValue } from '../../util/log-messages.ts';
-import { createLogger, type Logger, type LogLevel } from '../../util/logger.ts';
+import type { Logger } from '../../util/logger.ts';
 import type { MemberOptions } from '../peers/join.ts';
 import { createConfig } from '../startup/create-config.ts';
-import { reword } from './wording.ts';
+import { checkAddress, findLocalMember, toEndpoints } from './addresses.ts';
+import { adaptLogger, createStderrLogger, LEVELS } from './logger.ts';
 
-/** An address is `HOST:PORT`. Peers use PORT, clients PORT + 1, and events PORT + 2. */
+/**
+ * The options of `startNode` and `replicate`. With `data` alone, the node is a cluster of its own
+ * on free loopback ports.
+ *
+ * An address is `HOST:PORT`. Peers use PORT, clients PORT + 1, and events PORT + 2.
+ */
 export type ReplicateOptions = {
-  readonly id: number;
   /** The data directory. The node keeps its files in a subdirectory named after its ID. */
   readonly data: string;
   /** `HOST:PORT` for metrics, health checks and the dashboard. If omitted, there are none. */
   readonly http?: string | undefined;
   /** Node settings, by dotted path or as nested sections. */
   readonly settings?: Readonly<Record<string, unknown>> | undefined;
-  /** If omitted, warnings and errors go to standard error. */
+  /** A pino logger, or any `Logger`. If omitted, warnings and errors go to standard error. */
   readonly logger?: Logger | undefined;
-  /** Cancels the start, which waits for a reachable member when the node joins. */
+  /** Cancels the start, which may wait for the data directory or for a member to join through. */
   readonly signal?: AbortSignal | undefined;
 } & (
   | {
-      /** The address of each node that creates the cluster, by ID. */
-      readonly members: Readonly<Record<number, string>>;
+      /** The node's ID. If omitted, it is that of the member whose address belongs to this host. */
+      readonly id?: number | undefined;
+      /** The address of each member, by ID. If omitted, `id` and `autoJoin` must be omitted too. */
+      readonly members?: Readonly<Record<number, string>> | undefined;
+      /**
+       * Lets every replica use the same options at every start. A new node joins the cluster if it
+       * exists, and otherwise creates it once all `members` are running.
+       */
+      readonly autoJoin?: boolean | undefined;
     }
   | {
+      /** The node's ID, which no member may have. */
+      readonly id: number;
       /** This node's address. */
       readonly listen: string;
       /** The addresses of members of the running cluster to join. */
@@ -33,8 +45,13 @@ export type ReplicateOptions = {
     }
 );
 
-const OPTION_NAMES = 'id data members listen join http settings logger signal'.split(' ');
-const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
+export type EmbeddedOptions = MemberOptions & {
+  /** True if the node's endpoints in `config` are placeholders for free loopback ports. */
+  readonly needsPorts?: boolean;
+};
+
+const OPTION_NAMES = 'id data members autoJoin listen join http settings logger signal'.split(' ');
+const PLACEHOLDER_ADDRESS = '127.0.0.1:1';
 
 /**
  * Converts the options of `replicate` or `startNode` to those of a node.
@@ -42,40 +59,58 @@ const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
  * @param machineName null for the key-value database.
  * @throws {ConfigError} if an option or a setting is invalid.
  */
-export function resolveOptions(
+export async function resolveOptions(
   machineName: string | null,
   options: ReplicateOptions,
-): MemberOptions {
-  const problems = checkOptions(options);
+): Promise<EmbeddedOptions> {
   const caller = machineName === null ? 'startNode' : 'replicate';
-  if (problems.length > 0) throw new ConfigError(problems.map((text) => `${caller}: ${text}`));
-  const { id, data, settings = {}, signal } = options;
-  const { members, listen, join: seeds } = options as AnyOptions;
-  const addresses = members ?? { [id]: String(listen) };
-  const http =
-    options.http && (options.http.includes('://') ? options.http : `http://${options.http}`);
+  const fail = (...problems: readonly string[]): never => {
+    throw new ConfigError(problems.map((text) => `${caller}: ${text}`));
+  };
+  const problems = checkOptions(options);
+  if (problems.length > 0) fail(...problems);
+  const { members, listen, join: seeds, autoJoin = false, signal, ...rest } = options as AnyOptions;
+  const addresses = members ?? { [rest.id ?? 1]: listen ?? PLACEHOLDER_ADDRESS };
   const nodes = Object.entries(addresses).map(([key, address]) => ({
     id: Number(key),
     ...toEndpoints(address),
-    ...(http && Number(key) === id && { http }),
   }));
+  const settings = { ...createDefaults(machineName, options), ...rest.settings, data: rest.data };
+  const common = createConfig({ ...settings, nodes });
+  if (machineName !== null && common.runtime !== 'async') {
+    fail('runtime must be async, because handlers and views cannot be passed to another thread');
+  }
+  if (autoJoin && common.bootstrap !== 'all') {
+    fail(`autoJoin needs the setting bootstrap to be all, but it is ${common.bootstrap}; omit it`);
+  }
+  const createLogger = (id: number | null): Logger =>
+    rest.logger ? adaptLogger(rest.logger, common, id) : createStderrLogger(common, id);
+  const found = rest.id ?? (members ? await findLocalMember(members, createLogger(null)) : 1);
+  const id = typeof found === 'number' ? found : fail(found);
+  const http = rest.http && (rest.http.includes('://') ? rest.http : `http://${rest.http}`);
+  const config = http
+    ? createConfig({ ...settings, nodes: nodes.map((it) => (it.id === id ? { ...it, http } : it)) })
+    : common;
+  const join = seeds?.map((address) => toEndpoints(address).client) ?? null;
+  const needsPorts = !members && !listen;
+  return { config, id, join, autoJoin, needsPorts, signal, logger: createLogger(id) };
+}
+
+function createDefaults(
+  machineName: string | null,
+  { settings = {}, autoJoin }: AnyOptions,
+): object {
   const hasLevel = 'log.level' in settings || 'log' in settings;
-  const defaults = {
+  return {
     ...(machineName && { cluster: machineName }),
     ...(!hasLevel && { 'log.level': 'warn' }),
+    ...(autoJoin && { bootstrap: 'all' }),
   };
-  const config = createConfig({ ...defaults, ...settings, data, nodes });
-  if (machineName !== null && config.runtime !== 'async') {
-    throw new ConfigError([
-      'replicate: runtime must be async, because handlers and views cannot be passed to another thread',
-    ]);
-  }
-  const join = seeds?.map((address) => toEndpoints(address).client) ?? null;
-  return { config, id, join, signal, logger: options.logger ?? createStderrLogger(config, id) };
 }
 
 type AnyOptions = Omit<ReplicateOptions, 'members' | 'listen' | 'join'> & {
-  readonly members?: Readonly<Record<string, string>>;
+  readonly members?: Readonly<Record<string, string>> | undefined;
+  readonly autoJoin?: boolean | undefined;
   readonly listen?: string;
   readonly join?: readonly string[];
 };
@@ -85,7 +120,7 @@ const isObject = (value: unknown): value is object => typeof value === 'object' 
 function checkOptions(options: AnyOptions): readonly string[] {
   if (!isObject(options))
     return [`the options must be an object, but they are ${describeValue(options)}`];
-  const { id, data, http, settings, logger, signal } = options;
+  const { id, data, autoJoin, http, settings, logger, signal } = options;
   const expect = (isValid: boolean, name: keyof AnyOptions, expected: string): string | false =>
     !isValid && `${name} must be ${expected}, but it is ${describeValue(options[name])}`;
   return [
@@ -94,7 +129,12 @@ function checkOptions(options: AnyOptions): readonly string[] {
         !OPTION_NAMES.includes(name) &&
         `the option ${name} is unknown; use ${OPTION_NAMES.join(', ')}`,
     ),
-    expect(Number.isInteger(id) && id >= 1, 'id', 'an integer of at least 1'),
+    expect(
+      id === undefined ? options.listen === undefined : Number.isInteger(id) && id >= 1,
+      'id',
+      'an integer of at least 1',
+    ),
+    expect(autoJoin === undefined || typeof autoJoin === 'boolean', 'autoJoin', 'true or false'),
     expect(typeof data === 'string' && data !== '', 'data', 'the path of a directory'),
     expect(!http || typeof http === 'string', 'http', 'a string such as "127.0.0.1:7400"'),
     expect(settings === undefined || isObject(settings), 'settings', 'an object'),
@@ -112,21 +152,17 @@ function checkOptions(options: AnyOptions): readonly string[] {
   ].filter((problem) => problem !== false);
 }
 
-function checkMembership({ id, members, listen, join }: AnyOptions): readonly (string | false)[] {
-  if (isObject(members) && listen === undefined && join === undefined) {
-    return [
-      Number.isInteger(id) &&
-        !(id in members) &&
-        `members has no address for node ${id}; to add a node, use listen and join instead`,
-      ...Object.entries(members).map(([key, address]) =>
-        /^0*[1-9]\d*$/.test(key)
-          ? checkAddress(address, `members[${key}]`)
-          : `the keys of members must be node IDs from 1, but one is ${describeValue(key)}`,
-      ),
-    ];
-  }
+function checkMembership(options: AnyOptions): readonly (string | false)[] {
+  const { id, members, autoJoin, listen, join } = options;
+  const isJoining = listen !== undefined || join !== undefined;
+  if (isObject(members) && !isJoining) return checkMembers(members, options);
+  if (autoJoin) return ['autoJoin needs members, the address of every node, and no listen or join'];
+  if (members === undefined && !isJoining && id === undefined) return [];
   if (members !== undefined || listen === undefined || !Array.isArray(join) || join.length === 0) {
-    return ['give either members, to create a cluster, or listen and a join list, to join one'];
+    return [
+      'give either members, to create a cluster, or listen and a join list, to join one; ' +
+        'for a single node, omit id too',
+    ];
   }
   return [
     checkAddress(listen, 'listen'),
@@ -134,39 +170,21 @@ function checkMembership({ id, members, listen, join }: AnyOptions): readonly (s
   ];
 }
 
-const ADDRESS = /^(\[[^\]]+\]|[^\s:/]+):(\d{1,5})$/;
-
-function checkAddress(address: string, name: string): string | false {
-  const port = Number(ADDRESS.exec(address)?.[2]);
-  return (
-    !(port >= 1 && port <= 65_533) &&
-    `${name}: ${describeValue(address)} is not an address; use HOST:PORT, such as 10.0.0.1:7100`
-  );
-}
-
-function toEndpoints(address: string): { peer: string; client: string; events: string } {
-  const [, host, port] = ADDRESS.exec(address) ?? [];
-  const endpoint = (offset: number): string => `tcp://${host}:${Number(port) + offset}`;
-  return { peer: endpoint(0), client: endpoint(1), events: endpoint(2) };
-}
-
-export function createStderrLogger({ log }: Config, node: number): Logger {
-  return createLogger((level, event, { stack, ...fields }) => {
-    if (LEVELS.indexOf(level) < LEVELS.indexOf(log.level)) return;
-    const { text: original, rest } = formatLogMessage(event, fields);
-    const text = reword(original);
-    if (log.format === 'json') {
-      const line = { level, time: new Date(), node, event, msg: text, ...fields, stack };
-      return console.error(JSON.stringify(line));
-    }
-    const details = rest.map(([name, value]) => ` ${name}=${formatLogValue(value)}`).join('');
-    // The first line of a stack repeats the message, which may hold a client's text.
-    const frames = String(stack)
-      .split('\n')
-      .filter((line) => /^ +at /.test(line));
-    console.error(
-      '%s',
-      [`raftmq node ${node} ${level}: ${text}${details}`, ...frames.map(formatLogValue)].join('\n'),
-    );
-  });
+function checkMembers(
+  members: Readonly<Record<string, string>>,
+  { id, autoJoin }: AnyOptions,
+): readonly (string | false)[] {
+  const entries = Object.entries(members);
+  const remedy = autoJoin ? 'add its address' : 'to add a node, use listen and join instead';
+  return [
+    entries.length === 0 && 'members is empty; list the address of each node by its ID',
+    Number.isInteger(id) &&
+      !(`${id}` in members) &&
+      `members has no address for node ${id}; ${remedy}`,
+    ...entries.map(([key, address]) =>
+      /^0*[1-9]\d*$/.test(key)
+        ? checkAddress(address, `members[${key}]`)
+        : `the keys of members must be node IDs from 1, but one is ${describeValue(key)}`,
+    ),
+  ];
 }

@@ -1,7 +1,7 @@
 /** Nodes word their advice for the `raftmq` command. This rewords it for an application. */
 import { ConfigError } from '../../util/errors.ts';
 
-const JOIN = 'the options listen and join';
+const JOIN = 'autoJoin (or the options listen and join)';
 
 const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [
@@ -16,7 +16,10 @@ const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
     /pass the NAME\.key_secret file .*? \(--keys FILE, .*?\)/g,
     "pass settings: { 'access.keys': DIRECTORY }",
   ],
-  [/\(raftmq remove (\d+)\)/g, '(client.removeMember($1) on another node)'],
+  [
+    /\(raftmq remove (\d+)\)/g,
+    '(client.removeMember($1) on another node, or raftmq remove $1 with its client port in --endpoints)',
+  ],
 ];
 
 export function reword(text: string): string {

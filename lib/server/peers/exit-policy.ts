@@ -4,7 +4,7 @@ import { isQuorum } from '../../raft/membership/quorum.ts';
 import { committedConfiguration } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import { IdentityError } from '../../util/errors.ts';
+import { IdentityError, NotMemberError } from '../../util/errors.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
@@ -175,7 +175,8 @@ export class ExitPolicy {
     if (rejection.rejectedIncarnation !== identity.incarnation || this.#isRemoved) return;
     if (!this.#handleRejection(rejection)) return;
     if (rejection.reason === 'ClusterIdMismatch') throw this.#createOtherClusterError(rejection);
-    throw new IdentityError(describeRejection(rejection, identity.node, versions.maxSupported));
+    const message = describeRejection(rejection, identity.node, versions.maxSupported);
+    throw new (rejection.reason === 'NotMember' ? NotMemberError : IdentityError)(message);
   }
 
   /** This method and the four `#handle…` methods below return true if the rejection is fatal. */

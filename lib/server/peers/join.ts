@@ -61,6 +61,8 @@ export type JoinContext = MemberOptions & {
   readonly client: Client;
   /** The endpoints to which `client` connects, for use in messages. */
   readonly endpoints: readonly string[];
+  /** True if the cluster is known to exist without this node, which therefore must not bootstrap. */
+  readonly mustJoin: boolean;
 };
 
 /**
@@ -152,19 +154,19 @@ export async function resolveJoinOptions(context: JoinContext): Promise<JoinOpti
 
 /** Returns the cluster to join, or null if the node must start as an initial member. */
 async function findCluster(context: JoinContext, hasLocalData: boolean) {
-  const { config, id, autoJoin } = context;
+  const { config, id, autoJoin, mustJoin } = context;
+  if (mustJoin) return await queryCluster(context, Infinity);
   if (!autoJoin || !config.nodes.some((node) => node.id === id)) {
     return await queryCluster(context, hasLocalData ? INITIAL_MEMBER_WAIT_MS : Infinity);
   }
   // One attempt is enough. If it misses a cluster, that cluster rejects the node in the handshake,
-  // and the next start tries again. A node with an empty log is itself waiting to bootstrap.
-  const found = await queryCluster(context, 0);
-  return found !== null && found.last > 0 ? found : null;
+  // and the node then starts again with `mustJoin`.
+  return await queryCluster(context, 0);
 }
 
 /** Returns the cluster's status and members, or null if no member is reachable in time. */
 async function queryCluster(context: JoinContext, timeoutMs: number) {
-  const { client, endpoints, logger, signal } = context;
+  const { client, endpoints, logger, signal, autoJoin } = context;
   const deadline = performance.now() + timeoutMs;
   const retryLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: [] });
   for (;;) {
@@ -172,7 +174,8 @@ async function queryCluster(context: JoinContext, timeoutMs: number) {
     try {
       const status = await client.status(REQUEST_OPTIONS);
       const { members } = await client.members(REQUEST_OPTIONS);
-      if (members.length > 0) return { ...status, members };
+      if (autoJoin && status.last === 0) reason = `node ${status.node} is not in a cluster yet`;
+      else if (members.length > 0) return { ...status, members };
     } catch (error) {
       reason = expectRequestError(error).reply.message;
     }

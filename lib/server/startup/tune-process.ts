@@ -1,15 +1,30 @@
+import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 
 /**
- * Tunes V8 for a process that only runs a node. An application that embeds a node keeps its own
- * settings; docs/performance.md lists these for it.
+ * Tunes a process that only runs a node. Call it before the node's modules are imported. An
+ * application that runs a node on its own thread keeps its own settings.
  */
-
-/** Call it before the node starts. */
-export function tuneGarbageCollector(): void {
+export function tuneProcess(): void {
   // By default V8 runs a full collection for every 8 MB of messages, which under load is a 20 ms
   // pause twice a second.
   setFlagsFromString('--heap-growing-percent=200');
   // So little survives a minor collection that waking helper threads costs more than the work.
   setFlagsFromString('--no-parallel-scavenge');
+  preloadRxjsBundle();
+}
+
+/**
+ * Substitutes the single-file RxJS bundle for its 220 modules, which take about 100 ms to load on
+ * every start.
+ */
+function preloadRxjsBundle(): void {
+  const require = createRequire(import.meta.url);
+  const entryPoint = require.resolve('rxjs');
+  const bundle = join(dirname(entryPoint), '../bundles/rxjs.umd.js');
+  if (!existsSync(bundle)) return;
+  require(bundle);
+  require.cache[entryPoint] = require.cache[bundle];
 }

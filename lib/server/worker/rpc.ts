@@ -1,5 +1,6 @@
 import {
   ConfigError,
+  IdentityError,
   InvariantViolation,
   StorageError,
   TransportError,
@@ -107,18 +108,32 @@ export class RpcChannel<Remote extends RpcMethods> extends WorkerChannel<RpcMess
 }
 
 /** The error classes that survive serialization. Others arrive as built-in errors. */
-const ERROR_CLASSES = { ConfigError, InvariantViolation, StorageError, TransportError };
+const ERROR_CLASSES = {
+  ConfigError,
+  IdentityError,
+  InvariantViolation,
+  StorageError,
+  TransportError,
+};
 
 /** An error in transit. Structured cloning keeps only the message, stack and cause of `error`. */
-export type SerializedError = { readonly error: Error; readonly properties: object };
+export type SerializedError = {
+  readonly error: Error;
+  readonly properties: object;
+  /** The code of the system error that caused it, such as EADDRINUSE. */
+  readonly causeCode?: string;
+};
 
 export function serializeError(reason: unknown): SerializedError {
   const error = reason instanceof Error ? reason : new Error(String(reason));
-  return { error, properties: error.name in ERROR_CLASSES ? { ...error } : {} };
+  const properties = error.name in ERROR_CLASSES ? { ...error } : {};
+  const causeCode = error.cause instanceof Error && (error.cause as NodeJS.ErrnoException).code;
+  return { error, properties, ...(typeof causeCode === 'string' && { causeCode }) };
 }
 
-export function deserializeError({ error, properties }: SerializedError): Error {
+export function deserializeError({ error, properties, causeCode }: SerializedError): Error {
   const errorClass = ERROR_CLASSES[(properties as Error).name as keyof typeof ERROR_CLASSES];
+  if (causeCode !== undefined) Object.assign(error.cause as Error, { code: causeCode });
   return Object.assign(
     errorClass ? Object.setPrototypeOf(error, errorClass.prototype) : error,
     properties,

@@ -1,0 +1,145 @@
+import { type ChildProcess, fork } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import type { LogFields, LogLevel } from '../../util/logger.ts';
+import { deserializeError, type SerializedError } from '../worker/rpc.ts';
+import type { NodeControl } from './node-control.ts';
+import type { EmbeddedOptions } from './options.ts';
+
+/** A message from the application to the process of its node. */
+export type ToNode =
+  | {
+      readonly kind: 'start';
+      readonly options: Omit<EmbeddedOptions, 'logger' | 'signal'>;
+      readonly applicationPid: number;
+    }
+  | { readonly kind: 'stop'; readonly isRemoved: boolean };
+
+/** A message from the process of a node. `closed` is the last one. */
+export type FromNode =
+  | { readonly kind: 'started'; readonly clientEndpoint: string }
+  | { readonly kind: 'membership'; readonly isMember: boolean }
+  | {
+      readonly kind: 'log';
+      readonly level: LogLevel;
+      readonly event: string;
+      readonly fields: LogFields;
+    }
+  | { readonly kind: 'closed'; readonly error: SerializedError | null };
+
+/** A graceful shutdown takes far less time, so a process that exceeds this is stuck. */
+const STOP_TIMEOUT_MS = 30_000;
+
+/**
+ * Runs a node in a child process, and resolves once it is running. After an error, the process has
+ * exited.
+ *
+ * @param entryPoint the module that the process runs.
+ * @throws the errors of `runMember`, and the reason of `signal` if it aborts.
+ */
+export async function startNodeProcess(
+  entryPoint: URL,
+  options: EmbeddedOptions,
+): Promise<NodeControl> {
+  const { signal } = options;
+  signal?.throwIfAborted();
+  const node = new NodeProcess(forkNode(entryPoint), options);
+  const onAbort = (): void => void node.stop({ isRemoved: false });
+  signal?.addEventListener('abort', onAbort);
+  try {
+    await Promise.race([node.started, node.closed]);
+    if (signal?.aborted) await node.closed;
+    signal?.throwIfAborted();
+    return node;
+  } finally {
+    signal?.removeEventListener('abort', onAbort);
+  }
+}
+
+/** The process inherits none of the application's flags, such as loaders, agents or a debugger port. */
+function forkNode(entryPoint: URL): ChildProcess {
+  // With WATCH_REPORT_DEPENDENCIES, which `node --watch` sets, Node.js sends its own IPC messages.
+  const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES: _, ...env } = process.env;
+  return fork(fileURLToPath(entryPoint), [], {
+    execArgv: [],
+    // Yarn's Plug'n'Play resolves modules through a loader in NODE_OPTIONS.
+    env: process.versions['pnp'] ? { ...env, NODE_OPTIONS } : env,
+    // Ctrl-C must reach only the application, which may need its node to shut down.
+    detached: true,
+    serialization: 'advanced',
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  });
+}
+
+class NodeProcess implements NodeControl {
+  clientEndpoint = '';
+  readonly started: Promise<void>;
+  /** Settles once the process has exited and all its messages have arrived. */
+  readonly closed: Promise<void>;
+  readonly #child: ChildProcess;
+  #isMember = true;
+  /** How the node ended, once that is known. */
+  #result: { readonly error: Error | null } | null = null;
+
+  constructor(child: ChildProcess, { logger, signal: _, ...options }: EmbeddedOptions) {
+    this.#child = child;
+    this.started = new Promise((resolve) => {
+      child.on('message', (message: FromNode) => {
+        if (message.kind === 'log') logger[message.level](message.event, message.fields);
+        else this.#onMessage(message, resolve);
+      });
+    });
+    child.on('error', (cause) => {
+      const message = `cannot run node ${options.id} in a child process: ${cause.message}`;
+      this.#result ??= { error: new Error(message, { cause }) };
+    });
+    this.closed = new Promise((resolve, reject) => {
+      child.on('close', (code, signal) => {
+        const { error } = this.#result ?? { error: this.#describeCrash(options.id, code, signal) };
+        if (error) reject(error);
+        else resolve();
+      });
+    });
+    child.stderr?.on('data', (output: Buffer) => process.stderr.write(output));
+    this.#send({ kind: 'start', options, applicationPid: process.pid });
+  }
+
+  isMember(): boolean {
+    return this.#isMember;
+  }
+
+  async stop({ isRemoved }: { readonly isRemoved: boolean }): Promise<void> {
+    this.#send({ kind: 'stop', isRemoved });
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), STOP_TIMEOUT_MS);
+    await this.closed.catch(() => {}); // The caller awaits `closed` for the error.
+    clearTimeout(timer);
+  }
+
+  #onMessage(message: Exclude<FromNode, { kind: 'log' }>, onStarted: () => void): void {
+    if (message.kind === 'started') {
+      this.clientEndpoint = message.clientEndpoint;
+      onStarted();
+    } else if (message.kind === 'membership') {
+      this.#isMember = message.isMember;
+    } else {
+      this.#result = { error: message.error && deserializeError(message.error) };
+    }
+  }
+
+  #send(message: ToNode): void {
+    // Sending fails only if the process has exited, which `closed` reports.
+    if (this.#child.connected) this.#child.send(message, () => {});
+  }
+
+  #describeCrash(id: number, code: number | null, signal: NodeJS.Signals | null): Error {
+    const { pid, killed } = this.#child;
+    const cause = killed
+      ? `did not stop within ${STOP_TIMEOUT_MS} ms and was killed; check the disk`
+      : signal === 'SIGKILL'
+        ? 'was killed with SIGKILL; check whether the host ran out of memory'
+        : `ended with ${signal ?? `exit code ${code}`}; standard error may have the cause`;
+    return new Error(
+      `the process of node ${id} (pid ${pid}) ${cause}. No acknowledged write is lost, and ` +
+        'startNode can start the node again',
+    );
+  }
+}

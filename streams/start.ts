@@ -1,0 +1,99 @@
+/**
+ * The public functions that start a node. Each imports the node's modules when it is called, because
+ * an application whose node runs in a child process would otherwise load them twice.
+ */
+import type { Config } from '../config/schema.ts';
+import { checkDefinition, type Machine } from '../lib/machine/definition.ts';
+import { warnAboutBlocks } from '../lib/server/embed/block-detector.ts';
+import { containFailure } from '../lib/server/embed/contain-failure.ts';
+import { type EmbeddedNode, embedNode } from '../lib/server/embed/embedded-node.ts';
+import { startNodeProcess } from '../lib/server/embed/node-process.ts';
+import { type ReplicateOptions, resolveOptions } from '../lib/server/embed/options.ts';
+import type { MemberOptions } from '../lib/server/peers/join.ts';
+import type { JoinOptions } from '../lib/server/peers/join-options.ts';
+import type { Logger } from '../lib/util/logger.ts';
+import type { Replica } from './embed/types.ts';
+import type { OpenStateMachine, RunningNode } from './run-node.ts';
+
+/**
+ * Starts a node of the database of keys, locks and work queues. The node runs in a child process
+ * that ends with this one, so a busy application does not delay it. The call resolves once the node
+ * is running, without waiting for a leader, so the nodes of a cluster can be started one after another.
+ *
+ * @example
+ * await using node = await startNode({ data: 'data' });
+ * await node.ready;
+ * await node.client.queue('emails').publish({ to: 'ada@example.com' });
+ * @throws {ConfigError} if an option is invalid.
+ * @throws {StorageError} if the data directory is in use, belongs to another node or machine, or is
+ * damaged.
+ * @throws {IdentityError} if the node cannot join, for example because it has lost its data.
+ * @throws {TransportError} if a port cannot be bound.
+ */
+export async function startNode(options: ReplicateOptions): Promise<EmbeddedNode> {
+  const resolved = await resolveOptions(null, options);
+  const starting = startNodeProcess(new URL('./embed/node-main.js', import.meta.url), resolved);
+  const node = await embedNode(resolved, starting);
+  return { ...node, closed: containFailure(node.closed, resolved.logger) };
+}
+
+/**
+ * Starts a node that replicates `machine` on this thread. It resolves once the node is running,
+ * without waiting for a leader, so the nodes of a cluster can be started one after another.
+ *
+ * @throws {ConfigError} if the machine or an option is invalid.
+ * @throws {StorageError} if the data directory is in use, belongs to another node or machine, or is
+ * damaged.
+ * @throws {IdentityError} if the node cannot join, for example because it has lost its data.
+ * @throws {TransportError} if a port cannot be bound.
+ */
+export async function replicate<State, Commands, Queries>(
+  machine: Machine<State, Commands, Queries>,
+  options: ReplicateOptions,
+): Promise<Replica<State, Commands, Queries>> {
+  const definition = checkDefinition(machine);
+  const resolved = await resolveOptions(definition.name, options);
+  const { startReplica } = await import('./embed/replica.ts');
+  const { replica, node } = await startReplica(definition, resolved);
+  warnAboutBlocks(resolved, node.closed);
+  return replica as Replica<State, Commands, Queries>;
+}
+
+/**
+ * Starts one node of a cluster on this thread. Locks its data directory, recovers the log and the
+ * state machine, opens the sockets, and runs until the node is stopped or fails.
+ *
+ * @param openStateMachine a custom state machine, as a function or as the URL of a module that
+ * exports it as `openStateMachine`. The `threaded` runtime requires a URL. If omitted, the node
+ * runs the built-in key-value database.
+ * @param joinOptions the node's endpoints, and whether it joins an existing cluster. If omitted,
+ * the node is an initial member and takes its endpoints from `config`.
+ * @throws {ConfigError} if the node's endpoints are unknown, or the runtime cannot use the state
+ * machine.
+ * @throws {StorageError} if the data directory belongs to another node or cannot be recovered
+ * safely.
+ * @throws {TransportError} if a socket cannot be bound.
+ */
+export async function runNode(
+  config: Config,
+  id: number,
+  logger: Logger,
+  openStateMachine: OpenStateMachine | URL | null = null,
+  joinOptions: Partial<JoinOptions> = {},
+): Promise<RunningNode> {
+  const implementation = await import('./run-node.ts');
+  return await implementation.runNode(config, id, logger, openStateMachine, joinOptions);
+}
+
+/**
+ * Runs a node on this thread. With `join`, it first waits until a member is reachable, and then asks
+ * the cluster in the background to add the node, unless it is already a member. If the cluster
+ * rejects the node permanently, the node stops and `closed` rejects with the reason.
+ *
+ * @throws the reason of `signal` if it aborts, and otherwise the errors of `runNode`. Nothing stays
+ * open after an error.
+ */
+export async function runMember(options: MemberOptions): Promise<RunningNode> {
+  const implementation = await import('./run-member.ts');
+  return await implementation.runMember(options);
+}

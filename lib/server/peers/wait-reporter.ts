@@ -49,7 +49,7 @@ export class WaitReporter {
   #findWait(connected: ReadonlySet<NodeId>): Wait | null {
     const { awaitedNodes, status } = this.#peers;
     if (awaitedNodes.length > 0) return ['bootstrap.waiting', { nodes: awaitedNodes }];
-    const voters = votersOf(status.configuration);
+    const voters = votersOf(status.configuration).toSorted((a, b) => a - b);
     const isReachable = (id: NodeId): boolean => id === status.id || connected.has(id);
     if (isQuorum(status.configuration, isReachable)) {
       const isOverdue = this.#intervals > ELECTION_INTERVALS;

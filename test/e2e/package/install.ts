@@ -18,6 +18,7 @@ import { Cluster } from './cluster.ts';
 import * as http from './http-checks.ts';
 import * as library from './library-checks.ts';
 import * as machine from './machine-checks.ts';
+import * as manual from './manual-checks.ts';
 import { Project } from './project.ts';
 
 const OLDEST_TYPESCRIPT = '5.4';
@@ -85,7 +86,7 @@ async function checkTarball(project: Project, tarball: string): Promise<void> {
   await check('replicate, testCluster and simulateMachine work', () =>
     machine.checkMachine(project),
   );
-  await check('the bank and job queue examples run', () => machine.checkMachineExamples(project));
+  await check('the bank example runs', () => machine.checkBank(project));
   await check('CURVE keys and the threaded runtime work', () => checkSecureCluster(project));
   await check('bench and simulate run', () => cli.checkBenchAndSimulate(project));
   await check('every command was run', () => cli.checkAllCommandsRan(project));
@@ -132,6 +133,12 @@ try {
       checkTarball(fromTarball, join(root, tarball)),
       checkGitUrl(fromGit, latestNode),
     ]);
+    await check("the README's programs run as printed", () =>
+      manual.checkReadme(join(root, 'readme'), join(root, tarball)),
+    );
+    await check('the tutorial works as printed', () =>
+      manual.checkTutorial(join(root, 'tutorial'), join(root, tarball)),
+    );
   }
 } finally {
   await Promise.all([fromTarball, fromGit, latestNode].map((project) => project.stopAll()));

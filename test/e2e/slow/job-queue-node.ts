@@ -1,5 +1,5 @@
 /**
- * One node of examples/job-queue.ts, with short timers and a second version that adds tickets.
+ * One node of a machine that is a job queue, with short timers and a second version that adds tickets.
  *
  *     node job-queue-node.js VERSION HTTP_PORT REPLICATE_OPTIONS_AS_JSON
  */

@@ -1,0 +1,65 @@
+import { createServer } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { startNode } from 'raftmq/node';
+
+const { PORT = '8081', MEMBERS, ID, DASHBOARD, KEYS } = process.env;
+
+// Without MEMBERS, the node is a cluster of its own.
+const node = await startNode({
+  data: '.raftmq',
+  ...(MEMBERS && { members: JSON.parse(MEMBERS), autoJoin: true }),
+  id: ID ? Number(ID) : undefined,
+  http: DASHBOARD,
+  settings: KEYS ? { 'access.keys': KEYS } : {},
+});
+// If the node fails, it logs why. Exit, so that a supervisor restarts the service.
+node.closed.catch(() => process.exit(1));
+await node.ready;
+
+const emails = node.client.queue('emails');
+
+// Returning acknowledges a job. Throwing retries it after a delay, on any replica.
+const worker = emails.work(async ({ value, attempt, signal }) => {
+  console.log(`sending to ${value.to}, attempt ${attempt}`);
+  await sleep(500, undefined, { signal }); // This stands for the mail server.
+  if (value.to.startsWith('flaky') && attempt === 1) throw new Error('the mail server is busy');
+  console.log(`sent to ${value.to}`);
+});
+
+// The lock lets only one replica at a time write the report.
+async function writeReport() {
+  const lock = await node.client.tryLock('report');
+  if (lock === null) return [409, { error: 'a report is being written' }];
+  try {
+    await sleep(2000, undefined, { signal: lock.signal }); // This stands for the work.
+    const { published, acknowledged } = await emails.info();
+    return [200, { published, sent: acknowledged }];
+  } finally {
+    await lock.release();
+  }
+}
+
+async function handle({ method, url }) {
+  const [path, query] = url.split('?');
+  const to = new URLSearchParams(query).get('to');
+  if (method === 'POST' && path === '/emails' && to) return [202, await emails.publish({ to })];
+  if (method === 'POST' && path === '/report') return await writeReport();
+  return [404, { error: 'use POST /emails?to=ADDRESS or POST /report' }];
+}
+
+const server = createServer(async (request, response) => {
+  const [status, body] = await handle(request).catch((error) => [503, { error: error.message }]);
+  response.writeHead(status, { 'content-type': 'application/json' });
+  response.end(`${JSON.stringify(body)}\n`);
+});
+server.listen(PORT, '127.0.0.1', () => console.log(`node ${node.id} is listening on port ${PORT}`));
+
+// Finish the requests, then the jobs, and stop the node last, because both need it.
+async function shutDown() {
+  await new Promise((resolve) => server.close(resolve));
+  await worker.close();
+  await node.stop();
+  console.log(`node ${node.id} has stopped`);
+}
+process.once('SIGINT', shutDown);
+process.once('SIGTERM', shutDown);

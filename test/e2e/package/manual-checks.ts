@@ -1,0 +1,70 @@
+/** Follows the README and the tutorial as they are printed, including their fixed ports. */
+import { equal, match, ok } from 'node:assert/strict';
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { Terminal } from './terminal.ts';
+
+type Block = {
+  readonly language: string;
+  readonly code: string;
+  /** The text between the previous block and this one. */
+  readonly introduction: string;
+};
+
+function readBlocks(page: string): readonly Block[] {
+  const blocks = readFileSync(page, 'utf8').matchAll(/([\s\S]*?)^```(\w+)\n([\s\S]*?)^```$/gm);
+  return [...blocks].map(([, introduction = '', language = '', code = '']) => {
+    return { introduction, language, code };
+  });
+}
+
+/** Saves a program under the last file name that its introduction mentions, and returns that name. */
+function save({ introduction, code }: Block, directory: string): string {
+  const name = [...introduction.matchAll(/`(\w+\.mjs)`/g)].at(-1)?.[1];
+  ok(name, `the text before this program names no file:\n${code}`);
+  writeFileSync(join(directory, name), code);
+  return name;
+}
+
+/** Creates the directory `root`, with the archive where `npm pack` leaves it in a checkout. */
+function prepare(root: string, tarball: string): void {
+  mkdirSync(join(root, 'raftmq'), { recursive: true });
+  copyFileSync(tarball, join(root, 'raftmq', basename(tarball)));
+}
+
+/** Types each `sh` block, and waits for the lines of the `text` block that follows it. */
+export async function checkTutorial(root: string, tarball: string): Promise<void> {
+  prepare(root, tarball);
+  const blocks = readBlocks('docs/tutorial.md');
+  const programs = blocks.filter(({ language }) => language === 'js').map(({ code }) => code);
+  equal(programs.join(''), readFileSync('examples/service.mjs', 'utf8'));
+  await using terminal = new Terminal(root);
+  for (const block of blocks) {
+    if (block.language === 'js') save(block, join(root, 'mailer'));
+    else if (block.language === 'sh') await terminal.type(block.code);
+    else await terminal.expect(block.code.trim().split('\n'));
+  }
+}
+
+/** Runs every program, and expects the output that its `// Prints:` comment gives. */
+export async function checkReadme(root: string, tarball: string): Promise<void> {
+  prepare(root, tarball);
+  const project = join(root, 'project');
+  mkdirSync(project);
+  const [install, ...blocks] = readBlocks('README.md');
+  match(install?.code ?? '', /^npm install /m);
+  await using terminal = new Terminal(project);
+  await terminal.type(install?.code ?? '');
+  const programs = blocks.filter(({ language }) => language !== 'sh');
+  ok(programs.length > 0);
+  for (const program of programs) {
+    if (program.introduction.includes('`npx raftmq start`')) {
+      await terminal.type('npx raftmq start &');
+      await terminal.expect(['node … leads']);
+    }
+    const expected = [...program.code.matchAll(/\/\/ Prints: (.*)/g)].map(([, line = '']) => line);
+    ok(expected.length > 0, `this program does not say what it prints:\n${program.code}`);
+    await terminal.type(`node ${save(program, project)}`);
+    await terminal.expect(expected);
+  }
+}

@@ -6,7 +6,7 @@ import { readOnlyDisk, removeFile, withStorageError } from '../storage/fs/node-d
 import { StorageError } from '../util/errors.ts';
 import { FILE_NAME, LmdbDatabaseFile, type SpaceOptions } from './lmdb/database-file.ts';
 import { type PageCacheId, readPageCacheId } from './lmdb/page-cache.ts';
-import { FORMAT, isOlderFormat, MARKER_NAME, readMarker } from './lmdb/shutdown-marker.ts';
+import { discardMarker, FORMAT, isOlderFormat, readMarker } from './lmdb/shutdown-marker.ts';
 import { SnapshottableKvStateMachine } from './snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from './state-machine.ts';
 
@@ -75,7 +75,7 @@ export async function findRebuildReason(
 ): Promise<string | null> {
   const marker = await readMarker(readOnlyDisk(directory)).catch(unreadableMarkerReason);
   const exists = existsSync(join(directory, FILE_NAME));
-  if (marker === null) return exists ? `${MARKER_NAME} is missing` : null;
+  if (marker === null) return exists ? 'its shutdown marker is missing' : null;
   if (typeof marker === 'string') return marker;
   if (marker.format > FORMAT) {
     throw new StorageError(
@@ -122,9 +122,8 @@ function systemCode({ cause }: StorageError): string | undefined {
 }
 
 async function discard(directory: string, reason: string, notes: string[]): Promise<void> {
-  for (const name of [FILE_NAME, MARKER_NAME]) {
-    await removeFile(join(directory, name));
-  }
+  await removeFile(join(directory, FILE_NAME));
+  await discardMarker(directory);
   notes.push(`discarded the database ${directory} and will rebuild it from the log: ${reason}`);
 }
 

@@ -1,7 +1,9 @@
+import { join } from 'node:path';
 import type { Disk } from '../../storage/fs/disk.ts';
 import { readFile, replaceFile } from '../../storage/fs/files.ts';
+import { readOnlyDisk, removeFile } from '../../storage/fs/node-disk.ts';
 
-/** Records the format of the database file and how it was last closed. Stored in `stamp.json`. */
+/** Records the format of the database file and how it was last closed. */
 export type ShutdownMarker = {
   /** The version of the table layout. */
   readonly format: number;
@@ -19,16 +21,41 @@ export type ShutdownMarker = {
 
 const STATES = ['opening', 'open', 'closed'] as const;
 
-export const MARKER_NAME = 'stamp.json';
-export const TEMPORARY_NAME = `${MARKER_NAME}.new`;
+/**
+ * The marker is JSON, but its name has no extension. Every start rewrites it, and file watchers such
+ * as nodemon restart a program whenever a `.json` file changes.
+ */
+export const MARKER_NAME = 'shutdown-marker';
+/** The file in which releases up to 0.4 store the marker. It now holds `REDIRECT`. */
+export const STAMP_NAME = 'stamp.json';
+/** Older releases use the same name, so each release removes what another has left behind. */
+export const TEMPORARY_NAME = `${STAMP_NAME}.new`;
+
+/**
+ * The constant content of `stamp.json`. The file `MARKER_NAME` is valid only while it is in place.
+ *
+ * It makes a rollback safe. An older release finds its own format in the state `opening`, so it
+ * rebuilds the database from the log. It also replaces or removes `stamp.json`, which invalidates the
+ * marker that it does not know about.
+ */
+const REDIRECT = JSON.stringify({
+  see: MARKER_NAME,
+  ...[2, 3, 4].reduceRight<object>((now, format) => ({ format, state: 'opening', now }), {
+    format: 5,
+    state: 'opening',
+  }),
+});
 
 /**
  * @returns null if there is no marker, and an error message if it is corrupt.
  * @throws {StorageError} IO.
  */
 export async function readMarker(disk: Disk): Promise<ShutdownMarker | string | null> {
-  const bytes = await readFile(disk, MARKER_NAME);
-  return bytes && (parseMarker(String(bytes)) ?? `${MARKER_NAME} is corrupt`);
+  const stamp = await readFile(disk, STAMP_NAME);
+  const [name, bytes] = isRedirect(stamp)
+    ? [MARKER_NAME, await readFile(disk, MARKER_NAME)]
+    : [STAMP_NAME, stamp];
+  return bytes && (parseMarker(String(bytes)) ?? `${name} is corrupt`);
 }
 
 /**
@@ -50,6 +77,7 @@ function parseMarker(text: string): ShutdownMarker | null {
   }
   if (typeof marker !== 'object' || marker === null) return null;
   const { boot, mount } = marker as Record<string, unknown>;
+  // In `stamp.json`, the real marker is nested under `now`, inside one marker per older format.
   let current = marker as Record<string, unknown>;
   while (isOlderFormat(current['format']) && typeof current['now'] === 'object' && current['now']) {
     current = current['now'] as Record<string, unknown>;
@@ -69,19 +97,21 @@ function stringOrNull(value: unknown): string | null {
   return typeof value === 'string' ? value : null;
 }
 
-/**
- * Replaces the marker durably.
- *
- * To keep rollback possible, the real marker is nested under `now`, inside one marker per older
- * format. An older release sees its own format in the state `opening`, so it discards the database
- * and rebuilds it from the log.
- */
-export async function writeMarker(
-  disk: Disk,
-  { boot, mount, ...marker }: ShutdownMarker,
-): Promise<void> {
-  const nested = OLDER_FORMATS.reduceRight<object>((now, format) => {
-    return { format, state: 'opening', now };
-  }, marker);
-  await replaceFile(disk, MARKER_NAME, TEMPORARY_NAME, JSON.stringify({ boot, mount, ...nested }));
+/** Replaces the marker durably. */
+export async function writeMarker(disk: Disk, marker: ShutdownMarker): Promise<void> {
+  await replaceFile(disk, MARKER_NAME, TEMPORARY_NAME, JSON.stringify(marker));
+  // The redirect comes second, so that it never makes an outdated marker valid.
+  if (!isRedirect(await readFile(disk, STAMP_NAME)))
+    await replaceFile(disk, STAMP_NAME, TEMPORARY_NAME, REDIRECT);
+}
+
+/** Removes the marker from either file, even if it is unreadable. An intact redirect stays. */
+export async function discardMarker(directory: string): Promise<void> {
+  await removeFile(join(directory, MARKER_NAME));
+  const stamp = await readFile(readOnlyDisk(directory), STAMP_NAME).catch(() => null);
+  if (!isRedirect(stamp)) await removeFile(join(directory, STAMP_NAME));
+}
+
+function isRedirect(stamp: Buffer | null): boolean {
+  return stamp?.toString().trimEnd() === REDIRECT;
 }

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { MARKER_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import { STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { openDatabase } from '../../kv/open.ts';
 import type { SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
 import type { KvLimits } from '../../kv/state-machine.ts';
@@ -48,7 +48,7 @@ export async function inspectStoppedNode(root: string, progress: Progress = NO_P
 /** Returns true if the node is known to run the built-in database, so tools can apply its log. */
 export function runsDatabase({ root, machine }: StoppedNode): boolean {
   if (machine !== undefined) return machine === 'kv';
-  return existsSync(join(nodePaths(root).dbPath, MARKER_NAME));
+  return existsSync(join(nodePaths(root).dbPath, STAMP_NAME));
 }
 
 /** Returns true if the log has commands that the node's snapshot lacks. */

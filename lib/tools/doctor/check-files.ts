@@ -1,7 +1,7 @@
 import { accessSync, constants, type Stats, type StatsFs, statfsSync, statSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { RecordingError, readRecording } from '../../diagnostics/recorder/read-recording.ts';
-import { MARKER_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import { MARKER_NAME, STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
@@ -74,7 +74,8 @@ function requiredAccess(path: string, stats: Stats | undefined): number {
   if (stats?.isDirectory()) return R_OK | W_OK | X_OK;
   // A node removes temporary files and LMDB's lock file, and replaces the marker by renaming.
   if (/(\.tmp|-lock)$/.test(path) || path === RESTORE_RECORD) return F_OK;
-  return path === join('db', MARKER_NAME) ? R_OK : R_OK | W_OK;
+  const isMarker = [MARKER_NAME, STAMP_NAME].some((name) => path === join('db', name));
+  return isMarker ? R_OK : R_OK | W_OK;
 }
 
 /** Returns null if the file is accessible, or if a running node has removed it in the meantime. */

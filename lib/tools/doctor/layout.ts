@@ -3,7 +3,7 @@ import { basename, join, resolve } from 'node:path';
 import { segmentId as recordingSegmentId } from '../../diagnostics/recorder/segment.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { COPY_NAMES } from '../../kv/lmdb/defragment.ts';
-import { MARKER_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import { MARKER_NAME, STAMP_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
@@ -35,6 +35,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     FILE_NAME,
     `${FILE_NAME}-lock`,
     MARKER_NAME,
+    STAMP_NAME,
     TEMPORARY_NAME,
     ...COPY_NAMES,
     ...MACHINE_FILES,

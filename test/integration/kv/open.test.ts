@@ -3,10 +3,13 @@ import { once } from 'node:events';
 import {
   cpSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -108,6 +111,17 @@ for (const format of [3, 4]) {
   });
 }
 
+test('a database whose shutdown marker is in stamp.json opens without a rebuild', async (t) => {
+  const directory = temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', 'test/fixtures/version-5.tar.gz', '-C', directory]);
+  for (const start of ['first', 'second']) {
+    const { machine, notes } = await reopen(join(directory, 'db'));
+    t.deepEqual(notes, [], `${start} start`);
+    t.like(read(machine, { op: 'get', key: 'a' }), { value: 'second' });
+    await machine.close();
+  }
+});
+
 test('a format 4 database with long values and deletes in its journal is converted', async (t) => {
   const directory = temporaryDirectory(t);
   execFileSync('tar', ['-xzf', 'test/fixtures/database-4-deletes.tar.gz', '-C', directory]);
@@ -132,17 +146,54 @@ test('a database that is reopened after a clean close is discarded after a crash
   await third.machine.close();
 });
 
-test('a database is kept when opening its shutdown marker fails temporarily', async (t) => {
+for (const name of ['stamp.json', 'shutdown-marker']) {
+  test(`a database is kept when opening ${name} fails temporarily`, async (t) => {
+    const directory = await copyTemplate(t, 'closed');
+    const marker = join(directory, name);
+    const aside = join(directory, 'aside');
+    renameSync(marker, aside);
+    symlinkSync(name, marker); // A symlink loop fails even for root.
+    await t.throwsAsync(reopen(directory), { instanceOf: StorageError, code: 'IO' });
+    renameSync(aside, marker);
+    const { machine, notes } = await reopen(directory);
+    t.deepEqual([machine.applied, notes], [LAST, []]);
+    await machine.close();
+  });
+}
+
+test('a database writes no JSON file when it is reopened or rebuilt', async (t) => {
+  const directory = await copyTemplate(t, 'killed');
+  const listJsonFiles = () =>
+    readdirSync(directory)
+      .filter((name) => name.endsWith('.json'))
+      .map((name) => [name, statSync(join(directory, name)).mtimeMs]);
+  utimesSync(join(directory, 'stamp.json'), 1, 1);
+  for (const rebuilds of [1, 0]) {
+    const { machine, notes } = await reopen(directory, { boot: null, mount: null });
+    await machine.close();
+    t.is(notes.length, rebuilds);
+    t.deepEqual(listJsonFiles(), [['stamp.json', 1000]]);
+  }
+});
+
+test('stamp.json tells the release of every older format to rebuild the database', async (t) => {
   const directory = await copyTemplate(t, 'closed');
-  const marker = join(directory, 'stamp.json');
-  const aside = join(directory, 'aside');
-  renameSync(marker, aside);
-  symlinkSync('stamp.json', marker); // A symlink loop fails even for root.
-  await t.throwsAsync(reopen(directory), { instanceOf: StorageError, code: 'IO' });
-  renameSync(aside, marker);
-  const { machine, notes } = await reopen(directory);
-  t.deepEqual([machine.applied, notes], [LAST, []]);
-  await machine.close();
+  const levels: string[] = [];
+  const stamp = JSON.parse(readFileSync(join(directory, 'stamp.json'), 'utf8'));
+  for (let level = stamp; level; level = level.now) levels.push(`${level.format} ${level.state}`);
+  t.deepEqual(levels, ['2 opening', '3 opening', '4 opening', '5 opening']);
+});
+
+test('a shutdown marker from before a rollback is ignored after the next upgrade', async (t) => {
+  const crashed = JSON.stringify({ boot: 'another boot', mount: 'a', format: 5, state: 'open' });
+  // An older release replaces stamp.json when it starts, and removes it when it finds damage.
+  for (const rollBack of [(path: string) => writeFileSync(path, crashed), rmSync]) {
+    const directory = await copyTemplate(t, 'closed');
+    rollBack(join(directory, 'stamp.json'));
+    const { machine, notes } = await reopen(directory);
+    t.deepEqual([machine.applied, notes.length], [0, 1]);
+    await machine.close();
+  }
 });
 
 test('a database is discarded if the previous process died while opening it', async (t) => {

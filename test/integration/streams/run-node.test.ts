@@ -269,6 +269,7 @@ const FIXTURES = [
   { name: 'version-2', lease: 11, session: 19, sessionWriteIndex: 21 },
   { name: 'version-3', lease: 146241398818648, session: 146241398818655, sessionWriteIndex: 22 },
   { name: 'version-4', lease: 148311934695603, session: 148311934695613, sessionWriteIndex: 26 },
+  { name: 'version-5', lease: 147518904331771, session: 147518904331778, sessionWriteIndex: 20 },
 ];
 
 for (const { name, lease, session, sessionWriteIndex } of FIXTURES) {

@@ -296,38 +296,46 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     truncateSync(join(root, 'db/data.mdb'), 12_288),
   ),
   'a database without its shutdown marker': rebuildCase(
-    'stamp.json is missing',
+    'its shutdown marker is missing',
+    remove('db/shutdown-marker'),
+  ),
+  'a database without stamp.json': rebuildCase(
+    'its shutdown marker is missing',
     remove('db/stamp.json'),
   ),
-  'a shutdown marker that is not JSON': rebuildCase(
+  'a stamp.json that is not JSON': rebuildCase(
     'stamp.json is corrupt',
     writeText('db/stamp.json', '\0\u0001'),
   ),
+  'a shutdown marker that is not JSON': rebuildCase(
+    'shutdown-marker is corrupt',
+    writeText('db/shutdown-marker', '\0\u0001'),
+  ),
   'a shutdown marker with invalid fields': rebuildCase(
-    'stamp.json is corrupt',
-    writeText('db/stamp.json', '{"format":"1"}'),
+    'shutdown-marker is corrupt',
+    writeText('db/shutdown-marker', '{"format":"1"}'),
   ),
   'a database that crashed the process that opened it': rebuildCase(
     'died while opening it',
-    editJson('db/stamp.json', { now: { format: 3, state: 'opening' } }),
+    editJson('db/shutdown-marker', { state: 'opening' }),
   ),
   'a database that a power failure may have torn': {
     ...rebuildCase(
       'not closed cleanly, and the host has rebooted',
-      editJson('db/stamp.json', { boot: 'before' }),
+      editJson('db/shutdown-marker', { boot: 'before' }),
     ),
     template: 'killed',
   },
   'a database left by an older version that was killed': {
-    ...rebuildCase('', editJson('db/stamp.json', { mount: undefined })),
+    ...rebuildCase('', editJson('db/shutdown-marker', { mount: undefined })),
     template: 'killed',
   },
-  'a database in an older format': rebuildCase('', editJson('db/stamp.json', { format: 0 })),
+  'a database in an older format': rebuildCase('', editJson('db/shutdown-marker', { format: 0 })),
   'a database in a newer format': fatalCase(
     'database',
     'TOO_NEW',
     'has format 6',
-    editJson('db/stamp.json', { format: 6 }),
+    editJson('db/shutdown-marker', { format: 6 }),
   ),
   'a database without its log': {
     damage: remove('identity.json', 'wal'),

@@ -207,7 +207,7 @@ test('doctor agrees with a starting node on randomly corrupted files', async (t)
     const root = await copyTemplate(t, random() < 0.5 ? 'closed' : 'killed');
     // data.mdb is excluded: LMDB can crash on a corrupt file that the shutdown marker declares
     // clean.
-    const names = ['identity.json', 'lock', 'db/stamp.json'].concat(
+    const names = ['identity.json', 'lock', 'db/stamp.json', 'db/shutdown-marker'].concat(
       readdirSync(join(root, 'wal')).flatMap((name) => [`wal/${name}`, `wal/${name}`]),
     );
     const name = names[Math.floor(random() * names.length)] as string;

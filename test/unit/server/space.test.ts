@@ -321,7 +321,12 @@ test('defragmenting shrinks the file and keeps the writes that arrive meanwhile'
     [reopened.machine.digest(), reopened.storage.storedBytes],
     [reference.digest(), storedBytes],
   );
-  t.deepEqual(readdirSync(directory).sort(), ['data.mdb', 'data.mdb-lock', 'stamp.json']);
+  t.deepEqual(readdirSync(directory).sort(), [
+    'data.mdb',
+    'data.mdb-lock',
+    'shutdown-marker',
+    'stamp.json',
+  ]);
 });
 
 test('a busy node defragments a mostly free file only if that gains over 1 GiB', async (t) => {

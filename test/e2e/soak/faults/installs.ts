@@ -33,7 +33,7 @@ async function compactWithout(cluster: SupervisedCluster, stopped: number): Prom
 
 /** The shutdown marker leaves the state `open` while the database file is being replaced. */
 async function waitUntilReplacing(cluster: SupervisedCluster, id: number): Promise<void> {
-  const marker = join(cluster.nodes.dataOf(id), 'db/stamp.json');
+  const marker = join(cluster.nodes.dataOf(id), 'db/shutdown-marker');
   const end = performance.now() + REPLACE_WAIT_MS;
   while (performance.now() < end && readFileSync(marker, 'utf8').includes('"open"')) await sleep(1);
 }

@@ -6,7 +6,7 @@ import { Arena } from '../../../../../lib/kv/engine/arena.ts';
 import { Journal, type JournalRow } from '../../../../../lib/kv/engine/journal.ts';
 import { u48 } from '../../../../../lib/kv/engine/u48.ts';
 import { copyFile } from '../../../../../lib/kv/lmdb/compacting-copy.ts';
-import { MARKER_NAME, readMarker } from '../../../../../lib/kv/lmdb/shutdown-marker.ts';
+import { readMarker, STAMP_NAME } from '../../../../../lib/kv/lmdb/shutdown-marker.ts';
 import { LmdbStore } from '../../../../../lib/kv/lmdb/store.ts';
 import { verifyFile } from '../../../../../lib/kv/lmdb/verify-file.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
@@ -25,8 +25,8 @@ const stamp: FuzzTarget = {
     samples: [jsonBytes(STAMP)],
     generate: (random) => jsonBytes(mutateValue(STAMP, random)),
     async check(input) {
-      const read = await readMarker(MemoryDisk.fromFiles([[MARKER_NAME, input]]));
-      ok(typeof read === 'string' ? read.includes(MARKER_NAME) : Number.isInteger(read?.format));
+      const read = await readMarker(MemoryDisk.fromFiles([[STAMP_NAME, input]]));
+      ok(typeof read === 'string' ? read.includes(STAMP_NAME) : Number.isInteger(read?.format));
     },
   }),
 };

@@ -1,6 +1,7 @@
 import { Rejection } from '../machine/rejection.ts';
 import type { OperationName } from '../protocol/client/operations.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
+import { brand } from '../util/brand.ts';
 import { ConfigError } from '../util/errors.ts';
 import { Calls } from './calls/calls.ts';
 import { createRemote, type RemoteOf } from './calls/remote-machine.ts';
@@ -100,6 +101,10 @@ export function connect(options: ClientOptions): Client {
  * The client keeps the process alive until it is closed.
  */
 export class Client {
+  static {
+    brand(Client, 'Client');
+  }
+
   readonly #coordinator: Coordinator;
   readonly #calls: Calls;
   readonly #contenders: Contenders;

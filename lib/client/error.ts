@@ -1,4 +1,5 @@
 import type { ErrorCode, ErrorReply, RequestOutcome } from '../protocol/client/request.ts';
+import { brand } from '../util/brand.ts';
 
 /**
  * Error codes that the client generates itself, in addition to those that nodes return.
@@ -36,6 +37,10 @@ export function clientErrorReply(
  * has already retried until the deadline where that was safe.
  */
 export class RaftmqError extends Error {
+  static {
+    brand(RaftmqError, 'RaftmqError');
+  }
+
   override readonly name = 'RaftmqError';
   readonly code: ErrorCode | ClientErrorCode;
   readonly outcome: RequestOutcome;

@@ -1,3 +1,5 @@
+import { brand } from '../util/brand.ts';
+
 /**
  * Rejects a command or a query for a reason of the application's own, such as insufficient funds.
  * The caller receives a `Rejection` with the same `code` and `details`.
@@ -5,6 +7,10 @@
  * Throw it before changing the state, because nothing is rolled back.
  */
 export class Rejection extends Error {
+  static {
+    brand(Rejection, 'Rejection');
+  }
+
   override readonly name = 'Rejection';
   readonly code: string;
   readonly details: unknown;

@@ -1,7 +1,12 @@
+import { brand } from '../util/brand.ts';
 import { fraction, nextRandom } from '../util/random.ts';
 
 /** A seeded pseudorandom number generator. */
 export class Prng {
+  static {
+    brand(Prng, 'Prng');
+  }
+
   #state: number;
 
   constructor(seed: number) {

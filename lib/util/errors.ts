@@ -1,6 +1,8 @@
 // The errors in this file end a stream or the process. A rejected request is not one of them: it
 // is returned as a value.
 
+import { brand } from './brand.ts';
+
 /** A bug in raftmq. */
 export class InvariantViolation extends Error {
   override readonly name = 'InvariantViolation';
@@ -8,6 +10,10 @@ export class InvariantViolation extends Error {
 
 /** The disk failed, or contains data that cannot be interpreted safely. The node stops. */
 export class StorageError extends Error {
+  static {
+    brand(StorageError, 'StorageError');
+  }
+
   override readonly name = 'StorageError';
   readonly code: StorageCode;
 
@@ -34,6 +40,10 @@ export type StorageCode =
  * The configuration or the command line is invalid. `problems` lists every error that was found.
  */
 export class ConfigError extends Error {
+  static {
+    brand(ConfigError, 'ConfigError');
+  }
+
   override readonly name = 'ConfigError';
   readonly problems: readonly string[];
 
@@ -45,6 +55,10 @@ export class ConfigError extends Error {
 
 /** The cluster rejects this node's identity. Restarting the node does not help. */
 export class IdentityError extends Error {
+  static {
+    brand(IdentityError, 'IdentityError');
+  }
+
   override readonly name = 'IdentityError';
 }
 
@@ -52,6 +66,10 @@ export class IdentityError extends Error {
 export class NotMemberError extends IdentityError {}
 
 export class TransportError extends Error {
+  static {
+    brand(TransportError, 'TransportError');
+  }
+
   override readonly name = 'TransportError';
 }
 

@@ -1,5 +1,11 @@
+import { brand } from '../../util/brand.ts';
+
 /** One encoded msgpack value. Nodes store and forward user values without decoding them. */
 export class Raw {
+  static {
+    brand(Raw, 'Raw');
+  }
+
   readonly bytes: Uint8Array;
 
   constructor(bytes: Uint8Array) {

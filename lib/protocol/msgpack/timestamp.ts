@@ -26,13 +26,13 @@ export function decodeTimestamp(extension: Buffer): Date | null {
   if (time === null) return null;
   const date = new Date(time.seconds * 1000 + Math.floor(time.nanoseconds / 1e6));
   if (Number.isNaN(date.getTime())) return null;
-  if (!isDefaultEncoding(extension, time)) DecodedDate.attach(date, extension);
+  if (!isDefaultEncoding(extension, time)) SharedDecodedDate.attach(date, extension);
   return date;
 }
 
 /** Returns the bytes to write for a valid Date, or null if msgpackr writes the right ones. */
 export function timestampOverride(date: Date): Buffer | null {
-  const original = DecodedDate.bytesOf(date);
+  const original = SharedDecodedDate.bytesOf(date);
   const millis = date.getTime();
   if (original !== null || millis < TWO_POW_32 * 1000 || millis >= 4 * TWO_POW_32 * 1000)
     return original;
@@ -46,7 +46,7 @@ export function timestampOverride(date: Date): Buffer | null {
 
 /** Returns the time of a valid Date, with the full precision of the timestamp it was decoded from. */
 export function exactTime(date: Date): ExactTime {
-  const original = DecodedDate.bytesOf(date);
+  const original = SharedDecodedDate.bytesOf(date);
   const time = original && readTime(original);
   if (time) {
     // The nanoseconds field can hold more than a second, although the spec forbids that.
@@ -125,3 +125,12 @@ class DecodedDate extends ExistingObject {
     return isUnchanged ? Buffer.from(date.#bytes, 'latin1') : null;
   }
 }
+
+/**
+ * Only the class that added a private field can read it. All copies of raftmq in a program therefore
+ * use the class of the first one, so the signatures of its methods must not change.
+ */
+const SHARED_KEY = Symbol.for('raftmq.DecodedDate');
+const globals = globalThis as { [SHARED_KEY]?: typeof DecodedDate };
+globals[SHARED_KEY] ??= DecodedDate;
+const SharedDecodedDate: typeof DecodedDate = globals[SHARED_KEY];

@@ -94,8 +94,8 @@ export class ValueValidator {
 
   /** Handles classes that have a msgpack type, from any realm. Returns undefined for others. */
   #builtIn(value: object, depth: number): unknown {
-    if (value instanceof Raw) return this.#raw(value.bytes);
     if (ArrayBuffer.isView(value)) return this.#binary(value);
+    if (value instanceof Raw) return this.#raw(value.bytes);
     if (types.isAnyArrayBuffer(value)) return this.#binary(new Uint8Array(value));
     if (value instanceof Map || types.isMap(value)) return this.#map(value, depth);
     return types.isDate(value) ? this.#date(value) : undefined;

@@ -3,6 +3,7 @@ import { createServer, connect as dialTcp } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { raftmq } from '../../integration/cli/process.ts';
+import { serialTestWithSecondLoopback } from '../../support/second-loopback.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Forwards a port of 127.0.0.1 to `host`, like NAT or `ssh -L`. */
@@ -23,22 +24,25 @@ function describeNode(id: number, [peer, client, events, http]: readonly number[
   return { id, ...ports, http: `http://127.0.0.1:${http}` };
 }
 
-test.serial('nodes of both runtimes form a cluster behind NAT with listen.host', async (t) => {
-  const ports = await freePorts(8);
-  const nodes = [describeNode(1, ports), describeNode(2, ports.slice(4))];
-  const settings = ['--data', temporaryDirectory(t), '--nodes', JSON.stringify(nodes)];
-  // The forwarders occupy the advertised addresses, so a node that bound one would fail.
-  for (const port of ports) await forward(t, port, '127.0.0.2');
-  for (const [i, runtime] of ['async', 'threaded'].entries()) {
-    const options = ['--runtime', runtime, '--listen.host', '127.0.0.2'];
-    raftmq(t, 'node', '--id', `${i + 1}`, ...options, ...settings);
-  }
-  for (const { client, http } of nodes) {
-    const put = raftmq(t, 'put', 'k', 'v', '--endpoints', client, '--timeout', '60000');
-    t.like(await put.finish(), { code: 0 });
-    t.is((await fetch(`${http}/livez`)).status, 200);
-  }
-});
+serialTestWithSecondLoopback(
+  'nodes of both runtimes form a cluster behind NAT with listen.host',
+  async (t) => {
+    const ports = await freePorts(8);
+    const nodes = [describeNode(1, ports), describeNode(2, ports.slice(4))];
+    const settings = ['--data', temporaryDirectory(t), '--nodes', JSON.stringify(nodes)];
+    // The forwarders occupy the advertised addresses, so a node that bound one would fail.
+    for (const port of ports) await forward(t, port, '127.0.0.2');
+    for (const [i, runtime] of ['async', 'threaded'].entries()) {
+      const options = ['--runtime', runtime, '--listen.host', '127.0.0.2'];
+      raftmq(t, 'node', '--id', `${i + 1}`, ...options, ...settings);
+    }
+    for (const { client, http } of nodes) {
+      const put = raftmq(t, 'put', 'k', 'v', '--endpoints', client, '--timeout', '60000');
+      t.like(await put.finish(), { code: 0 });
+      t.is((await fetch(`${http}/livez`)).status, 200);
+    }
+  },
+);
 
 test.serial('a node logs and survives ordinary signals, and stops on SIGQUIT', async (t) => {
   const nodes = JSON.stringify([describeNode(1, await freePorts(4))]);

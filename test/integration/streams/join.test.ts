@@ -5,6 +5,7 @@ import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { createConfig, SILENT } from '../../../streams/index.ts';
 import { runMember } from '../../../streams/run-member.ts';
 import { openStateMachine } from '../../support/counting-machine.ts';
+import { testWithSecondLoopback } from '../../support/second-loopback.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
 import { addresses } from '../transport/network-fixture.ts';
@@ -55,16 +56,19 @@ test('runMember releases the node when the signal aborts during recovery', async
   await t.notThrowsAsync(run({}), 'the data directory and the ports are free');
 });
 
-test('runMember stops the node when the cluster rejects it permanently', async (t) => {
-  const { config, first, run, joining } = await prepare(t);
-  await run({});
-  // Node 2 advertises a port of node 1, which it can bind on another loopback address.
-  const listens = { ...joining.listens, events: first.events };
-  const options = { ...joining, listens, config: { ...config, listen: { host: '127.0.0.2' } } };
-  const { closed } = await run(options);
-  await t.throwsAsync(closed, { message: /cannot join the cluster: .*already uses an address/ });
-  await t.notThrowsAsync(run(options), 'the data directory and the ports are free');
-});
+testWithSecondLoopback(
+  'runMember stops the node when the cluster rejects it permanently',
+  async (t) => {
+    const { config, first, run, joining } = await prepare(t);
+    await run({});
+    // Node 2 advertises a port of node 1, which it can bind on another loopback address.
+    const listens = { ...joining.listens, events: first.events };
+    const options = { ...joining, listens, config: { ...config, listen: { host: '127.0.0.2' } } };
+    const { closed } = await run(options);
+    await t.throwsAsync(closed, { message: /cannot join the cluster: .*already uses an address/ });
+    await t.notThrowsAsync(run(options), 'the data directory and the ports are free');
+  },
+);
 
 test('autoJoin bootstraps a listed node, joins another, and requires bootstrap: all', async (t) => {
   const { config, run, joining } = await prepare(t, { bootstrap: 'all' });

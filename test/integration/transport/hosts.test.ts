@@ -7,6 +7,7 @@ import { Dealer, Router } from 'zeromq';
 import { Dial } from '../../../lib/transport/dial.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { HostResolver } from '../../../lib/util/hosts.ts';
+import { testWithSecondLoopback } from '../../support/second-loopback.ts';
 import { eventually } from '../../support/wait.ts';
 
 test('a hanging name lookup does not block others, and an address change is detected', async (t) => {
@@ -64,30 +65,36 @@ async function listen(t: ExecutionContext, endpoint: string): Promise<Router> {
   return router;
 }
 
-test('Dial follows its name when the old address still answers as another node', async (t) => {
-  const [port = 0] = await freePorts(1);
-  await listen(t, `tcp://127.0.0.1:${port}`);
-  const member = await listen(t, `tcp://127.0.0.2:${port}`);
-  const { dial, dns, states } = dialName(t, port, '127.0.0.1');
-  await eventually(() => dial.up, 'the old address was not reached');
-  dns.address = '127.0.0.2';
-  await eventually(() => states.length === 3, 'the new address was not reached');
-  await dial.socket?.send('found');
-  t.is(String((await member.receive())[1]), 'found');
-});
+testWithSecondLoopback(
+  'Dial follows its name when the old address still answers as another node',
+  async (t) => {
+    const [port = 0] = await freePorts(1);
+    await listen(t, `tcp://127.0.0.1:${port}`);
+    const member = await listen(t, `tcp://127.0.0.2:${port}`);
+    const { dial, dns, states } = dialName(t, port, '127.0.0.1');
+    await eventually(() => dial.up, 'the old address was not reached');
+    dns.address = '127.0.0.2';
+    await eventually(() => states.length === 3, 'the new address was not reached');
+    await dial.socket?.send('found');
+    t.is(String((await member.receive())[1]), 'found');
+  },
+);
 
-test('Dial follows its name when the old address accepts connections but is silent', async (t) => {
-  const [port = 0] = await freePorts(1);
-  const silent = createServer((socket) => socket.resume().on('error', () => {}));
-  t.teardown(() => silent.close());
-  await once(silent.listen(port, '127.0.0.1'), 'listening');
-  await listen(t, `tcp://127.0.0.2:${port}`);
-  const { dial, dns } = dialName(t, port, '127.0.0.1');
-  await once(silent, 'connection');
-  dns.address = '127.0.0.2';
-  await eventually(() => dial.up, 'the new address was not reached');
-  t.pass();
-});
+testWithSecondLoopback(
+  'Dial follows its name when the old address accepts connections but is silent',
+  async (t) => {
+    const [port = 0] = await freePorts(1);
+    const silent = createServer((socket) => socket.resume().on('error', () => {}));
+    t.teardown(() => silent.close());
+    await once(silent.listen(port, '127.0.0.1'), 'listening');
+    await listen(t, `tcp://127.0.0.2:${port}`);
+    const { dial, dns } = dialName(t, port, '127.0.0.1');
+    await once(silent, 'connection');
+    dns.address = '127.0.0.2';
+    await eventually(() => dial.up, 'the new address was not reached');
+    t.pass();
+  },
+);
 
 test('Dial keeps a working connection when DNS returns an address that is down', async (t) => {
   const [port = 0] = await freePorts(1);

@@ -1,4 +1,4 @@
-import { isMainThread } from 'node:worker_threads';
+import { closeAtThreadEnd, forgetSource, isThreadEnding } from './thread-end.ts';
 
 /** A socket that receives messages, or the observer of a socket's events. */
 export type MessageSource<M> = {
@@ -6,23 +6,6 @@ export type MessageSource<M> = {
   receive(): Promise<M>;
   close?(): void;
 };
-
-/**
- * The sources that a worker thread is reading. If a thread ends while a `receive` is pending, as it
- * does after an uncaught exception, zeromq.js aborts the whole process.
- */
-let sourcesInWorker: Set<MessageSource<unknown>> | null = null;
-
-function closeAtThreadExit(source: MessageSource<unknown>): void {
-  if (isMainThread) return;
-  if (sourcesInWorker === null) {
-    sourcesInWorker = new Set();
-    process.once('exit', () => {
-      for (const open of sourcesInWorker ?? []) open.close?.();
-    });
-  }
-  sourcesInWorker.add(source);
-}
 
 /**
  * Iterates over the messages of `socket`, converted by `read`, and skips those for which it returns
@@ -36,9 +19,10 @@ export function receiveMessages<M, T>(
   socket: MessageSource<M>,
   read: (message: M) => T | null,
 ): AsyncIterable<T> {
-  closeAtThreadExit(socket);
+  closeAtThreadEnd(socket);
   // This creates one extra promise per message, where an async function would create three.
   const next = (): Promise<IteratorResult<T>> => {
+    if (isThreadEnding()) return never();
     try {
       return socket.receive().then(readNext, onError);
     } catch (reason) {
@@ -49,12 +33,18 @@ export function receiveMessages<M, T>(
     const value = read(message);
     return value === null ? next() : { done: false, value };
   };
-  const onError = (reason: unknown): IteratorResult<T> => {
-    sourcesInWorker?.delete(socket);
+  const onError = (reason: unknown): IteratorResult<T> | Promise<never> => {
+    forgetSource(socket);
+    if (isThreadEnding()) return never();
     if (socket.closed) return DONE;
     throw reason;
   };
   return { [Symbol.asyncIterator]: () => ({ next }) };
+}
+
+/** Suspends a consumer, which would otherwise report the closed socket or open a new one. */
+function never(): Promise<never> {
+  return new Promise(NOOP);
 }
 
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined };

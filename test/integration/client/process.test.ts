@@ -52,6 +52,15 @@ test('an exception in a worker thread with an open client does not abort the pro
   t.is(await exited, 1);
 });
 
+test('Vitest can terminate a worker thread with an open client', async (t) => {
+  const { nodes } = await start(t, 1);
+  const worker = new Worker(new URL('./vitest-worker.js', import.meta.url), {
+    workerData: nodes[0]?.endpoint,
+  });
+  await once(worker, 'message');
+  await t.notThrowsAsync(worker.terminate());
+});
+
 test('a request completes while the event loop is constantly busy', async (t) => {
   const { client } = await start(t, 1, { timeoutMs: 60_000 });
   let isBusy = true;

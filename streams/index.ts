@@ -1,5 +1,7 @@
 /** The entry point `raftmq/node`, for applications that run nodes in their own process. */
 
+import './refuse-bundle.ts';
+
 export type { Config } from '../config/schema.ts';
 export type { NodeAddress } from '../config/values.ts';
 export type { Remote } from '../lib/client/calls/remote-machine.ts';

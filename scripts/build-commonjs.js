@@ -3,7 +3,7 @@
  * `require` an ES module. Node.js itself loads the ES modules through the `module-sync` condition.
  */
 import { execSync } from 'node:child_process';
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path/posix';
 
 const OUTPUT = 'dist/commonjs';
@@ -32,9 +32,15 @@ for (const entry of readdirSync(OUTPUT, { recursive: true, encoding: 'utf8' })) 
   writeFileSync(join(OUTPUT, file), declared.replaceAll('import.meta', 'importMeta'));
 }
 
-// With a second set of declarations, a `Client` from an ES module would not be a `Client` here.
 for (const source of JSON.parse(readFileSync('tsconfig.commonjs.json', 'utf8')).files) {
   const file = source.replace(/\.ts$/, '.js');
+  // A file tracer such as @vercel/nft may follow a `require` to this copy, although Node.js loads the
+  // original. The function is never called, but makes the tracer keep both.
+  appendFileSync(
+    join(OUTPUT, file),
+    `function resolveOriginal() { return require.resolve('${pathToOriginal(file)}'); }\n`,
+  );
+  // With a second set of declarations, a `Client` from an ES module would not be a `Client` here.
   writeFileSync(
     join(OUTPUT, source.replace(/\.ts$/, '.d.ts')),
     '// @ts-ignore: Only the types come from the ES module, which `module: node16` would reject.\n' +

@@ -1,6 +1,7 @@
 /** The entry point `raftmq/node`, for applications that run nodes in their own process. */
 
 import './refuse-bundle.ts';
+import './traced-files.ts';
 
 export type { Config } from '../config/schema.ts';
 export type { NodeAddress } from '../config/values.ts';

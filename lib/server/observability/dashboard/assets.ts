@@ -4,10 +4,15 @@ import { posix } from 'node:path';
 import { type HttpHandler, type Routes, sendJson } from '../http/server.ts';
 import type { DashboardServer } from './server.ts';
 
-/** The folder of the dashboard's sources, relative to the package root. */
-const SOURCE_FOLDER = 'lib/dashboard/';
+// Each path is a literal, so that file tracers such as `@vercel/nft` find the file. tsc does not copy
+// static files, so they are read from the source folder.
+const MAIN_MODULE = new URL('../../../dashboard/main.js', import.meta.url);
+const PAGE = new URL('../../../../../lib/dashboard/index.html', import.meta.url);
+const STYLES = new URL('../../../../../lib/dashboard/page.css', import.meta.url);
+const ICON = new URL('../../../../../lib/dashboard/icon.svg', import.meta.url);
+
 /**
- * The URL prefix of the files in `SOURCE_FOLDER`. Routes are a public interface, so the prefix
+ * The URL prefix of the files in lib/dashboard. Routes are a public interface, so the prefix
  * differs from the folder's name.
  */
 const DASHBOARD_URL = '/lib/page/';
@@ -105,21 +110,17 @@ export function createLazyDashboard(...args: ConstructorParameters<typeof Dashbo
  * served.
  */
 function loadAssets(): ReadonlyMap<string, Asset> {
-  const root = new URL('./', import.meta.resolve('raftmq/package.json'));
-  // tsc does not copy static files, so they are read from the source folder.
-  const loadStatic = (name: string, transform?: (text: string) => string): Asset =>
-    loadAsset(new URL(SOURCE_FOLDER + name, root), transform);
   const addScript = (html: string): string =>
     html.replace('</title>', `</title>\n<script>${ADD_TRAILING_SLASH}</script>`);
   const loaded = new Map([
-    ['/', loadStatic('index.html', addScript)],
-    [`${DASHBOARD_URL}page.css`, loadStatic('page.css')],
-    [`${DASHBOARD_URL}icon.svg`, loadStatic('icon.svg')],
+    ['/', loadAsset(PAGE, addScript)],
+    [`${DASHBOARD_URL}page.css`, loadAsset(STYLES)],
+    [`${DASHBOARD_URL}icon.svg`, loadAsset(ICON)],
   ]);
   const queue = [`${DASHBOARD_URL}main.js`];
   for (const path of queue) {
     if (loaded.has(path)) continue;
-    const asset = loadAsset(locateModule(path, root), (text) => rewriteLitImports(text, path));
+    const asset = loadAsset(locateModule(path), (text) => rewriteLitImports(text, path));
     loaded.set(path, asset);
     for (const [, specifier = ''] of asset.body.toString().matchAll(IMPORT_PATTERN)) {
       queue.push(new URL(specifier, `http://node${path}`).pathname);
@@ -129,13 +130,12 @@ function loadAssets(): ReadonlyMap<string, Asset> {
 }
 
 /** Maps the URL path of a module to its file. */
-function locateModule(path: string, root: URL): URL {
+function locateModule(path: string): URL {
   if (path.startsWith(LIT_URL)) {
-    // Node.js resolves lit-html to a server build in a subfolder. The browser build is at the top.
-    const lit = import.meta.resolve('lit-html').replace(/(?:node\/)?(?:development\/)?[^/]+$/, '');
-    return new URL(path.slice(LIT_URL.length), lit);
+    // The build for Node.js also runs in browsers, and it is the one that file tracers copy.
+    return new URL(path.slice(LIT_URL.length), import.meta.resolve('lit-html'));
   }
-  return new URL(`dist${path.replace(DASHBOARD_URL, `/${SOURCE_FOLDER}`)}`, root);
+  return new URL(posix.relative(DASHBOARD_URL, path), MAIN_MODULE);
 }
 
 /** Points the imports of the module at `path` to relative URLs, which work under any prefix. */

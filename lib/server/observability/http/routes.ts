@@ -1,6 +1,7 @@
+/// <reference path="../../../../types/prom-client.d.ts" />
 import type { ServerResponse } from 'node:http';
-import { createRequire } from 'node:module';
-import type { Registry as PrometheusRegistry } from 'prom-client';
+// Only the registry is loaded, because importing all of prom-client adds about 100 ms to startup.
+import Registry from 'prom-client/lib/registry.js';
 import { Histogram, type LabeledValue, METRICS, type MetricValues } from '../../../util/metrics.ts';
 import { type Routes, send, sendJson } from './server.ts';
 
@@ -72,13 +73,6 @@ function sendChecks(
   const text = passed && !params.has('verbose') ? 'ok' : lines.join('\n');
   send(response, passed ? 200 : 503, 'text/plain; charset=utf-8', text);
 }
-
-/**
- * Only the registry is loaded, because importing all of prom-client adds about 100 ms to startup.
- */
-const Registry: typeof PrometheusRegistry = createRequire(import.meta.url)(
-  'prom-client/lib/registry.js',
-);
 
 const METRICS_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
 

@@ -16,23 +16,27 @@ export async function checkMonitoring({ first, project }: Cluster): Promise<void
   match(await get(`${first.http}/status`), /"role"/);
   equal(await get(`${first.http}/livez`), 'ok');
   equal(await eventually(() => get(`${first.http}/readyz`)), 'ok');
-  match(await get(`${first.http}/metrics`), /^# TYPE raftmq_\w+ counter$/m);
+  await checkMetrics(first.http);
   for (const file of ['alerts.yaml', 'dashboard.json']) {
     match(readFileSync(join(project.packagePath, 'monitoring', file), 'utf8'), /raftmq_/);
   }
 }
 
+export async function checkMetrics(http: string): Promise<void> {
+  match(await get(`${http}/metrics`), /^# TYPE raftmq_\w+ counter$/m);
+}
+
 /** Fetches the page and everything that it references, directly or through imports. */
-export async function checkDashboardFiles({ first }: Cluster): Promise<void> {
+export async function checkDashboardFiles(http: string): Promise<void> {
   const references = /(?:src=|href=|\bfrom\s*|\bimport\s*\(?)['"]([\w./-]+\.(?:js|css|svg))['"]/g;
-  const urls = new Set([`${first.http}/`]);
+  const urls = new Set([`${http}/`]);
   for (const url of urls) {
     for (const [, path = ''] of (await get(url)).matchAll(references)) {
       urls.add(new URL(path, url).href);
     }
   }
   for (const path of ['page/main.js', 'page/page.css', 'page/icon.svg', 'lit-html/lit-html.js']) {
-    ok(urls.has(`${first.http}/lib/${path}`), `the page does not load /lib/${path}`);
+    ok(urls.has(`${http}/lib/${path}`), `the page does not load /lib/${path}`);
   }
 }
 

@@ -20,6 +20,7 @@ import * as library from './library-checks.ts';
 import * as machine from './machine-checks.ts';
 import * as manual from './manual-checks.ts';
 import { Project } from './project.ts';
+import * as tools from './tool-checks.ts';
 
 const OLDEST_TYPESCRIPT = '5.4';
 const CHROMIUM = findBrowser();
@@ -54,7 +55,7 @@ async function checkRunningCluster(cluster: Cluster): Promise<void> {
   await check('queue commands work', () => cli.checkQueueCommands(cluster));
   await check('watch and events print a write', () => cli.checkStreamingCommands(cluster));
   await check('health and metrics routes answer', () => http.checkMonitoring(cluster));
-  await check('every dashboard file is served', () => http.checkDashboardFiles(cluster));
+  await check('every dashboard file is served', () => http.checkDashboardFiles(cluster.first.http));
   await check(DASHBOARD, () => http.checkDashboardLink(cluster, CHROMIUM));
   await check('the TypeScript examples run', () => library.checkExamples(cluster));
   if (library.hasPython()) {
@@ -100,7 +101,7 @@ async function checkSecureCluster(project: Project): Promise<void> {
   const cluster = await cli.startSecureCluster(project);
   await cli.checkRoles(cluster);
   await http.checkMonitoring(cluster);
-  await http.checkDashboardFiles(cluster);
+  await http.checkDashboardFiles(cluster.first.http);
   await http.checkDashboardLink(cluster, CHROMIUM);
   await cluster.stop();
 }
@@ -122,9 +123,27 @@ async function checkGitUrl(project: Project, nodeProject: Project): Promise<void
   );
 }
 
+async function checkTools(project: Project, tarball: string): Promise<void> {
+  const install = () => project.install(tarball, ...tools.TOOLS);
+  if (!(await check('the development tools install', install))) return;
+  await check('nodemon restarts a node only after an edit', () => tools.checkNodemon(project));
+  await check('node --watch and tsx watch restart a node', () => tools.checkOtherWatchers(project));
+  await check('Vitest reports a test that leaves a node open', () => tools.checkVitest(project));
+  await check("Fastify's logger gets the fields of events", () =>
+    tools.checkFastifyLogger(project),
+  );
+  await check('esbuild bundles the client, and a bundled node names the fix', () =>
+    tools.checkBundles(project),
+  );
+  await check('nodes run from the files that @vercel/nft traces', () =>
+    tools.checkTracedOutput(project),
+  );
+}
+
 const root = await mkdtemp(join(tmpdir(), 'raftmq-installed-'));
 const fromTarball = new Project(join(root, 'tarball'));
 const fromGit = new Project(join(root, 'git'));
+const withTools = new Project(join(root, 'tools'));
 const latestNode = new Project(join(root, 'node'));
 try {
   if (await check('the checkout packs', () => pack(root))) {
@@ -139,8 +158,11 @@ try {
     await check('the tutorial works as printed', () =>
       manual.checkTutorial(join(root, 'tutorial'), join(root, tarball)),
     );
+    await checkTools(withTools, join(root, tarball));
   }
 } finally {
-  await Promise.all([fromTarball, fromGit, latestNode].map((project) => project.stopAll()));
+  await Promise.all(
+    [fromTarball, fromGit, withTools, latestNode].map((project) => project.stopAll()),
+  );
   await rm(root, { recursive: true, force: true, maxRetries: 5 });
 }

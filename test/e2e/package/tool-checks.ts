@@ -1,0 +1,153 @@
+/** Checks the installed package under the tools that applications are developed and deployed with. */
+import { doesNotMatch, equal, match, rejects } from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, copyFileSync, cpSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { freePorts } from '../../../lib/util/free-ports.ts';
+import { eventually } from '../../support/wait.ts';
+import { checkDashboardFiles, checkMetrics } from './http-checks.ts';
+import { type Child, Project } from './project.ts';
+
+/** The major versions are fixed, because later ones may drop Node.js 20. */
+export const TOOLS = ['nodemon@3', 'tsx@4', 'vitest@3', 'fastify@5', 'esbuild', '@vercel/nft@1'];
+
+function copyProgram(project: Project, name: string): string {
+  copyFileSync(new URL(name, import.meta.url), join(project.path, name));
+  return name;
+}
+
+function runTool(project: Project, name: string, ...args: readonly string[]): Child {
+  const env = { NO_COLOR: '1', TMPDIR: project.path };
+  return project.spawn(join(project.path, 'node_modules/.bin', name), args, { env });
+}
+
+/** The command line of a node's process contains the path of the installed package. */
+async function checkNoNodeIsLeft({ packagePath }: Project): Promise<void> {
+  const listProcesses = (): string => String(execFileSync('ps', ['-A', '-ww', '-o', 'args']));
+  await eventually(() => !listProcesses().includes(packagePath), 'a node did not exit');
+}
+
+/** Edits the program while a watcher runs it, and returns the output of both starts. */
+async function editWhileWatched(project: Project, watch: (file: string) => Child): Promise<string> {
+  const file = copyProgram(project, 'watched-program.js');
+  const watcher = watch(file);
+  try {
+    await watcher.printed(/handled a job/);
+    appendFileSync(join(project.path, file), "\nconsole.log('edited');\n");
+    await watcher.printed(/edited/);
+  } finally {
+    await watcher.stop();
+  }
+  await checkNoNodeIsLeft(project);
+  doesNotMatch(watcher.output, /Error/);
+  return watcher.output;
+}
+
+export async function checkNodemon(project: Project): Promise<void> {
+  const nodemon = (file: string): Child => runTool(project, 'nodemon', file);
+  // A new node creates JSON files, so nodemon restarts the first run a few more times.
+  await editWhileWatched(project, nodemon);
+  const output = await editWhileWatched(project, nodemon);
+  equal(output.match(/restarting due to changes/g)?.length, 1, output);
+}
+
+export async function checkOtherWatchers(project: Project): Promise<void> {
+  await editWhileWatched(project, (file) => project.spawn(project.node, ['--watch', file]));
+  await editWhileWatched(project, (file) => runTool(project, 'tsx', 'watch', file));
+}
+
+const VITEST_FILE = `
+import { startNode } from 'raftmq/node';
+import { expect, test } from 'vitest';
+
+test('fails before it stops the node', async () => {
+  const node = await startNode({ data: 'vitest-data' });
+  await node.ready;
+  await node.client.queue('emails').publish('hello', { timeoutMs: 60_000 });
+  expect('published').toBe('stopped');
+}, 100_000);
+`;
+
+export async function checkVitest(project: Project): Promise<void> {
+  writeFileSync(join(project.path, 'node.test.js'), VITEST_FILE);
+  for (const pool of ['forks', 'threads']) {
+    const run = runTool(project, 'vitest', 'run', `--pool=${pool}`);
+    await rejects(run.succeeded(), /exited with 1\n/);
+    match(run.output, /expected 'published' to be 'stopped'/);
+    doesNotMatch(run.output, /Unhandled/);
+    await checkNoNodeIsLeft(project);
+  }
+}
+
+const FASTIFY_FILE = `
+import Fastify from 'fastify';
+import { startNode } from 'raftmq/node';
+
+const app = Fastify({ logger: true });
+const node = await startNode({ data: 'fastify-data', logger: app.log });
+await node.ready;
+await node.stop();
+`;
+
+export async function checkFastifyLogger(project: Project): Promise<void> {
+  writeFileSync(join(project.path, 'fastify.js'), FASTIFY_FILE);
+  match(await project.spawn(project.node, ['fastify.js']).succeeded(), /"term":1\b/);
+}
+
+async function bundle(project: Project, source: string, output: string, ...flags: string[]) {
+  const format = `--format=${output.endsWith('.cjs') ? 'cjs' : 'esm'}`;
+  const options = ['--bundle', '--platform=node', format, `--outfile=${output}`, ...flags];
+  await runTool(project, 'esbuild', source, ...options).succeeded();
+}
+
+const BUNDLES = ['bundle.mjs', 'bundle.cjs'];
+
+export async function checkBundles(project: Project): Promise<void> {
+  const run = async (output: string, source: string, ...flags: string[]): Promise<string> => {
+    writeFileSync(join(project.path, 'source.js'), source);
+    await bundle(project, 'source.js', output, ...flags);
+    return await project.spawn(project.node, [output]).succeeded();
+  };
+  const endpoint = `tcp://127.0.0.1:${(await freePorts(1))[0]}`;
+  const client = `import { connect } from 'raftmq'; connect({ endpoints: ['${endpoint}'] }).close()`;
+  for (const output of BUNDLES) {
+    await rejects(run(output, "import 'raftmq/node'"), /^Error: .*--external:raftmq/m);
+    await rejects(run(output, "import 'raftmq/testing'"), /^Error: .*--external:raftmq/m);
+    await run(output, client, '--external:zeromq');
+  }
+}
+
+/** Copies the files that `@vercel/nft` finds for `file` to a new project, which has no other files. */
+async function copyTracedFiles(project: Project, file: string): Promise<Project> {
+  const trace =
+    `const { fileList } = await (await import('@vercel/nft')).nodeFileTrace(['${file}']);` +
+    'console.log(JSON.stringify([...fileList]));';
+  const list = await project.spawn(project.node, ['--input-type=module', '-e', trace]).succeeded();
+  const traced = new Project(`${project.path}-${file}`);
+  for (const path of JSON.parse(list) as readonly string[]) {
+    cpSync(join(project.path, path), join(traced.path, path));
+  }
+  return traced;
+}
+
+async function runTraced(project: Project, source: string, output: string): Promise<void> {
+  await bundle(project, source, output, '--external:raftmq');
+  const traced = await copyTracedFiles(project, output);
+  const http = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+  try {
+    await traced.spawn(project.node, [output, http]).printed(/recording to \S+/);
+    await checkMetrics(http);
+    await checkDashboardFiles(http);
+  } finally {
+    await traced.stopAll();
+  }
+  await checkNoNodeIsLeft(traced);
+}
+
+/** One bundle imports raftmq, and the other requires it. */
+export async function checkTracedOutput(project: Project): Promise<void> {
+  const source = copyProgram(project, 'deployed-program.js');
+  const runs = BUNDLES.map((output) => runTraced(project, source, output));
+  await Promise.allSettled(runs); // Both must have stopped their nodes before a failure is reported.
+  await Promise.all(runs);
+}

@@ -20,11 +20,11 @@ export async function waitForLock(
   const startedAt = performance.now();
   let hasWarned = false;
   for (let holder = lockHolder(path); holder !== null; holder = lockHolder(path)) {
-    const timeoutMs = isOwnPid(holder) ? OWN_TIMEOUT_MS : TIMEOUT_MS;
+    const isOwn = isOwnPid(holder);
     const waitedMs = performance.now() - startedAt;
-    if (waitedMs >= timeoutMs) return;
-    if (waitedMs >= WARN_AFTER_MS && !hasWarned) {
-      logger.warn('start.waiting', { why: 'lock', path, holder, timeoutMs });
+    if (waitedMs >= (isOwn ? OWN_TIMEOUT_MS : TIMEOUT_MS)) return;
+    if (waitedMs >= WARN_AFTER_MS && !isOwn && !hasWarned) {
+      logger.warn('start.waiting', { why: 'lock', path, holder, timeoutMs: TIMEOUT_MS });
       hasWarned = true;
     }
     await sleep(POLL_MS);

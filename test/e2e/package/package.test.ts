@@ -86,7 +86,8 @@ test('the lock file lists the native packages of every platform, so that npm ci 
 
 test('the lock file contains no registry URLs', (t) => {
   const recorded = Object.entries(locked).filter(([, { resolved }]) => resolved !== undefined);
-  t.deepEqual(recorded, []);
+  const workspace = ['node_modules/raftmq-api-tools', { resolved: 'scripts/api', link: true }];
+  t.deepEqual(recorded, [workspace]);
   t.is(locked['']?.version, manifest.version);
 });
 

@@ -5,13 +5,12 @@ import { brand } from '../util/brand.ts';
 import { ConfigError } from '../util/errors.ts';
 import { Calls } from './calls/calls.ts';
 import { createRemote, type RemoteOf } from './calls/remote-machine.ts';
-import type { ChangeFunction } from './calls/update.ts';
 import { UpkeepClient } from './calls/upkeep.ts';
 import { checkCloseOptions } from './calls/validate.ts';
 import { Coordinator } from './cluster/coordinator.ts';
 import type { ClientState } from './cluster/state.ts';
 import { RaftmqError } from './error.ts';
-import type { ItemStream } from './item-stream.ts';
+import type { ItemStream, WatchObserver } from './item-stream.ts';
 import type * as Op from './operations.ts';
 import {
   type ClientOptions,
@@ -40,7 +39,7 @@ import {
 } from './request.ts';
 import type { ClusterEvent, EventStream } from './watch/events.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
-import type { Watch, WatchObserver } from './watch/watch.ts';
+import type { Watch } from './watch/watch.ts';
 
 export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './calls/remote-machine.ts';
 export type * from './deprecated.ts';
@@ -254,7 +253,7 @@ export class Client {
    */
   update<Value>(
     key: string,
-    change: ChangeFunction<Value>,
+    change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
     options: Op.CasOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Value | undefined> {
     return this.#calls.update(key, change, options);
@@ -262,6 +261,7 @@ export class Client {
 
   /**
    * Reads the keys from `from` (inclusive) to `to` (exclusive) in byte order. A null bound is open.
+   * To type the values, cast the result to `RangeResult<Value>`, or use `readAll<Value>`.
    * @example
    * const { entries, more } = await client.range('orders/100', 'orders/200', { limit: 10 });
    */
@@ -270,13 +270,15 @@ export class Client {
     to: string | null,
     options: Op.RangeOptions & RequestOptions = NO_OPTIONS,
   ) {
+    // `range` and `prefix` must not be generic or overloaded. TypeScript would then reject a loop
+    // that computes `from` from the previous page, with TS7022.
     const bounds = { ...(from != null && { from }), ...(to != null && { to }) };
     return this.#call<Op.RangeResult>('range', bounds, options);
   }
 
   /**
    * Reads the keys that start with `prefix`. For the next page, set `from` to the last key followed
-   * by `'\0'`.
+   * by `'\0'`. To type the values, cast the result to `RangeResult<Value>`, or use `readAll<Value>`.
    * @example
    * for (const { key, value } of (await client.prefix('orders/')).entries) console.log(key, value);
    */
@@ -498,7 +500,7 @@ export class Client {
    */
   watch<Value = unknown>(
     options: WatchOptions & { readonly initial: true; readonly onCompacted: 'reread' },
-  ): Watch<AnyItem<Value>>;
+  ): Watch<WatchItem<Value> | Ready>;
   watch<Value = unknown>(
     options: WatchOptions & { readonly initial: true },
   ): Watch<Op.Change<Value> | Ready>;

@@ -1,5 +1,6 @@
 import type { ErrorCode, ErrorReply, RequestOutcome } from '../protocol/client/request.ts';
 import { brand } from '../util/brand.ts';
+import type { Inlined } from '../util/inlined.ts';
 
 /**
  * Error codes that the client generates itself, in addition to those that nodes return.
@@ -10,17 +11,16 @@ import { brand } from '../util/brand.ts';
  * - `CLOSED`: the client was closed. The outcome is `unknown` if the request had been sent.
  * - `ABORTED`: the request's `signal` was aborted. The outcome is as for `CLOSED`.
  */
-export type ClientErrorCode =
-  | 'UNREACHABLE'
-  | 'CONNECTION_LOST'
-  | 'TOO_MANY_PENDING'
-  | 'CLOSED'
-  | 'ABORTED';
+export type ClientErrorCode = Inlined<
+  'UNREACHABLE' | 'CONNECTION_LOST' | 'TOO_MANY_PENDING' | 'CLOSED' | 'ABORTED'
+>;
 
 /** An error reply as the client reports it: either received from a node or generated locally. */
-export type ClientErrorReply = Omit<ErrorReply, 'code'> & {
-  readonly code: ErrorCode | ClientErrorCode;
-};
+export type ClientErrorReply = Inlined<
+  Omit<ErrorReply, 'code'> & {
+    readonly code: ErrorCode | ClientErrorCode;
+  }
+>;
 
 /** Creates an error reply for a failure that the client detected itself. */
 export function clientErrorReply(

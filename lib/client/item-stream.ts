@@ -1,6 +1,7 @@
 import { describeValue } from '../util/describe-value.ts';
 
-export type StreamObserver<T> = {
+/** Receives the items of a watch or of any other `ItemStream`, like an observer of RxJS. */
+export type WatchObserver<T> = {
   readonly next?: (item: T) => void;
   readonly error?: (reason: unknown) => void;
   readonly complete?: () => void;
@@ -19,7 +20,7 @@ export interface ItemStream<T> {
   close(): void;
   return(): Promise<IteratorResult<T, undefined>>;
   /** Passes each item to the observer. Unsubscribing closes the stream. */
-  subscribe(observer: StreamObserver<T> | ((item: T) => void)): { unsubscribe(): void };
+  subscribe(observer: WatchObserver<T> | ((item: T) => void)): { unsubscribe(): void };
   [Symbol.asyncIterator](): this;
   [Symbol.asyncDispose](): Promise<void>;
 }
@@ -70,7 +71,7 @@ export abstract class PullStream<T> implements ItemStream<T> {
     this.close();
   }
 
-  subscribe(observer: StreamObserver<T> | ((item: T) => void)) {
+  subscribe(observer: WatchObserver<T> | ((item: T) => void)) {
     const target = typeof observer === 'function' ? { next: observer } : observer;
     if (typeof target !== 'object' || target === null || !isHandler(target.next)) {
       const expected = 'a function, or an object with the functions next, error and complete';
@@ -93,7 +94,7 @@ export abstract class PullStream<T> implements ItemStream<T> {
     };
   }
 
-  async #forward(target: StreamObserver<T>): Promise<void> {
+  async #forward(target: WatchObserver<T>): Promise<void> {
     try {
       // Take and deliver synchronously, so that the position of a watch never passes an item that
       // an unsubscribed observer missed.

@@ -1,6 +1,7 @@
 import type { Message } from '../raft/message.ts';
 import type { Index, NodeId, Term } from '../raft/types.ts';
 import { checksum } from '../util/checksum.ts';
+import type { Inlined } from '../util/inlined.ts';
 import * as is from './codec.ts';
 import type { BacklogTopic, NodeReport, TimelineUpdate } from './dashboard-events.ts';
 import { unpackMap } from './msgpack/decode.ts';
@@ -128,7 +129,11 @@ export function parseBatchTopic(topic: string): string | null {
 /**
  * The fields of every event: its publisher, its time (ms since the epoch) and its sequence number.
  */
-export type EventHeader = { readonly node: NodeId; readonly at: number; readonly seq: number };
+export type EventHeader = Inlined<{
+  readonly node: NodeId;
+  readonly at: number;
+  readonly seq: number;
+}>;
 
 /** Returns the topic of changes to `key`. A subscription also matches all keys with that prefix. */
 export function keyTopic(key: string): KeyTopic {

@@ -2,6 +2,8 @@
  * The basic types of Raft, as defined in Ongaro's thesis. Terms, indexes and IDs are safe integers.
  */
 
+import type { Inlined } from '../util/inlined.ts';
+
 /** A term number (thesis §3.3). It starts at 0, and each term has at most one leader. */
 export type Term = number;
 /** A log index. The first entry has index 1. */
@@ -15,7 +17,7 @@ export type Millis = number;
  * Uniquely identifies a log entry. Two logs that contain the same ID are identical up to that entry
  * (the Log Matching Property, thesis §3.5).
  */
-export type EntryId = { readonly index: Index; readonly term: Term };
+export type EntryId = Inlined<{ readonly index: Index; readonly term: Term }>;
 
 /** The ID of the position before the first entry, which all logs have in common. */
 export const ORIGIN: EntryId = { index: 0, term: 0 };
@@ -28,7 +30,7 @@ export type HardState = {
 };
 
 /** A cluster member and its endpoints, each in the form `tcp://HOST:PORT`. */
-export type Member = {
+export type Member = Inlined<{
   readonly id: NodeId;
   /** The endpoint for messages from other nodes. */
   readonly peer: string;
@@ -44,14 +46,14 @@ export type Member = {
   readonly incarnation: number | null;
   /** The highest cluster version that the member supports. Absent until it has reported one. */
   readonly version?: number;
-};
+}>;
 
 /**
  * The cluster membership. Elections and commits need a majority of `voters`. In a joint
  * configuration, `outgoing` holds the previous voters, and a majority of them is needed as well
  * (thesis §4.3). Otherwise, `outgoing` is empty.
  */
-export type Configuration = {
+export type Configuration = Inlined<{
   readonly voters: readonly NodeId[];
   readonly outgoing: readonly NodeId[];
   /**
@@ -70,10 +72,13 @@ export type Configuration = {
    * after cluster version 3 is enabled.
    */
   readonly history?: number;
-};
+}>;
 
 /** A configuration and the log index at which it takes effect. The initial one has index 0. */
-export type ConfigurationAt = { readonly index: Index; readonly configuration: Configuration };
+export type ConfigurationAt = Inlined<{
+  readonly index: Index;
+  readonly configuration: Configuration;
+}>;
 
 /**
  * Returns true if a log that ends with `a` is at least as up to date as one that ends with `b`. The

@@ -1,6 +1,7 @@
-import type { FastGetResult } from '../protocol/client/fast-reply.ts';
+import type { FastGetFields } from '../protocol/client/fast-reply.ts';
 import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
 import type { Index, NodeId } from '../raft/types.ts';
+import type { Inlined } from '../util/inlined.ts';
 import type { QueueHooks } from './queue-hooks.ts';
 import type { ManagedStorage } from './space/managed-storage.ts';
 
@@ -9,7 +10,7 @@ import type { ManagedStorage } from './space/managed-storage.ts';
  * application's own state machine needs none of them. `StateMachine` extends this interface only
  * because these members were released as part of it.
  */
-export interface StateMachineHooks {
+export type StateMachineHooks = Inlined<{
   /**
    * State digests, which nodes compare to detect divergence. Omit this if the state machine
    * computes none.
@@ -38,7 +39,7 @@ export interface StateMachineHooks {
    * @returns null if `read` should serve the request.
    */
   readInSteps?(request: Request): ReadSteps | null;
-}
+}>;
 
 /** The members that are not public. */
 export interface BuiltInHooks {
@@ -67,9 +68,9 @@ export interface Deployment {
 }
 
 /** A read that yields between its steps and returns its reply. It is closed if it times out. */
-export type ReadSteps = Generator<undefined, Reply | ErrorReply | undefined>;
+export type ReadSteps = Inlined<Generator<undefined, Reply | ErrorReply | undefined>>;
 
-export interface FastPath {
+export type FastPath = Inlined<{
   /** The current revision. */
   readonly rev: number;
   /**
@@ -78,22 +79,22 @@ export interface FastPath {
    *
    * @returns false if the key does not exist.
    */
-  find(key: Uint8Array, found: FastGetResult): boolean;
-}
+  find(key: Uint8Array, found: FastGetFields): boolean;
+}>;
 
-export type StateMachineSizes = { readonly sessions: number; readonly leases: number };
+export type StateMachineSizes = Inlined<{ readonly sessions: number; readonly leases: number }>;
 
 /** The checksum (`sum`) of the state after the entry at `index` was applied. */
-export type StateDigest = { readonly index: Index; readonly sum: number };
+export type StateDigest = Inlined<{ readonly index: Index; readonly sum: number }>;
 
 /** The result of comparing the newest digest that two nodes have in common. */
-export type DigestComparison = { readonly index: Index; readonly isSame: boolean };
+export type DigestComparison = Inlined<{ readonly index: Index; readonly isSame: boolean }>;
 
-export interface DigestTracker {
+export type DigestTracker = Inlined<{
   /** The most recent digests, oldest first. */
   readonly recent: readonly StateDigest[];
   /** The nodes whose state differed from this node's at the last comparison. */
   readonly differing: readonly NodeId[];
   /** Compares another node's digests with the local ones. Returns null if they share no index. */
   compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null;
-}
+}>;

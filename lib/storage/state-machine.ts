@@ -1,6 +1,7 @@
 import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index } from '../raft/types.ts';
+import type { Inlined } from '../util/inlined.ts';
 import type { BuiltInHooks, StateMachineHooks } from './state-machine-hooks.ts';
 
 /**
@@ -161,7 +162,7 @@ export type RecoverableStateMachine = Pick<
 >;
 
 /** The position of a snapshot: its last applied entry and its revision. */
-export type SnapshotPoint = { readonly applied: EntryId; readonly rev: number };
+export type SnapshotPoint = Inlined<{ readonly applied: EntryId; readonly rev: number }>;
 
 /** The result of applying the entry at `index`, or `count` consecutive entries from there. */
 export type Applied = {

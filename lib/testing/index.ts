@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../config/schema.ts';
 import { startReplica } from '../../streams/embed/replica.ts';
-import type { Replica } from '../../streams/embed/types.ts';
+// This import loads the declarations of `raftmq/node`, so that a user's compiler can name its types.
+import type { Replica } from '../../streams/index.ts';
 import { type RunningNode, runNode } from '../../streams/run-node.ts';
 import { type Client, connect } from '../client/client.ts';
 import type { AdapterOptions, MachineAdapter } from '../machine/adapter.ts';

@@ -1,3 +1,5 @@
+import type { Inlined } from './inlined.ts';
+
 // The errors in this file end a stream or the process. A rejected request is not one of them: it
 // is returned as a value.
 
@@ -23,7 +25,7 @@ export class StorageError extends Error {
   }
 }
 
-export type StorageCode =
+export type StorageCode = Inlined<
   | 'IO'
   | 'FULL'
   | 'LOCKED'
@@ -34,7 +36,8 @@ export type StorageCode =
   /** Acknowledged data cannot be read back as it was written. */
   | 'CORRUPT'
   /** The data needs a newer version of raftmq. */
-  | 'TOO_NEW';
+  | 'TOO_NEW'
+>;
 
 /**
  * The configuration or the command line is invalid. `problems` lists every error that was found.

@@ -4,6 +4,7 @@ import {
 } from '../../protocol/client/queue-operations.ts';
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import { describeValue } from '../../util/describe-value.ts';
+import type { Inlined } from '../../util/inlined.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.ts';
 import type { ItemStream } from '../item-stream.ts';
 import type { ReadOptions } from '../operations.ts';
@@ -14,7 +15,7 @@ import type { Queues } from './queues.ts';
 import type * as Types from './types.ts';
 import { Worker } from './worker.ts';
 
-export type QueueReadOptions = RequestOptions & Pick<ReadOptions, 'read'>;
+export type QueueReadOptions = Inlined<RequestOptions & Pick<ReadOptions, 'read'>>;
 
 /** A handle for a durable work queue (docs/queues.md). The first publish creates the queue. */
 export class Queue<Value = unknown> {

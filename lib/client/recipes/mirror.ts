@@ -13,8 +13,28 @@ import type { Watch } from '../watch/watch.ts';
  * requests, and always shows the keys exactly as they were at one revision. If the mirror stops
  * because of an error, reading it throws that error.
  */
-export type Mirror<Value = unknown> = ReadonlyMap<string, Value> &
-  Omit<MirrorMap<Value>, keyof Map<string, Value>>;
+export type Mirror<Value = unknown> = ReadonlyMap<string, Value> & {
+  /** Aborts when the mirror stops updating. The signal's `reason` gives the cause. */
+  readonly signal: AbortSignal;
+  /** The revision that the mirror reflects. */
+  readonly rev: number;
+  /**
+   * Yields the mirror's current revision, and again after each update, until it is closed. Updates
+   * are coalesced, so nothing accumulates for a slow consumer.
+   * @example
+   * const settings = await client.mirror('settings/');
+   * for await (const rev of settings.updates()) {
+   *   console.log(`${settings.size} settings at rev ${rev}`);
+   *   break;
+   * }
+   * await settings.close();
+   * @throws {RaftmqError} If the mirror stopped because of an error.
+   */
+  updates(): AsyncGenerator<number, void, undefined>;
+  /** Stops updating the mirror, which keeps its contents. It is safe to call more than once. */
+  close(): void;
+  [Symbol.asyncDispose](): Promise<void>;
+};
 
 /** The method of `Client` that a mirror is built on. */
 type MirrorClient = {
@@ -23,6 +43,7 @@ type MirrorClient = {
   ): Watch<AnyItem<Value>>;
 };
 
+/** Implements `Mirror`. */
 export class MirrorMap<Value> extends Map<string, Value> {
   readonly #batches: ItemStream<AnyItem<Value>[]>;
   readonly #closed = new AbortController();
@@ -60,28 +81,14 @@ export class MirrorMap<Value> extends Map<string, Value> {
     this.#batches = batches;
   }
 
-  /** Aborts when the mirror stops updating. The signal's `reason` gives the cause. */
   get signal(): AbortSignal {
     return this.#closed.signal;
   }
 
-  /** The revision that the mirror reflects. */
   get rev(): number {
     return this.#rev;
   }
 
-  /**
-   * Yields the mirror's current revision, and again after each update, until it is closed. Updates
-   * are coalesced, so nothing accumulates for a slow consumer.
-   * @example
-   * const settings = await client.mirror('settings/');
-   * for await (const rev of settings.updates()) {
-   *   console.log(`${settings.size} settings at rev ${rev}`);
-   *   break;
-   * }
-   * await settings.close();
-   * @throws {RaftmqError} If the mirror stopped because of an error.
-   */
   updates(): AsyncGenerator<number, void, undefined> {
     return interruptible(({ signal }) => this.#updates(signal));
   }
@@ -99,7 +106,6 @@ export class MirrorMap<Value> extends Map<string, Value> {
     }
   }
 
-  /** Stops updating the mirror, which keeps its contents. It is safe to call more than once. */
   close(): void {
     this.#batches.close();
     this.#stop(closedError());

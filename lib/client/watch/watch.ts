@@ -1,12 +1,10 @@
 import { RaftmqError } from '../error.ts';
-import { DONE, type ItemStream, PullStream, type StreamObserver } from '../item-stream.ts';
+import { DONE, type ItemStream, PullStream } from '../item-stream.ts';
 import type { Change } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
 import { clientError } from '../request.ts';
-import type { AnyItem } from './items.ts';
+import type { AnyItem, Ready, WatchItem } from './items.ts';
 import { WatchState } from './watch-state.ts';
-
-export type WatchObserver<T> = StreamObserver<T>;
 
 /**
  * A stream of changes in revision order, without gaps or duplicates, even across node and
@@ -19,7 +17,7 @@ export type WatchObserver<T> = StreamObserver<T>;
  *
  * The watch pauses while the consumer is slow or the cluster has no quorum.
  */
-export interface Watch<T extends AnyItem = Change> extends ItemStream<T> {
+export interface Watch<T extends WatchItem | Ready = Change> extends ItemStream<T> {
   /**
    * Resolves with the revision after which the watch starts. Every later write will be delivered.
    */

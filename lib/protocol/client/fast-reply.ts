@@ -1,3 +1,4 @@
+import type { Inlined } from '../../util/inlined.ts';
 import { numberAt } from '../msgpack/walk.ts';
 
 /** The result of a fast-path get: the msgpack value and its metadata. Instances are reused. */
@@ -11,6 +12,11 @@ export class FastGetResult {
   /** The ID of the key's lease, or 0. */
   lease = 0;
 }
+
+/** The fields of `FastGetResult`, for public types, which must not refer to the class. */
+export type FastGetFields = Inlined<
+  { bytes: Buffer } & Record<'valueStart' | 'rev' | 'created' | 'version' | 'lease', number>
+>;
 
 const EMPTY = Buffer.alloc(0);
 

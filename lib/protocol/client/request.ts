@@ -1,4 +1,5 @@
 import { RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
+import type { Inlined } from '../../util/inlined.ts';
 import { isObject, unpackMap } from '../msgpack/decode.ts';
 import { pack, packPortable } from '../msgpack/encode.ts';
 import type { Raw } from '../msgpack/raw.ts';
@@ -32,15 +33,15 @@ export type Request = {
 };
 
 /** An ID above 32 bits stays encoded, so that the reply echoes it in the client's own format. */
-export type RequestId = number | Raw;
+export type RequestId = Inlined<number | Raw>;
 
 /** A successful reply without its `id`. A Raw field is embedded unchanged. */
 export type Reply = { readonly ok: true } & { readonly [field: string]: unknown };
 
-export type RequestOutcome = 'rejected' | 'unknown';
+export type RequestOutcome = Inlined<'rejected' | 'unknown'>;
 
 /** An error reply. The outcome `rejected` guarantees that the request never takes effect. */
-export type ErrorReply = {
+export type ErrorReply = Inlined<{
   readonly ok: false;
   readonly code: ErrorCode;
   readonly message: string;
@@ -50,9 +51,9 @@ export type ErrorReply = {
   readonly oldest?: number;
   /** For BUSY: the setting whose limit was reached, if backing off is unlikely to help. */
   readonly limit?: string;
-};
+}>;
 
-export type LeaderAddress = { readonly id: number; readonly client: string };
+export type LeaderAddress = Inlined<{ readonly id: number; readonly client: string }>;
 
 /** Maps each error code to its outcome, which says whether the request may have taken effect. */
 export const ERROR_CODES = {
@@ -95,16 +96,19 @@ export function errorReply(
 /**
  * A frame that is not a valid request, with the reply to send. `id` is null if it is unreadable.
  */
-export type InvalidRequest = { readonly id: RequestId | null; readonly refusal: ErrorReply };
+export type InvalidRequest = Inlined<{
+  readonly id: RequestId | null;
+  readonly refusal: ErrorReply;
+}>;
 
 export function isInvalid(decoded: Request | InvalidRequest): decoded is InvalidRequest {
   return 'refusal' in decoded;
 }
 
 /** Size limits for requests. They apply on arrival only, never to entries that are in the log. */
-export type RequestLimits = {
+export type RequestLimits = Inlined<{
   readonly valueBytes: number;
-};
+}>;
 
 /**
  * The bytes by which a request may exceed the value limit. Together with the header of its log

@@ -1,4 +1,5 @@
 import { checksumRange } from '../../util/checksum.ts';
+import type { Inlined } from '../../util/inlined.ts';
 import { readU32, readU48LE, writeU32, writeU48LE } from '../../util/little-endian.ts';
 import type { Index, Term } from '../types.ts';
 
@@ -57,7 +58,7 @@ export class Entry {
  * - `config` holds a cluster configuration (see membership/codec.ts).
  * - `clock` holds elapsed time, which drives TTLs (see log-clock.ts).
  */
-export type EntryKind = 'noop' | 'command' | 'config' | 'clock';
+export type EntryKind = Inlined<'noop' | 'command' | 'config' | 'clock'>;
 
 export const RECORD_HEADER_BYTES = 24;
 const RECORD_FORMAT = 1;

@@ -1,3 +1,4 @@
+import type { Inlined } from '../../util/inlined.ts';
 import { type Entry, recordBytes } from '../log/entry.ts';
 import type { Log } from '../log/log.ts';
 import type { Snapshot } from '../log/snapshot.ts';
@@ -209,7 +210,7 @@ function startProbing(progress: Progress, next: Index): void {
  * round started, so a short round means that the learner is nearly up to date (thesis §4.2.1,
  * figure 4.5).
  */
-export type CatchUp = {
+export type CatchUp = Inlined<{
   readonly id: NodeId;
   /** The round number, starting at 1 in each term. */
   readonly round: number;
@@ -218,4 +219,4 @@ export type CatchUp = {
   /** The match index that completes the round. */
   readonly target: Index;
   readonly startedAt: Millis;
-};
+}>;

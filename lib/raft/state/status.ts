@@ -1,13 +1,14 @@
+import type { Inlined } from '../../util/inlined.ts';
 import type { Configuration, ConfigurationAt, Index, NodeId, Term } from '../types.ts';
 import type { CatchUp } from './progress.ts';
 
-export type RoleName = 'follower' | 'precandidate' | 'candidate' | 'leader';
+export type RoleName = Inlined<'follower' | 'precandidate' | 'candidate' | 'leader'>;
 
 /**
  * The externally visible status of a node. A turn that changes nothing returns the same object, so
  * consumers can compare by identity.
  */
-export type RaftStatus = {
+export type RaftStatus = Inlined<{
   readonly id: NodeId;
   readonly role: RoleName;
   readonly term: Term;
@@ -36,4 +37,4 @@ export type RaftStatus = {
   readonly catchingUp: readonly CatchUp[];
   /** True if a committed configuration excludes this node and an earlier one included it. */
   readonly isRemoved: boolean;
-};
+}>;

@@ -7,6 +7,7 @@ import { isStoredMember } from '../../raft/membership/codec.ts';
 import type { Index, Member, NodeId } from '../../raft/types.ts';
 import { decodeText } from '../../util/decode.ts';
 import { StorageError } from '../../util/errors.ts';
+import type { Inlined } from '../../util/inlined.ts';
 import { readJson } from '../../util/json.ts';
 import type { Disk } from '../fs/disk.ts';
 import { readFile, replaceFile } from '../fs/files.ts';
@@ -57,7 +58,7 @@ export type Identity = LogOwner & {
   readonly hasLog: boolean;
 };
 
-export type Endpoints = Pick<Member, 'peer' | 'client' | 'events'>;
+export type Endpoints = Inlined<Pick<Member, 'peer' | 'client' | 'events'>>;
 
 export type ExpectedIdentity = {
   readonly cluster: string;

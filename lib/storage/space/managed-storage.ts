@@ -1,7 +1,8 @@
 import type { Request } from '../../protocol/client/request.ts';
+import type { Inlined } from '../../util/inlined.ts';
 
 /** The disk usage of a database, in bytes. */
-export type StorageUsage = {
+export type StorageUsage = Inlined<{
   /** The size of the database file. */
   readonly fileBytes: number;
   /** The part of the file that is in use. */
@@ -15,10 +16,10 @@ export type StorageUsage = {
   readonly copyBytes: number;
   /** Whether keys or jobs were deleted since the last `flush`, so that `usedBytes` may be too high. */
   readonly hasUnflushedDeletes: boolean;
-};
+}>;
 
 /** The storage of a state machine whose space the node measures and reclaims. */
-export interface ManagedStorage {
+export type ManagedStorage = Inlined<{
   /** Null while a snapshot is being installed, and once the state machine is closing. */
   readonly usage: StorageUsage | null;
 
@@ -48,4 +49,4 @@ export interface ManagedStorage {
    * @throws {StorageError} FULL if there is no space for the copy, or IO.
    */
   defragment(): Promise<boolean>;
-}
+}>;

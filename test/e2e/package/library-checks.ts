@@ -5,6 +5,7 @@ import { dirname, join, resolve } from 'node:path';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { expectWriteEvent } from './cli-checks.ts';
 import { allocateMachineAddress, type Cluster } from './cluster.ts';
+import { checkDeclarations } from './declaration-checks.ts';
 import type { Project } from './project.ts';
 
 const PYTHON = '/usr/bin/python3';
@@ -124,6 +125,7 @@ export async function checkTypes(project: Project): Promise<void> {
   ]) {
     await project.spawn(project.node, [tsc, '--module', ...setup, ...options]).succeeded();
   }
+  await checkDeclarations(project);
 }
 
 /** Runs the checkout's publint and attw, which check the entry points under every module resolution. */

@@ -72,6 +72,9 @@ const SCHEMA = {
   },
 } as const;
 
+/**
+ * The settings of a node (docs/settings.md). `createConfig` validates them and adds the defaults.
+ */
 export type Config = ValuesOf<typeof SCHEMA>;
 type ValuesOf<Section> = {
   readonly [Name in keyof Section]: Section[Name] extends ValueType<infer Value>

@@ -112,6 +112,7 @@ export class Client {
   /** Set by the first call to `close`. Resolves when the sockets have closed. */
   #closed: Promise<void> | null = null;
 
+  /** Creates a client, as `connect` does. */
   constructor(options: ClientOptions) {
     const settings = resolveClientOptions(options);
     this.#coordinator = new Coordinator(settings);
@@ -682,6 +683,7 @@ export class Client {
     await this.#coordinator.close();
   }
 
+  /** Calls `close`, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }

@@ -42,12 +42,15 @@ export class RaftmqError extends Error {
   }
 
   override readonly name = 'RaftmqError';
+  /** Identifies the cause. docs/library.md explains the codes under "Errors". */
   readonly code: ErrorCode | ClientErrorCode;
+  /** Whether the request may have taken effect. */
   readonly outcome: RequestOutcome;
   /** The current leader, if the error reply names one. */
   readonly leader: ErrorReply['leader'];
   /** The name of the operation that failed. */
   readonly op: string;
+  /** The whole error reply, including the fields that only some codes have. */
   readonly reply: ClientErrorReply;
 
   constructor(op: string, reply: ClientErrorReply) {

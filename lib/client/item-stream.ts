@@ -15,13 +15,17 @@ export type WatchObserver<T> = {
  *     from(stream)                                 // RxJS
  */
 export interface ItemStream<T> {
+  /** Waits for the next item, or for the end of the stream. */
   next(): Promise<IteratorResult<T, undefined>>;
   /** Closes the stream and discards buffered items. It is safe to call more than once. */
   close(): void;
+  /** Closes the stream. Leaving a `for await` loop calls it. */
   return(): Promise<IteratorResult<T, undefined>>;
   /** Passes each item to the observer. Unsubscribing closes the stream. */
   subscribe(observer: WatchObserver<T> | ((item: T) => void)): { unsubscribe(): void };
+  /** Returns the stream itself, for `for await`. */
   [Symbol.asyncIterator](): this;
+  /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 

@@ -2,6 +2,7 @@
 
 import type { OPERATIONS } from '../protocol/client/operations.ts';
 
+/** The options that select the consistency of a read. */
 export type ReadOptions = {
   /**
    * The consistency level. A `linearizable` read sees every acknowledged write. A `lease` read does
@@ -13,6 +14,7 @@ export type ReadOptions = {
   readonly atLeast?: number | undefined;
 };
 
+/** The lease that a write attaches its key to. */
 export type PutOptions = {
   /**
    * The lease to attach the key to; the key is deleted when the lease expires. Pass `'keep'` to
@@ -21,18 +23,22 @@ export type PutOptions = {
   readonly lease?: number | 'keep' | undefined;
 };
 
+/** The TTL that a write gives its key. */
 export type TtlOptions = {
   /** The key expires this many milliseconds after the write, unless it is overwritten first. */
   readonly ttlMs?: number | undefined;
 };
 
+/** The lease or the TTL that `cas` and `update` give the key. */
 export type CasOptions = PutOptions & TtlOptions;
 
+/** The result of granting or renewing a lease. */
 export type LeaseResult = {
   /** The lease ID. */
   readonly lease: number;
   /** The TTL in milliseconds. */
   readonly ttl: number;
+  /** The log index of the write. */
   readonly index: number;
 };
 
@@ -43,13 +49,18 @@ export type LeaseSummary = {
   readonly remaining: number;
 };
 
+/**
+ * A lease with the `keys` that are attached to it. `at` is the store revision that the read saw.
+ */
 export type LeaseInfo = LeaseSummary & { readonly keys: readonly string[]; readonly at: number };
 
+/** The options of `get`. */
 export type GetOptions = ReadOptions & {
   /** Adds `remaining` to the result if the key has a TTL or a lease. */
   readonly withTtl?: boolean | undefined;
 };
 
+/** The result of `revokeLease`. */
 export type RevokeResult = PutResult & LeaseResult;
 
 type PageOptions = ReadOptions & {
@@ -59,6 +70,7 @@ type PageOptions = ReadOptions & {
   readonly limit?: number | undefined;
 };
 
+/** The options of `range`. */
 export type RangeOptions = PageOptions & {
   /** Returns the keys in descending order. For the next page, set `to` to the last key. */
   readonly reverse?: boolean | undefined;
@@ -66,8 +78,10 @@ export type RangeOptions = PageOptions & {
   readonly keysOnly?: boolean | undefined;
 };
 
+/** The options of `count`. */
 export type CountOptions = ReadOptions & Pick<PrefixOptions, 'from' | 'to'>;
 
+/** The options of `readAll`. */
 export type ReadAllOptions = ReadOptions & {
   /** Reads the keys that start with this prefix. If it is omitted, all keys are read. */
   readonly prefix?: string | undefined;
@@ -76,9 +90,11 @@ export type ReadAllOptions = ReadOptions & {
 /** All keys under a prefix as of the revision `at`, in byte order. */
 export type ReadAllResult<Value = unknown> = {
   readonly entries: readonly KeyValue<Value>[];
+  /** The store revision that the read saw. */
   readonly at: number;
 };
 
+/** The options of `deletePrefix` and `deleteRange`. */
 export type DeleteRangeOptions = {
   /** Confirms that a range without bounds is meant to delete every key. */
   readonly all?: boolean | undefined;
@@ -90,6 +106,7 @@ export type DeleteRangeResult = PutResult & { readonly deleted: number };
 /** `value` is the counter after the increment. It is a bigint if a number would not be exact. */
 export type IncrementResult<Value = number> = PutResult & { readonly value: Value };
 
+/** The options of `increment`. */
 export type IncrementOptions = {
   /** If the call creates the key, the key expires after this many milliseconds. */
   readonly ttlMs?: number | undefined;
@@ -100,10 +117,13 @@ export type ExpireResult = PutResult & { readonly found: boolean };
 
 /** Restricts a prefix query to the keys from `from` (inclusive) to `to` (exclusive). */
 export type PrefixOptions = RangeOptions & {
+  /** The first key to include. */
   readonly from?: string | undefined;
+  /** The first key to exclude. */
   readonly to?: string | undefined;
 };
 
+/** The result of a write. */
 export type PutResult = {
   /** The store revision after the write. */
   readonly rev: number;
@@ -111,6 +131,7 @@ export type PutResult = {
   readonly index: number;
 };
 
+/** The result of `delete`. `deleted` is true if the key existed. */
 export type DeleteResult = PutResult & { readonly deleted: boolean };
 
 /**
@@ -123,6 +144,7 @@ export type Expect =
   | { readonly created: number }
   | { readonly absent: true };
 
+/** The result of `cas`. `swapped` is true if the key matched and was written. */
 export type CasResult<Value = unknown> = PutResult & {
   readonly swapped: boolean;
   /** The key's current value, if the comparison failed and the key exists. */
@@ -141,6 +163,7 @@ type StoredFields<Value> = {
   readonly lease?: number;
 };
 
+/** A key with its value and metadata. */
 export type KeyValue<Value = unknown> = StoredFields<Value> & { readonly key: string };
 
 /** The result of `get` for an existing key. `at` is the store revision that the read saw. */
@@ -148,6 +171,7 @@ export type GetResult<Value = unknown> = StoredFields<Value> & {
   readonly found: true;
   /** With `withTtl`: the time in milliseconds until the key expires. */
   readonly remaining?: number;
+  /** The store revision that the read saw. */
   readonly at: number;
 };
 
@@ -158,6 +182,7 @@ export type GetResult<Value = unknown> = StoredFields<Value> & {
 export type MissingKeyResult = { readonly [Name in keyof StoredFields<never>]?: undefined } & {
   readonly found: false;
   readonly remaining?: undefined;
+  /** The store revision that the read saw. */
   readonly at: number;
 };
 
@@ -166,6 +191,7 @@ export type RangeResult<Value = unknown> = {
   readonly entries: readonly KeyValue<Value>[];
   /** True if a limit truncated the result. Request the next page starting after the last key. */
   readonly more: boolean;
+  /** The store revision that the read saw. */
   readonly at: number;
 };
 
@@ -216,6 +242,7 @@ export type TxnOp =
       readonly ids: readonly number[];
     };
 
+/** A condition for the `if` of a transaction. It holds if `key` matches `expect`. */
 export type Condition = { readonly key: string; readonly expect: Expect };
 
 /** An atomic transaction. It runs `then` if every condition in `if` holds, and `else` otherwise. */
@@ -225,12 +252,15 @@ export type Txn = {
   readonly else?: readonly TxnOp[] | undefined;
 };
 
+/** The result of `txn`. */
 export type TxnResult = PutResult & {
   /** True if every condition held, so that `then` ran. */
   readonly succeeded: boolean;
+  /** The result of each step that ran, in order. */
   readonly results: readonly { readonly [field: string]: unknown }[];
 };
 
+/** A write to one key at the revision `rev`. It has either the new `value` or `deleted: true`. */
 export type Change<Value = unknown> = {
   readonly rev: number;
   readonly key: string;
@@ -244,10 +274,15 @@ export type Change<Value = unknown> = {
   | { readonly value?: undefined; readonly deleted: true }
 );
 
+/**
+ * The options of `changes`. With `prefix`, it returns only the changes to keys that start with it.
+ */
 export type ChangesOptions = PageOptions & { readonly prefix?: string | undefined };
 
+/** One page of changes in revision order. `more` is true if a limit truncated it. */
 export type ChangesResult<Value = unknown> = {
   readonly changes: readonly Change<Value>[];
+  /** The store revision that the read saw. */
   readonly at: number;
   readonly more: boolean;
   /** Set if every change without `continues` is known to be the last one of its log entry. */
@@ -334,8 +369,11 @@ export type Status = {
 /** A node's ID and endpoints. Each endpoint has the form `tcp://HOST:PORT`. */
 export type NodeToAdd = {
   readonly id: number;
+  /** The endpoint for other nodes. */
   readonly peer: string;
+  /** The endpoint for clients. */
   readonly client: string;
+  /** The endpoint that publishes events. */
   readonly events: string;
   /** The incarnation of the node's data directory. If omitted, the first one seen is recorded. */
   readonly incarnation?: number | null;
@@ -354,8 +392,10 @@ export type Member = Required<Omit<NodeToAdd, 'version'>> & {
 /** The last log index in the node's newest snapshot, and the size of that snapshot. */
 export type SnapshotResult = { readonly index: number; readonly bytes: number };
 
+/** The ID and the term of the leader after a leadership transfer. */
 export type TransferResult = { readonly leader: number; readonly term: number };
 
+/** The membership of the cluster. */
 export type MembersResult = {
   readonly members: readonly Member[];
   /** Whether the configuration is joint, so that decisions need both the old and the new voters. */
@@ -378,6 +418,7 @@ export type LearnerProgress = {
   readonly round: number;
 };
 
+/** One step of `changeMembers`. */
 export type MemberChange =
   | { readonly op: 'add'; readonly node: NodeToAdd; readonly learner?: boolean }
   | { readonly op: 'update'; readonly node: NodeToAdd }

@@ -6,6 +6,7 @@ import { ConfigError } from '../util/errors.ts';
 import { suggestion } from '../util/suggest.ts';
 import { isTimeout, TIMEOUT_RANGE } from './request.ts';
 
+/** The options of `connect`. */
 export type ClientOptions = {
   /** The client endpoints of some nodes, or preferably all, in the form `tcp://HOST:PORT`. */
   readonly endpoints: readonly string[];
@@ -82,6 +83,7 @@ export type ClientOptions = {
   readonly rawValues?: boolean | undefined;
 };
 
+/** The options of `watch`. */
 export type WatchOptions = {
   /** Watches the keys that start with this prefix. If empty or omitted, all keys are watched. */
   readonly prefix?: string | undefined;
@@ -113,6 +115,7 @@ export type WatchOptions = {
   readonly signal?: AbortSignal | undefined;
 };
 
+/** The options of `events`. */
 export type EventsOptions = {
   /**
    * The approximate maximum size of events buffered for a slow consumer. Further ones are replaced

@@ -6,6 +6,7 @@ export type Arguments = { readonly [name: string]: unknown };
 /** The fields of a successful reply, without the request ID. */
 export type Result = { readonly [field: string]: unknown };
 
+/** The options that every request accepts. */
 export type RequestOptions = {
   /** The timeout for this request in milliseconds. It overrides the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
@@ -15,6 +16,7 @@ export type RequestOptions = {
   readonly signal?: AbortSignal | undefined;
 };
 
+/** The options of `request`. */
 export type RawRequestOptions = RequestOptions & {
   /**
    * Declares that an operation added in cluster version 4 or later, such as `increment`, is the one of the

@@ -17,6 +17,7 @@ export class Rejection extends Error {
   /** As for a `RaftmqError`, this means that the call had no effect. */
   readonly outcome = 'rejected';
 
+  /** Creates a rejection. The caller receives a copy of `details`. */
   constructor(code: string, details?: unknown) {
     super(typeof details === 'string' ? `${code}: ${details}` : code);
     this.code = code;

@@ -19,6 +19,7 @@ const MIN_RUNS_FOR_COVERAGE = 5000;
 /** The CPU time budget for shrinking a failing run. */
 const SHRINK_SECONDS = 30;
 
+/** The options of `simulate`. */
 export type SimulateOptions = {
   /** @default 1 */
   readonly firstSeed?: number;

@@ -53,6 +53,7 @@ export async function simulate<A>(
   return { failed, summary: campaign.summary() };
 }
 
+/** The options of `simulateMachine`. */
 export type SimulateMachineOptions<State> = Partial<SimulateOptions> & {
   /** Returns the next call of a simulated client. Use only `random`, so that a seed is repeatable. */
   readonly generate: (random: Prng) => GeneratedCall;

@@ -116,6 +116,7 @@ export interface StateMachine extends StateMachineHooks {
    */
   install?(content: AsyncIterable<Uint8Array>): Promise<void>;
 
+  /** Releases the resources of the state machine. The node calls it when it stops. */
   close(): Promise<void>;
 }
 

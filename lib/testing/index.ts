@@ -24,6 +24,7 @@ import { SerialQueue } from '../util/serial-queue.ts';
 import { advanceLogTime, stateMachineOf } from './advance.ts';
 import { MistakeDetector } from './mistakes.ts';
 
+/** The options of `testCluster`. */
 export type TestClusterOptions = {
   /**
    * The number of nodes. Their IDs start at 1.
@@ -47,6 +48,12 @@ const FAST_SETTINGS = { 'raft.heartbeat': 15, 'raft.election': [80, 160], 'log.l
 /**
  * Starts a cluster on free loopback ports, with its data in a temporary directory, and waits until
  * it is ready. Without `machine`, it runs the key-value database.
+ * @example
+ * const cluster = await testCluster({ size: 3 });
+ * await cluster.client.put('greeting', 'hello');
+ * await cluster.stop((await cluster.leader()).id);
+ * const { value } = await cluster.client.get('greeting'); // 'hello'
+ * await cluster.close();
  */
 export function testCluster<State, Commands, Queries>(
   options: TestClusterOptions & { readonly machine: Machine<State, Commands, Queries> },
@@ -181,6 +188,7 @@ class TestCluster<Node extends TestNode> {
     return this.#closed;
   }
 
+  /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

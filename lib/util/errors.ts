@@ -48,6 +48,7 @@ export class ConfigError extends Error {
   }
 
   override readonly name = 'ConfigError';
+  /** One message for each mistake. */
   readonly problems: readonly string[];
 
   constructor(problems: readonly string[]) {
@@ -68,6 +69,7 @@ export class IdentityError extends Error {
 /** A node with an empty log started as an initial member, but its cluster exists without it. */
 export class NotMemberError extends IdentityError {}
 
+/** A socket failed, for example because its port could not be bound. */
 export class TransportError extends Error {
   static {
     brand(TransportError, 'TransportError');

@@ -3,7 +3,5 @@
  * type but no entry point exports it. TypeScript then writes the definition into a user's
  * declaration files. Otherwise it would fail with TS2742, because it cannot import the name.
  * It has no effect on a generic type, which the public API must write out instead.
- *
- * @inline
  */
 export type Inlined<T> = T;

@@ -36,6 +36,7 @@ export function createLogger(
   };
 }
 
+/** A logger that discards all events. */
 export const SILENT = createLogger(() => {});
 
 /**

@@ -11,6 +11,7 @@ import {
 } from '../request.ts';
 import { checkOptions } from './validate.ts';
 
+/** The options of a call to a machine's command. */
 export type CommandOptions = RequestOptions & {
   /**
    * An idempotency key. For one hour, a call of the same command with the same key returns the first
@@ -21,6 +22,7 @@ export type CommandOptions = RequestOptions & {
   readonly term?: number | undefined;
 };
 
+/** The options of a call to a machine's query. */
 export type QueryOptions = RequestOptions & {
   /** @default 'linearizable' */
   readonly read?: 'linearizable' | 'lease' | 'stale' | undefined;

@@ -32,6 +32,8 @@ export class Queue<Value = unknown> {
   /**
    * Adds a job, and resolves once a majority of the nodes has stored it. The jobs of one client
    * enter the queue in the order of the calls, whether or not each call is awaited.
+   * @example
+   * const { id } = await client.queue('reminders').publish({ to: 'ada' }, { delayMs: 60_000 });
    */
   publish(
     value: Value,
@@ -48,6 +50,9 @@ export class Queue<Value = unknown> {
   /**
    * Runs `handler` for each job. Returning acknowledges the job. Throwing retries it after a growing
    * delay, and finally makes it a dead letter.
+   * @example
+   * const worker = client.queue('emails').work((job) => console.log(job.value), { concurrency: 8 });
+   * await worker.close();
    */
   work(handler: (job: Types.Job<Value>) => unknown, options: Types.WorkOptions = {}): Worker {
     if (typeof handler !== 'function') {
@@ -66,6 +71,13 @@ export class Queue<Value = unknown> {
   /**
    * Yields jobs while fewer than `concurrency` are unsettled. The caller must settle each one, even
    * after the stream has ended.
+   * @example
+   * const reports = client.queue('reports');
+   * await reports.publish('daily');
+   * for await (const job of reports.jobs()) {
+   *   await job.ack();
+   *   break; // Leaving the loop closes the stream.
+   * }
    */
   jobs(options: Types.JobsOptions = {}): ItemStream<Types.Job<Value>> {
     const spec = resolveConsumerOptions('jobs', this.name, options, 'signal');
@@ -75,7 +87,11 @@ export class Queue<Value = unknown> {
     return stream as ItemStream<Types.Job> as ItemStream<Types.Job<Value>>;
   }
 
-  /** Changes the given settings for all clients, creates the queue if necessary, and returns them all. */
+  /**
+   * Changes the given settings for all clients, creates the queue if necessary, and returns them all.
+   * @example
+   * await client.queue('emails').configure({ maxAttempts: 10, backoffMs: 5000 });
+   */
   async configure(
     settings: { readonly [Name in keyof Types.QueueSettings]?: number | undefined },
     options: RequestOptions = NO_OPTIONS,
@@ -87,12 +103,20 @@ export class Queue<Value = unknown> {
     return { maxAttempts, maxBytes, backoffMs: backoff };
   }
 
-  /** Returns the counts and settings. A queue that does not exist yet is reported as empty. */
+  /**
+   * Returns the counts and settings. A queue that does not exist yet is reported as empty.
+   * @example
+   * const { ready, running, dead } = await client.queue('emails').info();
+   */
   async info(options: QueueReadOptions = NO_OPTIONS): Promise<Types.QueueInfo> {
     return toQueueInfo((await this.#call('queue.info', options)) as QueueSummary);
   }
 
-  /** Yields the dead letters by ascending ID. `timeoutMs` applies to each page of them. */
+  /**
+   * Yields the dead letters by ascending ID. `timeoutMs` applies to each page of them.
+   * @example
+   * for await (const { id, reason } of client.queue('emails').deadLetters()) console.log(id, reason);
+   */
   async *deadLetters(
     options: QueueReadOptions = NO_OPTIONS,
   ): AsyncGenerator<Types.DeadLetter<Value>, void, undefined> {
@@ -105,7 +129,11 @@ export class Queue<Value = unknown> {
     }
   }
 
-  /** Makes the given dead letters, or all of them, ready again with all their attempts. */
+  /**
+   * Makes the given dead letters, or all of them, ready again with all their attempts.
+   * @example
+   * const { retried } = await client.queue('emails').retryDead();
+   */
   async retryDead(
     ids?: readonly number[],
     options: RequestOptions = NO_OPTIONS,
@@ -125,12 +153,20 @@ export class Queue<Value = unknown> {
     return { retried };
   }
 
-  /** Removes all jobs that are not running, including delayed ones and dead letters. */
+  /**
+   * Removes all jobs that are not running, including delayed ones and dead letters.
+   * @example
+   * const { purged } = await client.queue('emails').purge();
+   */
   async purge(options: RequestOptions = NO_OPTIONS): Promise<{ readonly purged: number }> {
     return { purged: (await this.#call('queue.purge', options))['purged'] as number };
   }
 
-  /** Removes the queue with all its jobs, settings and deduplication keys. */
+  /**
+   * Removes the queue with all its jobs, settings and deduplication keys.
+   * @example
+   * const { deleted } = await client.queue('emails').delete();
+   */
   async delete(options: RequestOptions = NO_OPTIONS): Promise<{ readonly deleted: boolean }> {
     return { deleted: (await this.#call('queue.delete', options))['deleted'] as boolean };
   }

@@ -3,6 +3,7 @@
 import type { TxnOp } from '../operations.ts';
 import type { RequestOptions } from '../request.ts';
 
+/** The options of `Queue.publish`. */
 export type PublishOptions = RequestOptions & {
   /** No worker gets the job until this many milliseconds have passed. */
   readonly delayMs?: number | undefined;
@@ -24,11 +25,13 @@ type ConsumerOptions = {
   readonly ttlMs?: number | undefined;
 };
 
+/** The options of `Queue.work`. */
 export type WorkOptions = ConsumerOptions & {
   /** A job that runs for longer has its signal aborted and is retried. By default there is no limit. */
   readonly timeoutMs?: number | undefined;
 };
 
+/** The options of `Queue.jobs`. */
 export type JobsOptions = ConsumerOptions & {
   /** Ends the stream. The jobs that it has yielded can still be settled. */
   readonly signal?: AbortSignal | undefined;
@@ -56,6 +59,7 @@ export type Job<Value = unknown> = {
   readonly fail: (reason?: unknown) => Promise<void>;
 };
 
+/** The settings of a queue, which all clients share. */
 export type QueueSettings = {
   /**
    * The number of deliveries after which a job becomes a dead letter.
@@ -74,12 +78,18 @@ export type QueueSettings = {
   readonly backoffMs: number;
 };
 
+/** The settings of a queue, and the number of its jobs in each state. */
 export type QueueInfo = QueueSettings & {
   readonly name: string;
+  /** The number of jobs that wait for a worker. */
   readonly ready: number;
+  /** The number of jobs that workers hold. */
   readonly running: number;
+  /** The number of jobs that wait for a delay or a backoff. */
   readonly delayed: number;
+  /** The number of dead letters. */
   readonly dead: number;
+  /** The size that counts against `maxBytes`. */
   readonly bytes: number;
   /** How long the oldest ready job has been ready, or 0 if there is none. */
   readonly ageMs: number;
@@ -88,6 +98,7 @@ export type QueueInfo = QueueSettings & {
   readonly acknowledged: number;
 };
 
+/** A job that has used all its attempts or was failed. `reason` describes its last failure. */
 export type DeadLetter<Value = unknown> = {
   readonly id: number;
   readonly value: Value;

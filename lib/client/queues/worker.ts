@@ -12,7 +12,13 @@ export type WorkerSpec = ConsumerSpec & {
   readonly timeoutMs: number | null;
 };
 
-/** Runs a handler for the jobs of a queue, until it or its client is closed. */
+/**
+ * Runs a handler for the jobs of a queue, until it or its client is closed.
+ * @example
+ * const worker = client.queue('emails').work((job) => console.log(job.value));
+ * worker.signal.addEventListener('abort', () => console.log(worker.signal.reason));
+ * await worker.close();
+ */
 export class Worker {
   /** @internal */
   readonly consumer: Consumer;
@@ -60,6 +66,7 @@ export class Worker {
     await Promise.all(this.#running);
   }
 
+  /** Calls `close`, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }

@@ -9,6 +9,7 @@ import { backOff, hasCode, isTransient, retryTransient } from './recipe-requests
 import { startWait, type WaitOptions } from './wait-options.ts';
 import { WaitQueue } from './wait-queue.ts';
 
+/** The leader of an election, with the value that it has published. */
 export type ElectionLeader<Value = unknown> = {
   readonly value: Value;
   /** A fencing token that increases with each new leader. */

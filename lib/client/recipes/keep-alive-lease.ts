@@ -106,6 +106,7 @@ export class KeepAliveLease {
     }
   }
 
+  /** Calls `close`, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }

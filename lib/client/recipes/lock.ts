@@ -1,12 +1,19 @@
 import type { Condition } from '../operations.ts';
 import type { QueueEntry } from './queue-entry.ts';
 
+/** The state of a lock. `lost` and `released` are final. */
 export type LockState = 'holding' | 'lost' | 'released';
 
 /** The state machine behind a lock. */
 type LifeCycle = { readonly state: LockState | 'waiting'; release(): Promise<void> };
 
-/** A held distributed lock, or the leadership of an election. */
+/**
+ * A held distributed lock, or the leadership of an election.
+ * @example
+ * const lock = await client.lock('reports');
+ * await client.txn({ if: [lock.guard], then: [{ op: 'put', key: 'report', value: 'done' }] });
+ * await lock.release();
+ */
 export class Lock {
   /** The key that exists while the lock is held. */
   readonly key: string;
@@ -57,6 +64,7 @@ export class Lock {
     return this.#lifeCycle.release();
   }
 
+  /** Calls `release`, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release();
   }

@@ -13,7 +13,7 @@ import type { Watch } from '../watch/watch.ts';
  * requests, and always shows the keys exactly as they were at one revision. If the mirror stops
  * because of an error, reading it throws that error.
  */
-export type Mirror<Value = unknown> = ReadonlyMap<string, Value> & {
+export interface Mirror<Value = unknown> extends ReadonlyMap<string, Value> {
   /** Aborts when the mirror stops updating. The signal's `reason` gives the cause. */
   readonly signal: AbortSignal;
   /** The revision that the mirror reflects. */
@@ -33,8 +33,9 @@ export type Mirror<Value = unknown> = ReadonlyMap<string, Value> & {
   updates(): AsyncGenerator<number, void, undefined>;
   /** Stops updating the mirror, which keeps its contents. It is safe to call more than once. */
   close(): void;
+  /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
-};
+}
 
 /** The method of `Client` that a mirror is built on. */
 type MirrorClient = {

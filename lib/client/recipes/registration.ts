@@ -8,6 +8,7 @@ import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from './clock.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
 import { hasCode, type RecipeEnvironment, retryTransient } from './recipe-requests.ts';
 
+/** The options of `register`. */
 export type RegisterOptions = RequestOptions & {
   /**
    * How long the key outlives this process, in milliseconds.
@@ -58,6 +59,7 @@ export class Registration {
     return this.#end(clientError('register', 'CLOSED', 'the registration was closed'));
   }
 
+  /** Calls `close`, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }

@@ -4,6 +4,7 @@ import { checkArgument, checkOptions } from '../calls/validate.ts';
 import { clientError } from '../request.ts';
 import { type RecipeClock, TIMER_MS_MAX } from './clock.ts';
 
+/** The options of `lock`, `tryLock` and `campaign`. */
 export type WaitOptions = {
   /**
    * The TTL of the holder's lease in milliseconds: how long others wait for a holder that has died.

@@ -84,6 +84,7 @@ export const ERROR_CODES = {
 
 export type ErrorCode = keyof typeof ERROR_CODES;
 
+/** Creates an error reply, with the outcome that belongs to `code`. */
 export function errorReply(
   code: ErrorCode,
   message: string,

@@ -8,6 +8,7 @@ export class Raw {
 
   readonly bytes: Uint8Array;
 
+  /** Wraps the msgpack encoding of one value, without copying it. */
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
   }

@@ -9,12 +9,9 @@
  */
 import { relative } from 'node:path';
 import ts from 'typescript';
+import { ENTRY_POINTS } from './entry-points.js';
 
-const ENTRY_POINTS = {
-  raftmq: 'dist/lib/client/client.d.ts',
-  'raftmq/node': 'dist/streams/index.d.ts',
-  'raftmq/testing': 'dist/lib/testing/index.d.ts',
-};
+const CHECKED = ENTRY_POINTS.filter(({ exposesInternals }) => !exposesInternals);
 const NAMED_TYPE = ts.SymbolFlags.TypeAlias | ts.SymbolFlags.Interface | ts.SymbolFlags.Class;
 
 const resolveAlias = (checker, symbol) =>
@@ -66,7 +63,7 @@ function findUnnameable(name, path) {
   const program = ts.createProgram([path], { module: ts.ModuleKind.NodeNext, types: [] });
   const checker = program.getTypeChecker();
   const exportsOf = (file) => listExports(checker, program.getSourceFile(file));
-  const nameable = new Set(Object.values(ENTRY_POINTS).flatMap(exportsOf));
+  const nameable = new Set(CHECKED.flatMap((entry) => exportsOf(entry.path)));
   return [...findReachable(checker, exportsOf(path))].flatMap(([symbol, referrer]) => {
     if (nameable.has(symbol)) return [];
     const [declaration] = symbol.declarations;
@@ -83,6 +80,6 @@ function findUnnameable(name, path) {
   });
 }
 
-for (const [name, path] of Object.entries(ENTRY_POINTS)) {
+for (const { name, path } of CHECKED) {
   for (const problem of findUnnameable(name, path)) console.log(problem);
 }

@@ -124,20 +124,35 @@ test('raftmq/node exports what is needed to embed a node or write a state machin
 });
 
 test('links in the documentation point to existing pages and headings', (t) => {
+  /** GitHub numbers the anchors of headings that repeat. */
+  const numberRepeats = (slug: string, index: number, all: readonly string[]): string => {
+    const count = all.slice(0, index).filter((earlier) => earlier === slug).length;
+    return count === 0 ? slug : `${slug}-${count}`;
+  };
   const slugs = (page: string): readonly string[] =>
-    [...readFileSync(page, 'utf8').matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
-      heading
-        .toLowerCase()
-        .replace(/[^\p{L}\p{N} _-]/gu, '')
-        .replaceAll(' ', '-'),
-    );
-  const pages = readdirSync('docs').flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : []));
+    [...readFileSync(page, 'utf8').matchAll(/^#+ (.*)$/gm)]
+      .map(([, heading = '']) =>
+        heading
+          .toLowerCase()
+          .replace(/[^\p{L}\p{N} _-]/gu, '')
+          .replaceAll(' ', '-'),
+      )
+      .map(numberRepeats);
+  const slugsByPage = new Map<string, readonly string[]>();
+  const pages = readdirSync('docs', { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => `docs/${name}`);
+  const broken: string[] = [];
   for (const page of ['README.md', 'CHANGELOG.md', 'examples/README.md', ...pages]) {
     for (const [, link = ''] of readFileSync(page, 'utf8').matchAll(/\]\((?!\w+:)([^)\s]+)\)/g)) {
       const [file = '', heading] = link.split('#');
       const target = file === '' ? page : join(dirname(page), file);
-      const hasHeading = heading === undefined || slugs(target).includes(heading);
-      t.true(existsSync(target) && hasHeading, `${page} links to ${link}`);
+      if (heading !== undefined && existsSync(target) && !slugsByPage.has(target)) {
+        slugsByPage.set(target, slugs(target));
+      }
+      const hasHeading = heading === undefined || slugsByPage.get(target)?.includes(heading);
+      if (!existsSync(target) || !hasHeading) broken.push(`${page} links to ${link}`);
     }
   }
+  t.deepEqual(broken, []);
 });

@@ -1,0 +1,30 @@
+/** The public entry points, with their declarations and their pages in docs/api. */
+export const ENTRY_POINTS = [
+  {
+    name: 'raftmq',
+    path: 'dist/lib/client/client.d.ts',
+    page: 'raftmq',
+    summary: 'The client library. [Client library](../library.md) is the guide to it.',
+  },
+  {
+    name: 'raftmq/node',
+    path: 'dist/streams/index.d.ts',
+    page: 'node',
+    summary:
+      'Runs nodes in your process. [Embedded nodes](../embedded-nodes.md) and [Embedding](../embedding.md) are the guides to it.',
+  },
+  {
+    name: 'raftmq/testing',
+    path: 'dist/lib/testing/index.d.ts',
+    page: 'testing',
+    summary: 'Runs a real cluster inside a test. See [Embedding](../embedding.md#testing).',
+  },
+  {
+    name: 'raftmq/sim',
+    path: 'dist/lib/sim/index.d.ts',
+    page: 'sim',
+    // Its types refer to the whole state of the Raft core, which is neither listed nor checked.
+    exposesInternals: true,
+    summary: 'Tests a state machine in the deterministic simulator. See [Testing](../testing.md).',
+  },
+];

@@ -1,4 +1,4 @@
-/** The fields of the operations `call` and `query`, and of their replies (docs/embedding.md). */
+/** The fields of `call` and `query` requests and their replies (docs/embedding-reference.md). */
 import { unpack } from '../protocol/msgpack/decode.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';

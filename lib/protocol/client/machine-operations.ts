@@ -1,6 +1,7 @@
 /**
- * The operations of a machine from `defineMachine` (docs/embedding-reference.md). Their rows select the role,
- * sessions and retries. The machine validates its own arguments, and the database has neither.
+ * The operations of a machine from `defineMachine` (docs/embedding-reference.md). Their rows select
+ * the role, sessions and retries. The machine validates its own arguments, and the database has
+ * neither.
  */
 export const MACHINE_OPERATIONS = {
   call: {

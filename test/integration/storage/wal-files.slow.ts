@@ -335,7 +335,7 @@ const U48 = 6;
 
 /**
  * Older versions must be able to read new logs, so none of these bytes may change
- * (docs/durability.md).
+ * (docs/storage-format.md).
  */
 test('the log is written byte for byte in format 1', async (t) => {
   const disk = new MemoryDisk();

@@ -328,7 +328,7 @@ async function loadRequestCommand(request: LineCommand | string) {
 
 export function formatHelp(command: Subcommand | null): string {
   if (command === null) {
-    return `raftmq: a replicated log and key-value database (Raft over ZeroMQ)
+    return `raftmq: replicated keys, locks and work queues (Raft over ZeroMQ)
 
 Usage: ${programName()} COMMAND [OPTIONS]
 

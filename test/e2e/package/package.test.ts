@@ -143,7 +143,7 @@ test('links in the documentation point to existing pages and headings', (t) => {
     .filter((name) => name.endsWith('.md'))
     .map((name) => `docs/${name}`);
   const broken: string[] = [];
-  for (const page of ['README.md', 'CHANGELOG.md', 'examples/README.md', ...pages]) {
+  for (const page of ['README.md', 'CHANGELOG.md', 'SECURITY.md', 'examples/README.md', ...pages]) {
     for (const [, link = ''] of readFileSync(page, 'utf8').matchAll(/\]\((?!\w+:)([^)\s]+)\)/g)) {
       const [file = '', heading] = link.split('#');
       const target = file === '' ? page : join(dirname(page), file);

@@ -101,7 +101,8 @@ export async function runNode(
   id: NodeId,
   logger: Logger,
   openStateMachine: OpenStateMachine | URL | null = null,
-  joinOptions: Partial<JoinOptions> = {},
+  // This is `Partial<JoinOptions>`, written so that a user's declarations need not name that type.
+  joinOptions: { [Name in keyof JoinOptions]?: JoinOptions[Name] } = {},
 ): Promise<RunningNode> {
   if (config.runtime === 'threaded' && typeof openStateMachine === 'function') {
     throw new ConfigError([

@@ -38,21 +38,29 @@ function isNeverInferred(node) {
   return ts.isConstructorDeclaration(node) || isStatic !== 0;
 }
 
-/** Maps each declaration that `roots` refer to, directly or not, to the one that refers to it. */
+/** Returns true for the `T` of `keyof T` and `T[K]`, which expose the members of T but not its name. */
+function isOnlyInspected({ parent: reference }) {
+  const { parent } = reference;
+  return parent.operator === ts.SyntaxKind.KeyOfKeyword || parent.objectType === reference;
+}
+
+/** Maps each type that `roots` name, directly or not, to a declaration that names it. */
 function findReachable(checker, roots) {
-  const referrers = new Map(roots.map((symbol) => [symbol, null]));
+  const reached = new Set(roots);
+  const referrers = new Map();
   const visit = (node, referrer) => {
     if (isNeverInferred(node)) return;
     const found = ts.isIdentifier(node) ? checker.getSymbolAtLocation(node) : undefined;
     const symbol = found && resolveAlias(checker, found);
-    if (symbol?.flags & NAMED_TYPE) {
+    if (symbol?.flags & NAMED_TYPE && symbol !== referrer) {
       const isOwn = !symbol.declarations[0].getSourceFile().fileName.includes('/node_modules/');
-      if (isOwn && !referrers.has(symbol)) referrers.set(symbol, referrer);
+      if (isOwn) reached.add(symbol);
+      if (isOwn && !isOnlyInspected(node)) referrers.set(symbol, referrer);
     }
     ts.forEachChild(node, (child) => visit(child, referrer));
   };
   // The iteration also covers the symbols that `visit` adds.
-  for (const symbol of referrers.keys()) {
+  for (const symbol of reached) {
     for (const declaration of symbol.declarations) visit(declaration, symbol);
   }
   return referrers;

@@ -59,6 +59,8 @@ export class TestCluster {
   readonly addresses: readonly Address[];
   readonly events: EventWaiter;
   readonly #children = new Map<number, ChildProcess>();
+  /** Every running process, including those that a successor has replaced in `#children`. */
+  readonly #running = new Set<ChildProcess>();
   readonly #clients: Client[] = [];
   readonly #logs = new Map<number, string[]>();
   /** Per-node overrides of `#binary`. */
@@ -135,6 +137,17 @@ export class TestCluster {
     });
   }
 
+  /**
+   * Starts node `id` while its previous process is still running, as a reload does. Returns a
+   * function that stops the previous process and waits for its exit.
+   */
+  bootSuccessor(id: number): (signal: NodeJS.Signals) => Promise<number | null> {
+    const previous = this.#children.get(id);
+    if (!previous) throw new Error(`node ${id} was never started`);
+    this.boot(id);
+    return (signal) => this.#signal(previous, signal);
+  }
+
   /** Returns the process ID of node `id`, or null if the node is not running. */
   pid(id: number): number | null {
     const child = this.#children.get(id);
@@ -200,6 +213,8 @@ export class TestCluster {
     const args = [binary, 'node', '--id', String(id), ...runtime, ...config, ...options];
     // The IPC channel makes the node stop when this process exits for any reason.
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
+    this.#running.add(child);
+    child.once('exit', () => this.#running.delete(child));
     for (const stream of [child.stdout, child.stderr]) {
       stream?.setEncoding('utf8').on('data', (text: string) => log.push(text));
     }
@@ -227,6 +242,10 @@ export class TestCluster {
   async signal(id: number, signal: NodeJS.Signals): Promise<number | null> {
     const child = this.#children.get(id);
     if (!child) throw new Error(`node ${id} was never started`);
+    return this.#signal(child, signal);
+  }
+
+  async #signal(child: ChildProcess, signal: NodeJS.Signals): Promise<number | null> {
     if (child.exitCode !== null || child.signalCode !== null) return child.exitCode;
     child.kill(signal);
     if (signal === 'SIGSTOP' || signal === 'SIGCONT') return null;
@@ -237,6 +256,11 @@ export class TestCluster {
   /** Crashes the node with SIGKILL. */
   async kill(id: number): Promise<void> {
     await this.signal(id, 'SIGKILL');
+  }
+
+  /** Sends SIGKILL to every process before it returns, and resolves once all have exited. */
+  async killAll(): Promise<void> {
+    await Promise.all([...this.#running].map((child) => this.#signal(child, 'SIGKILL')));
   }
 
   /**
@@ -303,6 +327,7 @@ export class TestCluster {
       if (child.exitCode === null && child.signalCode === null) child.kill('SIGCONT');
       await this.signal(id, 'SIGKILL');
     }
+    await this.killAll();
     this.events.close();
     await rm(this.directory, { recursive: true, force: true });
   }

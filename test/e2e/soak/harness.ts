@@ -13,6 +13,7 @@ import { SupervisedCluster, type SupervisedOptions } from './supervised-cluster.
 export class Harness {
   readonly report = new Report();
   readonly #summaries: (() => void)[] = [];
+  readonly #cleanups: (() => void)[] = [];
   readonly #clusters: SupervisedCluster[] = [];
 
   /** Runs `script` and exits, with 1 if it throws or a check fails. */
@@ -43,11 +44,15 @@ export class Harness {
     this.#summaries.push(print);
   }
 
+  /** Registers a function that kills further processes, before the data of the clusters is removed. */
+  addCleanup(cleanUp: () => void): void {
+    this.#cleanups.push(cleanUp);
+  }
+
   /** This is synchronous, so that no fault or restart can start another process meanwhile. */
   #exit(signal?: keyof typeof constants.signals): never {
-    for (const { nodes } of this.#clusters) {
-      for (const id of nodes.ids) if (nodes.pid(id) !== null) void nodes.kill(id);
-    }
+    for (const { nodes } of this.#clusters) void nodes.killAll();
+    for (const cleanUp of this.#cleanups) cleanUp();
     for (const print of this.#summaries) print();
     const { hasFindings } = this.report;
     const verdict = hasFindings ? 'FAILED' : signal ? 'no findings so far' : 'passed';

@@ -1,5 +1,7 @@
 import { readdirSync } from 'node:fs';
 import type { Prng } from '../../../lib/sim/prng.ts';
+import type { Hosts } from './hosts/hosts.ts';
+import type { NodeProcesses } from './hosts/node-processes.ts';
 import type { Links } from './links.ts';
 import type { Load } from './load.ts';
 import type { JobCounts } from './queues/job-counts.ts';
@@ -13,6 +15,8 @@ export type Target = {
   readonly requests: Requests;
   /** The nodes that a fault is working on. Other faults do not stop or remove them. */
   readonly claimed: Set<number>;
+  /** The processes of the nodes, if those of `cluster` are applications that start them. */
+  readonly children?: NodeProcesses;
 };
 
 export type Soak = {
@@ -23,11 +27,13 @@ export type Soak = {
   readonly kv: Target;
   /** The cluster that runs the embedded machine. */
   readonly machine: Target;
+  /** The cluster of applications that call `startNode`, or null if the build cannot run it. */
+  readonly hosts: Hosts | null;
   /** The connections between the nodes of `kv`. */
   readonly links: Links;
   /** The path of the `raftmq` command that is tested. */
   readonly binary: string;
-  /** False if the host may be too busy for any limit on time. */
+  /** False if the computer may be too busy for any limit on time. */
   readonly checksTiming: boolean;
 };
 
@@ -48,7 +54,7 @@ export type Fault = {
    * The faults of one lane run one after another, and lanes overlap. A fault that waits for the
    * cluster while it keeps a node down belongs in `members`, because two of them could deadlock.
    */
-  readonly lane: 'processes' | 'links' | 'members' | 'operations' | 'clients';
+  readonly lane: 'processes' | 'links' | 'members' | 'operations' | 'clients' | 'hosts';
   /** Makes the other lanes wait, for a fault that aims at a window which they would close. */
   readonly isExclusive?: boolean;
   /** The log events that this fault may cause as warnings, besides those of any outage. */

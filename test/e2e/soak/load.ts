@@ -7,7 +7,7 @@ const STEP_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 20;
 
 /** The errors that an outage explains. Any other error is a finding in every phase. */
-const OUTAGE_CODES: ReadonlySet<string> = new Set([
+export const OUTAGE_CODES: ReadonlySet<string> = new Set([
   'BUSY',
   'CONNECTION_LOST',
   'LEADERSHIP_LOST',

@@ -1,5 +1,5 @@
 /**
- * The soak test: two clusters of real processes under a steady load, through calm phases and phases
+ * The soak test: three clusters of real processes under a steady load, through calm phases and phases
  * of overlapping faults. docs/testing.md describes its checks.
  *
  *     npm run soak -- --minutes N [--seed S] [--build DIR] [--ignore-timing]
@@ -17,6 +17,7 @@ import {
   type Workload,
 } from './context.ts';
 import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from './harness.ts';
+import { Hosts, supportsHosts } from './hosts/hosts.ts';
 import { Links, PROXY_HOST } from './links.ts';
 import { Load } from './load.ts';
 import { Nemesis } from './nemesis.ts';
@@ -28,6 +29,7 @@ import type { SupervisedCluster } from './supervised-cluster.ts';
 
 const THIS_BUILD = fileURLToPath(new URL('../../../..', import.meta.url));
 const LEDGER_NODE = fileURLToPath(new URL('./programs/ledger-node.js', import.meta.url));
+const HOST = fileURLToPath(new URL('./programs/host.js', import.meta.url));
 /** The workloads use operations that this cluster version added. */
 const REQUIRED_VERSION = 4;
 
@@ -57,6 +59,22 @@ async function startTarget(cluster: SupervisedCluster): Promise<Target> {
   return { cluster, requests: new Requests(), claimed: new Set() };
 }
 
+async function startHosts(harness: Harness): Promise<Hosts | null> {
+  const { report } = harness;
+  if (!supportsHosts(binary)) {
+    report.print('skipping the hosts, because startNode has no child process in this build');
+    return null;
+  }
+  process.env['SOAK_SEED'] = `${seed}`;
+  const nodes = INITIAL_MEMBERS.length;
+  const cluster = await harness.createCluster({ name: 'hosts', binary: HOST, nodes });
+  const hosts = new Hosts(report, cluster);
+  harness.addCleanup(() => hosts.children.killAll());
+  await cluster.startAll();
+  await Promise.all(cluster.members.map((id) => hosts.waitUntilReady(id)));
+  return hosts;
+}
+
 async function startClusters(harness: Harness): Promise<Soak> {
   const { report } = harness;
   // An empty `wal` restores the default segment size, which `TestCluster` reduces.
@@ -66,8 +84,9 @@ async function startClusters(harness: Harness): Promise<Soak> {
   const machine = await harness.createCluster({ name: 'machine', binary: LEDGER_NODE, ...shape });
   const links = await Links.open(kv.nodes);
   const targets = { kv: await startTarget(kv), machine: await startTarget(machine) };
+  const hosts = await startHosts(harness);
   const [load, jobCounts] = [new Load(report), new JobCounts()];
-  return { report, load, jobCounts, links, binary, checksTiming, ...targets };
+  return { report, load, jobCounts, links, binary, checksTiming, hosts, ...targets };
 }
 
 async function startWorkloads(soak: Soak): Promise<ReadonlyMap<string, Audit>> {
@@ -85,18 +104,18 @@ await Harness.run(async (harness) => {
   report.print(`logs: ${report.directory}`);
   const soak = await startClusters(harness);
   const modules = await importAll<{ faults: readonly Fault[] }>('faults');
+  const faults = [...modules.values()]
+    .flatMap((module) => module.faults)
+    .filter(({ lane }) => lane !== 'hosts' || soak.hosts !== null);
   const phases = new Phases(soak, {
     durationMs: minutes * 60_000,
     audits: await soak.load.hold(() => startWorkloads(soak)),
-    nemesis: new Nemesis(
-      soak,
-      seed,
-      [...modules.values()].flatMap(({ faults }) => faults),
-    ),
+    nemesis: new Nemesis(soak, seed, faults),
   });
   harness.addSummary(() => {
     phases.printTables();
     report.printFields('Queues', soak.jobCounts);
+    if (soak.hosts) report.printFields('Hosts', soak.hosts.counts);
     const { memoryMib = 0, cpuMs = 0 } = readProcess(process.pid) ?? {};
     const percent = Math.round((cpuMs * 100) / report.elapsedMs);
     report.print(`The harness itself used ${percent}% of a core, and ends with ${memoryMib} MiB.`);

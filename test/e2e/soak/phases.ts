@@ -42,14 +42,14 @@ export class Phases {
     this.#soak = soak;
     this.#options = options;
     const rowMs = options.durationMs / TABLE_ROWS;
-    const targets = [soak.kv, soak.machine];
+    const targets = [soak.kv, soak.machine, ...(soak.hosts ? [soak.hosts] : [])];
     this.#monitors = new Map(
       targets.map((target) => [new Monitor(soak.report, target, rowMs), []]),
     );
   }
 
   get #clusters(): readonly SupervisedCluster[] {
-    return [this.#soak.kv.cluster, this.#soak.machine.cluster];
+    return [...this.#monitors.keys()].map(({ target }) => target.cluster);
   }
 
   async run(): Promise<void> {
@@ -70,20 +70,25 @@ export class Phases {
   }
 
   async #runCalm(ms: number): Promise<void> {
-    const { report, checksTiming } = this.#soak;
-    const stopWatching = checksTiming ? this.#clusters.map((c) => this.#forbidElections(c)) : [];
+    const { report, checksTiming, kv, machine, hosts } = this.#soak;
+    const checkHosts = await hosts?.watchCalmPhase(checksTiming);
+    const watched = checksTiming ? [kv, machine] : [];
+    const stopWatching = watched.map(({ cluster }) => this.#forbidElections(cluster));
     this.#expectOutages(!checksTiming);
     const elapsed = sleep(ms);
     const observe = async ([monitor, phases]: [Monitor, (readonly Sample[])[]]): Promise<void> => {
       const samples = await monitor.observe('calm', elapsed);
       phases.push(samples);
       const { name } = monitor.target.cluster;
-      const problems = checkLevels(phases, { checksTiming });
+      // The hosts have too few requests for a stable latency or CPU time per operation.
+      const isTimed = checksTiming && monitor.target !== hosts;
+      const problems = checkLevels(phases, { checksTiming: isTimed });
       if (problems === null) report.progress(`${name}: the run is too short to check for growth`);
       for (const problem of problems ?? []) report.fail(`growth of ${name}`, problem);
     };
     await Promise.all([...this.#monitors].map(observe));
     await this.#audit();
+    if (checkHosts) await report.attempt('hosts', checkHosts);
     for (const stop of stopWatching) stop();
   }
 

@@ -32,6 +32,27 @@ export function readProcess(pid: number | null): ProcessUsage | null {
   }
 }
 
+/** Returns the usage of a process together with that of its child, if it has one. */
+export function readProcessAndChild(pid: number | null, child: number | null): ProcessUsage | null {
+  const [a, b] = [readProcess(pid), child === null ? null : readProcess(child)];
+  if (a === null || b === null) return a;
+  return {
+    memoryMib: a.memoryMib + b.memoryMib,
+    files: a.files + b.files,
+    threads: a.threads + b.threads,
+    cpuMs: a.cpuMs + b.cpuMs,
+  };
+}
+
+/** A zombie is not running. An orphan stays one in a container whose first process does not reap it. */
+export function isRunning(pid: number): boolean {
+  try {
+    return !/^State:\s+[ZX]/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
+  } catch {
+    return false;
+  }
+}
+
 /** Returns the allocated size of a directory, whose files may disappear meanwhile. */
 export async function measureDiskMib(directory: string): Promise<number> {
   let bytes = 0;

@@ -1,6 +1,6 @@
 import { createHistogram } from 'node:perf_hooks';
 import type { Target } from './context.ts';
-import { measureDiskMib, type ProcessUsage, readProcess } from './process-usage.ts';
+import { measureDiskMib, type ProcessUsage, readProcessAndChild } from './process-usage.ts';
 
 /** The figures of one cluster over an interval. Those of single nodes are the highest of any node. */
 export type Sample = {
@@ -96,9 +96,12 @@ export class Sampler {
   async #read(id: number): Promise<(readonly [pid: number, reading: Reading])[]> {
     const { nodes } = this.#target.cluster;
     const pid = nodes.pid(id);
-    const usage = readProcess(pid);
+    const child = this.#target.children?.childOf(pid) ?? null;
+    const usage = readProcessAndChild(pid, child);
     if (pid === null || usage === null) return [];
-    const previous = this.#readingsByPid.get(pid)?.delays ?? new Map();
+    // The counters start again with each process of the node.
+    const nodePid = child ?? pid;
+    const previous = this.#readingsByPid.get(nodePid)?.delays ?? new Map();
     const signal = AbortSignal.timeout(SCRAPE_TIMEOUT_MS);
     // A node that is paused or starting does not reply, and its delays count in a later sample.
     const metrics = await fetch(`${nodes.address(id).http}/metrics`, { signal })
@@ -106,6 +109,6 @@ export class Sampler {
       .catch(() => '');
     const delays = parseDelays(metrics);
     const diskMib = await measureDiskMib(nodes.dataOf(id));
-    return [[pid, { ...usage, diskMib, delays: delays.size > 0 ? delays : previous }]];
+    return [[nodePid, { ...usage, diskMib, delays: delays.size > 0 ? delays : previous }]];
   }
 }

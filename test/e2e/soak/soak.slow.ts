@@ -7,9 +7,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { eventually } from '../../support/wait.ts';
+import { isRunning } from './process-usage.ts';
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
-/** Starting six nodes can take minutes on a busy host. */
+/** Starting nine nodes can take minutes on a busy host. */
 const TIMEOUT_MS = 400_000;
 
 /** Starts a soak test that keeps all its files in a directory of its own. */
@@ -65,5 +67,12 @@ testOnLinux(
     const [logs = '', ...others] = readdirSync(directory);
     t.deepEqual(others, []);
     t.regex(readFileSync(join(directory, logs, 'kv-2.log'), 'utf8'), /"node.start"/);
+    // The command line of a host's node does not name the directory.
+    for (const id of [1, 2, 3]) {
+      const log = readFileSync(join(directory, logs, `hosts-${id}.log`), 'utf8');
+      const pid = Number(/"nodePid":(\d+)/.exec(log)?.[1]);
+      t.true(pid > 0, log);
+      await eventually(() => !isRunning(pid), `the node of host ${id} did not end`);
+    }
   },
 );

@@ -1,0 +1,59 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import test from 'ava';
+import { checkHostEntry, checkResults } from './checks/hosts.ts';
+import { NodeProcesses } from './hosts/node-processes.ts';
+
+const CALM = { at: 1000, job: 10 };
+const FAILURE = { level: 'info', event: 'host.error', task: 'lock', reason: 'it failed' };
+const DELIVERY = { level: 'info', event: 'host.job' };
+
+test('a lost lock is a finding only if the attempt began in a calm phase', (t) => {
+  const lost = { ...FAILURE, code: 'LEASE_EXPIRED' };
+  t.is(checkHostEntry({ ...lost, startedAt: 1000 }, CALM), 'lock: LEASE_EXPIRED: it failed');
+  t.is(checkHostEntry({ ...lost, startedAt: 999 }, CALM), null);
+  t.is(checkHostEntry({ ...lost, startedAt: 1000 }, null), null);
+});
+
+test('an error of a host that no outage explains is a finding in every phase', (t) => {
+  const entry = { ...FAILURE, code: 'ERR_ASSERTION', startedAt: 0 };
+  for (const calm of [CALM, null])
+    t.is(checkHostEntry(entry, calm), 'lock: ERR_ASSERTION: it failed');
+});
+
+test('a second delivery is a finding only if the job was published in a calm phase', (t) => {
+  const again = { ...DELIVERY, number: 10, attempt: 2 };
+  t.is(checkHostEntry(again, CALM), 'job 10 was delivered 2 times in a calm phase');
+  t.is(checkHostEntry({ ...again, attempt: 1 }, CALM), null);
+  t.is(checkHostEntry({ ...again, number: 9 }, CALM), null);
+  t.is(checkHostEntry(again, null), null);
+});
+
+test('the audit of the hosts finds missing, repeated and late results', (t) => {
+  const toEntries = (counts: object) =>
+    Object.entries(counts).map(([number, value]) => ({ key: `results/${number}`, value }));
+  t.deepEqual(checkResults(toEntries({ 5: 1, 6: 1 }), 5, 7), []);
+  t.deepEqual(checkResults(toEntries({ 4: 1, 6: 2 }), 5, 7), [
+    'the result of job 5 was counted 0 times',
+    'the result of job 6 was counted 2 times',
+    'results/4 belongs to no pending job',
+  ]);
+});
+
+const testOnLinux = process.platform === 'linux' ? test : test.skip;
+
+testOnLinux('a node process is reported and killed if it outlives its host', async (t) => {
+  const [host, node] = [spawn('sleep', ['60']), spawn('sleep', ['60'])];
+  t.teardown(() => void [host, node].map((child) => child.kill()));
+  const findings: string[] = [];
+  const processes = new NodeProcesses({ fail: (check) => findings.push(check) });
+  processes.add(1, Number(host.pid), Number(node.pid));
+  processes.check(performance.now() + 10_000);
+  t.is(processes.childOf(Number(host.pid)), Number(node.pid));
+  host.kill();
+  await once(host, 'exit');
+  t.deepEqual(findings, []);
+  processes.check(performance.now() + 20_000);
+  t.deepEqual(findings, ['orphaned node']);
+  t.deepEqual(await once(node, 'exit'), [null, 'SIGKILL']);
+});

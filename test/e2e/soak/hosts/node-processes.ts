@@ -1,0 +1,55 @@
+import { isRunning } from '../process-usage.ts';
+import type { Report } from '../report.ts';
+
+const POLL_INTERVAL_MS = 250;
+/** A node ends as soon as it notices that its host has, which takes a while only if it is loading. */
+const ORPHAN_MS_MAX = 5000;
+
+type NodeProcess = { readonly id: number; readonly hostPid: number; hostSeenAt: number };
+
+/** Tracks the child processes in which the hosts run their nodes, and checks that none is left behind. */
+export class NodeProcesses {
+  readonly #report: Pick<Report, 'fail'>;
+  readonly #byPid = new Map<number, NodeProcess>();
+
+  constructor(report: Pick<Report, 'fail'>) {
+    this.#report = report;
+    setInterval(() => this.check(), POLL_INTERVAL_MS).unref();
+  }
+
+  add(id: number, hostPid: number, pid: number): void {
+    this.#byPid.set(pid, { id, hostPid, hostSeenAt: performance.now() });
+  }
+
+  /** Returns the process ID of a host's node, or null if that is not running. */
+  childOf(hostPid: number | null): number | null {
+    const found = [...this.#byPid].findLast(([, node]) => node.hostPid === hostPid);
+    return found && isRunning(found[0]) ? found[0] : null;
+  }
+
+  /** Forgets the processes that have ended, and reports and kills those that outlive their host. */
+  check(now = performance.now()): void {
+    for (const [pid, node] of this.#byPid) {
+      if (!isRunning(pid)) this.#byPid.delete(pid);
+      else if (isRunning(node.hostPid)) node.hostSeenAt = now;
+      else if (now - node.hostSeenAt > ORPHAN_MS_MAX) {
+        const problem = `node ${node.id} (pid ${pid}) still runs ${ORPHAN_MS_MAX} ms after its host ended`;
+        this.#report.fail('orphaned node', problem);
+        this.kill(pid);
+      }
+    }
+  }
+
+  kill(pid: number): void {
+    this.#byPid.delete(pid);
+    try {
+      process.kill(pid, 'SIGKILL');
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+    }
+  }
+
+  killAll(): void {
+    for (const pid of this.#byPid.keys()) this.kill(pid);
+  }
+}

@@ -29,6 +29,9 @@ export type FromNode =
 /** A graceful shutdown takes far less time, so a process that exceeds this is stuck. */
 const STOP_TIMEOUT_MS = 30_000;
 
+/** These save about 10 MiB per application, and cannot be set once the process is running. */
+const V8_FLAGS = ['--max-semi-space-size=4', '--v8-pool-size=1'];
+
 /**
  * Runs a node in a child process, and resolves once it is running. After an error, the process has
  * exited.
@@ -60,7 +63,7 @@ function forkNode(entryPoint: URL): ChildProcess {
   // With WATCH_REPORT_DEPENDENCIES, which `node --watch` sets, Node.js sends its own IPC messages.
   const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES: _, ...env } = process.env;
   return fork(fileURLToPath(entryPoint), [], {
-    execArgv: [],
+    execArgv: V8_FLAGS,
     // Yarn's Plug'n'Play resolves modules through a loader in NODE_OPTIONS.
     env: process.versions['pnp'] ? { ...env, NODE_OPTIONS } : env,
     // Ctrl-C must reach only the application, which may need its node to shut down.

@@ -41,6 +41,14 @@ export async function startNode(options: ReplicateOptions): Promise<EmbeddedNode
  * Starts a node that replicates `machine` on this thread. It resolves once the node is running,
  * without waiting for a leader, so the nodes of a cluster can be started one after another.
  *
+ * @example
+ * const counter = defineMachine({
+ *   name: 'counter',
+ *   initial: () => ({ total: 0 }),
+ *   commands: { add: (state, amount: number) => (state.total += amount) },
+ * });
+ * await using replica = await replicate(counter, { data: 'data' });
+ * await replica.commands.add(5);
  * @throws {ConfigError} if the machine or an option is invalid.
  * @throws {StorageError} if the data directory is in use, belongs to another node or machine, or is
  * damaged.

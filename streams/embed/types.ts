@@ -9,6 +9,7 @@ export type RoleState = {
   readonly leader: number | null;
 };
 
+/** A member of a replica's cluster. A learner receives the log, but does not vote. */
 export type ReplicaMember = { readonly id: number; readonly role: 'voter' | 'learner' };
 
 /** One term of leadership. `signal` aborts when the node learns that the term is over, or stops. */

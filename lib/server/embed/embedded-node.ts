@@ -11,6 +11,7 @@ import type { NodeControl } from './node-control.ts';
 
 /** A node that belongs to this application. Stop it, or declare it with `await using`. */
 export type EmbeddedNode = {
+  /** The node's ID, also if the options left it out. */
   readonly id: number;
   /** A client of this node. It is closed when the node stops. */
   readonly client: Client;

@@ -1,23 +1,11 @@
 import { readdirSync } from 'node:fs';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import type { Hosts } from './hosts/hosts.ts';
-import type { NodeProcesses } from './hosts/node-processes.ts';
 import type { Links } from './links.ts';
 import type { Load } from './load.ts';
 import type { JobCounts } from './queues/job-counts.ts';
 import type { Report } from './report.ts';
-import type { Requests } from './requests.ts';
-import type { SupervisedCluster } from './supervised-cluster.ts';
-
-/** A cluster under test. */
-export type Target = {
-  readonly cluster: SupervisedCluster;
-  readonly requests: Requests;
-  /** The nodes that a fault is working on. Other faults do not stop or remove them. */
-  readonly claimed: Set<number>;
-  /** The processes of the nodes, if those of `cluster` are applications that start them. */
-  readonly children?: NodeProcesses;
-};
+import type { Target } from './target.ts';
 
 export type Soak = {
   readonly report: Report;

@@ -8,14 +8,7 @@ import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { until } from '../../support/wait.ts';
-import {
-  type Audit,
-  type Fault,
-  importAll,
-  type Soak,
-  type Target,
-  type Workload,
-} from './context.ts';
+import { type Audit, type Fault, importAll, type Soak, type Workload } from './context.ts';
 import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from './harness.ts';
 import { Hosts, supportsHosts } from './hosts/hosts.ts';
 import { Links, PROXY_HOST } from './links.ts';
@@ -26,6 +19,7 @@ import { readProcess } from './process-usage.ts';
 import { JobCounts } from './queues/job-counts.ts';
 import { Requests } from './requests.ts';
 import type { SupervisedCluster } from './supervised-cluster.ts';
+import type { Target } from './target.ts';
 
 const THIS_BUILD = fileURLToPath(new URL('../../../..', import.meta.url));
 const LEDGER_NODE = fileURLToPath(new URL('./programs/ledger-node.js', import.meta.url));

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Target } from './context.ts';
 import type { Report } from './report.ts';
 import { type Sample, Sampler } from './sampler.ts';
 import { formatRow, formatTable, mergeSamples, type Row } from './table.ts';
+import type { Target } from './target.ts';
 
 const SAMPLE_MS = 5000;
 

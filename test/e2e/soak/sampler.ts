@@ -1,6 +1,6 @@
 import { createHistogram } from 'node:perf_hooks';
-import type { Target } from './context.ts';
 import { measureDiskMib, type ProcessUsage, readProcessAndChild } from './process-usage.ts';
+import type { Target } from './target.ts';
 
 /** The figures of one cluster over an interval. Those of single nodes are the highest of any node. */
 export type Sample = {

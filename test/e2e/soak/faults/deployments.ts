@@ -1,8 +1,9 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { until } from '../../../support/wait.ts';
-import { type Fault, type Target, withNodes } from '../context.ts';
+import { type Fault, withNodes } from '../context.ts';
 import { VERSION_FILE } from '../ledger.ts';
+import type { Target } from '../target.ts';
 
 const UPGRADE_TIMEOUT_MS = 120_000;
 

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Fault, pickNode, pickTarget, type Target, withNodes } from '../context.ts';
+import { type Fault, pickNode, pickTarget, withNodes } from '../context.ts';
+import type { Target } from '../target.ts';
 
 /** Runs `task` on a node that no other fault is working on, and describes it. */
 function strike(target: Target, id: number, task: () => Promise<void>): Promise<string | null> {

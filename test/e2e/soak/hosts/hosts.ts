@@ -4,10 +4,10 @@ import { eventually } from '../../../support/wait.ts';
 import { retryUntilDone } from '../../cluster.ts';
 import { type CalmStart, checkHostEntry } from '../checks/hosts.ts';
 import type { LogEntry } from '../checks/logs.ts';
-import type { Target } from '../context.ts';
 import type { Report } from '../report.ts';
 import { Requests } from '../requests.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
+import type { Target } from '../target.ts';
 import { NodeProcesses } from './node-processes.ts';
 import type { HostEvent } from './protocol.ts';
 

@@ -101,8 +101,7 @@ export async function runNode(
   id: NodeId,
   logger: Logger,
   openStateMachine: OpenStateMachine | URL | null = null,
-  // This is `Partial<JoinOptions>`, written so that a user's declarations need not name that type.
-  joinOptions: { [Name in keyof JoinOptions]?: JoinOptions[Name] } = {},
+  joinOptions: Partial<JoinOptions> = {},
 ): Promise<RunningNode> {
   if (config.runtime === 'threaded' && typeof openStateMachine === 'function') {
     throw new ConfigError([

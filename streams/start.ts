@@ -87,7 +87,8 @@ export async function runNode(
   id: number,
   logger: Logger,
   openStateMachine: OpenStateMachine | URL | null = null,
-  joinOptions: Partial<JoinOptions> = {},
+  // This is `Partial<JoinOptions>`, written so that a user's declarations need not name that type.
+  joinOptions: { [Name in keyof JoinOptions]?: JoinOptions[Name] } = {},
 ): Promise<RunningNode> {
   const implementation = await import('./run-node.ts');
   return await implementation.runNode(config, id, logger, openStateMachine, joinOptions);

@@ -35,30 +35,38 @@ export function subscribeToEvents(
   };
   return new Promise((resolve) => {
     let hasConnected = false;
+    const connected = new Set<string>();
     const rejections = new Map<string, string>();
     const prefixes = topics.length === 0 ? [''] : topics; // The empty prefix matches every topic.
     const sources = endpoints.map((endpoint) => {
       const onUp = (): void => {
         hasConnected = true;
+        connected.add(endpoint);
+        rejections.delete(endpoint);
+      };
+      const onDisconnected = (): void => {
+        if (connected.delete(endpoint) && connected.size === 0) timer.refresh();
       };
       const onAuthRejected = (cause: string): void => {
         rejections.set(endpoint, cause);
-        if (rejections.size === endpoints.length) checkConnected();
+        if (!hasConnected && rejections.size === endpoints.length) checkConnected();
       };
-      return new EventSource({ endpoint, topics: prefixes, auth, onMessage, onUp, onAuthRejected });
+      const callbacks = { onMessage, onUp, onDisconnected, onAuthRejected };
+      return new EventSource({ endpoint, topics: prefixes, auth, ...callbacks });
     });
     const stop = (code: number): void => {
       clearTimeout(timer);
       for (const source of sources) source.close();
       resolve(code);
     };
-    // If no node is connected, an authentication failure is fatal. If there was no such failure,
+    // If no node has ever connected, an authentication failure is fatal. If there was no such failure,
     // the nodes may just be down.
     const checkConnected = (): void => {
       const [rejection] = rejections.values();
-      if (hasConnected) return;
-      if (!rejection) {
-        return warn(`cannot reach any node at ${endpoints.join(', ')}; still trying`);
+      if (connected.size > 0) return;
+      if (!rejection || hasConnected) {
+        const cause = rejection ? ` (${rejection})` : '';
+        return warn(`cannot reach any node at ${endpoints.join(', ')}${cause}; still trying`);
       }
       warn(`${rejection} (${[...rejections.keys()].join(', ')})`);
       stop(1);

@@ -18,10 +18,10 @@ import {
   resolveClientOptions,
   type WatchOptions,
 } from './options.ts';
+import type { Platform } from './platform.ts';
 import { listQueues, Queue, type QueueReadOptions } from './queues/queue.ts';
 import { Queues } from './queues/queues.ts';
 import type { QueueInfo } from './queues/types.ts';
-import { SYSTEM_CLOCK } from './recipes/clock.ts';
 import { Contenders } from './recipes/contenders.ts';
 import { Election } from './recipes/election.ts';
 import { HeldLeases } from './recipes/held-leases.ts';
@@ -37,6 +37,7 @@ import {
   type RequestOptions,
   type Result,
 } from './request.ts';
+import { SYSTEM_PLATFORM } from './system-platform.ts';
 import type { ClusterEvent, EventStream } from './watch/events.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
 import type { Watch } from './watch/watch.ts';
@@ -113,11 +114,12 @@ export class Client {
   #closed: Promise<void> | null = null;
 
   /** Creates a client, as `connect` does. */
-  constructor(options: ClientOptions) {
+  constructor(options: ClientOptions, /** @internal */ platform: Platform = SYSTEM_PLATFORM) {
     const settings = resolveClientOptions(options);
-    this.#coordinator = new Coordinator(settings);
-    this.#calls = new Calls(this.#coordinator);
-    const context = { client: new UpkeepClient(this.#coordinator), clock: SYSTEM_CLOCK };
+    this.#coordinator = new Coordinator(platform, settings);
+    this.#calls = new Calls(this.#coordinator, platform);
+    const { clock, stalls } = this.#coordinator;
+    const context = { client: new UpkeepClient(this.#coordinator), clock, stalls };
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
     this.#queues = new Queues(this.#calls, context, settings);

@@ -33,6 +33,11 @@ export type SubmitOptions = RawRequestOptions & {
   readonly isUpkeep?: boolean;
   /** Set for a write that may be applied twice, and therefore needs no session. */
   readonly isRepeatable?: boolean;
+  /**
+   * Until this signal aborts, a write whose outcome is unknown is resent beyond its timeout. A new
+   * request would get a new sequence number, and could not tell whether the first had taken effect.
+   */
+  readonly resendUntil?: AbortSignal | undefined;
 };
 
 /** The default options. Requests that use this exact object skip option validation. */

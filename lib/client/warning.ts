@@ -9,8 +9,9 @@ export function runOrWarn(task: () => void): void {
 
 export function warn(reason: unknown): void {
   const message = reason instanceof Error ? (reason.stack ?? reason.message) : String(reason);
-  process.emitWarning(
-    `unexpected error in a background task of the raftmq client: ${message}`,
-    'RaftmqWarning',
-  );
+  emitWarning(`unexpected error in a background task of the raftmq client: ${message}`);
+}
+
+export function emitWarning(message: string): void {
+  process.emitWarning(message, 'RaftmqWarning');
 }

@@ -1,13 +1,21 @@
+import {
+  clearTimeout,
+  monotonicNow,
+  nextTick,
+  setImmediate,
+  setTimeout,
+  wallNow,
+} from '../util/real-timers.ts';
 import type { Clock } from './context.ts';
 
 /** The clock and event loop of this process. */
 export const realClock: Clock = {
-  now: () => performance.now(),
-  wall: () => Date.now(),
+  now: monotonicNow,
+  wall: wallNow,
   defer: (task) => {
     setImmediate(task);
   },
-  next: (task) => process.nextTick(task),
+  next: (task) => nextTick(task),
   after,
 };
 

@@ -61,6 +61,8 @@ export const COVERAGE_POINTS = {
   machineCalled: 'a command of an embedded machine is committed',
   sessionExpired: 'a client writes in an expired session',
   leaseExpired: 'a client writes with an expired lease',
+  slowReply: 'a reply reaches a client library after a large part of a TTL',
+  holdEnded: 'the lease of a lock or a job ends while its process is still working',
   overtaken: 'a paused lock holder finds that another client has taken over',
   takeWoken: 'a waiting take gets a job that was published after the take was sent',
   jobRedelivered: 'a worker starts a job that has been started before',

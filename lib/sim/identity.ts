@@ -47,3 +47,8 @@ export function createMember(id: NodeId): Member {
   const endpoint = (port: number): string => `tcp://n${id}:${port}`;
   return { id, peer: endpoint(1), client: endpoint(2), events: endpoint(3), incarnation: null };
 }
+
+/** Returns the host of an endpoint in the simulated network. */
+export function parseAddress(endpoint: string): NodeId {
+  return Number(/^\w+:\/\/n(\d+)/.exec(endpoint)?.[1]);
+}

@@ -38,6 +38,7 @@ export async function runPlan(
     sim.clients.start();
     sim.watches.start();
     for (const workload of sim.recipes) workload.start();
+    sim.calls?.start();
     sim.queues?.start();
     injector.start();
     await sim.run(plan.troubleMs);

@@ -5,6 +5,7 @@ import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
 import { IdentityError } from '../util/errors.ts';
+import { BeliefChecker } from './checkers/beliefs.ts';
 import { ClusterChecker } from './checkers/cluster-checker.ts';
 import { LATENCY_BOUNDS } from './checkers/latency-bounds.ts';
 import { isVersionError } from './checkers/members.ts';
@@ -17,11 +18,13 @@ import { EventQueue } from './event-queue.ts';
 import { createCounters, FAULTS } from './faults/kinds.ts';
 import type { CommittedEntry } from './history/operation.ts';
 import { DUPLICATE_ID } from './identity.ts';
+import { Subscriptions } from './library/subscriptions.ts';
 import type { Plan } from './plan.ts';
 import { derivePrng } from './prng.ts';
 import type { LifetimeChecker, SystemUnderTest } from './system-under-test.ts';
 import { Fingerprint, type Tracer } from './trace/tracer.ts';
 import { invariant, Violation } from './violation.ts';
+import { CallWorkload } from './workloads/calls.ts';
 import { SimClients } from './workloads/clients.ts';
 import { LeaderReads } from './workloads/leader-reads.ts';
 import { QueueWorkload } from './workloads/queues/workload.ts';
@@ -50,6 +53,9 @@ export class Simulation implements SimContext {
   readonly nodes: readonly SimNode[];
   readonly clients: SimClients;
   readonly watches: WatchWorkload;
+  readonly subscriptions = new Subscriptions();
+  readonly beliefs = new BeliefChecker(this);
+  readonly calls: CallWorkload | null;
   readonly recipes: readonly RecipeWorkload[];
   readonly queues: QueueWorkload | null;
   /** The nodes whose data is damaged or that stay down permanently, each with the reason. */
@@ -65,7 +71,7 @@ export class Simulation implements SimContext {
     this.plan = plan;
     this.system = system;
     this.#checkLifetimes = system.watchLives?.(plan);
-    this.#tracers = [this.fingerprint, new LeaderReads(this), ...tracers];
+    this.#tracers = [this.fingerprint, new LeaderReads(this), this.beliefs, ...tracers];
     const spares = [...plan.spares, ...(plan.endings.includes('twin') ? [DUPLICATE_ID] : [])];
     this.offline = new Set(spares);
     const ids = [...Array.from({ length: plan.size }, (_, i) => i + 1), ...spares];
@@ -77,6 +83,7 @@ export class Simulation implements SimContext {
     this.clients = new SimClients(this, system.asking(plan));
     const hasRecipes = system.hasTurns && plan.clients.hasPrograms;
     this.recipes = hasRecipes ? RECIPE_KINDS.map((kind) => new RecipeWorkload(this, kind)) : [];
+    this.calls = hasRecipes ? new CallWorkload(this) : null;
     this.queues = system.hasQueues ? new QueueWorkload(this) : null;
   }
 
@@ -85,7 +92,11 @@ export class Simulation implements SimContext {
   }
 
   get committed(): readonly CommittedEntry<unknown>[] {
-    return this.checker.oracle.log.entries.map(decodeCommitted);
+    return this.committedAfter(0);
+  }
+
+  committedAfter(index: number): readonly CommittedEntry<unknown>[] {
+    return this.checker.oracle.log.entries.slice(index).map(decodeCommitted);
   }
 
   /**

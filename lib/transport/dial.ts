@@ -1,5 +1,12 @@
 import type { Dealer, Event, EventType, Subscriber } from 'zeromq';
 import { type HostResolver, parseHostName } from '../util/hosts.ts';
+import {
+  clearInterval,
+  clearTimeout,
+  monotonicNow,
+  setInterval,
+  setTimeout,
+} from '../util/real-timers.ts';
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import { acceptsConnections } from './probe.ts';
 import { type MessageSource, receiveMessages } from './receive.ts';
@@ -189,7 +196,7 @@ export class Dial<S extends Dealer | Subscriber> {
     if (timeoutMs) this.#timer = setTimeout(() => this.#onStalled(), timeoutMs);
     switch (event.type) {
       case 'connect':
-        this.#connectedAtMs = performance.now();
+        this.#connectedAtMs = monotonicNow();
         break;
       case 'connect:retry':
         this.#options.onConnectFailure?.();
@@ -242,7 +249,7 @@ export class Dial<S extends Dealer | Subscriber> {
     this.#reportFailedAddress();
     // Close the socket, or ZeroMQ would reconnect with the same credentials.
     this.#disconnect();
-    const delayMs = await strategy.onRejected(error, performance.now() - this.#connectedAtMs);
+    const delayMs = await strategy.onRejected(error, monotonicNow() - this.#connectedAtMs);
     if (this.#isClosed) return;
     if (this.socket === null) this.redial(delayMs);
     onConnectFailure?.();

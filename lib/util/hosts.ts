@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
-import { setTimeout } from 'node:timers/promises';
 import { isAddress, replaceHost } from './endpoint.ts';
+import { setTimeout } from './real-timers.ts';
 import { retryOnEintr } from './retry-eintr.ts';
 
 /** The minimum time between two lookups of the same name. */
@@ -116,7 +116,7 @@ export class HostResolver {
       this.#slotWaiters.shift()?.();
       if (found.length > 0) host.addresses = rankAddresses(found, host);
       this.#dialWaiting(host);
-      await setTimeout(this.#intervalMs, undefined, { ref: false });
+      await new Promise((resolve) => setTimeout(resolve, this.#intervalMs).unref());
     } while (host.waiting.size > 0);
   }
 

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { abortable } from '../../client/abort.ts';
 import { connect } from '../../client/client.ts';
-import { hasCode } from '../../client/recipes/recipe-requests.ts';
+import { hasCode } from '../../client/error-policy.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
@@ -35,12 +35,12 @@ export async function run(args: ParsedArgs): Promise<number> {
   if (problem !== null) return reportStartFailure(program, problem);
 
   await using client = connect({ endpoints, ...resolveCredentials(args) });
-  // A worker sits through any outage, so a wrong endpoint would otherwise leave it silently idle.
+  // A worker sits through any outage, but a wrong endpoint should fail the command at once.
   await client.status();
-  // The library would repeat a fatal error as a process warning.
-  process.removeAllListeners('warning');
   const commands = new CommandWorker(client.queue(queue), { ...options, program, argv });
   const { worker } = commands;
+  // The library would repeat a fatal error as a warning.
+  worker.signal.addEventListener('abort', () => process.removeAllListeners('warning'));
   const killed = handleStopSignals(commands);
   await once(worker.signal, 'abort');
   await abortable(worker.close(), killed).catch(() => {});

@@ -1,4 +1,5 @@
 import { type Arguments, type Client, RaftmqError } from '../../client/client.ts';
+import { policyOf } from '../../client/error-policy.ts';
 import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import type { Line } from './line-batches.ts';
@@ -10,9 +11,6 @@ export type PublishSpec = {
 };
 
 export type OnPublished = (lines: readonly Line[], ids: readonly number[]) => Promise<void>;
-
-/** The errors that one line of a batch can cause for all of them. */
-const LINE_ERROR_CODES: readonly string[] = ['TOO_LARGE', 'QUEUE_FULL', 'NO_SPACE', 'BAD_REQUEST'];
 
 /**
  * Publishes lines with one atomic request at a time, so that the published lines are always a prefix
@@ -45,7 +43,7 @@ export class LinePublisher {
     } catch (reason) {
       if (!(reason instanceof RaftmqError) || reason.outcome !== 'rejected') throw reason;
       this.#lastUncertain = null;
-      if (lines.length === 1 || !LINE_ERROR_CODES.includes(reason.code)) throw reason;
+      if (lines.length === 1 || !policyOf(reason.code).splitsBatch) throw reason;
       const half = Math.floor(lines.length / 2);
       await this.publish(lines.slice(0, half));
       return await this.publish(lines.slice(half));

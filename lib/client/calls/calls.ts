@@ -2,6 +2,7 @@ import { OPERATIONS, type OperationName } from '../../protocol/client/operations
 import { describeValue } from '../../util/describe-value.ts';
 import type { Coordinator } from '../cluster/coordinator.ts';
 import type * as Op from '../operations.ts';
+import type { Platform } from '../platform.ts';
 import {
   type Arguments,
   clientError,
@@ -13,6 +14,7 @@ import {
 import { checkRawArguments } from './arguments.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { Deadline } from './deadline.ts';
+import { collect, readPages } from './pages.ts';
 import { readAll } from './read-all.ts';
 import { renameStepTimes, renameTimes, TtlWriter } from './ttl.ts';
 import { type ChangeFunction, createUpdateRequests, Updater } from './update.ts';
@@ -27,7 +29,7 @@ const READ_ALL_OPTIONS = ['prefix', 'read', 'atLeast', ...REQUEST_OPTIONS];
 /** Turns the calls of the client's methods into requests. Each call is validated first. */
 export class Calls {
   readonly #coordinator: Coordinator;
-  readonly #updater = new Updater();
+  readonly #updater: Updater;
   readonly #ttlWriter: TtlWriter;
   /** Sends a request of the key-value database whose arguments are already valid. */
   readonly send = (op: string, args: Arguments, options: RequestOptions): Promise<Result> =>
@@ -37,7 +39,8 @@ export class Calls {
       builtIn: true,
     });
 
-  constructor(coordinator: Coordinator) {
+  constructor(coordinator: Coordinator, { random }: Platform) {
+    this.#updater = new Updater(random);
     this.#coordinator = coordinator;
     const clusterVersion = (): number => coordinator.clusterVersion;
     this.#ttlWriter = new TtlWriter({ request: this.send, clusterVersion });
@@ -66,7 +69,7 @@ export class Calls {
 
   async putWithTtl(key: string, value: unknown, options: RequestOptions): Promise<Op.PutResult> {
     const args = prepareCall('put', { key, value }, options);
-    return await this.#ttlWriter.put(args, this.#deadline('put', options));
+    return await this.#ttlWriter.put(args, this.deadline('put', options));
   }
 
   cas<Value>(
@@ -86,12 +89,13 @@ export class Calls {
     options: RequestOptions,
   ): Promise<Op.CasResult<Value>> {
     const args = prepareCall('cas', { key, expect, value }, options);
-    const deadline = this.#deadline('cas', options);
+    const deadline = this.deadline('cas', options);
     const send = <T>(op: string, fields: Arguments) =>
       this.send(op, fields, deadline.requestOptions()) as Promise<T>;
     const requests: CasRequests<Value> = {
       cas: (expect, value) => send('cas', { ...args, expect, value }),
       get: () => send('get', { key }),
+      onConflict: () => deadline.onConflict(key),
     };
     return await casByValue(requests, expect, value);
   }
@@ -106,7 +110,7 @@ export class Calls {
       const message = `change must be a function, found ${describeValue(change)}`;
       throw clientError('update', 'BAD_REQUEST', message);
     }
-    const deadline = this.#deadline('update', options);
+    const deadline = this.deadline('update', options);
     const hasVersion = this.#coordinator.hasVersion.bind(this.#coordinator);
     const context = { request: this.send, hasVersion };
     const requests = createUpdateRequests<Value>(context, key, fields, deadline);
@@ -118,7 +122,7 @@ export class Calls {
     const { timeoutMs, signal, prefix = '', ...readOptions } = options;
     checkArgument('readAll', 'prefix', prefix, OPERATIONS.range.args.prefix);
     const query = prepareCall('range', { prefix }, readOptions);
-    const deadline = this.#deadline('readAll', options);
+    const deadline = this.deadline('readAll', options);
     const reportsLeases = () => this.#coordinator.hasVersion(4, () => deadline.requestOptions());
     const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
     return await readAll({ request, reportsLeases }, query);
@@ -127,22 +131,20 @@ export class Calls {
   async listLeases(options: RequestOptions): Promise<Op.LeaseSummary[]> {
     type Page = { readonly leases: readonly Op.LeaseSummary[]; readonly more: boolean };
     const args = prepareCall('lease.list', {}, options);
-    const deadline = this.#deadline('lease.list', options);
-    const all: Op.LeaseSummary[] = [];
-    for (;;) {
-      const page = { ...args, from: (all.at(-1)?.lease ?? -1) + 1 };
-      const { leases, more } = (await this.send(
-        'lease.list',
-        page,
-        deadline.requestOptions(),
-      )) as Page;
-      all.push(...leases);
-      if (!more) return all;
-    }
+    const deadline = this.deadline('lease.list', options);
+    const pages = readPages(
+      0,
+      (from) =>
+        this.send('lease.list', { ...args, from }, deadline.requestOptions()) as Promise<Page>,
+      ({ leases, more }) => (more ? Number(leases.at(-1)?.lease) + 1 : null),
+    );
+    return await collect(pages, ({ leases }) => leases);
   }
 
-  #deadline(op: string, { timeoutMs = this.#coordinator.timeoutMs, signal }: RequestOptions) {
-    return new Deadline(op, { timeoutMs, signal });
+  /** Starts the deadline of a call that makes several requests. */
+  deadline(op: string, { timeoutMs, signal }: RequestOptions): Deadline {
+    const { clock, timeoutMs: clientTimeoutMs } = this.#coordinator;
+    return new Deadline(clock, op, { timeoutMs: timeoutMs ?? clientTimeoutMs, signal });
   }
 }
 

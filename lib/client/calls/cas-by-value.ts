@@ -2,10 +2,12 @@ import { pack } from '../../protocol/msgpack/encode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import type * as Op from '../operations.ts';
 
-/** The two requests that `casByValue` makes, bound to one key and to the caller's options. */
+/** The requests that `casByValue` makes, bound to one key and to the caller's options. */
 export type CasRequests<Value> = {
   cas(expect: Op.Expect, value: unknown): Promise<Op.CasResult<Value>>;
   get(): Promise<Op.GetResult<unknown> | Op.MissingKeyResult>;
+  /** Throws if the call may not try again. */
+  onConflict(): void;
 };
 
 /**
@@ -26,7 +28,7 @@ export async function casByValue<Value>(
   if (expected === null || next === null) return requests.cas(expect, value);
   const byValue = { ...expect, value: new Raw(expected) };
   const isExpected = (stored: unknown): boolean => tryPack(stored)?.equals(expected) === true;
-  for (;;) {
+  for (; ; requests.onConflict()) {
     const result = await requests.cas(byValue, new Raw(next));
     if (result.swapped || !isExpected(result.current)) return result;
     const stored = await requests.get();
@@ -42,7 +44,8 @@ export function expectsContainer(expect: Op.Expect): expect is { readonly value:
   return typeof value === 'object' && value !== null && !(value instanceof Raw);
 }
 
-function tryPack(value: unknown): Buffer | null {
+/** Returns null for a value that cannot be encoded. */
+export function tryPack(value: unknown): Buffer | null {
   try {
     return value === undefined ? null : pack(value);
   } catch {

@@ -1,4 +1,6 @@
+import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import { onAbort } from '../abort.ts';
+import type { ClientClock } from '../clock.ts';
 import type { RaftmqError } from '../error.ts';
 import { clientError, isTimeout, type RequestOptions, TIMEOUT_RANGE } from '../request.ts';
 
@@ -7,18 +9,23 @@ import { clientError, isTimeout, type RequestOptions, TIMEOUT_RANGE } from '../r
  * have the outcome `rejected`, so use it only to wait while no write is in flight.
  */
 export class Deadline {
+  readonly clock: ClientClock;
   readonly #op: string;
   readonly #timeoutMs: number | undefined;
   readonly #signal: AbortSignal | undefined;
-  readonly #startedAtMs = performance.now();
+  readonly #startedAtMs: number;
+  #firstConflictAtMs: number | null = null;
+  #conflictedKey: string | null = null;
 
   /**
-   * Without a timeout the call has no deadline, and each request has the default one.
+   * Without a timeout, each request has the default one, and so do the call's conflicts together.
    * @throws {RaftmqError} If the timeout is invalid.
    */
-  constructor(op: string, { timeoutMs, signal }: RequestOptions) {
+  constructor(clock: ClientClock, op: string, { timeoutMs, signal }: RequestOptions) {
     if (timeoutMs != null && !isTimeout(timeoutMs))
       throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
+    this.clock = clock;
+    this.#startedAtMs = clock.now();
     this.#op = op;
     this.#timeoutMs = timeoutMs ?? undefined;
     this.#signal = signal ?? undefined;
@@ -29,7 +36,7 @@ export class Deadline {
   }
 
   get elapsedMs(): number {
-    return performance.now() - this.#startedAtMs;
+    return this.clock.now() - this.#startedAtMs;
   }
 
   /**
@@ -45,18 +52,30 @@ export class Deadline {
     return { timeoutMs, signal };
   }
 
+  /**
+   * Records that another write to `key` came between the call's read and its write.
+   * @throws {RaftmqError} If the call has no timeout, and has had conflicts for the default one.
+   */
+  onConflict(key: string): void {
+    this.#conflictedKey = key;
+    this.#firstConflictAtMs ??= this.clock.now();
+    const isOverdue = this.clock.now() - this.#firstConflictAtMs >= TIMEOUT_MS_DEFAULT;
+    if (isOverdue && !this.hasTimeout) throw this.#timeoutError();
+  }
+
   /** Settles like `promise`, or rejects as soon as the call times out or is aborted. */
   race<T>(promise: Promise<T>): Promise<T> {
     if (this.#timeoutMs === undefined && this.#signal === undefined) return promise;
-    let timer: NodeJS.Timeout | undefined;
+    let cancelTimer: (() => void) | undefined;
     let stopListening: (() => void) | undefined;
     return new Promise<T>((resolve, reject) => {
       promise.then(resolve, reject);
       const { timeoutMs, signal } = this.requestOptions();
-      if (timeoutMs) timer = setTimeout(() => reject(this.#timeoutError()), timeoutMs);
+      if (timeoutMs)
+        cancelTimer = this.clock.after(timeoutMs, () => reject(this.#timeoutError()), true);
       stopListening = signal && onAbort(signal, () => reject(this.#abortError()));
     }).finally(() => {
-      clearTimeout(timer);
+      cancelTimer?.();
       stopListening?.();
     });
   }
@@ -66,7 +85,12 @@ export class Deadline {
   }
 
   #timeoutError(): RaftmqError {
-    const message = `the call did not complete within ${this.#timeoutMs} ms; retry, or raise timeoutMs`;
+    const cause =
+      this.#conflictedKey === null
+        ? ''
+        : `, because other writes kept changing the key ${JSON.stringify(this.#conflictedKey)}`;
+    const timeoutMs = this.#timeoutMs ?? TIMEOUT_MS_DEFAULT;
+    const message = `the call did not complete within ${timeoutMs} ms${cause}; retry, or raise timeoutMs`;
     return clientError(this.#op, 'TIMEOUT', message);
   }
 }

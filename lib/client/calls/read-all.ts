@@ -1,6 +1,7 @@
 import { RaftmqError } from '../error.ts';
 import type * as Op from '../operations.ts';
 import type { Arguments, Result } from '../request.ts';
+import { readPages } from './pages.ts';
 
 export type ReadAllContext = {
   readonly request: (op: string, args: Arguments) => Promise<Result>;
@@ -27,7 +28,7 @@ export async function readAll(
   for (let attempt = 1; ; attempt += 1) {
     const firstPage = { ...readOptions, prefix, limit: PAGE_SIZES[attempt - 1] };
     try {
-      return await readPages(context, firstPage);
+      return await readAtOneRev(context, firstPage);
     } catch (reason) {
       if (!(reason instanceof RaftmqError) || reason.code !== 'COMPACTED') throw reason;
       if (attempt < PAGE_SIZES.length) continue;
@@ -39,7 +40,7 @@ export async function readAll(
   }
 }
 
-async function readPages(
+async function readAtOneRev(
   context: ReadAllContext,
   args: Arguments & { readonly prefix: string },
 ): Promise<Op.ReadAllResult> {
@@ -73,14 +74,18 @@ async function* readChanges(
   upTo: number,
 ): AsyncGenerator<LeasedChange> {
   const withLeases = (await reportsLeases()) || undefined;
-  for (let since = after; since < upTo; ) {
+  if (after >= upTo) return;
+  const read = async (since: number): Promise<Op.ChangesResult> => {
     const limit = Math.min(PAGE_MAX, upTo - since);
     const args = { since, prefix, limit, withLeases, read: 'stale', atLeast: upTo };
-    const reply = await request('changes', args);
-    const { changes, more } = reply as Op.ChangesResult;
+    return (await request('changes', args)) as Op.ChangesResult;
+  };
+  const next = ({ changes, more }: Op.ChangesResult): number | null => {
+    const since = more ? (changes.at(-1) as Op.Change).rev : upTo;
+    return since < upTo ? since : null;
+  };
+  for await (const { changes } of readPages(after, read, next))
     yield* changes.filter(({ rev }) => rev <= upTo);
-    since = more ? (changes.at(-1) as Op.Change).rev : upTo;
-  }
 }
 
 function applyChange(entries: Entries, { rev, key, value, deleted, lease }: LeasedChange): void {

@@ -13,8 +13,6 @@ export type TtlContext = {
 const KEY_TTL_VERSION = 4;
 /** A new or just upgraded cluster enables its next version well within this time. */
 const PROBE_TIMEOUT_MS = 1000;
-/** The errors of nodes that do not know the probe's argument, or may not use it yet. */
-const UNSUPPORTED_CODES: readonly string[] = ['BAD_REQUEST', 'NOT_READY'];
 
 /** Writes keys with a TTL. Below cluster version 4, it grants a lease for each write instead. */
 export class TtlWriter {
@@ -71,8 +69,9 @@ export class TtlWriter {
       this.#isSupported = true;
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
-      // After any other error the write uses a lease, which works at every version.
-      if (UNSUPPORTED_CODES.includes(reason.code)) this.#isSupported = false;
+      // A node does not know the argument, or may not use it yet. After any other error the write
+      // uses a lease, which works at every version.
+      if (reason.code === 'BAD_REQUEST' || reason.code === 'NOT_READY') this.#isSupported = false;
     }
   }
 }

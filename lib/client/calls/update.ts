@@ -1,8 +1,9 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import { RaftmqError } from '../error.ts';
+import { policyOf } from '../error-policy.ts';
 import type * as Op from '../operations.ts';
 import type { Arguments, RequestOptions, Result } from '../request.ts';
+import { tryPack } from './cas-by-value.ts';
 import type { Deadline } from './deadline.ts';
 
 export type ChangeFunction<Value> = (
@@ -25,8 +26,6 @@ export type UpdateRequests<Value> = {
 /** A `change` that runs for longer than this stops holding up the other updates of its key. */
 const SLOW_CHANGE_MS = 1000;
 const CONFLICT_BACKOFF_MS_MAX = 1000;
-/** The error codes with which a request fails when the cluster cannot serve it. */
-const OUTAGE_CODES: ReadonlySet<string> = new Set(['UNREACHABLE', 'NO_LEADER', 'TIMEOUT']);
 
 /** Gives an update its turn. `outage` is the error of the preceding update, if an outage caused it. */
 type Waiter = (outage: RaftmqError | null) => void;
@@ -38,6 +37,11 @@ type Waiter = (outage: RaftmqError | null) => void;
 export class Updater {
   /** The waiting updates of each key that has a running one, in order of arrival. */
   readonly #queues = new Map<string, Set<Waiter>>();
+  readonly #random: () => number;
+
+  constructor(random: () => number) {
+    this.#random = random;
+  }
 
   async update<Value>(
     key: string,
@@ -56,20 +60,49 @@ export class Updater {
     const runChange: ChangeFunction<Value> = (value) => {
       const next = change(value);
       if (typeof (next as Partial<Promise<unknown>> | null)?.then !== 'function') return next;
-      const timer = setTimeout(endTurn, SLOW_CHANGE_MS);
-      return deadline.race(Promise.resolve(next)).finally(() => clearTimeout(timer));
+      const cancelTimer = deadline.clock.after(SLOW_CHANGE_MS, () => endTurn(), true);
+      return deadline.race(Promise.resolve(next)).finally(cancelTimer);
     };
     try {
       // Without this, each queued update would wait for the default timeout in turn.
       if (earlierOutage && !deadline.hasTimeout && deadline.elapsedMs >= TIMEOUT_MS_DEFAULT)
         throw new RaftmqError('update', { ...earlierOutage.reply, outcome: 'rejected' });
-      return await retryUntilSwapped(runChange, requests, deadline);
+      return await this.#swap(key, runChange, requests, deadline);
     } catch (reason) {
-      const isOutage = reason instanceof RaftmqError && OUTAGE_CODES.has(reason.code);
+      const isOutage = reason instanceof RaftmqError && policyOf(reason.code).isOutage;
       if (isOutage && !deadline.hasTimeout) endTurn(reason);
       throw reason;
     } finally {
       endTurn();
+    }
+  }
+
+  async #swap<Value>(
+    key: string,
+    change: ChangeFunction<Value>,
+    requests: UpdateRequests<Value>,
+    deadline: Deadline,
+  ): Promise<Value | undefined> {
+    const { clock } = deadline;
+    let previous: { readonly input: Buffer; readonly next: Value } | undefined;
+    for (let conflicts = 0; ; ) {
+      const startedAtMs = clock.now();
+      const current = await requests.get();
+      // `expire` gives a key a new revision but the same value. If that happens more often than
+      // `change` takes, only an attempt that does not call `change` again can succeed.
+      const input: Buffer | null = conflicts === 0 ? null : tryPack(current.value);
+      const next: Value | undefined =
+        input && previous?.input.equals(input) ? previous.next : await change(current.value);
+      if (next === undefined) return current.value;
+      if (await requests.swap(current, next)) return next;
+      deadline.onConflict(key);
+      conflicts += 1;
+      previous = input ? { input, next } : undefined;
+      // Contenders spread out until their attempts no longer overlap.
+      const attemptMs = clock.now() - startedAtMs;
+      const delayMs =
+        this.#random() * Math.min(attemptMs * 2 ** conflicts, CONFLICT_BACKOFF_MS_MAX);
+      await deadline.race(new Promise<void>((resolve) => clock.after(delayMs, resolve, true)));
     }
   }
 
@@ -97,24 +130,6 @@ export class Updater {
       queue?.delete(next);
       next(outage);
     }
-  }
-}
-
-async function retryUntilSwapped<Value>(
-  change: ChangeFunction<Value>,
-  requests: UpdateRequests<Value>,
-  deadline: Deadline,
-): Promise<Value | undefined> {
-  for (let conflicts = 1; ; conflicts += 1) {
-    const startedAtMs = performance.now();
-    const current = await requests.get();
-    const next = await change(current.value);
-    if (next === undefined) return current.value;
-    if (await requests.swap(current, next)) return next;
-    // Contenders spread out until their attempts no longer overlap.
-    const attemptMs = performance.now() - startedAtMs;
-    const windowMs = Math.min(attemptMs * 2 ** conflicts, CONFLICT_BACKOFF_MS_MAX);
-    await deadline.race(pause(Math.random() * windowMs));
   }
 }
 

@@ -1,7 +1,7 @@
 import type { Coordinator } from '../cluster/coordinator.ts';
 import type { Change, LeaseResult, RevokeResult } from '../operations.ts';
 import type { WatchOptions } from '../options.ts';
-import type { RecipeRequests } from '../recipes/recipe-requests.ts';
+import type { RecipeRequests, UpkeepOptions } from '../recipes/environment.ts';
 import type { Arguments, RequestOptions, Result } from '../request.ts';
 import type { Watch } from '../watch/watch.ts';
 
@@ -32,12 +32,13 @@ export class UpkeepClient implements RecipeRequests {
     return this.#coordinator.clusterVersion;
   }
 
-  request(op: string, args: Arguments, options: RequestOptions = {}): Promise<Result> {
-    const { timeoutMs, signal } = options;
+  request(op: string, args: Arguments, options: UpkeepOptions = {}): Promise<Result> {
+    const { timeoutMs, signal, resendUntil } = options;
     const isRepeatable = REPEATABLE.has(op);
     return this.#coordinator.submit(op, args, {
       timeoutMs,
       signal,
+      resendUntil,
       builtIn: true,
       isUpkeep: true,
       isRepeatable,

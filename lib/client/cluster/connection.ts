@@ -1,12 +1,10 @@
-import { Dealer } from 'zeromq';
 import { packFrames } from '../../protocol/client/multi-request.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import { type DecodedReply, decodeReplies } from '../../protocol/client/request.ts';
 import { decodeRepliesWithRawValues } from '../../protocol/client/stored-value.ts';
-import type { Dial } from '../../transport/dial.ts';
-import { runOrWarn } from '../warning.ts';
+import type { ClientClock } from '../clock.ts';
+import type { NodeSocket, Platform } from '../platform.ts';
 import type { ClientDialStrategy } from './auth.ts';
-import { dial } from './dial.ts';
 
 /** The identity of a cluster. `clusterId` is null until the cluster has committed one. */
 export type ClusterIdentity = { readonly name: string | null; readonly clusterId: number | null };
@@ -62,15 +60,6 @@ const REDIAL_MS = 1000;
 /** The time allowed after a disconnect for reading replies that had already arrived. */
 const DRAIN_MS = 20;
 
-const SOCKET_OPTIONS = {
-  sendTimeout: 0,
-  immediate: true, // Do not queue messages for a disconnected node.
-  sendHighWaterMark: 64,
-  receiveHighWaterMark: 0, // Unlimited, because replies are bounded by pending requests.
-  reconnectInterval: RECONNECT_MS,
-  reconnectMaxInterval: 200, // Find a restarted node quickly.
-} as const;
-
 /**
  * A connection to one node over an anonymous DEALER socket. Requests are sent in batches. Under
  * backpressure they wait in the client instead of in ZeroMQ, so that they can still be sent to
@@ -102,12 +91,12 @@ export class Connection {
   advertisedEndpoint: string | null = null;
   /** Whether the node is connected but has stopped replying. */
   isUnresponsive = false;
-  lastContactAtMs = 0;
+  lastContactAtMs = Number.NEGATIVE_INFINITY;
   /** The epoch of the status request in flight, or null if there is none. */
   polledInEpoch: number | null = null;
   /** The number of consecutive status requests that did not establish the node's identity. */
   statusRetries = 0;
-  /** The node's start time on the `performance.now()` clock, derived from its reported uptime. */
+  /** The node's start time on the client's monotonic clock, derived from its reported uptime. */
   startedAtMs: number | null = null;
   /** Until this time, other nodes are preferred because this one reported that it cannot serve. */
   cooldownUntilMs = 0;
@@ -131,14 +120,21 @@ export class Connection {
   /** The number of those that the application made. */
   inflightCount = 0;
   readonly #strategy: ClientDialStrategy;
-  readonly #dial: Dial<Dealer>;
+  readonly #clock: ClientClock;
+  readonly #socket: NodeSocket;
   readonly #listener: ConnectionListener;
 
-  constructor(strategy: ClientDialStrategy, isSeed: boolean, listener: ConnectionListener) {
+  constructor(
+    platform: Platform,
+    strategy: ClientDialStrategy,
+    isSeed: boolean,
+    listener: ConnectionListener,
+  ) {
     this.isSeed = isSeed;
     this.#strategy = strategy;
     this.#listener = listener;
-    this.#dial = dial(strategy, Dealer, SOCKET_OPTIONS, {
+    this.#clock = platform.clock;
+    this.#socket = platform.dialNode(strategy, {
       onMessage: (frames) => this.#onMessage(frames),
       onStateChange: (up) => (up ? this.#onUp() : this.#onDown()),
       onConnectFailure: () => this.authError !== null && listener.onAuthRejected(),
@@ -150,11 +146,11 @@ export class Connection {
   }
 
   get up(): boolean {
-    return this.#dial.up;
+    return this.#socket.up;
   }
 
   get socketError(): string | null {
-    return this.#dial.openError;
+    return this.#socket.openError;
   }
 
   /** The reason that the node rejects the client's credentials, or null if no failure is known. */
@@ -196,7 +192,7 @@ export class Connection {
     batch: readonly OutgoingRequest[],
     quorum: ReadQuorum | null = null,
   ): Promise<boolean> {
-    const now = performance.now();
+    const now = this.#clock.now();
     for (const request of batch) {
       request.sentOn = this;
       request.sentAtMs = now;
@@ -206,8 +202,7 @@ export class Connection {
     }
     const frames = batch.map(({ frame }) => quorum?.addQuorumTo(frame) ?? frame);
     try {
-      const socket = this.#dial.socket as Dealer; // The socket exists while the connection is up.
-      await socket.send(this.supportsMultiRequest ? packFrames(frames) : frames);
+      await this.#socket.send(this.supportsMultiRequest ? packFrames(frames) : frames);
       return true;
     } catch {
       // EAGAIN: the send queue is full or the connection has just closed.
@@ -232,12 +227,12 @@ export class Connection {
 
   /** Disconnects and dials again, for a node that rejects every request on this connection. */
   redial(): void {
-    this.#dial.redial(REDIAL_MS);
+    this.#socket.redial(REDIAL_MS);
   }
 
   /** Reconnects if the host name of the endpoint has moved to another address. */
   checkAddress(): void {
-    this.#dial.checkAddress();
+    this.#socket.checkAddress();
   }
 
   /** Closes the connection permanently and immediately reports its in-flight requests as lost. */
@@ -248,7 +243,7 @@ export class Connection {
   }
 
   close(): Promise<void> {
-    return this.#dial.close();
+    return this.#socket.close();
   }
 
   #onMessage(frames: readonly Buffer[]): void {
@@ -275,7 +270,7 @@ export class Connection {
   #onDown(): void {
     const { epoch } = this;
     this.#listener.onDown(this);
-    setTimeout(() => runOrWarn(() => this.#listener.onLost(this, epoch)), DRAIN_MS).unref();
+    this.#clock.after(DRAIN_MS, () => this.#listener.onLost(this, epoch));
   }
 }
 

@@ -1,15 +1,16 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts';
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { type ClientClock, sleep, waitAtMost } from '../clock.ts';
 import { type ClientErrorReply, RaftmqError } from '../error.ts';
+import { policyOf } from '../error-policy.ts';
 import type { MembersResult, Status } from '../operations.ts';
 import type { ClientSettings, EventsOptions } from '../options.ts';
+import type { Platform } from '../platform.ts';
 import type { Arguments, RequestOptions, Result, SubmitOptions } from '../request.ts';
 import { Dispatcher, type DispatcherContext } from '../requests/dispatcher.ts';
-import { backoffMs, LEADER_CHANGE_CODES, UNAVAILABLE_CODES } from '../requests/retry.ts';
-import { runOrWarn, warn } from '../warning.ts';
+import { backoffMs } from '../retry.ts';
+import { StallReporter } from '../stalls.ts';
 import { ActiveEventStream, type EventStream } from '../watch/events.ts';
-import { FATAL_CODES } from '../watch/watch-state.ts';
 import { WatchManager } from '../watch/watches.ts';
 import { ClientAuth } from './auth.ts';
 import type { Connection, ConnectionListener } from './connection.ts';
@@ -51,32 +52,39 @@ const CLOSE_TIMEOUT_MS = 5000;
  * reply is marked unresponsive. An idle client polls less often.
  */
 export class Coordinator implements ConnectionListener, DispatcherContext {
+  readonly #platform: Platform;
+  readonly clock: ClientClock;
+  readonly stalls: StallReporter;
   readonly #settings: ClientSettings;
   readonly #nodes: NodePool;
   readonly #dispatcher: Dispatcher;
   readonly #auth: ClientAuth;
   readonly #leaderSearch: LeaderSearch;
   readonly watches: WatchManager;
-  readonly states = new StateTracker();
+  readonly states: StateTracker;
   readonly #eventStreams = new Set<ActiveEventStream>();
   #isClosed = false;
-  #pollTimer: NodeJS.Timeout | undefined;
+  #cancelPoll: (() => void) | null = null;
   #hasNewRequests = false;
   #isIdle = true;
   #polledAtMs = Number.NEGATIVE_INFINITY;
   #refreshedAtMs = Number.NEGATIVE_INFINITY;
   /** The current outage, or null if none has been detected. */
   #outage: QuorumOutage | null = null;
-  #outageTimer: NodeJS.Timeout | null = null;
-  #leaderlessTimer: NodeJS.Timeout | null = null;
+  #cancelOutageCheck: (() => void) | null = null;
+  #cancelLeaderlessPoll: (() => void) | null = null;
 
-  constructor(settings: ClientSettings) {
+  constructor(platform: Platform, settings: ClientSettings) {
     const auth = new ClientAuth({ file: settings.keys, plain: settings.plain });
+    this.#platform = platform;
+    this.clock = platform.clock;
+    this.stalls = new StallReporter(platform);
+    this.states = new StateTracker(platform.clock);
     this.#settings = settings;
-    this.#nodes = new NodePool(settings, auth, this);
-    this.#dispatcher = new Dispatcher(settings, this.#nodes, this);
+    this.#nodes = new NodePool(platform, settings, auth, this);
+    this.#dispatcher = new Dispatcher(platform, settings, this.#nodes, this);
     this.#auth = auth;
-    this.#leaderSearch = new LeaderSearch({
+    this.#leaderSearch = new LeaderSearch(platform, {
       requests: this.#dispatcher,
       candidates: () =>
         this.#nodes
@@ -85,9 +93,13 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
       requestStatus: (connection) => this.#requestStatus(connection),
     });
     this.watches = new WatchManager(
-      (op, args) => this.#dispatcher.submit(op, args, UPKEEP),
-      () => this.#nodes.cluster.clusterId,
-      auth,
+      {
+        platform,
+        auth,
+        stalls: this.stalls,
+        submit: (op, args) => this.#dispatcher.submit(op, args, UPKEEP),
+        clusterId: () => this.#nodes.cluster.clusterId,
+      },
       settings,
     );
     this.#schedulePoll(settings.silenceMs);
@@ -125,7 +137,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   /** Keeps the backlog of requests short enough for the renewals of a lease with this TTL. */
   onLeaseRenewed(ttlMs: number): void {
-    this.#dispatcher.queue.window.onLeaseRenewed(ttlMs, performance.now());
+    this.#dispatcher.queue.window.onLeaseRenewed(ttlMs, this.clock.now());
   }
 
   /** Polls a node in the background, unless the newest cluster version is known to be enabled. */
@@ -141,11 +153,12 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   /** @throws {ConfigError} If a topic or an option is invalid. */
   openEvents(topics: string | readonly string[], options: EventsOptions): EventStream {
     const context = {
+      platform: this.#platform,
+      stalls: this.stalls,
       auth: this.#auth,
       rawValues: this.rawValues,
       clusterId: () => this.#nodes.cluster.clusterId,
       publishers: () => this.watches.fetchPublishers(),
-      isFatal: ({ code }: RaftmqError) => FATAL_CODES.has(code),
     };
     const stream = new ActiveEventStream(context, topics, options);
     if (!stream.hasEnded) this.#eventStreams.add(stream);
@@ -155,9 +168,9 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   /** Waits up to `waitMs` for all pending requests to settle, and while `hasMore` returns true. */
   async drain(waitMs: number, hasMore: () => boolean): Promise<void> {
-    const endMs = performance.now() + waitMs;
+    const endMs = this.clock.now() + waitMs;
     const isBusy = (): boolean => this.#dispatcher.isBusy || hasMore();
-    while (isBusy() && performance.now() < endMs) await pause(DRAIN_POLL_MS);
+    while (isBusy() && this.clock.now() < endMs) await sleep(this.clock, DRAIN_POLL_MS);
   }
 
   async close(): Promise<void> {
@@ -166,16 +179,16 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     for (const stream of streams) stream.close();
     this.#isClosed = true;
     this.#leaderSearch.close();
-    clearTimeout(this.#pollTimer);
-    if (this.#outageTimer !== null) clearTimeout(this.#outageTimer);
-    if (this.#leaderlessTimer !== null) clearTimeout(this.#leaderlessTimer);
+    this.#cancelPoll?.();
+    this.#cancelOutageCheck?.();
+    this.#cancelLeaderlessPoll?.();
     await this.#dispatcher.close();
     const closed = Promise.all([
       watchesClosed,
       this.#nodes.close(),
       ...streams.map(({ released }) => released),
     ]);
-    await Promise.race([closed, pause(CLOSE_TIMEOUT_MS, undefined, { ref: false })]);
+    await waitAtMost(this.clock, CLOSE_TIMEOUT_MS, closed);
   }
 
   onUp(connection: Connection): void {
@@ -205,22 +218,20 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   }
 
   onMessage(connection: Connection): void {
-    connection.lastContactAtMs = performance.now();
+    connection.lastContactAtMs = this.clock.now();
     if (!connection.isUnresponsive) return;
     connection.isUnresponsive = false;
     this.#dispatcher.queue.scheduleFlush();
   }
 
   onErrorReply(connection: Connection, { code, leader }: ErrorReply): void {
-    if (UNAVAILABLE_CODES.has(code)) this.#nodes.coolDown(connection);
-    if (code === 'NO_LEADER') connection.noLeaderAtMs = performance.now();
-    if (LEADER_CHANGE_CODES.has(code)) this.#leaderSearch.start();
+    const { avoidsNode, expectsElection, polls } = policyOf(code);
+    if (avoidsNode) this.#nodes.coolDown(connection);
+    if (code === 'NO_LEADER') connection.noLeaderAtMs = this.clock.now();
+    if (expectsElection) this.#leaderSearch.start();
     if (code === 'NOT_LEADER' && leader !== undefined) this.#nodes.followRedirect(leader);
-    // Verify the node's identity again. For UNAUTHORIZED, this also reveals whether the node
-    // rejects the whole connection.
-    else if (code === 'OTHER_HISTORY' || code === 'UNAUTHORIZED') this.#requestStatus(connection);
-    else if (UNAVAILABLE_CODES.has(code) || code === 'LEADERSHIP_LOST' || code === 'TIMEOUT')
-      this.#refreshLeader();
+    else if (polls === 'node') this.#requestStatus(connection);
+    else if (polls === 'all') this.#refreshLeader();
   }
 
   onServed(connection: Connection): void {
@@ -234,10 +245,10 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     const { canReachLeader } = this.#nodes;
     this.states.update(canReachLeader);
     if (canReachLeader || this.#isClosed || this.states.state === 'unavailable') return;
-    this.#leaderlessTimer ??= setTimeout(() => {
-      this.#leaderlessTimer = null;
-      if (!this.#nodes.canReachLeader) runOrWarn(() => this.#refreshLeader());
-    }, LEADERLESS_POLL_MS);
+    this.#cancelLeaderlessPoll ??= this.clock.after(LEADERLESS_POLL_MS, () => {
+      this.#cancelLeaderlessPoll = null;
+      if (!this.#nodes.canReachLeader) this.#refreshLeader();
+    });
   }
 
   /** Records a new request, and polls more often if the client was idle. */
@@ -247,14 +258,14 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     this.#leaderSearch.onRequest();
     if (!this.#isIdle || this.#isClosed) return;
     this.#isIdle = false;
-    const elapsedMs = performance.now() - this.#polledAtMs;
+    const elapsedMs = this.clock.now() - this.#polledAtMs;
     if (elapsedMs >= this.#settings.silenceMs) this.#poll();
     else this.#schedulePoll(this.#settings.silenceMs - elapsedMs);
   }
 
   /** Polls all nodes after an event that suggests a leader change. */
   #refreshLeader(): void {
-    const now = performance.now();
+    const now = this.clock.now();
     if (now - this.#refreshedAtMs < REFRESH_COOLDOWN_MS) return;
     this.#refreshedAtMs = now;
     this.#requestStatuses(this.#nodes.connected());
@@ -265,12 +276,12 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     if (this.#isClosed || !connection.up || connection.polledInEpoch === epoch) return;
     connection.polledInEpoch = epoch;
     const isSameEpoch = (): boolean => connection.up && connection.epoch === epoch;
-    const responseTimer = this.#startResponseTimer(connection, isSameEpoch);
+    const cancelResponseTimer = this.#startResponseTimer(connection, isSameEpoch);
     // The long timeout accepts a late reply, whether the node or this process was busy.
     this.#dispatcher
       .submit('status', {}, { timeoutMs: this.#settings.silenceMs + STATUS_GRACE_MS }, connection)
       .finally(() => {
-        clearTimeout(responseTimer);
+        cancelResponseTimer();
         if (connection.polledInEpoch === epoch) connection.polledInEpoch = null;
       })
       .then(
@@ -285,12 +296,12 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
           else this.#retryStatus(connection);
         },
       )
-      .catch(warn);
+      .catch(this.#platform.onError);
   }
 
   /** Starts a timer that marks the node unresponsive unless a message arrives from it first. */
-  #startResponseTimer(connection: Connection, isSameEpoch: () => boolean): NodeJS.Timeout {
-    const startedAtMs = performance.now();
+  #startResponseTimer(connection: Connection, isSameEpoch: () => boolean): () => void {
+    const startedAtMs = this.clock.now();
     const check = (): void => {
       connection.polledInEpoch = null; // Allow the next poll to send another request.
       const isUnresponsive = isSameEpoch() && connection.lastContactAtMs < startedAtMs;
@@ -302,8 +313,8 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     };
     // The node must first read, and possibly persist, the requests that were sent earlier.
     const timeoutMs = this.#settings.silenceMs + connection.inflightBytes / MIN_BYTES_PER_MS;
-    // If this process was busy, a reply may be waiting. `setImmediate` lets it be read first.
-    return setTimeout(() => setImmediate(() => runOrWarn(check)), timeoutMs);
+    // If this process was busy, a reply may be waiting. The deferral lets it be read first.
+    return this.clock.after(timeoutMs, () => this.clock.defer(check));
   }
 
   #requestStatuses(connections: Iterable<Connection>): void {
@@ -311,18 +322,19 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   }
 
   #schedulePoll(ms: number): void {
-    clearTimeout(this.#pollTimer);
-    if (!this.#isClosed) this.#pollTimer = setTimeout(() => runOrWarn(() => this.#poll()), ms);
+    this.#cancelPoll?.();
+    // This timer keeps the process alive until the client is closed.
+    if (!this.#isClosed) this.#cancelPoll = this.clock.after(ms, () => this.#poll(), true);
   }
 
   #poll(): void {
     const { silenceMs } = this.#settings;
     const isBusy = this.#hasNewRequests || this.#dispatcher.isBusy || this.watches.isAnyOpen;
-    this.#polledAtMs = performance.now();
+    this.#polledAtMs = this.clock.now();
     this.#hasNewRequests = false;
     this.#isIdle = !isBusy;
     // Jitter keeps clients that started together from polling in lockstep.
-    const idleMs = Math.max(silenceMs, IDLE_POLL_MS * (0.75 + Math.random() / 2));
+    const idleMs = Math.max(silenceMs, IDLE_POLL_MS * (0.75 + this.#platform.random() / 2));
     this.#schedulePoll(isBusy ? silenceMs : idleMs);
     this.#nodes.checkAddresses();
     const hasLeader = this.#nodes.choose()?.leaderId != null;
@@ -369,7 +381,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     for (const connection of new Set(this.#dispatcher.connectionsInUse())) {
       if (this.#nodes.isLeader(connection)) continue;
       // A node that still replies may be forwarding to the former leader, or may be that leader.
-      const isSilent = performance.now() - connection.lastContactAtMs >= STALL_MS;
+      const isSilent = this.clock.now() - connection.lastContactAtMs >= STALL_MS;
       if (isSilent && connection.polledInEpoch !== null) connection.isUnresponsive = true;
       this.#dispatcher.resendStalled(connection);
     }
@@ -383,8 +395,8 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     const retries = connection.statusRetries;
     // Beyond this, regular polling is enough.
     if (retries > STATUS_RETRIES_MAX) return;
-    const retry = (): void => runOrWarn(() => this.#requestStatus(connection));
-    setTimeout(retry, backoffMs(retries, Math.random())).unref();
+    const delayMs = backoffMs(retries, this.#platform.random());
+    this.clock.after(delayMs, () => this.#requestStatus(connection));
   }
 
   #requestMembers(connection: Connection): void {
@@ -398,7 +410,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
       })
       .catch((reason: unknown) => {
         // The next status reply triggers another attempt.
-        if (!(reason instanceof RaftmqError)) warn(reason);
+        if (!(reason instanceof RaftmqError)) this.#platform.onError(reason);
       });
   }
 
@@ -408,7 +420,9 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   #scheduleOutageCheck(): void {
     if (this.#isClosed) return;
-    this.#outageTimer ??= setTimeout(() => this.#checkOutage().catch(warn), OUTAGE_CHECK_MS);
+    this.#cancelOutageCheck ??= this.clock.after(OUTAGE_CHECK_MS, () => {
+      this.#checkOutage().catch(this.#platform.onError);
+    });
   }
 
   /**
@@ -417,8 +431,10 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   async #checkOutage(): Promise<void> {
     const previous = this.#outage;
     const { isBusy } = this.#dispatcher;
-    this.#outage = isBusy ? await detectOutage(this.#nodes, this.#settings.awaitStart) : null;
-    this.#outageTimer = null;
+    this.#outage = isBusy
+      ? await detectOutage(this.#platform, this.#nodes, this.#settings.awaitStart)
+      : null;
+    this.#cancelOutageCheck = null;
     if (this.#dispatcher.isBusy) this.#scheduleOutageCheck();
     // Require two consecutive checks, because a restarting node is briefly down.
     const isCertain = this.#outage?.isCertain && previous?.isCertain;

@@ -1,9 +1,11 @@
-import { Context, type Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
+import { Context, Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
 import { Dial, type DialOptions, HANDSHAKE_TIMEOUT_MS } from '../../transport/dial.ts';
 import { createSocket } from '../../transport/sockets.ts';
 import { HostResolver } from '../../util/hosts.ts';
+import type { NodeSocket, NodeSocketListener } from '../platform.ts';
 import { warn } from '../warning.ts';
 import type { ClientDialStrategy } from './auth.ts';
+import { RECONNECT_MS } from './connection.ts';
 
 /** The context shared by all clients in this thread. The default one is limited to 1023 sockets. */
 let context: Context | null = null;
@@ -24,6 +26,33 @@ const SOCKET_OPTIONS = {
   tcpKeepaliveCount: 3,
   tcpMaxRetransmitTimeout: 5000,
 } as const;
+
+const DEALER_OPTIONS = {
+  sendTimeout: 0,
+  immediate: true, // Do not queue messages for a disconnected node.
+  sendHighWaterMark: 64,
+  receiveHighWaterMark: 0, // Unlimited, because replies are bounded by pending requests.
+  reconnectInterval: RECONNECT_MS,
+  reconnectMaxInterval: 200, // Find a restarted node quickly.
+} as const;
+
+/** Connects an anonymous DEALER socket to the client port of a node. */
+export function dialNode(strategy: ClientDialStrategy, listener: NodeSocketListener): NodeSocket {
+  const dialed = dial(strategy, Dealer, DEALER_OPTIONS, listener);
+  return {
+    get up() {
+      return dialed.up;
+    },
+    get openError() {
+      return dialed.openError;
+    },
+    // The socket exists while the connection is up.
+    send: (frames) => (dialed.socket as Dealer).send(frames),
+    redial: (afterMs) => dialed.redial(afterMs),
+    checkAddress: () => dialed.checkAddress(),
+    close: () => dialed.close(),
+  };
+}
 
 type DialCallbacks<S> = Pick<
   DialOptions<S>,

@@ -1,4 +1,5 @@
-import { runOrWarn } from '../warning.ts';
+import type { ClientClock } from '../clock.ts';
+import type { Platform } from '../platform.ts';
 import type { Connection } from './connection.ts';
 
 export type LeaderSearchContext = {
@@ -28,15 +29,18 @@ const POLL_FRACTION = 0.08;
  */
 export class LeaderSearch {
   readonly #context: LeaderSearchContext;
-  #timer: NodeJS.Timeout | null = null;
+  readonly #clock: ClientClock;
+  #cancelCheck: (() => void) | null = null;
   #successCount = 0;
   #progressAtMs = 0;
   /** The time since which requests have been held up, or null if there is no search. */
   #startedAtMs: number | null = null;
-  #pollCount = Math.floor(Math.random() * 1000);
+  #pollCount: number;
   #isClosed = false;
 
-  constructor(context: LeaderSearchContext) {
+  constructor({ clock, random }: Platform, context: LeaderSearchContext) {
+    this.#clock = clock;
+    this.#pollCount = Math.floor(random() * 1000);
     this.#context = context;
   }
 
@@ -46,33 +50,33 @@ export class LeaderSearch {
 
   /** Starts checking for a stall. Call it for each new request. */
   onRequest(): void {
-    if (this.#timer !== null) return;
-    this.#progressAtMs = performance.now();
+    if (this.#cancelCheck !== null) return;
+    this.#progressAtMs = this.#clock.now();
     this.#schedule(STALL_CHECK_MS);
   }
 
   /** Starts a search without waiting for a stall, because the leader is probably gone. */
   start(): void {
     if (this.isActive) return;
-    this.#startedAtMs = performance.now();
+    this.#startedAtMs = this.#clock.now();
     this.#successCount = this.#context.requests.successCount;
     this.#schedule(POLL_MS_MIN);
   }
 
   close(): void {
     this.#isClosed = true;
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#cancelCheck?.();
   }
 
   #schedule(delayMs: number): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    if (!this.#isClosed) this.#timer = setTimeout(() => runOrWarn(() => this.#check()), delayMs);
+    this.#cancelCheck?.();
+    if (!this.#isClosed) this.#cancelCheck = this.#clock.after(delayMs, () => this.#check());
   }
 
   #check(): void {
     const { requests, candidates, requestStatus } = this.#context;
-    const now = performance.now();
-    this.#timer = null;
+    const now = this.#clock.now();
+    this.#cancelCheck = null;
     if (requests.successCount !== this.#successCount || !requests.isBusy) {
       this.#successCount = requests.successCount;
       this.#progressAtMs = now;

@@ -2,6 +2,7 @@ import { validateEndpoint } from '../../util/endpoint.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import type { Member, Status } from '../operations.ts';
 import type { ClientSettings } from '../options.ts';
+import type { Platform } from '../platform.ts';
 import type { ClientAuth } from './auth.ts';
 import { type ClusterIdentity, Connection, type ConnectionListener } from './connection.ts';
 
@@ -25,6 +26,7 @@ export class NodePool {
   readonly #connections = new Set<Connection>();
   /** Resolves when the sockets of removed nodes have closed. */
   #closing: Promise<void> = Promise.resolve();
+  readonly #platform: Platform;
   readonly #settings: ClientSettings;
   readonly #auth: ClientAuth;
   readonly #listener: ConnectionListener;
@@ -41,8 +43,14 @@ export class NodePool {
   #membersIndex = -1;
   #members: readonly Member[] = [];
 
-  constructor(settings: ClientSettings, auth: ClientAuth, listener: ConnectionListener) {
+  constructor(
+    platform: Platform,
+    settings: ClientSettings,
+    auth: ClientAuth,
+    listener: ConnectionListener,
+  ) {
     this.cluster = { name: settings.cluster, clusterId: settings.history };
+    this.#platform = platform;
     this.#settings = settings;
     this.#auth = auth;
     this.#listener = listener;
@@ -91,7 +99,7 @@ export class NodePool {
 
   /** Whether a node is available, or has at least replied within this time. */
   hasReplied(withinMs: number): boolean {
-    const sinceMs = performance.now() - withinMs;
+    const sinceMs = this.#platform.clock.now() - withinMs;
     return this.connected().some(
       (node) =>
         isAvailable(node) || (node.clusterMatch === 'same' && node.lastContactAtMs > sinceMs),
@@ -107,12 +115,12 @@ export class NodePool {
   }
 
   onAuthRejected(): void {
-    this.#authRejectedAtMs ??= performance.now();
+    this.#authRejectedAtMs ??= this.#platform.clock.now();
   }
 
   /** Returns the best node for the next request, or null if none is available. */
   choose(): Connection | null {
-    const now = performance.now();
+    const now = this.#platform.clock.now();
     let best: Connection | null = null;
     let bestRank = -1;
     for (const connection of this.#connections) {
@@ -134,7 +142,7 @@ export class NodePool {
 
   /** Prefers other nodes for a while, because this one reported that it cannot serve requests. */
   coolDown(connection: Connection): void {
-    connection.cooldownUntilMs = performance.now() + COOLDOWN_MS;
+    connection.cooldownUntilMs = this.#platform.clock.now() + COOLDOWN_MS;
     this.clearLeader(connection);
   }
 
@@ -153,7 +161,7 @@ export class NodePool {
     connection.hasMatched = true;
     connection.term = term;
     connection.leaderId = leader;
-    connection.startedAtMs = performance.now() - uptime;
+    connection.startedAtMs = this.#platform.clock.now() - uptime;
     this.#applyMembership(connection);
     this.clusterVersion = Math.max(this.clusterVersion, clusterVersion);
     if (term > this.#term || (term === this.#term && leader !== null)) {
@@ -274,7 +282,8 @@ export class NodePool {
     const rejecting = members.filter(({ up, authError }) => !up && authError !== null);
     const [first] = rejecting;
     if (first === undefined || members.some(({ up }) => up)) return null;
-    const elapsedMs = performance.now() - (this.#authRejectedAtMs ?? performance.now());
+    const now = this.#platform.clock.now();
+    const elapsedMs = now - (this.#authRejectedAtMs ?? now);
     if (rejecting.length < members.length && elapsedMs < AUTH_GRACE_MS) return null;
     return clientErrorReply('UNAUTHORIZED', `${first.authError} (${formatEndpoints(rejecting)})`);
   }
@@ -287,7 +296,17 @@ export class NodePool {
   }
 
   /** Describes the failure to reach any node, including the cause if it is known. */
-  describeUnreachable(): string {
+  describeUnreachable(withinMs: number): string {
+    const sinceMs = this.#platform.clock.now() - withinMs;
+    const unverified = this.connected().filter(
+      (node) => node.clusterMatch !== 'different' && node.lastContactAtMs > sinceMs,
+    );
+    if (unverified.length > 0) {
+      return (
+        `${formatEndpoints(unverified)} answered, but did not serve this client within ${withinMs} ms; ` +
+        'a node that is starting, has not joined or was removed does that, so run raftmq health'
+      );
+    }
     const [socketError] = [...this.#connections].flatMap(
       (connection) => connection.socketError ?? [],
     );
@@ -295,7 +314,8 @@ export class NodePool {
     const reason =
       socketError ?? (foreign.length > 0 ? this.#describeClusterMismatch(foreign) : '');
     const outcome = this.connected().length > 0 ? 'answered' : 'could be reached';
-    return `no node ${outcome} at ${formatEndpoints(this.#connections)}${reason && `: ${reason}`}`;
+    const failure = `no node ${outcome} at ${formatEndpoints(this.#connections)}`;
+    return `${failure}${reason && `: ${reason}`} within ${withinMs} ms; is the cluster running?`;
   }
 
   #foreignNodes(): readonly Connection[] {
@@ -327,7 +347,7 @@ export class NodePool {
 
   #add(endpoint: string, isSeed: boolean): Connection {
     const strategy = this.#auth.strategyFor(endpoint);
-    const connection = new Connection(strategy, isSeed, this.#listener);
+    const connection = new Connection(this.#platform, strategy, isSeed, this.#listener);
     this.#connections.add(connection);
     return connection;
   }

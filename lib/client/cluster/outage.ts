@@ -1,8 +1,9 @@
 import { majority } from '../../util/majority.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import type { Platform } from '../platform.ts';
 import type { Connection } from './connection.ts';
 import { groupEndpoints, isAvailable, type NodePool } from './nodes.ts';
-import { diagnoseEndpoint, probeMechanism, type UnreachableReason } from './probe.ts';
+import type { UnreachableReason } from './probe.ts';
 
 /** If a node started within this time, other nodes may be about to start too. */
 const STARTUP_GRACE_MS = 10_000;
@@ -17,6 +18,7 @@ type MissingNode = UnreachableReason & { readonly id: number | null; readonly en
  * @param waitForCluster Whether a cluster with no running nodes is assumed to be starting.
  */
 export async function detectOutage(
+  { clock, diagnoseEndpoint, probeMechanism }: Platform,
   nodes: NodePool,
   waitForCluster: boolean,
 ): Promise<QuorumOutage | null> {
@@ -26,8 +28,9 @@ export async function detectOutage(
   if (voters.length - unavailable.length >= quorumSize) return null;
   const available = voters.filter(isAvailable);
   // This client may be able to reach only some nodes, as it is through a forwarded port.
-  if (nodes.connected().some(hasLeader)) return null;
-  if ((await Promise.all(available.map(isForwarded))).includes(true)) return null;
+  if (nodes.connected().some((node) => hasLeader(node, clock.now()))) return null;
+  const forwarded = await Promise.all(available.map((node) => isForwarded(node, probeMechanism)));
+  if (forwarded.includes(true)) return null;
   const missing = await Promise.all(
     unavailable.map(async ({ id, endpoint, up, clusterMatch }) => ({
       id,
@@ -40,14 +43,14 @@ export async function detectOutage(
   if (voters.length - downCount >= quorumSize) return { errorReply, isCertain: false };
   if (unavailable.length === voters.length) return { errorReply, isCertain: !waitForCluster };
   const lastStartedAtMs = Math.max(...available.map((node) => node.startedAtMs ?? Infinity));
-  return { errorReply, isCertain: performance.now() - lastStartedAtMs > STARTUP_GRACE_MS };
+  return { errorReply, isCertain: clock.now() - lastStartedAtMs > STARTUP_GRACE_MS };
 }
 
 /** A `NO_LEADER` reply outweighs a status for this long, which covers the longest retry backoff. */
 const NO_LEADER_MEMORY_MS = 600;
 
-function hasLeader(node: Connection): boolean {
-  const isDoubtful = performance.now() - node.noLeaderAtMs < NO_LEADER_MEMORY_MS;
+function hasLeader(node: Connection, nowMs: number): boolean {
+  const isDoubtful = nowMs - node.noLeaderAtMs < NO_LEADER_MEMORY_MS;
   return isAvailable(node) && node.leaderId !== null && !isDoubtful;
 }
 
@@ -57,7 +60,10 @@ const OTHER_CLUSTER = { reason: 'the node at {at} belongs to another cluster', i
  * Whether a running node cannot be reached at its own advertised address. The addresses of the
  * other nodes then say nothing about whether those are running.
  */
-async function isForwarded({ endpoint, advertisedEndpoint }: Connection): Promise<boolean> {
+async function isForwarded(
+  { endpoint, advertisedEndpoint }: Connection,
+  probeMechanism: Platform['probeMechanism'],
+): Promise<boolean> {
   if (advertisedEndpoint === null || advertisedEndpoint === endpoint) return false;
   return (await probeMechanism(advertisedEndpoint)) === null;
 }

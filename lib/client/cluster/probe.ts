@@ -1,5 +1,6 @@
 import { connect } from 'node:net';
 import { parseEndpoint } from '../../util/endpoint.ts';
+import { monotonicNow } from '../../util/real-timers.ts';
 
 const PROBE_TIMEOUT_MS = 1000;
 /** The byte offsets of the security mechanism name in a ZMTP greeting. */
@@ -20,7 +21,7 @@ export type MechanismProbe = { readonly mechanism: string; readonly tookMs: numb
  */
 export async function probeMechanism(endpoint: string): Promise<MechanismProbe | null> {
   const { from, to } = MECHANISM_FIELD;
-  const startMs = performance.now();
+  const startMs = monotonicNow();
   // Send only as much of the greeting as the peer needs to reveal its mechanism.
   const { received } = await exchange(
     endpoint,
@@ -28,7 +29,7 @@ export async function probeMechanism(endpoint: string): Promise<MechanismProbe |
     ({ length }) => length >= to,
   );
   const mechanism = received.slice(from, to).replace(/\0.*/s, '');
-  return received.length < to ? null : { mechanism, tookMs: performance.now() - startMs };
+  return received.length < to ? null : { mechanism, tookMs: monotonicNow() - startMs };
 }
 
 /**

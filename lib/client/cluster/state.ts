@@ -1,3 +1,4 @@
+import type { ClientClock } from '../clock.ts';
 import { DONE, type ItemStream, PullStream } from '../item-stream.ts';
 
 /**
@@ -18,9 +19,11 @@ export class StateTracker {
   #state: ClientState = 'connecting';
   readonly #streams = new Set<StateStream>();
   /** Runs from the loss of the leader until the state becomes `unavailable`. */
-  #timer: NodeJS.Timeout | null = null;
+  #cancelGrace: (() => void) | null = null;
+  readonly #clock: ClientClock;
 
-  constructor() {
+  constructor(clock: ClientClock) {
+    this.#clock = clock;
     this.#startGrace(CONNECT_GRACE_MS);
   }
 
@@ -46,12 +49,12 @@ export class StateTracker {
   }
 
   #startGrace(ms: number): void {
-    this.#timer ??= setTimeout(() => this.#enter('unavailable'), ms).unref();
+    this.#cancelGrace ??= this.#clock.after(ms, () => this.#enter('unavailable'));
   }
 
   #enter(state: ClientState): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    this.#cancelGrace?.();
+    this.#cancelGrace = null;
     if (state === this.#state || this.#state === 'closed') return;
     this.#state = state;
     for (const stream of this.#streams) stream.push(state);

@@ -2,14 +2,16 @@ import {
   JOBS_PER_OPERATION_MAX,
   QUEUE_OPERATIONS,
 } from '../../protocol/client/queue-operations.ts';
-import { RaftmqError } from '../error.ts';
+import type { RaftmqError } from '../error.ts';
+import { hasCode, isFatal } from '../error-policy.ts';
+import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
-import { backOff, hasCode } from '../recipes/recipe-requests.ts';
 import { clientError } from '../request.ts';
-import { FATAL_CODES } from '../watch/watch-state.ts';
+import { retry } from '../retry.ts';
+import type { Stall } from '../stalls.ts';
 import { Delivery, type DeliveryListener, type TakenJob } from './delivery.ts';
 import { Settler } from './settler.ts';
-import { type ConsumerEnvironment, WorkerLease } from './worker-lease.ts';
+import { WorkerLease } from './worker-lease.ts';
 
 export type ConsumerSpec = {
   readonly queue: string;
@@ -38,20 +40,22 @@ type TakeResult = { readonly claim: number | null; readonly jobs: readonly Taken
 export class Consumer {
   /** Resolves when the consumer has stopped, all its jobs are settled and its leases have ended. */
   readonly ended: Promise<void>;
-  readonly #environment: ConsumerEnvironment;
+  readonly #environment: RecipeEnvironment;
   readonly #spec: ConsumerSpec;
   readonly #listener: ConsumerListener;
   readonly #settler: Settler;
+  readonly #stall: Stall;
   readonly #stopped = new AbortController();
   readonly #leases = new Set<WorkerLease>();
   readonly #occupied = new Set<Delivery>();
   #onSlotFreed: (() => void) | null = null;
 
-  constructor(environment: ConsumerEnvironment, spec: ConsumerSpec, listener: ConsumerListener) {
+  constructor(environment: RecipeEnvironment, spec: ConsumerSpec, listener: ConsumerListener) {
     this.#environment = environment;
     this.#spec = spec;
     this.#listener = listener;
     this.#settler = new Settler(environment, spec.queue);
+    this.#stall = environment.stalls.track('work', `the worker of the queue ${spec.queue}`);
     this.ended = this.#run();
   }
 
@@ -85,15 +89,14 @@ export class Consumer {
   }
 
   async #run(): Promise<void> {
-    const { clock } = this.#environment;
-    for (let failures = 1; !this.signal.aborted; failures += 1) {
-      try {
+    const options = { stall: this.#stall, signal: this.signal, retries: canPass };
+    try {
+      await retry(this.#environment.clock, options, async (onProgress) => {
         const lease = await this.#openLease();
-        if (await this.#takeWhileHeld(lease).finally(() => lease.retire())) failures = 1;
-      } catch (reason) {
-        if (isFatal(reason)) this.stop(reason);
-      }
-      await backOff(clock, failures, this.signal);
+        await this.#takeWhileHeld(lease, onProgress).finally(() => lease.retire());
+      });
+    } catch (reason) {
+      this.stop(reason);
     }
     await Promise.all([...this.#leases].map(({ ended }) => ended));
   }
@@ -108,25 +111,31 @@ export class Consumer {
     return lease;
   }
 
-  /** Returns whether any take succeeded. */
-  async #takeWhileHeld(lease: WorkerLease): Promise<boolean> {
-    let hasSucceeded = false;
-    for (let failures = 0; ; ) {
-      await this.#waitForSlot();
-      if (this.signal.aborted || lease.signal.aborted) return hasSucceeded;
-      const { clusterVersion = 0 } = this.#environment.client;
-      try {
+  /** Takes jobs, and rejects when the consumer stops or the lease is lost. */
+  async #takeWhileHeld(lease: WorkerLease, onTaken: () => void): Promise<void> {
+    const { client, clock } = this.#environment;
+    let versionAtTake = 0;
+    const retries = (reason: unknown): boolean => {
+      if (hasCode(reason, 'LEASE_EXPIRED')) lease.abandon(reason);
+      if (lease.signal.aborted && canPass(reason)) return false;
+      const { onUnsupported } = this.#listener;
+      if (!isUnsupported(reason, versionAtTake) || !onUnsupported)
+        return canPass(reason) || isFromLaggingNode(reason, versionAtTake);
+      onUnsupported(reason);
+      return true;
+    };
+    const options = { stall: this.#stall, signal: this.signal, retries };
+    await retry(clock, options, async (onProgress) => {
+      for (;;) {
+        await this.#waitForSlot();
+        this.signal.throwIfAborted();
+        if (lease.signal.aborted) throw leaseLost(lease.signal.reason);
+        versionAtTake = client.clusterVersion ?? 0;
         await this.#take(lease);
-        [hasSucceeded, failures] = [true, 0];
-      } catch (reason) {
-        if (isUnsupported(reason, clusterVersion) && this.#listener.onUnsupported) {
-          this.#listener.onUnsupported(reason);
-        } else if (isFatal(reason) && !isFromLaggingNode(reason, clusterVersion)) throw reason;
-        if (hasCode(reason, 'LEASE_EXPIRED')) lease.abandon(reason);
-        failures += 1;
-        await backOff(this.#environment.clock, failures, this.signal);
+        onProgress();
+        onTaken();
       }
-    }
+    });
   }
 
   /** The deferral lets the jobs that finish together be settled first, and share the next take. */
@@ -136,7 +145,7 @@ export class Consumer {
         this.#onSlotFreed = resolve;
       });
     }
-    await new Promise<void>((resolve) => this.#environment.defer(resolve));
+    await new Promise<void>((resolve) => this.#environment.clock.next(resolve));
   }
 
   #wake(): void {
@@ -180,6 +189,12 @@ function isFromLaggingNode(reason: unknown, clusterVersion: number): boolean {
 }
 
 /** An outage, a full disk and a limit on leases can all pass. */
-function isFatal(reason: unknown): boolean {
-  return !(reason instanceof RaftmqError) || FATAL_CODES.has(reason.code);
+function canPass(reason: unknown): boolean {
+  return !isFatal(reason);
+}
+
+/** A lease may have been given up for an error that would be fatal in a take, which has not failed. */
+function leaseLost(cause: unknown): RaftmqError {
+  if (hasCode(cause, 'LEASE_EXPIRED')) return cause as RaftmqError;
+  return clientError('queue.take', 'LEASE_EXPIRED', `the lease was given up: ${cause}`);
 }

@@ -2,9 +2,10 @@ import { inspect } from 'node:util';
 import { QUEUE_OPERATIONS, REASON_BYTES_MAX } from '../../protocol/client/queue-operations.ts';
 import { renameStepTimes } from '../calls/ttl.ts';
 import { checkArgument, checkCall, checkOptions, encodeValue } from '../calls/validate.ts';
+import { clientErrorReply, RaftmqError } from '../error.ts';
 import type { TxnOp } from '../operations.ts';
 import { clientError, NO_OPTIONS } from '../request.ts';
-import type { Claim, LostIds, Release, Settler } from './settler.ts';
+import type { Claim, Release, Settled, Settler } from './settler.ts';
 import type { Job } from './types.ts';
 
 /** A job as `queue.take` returns it. */
@@ -73,19 +74,22 @@ export class Delivery {
         ? this.#settler.acknowledgeWith(this.#claim, id, steps)
         : this.#settler.settle(this.#claim, id, release);
     this.settlement = request.then(
-      (lost) => this.#onReply(op, lost),
+      (settled) => this.#onReply(op, settled),
       (reason: unknown) => this.#onError(reason),
     );
     this.#listener.onStopped(this);
     return this.settlement;
   }
 
-  #onReply(op: string, lost: LostIds): void {
+  #onReply(op: string, { lost, isInDoubt }: Settled): void {
     const { id } = this.job;
     this.#end(true);
     if (!lost.includes(id)) return;
-    const message = `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, or its queue was deleted`;
-    const error = clientError(op, 'JOB_LOST', message);
+    const message = isInDoubt
+      ? `job ${id} is no longer held by this worker. An earlier attempt, whose reply was lost, may have settled it; or its lease ended, or its queue was deleted`
+      : `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, or its queue was deleted`;
+    const outcome = isInDoubt ? 'unknown' : 'rejected';
+    const error = new RaftmqError(op, clientErrorReply('JOB_LOST', message, outcome));
     this.abort(error);
     throw error;
   }

@@ -1,15 +1,15 @@
 import { onAbort } from '../abort.ts';
+import { hasCode } from '../error-policy.ts';
 import { DONE, PullStream } from '../item-stream.ts';
-import { hasCode } from '../recipes/recipe-requests.ts';
+import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { Consumer, type ConsumerSpec } from './consumer.ts';
 import type { Delivery } from './delivery.ts';
 import type { Job } from './types.ts';
-import type { ConsumerEnvironment } from './worker-lease.ts';
 
 /** Yields the jobs of a queue, while fewer than `concurrency` of them are unsettled. */
 export class JobStream extends PullStream<Job> {
   readonly consumer: Consumer;
-  readonly #environment: ConsumerEnvironment;
+  readonly #environment: RecipeEnvironment;
   readonly #concurrency: number;
   /** The jobs that have been taken but not yielded. */
   readonly #buffered = new Set<Delivery>();
@@ -17,7 +17,7 @@ export class JobStream extends PullStream<Job> {
   #isWakeScheduled = false;
   #hasReportedEnd = false;
 
-  constructor(environment: ConsumerEnvironment, spec: ConsumerSpec, signal?: AbortSignal) {
+  constructor(environment: RecipeEnvironment, spec: ConsumerSpec, signal?: AbortSignal) {
     super();
     this.#environment = environment;
     this.#concurrency = spec.concurrency;
@@ -78,7 +78,7 @@ export class JobStream extends PullStream<Job> {
     this.#unsettled.delete(delivery);
     if (this.#isWakeScheduled || this.#buffered.size === 0) return;
     this.#isWakeScheduled = true;
-    this.#environment.defer(() => {
+    this.#environment.clock.next(() => {
       this.#isWakeScheduled = false;
       this.wake();
     });

@@ -1,6 +1,6 @@
 import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.ts';
-import { TIMER_MS_MAX } from '../recipes/clock.ts';
+import { TIMER_MS_MAX } from '../clock.ts';
 import { clientError, isTimeout, TIMEOUT_RANGE } from '../request.ts';
 import type { ConsumerSpec } from './consumer.ts';
 import type { JobsOptions, PublishOptions, WorkOptions } from './types.ts';

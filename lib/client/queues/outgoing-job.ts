@@ -1,5 +1,6 @@
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { onAbort } from '../abort.ts';
+import type { ClientClock } from '../clock.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
 import type { PendingLimits } from '../requests/pending-limits.ts';
 import type { PublishOptions } from './types.ts';
@@ -14,24 +15,25 @@ export class OutgoingJob {
   readonly once: string | null;
   readonly timeoutMs: number | undefined;
   readonly bytes: number;
-  readonly createdAtMs = performance.now();
+  readonly createdAtMs: number;
   readonly result: Promise<{ readonly id: number }>;
   isSent = false;
   isSettled = false;
   readonly #limits: PendingLimits;
   #resolve!: (result: { readonly id: number }) => void;
   #reject!: (reason: unknown) => void;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelTimer: (() => void) | undefined;
   #stopListening: (() => void) | undefined;
 
   /** @throws {RaftmqError} With code `TOO_MANY_PENDING`. */
-  constructor(value: Raw, options: PublishOptions, limits: PendingLimits) {
+  constructor(value: Raw, options: PublishOptions, limits: PendingLimits, clock: ClientClock) {
     const { delayMs, once, timeoutMs, signal } = options;
     this.value = value;
     this.delay = Number(delayMs ?? 0);
     this.once = once ?? null;
     this.timeoutMs = timeoutMs ?? undefined;
     this.bytes = value.bytes.length + (once ? Buffer.byteLength(once) : 0);
+    this.createdAtMs = clock.now();
     this.#limits = limits;
     limits.check('queue.publish', this.bytes);
     limits.update(this.bytes, 1);
@@ -39,7 +41,7 @@ export class OutgoingJob {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    if (timeoutMs) this.#timer = setTimeout(() => this.#onTimeout(), timeoutMs);
+    if (timeoutMs) this.#cancelTimer = clock.after(timeoutMs, () => this.#onTimeout(clock));
     const abort = (): void => this.#cancel('ABORTED', 'the request was aborted by its signal');
     if (signal?.aborted) abort();
     else if (signal) this.#stopListening = onAbort(signal, abort);
@@ -53,10 +55,10 @@ export class OutgoingJob {
     if (this.#settle()) this.#reject(reason);
   }
 
-  #onTimeout(): void {
+  #onTimeout(clock: ClientClock): void {
     const message = `the job was not published within ${this.timeoutMs} ms`;
     if (!this.isSent) return this.#cancel('TIMEOUT', message);
-    this.#timer = setTimeout(() => this.#cancel('TIMEOUT', message), SENT_GRACE_MS);
+    this.#cancelTimer = clock.after(SENT_GRACE_MS, () => this.#cancel('TIMEOUT', message));
   }
 
   #cancel(code: 'ABORTED' | 'TIMEOUT', message: string): void {
@@ -68,7 +70,7 @@ export class OutgoingJob {
     if (this.isSettled) return false;
     this.isSettled = true;
     this.#limits.update(this.bytes, -1);
-    clearTimeout(this.#timer);
+    this.#cancelTimer?.();
     this.#stopListening?.();
     return true;
   }

@@ -1,10 +1,13 @@
 import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
+import type { ClientClock } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
+import { policyOf } from '../error-policy.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
 import type { OutgoingJob } from './outgoing-job.ts';
 
 export type PublisherContext = {
+  readonly clock: ClientClock;
   readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
   /** The timeout of a request that has none of its own. */
   readonly timeoutMs: number;
@@ -16,8 +19,6 @@ export type PublisherContext = {
 const BATCH_BYTES_MAX = 1_000_000;
 /** The most that a `txn` step takes in addition to its values and its key. */
 const STEP_BYTES = 320;
-/** The errors that one job of a batch can cause for all of them. */
-const JOB_ERROR_CODES: readonly string[] = ['TOO_LARGE', 'QUEUE_FULL', 'NO_SPACE', 'BAD_REQUEST'];
 
 /**
  * Publishes the jobs of one queue in the order of the calls. Sessions deduplicate writes but do not
@@ -40,7 +41,7 @@ export class Publisher {
     this.#waiting.push(job);
     if (this.#isBusy) return;
     this.#isBusy = true;
-    process.nextTick(this.#flush);
+    this.#context.clock.next(this.#flush);
   }
 
   /** Rejects the jobs that have not been sent. */
@@ -53,7 +54,7 @@ export class Publisher {
     const steps = this.#takeBatch();
     if (steps.length > 0) {
       // The callers that get their IDs publish again before the next tick, and so share a batch.
-      void this.#send(steps).then(() => process.nextTick(this.#flush));
+      void this.#send(steps).then(() => this.#context.clock.next(this.#flush));
       return;
     }
     this.#isBusy = false;
@@ -116,7 +117,8 @@ export class Publisher {
   /** @param waitingCount The number of jobs that were already waiting when `jobs` were sent. */
   #onError(error: RaftmqError, jobs: readonly OutgoingJob[], waitingCount: number): void {
     const { code, outcome, reply } = error;
-    if (jobs.length > 1 && outcome === 'rejected' && JOB_ERROR_CODES.includes(code)) {
+    const { splitsBatch, isFull } = policyOf(code);
+    if (jobs.length > 1 && outcome === 'rejected' && splitsBatch) {
       for (const job of jobs) job.isSent = false;
       this.#waiting = [...jobs, ...this.#waiting];
       this.#batchJobsMax = Math.floor(jobs.length / 2);
@@ -124,18 +126,18 @@ export class Publisher {
     }
     const own = error.op === 'txn' ? new RaftmqError('queue.publish', reply) : error;
     for (const job of jobs) job.reject(own);
-    if (outcome === 'rejected' && (code === 'QUEUE_FULL' || code === 'NO_SPACE')) {
+    if (outcome === 'rejected' && isFull) {
       // Jobs that are no smaller would have been rejected too, unless they repeat a key.
       const { bytes } = jobs[0] as OutgoingJob;
       for (const job of this.#waiting.slice(0, waitingCount)) {
         if (job.once === null && job.bytes >= bytes) job.reject(own);
       }
-    } else if (!JOB_ERROR_CODES.includes(code)) this.#rejectOverdue(error);
+    } else if (!splitsBatch) this.#rejectOverdue(error);
   }
 
   /** Without this, each batch that waits behind a failed one would add a timeout of its own. */
   #rejectOverdue({ code, reply }: RaftmqError): void {
-    const cutoff = performance.now() - this.#context.timeoutMs;
+    const cutoff = this.#context.clock.now() - this.#context.timeoutMs;
     const message = `the job was not sent, because an earlier publish failed: ${reply.message}`;
     const error = clientError('queue.publish', code, message);
     for (const job of this.#waiting) {

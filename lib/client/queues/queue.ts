@@ -5,7 +5,9 @@ import {
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import type { Inlined } from '../../util/inlined.ts';
+import { collect, readPages } from '../calls/pages.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.ts';
+import { RaftmqError } from '../error.ts';
 import type { ItemStream } from '../item-stream.ts';
 import type { ReadOptions } from '../operations.ts';
 import { clientError, NO_OPTIONS, type RequestOptions } from '../request.ts';
@@ -121,12 +123,13 @@ export class Queue<Value = unknown> {
     options: QueueReadOptions = NO_OPTIONS,
   ): AsyncGenerator<Types.DeadLetter<Value>, void, undefined> {
     checkOptions('queue.dead', options, ['read', ...REQUEST_OPTIONS]);
-    for (let from = 0, hasMore = true; hasMore; ) {
-      const page = await this.#call('queue.dead', { ...options, from });
-      const { jobs, more } = page as { jobs: Types.DeadLetter<Value>[]; more: boolean };
-      [from, hasMore] = [(jobs.at(-1)?.id ?? 0) + 1, more];
-      yield* jobs;
-    }
+    type Page = { readonly jobs: Types.DeadLetter<Value>[]; readonly more: boolean };
+    const pages = readPages(
+      0,
+      (from) => this.#call('queue.dead', { ...options, from }) as Promise<Page>,
+      ({ jobs, more }) => (more ? (jobs.at(-1)?.id ?? 0) + 1 : null),
+    );
+    for await (const { jobs } of pages) yield* jobs;
   }
 
   /**
@@ -139,16 +142,26 @@ export class Queue<Value = unknown> {
     options: RequestOptions = NO_OPTIONS,
   ): Promise<{ readonly retried: number }> {
     checkOptions('queue.retry', options, REQUEST_OPTIONS);
+    const deadline = this.#queues.deadline('queue.retry', options);
     let retried = 0;
-    if (ids === undefined) {
-      for (let from: unknown = 0; from !== null; ) {
-        const result = await this.#call('queue.retry', { ...options, from });
-        [retried, from] = [retried + Number(result['retried']), result['next']];
-      }
-      return { retried };
-    }
-    for (const page of splitIds(ids)) {
-      retried += Number((await this.#call('queue.retry', { ...options, ids: page }))['retried']);
+    const send = async (args: object): Promise<number | null> => {
+      const result = await this.#call('queue.retry', { ...deadline.requestOptions(), ...args });
+      retried += Number(result['retried']);
+      return result['next'] as number | null;
+    };
+    try {
+      if (ids !== undefined) for (const page of splitIds(ids)) await send({ ids: page });
+      else
+        await collect(
+          readPages(
+            0,
+            (from) => send({ from }),
+            (next) => next,
+          ),
+          () => [],
+        );
+    } catch (reason) {
+      throw retried === 0 ? reason : asPartialRetry(reason, retried);
     }
     return { retried };
   }
@@ -182,14 +195,25 @@ export async function listQueues(
   options: QueueReadOptions,
 ): Promise<Types.QueueInfo[]> {
   checkOptions('queue.list', options, ['read', ...REQUEST_OPTIONS]);
-  const all: Types.QueueInfo[] = [];
-  for (let hasMore = true; hasMore; ) {
-    const from = all.length === 0 ? '' : `${all.at(-1)?.name}\0`;
-    const page = await queues.call('queue.list', { from }, options);
-    all.push(...(page['queues'] as QueueSummary[]).map(toQueueInfo));
-    hasMore = page['more'] === true;
-  }
-  return all;
+  type Page = { readonly queues: readonly QueueSummary[]; readonly more: boolean };
+  const deadline = queues.deadline('queue.list', options);
+  const read = (from: string) =>
+    queues.call(
+      'queue.list',
+      { from },
+      { ...options, ...deadline.requestOptions() },
+    ) as Promise<Page>;
+  const pages = readPages('', read, (page) =>
+    page.more ? `${page.queues.at(-1)?.queue}\0` : null,
+  );
+  return await collect(pages, (page) => page.queues.map(toQueueInfo));
+}
+
+/** The outcome `rejected` would claim that the call had no effect. */
+function asPartialRetry(reason: unknown, retried: number): unknown {
+  if (!(reason instanceof RaftmqError)) return reason;
+  const message = `${reason.reply.message}; ${retried} dead letters were retried before that`;
+  return new RaftmqError(reason.op, { ...reason.reply, message, outcome: 'unknown' });
 }
 
 function toQueueInfo(summary: QueueSummary): Types.QueueInfo {

@@ -1,21 +1,21 @@
 import type { OperationName } from '../../protocol/client/operations.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import type { Calls } from '../calls/calls.ts';
+import type { Deadline } from '../calls/deadline.ts';
 import { encodeValue } from '../calls/validate.ts';
+import { waitForCleanup } from '../clock.ts';
 import type { ClientSettings } from '../options.ts';
-import { waitForCleanup } from '../recipes/clock.ts';
-import type { RecipeEnvironment } from '../recipes/recipe-requests.ts';
+import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
 import { PendingLimits } from '../requests/pending-limits.ts';
 import type { Consumer } from './consumer.ts';
 import { OutgoingJob } from './outgoing-job.ts';
 import { Publisher } from './publisher.ts';
 import type { PublishOptions } from './types.ts';
-import type { ConsumerEnvironment } from './worker-lease.ts';
 
 /** Holds the publishers and workers of one client, which all handles of a queue share. */
 export class Queues {
-  readonly environment: ConsumerEnvironment;
+  readonly environment: RecipeEnvironment;
   readonly #calls: Calls;
   readonly #timeoutMs: number;
   /** Waiting jobs have limits of their own, because the batch in flight counts as a request too. */
@@ -25,7 +25,7 @@ export class Queues {
   #isClosed = false;
 
   constructor(calls: Calls, environment: RecipeEnvironment, settings: ClientSettings) {
-    this.environment = { ...environment, defer: (task) => process.nextTick(task) };
+    this.environment = environment;
     this.#calls = calls;
     this.#timeoutMs = settings.timeoutMs ?? TIMEOUT_MS_DEFAULT;
     this.#limits = new PendingLimits(settings);
@@ -43,10 +43,19 @@ export class Queues {
     return this.#calls.call(op, args, options);
   }
 
+  deadline(op: OperationName, options: RequestOptions): Deadline {
+    return this.#calls.deadline(op, options);
+  }
+
   /** @throws {RaftmqError} If the value cannot be encoded, or too many jobs are waiting. */
   publish(queue: string, value: unknown, options: PublishOptions): OutgoingJob['result'] {
     this.checkOpen('queue.publish');
-    const job = new OutgoingJob(encodeValue('queue.publish', value), options, this.#limits);
+    const job = new OutgoingJob(
+      encodeValue('queue.publish', value),
+      options,
+      this.#limits,
+      this.environment.clock,
+    );
     (this.#publishers.get(queue) ?? this.#createPublisher(queue)).add(job);
     return job.result;
   }
@@ -71,6 +80,7 @@ export class Queues {
 
   #createPublisher(queue: string): Publisher {
     const publisher = new Publisher(queue, {
+      clock: this.environment.clock,
       request: this.#calls.send,
       timeoutMs: this.#timeoutMs,
       onIdle: () => this.#publishers.delete(queue),

@@ -1,9 +1,10 @@
 import type { ReleaseKind } from '../../protocol/client/queue-operations.ts';
 import { RaftmqError } from '../error.ts';
-import { backOff, hasCode, isTransient } from '../recipes/recipe-requests.ts';
-import type { Arguments, Result } from '../request.ts';
-import { FATAL_CODES } from '../watch/watch-state.ts';
-import type { ConsumerEnvironment, WorkerLease } from './worker-lease.ts';
+import { hasCode, isFatal, isTransient } from '../error-policy.ts';
+import type { RecipeEnvironment } from '../recipes/environment.ts';
+import type { Arguments } from '../request.ts';
+import { retry } from '../retry.ts';
+import type { WorkerLease } from './worker-lease.ts';
 
 /** The jobs of one take. */
 export type Claim = { readonly id: number; readonly lease: WorkerLease };
@@ -14,22 +15,27 @@ export type Release = {
   readonly reason?: string | undefined;
 };
 
-/** The jobs that were not settled, because their claim no longer held them. */
-export type LostIds = readonly number[];
+/** The result of a request that settles jobs. */
+export type Settled = {
+  /** The jobs that their claim no longer held. */
+  readonly lost: readonly number[];
+  /** Whether an earlier attempt, whose outcome is unknown, may have settled those jobs. */
+  readonly isInDoubt: boolean;
+};
 
 /** A request with this many IDs is accepted however low `client.valueBytes` is. */
 const BATCH_IDS_MAX = 256;
 
-type Batch = { readonly ids: number[]; readonly lost: Promise<LostIds> };
+type Batch = { readonly ids: number[]; readonly settled: Promise<Settled> };
 
 /** Acknowledges and releases the jobs of one worker. Those that are settled together share a request. */
 export class Settler {
-  readonly #environment: ConsumerEnvironment;
+  readonly #environment: RecipeEnvironment;
   readonly #queue: string;
   readonly #batches = new Map<number | string, Batch>();
   readonly #inFlight = new Set<Promise<unknown>>();
 
-  constructor(environment: ConsumerEnvironment, queue: string) {
+  constructor(environment: RecipeEnvironment, queue: string) {
     this.#environment = environment;
     this.#queue = queue;
   }
@@ -40,15 +46,15 @@ export class Settler {
   }
 
   /** Acknowledges a job, or releases it if `release` is given. */
-  settle(claim: Claim, id: number, release: Release | null): Promise<LostIds> {
+  settle(claim: Claim, id: number, release: Release | null): Promise<Settled> {
     const key = release === null ? claim.id : JSON.stringify([claim.id, release]);
     const batch = this.#batches.get(key) ?? this.#startBatch(key, claim, release);
     if (batch.ids.push(id) === BATCH_IDS_MAX) this.#batches.delete(key);
-    return batch.lost;
+    return batch.settled;
   }
 
   /** Acknowledges a job in one transaction with `steps`. */
-  acknowledgeWith(claim: Claim, id: number, steps: readonly unknown[]): Promise<LostIds> {
+  acknowledgeWith(claim: Claim, id: number, steps: readonly unknown[]): Promise<Settled> {
     const ack = { op: 'queue.ack', queue: this.#queue, claim: claim.id, ids: [id] };
     const then = [ack, ...steps];
     return this.#track(this.#send(claim.lease, 'txn', { then }, [id]));
@@ -56,19 +62,19 @@ export class Settler {
 
   #startBatch(key: number | string, claim: Claim, release: Release | null): Batch {
     const ids: number[] = [];
-    const lost = new Promise<LostIds>((resolve) => {
-      this.#environment.defer(() => {
+    const settled = new Promise<Settled>((resolve) => {
+      this.#environment.clock.next(() => {
         this.#batches.delete(key);
         const args = { queue: this.#queue, claim: claim.id, ids, ...release };
         resolve(this.#send(claim.lease, release ? 'queue.release' : 'queue.ack', args, ids));
       });
     });
-    const batch = { ids, lost: this.#track(lost) };
+    const batch = { ids, settled: this.#track(settled) };
     this.#batches.set(key, batch);
     return batch;
   }
 
-  #track(request: Promise<LostIds>): Promise<LostIds> {
+  #track(request: Promise<Settled>): Promise<Settled> {
     const forget = (): boolean => this.#inFlight.delete(request);
     this.#inFlight.add(request);
     request.then(forget, forget);
@@ -76,33 +82,29 @@ export class Settler {
   }
 
   /** Keeps trying while the lease lasts, since the jobs would otherwise stay with it forever. */
-  async #send(lease: WorkerLease, op: string, args: Arguments, ids: LostIds): Promise<LostIds> {
-    const { client, clock } = this.#environment;
+  async #send(lease: WorkerLease, op: string, args: Arguments, ids: number[]): Promise<Settled> {
+    const { client, clock, stalls } = this.#environment;
+    const stall = stalls.track('settle', `the settlement of a job of the queue ${this.#queue}`);
     /** The first error after which the request may have taken effect. */
     let doubt: RaftmqError | null = null;
-    for (let attempt = 1; ; attempt += 1) {
-      let result: Result;
+    const retries = (reason: unknown): boolean => {
+      if (!(reason instanceof RaftmqError)) throw reason;
+      if (reason.outcome === 'unknown') doubt ??= reason;
+      // The other errors of a transaction are due to the caller's steps.
+      const isFinal = op === 'txn' ? !isTransient(reason) : isFatal(reason);
+      if (isFinal && op !== 'txn') lease.abandon(reason);
+      if (isFinal || lease.signal.aborted) throw doubt ?? reason;
+      return true;
+    };
+    const lost = await retry(clock, { stall, retries }, async () => {
       try {
-        result = await client.request(op, args);
+        const result = await client.request(op, args, { resendUntil: lease.signal });
+        return (result['lost'] as number[] | undefined) ?? [];
       } catch (reason) {
-        if (!(reason instanceof RaftmqError)) throw reason;
-        if (hasCode(reason, 'JOB_LOST')) return interpretLoss(lease, ids, doubt);
-        if (reason.outcome === 'unknown') doubt ??= reason;
-        // The other errors of a transaction are due to the caller's steps.
-        const isFinal = op === 'txn' ? !isTransient(reason) : FATAL_CODES.has(reason.code);
-        if (isFinal && op !== 'txn') lease.abandon(reason);
-        if (isFinal || lease.signal.aborted) throw doubt ?? reason;
-        await backOff(clock, attempt, lease.signal);
-        continue;
+        if (hasCode(reason, 'JOB_LOST')) return ids;
+        throw reason;
       }
-      return interpretLoss(lease, (result['lost'] as LostIds | undefined) ?? [], doubt);
-    }
+    });
+    return { lost, isInDoubt: doubt !== null };
   }
-}
-
-/** A job that a live lease no longer holds was settled by an earlier attempt of the same request. */
-function interpretLoss(lease: WorkerLease, lost: LostIds, doubt: RaftmqError | null): LostIds {
-  if (doubt === null || lost.length === 0) return lost;
-  if (lease.signal.aborted) throw doubt;
-  return [];
 }

@@ -1,14 +1,9 @@
 import { onAbort } from '../abort.ts';
+import { RELEASE_WAIT_MS_MAX } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
-import { RELEASE_WAIT_MS_MAX } from '../recipes/clock.ts';
+import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
-import type { RecipeEnvironment } from '../recipes/recipe-requests.ts';
 import { clientError } from '../request.ts';
-
-export type ConsumerEnvironment = RecipeEnvironment & {
-  /** Runs a task once all pending promise callbacks have run, so that their requests share a batch. */
-  readonly defer: (task: () => void) => void;
-};
 
 type HeldJob = { abort(reason: unknown): void };
 
@@ -21,7 +16,7 @@ export class WorkerLease {
   serial = 1;
   /** Resolves when the lease has been revoked, or left to expire. */
   readonly ended: Promise<void>;
-  readonly #environment: ConsumerEnvironment;
+  readonly #environment: RecipeEnvironment;
   readonly #lease: KeepAliveLease;
   readonly #jobs = new Set<HeldJob>();
   #onEnded!: () => void;
@@ -30,7 +25,7 @@ export class WorkerLease {
   /** Whether a job has started and was not settled, so that it must lose its attempt. */
   #hasUnsettledJobs = false;
 
-  constructor(environment: ConsumerEnvironment, lease: KeepAliveLease) {
+  constructor(environment: RecipeEnvironment, lease: KeepAliveLease) {
     this.#environment = environment;
     this.#lease = lease;
     this.ended = new Promise((resolve) => {

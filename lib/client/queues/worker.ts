@@ -1,11 +1,11 @@
 import { onAbort } from '../abort.ts';
-import { hasCode } from '../recipes/recipe-requests.ts';
+import { hasCode } from '../error-policy.ts';
+import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { clientError } from '../request.ts';
 import { Consumer, type ConsumerSpec } from './consumer.ts';
 import { type Delivery, describeReason } from './delivery.ts';
 import type { Release } from './settler.ts';
 import type { Job } from './types.ts';
-import type { ConsumerEnvironment } from './worker-lease.ts';
 
 export type WorkerSpec = ConsumerSpec & {
   readonly handler: (job: Job) => unknown;
@@ -22,13 +22,13 @@ export type WorkerSpec = ConsumerSpec & {
 export class Worker {
   /** @internal */
   readonly consumer: Consumer;
-  readonly #environment: ConsumerEnvironment;
+  readonly #environment: RecipeEnvironment;
   readonly #spec: WorkerSpec;
   readonly #running = new Set<Promise<void>>();
   #hasReportedUnsupported = false;
 
   /** @internal */
-  constructor(environment: ConsumerEnvironment, spec: WorkerSpec) {
+  constructor(environment: RecipeEnvironment, spec: WorkerSpec) {
     this.#environment = environment;
     this.#spec = spec;
     this.consumer = new Consumer(environment, spec, {
@@ -44,7 +44,7 @@ export class Worker {
       const { reason } = this.signal;
       if (hasCode(reason, 'CLOSED')) return;
       const message = `the worker of the queue ${spec.queue} has stopped: ${describeReason(reason)}`;
-      process.emitWarning(message, 'RaftmqWarning');
+      environment.stalls.warn(message);
     });
   }
 
@@ -76,7 +76,7 @@ export class Worker {
     if (this.#hasReportedUnsupported) return;
     this.#hasReportedUnsupported = true;
     const warning = `the worker of the queue ${this.#spec.queue} is waiting for an upgrade: ${message}`;
-    process.emitWarning(warning, 'RaftmqWarning');
+    this.#environment.stalls.warn(warning);
   }
 
   async #run(delivery: Delivery): Promise<void> {

@@ -1,7 +1,7 @@
 import { readAll } from '../calls/read-all.ts';
 import type { Change, KeyValue } from '../operations.ts';
 import type { Arguments, RequestOptions } from '../request.ts';
-import type { RecipeRequests } from './recipe-requests.ts';
+import type { RecipeRequests } from './environment.ts';
 
 export type Candidate = Pick<KeyValue, 'value' | 'rev' | 'created'>;
 
@@ -16,9 +16,9 @@ export class CandidateList {
   static async read(
     client: RecipeRequests,
     prefix: string,
-    options: RequestOptions,
+    options: () => RequestOptions,
   ): Promise<CandidateList> {
-    const request = (op: string, args: Arguments) => client.request(op, args, options);
+    const request = (op: string, args: Arguments) => client.request(op, args, options());
     const { entries, at } = await readAll(
       { request, reportsLeases: async () => false },
       { prefix },

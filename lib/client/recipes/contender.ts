@@ -1,17 +1,13 @@
 import { SerialQueue } from '../../util/serial-queue.ts';
 import { abortable, onAbort } from '../abort.ts';
+import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../clock.ts';
+import { hasCode, isTransient } from '../error-policy.ts';
 import { clientError, type RequestOptions } from '../request.ts';
-import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from './clock.ts';
+import { retry } from '../retry.ts';
+import type { RecipeEnvironment } from './environment.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
 import { Lock, type LockState } from './lock.ts';
 import { type Position, QueueEntry } from './queue-entry.ts';
-import {
-  backOff,
-  hasCode,
-  isTransient,
-  type RecipeEnvironment,
-  retryTransient,
-} from './recipe-requests.ts';
 
 export type ContenderState = 'waiting' | LockState;
 
@@ -134,9 +130,16 @@ export class Contender {
 
   /** Runs the `waiting` state. Returns null if the contender does not wait and the lock is taken. */
   async #wait(): Promise<Holding | null> {
+    const { clock, stalls } = this.#context;
     const { signal } = this.#ended;
-    for (let failures = 0; ; ) {
-      try {
+    const stall = stalls.track('wait', `the wait for ${this.#spec.prefix}`);
+    const retries = (reason: unknown): boolean => {
+      signal.throwIfAborted();
+      this.#recover(reason);
+      return true;
+    };
+    return await retry(clock, { stall, signal, retries }, async (onProgress) => {
+      for (;;) {
         const { predecessor, at } = await (this.#entry?.findPosition() ??
           this.#spec.limitJoin(() => this.#join()));
         const entry = this.#liveEntry();
@@ -145,18 +148,12 @@ export class Contender {
           return { entry, at };
         }
         if (!this.#spec.waits) return null;
-        failures = 0;
+        onProgress();
         this.#lostLeases = 0;
         await entry.waitForDeletion(predecessor, at);
         this.#liveEntry();
-      } catch (reason) {
-        signal.throwIfAborted();
-        this.#recover(reason);
-        failures += 1;
-        await backOff(this.#context.clock, failures, signal);
-        signal.throwIfAborted();
       }
-    }
+    });
   }
 
   /** Adds a key with a new lease to the end of the queue. */
@@ -208,9 +205,10 @@ export class Contender {
       } catch (reason) {
         if (!isTransient(reason)) return this.#lose(reason);
       }
-      // The watch has ended, for example because its changes were compacted.
+      // The watch has ended, for example because its changes were compacted. If the read keeps
+      // failing, the lease runs out, which the lock's signal reports.
       try {
-        since = await retryTransient(clock, () => entry.verify(), signal);
+        since = await retry(clock, { stall: null, signal }, () => entry.verify());
       } catch (reason) {
         this.#lose(reason);
       }

@@ -1,7 +1,8 @@
+import { waitForCleanup } from '../clock.ts';
+import { hasCode, isTransient } from '../error-policy.ts';
 import { clientError } from '../request.ts';
-import { waitForCleanup } from './clock.ts';
 import { Contender, type ContenderSpec } from './contender.ts';
-import { hasCode, isTransient, type RecipeEnvironment } from './recipe-requests.ts';
+import type { RecipeEnvironment } from './environment.ts';
 
 /**
  * The number of calls that one client lets join a queue at once. A waiter reads the keys of all

@@ -1,11 +1,13 @@
 import { abortable, interruptible, onAbort } from '../abort.ts';
+import { Deadline } from '../calls/deadline.ts';
 import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../calls/validate.ts';
+import { hasCode } from '../error-policy.ts';
 import { clientError, type RequestOptions } from '../request.ts';
+import { retry } from '../retry.ts';
 import { type Candidate, CandidateList } from './candidate-list.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
 import type { Lock } from './lock.ts';
-import { backOff, hasCode, isTransient, retryTransient } from './recipe-requests.ts';
 import { startWait, type WaitOptions } from './wait-options.ts';
 import { WaitQueue } from './wait-queue.ts';
 
@@ -62,7 +64,8 @@ export class Election<Value = unknown> {
   async #share(contender: Contender, value: unknown, signal: AbortSignal): Promise<Lock | null> {
     const leadership = await contender.acquired.catch(() => null);
     const setValue = () => contender.setValue(value, { signal });
-    const isLeader = await retryTransient(this.#contenders.context.clock, setValue, signal);
+    // The retries end at the latest when the lease runs out.
+    const isLeader = await retry(this.#contenders.context.clock, { stall: null, signal }, setValue);
     return isLeader && leadership?.state === 'holding' ? leadership : null;
   }
 
@@ -103,8 +106,11 @@ export class Election<Value = unknown> {
   /** Returns the current leader, or null if there is none. */
   async leader(options: RequestOptions = {}): Promise<ElectionLeader<Value> | null> {
     checkOptions(KIND, options, REQUEST_OPTIONS);
-    const { client } = this.#contenders.context;
-    return toLeader((await CandidateList.read(client, this.#queue.prefix, options)).leader);
+    const { client, clock } = this.#contenders.context;
+    const deadline = new Deadline(clock, KIND, options);
+    const { prefix } = this.#queue;
+    const { leader } = await CandidateList.read(client, prefix, () => deadline.requestOptions());
+    return toLeader(leader);
   }
 
   /**
@@ -139,21 +145,26 @@ export class Election<Value = unknown> {
 
   /** Yields each change of the leader or its value, and starts again after an outage. */
   async *#followChanges(signal: AbortSignal): AsyncGenerator<ElectionLeader<Value> | null, void> {
-    let lastYieldedRev: number | undefined;
-    for (let failures = 1; !signal.aborted; failures += 1) {
-      try {
-        for await (const leader of this.#followLeader(signal)) {
-          failures = 1;
-          if (lastYieldedRev === (leader?.rev ?? 0)) continue;
-          lastYieldedRev = leader?.rev ?? 0;
-          yield toLeader(leader);
-        }
-        return;
-      } catch (reason) {
-        if (signal.aborted || hasCode(reason, 'CLOSED')) return;
-        if (!isTransient(reason)) throw reason;
-        await backOff(this.#contenders.context.clock, failures, signal);
+    const { clock, stalls } = this.#contenders.context;
+    const stall = stalls.track('observe', `the observer of ${this.#queue.prefix}`);
+    let leaders = this.#followLeader(signal);
+    const readNext = (): Promise<IteratorResult<Candidate | null>> =>
+      leaders.next().catch((reason: unknown) => {
+        leaders = this.#followLeader(signal);
+        throw reason;
+      });
+    try {
+      for (let lastYieldedRev = -1; ; ) {
+        const { done, value: leader } = await retry(clock, { stall, signal }, readNext);
+        if (done) return;
+        if (lastYieldedRev === (leader?.rev ?? 0)) continue;
+        lastYieldedRev = leader?.rev ?? 0;
+        yield toLeader(leader);
       }
+    } catch (reason) {
+      if (!signal.aborted && !hasCode(reason, 'CLOSED')) throw reason;
+    } finally {
+      await leaders.return(undefined);
     }
   }
 
@@ -161,7 +172,7 @@ export class Election<Value = unknown> {
   async *#followLeader(signal: AbortSignal): AsyncGenerator<Candidate | null> {
     const { client } = this.#contenders.context;
     const { prefix } = this.#queue;
-    const candidates = await CandidateList.read(client, prefix, { signal });
+    const candidates = await CandidateList.read(client, prefix, () => ({ signal }));
     yield candidates.leader;
     for await (const changes of client.watch({ prefix, since: candidates.at, signal }).batches()) {
       for (const change of changes) candidates.apply(change);

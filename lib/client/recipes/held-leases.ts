@@ -8,10 +8,10 @@ import {
   encodeValue,
   REQUEST_OPTIONS,
 } from '../calls/validate.ts';
+import { waitForCleanup } from '../clock.ts';
 import { clientError, type RequestOptions } from '../request.ts';
-import { waitForCleanup } from './clock.ts';
+import type { RecipeEnvironment } from './environment.ts';
 import { KeepAliveLease } from './keep-alive-lease.ts';
-import type { RecipeEnvironment } from './recipe-requests.ts';
 import { type RegisterOptions, Registration } from './registration.ts';
 import { DEFAULT_TTL_MS } from './wait-options.ts';
 
@@ -48,7 +48,7 @@ export class HeldLeases {
     const ttlMs = options.ttlMs ?? DEFAULT_TTL_MS;
     checkArgument('register', 'ttlMs', ttlMs, OPERATIONS.put.args.ttl);
     const spec = { key, value: encodeValue('register', value), ttlMs: Number(ttlMs) };
-    const deadline = new Deadline('register', options);
+    const deadline = new Deadline(this.#context.clock, 'register', options);
     this.#checkOpen('register');
     const registration = new Registration(this.#context, spec);
     this.#track(registration);

@@ -1,7 +1,8 @@
+import { Deadline } from '../calls/deadline.ts';
+import { type ClientClock, TIMER_MS_MAX } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
 import type { LeaseResult, RevokeResult } from '../operations.ts';
 import { clientError, type RequestOptions } from '../request.ts';
-import { type RecipeClock, SYSTEM_CLOCK, TIMER_MS_MAX } from './clock.ts';
 
 /**
  * The safety margin for clock drift between this process and the cluster. Real drift is far
@@ -41,7 +42,7 @@ export class KeepAliveLease {
   readonly id: number;
   readonly #client: LeaseClient;
   readonly #ttlMs: number;
-  readonly #clock: RecipeClock;
+  readonly #clock: ClientClock;
   readonly #lost = new AbortController();
   /** Measures the time since the last successful grant or renewal was sent. */
   #sinceRenewal: Stopwatch;
@@ -53,14 +54,15 @@ export class KeepAliveLease {
     client: LeaseClient,
     ttlMs: number,
     options: RequestOptions,
-    clock = SYSTEM_CLOCK,
+    clock: ClientClock,
   ): Promise<KeepAliveLease> {
+    const deadline = new Deadline(clock, 'lease.grant', options);
     let stopwatch = new Stopwatch(clock);
     const { lease } = await client.grantLease(ttlMs, options);
     // A new client may spend much of the TTL finding the cluster, so renew right away.
     if (stopwatch.elapsedMs > ttlMs / RENEWALS_PER_TTL) {
       stopwatch = new Stopwatch(clock);
-      await client.renewLease(lease, options);
+      await client.renewLease(lease, deadline.requestOptions());
     }
     return new KeepAliveLease(client, lease, ttlMs, stopwatch, clock);
   }
@@ -70,7 +72,7 @@ export class KeepAliveLease {
     id: number,
     ttlMs: number,
     sinceRenewal: Stopwatch,
-    clock: RecipeClock,
+    clock: ClientClock,
   ) {
     this.#client = client;
     this.id = id;
@@ -174,11 +176,11 @@ export class KeepAliveLease {
  * stop during a suspend and the latter can be set back.
  */
 class Stopwatch {
-  readonly #clock: RecipeClock;
+  readonly #clock: ClientClock;
   readonly #monotonicStart: number;
   readonly #wallStart: number;
 
-  constructor(clock: RecipeClock) {
+  constructor(clock: ClientClock) {
     this.#clock = clock;
     this.#monotonicStart = clock.now();
     this.#wallStart = clock.wall();

@@ -1,5 +1,8 @@
 import { CREATED_CONDITION_VERSION } from '../../protocol/client/arguments.ts';
+import { Deadline } from '../calls/deadline.ts';
+import { collect, readPages } from '../calls/pages.ts';
 import { RaftmqError } from '../error.ts';
+import { hasCode } from '../error-policy.ts';
 import type {
   Expect,
   GetResult,
@@ -10,8 +13,9 @@ import type {
   TxnResult,
 } from '../operations.ts';
 import { type Arguments, clientError, type RequestOptions } from '../request.ts';
+import { retry } from '../retry.ts';
+import type { RecipeEnvironment } from './environment.ts';
 import type { KeepAliveLease } from './keep-alive-lease.ts';
-import { hasCode, type RecipeEnvironment, retryTransient } from './recipe-requests.ts';
 
 /** The place of an entry in its queue. `predecessor` is null if the entry is the oldest. */
 export type Position = {
@@ -102,13 +106,14 @@ export class QueueEntry {
    * if there is no such page, or if the cluster has no reverse ranges yet.
    */
   async #readPrecedingKeys(): Promise<readonly KeyValue[]> {
+    const pages = readPages(
+      this.key,
+      (to) => this.#range({ to, limit: SAMPLE_SIZE, reverse: true, keysOnly: true }),
+      ({ entries, more }) => (more ? (entries.at(-1) as KeyValue).key : null),
+    );
     try {
-      for (let to: string | undefined = this.key; to !== undefined; ) {
-        const args: Arguments = { to, limit: SAMPLE_SIZE, reverse: true, keysOnly: true };
-        const { entries, more } = await this.#range(args);
+      for await (const { entries } of pages)
         if (this.#findNewestPredecessor(entries) !== null) return entries;
-        to = more ? entries.at(-1)?.key : undefined;
-      }
     } catch (reason) {
       if (!hasCode(reason, 'BAD_REQUEST')) throw reason;
     }
@@ -173,16 +178,22 @@ export class QueueEntry {
   /** Replaces the value of the key. It never re-creates a key that was deleted. */
   async setValue(value: unknown, options: RequestOptions): Promise<void> {
     const { key, lease } = this;
+    const deadline = new Deadline(this.#context.clock, 'proclaim', options);
     for (;;) {
       const condition = { key, expect: { rev: this.rev } };
       // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
       const txn = { if: [condition], then: [{ op: 'put', key, value, lease: lease.id }] };
-      const { succeeded, rev } = await this.#request<TxnResult>('txn', txn, options);
+      const { succeeded, rev } = await this.#request<TxnResult>(
+        'txn',
+        txn,
+        deadline.requestOptions(),
+      );
       if (succeeded) {
         this.rev = Math.max(this.rev, rev);
         return;
       }
-      await this.verify();
+      await deadline.race(this.verify());
+      deadline.onConflict(key);
     }
   }
 
@@ -192,12 +203,13 @@ export class QueueEntry {
    * outage, because the lease may outlast it, and gives up when the client is closed.
    */
   async remove(): Promise<void> {
-    const { client, clock } = this.#context;
+    const { client, clock, stalls } = this.#context;
+    const stall = stalls.track('release', `the removal of the key ${this.key}`);
     const requests = [
       () => client.request('delete', { key: this.key }),
       () => client.request('lease.revoke', { lease: this.lease.id }),
     ];
-    const results = await Promise.allSettled(requests.map((send) => retryTransient(clock, send)));
+    const results = await Promise.allSettled(requests.map((send) => retry(clock, { stall }, send)));
     for (const result of results) {
       // After a permanent error the lease still expires, because it is no longer renewed.
       if (result.status === 'rejected' && !(result.reason instanceof RaftmqError))
@@ -205,14 +217,13 @@ export class QueueEntry {
     }
   }
 
-  async #scan(bounds: Arguments): Promise<readonly KeyValue[]> {
-    let page = await this.#range(bounds);
-    const entries = [...page.entries];
-    while (page.more) {
-      page = await this.#range({ ...bounds, from: `${entries.at(-1)?.key}\0` });
-      entries.push(...page.entries);
-    }
-    return entries;
+  #scan(bounds: Arguments): Promise<readonly KeyValue[]> {
+    const pages = readPages(
+      bounds,
+      (args) => this.#range(args),
+      ({ entries, more }) => (more ? { ...bounds, from: `${entries.at(-1)?.key}\0` } : null),
+    );
+    return collect(pages, ({ entries }) => entries);
   }
 
   #range(args: Arguments): Promise<RangeResult> {

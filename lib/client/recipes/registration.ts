@@ -1,12 +1,12 @@
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type { Deadline } from '../calls/deadline.ts';
-import { RaftmqError } from '../error.ts';
+import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from '../clock.ts';
+import { hasCode, isFatal } from '../error-policy.ts';
 import type { GetResult, MissingKeyResult, PutResult } from '../operations.ts';
 import { clientError, type RequestOptions } from '../request.ts';
-import { FATAL_CODES } from '../watch/watch-state.ts';
-import { RELEASE_WAIT_MS_MAX, sleep, waitAtMost } from './clock.ts';
+import { retry } from '../retry.ts';
+import type { RecipeEnvironment } from './environment.ts';
 import { KeepAliveLease, LOST_LEASES_MAX, ttlTooShort } from './keep-alive-lease.ts';
-import { hasCode, type RecipeEnvironment, retryTransient } from './recipe-requests.ts';
 
 /** The options of `register`. */
 export type RegisterOptions = RequestOptions & {
@@ -91,10 +91,11 @@ export class Registration {
 
   /** Keeps trying throughout an outage, because the lease may outlast it. */
   async #revoke(lease: KeepAliveLease): Promise<void> {
-    const { client, clock } = this.#context;
+    const { client, clock, stalls } = this.#context;
+    const stall = stalls.track('deregister', `the removal of the key ${this.#spec.key}`);
     lease.abandon(clientError('register', 'CLOSED', 'the registration was closed'));
     // After a permanent error the lease still expires, because it is no longer renewed.
-    await retryTransient(clock, () => client.revokeLease(lease.id)).catch(() => {});
+    await retry(clock, { stall }, () => client.revokeLease(lease.id)).catch(() => {});
   }
 
   get #liveLease(): KeepAliveLease | null {
@@ -137,19 +138,25 @@ export class Registration {
   }
 
   async #maintain(writtenRev: number): Promise<void> {
+    const { clock, stalls } = this.#context;
+    const { signal } = this;
+    const stall = stalls.track('register', `the registration of the key ${this.#spec.key}`);
+    const options = { stall, signal, retries: canPass, delayMs: repairDelayMs };
     let since: number | null = writtenRev;
-    let intervalMs = REPAIR_INTERVAL_MS.min;
-    while (!this.signal.aborted) {
-      try {
-        if (since !== null) await this.#waitForChange(since);
-        since = await this.#repair();
-        intervalMs = REPAIR_INTERVAL_MS.min;
-      } catch (reason) {
-        if (isFatal(reason)) return await this.#end(reason);
-        since = null;
-        intervalMs = Math.min(2 * intervalMs, REPAIR_INTERVAL_MS.max);
-      }
-      await sleep(this.#context.clock, intervalMs, this.signal);
+    try {
+      await retry(clock, options, async (onProgress) => {
+        while (!signal.aborted) {
+          // After an error, the next attempt reads the key instead of waiting for a change.
+          const known = since;
+          since = null;
+          if (known !== null) await this.#waitForChange(known);
+          since = await this.#repair();
+          onProgress();
+          await sleep(clock, REPAIR_INTERVAL_MS.min, signal);
+        }
+      });
+    } catch (reason) {
+      if (!signal.aborted) await this.#end(reason);
     }
   }
 
@@ -177,9 +184,11 @@ export class Registration {
   }
 }
 
-/** An outage, a full disk, a limit on leases and a slow cluster can all pass. */
-function isFatal(reason: unknown): boolean {
-  if (!(reason instanceof RaftmqError)) return true;
-  // `register` has checked its arguments, so this is the error of a TTL that is too short for now.
-  return FATAL_CODES.has(reason.code) && reason.code !== 'BAD_REQUEST';
+/** `register` has checked its arguments, so `BAD_REQUEST` means that the TTL is too short for now. */
+function canPass(reason: unknown): boolean {
+  return !isFatal(reason) || hasCode(reason, 'BAD_REQUEST');
+}
+
+function repairDelayMs(failures: number): number {
+  return Math.min(REPAIR_INTERVAL_MS.min * 2 ** failures, REPAIR_INTERVAL_MS.max);
 }

@@ -1,8 +1,8 @@
 import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { onAbort } from '../abort.ts';
 import { checkArgument, checkOptions } from '../calls/validate.ts';
+import { type ClientClock, TIMER_MS_MAX } from '../clock.ts';
 import { clientError } from '../request.ts';
-import { type RecipeClock, TIMER_MS_MAX } from './clock.ts';
 
 /** The options of `lock`, `tryLock` and `campaign`. */
 export type WaitOptions = {
@@ -27,7 +27,7 @@ export type Wait = { readonly signal: AbortSignal; readonly dispose: () => void 
  * Validates the options, and combines their `signal` and `timeoutMs` into one signal.
  * @throws {RaftmqError} With code `BAD_REQUEST`, or the reason of a signal that has aborted.
  */
-export function startWait(clock: RecipeClock, op: string, options: WaitOptions): Wait {
+export function startWait(clock: ClientClock, op: string, options: WaitOptions): Wait {
   checkOptions(op, options, ['ttlMs', 'timeoutMs', 'signal']);
   const { ttlMs, timeoutMs, signal } = options;
   if (ttlMs !== undefined) checkArgument(op, 'ttlMs', ttlMs, OPERATIONS.put.args.ttl);

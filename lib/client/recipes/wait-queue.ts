@@ -2,10 +2,10 @@ import { describeValue } from '../../util/describe-value.ts';
 import { abortable, onAbort } from '../abort.ts';
 import type { RangeResult } from '../operations.ts';
 import { clientError } from '../request.ts';
+import { retry } from '../retry.ts';
 import type { Contender } from './contender.ts';
 import type { Contenders } from './contenders.ts';
 import type { Lock } from './lock.ts';
-import { retryTransient } from './recipe-requests.ts';
 import { DEFAULT_TTL_MS, startWait, type WaitOptions } from './wait-options.ts';
 
 export type { WaitOptions };
@@ -50,7 +50,7 @@ export class WaitQueue {
     const readHead = () => client.request('range', { prefix: this.prefix, limit: 1 }, { signal });
     try {
       // A read spares the cluster four writes when the lock is taken.
-      const head = retries ? retryTransient(clock, readHead, signal) : readHead();
+      const head = retries ? retry(clock, { stall: null, signal }, readHead) : readHead();
       if (((await abortable(head, signal)) as RangeResult).entries.length > 0) return null;
       return await this.join(null, options.ttlMs, signal, { waits: false, retries }).acquired;
     } finally {

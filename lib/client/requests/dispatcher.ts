@@ -17,6 +17,7 @@ import type { Connection } from '../cluster/connection.ts';
 import type { NodePool } from '../cluster/nodes.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
 import type { ClientSettings } from '../options.ts';
+import type { Platform } from '../platform.ts';
 import {
   type Arguments,
   clientError,
@@ -26,18 +27,19 @@ import {
   type SubmitOptions,
   TIMEOUT_RANGE,
 } from '../request.ts';
-import { warn } from '../warning.ts';
+import { backoffMs } from '../retry.ts';
 import { PendingLimits } from './pending-limits.ts';
 import {
   ClientRequest,
   createDeadlineError,
   isInDoubt,
   isSafeToResend,
+  outlastsDeadline,
   type RequestSpec,
   withFinalOutcome,
 } from './pending-request.ts';
 import { PendingRequests } from './pending-table.ts';
-import { backoffMs, needsClusterId, shouldRetry } from './retry.ts';
+import { needsClusterId, shouldResend } from './resend.ts';
 import { SendQueue } from './send-queue.ts';
 import { SessionManager } from './session.ts';
 
@@ -77,10 +79,11 @@ const REDIRECTS_MAX = 2;
 export class Dispatcher {
   /** The operations that are named like reads, but are writes of this cluster's state machine. */
   readonly customWrites = new Set<string>();
+  readonly #platform: Platform;
   readonly #settings: ClientSettings;
   readonly #nodes: NodePool;
   readonly #context: DispatcherContext;
-  readonly #pending = new PendingRequests((pending) => this.#onDeadline(pending));
+  readonly #pending: PendingRequests;
   readonly #fastPath = new FastRequestEncoder();
   readonly queue: SendQueue;
   readonly #session: SessionManager;
@@ -88,22 +91,35 @@ export class Dispatcher {
   /** The numbers of pending and of successful requests, without the internal and parked ones. */
   #pendingCount = 0;
   successCount = 0;
-  /** The requests that are backing off because no node could serve them, with their timers. */
-  readonly #waitingForLeader = new Map<ClientRequest, NodeJS.Timeout>();
+  /**
+   * The requests that are backing off because no node could serve them, with the functions
+   * that cancel their timers.
+   */
+  readonly #waitingForLeader = new Map<ClientRequest, () => void>();
   #isClosed = false;
   /** Describes the last reply that could not be decoded, which is a likely cause of a timeout. */
   #decodeErrorHint = '';
 
-  constructor(settings: ClientSettings, nodes: NodePool, context: DispatcherContext) {
+  constructor(
+    platform: Platform,
+    settings: ClientSettings,
+    nodes: NodePool,
+    context: DispatcherContext,
+  ) {
+    const { clock, onError } = platform;
+    this.#platform = platform;
+    this.#pending = new PendingRequests(clock, (pending) => this.#onDeadline(pending));
     this.#settings = settings;
     this.#nodes = nodes;
     this.#context = context;
     this.#limits = new PendingLimits(settings);
-    this.queue = new SendQueue(nodes, {
+    this.queue = new SendQueue(platform, nodes, {
       requestStatus: (node) => this.submit('status', {}, NO_OPTIONS, node),
       fail: (pending, reply) => this.#fail(pending, reply),
     });
     this.#session = new SessionManager(settings.session, {
+      clock,
+      onError,
       submit: (op, args, options) => this.submit(op, args, options),
       enqueue: (pending) => this.queue.add(pending),
       clusterId: () => nodes.cluster.clusterId,
@@ -149,6 +165,7 @@ export class Dispatcher {
         waitMs: op === 'queue.take' && isTimeout(args['wait']) ? args['wait'] : 0,
         hasExplicitTimeout: isInternal || explicitTimeoutMs !== null,
         isLinearizableRead: target === null && isLinearizableKeyRead(op, args),
+        resendUntil: options.resendUntil,
         resolve,
       };
       const routing = sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(spec, args));
@@ -240,7 +257,7 @@ export class Dispatcher {
       this.queue.window.onReply(pending.sentAtMs, connection.lastContactAtMs);
     if (reply.ok) {
       if (pending.quorum !== null && 'term' in reply)
-        this.#confirmQuorumRead(pending, reply).catch(warn);
+        this.#confirmQuorumRead(pending, reply).catch(this.#platform.onError);
       else {
         if (needsLeader(pending)) this.#context.onServed(connection);
         this.#resolve(pending, reply);
@@ -296,8 +313,8 @@ export class Dispatcher {
 
   /** Retries the requests that are waiting for a leader, without the rest of their backoff. */
   onLeaderElected(): void {
-    for (const [pending, timer] of this.#waitingForLeader) {
-      clearTimeout(timer);
+    for (const [pending, cancelTimer] of this.#waitingForLeader) {
+      cancelTimer();
       this.queue.add(pending);
     }
     this.#waitingForLeader.clear();
@@ -347,7 +364,7 @@ export class Dispatcher {
     this.#context.onErrorReply(connection, errorReply);
     if (errorReply.code === 'SESSION_EXPIRED' && this.#session.renumber(pending)) return;
     const { op, target } = pending.spec;
-    if (target !== null || !shouldRetry(errorReply, op, isSafeToResend(pending))) {
+    if (target !== null || !shouldResend(errorReply, op, isSafeToResend(pending))) {
       return this.#fail(pending, errorReply);
     }
     if (errorReply.outcome === 'unknown') pending.mayHaveExecuted = true;
@@ -360,12 +377,16 @@ export class Dispatcher {
       this.#waitingForLeader.delete(pending);
       if (!pending.isSettled) this.queue.add(pending);
     };
-    const timer = setTimeout(retry, backoffMs(pending.attempts, Math.random())).unref();
-    if (errorReply.code !== 'BUSY') this.#waitingForLeader.set(pending, timer);
+    const { clock, random } = this.#platform;
+    const cancelTimer = clock.after(backoffMs(pending.attempts, random()), retry);
+    if (errorReply.code !== 'BUSY') this.#waitingForLeader.set(pending, cancelTimer);
   }
 
   #onDeadline(pending: ClientRequest): void {
-    if (pending.sentOn === null) this.#fail(pending, this.#deadlineError(pending));
+    if (outlastsDeadline(pending)) {
+      this.#pending.setDeadline(pending, pending.spec.timeoutMs);
+      if (pending.sentOn !== null) this.#resend(pending);
+    } else if (pending.sentOn === null) this.#fail(pending, this.#deadlineError(pending));
     else if (pending.isOverdue) {
       const message = `no reply within ${pending.spec.timeoutMs} ms${this.#decodeErrorHint}`;
       this.#fail(pending, clientErrorReply('TIMEOUT', message, 'unknown'));
@@ -377,17 +398,24 @@ export class Dispatcher {
   }
 
   #deadlineError(pending: ClientRequest): ClientErrorReply {
-    const describeUnreachable = (): string | null =>
-      this.#isBacklogged(pending) ? null : this.#nodes.describeUnreachable();
-    const outage = this.#context.outage();
-    return createDeadlineError(pending, describeUnreachable, outage, this.#decodeErrorHint);
+    const explain = (): ClientErrorReply => this.#explainUnsent(pending);
+    return createDeadlineError(pending, explain, this.#context.outage(), this.#decodeErrorHint);
   }
 
-  /** Whether a request that was never sent has only waited for its turn. */
-  #isBacklogged({ spec, sessionFields }: ClientRequest): boolean {
-    const needsSession = sessionFields === null && takesSessionSeq(spec.op, spec.isBuiltIn);
-    if (needsSession && !spec.isRepeatable && this.#session.isOpening) return false;
-    return this.#nodes.hasReplied(spec.timeoutMs);
+  /** Names what has kept a request from being sent, although no node has reported an error. */
+  #explainUnsent({ spec, sessionFields }: ClientRequest): ClientErrorReply {
+    const { timeoutMs } = spec;
+    const needsSession =
+      sessionFields === null && !spec.isRepeatable && takesSessionSeq(spec.op, spec.isBuiltIn);
+    if (!this.#nodes.hasReplied(timeoutMs))
+      return clientErrorReply('UNREACHABLE', this.#nodes.describeUnreachable(timeoutMs));
+    const message =
+      needsSession && this.#session.isOpening
+        ? `the write was not sent: the cluster answers, but has not committed this client's session ` +
+          `within ${timeoutMs} ms. Its leader may lack a majority that can write; run raftmq health`
+        : `the request was not sent within ${timeoutMs} ms, because it waited behind a backlog of ` +
+          'earlier requests of this client; start fewer at once, or raise timeoutMs';
+    return clientErrorReply('TIMEOUT', message);
   }
 
   #cancel(pending: ClientRequest, code: 'ABORTED' | 'CLOSED', message: string): void {

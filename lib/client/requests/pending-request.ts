@@ -2,6 +2,7 @@ import { isIdempotentOperation, isReadOnly } from '../../protocol/client/operati
 import type { RequestRouting } from '../../protocol/client/request.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import { policyOf } from '../error-policy.ts';
 import type { Result } from '../request.ts';
 import type { QuorumCheck } from './quorum-read.ts';
 
@@ -34,6 +35,7 @@ export type RequestSpec = {
    * Whether this is a linearizable `get` or `range`, which can be a quorum read (quorum-read.ts).
    */
   readonly isLinearizableRead: boolean;
+  readonly resendUntil?: AbortSignal | undefined;
   readonly resolve: (result: Result | Promise<never>) => void;
 };
 
@@ -53,7 +55,7 @@ export class ClientRequest {
   attempts = 0;
   /** Whether an earlier attempt may have been executed, or may still be. */
   mayHaveExecuted = false;
-  /** The deadline on the `performance.now()` clock. */
+  /** The deadline on the client's monotonic clock. */
   deadlineMs = 0;
   /** Whether the deadline has passed and only the grace period remains. */
   isOverdue = false;
@@ -94,29 +96,32 @@ export function isInDoubt({ spec, mayHaveExecuted }: ClientRequest): boolean {
   );
 }
 
-/** The errors that are the result of applying a write, which a session repeats for a retry. */
-const RESULT_CODES: readonly string[] = ['LEASE_EXPIRED', 'QUEUE_FULL', 'JOB_LOST'];
+/** Whether a write keeps its sequence number past its deadline, in order to learn its outcome. */
+export function outlastsDeadline(pending: ClientRequest): boolean {
+  const { spec, sessionFields, sentOn, mayHaveExecuted } = pending;
+  const isUnresolved = sentOn !== null || mayHaveExecuted;
+  return spec.resendUntil?.aborted === false && sessionFields !== null && isUnresolved;
+}
 
 /**
  * Sets the outcome to `unknown` if the write is in doubt, because an error reply describes only the
- * last attempt. The errors in `RESULT_CODES` are an exception.
+ * last attempt. An error that is the result of applying the write holds for every attempt.
  */
 export function withFinalOutcome(
   pending: ClientRequest,
   errorReply: ClientErrorReply,
 ): ClientErrorReply {
-  const isCertain = !isInDoubt(pending) || RESULT_CODES.includes(errorReply.code);
+  const isCertain = !isInDoubt(pending) || policyOf(errorReply.code).isResult;
   return isCertain ? errorReply : { ...errorReply, outcome: 'unknown' };
 }
 
 /**
  * Creates the error for a request that reaches its deadline with no attempt in flight.
- * `describeUnreachable` is used if the request never received an error reply. It returns null if
- * the cluster is serving this client, which means that the request waited behind others.
+ * `explainUnsent` is used if the request never received an error reply.
  */
 export function createDeadlineError(
   pending: ClientRequest,
-  describeUnreachable: () => string | null,
+  explainUnsent: () => ClientErrorReply,
   outage: ClientErrorReply | null,
   hint: string,
 ): ClientErrorReply {
@@ -132,23 +137,12 @@ export function createDeadlineError(
       `it may still take effect${detail}`;
     return clientErrorReply('TIMEOUT', message, 'unknown');
   }
-  if (lastError === null) return createUnsentError(describeUnreachable(), timeoutMs);
+  if (lastError === null) return explainUnsent();
   if (lastError === outage) return outage;
   if (attempts > 0) {
     const message = `${lastError.message} (attempts: ${attempts} in ${timeoutMs} ms)`;
     return { ...lastError, message };
   }
-  const code = lastError.outcome === 'rejected' ? lastError.code : 'UNREACHABLE';
+  const code = lastError.outcome === 'rejected' ? lastError.code : 'TIMEOUT';
   return clientErrorReply(code, `cannot open a session for the write: ${lastError.message}`);
-}
-
-function createUnsentError(unreachable: string | null, timeoutMs: number): ClientErrorReply {
-  if (unreachable !== null) {
-    const message = `${unreachable} within ${timeoutMs} ms; is the cluster running?`;
-    return clientErrorReply('UNREACHABLE', message);
-  }
-  const message =
-    `the request was not sent within ${timeoutMs} ms, because it waited behind a backlog of earlier ` +
-    'requests of this client; start fewer at once, or raise timeoutMs';
-  return clientErrorReply('TIMEOUT', message);
 }

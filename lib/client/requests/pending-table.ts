@@ -1,3 +1,4 @@
+import { type ClientClock, every } from '../clock.ts';
 import { runOrWarn } from '../warning.ts';
 import type { ClientRequest } from './pending-request.ts';
 
@@ -14,9 +15,11 @@ export class PendingRequests {
   #size = 0;
   #lastId: number;
   readonly #onDeadline: (pending: ClientRequest) => void;
-  #timer: NodeJS.Timeout | undefined;
+  readonly #clock: ClientClock;
+  #stopChecks: (() => void) | null = null;
 
-  constructor(onDeadline: (pending: ClientRequest) => void, lastId = 0) {
+  constructor(clock: ClientClock, onDeadline: (pending: ClientRequest) => void, lastId = 0) {
+    this.#clock = clock;
     this.#onDeadline = onDeadline;
     this.#lastId = lastId;
   }
@@ -59,24 +62,24 @@ export class PendingRequests {
   /** Sets the deadline to `delayMs` from now. It may fire up to one check interval late. */
   setDeadline(pending: ClientRequest, delayMs: number): void {
     // V8 stores a small integer without allocating.
-    pending.deadlineMs = Math.ceil(performance.now() + delayMs);
-    this.#timer ??= setInterval(() => this.#checkDeadlines(), CHECK_INTERVAL_MS);
+    pending.deadlineMs = Math.ceil(this.#clock.now() + delayMs);
+    this.#stopChecks ??= every(this.#clock, CHECK_INTERVAL_MS, () => this.#checkDeadlines(), true);
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    this.#stopChecks?.();
   }
 
   #checkDeadlines(): void {
-    const now = performance.now();
+    const now = this.#clock.now();
     for (const pending of this.#slots) {
       if (pending === null || pending.deadlineMs > now) continue;
       pending.deadlineMs = Number.POSITIVE_INFINITY; // The callback may set a new deadline.
       runOrWarn(() => this.#onDeadline(pending));
     }
     if (this.#size > 0) return;
-    clearInterval(this.#timer);
-    this.#timer = undefined;
+    this.#stopChecks?.();
+    this.#stopChecks = null;
   }
 
   #slotIndex(id: number): number {

@@ -1,5 +1,5 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { packAfter } from '../../protocol/msgpack/encode.ts';
+import { type ClientClock, waitAtMost } from '../clock.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { isAvailable, type NodePool } from '../cluster/nodes.ts';
 import type { Result } from '../request.ts';
@@ -23,11 +23,13 @@ type RequestStatus = (connection: Connection) => Promise<Result>;
  * If all terms are equal, the value is the result. Otherwise the read is resent the ordinary way.
  */
 export class QuorumReadPlanner {
+  readonly #clock: ClientClock;
   readonly #nodes: NodePool;
   readonly #requestStatus: RequestStatus;
   #cooldownUntilMs = 0;
 
-  constructor(nodes: NodePool, requestStatus: RequestStatus) {
+  constructor(clock: ClientClock, nodes: NodePool, requestStatus: RequestStatus) {
+    this.#clock = clock;
     this.#nodes = nodes;
     this.#requestStatus = requestStatus;
   }
@@ -38,7 +40,7 @@ export class QuorumReadPlanner {
    */
   selectQuorum(leader: Connection): QuorumCheck | null {
     if (leader.quorumId === null || !this.#nodes.isLeader(leader)) return null;
-    if (performance.now() < this.#cooldownUntilMs) return null;
+    if (this.#clock.now() < this.#cooldownUntilMs) return null;
     const voters = this.#nodes.voters();
     const followers = voters.filter(
       (node) => node !== leader && node.quorumId !== null && isAvailable(node),
@@ -48,26 +50,29 @@ export class QuorumReadPlanner {
     const fastest = followers
       .sort((a, b) => a.roundTripMs - b.roundTripMs)
       .slice(0, followersNeeded);
-    return new QuorumCheck(fastest, this.#requestStatus, () => {
-      this.#cooldownUntilMs = performance.now() + COOLDOWN_MS;
+    return new QuorumCheck(this.#clock, fastest, this.#requestStatus, () => {
+      this.#cooldownUntilMs = this.#clock.now() + COOLDOWN_MS;
     });
   }
 }
 
 /** Checks the terms of the followers that form a quorum with the leader, for one batch of reads. */
 export class QuorumCheck {
+  readonly #clock: ClientClock;
   readonly #quorumIds: ReadonlyMap<Connection, number | null>;
   readonly #requestStatus: RequestStatus;
   readonly #onFailure: () => void;
   readonly #terms = new Map<Connection, unknown>();
   #startedAtMs = 0;
-  #replies: Promise<unknown> | null = null;
+  #replies: Promise<unknown> = Promise.resolve();
 
   constructor(
+    clock: ClientClock,
     followers: readonly Connection[],
     requestStatus: RequestStatus,
     onFailure: () => void,
   ) {
+    this.#clock = clock;
     this.#quorumIds = new Map(followers.map((node) => [node, node.quorumId]));
     this.#requestStatus = requestStatus;
     this.#onFailure = onFailure;
@@ -86,7 +91,7 @@ export class QuorumCheck {
    * before a read does not rule out a newer leader.
    */
   start(): void {
-    this.#startedAtMs = performance.now();
+    this.#startedAtMs = this.#clock.now();
     this.#replies = Promise.all(
       [...this.#quorumIds].map(([node, id]) => this.#fetchTerm(node, id)),
     );
@@ -94,7 +99,7 @@ export class QuorumCheck {
 
   async #fetchTerm(node: Connection, id: number | null): Promise<void> {
     const status = await this.#requestStatus(node).catch(() => null);
-    node.roundTripMs = performance.now() - this.#startedAtMs;
+    node.roundTripMs = this.#clock.now() - this.#startedAtMs;
     // A different quorum ID means another process or disk, which is not bound by the node's earlier
     // votes.
     this.#terms.set(node, status?.['quorumId'] === id ? status?.['term'] : null);
@@ -104,8 +109,8 @@ export class QuorumCheck {
   async confirmsTerm(term: unknown): Promise<boolean> {
     const nodes = [...this.#quorumIds.keys()];
     if (this.#terms.size < nodes.length) {
-      const waitMs = FOLLOWER_GRACE_MS + performance.now() - this.#startedAtMs;
-      await Promise.race([this.#replies, pause(waitMs, null, { ref: false })]);
+      const waitMs = FOLLOWER_GRACE_MS + this.#clock.now() - this.#startedAtMs;
+      await waitAtMost(this.#clock, waitMs, this.#replies);
     }
     if (nodes.every((node) => this.#terms.get(node) === term)) return true;
     for (const node of nodes)

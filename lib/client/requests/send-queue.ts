@@ -1,9 +1,9 @@
-import { setTimeout as pause, setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { type ClientClock, sleep } from '../clock.ts';
 import { type Connection, RECONNECT_MS } from '../cluster/connection.ts';
 import type { NodePool } from '../cluster/nodes.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import type { Platform } from '../platform.ts';
 import type { Result } from '../request.ts';
-import { warn } from '../warning.ts';
 import type { ClientRequest } from './pending-request.ts';
 import { QuorumReadPlanner } from './quorum-read.ts';
 import { SendWindow } from './send-window.ts';
@@ -37,6 +37,8 @@ type SendQueueContext = {
 /** Sends requests in batches, in the next event loop iteration, to the best node at that time. */
 export class SendQueue {
   readonly window = new SendWindow();
+  readonly #clock: ClientClock;
+  readonly #onError: Platform['onError'];
   readonly #nodes: NodePool;
   readonly #fail: SendQueueContext['fail'];
   readonly #quorumReads: QuorumReadPlanner;
@@ -45,10 +47,12 @@ export class SendQueue {
   #isSending = false;
   #flushedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(nodes: NodePool, { requestStatus, fail }: SendQueueContext) {
+  constructor(platform: Platform, nodes: NodePool, { requestStatus, fail }: SendQueueContext) {
+    this.#clock = platform.clock;
+    this.#onError = platform.onError;
     this.#nodes = nodes;
     this.#fail = fail;
-    this.#quorumReads = new QuorumReadPlanner(nodes, requestStatus);
+    this.#quorumReads = new QuorumReadPlanner(platform.clock, nodes, requestStatus);
   }
 
   /**
@@ -58,18 +62,18 @@ export class SendQueue {
   scheduleFlush(): void {
     if (this.#isFlushScheduled || this.#queue.length === 0) return;
     this.#isFlushScheduled = true;
-    setImmediate(() => this.#flush().catch(warn));
+    this.#clock.defer(() => void this.#flush().catch(this.#onError));
   }
 
   add(pending: ClientRequest): void {
     const { target } = pending.spec;
-    if (target !== null) this.#sendToTarget(pending, target).catch(warn);
+    if (target !== null) this.#sendToTarget(pending, target).catch(this.#onError);
     else {
       this.#queue.push(pending);
       const isBatchFull = this.#queue.length % EAGER_FLUSH_SIZE === 0;
       // Do not flush during a send: if that send fails, this batch would overtake it.
       if (isBatchFull && !this.#isSending && this.#hasFlushedRecently)
-        this.#sendBatch().catch(warn);
+        this.#sendBatch().catch(this.#onError);
       this.scheduleFlush();
     }
   }
@@ -79,7 +83,7 @@ export class SendQueue {
     const { epoch } = connection;
     while (connection.up && connection.epoch === epoch && !pending.isSettled) {
       if (await connection.send([pending])) return;
-      await pause(SEND_RETRY_MS);
+      await sleep(this.#clock, SEND_RETRY_MS);
     }
     if (!pending.isSettled) this.#fail(pending, NODE_DISCONNECTED);
   }
@@ -88,17 +92,17 @@ export class SendQueue {
     // If the process was paused or blocked, a disconnect event may be waiting. Yield so that it is
     // handled before anything is sent on that connection.
     for (let yields = 0; yields < YIELDS_MAX && !this.#hasFlushedRecently; yields += 1) {
-      this.#flushedAtMs = performance.now();
-      await yieldToEventLoop();
+      this.#flushedAtMs = this.#clock.now();
+      await new Promise<void>((resolve) => this.#clock.defer(resolve));
     }
-    this.#flushedAtMs = performance.now();
+    this.#flushedAtMs = this.#clock.now();
     let isSent = true;
     while (isSent && this.#queue.length > 0) isSent = await this.#sendBatch();
     this.#isFlushScheduled = false;
   }
 
   get #hasFlushedRecently(): boolean {
-    return performance.now() - this.#flushedAtMs < RECONNECT_MS / 2;
+    return this.#clock.now() - this.#flushedAtMs < RECONNECT_MS / 2;
   }
 
   /** Sends one message of queued requests. Returns false if no node can accept it now. */
@@ -108,7 +112,7 @@ export class SendQueue {
       this.#onNoNodeAvailable();
       return false;
     }
-    const capacity = this.window.capacity(connection.inflightCount, performance.now());
+    const capacity = this.window.capacity(connection.inflightCount, this.#clock.now());
     const batch = connection.dequeueBatch(this.#queue, capacity);
     if (batch.length === 0) return false;
     this.#isSending = true;
@@ -121,7 +125,7 @@ export class SendQueue {
     this.#isSending = false;
     if (isSent) return true;
     this.#queue.unshift(...batch);
-    setTimeout(() => this.scheduleFlush(), SEND_RETRY_MS);
+    this.#clock.after(SEND_RETRY_MS, () => this.scheduleFlush());
     return false;
   }
 

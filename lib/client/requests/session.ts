@@ -6,10 +6,10 @@ import {
 } from '../../protocol/client/request.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { scanMap } from '../../protocol/msgpack/scan.ts';
+import { every, TIMER_MS_MAX } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
-import { TIMER_MS_MAX } from '../recipes/clock.ts';
+import type { Platform } from '../platform.ts';
 import type { Arguments, RequestOptions, Result } from '../request.ts';
-import { warn } from '../warning.ts';
 import type { ClientRequest } from './pending-request.ts';
 
 const RENEWALS_PER_TTL = 3;
@@ -30,10 +30,10 @@ type OpenSession = {
   readonly settled: Set<number>;
   /** Whether a write has succeeded since the renewal timer last fired. */
   wasUsed: boolean;
-  readonly timer: NodeJS.Timeout;
+  readonly stopRenewals: () => void;
 };
 
-export type SessionManagerContext = {
+export type SessionManagerContext = Pick<Platform, 'clock' | 'onError'> & {
   readonly submit: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
   readonly enqueue: (pending: ClientRequest) => void;
   readonly clusterId: () => number | null;
@@ -52,7 +52,7 @@ export class SessionManager {
   #isOpening = false;
   /** False if sessions are disabled, or the cluster does not support them. */
   #isEnabled: boolean;
-  #openRetryTimer: NodeJS.Timeout | undefined;
+  #cancelOpenRetry: (() => void) | null = null;
 
   constructor(isEnabled: boolean, context: SessionManagerContext) {
     this.#isEnabled = isEnabled;
@@ -70,7 +70,7 @@ export class SessionManager {
   allocateSeq(): RequestRouting | null {
     const current = this.#current;
     if (current === null) {
-      this.#open().catch(warn);
+      this.#open().catch(this.#context.onError);
       return null;
     }
     const { id: session, reportedAcked, acked } = current;
@@ -123,7 +123,7 @@ export class SessionManager {
     // A microtask runs after the whole batch of replies has settled, but before their callers can
     // submit new writes.
     if (wasFull && current.nextSeq <= current.acked + SESSION_WINDOW)
-      queueMicrotask(() => this.#assignWaiting());
+      void Promise.resolve().then(() => this.#assignWaiting());
   }
 
   /**
@@ -147,7 +147,7 @@ export class SessionManager {
   async close(isReachable: boolean): Promise<void> {
     const current = this.#current;
     this.#isEnabled = false;
-    clearTimeout(this.#openRetryTimer);
+    this.#cancelOpenRetry?.();
     if (!current) return;
     this.#discard();
     if (!isReachable) return;
@@ -157,7 +157,7 @@ export class SessionManager {
   }
 
   #discard(): void {
-    clearInterval(this.#current?.timer);
+    this.#current?.stopRenewals();
     this.#current = null;
   }
 
@@ -211,12 +211,12 @@ export class SessionManager {
       else pending.lastError = reply;
     }
     // Any write that is still waiting will trigger another attempt to open a session.
-    this.#openRetryTimer = setTimeout(() => this.#assignWaiting(), OPEN_RETRY_MS);
+    this.#cancelOpenRetry = this.#context.clock.after(OPEN_RETRY_MS, () => this.#assignWaiting());
   }
 
   #start(id: number, ttl: number): void {
     const intervalMs = Math.min(Math.max(1, ttl / RENEWALS_PER_TTL), TIMER_MS_MAX);
-    const timer = setInterval(() => void this.#renewOrClose(current).catch(warn), intervalMs);
+    const renew = (): void => void this.#renewOrClose(current).catch(this.#context.onError);
     const settled = new Set<number>();
     const current: OpenSession = {
       id,
@@ -225,7 +225,7 @@ export class SessionManager {
       reportedAcked: 0,
       settled,
       wasUsed: false,
-      timer,
+      stopRenewals: every(this.#context.clock, intervalMs, renew),
     };
     this.#current = current;
   }

@@ -1,19 +1,7 @@
 import { Subscriber } from 'zeromq';
 import type { Dial } from '../../transport/dial.ts';
-import type { ClientAuth } from '../cluster/auth.ts';
 import { dial } from '../cluster/dial.ts';
-
-export type EventSourceOptions = {
-  readonly endpoint: string;
-  readonly topics: readonly string[];
-  readonly auth: ClientAuth;
-  readonly onMessage: (frames: readonly Buffer[]) => void;
-  readonly onUp?: () => void;
-  /** Called when the connection is lost or cannot be established. It is retried automatically. */
-  readonly onDisconnected?: () => void;
-  /** Called when the node rejects the client's credentials. */
-  readonly onAuthRejected?: (cause: string) => void;
-};
+import type { Subscription, SubscriptionOptions } from '../platform.ts';
 
 /**
  * The number of events that ZeroMQ receives while this thread is blocked. It is low because each can
@@ -22,11 +10,11 @@ export type EventSourceOptions = {
 const RECEIVE_QUEUE_MAX = 128;
 
 /** A subscription to the events of one node. It reconnects automatically until it is closed. */
-export class EventSource {
+export class EventSource implements Subscription {
   readonly #topics: Set<string>;
   readonly #dial: Dial<Subscriber>;
 
-  constructor({ endpoint, topics, auth, ...callbacks }: EventSourceOptions) {
+  constructor({ endpoint, topics, auth, ...callbacks }: SubscriptionOptions) {
     const { onMessage, onUp, onDisconnected, onAuthRejected } = callbacks;
     const strategy = auth.strategyFor(endpoint);
     this.#topics = new Set(topics);

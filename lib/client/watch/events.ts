@@ -1,16 +1,15 @@
-import { randomUUID } from 'node:crypto';
 import { restoreValues } from '../../protocol/client/stored-value.ts';
 import { decodeEvent, type EventHeader, progressTopic } from '../../protocol/events.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import { ConfigError } from '../../util/errors.ts';
 import { onAbort } from '../abort.ts';
 import type { ClientAuth } from '../cluster/auth.ts';
-import type { RaftmqError } from '../error.ts';
+import { isFatal } from '../error-policy.ts';
 import { DONE, type ItemStream, PullStream } from '../item-stream.ts';
 import { type EventsOptions, resolveEventsOptions } from '../options.ts';
+import type { Platform, Subscription } from '../platform.ts';
 import { clientError } from '../request.ts';
-import { warn } from '../warning.ts';
-import { EventSource } from './event-source.ts';
+import type { Stall, StallReporter } from '../stalls.ts';
 import type { PublisherAddress } from './subscriber.ts';
 
 /** An event as docs/events.md describes it, with its topic. */
@@ -25,13 +24,13 @@ export interface EventStream extends ItemStream<ClusterEvent> {
 }
 
 export type EventsContext = {
+  readonly platform: Platform;
+  readonly stalls: StallReporter;
   readonly auth: ClientAuth;
   readonly rawValues: boolean;
   readonly clusterId: () => number | null;
   /** Resolves to the nodes' event endpoints. It rejects with a `RaftmqError` if no node replies. */
   readonly publishers: () => Promise<readonly PublisherAddress[]>;
-  /** The error that makes waiting for the cluster pointless, if there is one. */
-  readonly isFatal: (reason: RaftmqError) => boolean;
 };
 
 /** All topics except those that exist only to serve watches and the dashboard. */
@@ -45,7 +44,7 @@ type BufferedEvent = { readonly event: ClusterEvent; readonly bytes: number };
 
 /** The subscription to one node. */
 type NodeFeed = {
-  readonly source: EventSource;
+  readonly source: Subscription;
   /** Whether the node is in the client's cluster. Null until it says so on this connection. */
   isSameCluster: boolean | null;
   /** Whether the first connection attempt has had any result. */
@@ -63,7 +62,8 @@ export class ActiveEventStream extends PullStream<ClusterEvent> implements Event
   readonly #topics: readonly string[];
   readonly #bufferBytesMax: number;
   /** Nodes notify a new prefix at once, so this topic is unique to the stream. */
-  readonly #probeTopic = progressTopic(`\0${randomUUID()}`);
+  readonly #probeTopic: string;
+  readonly #stall: Stall;
   readonly #feeds = new Map<string, NodeFeed>();
   #buffer: BufferedEvent[] = [];
   #consumedCount = 0;
@@ -71,7 +71,7 @@ export class ActiveEventStream extends PullStream<ClusterEvent> implements Event
   /** The notice at the end of the buffer that counts the events for which there was no room. */
   #dropped: { count: number } | null = null;
   #end: { readonly reason: unknown } | 'done' | null = null;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelPoll: (() => void) | null = null;
   readonly #stopListening: (() => void) | null;
   #resolveReady: () => void = () => {};
   #rejectReady: (reason: unknown) => void = () => {};
@@ -87,6 +87,8 @@ export class ActiveEventStream extends PullStream<ClusterEvent> implements Event
     if (!Array.isArray(list) || !list.every((topic) => typeof topic === 'string'))
       throw new ConfigError(["topics must be an array of topic prefixes, such as ['raft.leader']"]);
     this.#context = context;
+    this.#probeTopic = progressTopic(`\0${context.platform.random()}\0`);
+    this.#stall = context.stalls.track('events', 'a stream of events');
     this.#topics = list.length > 0 ? [...list] : DEFAULT_TOPICS;
     this.#bufferBytesMax = bufferBytes;
     this.ready = new Promise((resolve, reject) => {
@@ -96,7 +98,7 @@ export class ActiveEventStream extends PullStream<ClusterEvent> implements Event
     this.ready.catch(() => {}); // The consumer also receives the error.
     this.#stopListening = signal && onAbort(signal, () => this.close());
     if (signal?.aborted) this.close();
-    else this.#followMembers().catch(warn);
+    else this.#followMembers().catch(context.platform.onError);
   }
 
   get hasEnded(): boolean {
@@ -112,7 +114,7 @@ export class ActiveEventStream extends PullStream<ClusterEvent> implements Event
 
   #finish(end: 'done' | { readonly reason: unknown }, reason: unknown): void {
     this.#end = end;
-    clearTimeout(this.#timer);
+    this.#cancelPoll?.();
     this.#stopListening?.();
     for (const endpoint of this.#feeds.keys()) this.#removeFeed(endpoint);
     this.#rejectReady(reason);
@@ -127,17 +129,32 @@ export class ActiveEventStream extends PullStream<ClusterEvent> implements Event
       const endpoints = publishers.map(({ events }) => events);
       for (const known of this.#feeds.keys())
         if (!endpoints.includes(known)) this.#removeFeed(known);
+      this.#checkFeeds();
       for (const endpoint of endpoints) this.#addFeed(endpoint);
     } catch (reason) {
       if (this.hasEnded) return;
-      if (this.#context.isFatal(reason as RaftmqError)) return this.#finish({ reason }, reason);
+      if (isFatal(reason)) return this.#finish({ reason }, reason);
+      this.#stall.onFailure(reason);
     }
-    this.#timer = setTimeout(() => this.#followMembers().catch(warn), MEMBERS_POLL_MS);
+    const { clock, onError } = this.#context.platform;
+    this.#cancelPoll = clock.after(
+      MEMBERS_POLL_MS,
+      () => void this.#followMembers().catch(onError),
+    );
+  }
+
+  /** The client ports can be reachable while the events ports are not, as through a forwarded port. */
+  #checkFeeds(): void {
+    const endpoints = [...this.#feeds.keys()].join(', ');
+    const isReceiving = [...this.#feeds.values()].some(({ isSameCluster }) => isSameCluster);
+    if (isReceiving || endpoints === '') return this.#stall.onProgress();
+    const message = `no node sends events at ${endpoints}; open those ports, or set eventEndpoints`;
+    this.#stall.onFailure(clientError('events', 'UNREACHABLE', message));
   }
 
   #addFeed(endpoint: string): void {
     if (this.#feeds.has(endpoint) || validateEndpoint(endpoint) !== null) return;
-    const source = new EventSource({
+    const source = this.#context.platform.subscribe({
       endpoint,
       topics: [...this.#topics, this.#probeTopic],
       auth: this.#context.auth,

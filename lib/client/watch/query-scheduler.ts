@@ -60,7 +60,7 @@ export class QueryScheduler {
     if (this.#isSendScheduled || this.#inFlight >= IN_FLIGHT_MAX) return;
     // The delay lets a burst of queries be merged from its first one.
     this.#isSendScheduled = true;
-    queueMicrotask(() => {
+    void Promise.resolve().then(() => {
       this.#isSendScheduled = false;
       this.#sendWaiting();
     });

@@ -9,14 +9,14 @@ import {
 } from '../../protocol/events.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { ClientAuth } from '../cluster/auth.ts';
-import { warn } from '../warning.ts';
-import { EventSource } from './event-source.ts';
+import type { Platform, Subscription } from '../platform.ts';
 import { extractPrefixRanges, type PrefixRange } from './revision-range.ts';
 import { DEFAULT_FEED, type FeedStatus } from './watch-state.ts';
 
 export type PublisherAddress = { readonly id: number; readonly events: string };
 
 export type EventSubscriberOptions = {
+  readonly platform: Platform;
   readonly auth: ClientAuth;
   /** Whether changes carry their values undecoded. */
   readonly rawValues?: boolean;
@@ -57,7 +57,7 @@ const NODE_PROGRESS_MS = 100;
 export class EventSubscriber {
   readonly #options: EventSubscriberOptions;
   readonly #prefixes = new Set<string>();
-  #source: EventSource | null = null;
+  #source: Subscription | null = null;
   publisher: PublisherAddress | null = null;
   feed: FeedStatus = DEFAULT_FEED;
   /** Whether the node has confirmed the cluster ID. Until it has, its events are ignored. */
@@ -104,7 +104,7 @@ export class EventSubscriber {
     this.#round = null;
     this.#behind = null;
     const timeoutMs = this.#isSameCluster ? PROGRESS_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
-    this.#deadlineMs = performance.now() + timeoutMs;
+    this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
   }
 
   /** Records a revision that some node reported in its status. */
@@ -123,7 +123,8 @@ export class EventSubscriber {
     const shouldSwitch = this.#source === null || nowMs >= this.#deadlineMs || isBehind;
     const doublings = Math.max(0, this.#dialCount - QUICK_DIALS_MAX);
     const intervalMs = Math.min(REDIAL_MS * 2 ** doublings, REDIAL_MS_MAX);
-    if (shouldSwitch && nowMs - this.#dialledAtMs >= intervalMs) this.#dial(nowMs).catch(warn);
+    if (shouldSwitch && nowMs - this.#dialledAtMs >= intervalMs)
+      this.#dial(nowMs).catch(this.#options.platform.onError);
   }
 
   async close(): Promise<void> {
@@ -149,16 +150,20 @@ export class EventSubscriber {
     this.feed = { everyMs: 0, isUnreachable: this.#dialCount > 0 };
     const previous = this.publisher;
     this.#disconnect();
-    const next = pickNextPublisher(await this.#options.publishers(), previous);
+    const next = pickNextPublisher(
+      await this.#options.publishers(),
+      previous,
+      this.#options.platform.random,
+    );
     this.#isDialling = false;
     if (next === null || this.#isClosed) return;
     this.publisher = next;
     this.#dialCount += 1;
     this.#behind = null;
     this.#publisherRev = 0;
-    this.#deadlineMs = performance.now() + CONNECT_TIMEOUT_MS;
+    this.#deadlineMs = this.#options.platform.clock.now() + CONNECT_TIMEOUT_MS;
     const prefixTopics = [...this.#prefixes].flatMap((prefix) => this.#topicsFor(prefix));
-    this.#source = new EventSource({
+    this.#source = this.#options.platform.subscribe({
       endpoint: next.events,
       topics: prefixTopics.length === 0 ? [] : [NODE_PROGRESS_TOPIC, ...prefixTopics],
       auth: this.#options.auth,
@@ -181,7 +186,10 @@ export class EventSubscriber {
       this.#onProgress(decoded.event);
     if (!this.#isSameCluster) return;
     // Progress notifications queue behind a burst of changes, which shows that the node is alive.
-    this.#deadlineMs = Math.max(this.#deadlineMs, performance.now() + PROGRESS_TIMEOUT_MS);
+    this.#deadlineMs = Math.max(
+      this.#deadlineMs,
+      this.#options.platform.clock.now() + PROGRESS_TIMEOUT_MS,
+    );
     if (this.#options.rawValues) restoreValues(decoded.event, body);
     for (const prefixRange of extractPrefixRanges(decoded, body.length)) {
       if (this.#prefixes.has(prefixRange.prefix)) this.#options.onRange(prefixRange);
@@ -217,7 +225,7 @@ export class EventSubscriber {
     this.#dialCount = 0;
     this.feed = { everyMs, isUnreachable: false };
     const intervalMs = this.#round === null ? everyMs : NODE_PROGRESS_MS;
-    this.#deadlineMs = performance.now() + 3 * intervalMs + PROGRESS_TIMEOUT_MS;
+    this.#deadlineMs = this.#options.platform.clock.now() + 3 * intervalMs + PROGRESS_TIMEOUT_MS;
   }
 }
 
@@ -227,9 +235,10 @@ export class EventSubscriber {
 function pickNextPublisher(
   known: readonly PublisherAddress[],
   previous: PublisherAddress | null,
+  random: () => number,
 ): PublisherAddress | null {
   const usable = known.filter(({ events }) => validateEndpoint(events) === null);
   const sortedById = usable.sort((a, b) => a.id - b.id);
-  if (previous === null) return sortedById[Math.floor(Math.random() * sortedById.length)] ?? null;
+  if (previous === null) return sortedById[Math.floor(random() * sortedById.length)] ?? null;
   return sortedById.find(({ id }) => id > previous.id) ?? sortedById[0] ?? null;
 }

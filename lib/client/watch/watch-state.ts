@@ -1,5 +1,6 @@
 import { copyDecoded } from '../../protocol/msgpack/copy.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import { policyOf } from '../error-policy.ts';
 import type { Change, ChangesResult, RangeResult } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
 import type { Arguments } from '../request.ts';
@@ -46,16 +47,6 @@ export type WatchQueryReply =
   | RangeResult
   | ClientErrorReply
   | null;
-
-/** Error codes that end the watch. All other errors are treated as transient. */
-export const FATAL_CODES: ReadonlySet<string> = new Set([
-  'BAD_REQUEST',
-  'UNKNOWN_OP',
-  'UNAUTHORIZED',
-  'TOO_LARGE',
-  'OTHER_HISTORY',
-  'CLOSED',
-]);
 
 export type WatchStateOptions = Omit<WatchSettings, 'prefix' | 'signal'> & {
   /**
@@ -259,7 +250,7 @@ export class WatchState {
   onQueryReply(query: WatchQuery, reply: WatchQueryReply, nowMs: number): void {
     if (reply !== null && 'at' in reply) this.#onSuccess(query, reply, nowMs);
     else if (reply?.oldest !== undefined) this.#onCompacted(reply.oldest);
-    else if (reply !== null && FATAL_CODES.has(reply.code)) this.#fail(reply);
+    else if (reply !== null && policyOf(reply.code).recovery === 'fatal') this.#fail(reply);
     else {
       this.#pausedUntilMs = nowMs + RETRY_DELAY_MS;
       this.#needsLinearizableRead = true;

@@ -1,10 +1,13 @@
 import { onAbort } from '../abort.ts';
+import { type ClientClock, every } from '../clock.ts';
 import type { ClientAuth } from '../cluster/auth.ts';
 import { RaftmqError } from '../error.ts';
+import { isFatal } from '../error-policy.ts';
 import type { Change, MembersResult } from '../operations.ts';
 import { type ClientSettings, resolveWatchOptions, type WatchOptions } from '../options.ts';
+import type { Platform } from '../platform.ts';
 import { type Arguments, clientError, type Result } from '../request.ts';
-import { runOrWarn } from '../warning.ts';
+import type { Stall, StallReporter } from '../stalls.ts';
 import type { AnyItem } from './items.ts';
 import { type Bystander, QueryScheduler } from './query-scheduler.ts';
 import type { PrefixRange } from './revision-range.ts';
@@ -13,6 +16,14 @@ import { ActiveWatch, type Watch } from './watch.ts';
 import type { WatchQueryReply } from './watch-state.ts';
 
 export type SubmitRequest = (op: string, args: Arguments) => Promise<Result>;
+
+export type WatchContext = {
+  readonly platform: Platform;
+  readonly auth: ClientAuth;
+  readonly stalls: StallReporter;
+  readonly submit: SubmitRequest;
+  readonly clusterId: () => number | null;
+};
 
 /**
  * The interval at which each watch checks whether it needs a query, in addition to after each
@@ -25,6 +36,8 @@ const TICK_MS = 100;
  * connections.
  */
 export class WatchManager {
+  readonly #clock: ClientClock;
+  readonly #stall: Stall;
   readonly #submit: SubmitRequest;
   readonly #eventEndpoints: readonly string[] | null;
   readonly #subscriber: EventSubscriber;
@@ -33,15 +46,15 @@ export class WatchManager {
   readonly #byPrefix = new Map<string, Set<ActiveWatch>>();
   /** The highest revision that a node has reported in its status since the last tick. */
   #clusterRev = 0;
-  #timer: NodeJS.Timeout | null = null;
+  #stopTicks: (() => void) | null = null;
   #isClosed = false;
 
   constructor(
-    submit: SubmitRequest,
-    clusterId: () => number | null,
-    auth: ClientAuth,
+    { platform, auth, stalls, submit, clusterId }: WatchContext,
     settings: Partial<Pick<ClientSettings, 'rawValues' | 'eventEndpoints'>> = {},
   ) {
+    this.#clock = platform.clock;
+    this.#stall = stalls.track('watch', 'a watch');
     this.#submit = submit;
     this.#eventEndpoints = settings.eventEndpoints ?? null;
     this.#queries = new QueryScheduler(
@@ -49,6 +62,7 @@ export class WatchManager {
       (prefix, since) => this.#findBystanders(prefix, since),
     );
     this.#subscriber = new EventSubscriber({
+      platform,
       auth,
       clusterId,
       rawValues: settings.rawValues ?? false,
@@ -87,7 +101,7 @@ export class WatchManager {
   /** Records a revision that a node reported in its status. */
   observeClusterRev(rev: number): void {
     if (!this.isAnyOpen) return;
-    this.#subscriber.observeClusterRev(rev, performance.now());
+    this.#subscriber.observeClusterRev(rev, this.#clock.now());
     if (rev > this.#clusterRev) this.#clusterRev = rev;
   }
 
@@ -115,9 +129,9 @@ export class WatchManager {
     this.#byPrefix.set(prefix, (this.#byPrefix.get(prefix) ?? new Set()).add(watch));
     this.#subscriber.subscribe(prefix);
     watch.resolveReadyIfKnown();
-    if (this.#timer === null) {
-      this.#timer = setInterval(() => runOrWarn(() => this.#tick()), TICK_MS);
-      this.#subscriber.checkPublisher(performance.now());
+    if (this.#stopTicks === null) {
+      this.#stopTicks = every(this.#clock, TICK_MS, () => this.#tick());
+      this.#subscriber.checkPublisher(this.#clock.now());
     }
     this.#sendNextQuery(watch);
   }
@@ -129,13 +143,14 @@ export class WatchManager {
     if (!watches?.delete(watch) || watches.size > 0) return;
     this.#byPrefix.delete(prefix);
     this.#subscriber.unsubscribe(prefix);
-    if (this.isAnyOpen || this.#timer === null) return;
-    clearInterval(this.#timer);
-    this.#timer = null;
+    if (this.isAnyOpen || this.#stopTicks === null) return;
+    this.#stopTicks();
+    this.#stall.onProgress();
+    this.#stopTicks = null;
   }
 
   #tick(): void {
-    const now = performance.now();
+    const now = this.#clock.now();
     this.#subscriber.checkPublisher(now);
     for (const watch of this.#watches) {
       watch.state.observeClusterRev(this.#clusterRev, now);
@@ -145,7 +160,7 @@ export class WatchManager {
   }
 
   #onRange({ prefix, range }: PrefixRange): void {
-    const now = performance.now();
+    const now = this.#clock.now();
     for (const watch of this.#byPrefix.get(prefix) ?? []) {
       watch.state.onRange(range, now);
       this.#sendNextQuery(watch, now);
@@ -164,14 +179,14 @@ export class WatchManager {
       }));
   }
 
-  #sendNextQuery(watch: ActiveWatch, now = performance.now()): void {
+  #sendNextQuery(watch: ActiveWatch, now = this.#clock.now()): void {
     const query = watch.hasEnded ? null : watch.state.nextQuery(now, this.#subscriber.feed);
     if (query === null) return;
     this.#queries.schedule({
       query,
       isCancelled: () => watch.hasEnded,
       onReply: (reply) => {
-        watch.state.onQueryReply(query, reply, performance.now());
+        watch.state.onQueryReply(query, reply, this.#clock.now());
         watch.resolveReadyIfKnown();
         this.#sendNextQuery(watch);
       },
@@ -181,10 +196,15 @@ export class WatchManager {
   /** Resolves with the result or the error reply. */
   async #request(op: string, args: Arguments): Promise<object> {
     try {
-      return await this.#submit(op, args);
+      const result = await this.#submit(op, args);
+      this.#stall.onProgress();
+      return result;
     } catch (reason) {
-      if (reason instanceof RaftmqError) return reason.reply;
-      throw reason;
+      if (!(reason instanceof RaftmqError)) throw reason;
+      // A watch ends or rereads its keys after the other errors.
+      const isRetried = !isFatal(reason) && reason.reply.oldest === undefined;
+      if (isRetried && this.isAnyOpen) this.#stall.onFailure(reason);
+      return reason.reply;
     }
   }
 }

@@ -1,12 +1,9 @@
-import type { Job } from '../../client/queues/types.ts';
+import type { Job, QueueInfo } from '../../client/queues/types.ts';
 import type { Millis } from '../../raft/types.ts';
-import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import type { SimContext } from '../context.ts';
 import type { TakenJob } from '../history/queue-model.ts';
 import { invariant } from '../violation.ts';
-
-/** With more clock drift than this, a lease may expire before its holder knows. */
-const DRIFT_MAX = 0.001;
+import { DRIFT_MAX, hasAccurateClocks } from './beliefs.ts';
 
 type StoredJob = { readonly id: number; readonly value: unknown };
 
@@ -27,46 +24,38 @@ type JobRecord = {
 export class JobChecker {
   readonly #sim: SimContext;
   readonly #maxAttempts: number;
-  /** If clocks drift or jump, a worker cannot know whether it holds a job, and delays are inexact. */
   readonly #hasAccurateClocks: boolean;
   readonly #records = new Map<unknown, JobRecord>();
   readonly #valuesById = new Map<number, unknown>();
-  readonly #idsByOnceKey = new Map<string, string>();
+  readonly #idsByOnceKey = new Map<string, number>();
 
   constructor(sim: SimContext, maxAttempts: number) {
     this.#sim = sim;
     this.#maxAttempts = maxAttempts;
-    this.#hasAccurateClocks = sim.plan.clients.hasLeaseReads && sim.plan.drift <= DRIFT_MAX;
+    this.#hasAccurateClocks = hasAccurateClocks(sim.plan);
   }
 
-  /** Returns unique values for a publish that is about to be sent. */
-  createValues(count: number, delayMs: Millis): readonly string[] {
+  /** Returns a unique value for a publish that is about to be sent. */
+  createValue(delayMs: Millis): string {
+    const value = `job${this.#records.size + 1}`;
+    const state = { id: null, isRejected: false, holder: null, acknowledgement: null };
     const sentAt = this.#sim.eventQueue.now;
-    return Array.from({ length: count }, () => {
-      const value = `job${this.#records.size + 1}`;
-      const state = { id: null, isRejected: false, holder: null, acknowledgement: null };
-      this.#records.set(value, { sentAt, delayMs, hasSentSteps: false, ...state });
-      return value;
-    });
+    this.#records.set(value, { sentAt, delayMs, hasSentSteps: false, ...state });
+    return value;
   }
 
-  onPublished(values: readonly string[], ids: readonly number[], once: string | undefined): void {
-    if (once === undefined) {
-      for (const [i, value] of values.entries()) this.#identify({ id: Number(ids[i]), value });
-      return;
-    }
-    // These IDs may belong to the values of another publish.
-    const first = this.#idsByOnceKey.get(once) ?? String(ids);
-    invariant(first === String(ids), `the once key ${once} returned IDs ${first} and then ${ids}`);
+  onPublished(job: StoredJob, once: string | undefined): void {
+    if (once === undefined) return void this.#identify(job);
+    // This ID may belong to the value of another publish.
+    const first = this.#idsByOnceKey.get(once) ?? job.id;
+    invariant(first === job.id, `the once key ${once} returned ID ${first} and then ${job.id}`);
     this.#idsByOnceKey.set(once, first);
   }
 
-  onRejected(values: readonly string[]): void {
-    for (const value of values) {
-      const record = this.#records.get(value) as JobRecord;
-      invariant(record.id === null, `the publish of ${value} was rejected after its delivery`);
-      record.isRejected = true;
-    }
+  onRejected(value: string): void {
+    const record = this.#records.get(value) as JobRecord;
+    invariant(record.id === null, `the publish of ${value} was rejected after its delivery`);
+    record.isRejected = true;
   }
 
   onTake(jobs: readonly TakenJob[], sentAt: Millis): void {
@@ -103,16 +92,14 @@ export class JobChecker {
     this.#identify(job).hasSentSteps = true;
   }
 
-  /** After an unknown outcome, the library relies on its clock to conclude that an `ack` succeeded. */
   onAcknowledged(job: Job, hasSteps: boolean): void {
-    if (!this.#hasAccurateClocks) return;
     const record = this.#identify(job);
     invariant(record.acknowledgement === null, `job ${job.id} was acknowledged twice`);
     record.acknowledgement = hasSteps ? 'with steps' : 'plain';
   }
 
   /** Checks that every job has run or is dead, once the queue has only dead letters. */
-  checkDrained({ published, acknowledged }: QueueSummary, dead: readonly StoredJob[]): void {
+  checkDrained({ published, acknowledged }: QueueInfo, dead: readonly StoredJob[]): void {
     const deadRecords = new Set(dead.map((job) => this.#identify(job)));
     for (const record of this.#records.values()) {
       const { id, holder, acknowledgement } = record;

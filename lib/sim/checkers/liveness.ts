@@ -51,6 +51,7 @@ export async function runLivenessPhase(
   });
   sim.clients.stop();
   await sim.queues?.checkLiveness();
+  await sim.calls?.checkLiveness();
   for (const workload of sim.recipes) await workload.checkLiveness();
   const ms = cluster.electionTimeouts(CONVERGED_ELECTION_TIMEOUTS) + sim.plan.clients.timeoutMs;
   const membershipMs = sim.plan.spares.length > 0 ? MEMBERSHIP_MS : 0;

@@ -153,11 +153,14 @@ export class SimConnections {
     from: SimAddress,
     to: SimAddress,
     onStateChange: (up: boolean) => void = () => {},
-  ): void {
-    this.#connections.set(
-      `${name} ${from}>${to}`,
-      new SimConnection(this, name, from, to, onStateChange),
-    );
+  ): SimConnection {
+    const connection = new SimConnection(this, name, from, to, onStateChange);
+    this.#connections.set(`${name} ${from}>${to}`, connection);
+    return connection;
+  }
+
+  remove(connection: SimConnection): void {
+    for (const [key, it] of this.#connections) if (it === connection) this.#connections.delete(key);
   }
 
   find(name: string, from: SimAddress, to: SimAddress): SimConnection | undefined {

@@ -38,6 +38,8 @@ export class SimNetwork {
   readonly #dropNextChunk = new Set<NodeId>();
   /** The nodes that lose every heartbeat, with the time until which they do. */
   readonly #deafUntil = new Map<NodeId, Millis>();
+  /** The receivers of replies for client libraries, which have connections of their own. */
+  readonly #routes: ((frames: readonly Uint8Array[]) => void)[] = [];
   #isHealed = false;
 
   constructor(sim: NetworkContext, hosts: readonly SimHost[]) {
@@ -242,14 +244,24 @@ export class SimNetwork {
       ...(principal && { principal }),
     };
     const message: ClientMessage = { client, frames };
-    link.send(this.#delay(link), (onRead) => {
-      this.#host(to).run(() => this.#sockets.get(to)?.fromClients.push(message, onRead));
-    });
+    link.send(this.#delay(link), (onRead) => this.deliverRequest(to, message, onRead));
     return true;
+  }
+
+  deliverRequest(to: NodeId, message: ClientMessage, onRead: () => void): void {
+    this.#host(to).run(() => this.#sockets.get(to)?.fromClients.push(message, onRead));
+  }
+
+  /** Returns a new routing ID, whose replies go to `onReplies`. */
+  addRoute(onReplies: (frames: readonly Uint8Array[]) => void): Buffer {
+    const route = Buffer.alloc(ADDED_ROUTE_BYTES);
+    route.writeUInt32BE(this.#routes.push(onReplies) - 1);
+    return route;
   }
 
   /** Sends a reply over the connection that carried the request, if that connection is still up. */
   sendReply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void {
+    if (route.length === ADDED_ROUTE_BYTES) return this.#routes[route.readUInt32BE()]?.(frames);
     const to = route[0] as SimAddress;
     const requests = this.connections.find('requests', to, from);
     const link = this.connections.find('replies', from, to);
@@ -260,6 +272,9 @@ export class SimNetwork {
     });
   }
 }
+
+/** The length distinguishes the routes of `addRoute` from those of `createRoute`. */
+const ADDED_ROUTE_BYTES = 4;
 
 function createRoute(address: SimAddress, epoch: number): Buffer {
   return Buffer.from([address, epoch & 0xff, epoch >> 8]);

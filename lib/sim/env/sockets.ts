@@ -9,12 +9,17 @@ import type {
 } from '../../transport/network.ts';
 import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { SimContext } from '../context.ts';
+import { parseAddress } from '../identity.ts';
 
 export type SocketsContext = SimContext & {
   readonly network: {
     sendPeerMessage(from: NodeId, to: NodeId, frames: readonly Uint8Array[]): boolean;
     sendReply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void;
     publishHeartbeat(from: NodeId, topic: string, body: Uint8Array): void;
+  };
+  readonly subscriptions: {
+    topicsAt(id: NodeId): readonly string[];
+    onPublish(id: NodeId, topic: string, body: Uint8Array): void;
   };
   readonly watches: {
     subscribed(id: NodeId): readonly string[];
@@ -75,23 +80,27 @@ export class SimSockets implements Network {
   }
 
   hasSubscriber(topic: string): boolean {
-    return topic === HEARTBEAT_TOPIC || this.#sim.plan.clients.isWatched;
+    if (topic === HEARTBEAT_TOPIC || this.#sim.plan.clients.isWatched) return true;
+    return this.#sim.subscriptions.topicsAt(this.#id).some((start) => topic.startsWith(start));
   }
 
   hasSubscriberUnder(prefix: string): boolean {
-    return this.hasSubscriber(prefix);
+    return this.hasSubscriber(prefix) || this.listSubscriptions(prefix).length > 0;
   }
 
   listSubscriptions(start: string): readonly string[] {
-    return this.#sim.watches.subscribed(this.#id).filter((topic) => topic.startsWith(start));
+    const { watches, subscriptions } = this.#sim;
+    const topics = [...watches.subscribed(this.#id), ...subscriptions.topicsAt(this.#id)];
+    return [...new Set(topics.filter((topic) => topic.startsWith(start)))];
   }
 
   publish(topic: string, body: Uint8Array): void {
-    const { network, checker, watches } = this.#sim;
+    const { network, checker, watches, subscriptions } = this.#sim;
     if (topic === HEARTBEAT_TOPIC) network.publishHeartbeat(this.#id, topic, body);
     this.#sim.observe(() => {
       checker.forNode(this.#id)?.checkPublish(topic, body);
       watches.onPublish(this.#id, topic, body);
+      subscriptions.onPublish(this.#id, topic, body);
     });
   }
 
@@ -99,8 +108,4 @@ export class SimSockets implements Network {
     for (const source of [this.fromPeers, this.fromClients, this.heartbeats, this.links])
       source.end();
   }
-}
-
-function parseAddress(endpoint: string): NodeId {
-  return Number(/^\w+:\/\/n(\d+)/.exec(endpoint)?.[1]);
 }

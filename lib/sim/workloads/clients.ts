@@ -1,3 +1,4 @@
+import { findOperation } from '../../protocol/client/operations.ts';
 import {
   decodeReply,
   type ErrorReply,
@@ -40,6 +41,9 @@ const WRITER: Principal = { name: 'writer', role: 'write' };
 
 /** A node's reply, or null if none arrived and the outcome is unknown. */
 export type ReceivedReply = Reply | ErrorReply | null;
+
+/** One transmission of a request by a client library. `id` replaces the library's own request ID. */
+export type ExternalAttempt = { readonly id: number; onReply(reply: Reply | ErrorReply): void };
 
 /** A logical client. It sends one request at a time, either in a loop or only once. */
 type Client = {
@@ -198,6 +202,29 @@ export class SimClients {
     const timeoutMs = Math.max(1, Math.round(plan.clients.timeoutMs));
     const frame = encodeRequest(this.#lastId, op, { ...args }, timeoutMs);
     return network.sendRequest(plan.size + 1, node, [frame], false, principal);
+  }
+
+  /** Adds an attempt of a client library to the history. Its outcome is unknown until the reply. */
+  recordAttempt(client: number, node: NodeId, request: { readonly op: string }): ExternalAttempt {
+    this.#lastId += 1;
+    const id = this.#lastId;
+    if (findOperation(request.op)?.kind === 'local') return { id, onReply: () => {} };
+    this.#logicalTime += 1;
+    const call = { id, client, ask: request, calledAt: this.#logicalTime };
+    const position = this.operations.push({ ...call, returnedAt: null, answer: UNKNOWN }) - 1;
+    this.#sim.trace('onClient', client, node, () => `sends ${id}: ${formatRequest(request)}`);
+    const onReply = (reply: Reply | ErrorReply): void => {
+      const answer = toResult(reply);
+      this.#logicalTime += 1;
+      this.operations[position] = { ...call, returnedAt: this.#logicalTime, answer };
+      this.#sim.trace(
+        'onClient',
+        client,
+        node,
+        () => `receives reply ${id}: ${JSON.stringify(reply)}`,
+      );
+    };
+    return { id, onReply };
   }
 
   #send(pending: PendingRequest): void {
@@ -388,6 +415,14 @@ export class SimClients {
     if (isRejected) client.node = leader ?? this.#pickNode(client);
     this.#scheduleNext(client, isRejected ? BACKOFF_FACTOR : 1);
   }
+}
+
+const UNKNOWN: OperationResult = { kind: 'unknown' };
+
+/** The reply to a quorum read has a `term`, and is valid only once the client has confirmed that. */
+function toResult(reply: Reply | ErrorReply): OperationResult {
+  if (reply.ok) return 'term' in reply ? UNKNOWN : { kind: 'ok', reply };
+  return reply.outcome === 'rejected' ? { kind: 'rejected', code: reply.code } : UNKNOWN;
 }
 
 function encodeFrame({ id, request, timeoutMs }: PendingRequest, extra: object = {}): Buffer {

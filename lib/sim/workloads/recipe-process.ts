@@ -1,18 +1,13 @@
-import { sleep } from '../../client/recipes/clock.ts';
-import { Contenders } from '../../client/recipes/contenders.ts';
-import { Election } from '../../client/recipes/election.ts';
-import type { Lock } from '../../client/recipes/lock.ts';
-import { hasCode, isTransient } from '../../client/recipes/recipe-requests.ts';
-import { WaitQueue } from '../../client/recipes/wait-queue.ts';
+import type { Client, Election, Lock } from '../../client/client.ts';
+import { hasCode, isTransient } from '../../client/error-policy.ts';
 import type { Millis } from '../../raft/types.ts';
-import { SimHost } from '../env/host.ts';
-import { derivePrng, type Prng } from '../prng.ts';
+import type { LibraryContext } from '../library/context.ts';
+import { ignoreRequestError, LibraryProcess } from '../library/process.ts';
 import { invariant } from '../violation.ts';
-import { ignoreRequestError, type RecipeContext, SimRecipeClient } from './recipe-client.ts';
 
 /** The workload that a process belongs to, which checks what the process reports. */
 type Workload = {
-  readonly sim: RecipeContext;
+  readonly sim: LibraryContext;
   readonly kind: 'lock' | 'election';
   readonly ttlMs: Millis;
   onAcquire(fence: number): void;
@@ -24,54 +19,56 @@ type Workload = {
 const PAUSE_PROBABILITY = 0.2;
 /** The probability of each of the less common calls and faults. */
 const VARIATION_PROBABILITY = 0.15;
-const HOST_ID_BASE = 1000;
+/** The most steps of a usual hold, and of a long one, which spans several renewals. */
+const STEPS_MAX = { usual: 8, long: 32 };
 
 /**
- * A client process that runs a random sequence of calls on the production lock, election and lease
- * code. It waits, gives up, works, proclaims, releases and closes its client, and it may be paused,
+ * A client process that runs a random sequence of calls on the library's locks and
+ * elections. It waits, gives up, works, proclaims, releases and closes its client, and it may be paused,
  * be killed or have its key deleted.
  */
 export class RecipeProcess {
-  readonly host: SimHost;
+  readonly process: LibraryProcess;
   readonly #workload: Workload;
-  readonly #prng: Prng;
-  readonly #client: SimRecipeClient;
-  #contenders!: Contenders;
+  #client!: Client;
   #election!: Election;
   #isHolder = false;
   /** True from the deletion of the holder's key until its signal aborts. */
   hasDeletedKey = false;
 
-  constructor(workload: Workload, number: number) {
+  constructor(workload: Workload, id: number) {
     this.#workload = workload;
-    this.#prng = derivePrng(workload.sim.plan.seed, workload.kind, number);
-    this.host = new SimHost(workload.sim, HOST_ID_BASE + number);
-    this.#client = new SimRecipeClient(workload.sim, this.host, this.#prng);
-    this.#connect();
+    this.process = new LibraryProcess(workload.sim, id, workload.ttlMs);
   }
 
   get isHolder(): boolean {
-    return this.host.isAlive && this.#isHolder;
+    return this.process.host.isAlive && this.#isHolder;
   }
 
   start(): void {
-    this.host.start();
+    this.#connect();
     this.#runForever().catch((reason: unknown) => this.#workload.sim.fail(reason));
   }
 
   #connect(): void {
-    this.#contenders = new Contenders({ client: this.#client, clock: this.host.clock });
-    this.#election = new Election(this.#contenders, 'work');
+    this.#client = this.process.connect();
+    this.#election = this.#client.election('work');
   }
 
   async #runForever(): Promise<never> {
     for (;;) {
-      await this.#sleep(1 / 4);
+      await this.process.sleep(1 / 4);
       const lock = await this.#acquire().catch(ignoreRequestError);
       if (lock === null) continue;
       this.#workload.onAcquire(lock.fence);
       this.#isHolder = true;
+      const { sim, kind } = this.#workload;
+      const belief = { what: `the ${kind} with fence ${lock.fence}`, proof: { key: lock.key } };
+      const withdraw = sim.beliefs.add({ ...belief, host: this.process.host, holder: lock });
       await this.#work(lock).catch(ignoreRequestError);
+      withdraw();
+      if (!lock.signal.aborted && this.#varies())
+        await this.#deleteKey(lock).catch(ignoreRequestError);
       this.#isHolder = false;
       await this.#giveUp(lock);
       invariant(lock.signal.aborted, `the ${this.#workload.kind} is still held after its release`);
@@ -80,9 +77,8 @@ export class RecipeProcess {
 
   async #acquire(): Promise<Lock | null> {
     const { kind, ttlMs } = this.#workload;
-    const queue = new WaitQueue(this.#contenders, 'locks', 'work');
-    if (kind === 'lock' && this.#varies()) return await queue.tryAcquire({ ttlMs });
-    const timeoutMs = this.#varies() ? this.#prng.integer(1, ttlMs) : undefined;
+    if (kind === 'lock' && this.#varies()) return await this.#client.tryLock('work', { ttlMs });
+    const timeoutMs = this.#varies() ? this.process.prng.integer(1, ttlMs) : undefined;
     const options = { ttlMs, timeoutMs };
     let isWithdrawn = false;
     const withdraw = (): void => {
@@ -90,10 +86,13 @@ export class RecipeProcess {
       void this.#giveUp(null);
     };
     const interrupt = this.#varies() ? withdraw : () => this.#varies() && this.#pause();
-    const cancel = this.host.clock.after(this.#prng.between(0, ttlMs / 2), interrupt);
+    const cancel = this.process.host.clock.after(
+      this.process.prng.between(0, ttlMs / 2),
+      interrupt,
+    );
     try {
       const lock = await (kind === 'lock'
-        ? queue.acquire(null, options)
+        ? this.#client.lock('work', options)
         : this.#election.campaign('candidate', options));
       invariant(!isWithdrawn, `a waiter acquired the ${kind} after it had withdrawn`);
       return lock;
@@ -108,23 +107,24 @@ export class RecipeProcess {
   }
 
   async #work(lock: Lock): Promise<void> {
-    for (let steps = this.#prng.integer(1, 8); steps > 0; steps -= 1) {
-      if (this.#prng.happens(PAUSE_PROBABILITY)) this.#pause();
-      await this.#sleep(1 / 4);
+    const isLong = this.#varies();
+    const stepsMax = isLong ? STEPS_MAX.long : STEPS_MAX.usual;
+    for (let steps = this.process.prng.integer(1, stepsMax); steps > 0; steps -= 1) {
+      if (!isLong && this.process.prng.happens(PAUSE_PROBABILITY)) this.#pause();
+      await this.process.sleep(1 / 4);
       if (lock.signal.aborted) return this.#workload.onLoss(lock.fence);
       this.#workload.checkExclusive(lock.fence);
       if (this.#workload.kind === 'election' && this.#varies())
         await this.#election.proclaim(steps);
     }
-    if (this.#varies()) await this.#deleteKey(lock);
   }
 
   /** Deletes the holder's key, as an operator might, and waits for the holder to notice. */
   async #deleteKey(lock: Lock): Promise<void> {
     this.#isHolder = false;
-    await this.#client.request('delete', { key: lock.key });
+    await this.#client.delete(lock.key);
     this.hasDeletedKey = true;
-    while (!lock.signal.aborted) await this.#sleep(1 / 4);
+    while (!lock.signal.aborted) await this.process.sleep(1 / 4);
     this.hasDeletedKey = false;
   }
 
@@ -134,21 +134,16 @@ export class RecipeProcess {
       if (this.#workload.kind === 'election') return this.#election.resign();
       if (lock !== null) return lock.release();
     }
-    const closed = this.#contenders.close();
+    const closed = this.#client.close();
     this.#connect();
     return closed;
   }
 
   #varies(): boolean {
-    return this.#prng.happens(VARIATION_PROBABILITY);
+    return this.process.prng.happens(VARIATION_PROBABILITY);
   }
 
   #pause(): void {
-    this.host.pause(this.#prng.between(0, 3) * this.#workload.ttlMs);
-  }
-
-  /** Sleeps for a random time of up to this many TTLs. */
-  #sleep(ttls: number): Promise<void> {
-    return sleep(this.host.clock, this.#prng.between(0, ttls * this.#workload.ttlMs));
+    this.process.host.pause(this.process.prng.between(0, 3) * this.#workload.ttlMs);
   }
 }

@@ -1,7 +1,8 @@
 import type { Millis } from '../../raft/types.ts';
+import { hasAccurateClocks } from '../checkers/beliefs.ts';
+import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
 import { derivePrng } from '../prng.ts';
 import { invariant } from '../violation.ts';
-import type { RecipeContext } from './recipe-client.ts';
 import { RecipeProcess } from './recipe-process.ts';
 
 /** The client recipes that provide mutual exclusion. */
@@ -13,27 +14,28 @@ const TTL_ELECTION_TIMEOUTS = [2, 5];
 /** In the liveness phase, a waiter must acquire within this many election timeouts plus TTLs. */
 const ACQUIRE_ELECTION_TIMEOUTS = 20;
 const ACQUIRE_TTLS = 20;
-/** With more clock drift than this, a lease may expire before its holder knows. */
-const DRIFT_MAX = 0.001;
+const HOST_ID_BASE = 1000;
 
 /**
  * A workload in which clients contend for a lock or an election. It checks that fences increase and
  * that there is only one holder at a time.
  */
 export class RecipeWorkload {
-  readonly sim: RecipeContext;
+  readonly sim: LibraryContext;
   readonly kind: RecipeKind;
   readonly ttlMs: Millis;
   /** Two contenders, so that one waits while the other holds the lock. */
   readonly #contenders: readonly RecipeProcess[];
   #latestFence = 0;
 
-  constructor(sim: RecipeContext, kind: RecipeKind) {
+  constructor(sim: LibraryContext, kind: RecipeKind) {
     const { seed, settings } = sim.plan;
     this.sim = sim;
     this.kind = kind;
     this.ttlMs = settings.electionMsMax * derivePrng(seed, 'programs').pick(TTL_ELECTION_TIMEOUTS);
-    this.#contenders = [1, 2].map((number) => new RecipeProcess(this, number));
+    this.#contenders = [1, 2].map(
+      (number) => new RecipeProcess(this, HOST_ID_BASE + 10 * RECIPE_KINDS.indexOf(kind) + number),
+    );
   }
 
   start(): void {
@@ -47,7 +49,9 @@ export class RecipeWorkload {
   async checkLiveness(): Promise<void> {
     const { sim, kind } = this;
     const ms =
-      ACQUIRE_TTLS * this.ttlMs + ACQUIRE_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
+      LIBRARY_TIMEOUTS_MS +
+      ACQUIRE_TTLS * this.ttlMs +
+      ACQUIRE_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
     const waitFor = (condition: () => boolean, detail: string): Promise<void> =>
       sim.waitFor(
         ms,
@@ -62,9 +66,9 @@ export class RecipeWorkload {
     const findHolder = () => this.#contenders.find(({ isHolder }) => isHolder);
     await waitFor(() => findHolder() !== undefined, '');
     const fence = this.#latestFence;
-    findHolder()?.host.stop();
+    findHolder()?.process.kill();
     await waitFor(() => this.#latestFence > fence, ' after its holder crashed');
-    for (const { host } of this.#contenders) host.stop();
+    for (const { process } of this.#contenders) process.kill();
   }
 
   onAcquire(fence: number): void {
@@ -84,8 +88,7 @@ export class RecipeWorkload {
    * skipped if clocks drift or jump, because the holder cannot know then.
    */
   checkExclusive(fence: number): void {
-    const { clients, drift } = this.sim.plan;
-    const mayHold = fence === this.#latestFence || !clients.hasLeaseReads || drift > DRIFT_MAX;
+    const mayHold = fence === this.#latestFence || !hasAccurateClocks(this.sim.plan);
     invariant(
       mayHold,
       `two clients hold the ${this.kind}, with fences ${fence} and ${this.#latestFence}`,

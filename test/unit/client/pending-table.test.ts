@@ -1,9 +1,10 @@
 import test from 'ava';
+import { SYSTEM_CLOCK } from '../../../lib/client/clock.ts';
 import type { ClientRequest } from '../../../lib/client/requests/pending-request.ts';
 import { PendingRequests } from '../../../lib/client/requests/pending-table.ts';
 
 test('the pending table finds requests and keeps their order when it grows and IDs wrap around', (t) => {
-  const table = new PendingRequests(() => {}, 0xffff_ffff - 100);
+  const table = new PendingRequests(SYSTEM_CLOCK, () => {}, 0xffff_ffff - 100);
   t.teardown(() => table.close());
   const add = (): ClientRequest => {
     const pending = { id: table.nextId() } as ClientRequest;

@@ -4,10 +4,11 @@ import type { Change, KeyValue } from '../../../lib/client/operations.ts';
 import type { WatchOptions } from '../../../lib/client/options.ts';
 import { Contenders } from '../../../lib/client/recipes/contenders.ts';
 import { Election } from '../../../lib/client/recipes/election.ts';
+import type { RecipeRequests } from '../../../lib/client/recipes/environment.ts';
 import { HeldLeases } from '../../../lib/client/recipes/held-leases.ts';
-import type { RecipeRequests } from '../../../lib/client/recipes/recipe-requests.ts';
 import { WaitQueue } from '../../../lib/client/recipes/wait-queue.ts';
 import type { Arguments, Result } from '../../../lib/client/request.ts';
+import { StallReporter } from '../../../lib/client/stalls.ts';
 import { isReadOnly } from '../../../lib/protocol/client/operations.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
@@ -26,6 +27,7 @@ import {
 export class MemoryCluster {
   readonly clock = manualClock();
   readonly prng: Prng;
+  readonly warnings: string[] = [];
   /** The number of requests, plus the number of keys and changes in their replies. */
   work = 0;
   /** The probability that a request, or else its reply, is lost. 1 is an outage. */
@@ -85,11 +87,13 @@ export class MemoryCluster {
       revokeLease: (lease) => request('lease.revoke', { lease }),
       watch: (options) => ({ batches: () => this.#watch(options) }),
     };
-    const contenders = new Contenders({ client, clock: this.clock });
+    const { clock } = this;
+    const stalls = new StallReporter({ clock, warn: (message) => this.warnings.push(message) });
+    const contenders = new Contenders({ client, clock, stalls });
     return {
       locks: (name = 'a') => new WaitQueue(contenders, 'locks', name),
       election: () => new Election(contenders, 'a'),
-      leases: new HeldLeases({ client, clock: this.clock }),
+      leases: new HeldLeases({ client, clock, stalls }),
       close: () => contenders.close(),
     };
   }

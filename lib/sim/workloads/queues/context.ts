@@ -1,6 +1,6 @@
 import type { Millis } from '../../../raft/types.ts';
 import type { JobChecker } from '../../checkers/jobs.ts';
-import type { RecipeContext } from '../recipe-client.ts';
+import type { LibraryContext } from '../../library/context.ts';
 
 /** The queue that the workers take jobs from. */
 export const QUEUE = 'jobs';
@@ -10,13 +10,13 @@ export const RECEIPTS_QUEUE = 'receipts';
 
 /** What the processes of the queue workload share. */
 export type QueueContext = {
-  readonly sim: RecipeContext;
+  readonly sim: LibraryContext;
   readonly checker: JobChecker;
   readonly ttlMs: Millis;
   readonly options: {
     readonly maxAttempts: number;
     readonly maxBytes: number;
-    readonly backoff: number;
+    readonly backoffMs: number;
   };
   /** Once this is true, nothing is published and no worker is disturbed. */
   readonly isDraining: boolean;

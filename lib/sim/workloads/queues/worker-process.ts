@@ -1,15 +1,17 @@
-import { RaftmqError } from '../../../client/error.ts';
-import type { TxnOp } from '../../../client/operations.ts';
-import type { Consumer } from '../../../client/queues/consumer.ts';
-import { JobStream } from '../../../client/queues/job-stream.ts';
-import type { Job } from '../../../client/queues/types.ts';
-import { Worker } from '../../../client/queues/worker.ts';
-import { sleep } from '../../../client/recipes/clock.ts';
-import { hasCode } from '../../../client/recipes/recipe-requests.ts';
+import { type Job, type Queue, RaftmqError, type TxnOp } from '../../../client/client.ts';
+import { hasCode } from '../../../client/error-policy.ts';
+import type { KvRequest, ReplyFields } from '../../history/operation.ts';
+import type { TakenJob } from '../../history/queue-model.ts';
+import type { LibraryProcess } from '../../library/process.ts';
 import { invariant } from '../../violation.ts';
 import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE } from './context.ts';
-import type { SimQueueClient } from './queue-client.ts';
 
+/** A worker or a stream of jobs. */
+type Consumer = { close(): Promise<void> | void };
+
+const STALE_ACK_PROBABILITY = 0.1;
+/** The probability of a job that takes several TTLs, and so depends on the renewals of its lease. */
+const LONG_JOB_PROBABILITY = 0.05;
 /** The probability that the process is paused before a step of a job, for up to three TTLs. */
 const PAUSE_PROBABILITY = 0.04;
 /** The probability of each of the less common calls and faults. */
@@ -23,53 +25,60 @@ const LIFE_TTLS = 6;
  */
 export class WorkerProcess {
   readonly #context: QueueContext;
-  readonly #client: SimQueueClient;
+  readonly #process: LibraryProcess;
+  /** The lease under which each job was last delivered. */
+  readonly #leases = new Map<number, number>();
+  #isClosing = false;
 
-  constructor(context: QueueContext, client: SimQueueClient) {
+  constructor(context: QueueContext, process: LibraryProcess) {
     this.#context = context;
-    this.#client = client;
+    this.#process = process;
+    process.onReply = (request, reply, sentAt) => this.#onReply(request, reply, sentAt);
   }
 
   /** Resolves when the process has ended. While the queue is being drained, it keeps running. */
   async run(): Promise<void> {
-    const { host, prng } = this.#client;
+    const process = this.#process;
+    const client = process.connect();
+    const queue = client.queue(QUEUE);
     // A cluster version without queues rejects this, and would end a stream of jobs.
-    await this.#client.insist('queue.configure', { queue: QUEUE, ...this.#context.options });
-    const consumer = prng.happens(0.5) ? this.#startWorker() : this.#startStream();
-    const { signal } = consumer;
-    do await sleep(host.clock, prng.between(0, LIFE_TTLS * this.#context.ttlMs), signal);
-    while (this.#context.isDraining && !signal.aborted);
-    invariant(!signal.aborted, `a worker stopped by itself: ${signal.reason}`);
-    const roll = prng.between(0, 1);
-    if (roll < 0.2) await consumer.abort();
+    await process.insist(() => queue.configure(this.#context.options));
+    const consumer = process.prng.happens(0.5)
+      ? this.#startWorker(queue)
+      : this.#startStream(queue);
+    do await process.sleep(LIFE_TTLS);
+    while (this.#context.isDraining);
+    this.#isClosing = true;
+    const roll = process.prng.between(0, 1);
+    if (roll < 0.2) await client.close();
     else if (roll < 0.6) {
-      consumer.stop();
-      await consumer.ended;
+      await consumer.close();
+      await process.sleep(1 / 2);
     }
-    host.stop();
+    process.kill();
   }
 
-  get #arguments() {
-    const { host, prng } = this.#client;
-    const environment = { client: this.#client, clock: host.clock, defer: host.clock.defer };
-    const spec = { queue: QUEUE, concurrency: prng.integer(1, 4), ttlMs: this.#context.ttlMs };
-    return { environment, spec };
+  get #options(): { readonly concurrency: number; readonly ttlMs: number } {
+    return { concurrency: this.#process.prng.integer(1, 4), ttlMs: this.#context.ttlMs };
   }
 
-  #startWorker(): Consumer {
-    const { environment, spec } = this.#arguments;
-    const timeoutMs = this.#varies() ? Math.ceil(spec.ttlMs / 8) : null;
+  #startWorker(queue: Queue): Consumer {
+    const { sim, ttlMs } = this.#context;
+    const timeoutMs = this.#varies() ? Math.ceil(ttlMs / 8) : undefined;
     const handler = async (job: Job): Promise<void> => {
-      await this.#work(job).catch((reason: unknown) => this.#context.sim.fail(reason));
+      await this.#work(job).catch((reason: unknown) => sim.fail(reason));
       if (this.#varies()) throw new Error('the handler failed');
       if (!this.#varies()) await this.#settle(job);
     };
-    return new Worker(environment, { ...spec, handler, timeoutMs }).consumer;
+    const worker = queue.work(handler, { ...this.#options, timeoutMs });
+    worker.signal.addEventListener('abort', () => {
+      sim.observe(() => this.#checkStopped(worker.signal.reason));
+    });
+    return worker;
   }
 
-  #startStream(): Consumer {
-    const { environment, spec } = this.#arguments;
-    const stream = new JobStream(environment, spec);
+  #startStream(queue: Queue): Consumer {
+    const stream = queue.jobs(this.#options);
     const fail = (reason: unknown): void => this.#context.sim.fail(reason);
     const consume = async (): Promise<void> => {
       for await (const job of stream) {
@@ -77,26 +86,49 @@ export class WorkerProcess {
           .then(() => this.#settle(job))
           .catch(fail);
       }
+      this.#checkStopped('its stream ended');
     };
     consume().catch(fail);
-    return stream.consumer;
+    return stream;
+  }
+
+  #checkStopped(reason: unknown): void {
+    invariant(this.#isClosing, `a worker stopped by itself: ${reason}`);
+  }
+
+  #onReply({ op, lease }: KvRequest, { claim, jobs }: ReplyFields, sentAt: number): void {
+    if (op !== 'queue.take' || claim === null) return;
+    const { sim, checker } = this.#context;
+    const { prng } = this.#process;
+    const ids = (jobs as readonly TakenJob[]).map(({ id }) => id);
+    checker.onTake(jobs as readonly TakenJob[], sentAt);
+    for (const id of ids) this.#leases.set(id, Math.max(this.#leases.get(id) ?? 0, Number(lease)));
+    if (ids.length === 0 || !prng.happens(STALE_ACK_PROBABILITY)) return;
+    // An acknowledgement with an earlier claim, as the last holder might send, must have no effect.
+    const request = { op: 'queue.ack', queue: QUEUE, claim: Number(claim) - 1, ids };
+    const { size, clients } = sim.plan;
+    sim.clients.sendOnce(prng.integer(1, size), request, clients.timeoutMs, () => {});
   }
 
   async #work(job: Job): Promise<void> {
-    const { checker, ttlMs } = this.#context;
-    const { host, prng } = this.#client;
+    const { sim, checker, ttlMs } = this.#context;
+    const { host, prng } = this.#process;
     checker.onStarted(job);
-    for (let steps = prng.integer(0, 2); steps > 0 && !this.#context.isDraining; steps -= 1) {
+    const proof = { lease: this.#leases.get(job.id) as number };
+    const withdraw = sim.beliefs.add({ host, what: `job ${job.id}`, holder: job, proof });
+    const count = prng.integer(0, prng.happens(LONG_JOB_PROBABILITY) ? 32 : 2);
+    for (let steps = count; steps > 0 && !this.#context.isDraining; steps -= 1) {
       if (prng.happens(PAUSE_PROBABILITY)) host.pause(prng.between(0, 3) * ttlMs);
-      await sleep(host.clock, prng.between(0, ttlMs / 8));
+      await this.#process.sleep(1 / 8);
       checker.checkExclusive(job);
     }
+    withdraw();
   }
 
   /** It ignores the job's signal, as a careless application would. */
   async #settle(job: Job): Promise<void> {
     const { sim, ttlMs } = this.#context;
-    const { prng } = this.#client;
+    const { prng } = this.#process;
     const roll = prng.between(0, 1);
     try {
       if (roll < 0.05) await job.fail('the job is invalid');
@@ -121,6 +153,6 @@ export class WorkerProcess {
   }
 
   #varies(): boolean {
-    return this.#client.prng.happens(VARIATION_PROBABILITY);
+    return this.#process.prng.happens(VARIATION_PROBABILITY);
   }
 }

@@ -1,17 +1,18 @@
-import { sleep } from '../../../client/recipes/clock.ts';
+import type { DeadLetter } from '../../../client/client.ts';
+import { sleep } from '../../../client/clock.ts';
 import { OPERATIONS } from '../../../protocol/client/operations.ts';
 import { enabledVersion } from '../../../raft/membership/cluster-version.ts';
 import type { Millis } from '../../../raft/types.ts';
-import type { QueueSummary } from '../../../storage/queue-hooks.ts';
 import { JobChecker } from '../../checkers/jobs.ts';
+import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../../library/context.ts';
+import { LibraryProcess } from '../../library/process.ts';
 import { derivePrng } from '../../prng.ts';
 import { invariant } from '../../violation.ts';
-import type { RecipeContext } from '../recipe-client.ts';
 import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE } from './context.ts';
 import { runProducer } from './producer.ts';
-import { SimQueueClient } from './queue-client.ts';
 import { WorkerProcess } from './worker-process.ts';
 
+const HOST_ID_BASE = 10_000;
 const PRODUCERS = 2;
 const WORKERS = 3;
 /** The possible lease TTLs, in maximum election timeouts. */
@@ -27,15 +28,15 @@ const ENDLESS_MS = 600_000;
  * checks what they observe, and the history check compares every reply with `QueueModel`.
  */
 export class QueueWorkload implements QueueContext {
-  readonly sim: RecipeContext;
+  readonly sim: LibraryContext;
   readonly checker: JobChecker;
   readonly ttlMs: Millis;
   readonly options: QueueContext['options'];
   isDraining = false;
-  readonly #clients: SimQueueClient[] = [];
+  readonly #processes: LibraryProcess[] = [];
   #producers: readonly Promise<void>[] = [];
 
-  constructor(sim: RecipeContext) {
+  constructor(sim: LibraryContext) {
     const { seed, settings } = sim.plan;
     const prng = derivePrng(seed, 'queues');
     this.sim = sim;
@@ -43,7 +44,7 @@ export class QueueWorkload implements QueueContext {
     this.options = {
       maxAttempts: prng.pick([1, 2, 3, 5]),
       maxBytes: prng.pick([60, 1 << 20, 1 << 20]),
-      backoff: prng.pick([0, settings.heartbeatMs]),
+      backoffMs: prng.pick([0, settings.heartbeatMs]),
     };
     this.checker = new JobChecker(sim, this.options.maxAttempts);
   }
@@ -66,13 +67,13 @@ export class QueueWorkload implements QueueContext {
       for (const delay of [0, this.ttlMs])
         await this.#finish(this.#wakeParkedTake(delay), 'a parked take did not get a job');
     }
-    for (const { host } of this.#clients) host.stop();
+    for (const process of this.#processes) process.kill();
   }
 
-  #startProcess({ mayUseSession = true } = {}): SimQueueClient {
-    const client = new SimQueueClient(this, this.#clients.length, mayUseSession);
-    this.#clients.push(client);
-    return client;
+  #startProcess(): LibraryProcess {
+    const process = new LibraryProcess(this.sim, HOST_ID_BASE + this.#processes.length, this.ttlMs);
+    this.#processes.push(process);
+    return process;
   }
 
   async #superviseWorker(): Promise<never> {
@@ -83,7 +84,9 @@ export class QueueWorkload implements QueueContext {
   async #finish(task: Promise<void>, failure: string): Promise<void> {
     const { sim } = this;
     const ms =
-      DEADLINE_TTLS * this.ttlMs + DEADLINE_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
+      LIBRARY_TIMEOUTS_MS +
+      DEADLINE_TTLS * this.ttlMs +
+      DEADLINE_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
     let isDone = false;
     task.then(
       () => {
@@ -99,34 +102,39 @@ export class QueueWorkload implements QueueContext {
   }
 
   async #drain(): Promise<void> {
-    const client = this.#startProcess();
-    const describe = async (queue: string) =>
-      (await client.insist('queue.info', { queue })) as QueueSummary;
+    const process = this.#startProcess();
+    const client = process.connect();
+    const describe = (queue: string) => process.insist(() => client.queue(queue).info());
     await Promise.all(this.#producers);
-    let summary = await describe(QUEUE);
-    while (summary.ready + summary.running + summary.delayed > 0) {
-      await sleep(client.host.clock, this.ttlMs / 4);
-      summary = await describe(QUEUE);
+    let info = await describe(QUEUE);
+    while (info.ready + info.running + info.delayed > 0) {
+      await process.sleep(1 / 2);
+      info = await describe(QUEUE);
     }
-    const { jobs } = await client.insist('queue.dead', { queue: QUEUE, limit: 1000 });
-    this.checker.checkDrained(summary, jobs as Parameters<JobChecker['checkDrained']>[1]);
-    const { value = 0 } = await client.insist('get', { key: COUNTER_KEY });
-    this.checker.checkSteps(Number(value), (await describe(RECEIPTS_QUEUE)).ready);
+    const dead = await process.insist(async () => {
+      const letters: DeadLetter[] = [];
+      for await (const letter of client.queue(QUEUE).deadLetters()) letters.push(letter);
+      return letters;
+    });
+    this.checker.checkDrained(info, dead);
+    const { value = 0 } = await process.insist(() => client.get<number>(COUNTER_KEY));
+    this.checker.checkSteps(value, (await describe(RECEIPTS_QUEUE)).ready);
   }
 
   /** Workers renew their takes, which would hide a missed wake-up. This take does not. */
-  async #wakeParkedTake(delay: Millis): Promise<void> {
+  async #wakeParkedTake(delayMs: Millis): Promise<void> {
+    const process = this.#startProcess();
     // A take in a session may return early without a job.
-    const taker = this.#startProcess({ mayUseSession: false });
-    const publisher = this.#startProcess();
-    const queue = `parked${delay}`;
-    const { lease } = await taker.insist('lease.grant', { ttl: ENDLESS_MS });
+    const [taker, publisher] = [process.connect({ session: false }), process.connect()];
+    const queue = `parked${delayMs}`;
+    const { lease } = await process.insist(() => taker.grantLease(ENDLESS_MS));
     const publish = async (): Promise<void> => {
-      await sleep(publisher.host.clock, this.sim.plan.settings.electionMsMax);
-      await publisher.insist('queue.publish', { queue, values: ['wake'], delay, once: 'wake' });
+      await sleep(process.host.clock, this.sim.plan.settings.electionMsMax);
+      await process.insist(() => publisher.queue(queue).publish('wake', { delayMs, once: 'wake' }));
     };
+    const args = { queue, lease, wait: ENDLESS_MS, serial: 1 };
     const [{ claim }] = await Promise.all([
-      taker.insist('queue.take', { queue, lease, wait: ENDLESS_MS, serial: 1 }),
+      process.insist(() => taker.request('queue.take', args, { builtIn: true })),
       publish(),
     ]);
     invariant(claim !== null, 'the only take of a queue returned early without a job');

@@ -7,10 +7,12 @@ import {
   type Worker,
   type WorkOptions,
 } from '../../../../lib/client/client.ts';
+import { SYSTEM_CLOCK } from '../../../../lib/client/clock.ts';
 import { JobStream } from '../../../../lib/client/queues/job-stream.ts';
-import type { ConsumerEnvironment } from '../../../../lib/client/queues/worker-lease.ts';
-import { SYSTEM_CLOCK } from '../../../../lib/client/recipes/clock.ts';
+import type { RecipeEnvironment } from '../../../../lib/client/recipes/environment.ts';
 import { clientError } from '../../../../lib/client/request.ts';
+import { StallReporter } from '../../../../lib/client/stalls.ts';
+import { SYSTEM_PLATFORM } from '../../../../lib/client/system-platform.ts';
 import type { Prng } from '../../../../lib/sim/prng.ts';
 import type { JobValue, TrackedJob } from '../checks/jobs.ts';
 import type { Soak } from '../context.ts';
@@ -26,12 +28,13 @@ const LIFETIME_MS = 700;
 const STALL_MS = 1.6 * TEMPORARY.ttlMs;
 
 /** Blocking the event loop would stall the whole harness, so only the renewals of a worker are dropped. */
-function createEnvironment(client: Client, isStalled: () => boolean): ConsumerEnvironment {
+function createEnvironment(client: Client, isStalled: () => boolean): RecipeEnvironment {
   return {
     clock: SYSTEM_CLOCK,
-    defer: (task) => process.nextTick(task),
+    stalls: new StallReporter(SYSTEM_PLATFORM),
     client: {
-      request: client.request.bind(client),
+      request: (op, args, { timeoutMs, signal } = {}) =>
+        client.request(op, args, { timeoutMs, signal }),
       watch: client.watch.bind(client),
       grantLease: client.grantLease.bind(client),
       revokeLease: client.revokeLease.bind(client),

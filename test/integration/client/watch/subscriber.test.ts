@@ -3,6 +3,7 @@ import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { Publisher } from 'zeromq';
 import { ClientAuth } from '../../../../lib/client/cluster/auth.ts';
+import { SYSTEM_PLATFORM } from '../../../../lib/client/system-platform.ts';
 import type { PrefixRange } from '../../../../lib/client/watch/revision-range.ts';
 import { EventSubscriber } from '../../../../lib/client/watch/subscriber.ts';
 import { encodeEvent } from '../../../../lib/protocol/events.ts';
@@ -50,6 +51,7 @@ async function start(t: ExecutionContext, count: number, others: readonly object
   const ranges: PrefixRange[] = [];
   let wake: () => void = () => {};
   const subscriber = new EventSubscriber({
+    platform: SYSTEM_PLATFORM,
     auth: new ClientAuth(),
     clusterId: () => null,
     publishers: async () => [

@@ -4,6 +4,8 @@ import { XPublisher } from 'zeromq';
 import type { Watch, WatchItem, WatchOptions } from '../../../../lib/client/client.ts';
 import { ClientAuth } from '../../../../lib/client/cluster/auth.ts';
 import { resolveWatchOptions } from '../../../../lib/client/options.ts';
+import { StallReporter } from '../../../../lib/client/stalls.ts';
+import { SYSTEM_PLATFORM } from '../../../../lib/client/system-platform.ts';
 import { extractPrefixRanges } from '../../../../lib/client/watch/revision-range.ts';
 import { type SubmitRequest, WatchManager } from '../../../../lib/client/watch/watches.ts';
 import {
@@ -17,16 +19,24 @@ import { eventually } from '../../../support/wait.ts';
 /** Opens a watch on a stub cluster that has exactly three changes. */
 function openWatch(options: WatchOptions = { since: 0 }): Watch<WatchItem> {
   const changes = [1, 2, 3].map((rev) => ({ rev, key: 'a', value: rev }));
-  const watches = new WatchManager(
-    async (op, args) => {
-      if (op === 'members') return { members: [] };
-      if (op === 'range') return { entries: [{ key: 'a', value: 3, rev: 3 }], at: 3, more: false };
-      return { changes: args['since'] === 0 ? changes : [], at: 3, more: false };
-    },
-    () => null,
-    new ClientAuth(),
-  );
+  const watches = createManager(async (op, args) => {
+    if (op === 'members') return { members: [] };
+    if (op === 'range') return { entries: [{ key: 'a', value: 3, rev: 3 }], at: 3, more: false };
+    return { changes: args['since'] === 0 ? changes : [], at: 3, more: false };
+  });
   return watches.open(options);
+}
+
+function createManager(submit: SubmitRequest): WatchManager {
+  const platform = SYSTEM_PLATFORM;
+  const stalls = new StallReporter(platform);
+  return new WatchManager({
+    platform,
+    stalls,
+    submit,
+    auth: new ClientAuth(),
+    clusterId: () => null,
+  });
 }
 
 test('the rev of a closed watch covers consumed changes but not buffered ones', async (t) => {
@@ -143,7 +153,7 @@ async function dropEvents(t: ExecutionContext) {
       );
     return { changes, at: node.rev, more: false };
   };
-  const manager = new WatchManager(submit, () => null, new ClientAuth());
+  const manager = createManager(submit);
   t.teardown(async () => {
     clearInterval(timer);
     await manager.close();

@@ -1,30 +1,56 @@
-import { onAbort } from '../abort.ts';
+import * as timers from '../util/real-timers.ts';
+import { onAbort } from './abort.ts';
+import { runOrWarn } from './warning.ts';
 
-/** The clock of leases, locks and elections. The simulator supplies its own. */
-export type RecipeClock = {
+/** The client's only source of time. The simulator supplies its own. */
+export type ClientClock = {
   /** Reads the monotonic clock, in milliseconds. */
   readonly now: () => number;
   /** Reads the wall clock, in milliseconds. */
   readonly wall: () => number;
-  /** Runs `task` once after `ms`. Returns a function that cancels it. */
-  readonly after: (ms: number, task: () => void) => () => void;
+  /**
+   * Runs `task` once after `ms`. Returns a function that cancels it.
+   * @param keepsAlive Whether the timer keeps the process alive. An open client does that anyway.
+   */
+  readonly after: (ms: number, task: () => void, keepsAlive?: boolean) => () => void;
+  /** Runs `task` after the sockets have been read, like `setImmediate`. */
+  readonly defer: (task: () => void) => void;
+  /** Runs `task` once all pending promise callbacks have run, like `process.nextTick`. */
+  readonly next: (task: () => void) => void;
 };
 
 /** The longest delay that `setTimeout` supports. Beyond it, Node.js fires the timer immediately. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
-export const SYSTEM_CLOCK: RecipeClock = {
-  now: () => performance.now(),
-  wall: () => Date.now(),
-  // The client keeps the process alive; these timers must not.
-  after: (ms, task) => {
-    const timer = setTimeout(task, ms).unref();
-    return () => clearTimeout(timer);
+export const SYSTEM_CLOCK: ClientClock = {
+  now: timers.monotonicNow,
+  wall: timers.wallNow,
+  after: (ms, task, keepsAlive = false) => {
+    const timer = timers.setTimeout(runOrWarn, ms, task);
+    if (!keepsAlive) timer.unref();
+    return () => timers.clearTimeout(timer);
   },
+  defer: (task) => void timers.setImmediate(runOrWarn, task),
+  next: (task) => timers.nextTick(task),
 };
 
+/** Runs `task` repeatedly, `ms` apart. Returns a function that ends the repetition. */
+export function every(
+  clock: ClientClock,
+  ms: number,
+  task: () => void,
+  keepsAlive = false,
+): () => void {
+  const run = (): void => {
+    cancel = clock.after(ms, run, keepsAlive);
+    task();
+  };
+  let cancel = clock.after(ms, run, keepsAlive);
+  return () => cancel();
+}
+
 /** Resolves after `ms`, or as soon as `signal` aborts. */
-export function sleep(clock: RecipeClock, ms: number, signal?: AbortSignal): Promise<void> {
+export function sleep(clock: ClientClock, ms: number, signal?: AbortSignal): Promise<void> {
   if (signal?.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const wake = (): void => {
@@ -39,7 +65,7 @@ export function sleep(clock: RecipeClock, ms: number, signal?: AbortSignal): Pro
 
 /** Settles like `promise`, or resolves after `ms` if that comes first. */
 export function waitAtMost(
-  clock: RecipeClock,
+  clock: ClientClock,
   ms: number,
   promise: Promise<unknown>,
 ): Promise<void> {
@@ -57,7 +83,7 @@ const CLOSE_WAIT_MS_PER_KEY = 4;
 
 /** Waits a bounded time for the deletions that closing a client has started. */
 export function waitForCleanup(
-  clock: RecipeClock,
+  clock: ClientClock,
   tasks: readonly Promise<unknown>[],
 ): Promise<void> {
   const waitMs = Math.min(

@@ -1,0 +1,28 @@
+/**
+ * Yields the pages of a result that takes several requests.
+ *
+ * @param read Requests the page that starts at a cursor.
+ * @param next Returns the cursor of the following page, or null after the last one.
+ */
+export async function* readPages<Cursor, Page>(
+  first: Cursor,
+  read: (cursor: Cursor) => Promise<Page>,
+  next: (page: Page) => Cursor | null,
+): AsyncGenerator<Page, void, undefined> {
+  for (let cursor: Cursor | null = first; cursor !== null; ) {
+    const page = await read(cursor);
+    // The consumer may change the page.
+    cursor = next(page);
+    yield page;
+  }
+}
+
+/** Returns the items of all pages. */
+export async function collect<Page, Item>(
+  pages: AsyncIterable<Page>,
+  itemsOf: (page: Page) => readonly Item[],
+): Promise<Item[]> {
+  const lists: (readonly Item[])[] = [];
+  for await (const page of pages) lists.push(itemsOf(page));
+  return lists.flat();
+}

@@ -1,0 +1,22 @@
+import type { ClientClock } from '../clock.ts';
+import type { Change } from '../operations.ts';
+import type { WatchOptions } from '../options.ts';
+import type { Arguments, Result, SubmitOptions } from '../request.ts';
+import type { StallReporter } from '../stalls.ts';
+import type { LeaseClient } from './keep-alive-lease.ts';
+
+export type UpkeepOptions = Pick<SubmitOptions, 'timeoutMs' | 'signal' | 'resendUntil'>;
+
+/** The requests that locks, elections and registrations are built on. */
+export interface RecipeRequests extends LeaseClient {
+  /** The highest cluster version that a node has reported, if any has. */
+  readonly clusterVersion?: number;
+  request(op: string, args: Arguments, options?: UpkeepOptions): Promise<Result>;
+  watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> };
+}
+
+export type RecipeEnvironment = {
+  readonly client: RecipeRequests;
+  readonly clock: ClientClock;
+  readonly stalls: StallReporter;
+};

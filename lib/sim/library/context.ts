@@ -1,0 +1,22 @@
+import type { Millis, NodeId } from '../../raft/types.ts';
+import type { BeliefChecker } from '../checkers/beliefs.ts';
+import type { SimContext } from '../context.ts';
+import type { SimNetwork } from '../env/network.ts';
+import type { SimClients } from '../workloads/clients.ts';
+import type { Subscriptions } from './subscriptions.ts';
+
+/** The parts of a simulation that the processes with a client library use. */
+export type LibraryContext = SimContext & {
+  readonly network: SimNetwork;
+  readonly clients: SimClients;
+  readonly subscriptions: Subscriptions;
+  readonly beliefs: BeliefChecker;
+  node(id: NodeId): { readonly isUp: boolean } | undefined;
+  waitFor(ms: Millis, condition: () => boolean, describeFailure: () => string): Promise<void>;
+};
+
+/**
+ * The library's timeouts do not scale with the election timeout, so every deadline of the liveness
+ * phase also allows for this time: three requests that wait for their default timeout.
+ */
+export const LIBRARY_TIMEOUTS_MS = 15_000;

@@ -1,0 +1,85 @@
+import type { Millis, NodeId } from '../../raft/types.ts';
+import type { SimContext } from '../context.ts';
+import type { SimConnection, SimConnections } from '../env/connections.ts';
+import type { SimHost } from '../env/host.ts';
+import type { SimAddress } from '../identity.ts';
+
+/** The client's side of its links. */
+export type LinkOwner = {
+  readonly sim: SimContext & { readonly network: { readonly connections: SimConnections } };
+  readonly host: SimHost;
+  /** Partitions that cut this address affect the links. */
+  readonly address: SimAddress;
+  /** The time that is added to each message in this direction. */
+  lagMs(direction: 'toNode' | 'toClient'): Millis;
+};
+
+/** A TCP connection between a client process and a node. It reconnects until it is closed. */
+export class ClientLink {
+  /** The state that the process has been told of. */
+  up = false;
+  readonly #owner: LinkOwner;
+  readonly #toNode: SimConnection;
+  readonly #toClient: SimConnection;
+  readonly #onStateChange: (up: boolean) => void;
+  #isClosed = false;
+
+  /** @param name Unique within a run. It seeds the delays of the link. */
+  constructor(owner: LinkOwner, name: string, node: NodeId, onStateChange: (up: boolean) => void) {
+    const { connections } = owner.sim.network;
+    const update = (): void => this.#update();
+    this.#owner = owner;
+    this.#onStateChange = onStateChange;
+    this.#toNode = connections.add(name, owner.address, node, update);
+    this.#toClient = connections.add(name, node, owner.address, update);
+    this.#toNode.connect();
+    this.#toClient.connect();
+  }
+
+  /** Identifies the current connection. It is null while there is none. */
+  get epoch(): number | null {
+    const isUp = this.#toNode.isUp && this.#toClient.isUp && !this.#isClosed;
+    return isUp ? this.#toNode.epoch : null;
+  }
+
+  /** The number of messages that the process has not read yet. */
+  get unread(): number {
+    return this.#toClient.unread;
+  }
+
+  #update(): void {
+    const up = this.epoch !== null;
+    this.#owner.host.run(() => {
+      if (this.#isClosed || up === this.up) return;
+      this.up = up;
+      this.#onStateChange(up);
+    });
+  }
+
+  /** Sends a message, which is lost if the connection has broken. */
+  sendToNode(deliver: (onRead: () => void) => void): void {
+    if (this.epoch !== null) this.#toNode.send(this.#delayMs('toNode'), deliver);
+  }
+
+  sendToClient(deliver: () => void): void {
+    this.#toClient.send(this.#delayMs('toClient'), (onRead) => {
+      this.#owner.host.run(() => {
+        onRead();
+        if (!this.#isClosed) deliver();
+      });
+    });
+  }
+
+  #delayMs(direction: 'toNode' | 'toClient'): Millis {
+    const { delayMs } = this.#owner.sim.plan.network;
+    return this.#toNode.prng.between(0.1, 1) * delayMs + this.#owner.lagMs(direction);
+  }
+
+  /** Messages that were sent before still arrive. */
+  close(): void {
+    this.#isClosed = true;
+    this.up = false;
+    for (const connection of [this.#toNode, this.#toClient])
+      this.#owner.sim.network.connections.remove(connection);
+  }
+}

@@ -1,0 +1,130 @@
+import { type Client, RaftmqError } from '../../client/client.ts';
+import type { Millis } from '../../raft/types.ts';
+import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
+import { LibraryProcess } from '../library/process.ts';
+import { invariant } from '../violation.ts';
+
+const HOST_ID = 3000;
+const PREFIX = 'calls/';
+/** The length of the process's faults, in maximum election timeouts. */
+const TTL_ELECTION_TIMEOUTS = 2;
+/** A call may end this long after its timeout: the library's grace period, and late timers. */
+const LATE_MS = 350;
+const DEADLINE_ELECTION_TIMEOUTS = 60;
+
+/** A key that a few concurrent calls each add one to. */
+type Counter = { readonly key: string; succeeded: number; unknown: number; watched: number };
+
+/**
+ * A workload that checks the promises of the library's own calls: a write that succeeds takes effect
+ * once however often it was resent, a rejected one never does, a read sees the writes that have
+ * returned, a call ends by its deadline, and a watch delivers every change once and in order.
+ */
+export class CallWorkload {
+  readonly #sim: LibraryContext;
+  readonly #process: LibraryProcess;
+  readonly #ttlMs: Millis;
+  readonly #counters = new Map<string, Counter>();
+  #isStopping = false;
+  #isDone = false;
+
+  constructor(sim: LibraryContext) {
+    this.#sim = sim;
+    this.#ttlMs = TTL_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
+    this.#process = new LibraryProcess(sim, HOST_ID, this.#ttlMs);
+  }
+
+  start(): void {
+    const client = this.#process.connect();
+    const fail = (reason: unknown): void => this.#sim.fail(reason);
+    this.#run(client).catch(fail);
+    this.#watch(client).catch(fail);
+  }
+
+  /** Checks all counters again, since a late duplicate could have changed one. Then stops. */
+  async checkLiveness(): Promise<void> {
+    const { electionMsMax } = this.#sim.plan.settings;
+    const ms = 2 * LIBRARY_TIMEOUTS_MS + DEADLINE_ELECTION_TIMEOUTS * electionMsMax;
+    this.#isStopping = true;
+    await this.#sim.waitFor(
+      ms,
+      () => this.#isDone,
+      () => `the calls and the watch of a client did not finish within ${ms} ms`,
+    );
+    this.#process.kill();
+  }
+
+  async #run(client: Client): Promise<void> {
+    const { prng } = this.#process;
+    while (!this.#isStopping) {
+      const key = `${PREFIX}${this.#counters.size}`;
+      const counter = { key, succeeded: 0, unknown: 0, watched: 0 };
+      this.#counters.set(key, counter);
+      const calls = Array.from({ length: prng.integer(1, 4) }, () => this.#addOne(client, counter));
+      await Promise.all(calls);
+      await this.#check(client, counter);
+      await this.#process.sleep(1 / 4);
+    }
+    const { entries } = await this.#process.insist(() => client.readAll({ prefix: PREFIX }));
+    const values = new Map(entries.map(({ key, value }) => [key, Number(value)]));
+    for (const counter of this.#counters.values()) {
+      const value = values.get(counter.key) ?? 0;
+      checkValue(counter, value);
+      while (counter.watched < value) await this.#process.sleep(1 / 4);
+    }
+    this.#isDone = true;
+  }
+
+  async #addOne(client: Client, counter: Counter): Promise<void> {
+    const { prng, host } = this.#process;
+    const { key } = counter;
+    const timeoutMs = prng.happens(0.5) ? prng.integer(1, 4 * this.#ttlMs) : undefined;
+    const startedAtMs = host.now();
+    try {
+      if (prng.happens(0.7)) await client.increment(key, 1, { timeoutMs });
+      else await client.update<number>(key, (count = 0) => count + 1, { timeoutMs });
+      counter.succeeded += 1;
+    } catch (reason) {
+      if (!(reason instanceof RaftmqError)) throw reason;
+      if (reason.outcome === 'unknown') counter.unknown += 1;
+    }
+    const elapsedMs = Math.round(host.now() - startedAtMs);
+    invariant(
+      timeoutMs === undefined || elapsedMs <= timeoutMs + LATE_MS,
+      `a call with a timeout of ${timeoutMs} ms took ${elapsedMs} ms`,
+    );
+  }
+
+  async #check(client: Client, counter: Counter): Promise<void> {
+    const { value = 0 } = await this.#process.insist(() => client.get<number>(counter.key));
+    checkValue(counter, value);
+  }
+
+  async #watch(client: Client): Promise<void> {
+    let isRereading = false;
+    for await (const item of client.watch<number>({
+      prefix: PREFIX,
+      since: 0,
+      onCompacted: 'reread',
+    })) {
+      if ('reread' in item) {
+        isRereading = item.reread === 'begin';
+        continue;
+      }
+      const counter = this.#counters.get(item.key) as Counter;
+      const value = Number(item.value);
+      invariant(
+        isRereading ? value >= counter.watched : value === counter.watched + 1,
+        `a watch delivered the value ${value} of ${item.key} after the value ${counter.watched}`,
+      );
+      counter.watched = value;
+    }
+  }
+}
+
+function checkValue({ key, succeeded, unknown }: Counter, value: number): void {
+  invariant(
+    value >= succeeded && value <= succeeded + unknown,
+    `${key} is ${value} after ${succeeded} calls that succeeded and ${unknown} with an unknown outcome`,
+  );
+}

@@ -1,0 +1,77 @@
+import type { KeepAliveLease } from '../../../../lib/client/recipes/keep-alive-lease.ts';
+import type { ClientRequest } from '../../../../lib/client/requests/pending-request.ts';
+import { replace } from '../inject.ts';
+
+/** Bugs in the requests, sessions and leases of the client library. */
+export const CLIENT_CALLS = {
+  'lease-ttl-counts-from-the-reply': replace(
+    () => import('../../../../lib/client/recipes/keep-alive-lease.ts'),
+    {
+      KeepAliveLease: (Real) =>
+        Object.assign(Object.create(Real), {
+          open(...[client, ttlMs, options, clock]: Parameters<typeof KeepAliveLease.open>) {
+            // The lease's clock stands still for as long as each renewal took.
+            let lagMs = 0;
+            const renewLease: typeof client.renewLease = async (...args) => {
+              const sentAtMs = clock.now();
+              const result = await client.renewLease(...args);
+              lagMs += clock.now() - sentAtMs;
+              return result;
+            };
+            const grantLease = client.grantLease.bind(client);
+            const revokeLease = client.revokeLease.bind(client);
+            const late = { now: () => clock.now() - lagMs, wall: () => clock.wall() - lagMs };
+            const requests = { grantLease, renewLease, revokeLease };
+            return Real.open(requests, ttlMs, options, { ...clock, ...late });
+          },
+        }),
+    },
+  ),
+  'write-without-session-is-resent': replace(
+    () => import('../../../../lib/client/requests/pending-request.ts'),
+    { isSafeToResend: (_, { spec }) => spec.target === null },
+  ),
+  'outcome-describes-only-the-last-attempt': replace(
+    () => import('../../../../lib/client/requests/pending-request.ts'),
+    {
+      withFinalOutcome: (_real, _pending, reply) => reply,
+      createDeadlineError: (real, pending, ...rest) =>
+        real(Object.assign(pending, { mayHaveExecuted: false }), ...rest),
+    },
+  ),
+  'expired-session-repeats-an-applied-write': replace(
+    () => import('../../../../lib/client/requests/session.ts'),
+    {
+      SessionManager: (Real) =>
+        class extends Real {
+          override renumber(pending: ClientRequest): boolean {
+            pending.mayHaveExecuted = false;
+            return super.renumber(pending);
+          }
+        },
+    },
+  ),
+  'resent-write-outlives-its-deadline': replace(
+    () => import('../../../../lib/client/requests/pending-request.ts'),
+    {
+      outlastsDeadline: (_, { sessionFields, sentOn }) => sessionFields !== null && sentOn !== null,
+    },
+  ),
+};
+
+/** Bugs in the library's workers. */
+export const CLIENT_WORKERS = {
+  'lost-job-counts-as-acknowledged': replace(
+    () => import('../../../../lib/client/queues/settler.ts'),
+    {
+      Settler: (Real) =>
+        class extends Real {
+          override async acknowledgeWith(
+            ...args: Parameters<typeof Real.prototype.acknowledgeWith>
+          ) {
+            return { ...(await super.acknowledgeWith(...args)), lost: [] };
+          }
+        },
+    },
+  ),
+};

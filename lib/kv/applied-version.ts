@@ -1,7 +1,9 @@
 import type { Equality } from '../protocol/msgpack/equal.ts';
 import {
   enabledVersion,
+  FEATURES,
   type Feature,
+  hasFeature,
   isFeatureEnabled,
 } from '../raft/membership/cluster-version.ts';
 import type { Configuration } from '../raft/types.ts';
@@ -25,11 +27,11 @@ const VERSION_KEY = Buffer.from('version');
 /** The key of the row that holds `KvState.version4Rev` as a u48. */
 const VERSION_4_REV_KEY = Buffer.from('version4Rev');
 
-const LAST_UNRECORDED_VERSION = 3;
+const LAST_UNRECORDED_VERSION = FEATURES.appliedVersion - 1;
 
 /** Records the version of a configuration entry that is being applied. */
 export function applyClusterVersion(database: KvDatabase, configuration: Configuration): void {
-  if (!isFeatureEnabled(configuration, 'canonicalEquality')) return;
+  if (!isFeatureEnabled(configuration, 'appliedVersion')) return;
   database.appliedVersion = enabledVersion(configuration);
   database.state.version4Rev ??= database.state.rev;
 }
@@ -44,7 +46,7 @@ export function parsingVersion({ appliedVersion }: KvDatabase): number {
 
 /** Returns true if the entries applied so far have enabled a feature of version 4 or later. */
 export function hasApplied({ appliedVersion: version }: KvDatabase, feature: Feature): boolean {
-  return version !== null && isFeatureEnabled({ version }, feature);
+  return version !== null && hasFeature(version, feature);
 }
 
 /** Returns the rules by which the next entry compares values. */

@@ -130,7 +130,8 @@ function replyEvictedError(session: number, seq: number): ErrorReply {
 
 function applyRequest(database: KvDatabase, request: Request, index: Index): Reply | ErrorReply {
   const command = parseCommand(request, undefined, parsingVersion(database));
-  if ('ok' in command) return command;
+  // The reply may be cached in a session, where older releases store no `requiresVersion`.
+  if ('ok' in command) return errorReply(command.code, command.message);
   if (!isWrite(command)) return notAWrite(command.op);
   const result = executeWrite(database, command, idForEntry(database.clusterId, index));
   return isErrorReply(result) ? result : { ok: true, ...result, index };

@@ -5,38 +5,17 @@ import { asBuffer } from '../protocol/msgpack/walk.ts';
 import { countBytes } from './queues/publish.ts';
 import type { SessionTable } from './tables/sessions.ts';
 
-/**
- * The writes that are accepted when there is no space. Any other write counts as growing, so a new
- * operation cannot fill a disk by accident. Clients need a session in order to delete keys, and
- * `client.sessions` bounds the space that sessions take.
- */
-const NEVER_GROWING: ReadonlySet<string> = new Set([
-  'delete',
-  'delete.range',
-  'lease.keep',
-  'lease.revoke',
-  'queue.take',
-  'queue.ack',
-  'queue.release',
-  'queue.retry',
-  'queue.purge',
-  'queue.delete',
-  'session.open',
-  'session.keep',
-  'session.close',
-]);
-
 /** The largest encoding of a value that a write computes itself, such as a counter. */
 const COMPUTED_VALUE_BYTES = 9;
 
-/** Returns whether a write may need more disk space. An overwrite does, for the change history. */
+/** Returns whether a write may need more disk space. */
 export function mayGrow(request: Request): boolean {
   if (request.op !== 'txn') return isGrowing(request);
   return listBranches(request).some((steps) => steps.some(isGrowing));
 }
 
 function isGrowing({ op }: { readonly op: string }): boolean {
-  return !NEVER_GROWING.has(op) && findOperation(op, true)?.kind === 'write';
+  return findOperation(op, true)?.mayGrow ?? false;
 }
 
 /** Returns the alternative sequences of steps that a request may run. */

@@ -1,10 +1,8 @@
 import type { Member, Status } from '../../client/operations.ts';
+import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { PeerConflict } from '../../server/peers/peer-status.ts';
 import { majority } from '../../util/majority.ts';
 import { isOtherCluster, isReached, type Reached, type Survey, type Unreached } from './survey.ts';
-
-/** A leader that supports only an older cluster version rejects writes if any disk is full. */
-const QUORUM_SPACE_VERSION = 5;
 
 /** One member in the output of `raftmq health --json`. */
 export type MemberHealth = {
@@ -101,12 +99,12 @@ function findSpaceProblem(survey: Survey): string | null {
   const members = survey.members.map(({ member }) => member);
   const leader = statuses.find(({ role }) => role === 'leader');
   const leaderId = leader?.node ?? statuses.find((status) => status.leader !== null)?.leader;
-  const { version = 1 } = members.find(({ id }) => id === leaderId) ?? {};
+  const { version = OLDEST_VERSION } = members.find(({ id }) => id === leaderId) ?? {};
   // A node reports a peer that is down as silent.
   const unusable = new Set([...limited.map(({ space }) => space?.node), ...(leader?.silent ?? [])]);
   const voters = members.filter(({ role }) => role === 'voter');
   const hasQuorum = voters.filter(({ id }) => !unusable.has(id)).length >= majority(voters.length);
-  const isAccepting = hasQuorum && !unusable.has(leaderId) && version >= QUORUM_SPACE_VERSION;
+  const isAccepting = hasQuorum && !unusable.has(leaderId) && hasFeature(version, 'quorumSpace');
   return isAccepting ? null : describeSpace(first);
 }
 

@@ -1,3 +1,4 @@
+import { FEATURES } from '../../raft/membership/cluster-version.ts';
 import type { Member } from '../../raft/types.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { Raw } from '../msgpack/raw.ts';
@@ -39,10 +40,8 @@ export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 export const TXN_ITEMS_MAX = 128;
 /** The maximum number of changes in one `member.change` request. */
 export const CHANGES_MAX = 64;
-/** The cluster version that introduced `lease: "keep"`. */
-const KEEP_LEASE_VERSION = 3;
 /** The cluster version that introduced the condition `{created: n}`. */
-export const CREATED_CONDITION_VERSION = 5;
+export const CREATED_CONDITION_VERSION = FEATURES.createdCondition;
 export const READ_MODES = ['linearizable', 'lease', 'stale'];
 /** The maximum number of nodes in the `quorum` argument of a read. */
 const QUORUM_MAX = 64;
@@ -91,7 +90,7 @@ const ARGUMENT_TYPES: {
     expected: 'an integer from 1, or "keep"',
     read(span, context, name) {
       if (span.readName() !== 'keep') return span.readUint() || null;
-      requireVersion(context, KEEP_LEASE_VERSION, `${name} "keep"`);
+      requireVersion(context, FEATURES.keepLease, `${name} "keep"`);
       return 'keep';
     },
   },
@@ -230,7 +229,7 @@ function readExpectation(span: Span, context: ParseContext): Expectation | null 
   if (name === 'value') return { kind: 'value', value: readValue(value, context) };
   if (name === 'absent' && value.readBoolean() === true) return { kind: 'absent' };
   if (name === 'created')
-    requireVersion(context, CREATED_CONDITION_VERSION, 'the condition created');
+    requireVersion(context, FEATURES.createdCondition, 'the condition created');
   else if (name !== 'rev') return null;
   const rev = value.readUint();
   return rev ? { kind: name, rev } : null;
@@ -322,8 +321,8 @@ export function throwInvalid(message: string, code: ErrorReply['code'] = 'BAD_RE
  */
 export function addLocation(location: string, error: unknown): ErrorReply {
   if (error instanceof Error) throw error;
-  const { code, message } = error as ErrorReply;
-  return errorReply(code, `${location}: ${message}`);
+  const reply = error as ErrorReply;
+  return { ...reply, message: `${location}: ${reply.message}` };
 }
 
 /**
@@ -332,7 +331,8 @@ export function addLocation(location: string, error: unknown): ErrorReply {
  */
 export function requireVersion(context: ParseContext, version: number, feature: string): void {
   if (version <= context.version) return;
-  throwInvalid(formatVersionError(feature, version, context.version));
+  const message = formatVersionError(feature, version, context.version);
+  throw { ...errorReply('BAD_REQUEST', message), requiresVersion: version };
 }
 
 /**

@@ -1,16 +1,11 @@
+import { PLAIN_READ, WRITE } from './operation-kinds.ts';
+
 /**
  * The operations of a machine from `defineMachine` (docs/embedding-reference.md). Their rows select
  * the role, sessions and retries. The machine validates its own arguments, and the database has
  * neither.
  */
 export const MACHINE_OPERATIONS = {
-  call: {
-    kind: 'write',
-    role: 'write',
-    isIdempotent: false,
-    touches: 'machine',
-    since: 4,
-    args: {},
-  },
-  query: { kind: 'read', role: 'read', isIdempotent: true, touches: 'machine', since: 4, args: {} },
+  call: { ...WRITE, since: 4, mayGrow: true, touches: 'machine', args: {} },
+  query: { ...PLAIN_READ, since: 4, touches: 'machine', args: {} },
 } as const;

@@ -1,9 +1,10 @@
-import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { FEATURES, hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Member } from '../../raft/types.ts';
 import { NODE_MAX } from '../codec.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
 import { MACHINE_OPERATIONS } from './machine-operations.ts';
+import { PLAIN_READ, READ, WRITE } from './operation-kinds.ts';
 import { QUEUE_OPERATIONS, type ReleaseKind } from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
 
@@ -37,6 +38,36 @@ export type OperationSpec = {
     | 'machine';
   /** Whether a client may safely retry the operation when its outcome is unknown. */
   readonly isIdempotent: boolean;
+  /**
+   * Whether the library's locks, leases and workers send the write outside a session, so that a full
+   * session window cannot delay it. Applying it twice must be harmless in the way that they use it:
+   * a recipe deletes only a key that is named after its own lease, and a worker numbers its takes.
+   */
+  readonly isRepeatable: boolean;
+  /**
+   * Whether the operation may need more disk space, so that a full disk rejects it. An overwrite
+   * does, for the change history. A `txn` is judged by its steps.
+   */
+  readonly mayGrow: boolean;
+  /**
+   * Whether a node admits the operation beyond its limits on pending requests, so that a backlog
+   * does not make leases and sessions expire.
+   */
+  readonly usesReserve: boolean;
+  /** Whether the argument `wait` is a time in ms that a node may add to the request's timeout. */
+  readonly canWait: boolean;
+  /**
+   * Whether the client may confirm the quorum of this read. A client accepts an error without
+   * confirming it, so an outdated state must not cause one.
+   */
+  readonly acceptsQuorum: boolean;
+  /** Whether the library confirms the quorum itself when the read is linearizable. */
+  readonly prefersQuorum: boolean;
+  /**
+   * Whether the request would mean something else in another cluster, as every write would, and
+   * every read that names a revision or a lease.
+   */
+  readonly needsClusterId: boolean;
   /** Set if the operation starts or renews a TTL, which is measured in log time. */
   readonly renewsTtl?: true;
   /** The minimum role that a client needs when authentication is enabled. */
@@ -88,7 +119,7 @@ const BOUND = { type: 'bound', optional: true } as const;
 const UINT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
 const POSITIVE_UINT = { ...UINT, min: 1 } as const;
 const TTL = { type: 'uint', min: 1, max: TTL_MS_MAX } as const;
-const KEY_TTL = { ...TTL, optional: true, since: 4 } as const;
+const KEY_TTL = { ...TTL, optional: true, since: FEATURES.keyTtl } as const;
 const FLAG = { type: 'boolean', optional: true, defaultValue: false } as const;
 const V4_FLAG = { ...FLAG, since: 4 } as const;
 const KEY_RANGE = { from: BOUND, to: BOUND, prefix: BOUND } as const;
@@ -127,36 +158,61 @@ const EXISTING_NODE = { type: 'node', fields: NODE_FIELDS } as const;
 /** The member is named by `node`, because `id` is already the request ID. */
 const MEMBER_ARGS = { node: { ...MEMBER, optional: true, defaultFrom: 'id' } } as const;
 
-/** A write is not idempotent by default: sending it twice applies it twice. */
-const WRITE = { kind: 'write', role: 'write', isIdempotent: false, since: 1 } as const;
 const WRITE_KEY = { ...WRITE, touches: 'key', isStep: true } as const;
-const READ = { kind: 'read', role: 'read', isIdempotent: true, since: 1 } as const;
+const READ_KEYS = {
+  ...PLAIN_READ,
+  acceptsQuorum: true,
+  prefersQuorum: true,
+  isStep: true,
+} as const;
 const LEASE = { ...WRITE, touches: 'leases' } as const;
-const SESSION = { ...WRITE, touches: 'sessions' } as const;
-const CHANGE = { ...WRITE, kind: 'change', role: 'admin', touches: 'members' } as const;
-const LOCAL_QUERY = { ...READ, kind: 'local', touches: 'node', args: {} } as const;
+/** Clients need a session in order to delete keys, and `client.sessions` bounds their space. */
+const SESSION = { ...WRITE, touches: 'sessions', mayGrow: false } as const;
+const CHANGE = {
+  ...WRITE,
+  kind: 'change',
+  role: 'admin',
+  touches: 'members',
+  mayGrow: false,
+} as const;
+const LOCAL_QUERY = { ...PLAIN_READ, kind: 'local', touches: 'node', args: {} } as const;
 
 export const OPERATIONS = {
   put: {
     ...WRITE_KEY,
+    since: 1,
+    mayGrow: true,
     args: { key: KEY, value: VALUE, lease: LEASE_OPTION, ttl: KEY_TTL },
     help: 'set KEY to VALUE, which is parsed as JSON or else stored as a string',
   },
   get: {
-    ...READ,
+    ...READ_KEYS,
+    since: 1,
     touches: 'key',
-    isStep: true,
-    args: { key: KEY, withTtl: { ...V4_FLAG, notInStep: true }, ...READ_OPTIONS },
+    args: {
+      key: KEY,
+      withTtl: { ...FLAG, since: FEATURES.keyTtl, notInStep: true },
+      ...READ_OPTIONS,
+    },
     help: 'read the value of KEY',
   },
-  delete: { ...WRITE_KEY, args: { key: KEY }, help: 'delete KEY' },
+  delete: {
+    ...WRITE_KEY,
+    since: 1,
+    mayGrow: false,
+    isRepeatable: true,
+    args: { key: KEY },
+    help: 'delete KEY',
+  },
   cas: {
     ...WRITE_KEY,
+    since: 1,
+    mayGrow: true,
     args: {
       key: KEY,
       expect: EXPECT,
       value: VALUE,
-      lease: { ...LEASE_OPTION, since: 3 },
+      lease: { ...LEASE_OPTION, since: FEATURES.keepLease },
       ttl: KEY_TTL,
     },
     help: 'set KEY to VALUE if KEY matches the expectation: absent, rev:N, or a value',
@@ -164,13 +220,19 @@ export const OPERATIONS = {
   increment: {
     ...WRITE_KEY,
     since: 4,
+    mayGrow: true,
     args: { key: KEY, by: { type: 'int64', optional: true }, ttl: { ...KEY_TTL, since: 5 } },
   },
-  expire: { ...WRITE_KEY, since: 5, args: { key: KEY, ttl: { ...TTL, optional: true } } },
+  expire: {
+    ...WRITE_KEY,
+    since: 5,
+    mayGrow: true,
+    args: { key: KEY, ttl: { ...TTL, optional: true } },
+  },
   range: {
-    ...READ,
+    ...READ_KEYS,
+    since: 1,
     touches: 'keys',
-    isStep: true,
     args: {
       ...KEY_RANGE,
       limit: LIMIT,
@@ -183,12 +245,15 @@ export const OPERATIONS = {
   'delete.range': {
     ...WRITE,
     since: 4,
+    mayGrow: false,
     touches: 'keys',
     isStep: true,
     args: { ...KEY_RANGE, all: FLAG },
   },
   txn: {
     ...WRITE,
+    since: 1,
+    mayGrow: true,
     touches: 'keys',
     args: {
       if: { type: 'conditions', optional: true },
@@ -199,18 +264,33 @@ export const OPERATIONS = {
   },
   changes: {
     ...READ,
+    since: 1,
+    acceptsQuorum: true,
+    needsClusterId: true,
     touches: 'keys',
-    args: { since: UINT, prefix: BOUND, limit: LIMIT, withLeases: V4_FLAG, ...READ_OPTIONS },
+    args: {
+      since: UINT,
+      prefix: BOUND,
+      limit: LIMIT,
+      withLeases: { ...FLAG, since: FEATURES.leasesInReads },
+      ...READ_OPTIONS,
+    },
     help: 'list the changes after revision SINCE',
   },
   'lease.grant': {
     ...LEASE,
+    since: 1,
+    mayGrow: true,
     renewsTtl: true,
     args: { ttl: TTL },
     help: 'grant a lease that expires after TTL ms unless it is renewed',
   },
   'lease.keep': {
     ...LEASE,
+    since: 1,
+    mayGrow: false,
+    isRepeatable: true,
+    usesReserve: true,
     renewsTtl: true,
     isIdempotent: true,
     args: { lease: POSITIVE_UINT },
@@ -218,18 +298,27 @@ export const OPERATIONS = {
   },
   'lease.revoke': {
     ...LEASE,
+    since: 1,
+    mayGrow: false,
+    isRepeatable: true,
+    usesReserve: true,
     args: { lease: POSITIVE_UINT, unused: { ...FLAG, since: 5 } },
     help: 'revoke a lease and delete its keys',
   },
   'lease.get': {
     ...READ,
     since: 4,
+    // A deposed leader would reply `LEASE_EXPIRED` for a lease that its successor has granted.
+    acceptsQuorum: false,
+    needsClusterId: true,
     touches: 'leases',
     args: { lease: POSITIVE_UINT, ...READ_OPTIONS },
   },
   'lease.list': {
     ...READ,
     since: 4,
+    acceptsQuorum: true,
+    needsClusterId: false,
     touches: 'leases',
     args: {
       from: { ...UINT, optional: true, defaultValue: 0 },
@@ -239,19 +328,26 @@ export const OPERATIONS = {
   },
   'session.open': {
     ...SESSION,
+    since: 1,
     renewsTtl: true,
     args: { ttl: { ...TTL, optional: true, defaultValue: 60_000 } },
   },
   'session.keep': {
     ...SESSION,
+    since: 1,
+    usesReserve: true,
     renewsTtl: true,
     isIdempotent: true,
     args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } },
   },
-  'session.close': { ...SESSION, args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } } },
+  'session.close': {
+    ...SESSION,
+    since: 1,
+    args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } },
+  },
   ...QUEUE_OPERATIONS,
-  status: { ...LOCAL_QUERY, help: 'show the status of one node' },
-  members: { ...LOCAL_QUERY, help: 'list the members of the cluster' },
+  status: { ...LOCAL_QUERY, since: 1, help: 'show the status of one node' },
+  members: { ...LOCAL_QUERY, since: 1, help: 'list the members of the cluster' },
   digest: { ...LOCAL_QUERY, since: 3 },
   page: {
     ...LOCAL_QUERY,
@@ -260,31 +356,41 @@ export const OPERATIONS = {
   },
   'member.add': {
     ...CHANGE,
+    since: 1,
     args: { node: NEW_NODE, learner: FLAG },
   },
-  'member.promote': { ...CHANGE, args: MEMBER_ARGS, help: 'promote learner ID to a voter' },
-  'member.demote': { ...CHANGE, args: MEMBER_ARGS, help: 'demote voter ID to a learner' },
+  'member.promote': {
+    ...CHANGE,
+    since: 1,
+    args: MEMBER_ARGS,
+    help: 'promote learner ID to a voter',
+  },
+  'member.demote': { ...CHANGE, since: 1, args: MEMBER_ARGS, help: 'demote voter ID to a learner' },
   'member.remove': {
     ...CHANGE,
+    since: 1,
     args: MEMBER_ARGS,
     help: 'remove node ID from the cluster; the node then exits',
   },
-  'member.update': { ...CHANGE, args: { node: EXISTING_NODE } },
-  'member.change': { ...CHANGE, args: { changes: { type: 'changes' } } },
+  'member.update': { ...CHANGE, since: 1, args: { node: EXISTING_NODE } },
+  'member.change': { ...CHANGE, since: 1, args: { changes: { type: 'changes' } } },
   transfer: {
     ...CHANGE,
+    since: 1,
     kind: 'transfer',
     args: { to: { ...MEMBER, optional: true } },
     help: 'transfer leadership to node ID, or to the first voter that is ready',
   },
   snapshot: {
     ...LOCAL_QUERY,
+    since: 1,
     kind: 'snapshot',
     role: 'admin',
     help: "take a snapshot of one node's database now",
   },
   defrag: {
     ...LOCAL_QUERY,
+    since: 1,
     kind: 'snapshot',
     role: 'admin',
     sharesName: true,
@@ -315,22 +421,20 @@ export type ParsedOperation<Name extends OperationName> = {
 }[Name];
 
 const OPERATIONS_BY_NAME: ReadonlyMap<string, OperationSpec> = new Map(
-  Object.entries({ ...OPERATIONS, ...MACHINE_OPERATIONS }),
+  Object.entries<OperationSpec>({ ...OPERATIONS, ...MACHINE_OPERATIONS }),
 );
 
-/** Formats the error for a feature that needs a higher cluster version than is enabled. */
+/**
+ * Formats the error for a feature that needs a higher cluster version than is enabled. The text is
+ * frozen: it can be stored in a session, and released workers search it for "requires cluster
+ * version". Programs read `requiresVersion` in the error reply instead.
+ */
 export function formatVersionError(feature: string, since: number, version: number): string {
   return (
     `${feature} requires cluster version ${since}, but the cluster is at version ${version}; ` +
     'it is enabled once every node runs a release that supports it'
   );
 }
-
-/**
- * The names of the operations up to this cluster version have their built-in meaning everywhere. A
- * custom state machine may already have an operation of its own with any later name.
- */
-const RESERVED_NAMES_VERSION = 3;
 
 /**
  * Returns undefined for an unknown operation, which a custom state machine may still support.
@@ -341,7 +445,7 @@ const RESERVED_NAMES_VERSION = 3;
 export function findOperation(op: string, isBuiltIn = false): OperationSpec | undefined {
   const operation = OPERATIONS_BY_NAME.get(op);
   if (operation === undefined) return undefined;
-  const isReserved = operation.since <= RESERVED_NAMES_VERSION && !operation.sharesName;
+  const isReserved = !hasFeature(operation.since, 'sharedNames') && !operation.sharesName;
   return isBuiltIn || isReserved ? operation : undefined;
 }
 
@@ -349,6 +453,11 @@ export function findOperation(op: string, isBuiltIn = false): OperationSpec | un
 export function takesSessionSeq(op: string, isBuiltIn = false): boolean {
   const operation = findOperation(op, isBuiltIn);
   return operation?.kind === 'write' && operation.touches !== 'sessions';
+}
+
+/** Returns whether `op` opens, renews or closes a session. */
+export function isSessionOperation(op: string): boolean {
+  return OPERATIONS_BY_NAME.get(op)?.touches === 'sessions';
 }
 
 /** Returns whether `op` may be retried when the outcome of an earlier attempt is unknown. */

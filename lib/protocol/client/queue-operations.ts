@@ -1,5 +1,7 @@
 /** The rows of the table of operations that belong to work queues (docs/queues.md). */
 
+import { FEATURES } from '../../raft/membership/cluster-version.ts';
+import { PLAIN_READ, WRITE } from './operation-kinds.ts';
 import { READ_OPTIONS } from './read-options.ts';
 
 export const QUEUE_NAME_BYTES_MAX = 255;
@@ -24,15 +26,16 @@ const JOB_IDS = { ...ID, type: 'ids' } as const;
 const FROM_ID = { ...ID, min: 0, optional: true, defaultValue: 0 } as const;
 const LIMIT = { type: 'uint', optional: true, min: 1, max: JOBS_PER_OPERATION_MAX } as const;
 
-const COMMON = { touches: 'queues', since: 5 } as const;
-const WRITE = { ...COMMON, kind: 'write', role: 'write', isIdempotent: false } as const;
+const QUEUE_WRITE = { ...WRITE, touches: 'queues' } as const;
 /** These writes record when a job becomes ready, so log time must be current. */
-const TIMED_WRITE = { ...WRITE, renewsTtl: true } as const;
-const READ = { ...COMMON, kind: 'read', role: 'read', isIdempotent: true } as const;
+const TIMED_WRITE = { ...QUEUE_WRITE, renewsTtl: true } as const;
+const QUEUE_READ = { ...PLAIN_READ, touches: 'queues' } as const;
 
 export const QUEUE_OPERATIONS = {
   'queue.publish': {
     ...TIMED_WRITE,
+    since: FEATURES.queues,
+    mayGrow: true,
     isStep: true,
     args: {
       queue: QUEUE,
@@ -42,7 +45,11 @@ export const QUEUE_OPERATIONS = {
     },
   },
   'queue.take': {
-    ...WRITE,
+    ...QUEUE_WRITE,
+    since: FEATURES.queues,
+    mayGrow: false,
+    isRepeatable: true,
+    canWait: true,
     args: {
       queue: QUEUE,
       lease: { ...ID, max: Number.MAX_SAFE_INTEGER },
@@ -51,9 +58,17 @@ export const QUEUE_OPERATIONS = {
       serial: { ...ID, optional: true },
     },
   },
-  'queue.ack': { ...WRITE, isStep: true, args: { queue: QUEUE, claim: ID, ids: JOB_IDS } },
+  'queue.ack': {
+    ...QUEUE_WRITE,
+    since: FEATURES.queues,
+    mayGrow: false,
+    isStep: true,
+    args: { queue: QUEUE, claim: ID, ids: JOB_IDS },
+  },
   'queue.release': {
     ...TIMED_WRITE,
+    since: FEATURES.queues,
+    mayGrow: false,
     args: {
       queue: QUEUE,
       claim: ID,
@@ -64,7 +79,9 @@ export const QUEUE_OPERATIONS = {
     },
   },
   'queue.configure': {
-    ...WRITE,
+    ...QUEUE_WRITE,
+    since: FEATURES.queues,
+    mayGrow: true,
     isIdempotent: true,
     args: {
       queue: QUEUE,
@@ -75,13 +92,21 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.retry': {
     ...TIMED_WRITE,
+    since: FEATURES.queues,
+    mayGrow: false,
     args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, from: FROM_ID },
   },
-  'queue.purge': { ...WRITE, args: { queue: QUEUE } },
-  'queue.delete': { ...WRITE, args: { queue: QUEUE } },
-  'queue.info': { ...READ, args: { queue: QUEUE, ...READ_OPTIONS } },
+  'queue.purge': { ...QUEUE_WRITE, since: FEATURES.queues, mayGrow: false, args: { queue: QUEUE } },
+  'queue.delete': {
+    ...QUEUE_WRITE,
+    since: FEATURES.queues,
+    mayGrow: false,
+    args: { queue: QUEUE },
+  },
+  'queue.info': { ...QUEUE_READ, since: FEATURES.queues, args: { queue: QUEUE, ...READ_OPTIONS } },
   'queue.list': {
-    ...READ,
+    ...QUEUE_READ,
+    since: FEATURES.queues,
     args: {
       from: { type: 'bound', optional: true },
       limit: { ...LIMIT, defaultValue: 100 },
@@ -89,7 +114,8 @@ export const QUEUE_OPERATIONS = {
     },
   },
   'queue.dead': {
-    ...READ,
+    ...QUEUE_READ,
+    since: FEATURES.queues,
     args: { queue: QUEUE, from: FROM_ID, limit: { ...LIMIT, defaultValue: 100 }, ...READ_OPTIONS },
   },
 } as const;

@@ -51,6 +51,8 @@ export type ErrorReply = Inlined<{
   readonly oldest?: number;
   /** For BUSY: the setting whose limit was reached, if backing off is unlikely to help. */
   readonly limit?: string;
+  /** The cluster version that the request needs, if the node has not seen it enabled. */
+  readonly requiresVersion?: number;
 }>;
 
 export type LeaderAddress = Inlined<{ readonly id: number; readonly client: string }>;

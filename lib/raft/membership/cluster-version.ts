@@ -16,8 +16,13 @@ export const OLDEST_VERSION = 1;
 /** The highest cluster version that this release supports. */
 export const NEWEST_VERSION = 5;
 
-/** The cluster version that introduced each feature. Entries are never removed. */
-const FEATURES = {
+/**
+ * The cluster version that introduced each feature. Entries are never removed. Code asks for a
+ * feature by name, or reads the `since` column of the table of operations, and never has a number.
+ */
+export const FEATURES = {
+  /** `member.add` accepts the highest version that the new member supports. */
+  joinVersion: 2,
   /** Snapshots record the highest version that each member supports. */
   memberVersions: 2,
   /** Snapshots record the log index of their configuration. */
@@ -29,6 +34,18 @@ const FEATURES = {
    * version that the member supports, not on the enabled version.
    */
   logRegression: 3,
+  /** `cas` accepts a lease, and a write accepts `lease: "keep"`. */
+  keepLease: 3,
+  /** The database records the cluster version (see lib/kv/applied-version.ts). */
+  appliedVersion: 4,
+  /** A custom state machine may use the name of an operation of this or a later version. */
+  sharedNames: 4,
+  /** A key can have a TTL of its own, without a lease. */
+  keyTtl: 4,
+  /** `range` and `changes` can report the lease of each key. */
+  leasesInReads: 4,
+  /** A node understands the `details` of a cluster ID report. */
+  reportDetails: 4,
   /**
    * When `cas` and `txn` compare values, they ignore the order of map entries, whatever the type of
    * the map's keys (see lib/kv/applied-version.ts).
@@ -40,9 +57,22 @@ const FEATURES = {
   snapshotJournal: 4,
   /** A snapshot of the database keeps the checksums of its rows (see lib/kv/lmdb/row-checksum.ts). */
   snapshotChecksums: 5,
+  /** A node understands the `commands` of a cluster ID report. */
+  reportCommands: 5,
+  /** A leader accepts writes while a quorum has space. An older one rejects them if any disk is full. */
+  quorumSpace: 5,
+  /** `cas` and `txn` accept the condition `{created: n}`. */
+  createdCondition: 5,
+  /** The database has work queues. */
+  queues: 5,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;
+
+/** Returns true if `version` includes `feature`, whether a cluster enables it or a node supports it. */
+export function hasFeature(version: number, feature: Feature): boolean {
+  return version >= FEATURES[feature];
+}
 
 /** Returns the cluster version that a configuration enables. */
 export function enabledVersion({ version }: Pick<Configuration, 'version'>): number {
@@ -60,7 +90,7 @@ export function isFeatureEnabled(
   configuration: Pick<Configuration, 'version'>,
   feature: Feature,
 ): boolean {
-  return enabledVersion(configuration) >= FEATURES[feature];
+  return hasFeature(enabledVersion(configuration), feature);
 }
 
 /** Returns the highest version that a member supports, or the oldest if it has not reported one. */

@@ -155,7 +155,7 @@ export class Handshake {
 
   #onAdvertisement(advertisement: VersionInfo): void {
     const { from, incarnation } = advertisement;
-    const wasSupported = this.#versions.peerSupportsClusterId(from);
+    const wasSupported = this.#versions.peerSupports(from, 'clusterId');
     this.#versions.recordCapabilities(advertisement);
     // Report immediately, so that the peer has the cluster ID before an election starts.
     if (!wasSupported && this.#openLinks.has(from)) this.#sendClusterIdIfSupported(from, from);
@@ -290,7 +290,7 @@ export class Handshake {
   #expectsClusterIdReport(hello: Hello): boolean {
     return (
       this.#versions.supportsClusterId &&
-      this.#versions.peerSupportsClusterId(hello.from) &&
+      this.#versions.peerSupports(hello.from, 'clusterId') &&
       !this.#clusterIds.hasReported(hello)
     );
   }
@@ -325,13 +325,13 @@ export class Handshake {
   }
 
   #sendClusterIdIfSupported(link: number, to: NodeId): void {
-    if (!this.#versions.peerSupportsClusterId(to)) return;
+    if (!this.#versions.peerSupports(to, 'clusterId')) return;
     const { network, identity, stateMachine } = this.#context;
     const commands = stateMachine.deployment?.commands;
     const report = {
       ...this.#clusterIds.createReport(to),
-      ...(this.#versions.peerSupportsDetails(to) && { details: this.#machines.details }),
-      ...(commands && this.#versions.peerSupportsCommands(to) && { commands }),
+      ...(this.#versions.peerSupports(to, 'reportDetails') && { details: this.#machines.details }),
+      ...(commands && this.#versions.peerSupports(to, 'reportCommands') && { commands }),
     };
     network.toPeer(link, encodePeerMessage('ClusterInfo', report, to, identity));
   }

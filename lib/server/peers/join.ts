@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { Client } from '../../client/client.ts';
 import { RaftmqError } from '../../client/error.ts';
-import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
@@ -250,7 +250,7 @@ async function addToCluster(
   if (member === undefined) {
     const { clusterVersion = OLDEST_VERSION } = await client.status(REQUEST_OPTIONS);
     // Nodes of cluster version 1 reject unknown fields.
-    const acceptsVersion = clusterVersion > OLDEST_VERSION;
+    const acceptsVersion = hasFeature(clusterVersion, 'joinVersion');
     await client.addMember(acceptsVersion ? { ...self, version: config.clusterVersion } : self);
   } else if (!isSameEndpoints(member, endpoints)) {
     await client.updateMember(self);

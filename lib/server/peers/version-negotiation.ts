@@ -1,16 +1,15 @@
 import type { Hello, VersionInfo } from '../../protocol/peer/handshake.ts';
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import {
+  type Feature,
+  hasFeature,
+  NEWEST_VERSION,
+  OLDEST_VERSION,
+} from '../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { RaftContext } from '../context.ts';
 
-/** The first cluster version whose nodes send and understand cluster ID reports. */
-const CLUSTER_ID_VERSION = 3;
-/** The first cluster version whose nodes understand the `details` of a cluster ID report. */
-const DETAILS_VERSION = 4;
-/** The first cluster version whose nodes understand the `commands` of that report. */
-const COMMANDS_VERSION = 5;
 /** A `VersionInfo` stays valid for this many hellos, because the next one may be lost. */
 const HELLOS_PER_ADVERTISEMENT = 3;
 
@@ -52,19 +51,12 @@ export class VersionNegotiation {
 
   /** True if this node sends and understands cluster ID reports. */
   get supportsClusterId(): boolean {
-    return this.maxSupported >= CLUSTER_ID_VERSION;
+    return hasFeature(this.maxSupported, 'clusterId');
   }
 
-  peerSupportsClusterId(id: NodeId): boolean {
-    return (this.#peerVersions.get(id) ?? OLDEST_VERSION) >= CLUSTER_ID_VERSION;
-  }
-
-  peerSupportsDetails(id: NodeId): boolean {
-    return (this.#peerVersions.get(id) ?? OLDEST_VERSION) >= DETAILS_VERSION;
-  }
-
-  peerSupportsCommands(id: NodeId): boolean {
-    return (this.#peerVersions.get(id) ?? OLDEST_VERSION) >= COMMANDS_VERSION;
+  /** Returns true if the connected process behind a node ID has advertised a version with `feature`. */
+  peerSupports(id: NodeId, feature: Feature): boolean {
+    return hasFeature(this.#peerVersions.get(id) ?? OLDEST_VERSION, feature);
   }
 
   /** Records which handshake messages the process behind a node ID understands. */

@@ -764,7 +764,7 @@ testBothRuntimes(
   async (t, { becomeLeader, request }) => {
     await becomeLeader();
     const [error] = await request(ALICE, encodeRequest(1, 'digest', {}));
-    t.like(error, { id: 1, outcome: 'rejected' });
+    t.like(error, { id: 1, outcome: 'rejected', requiresVersion: 3 });
     t.regex(
       JSON.stringify(error),
       /digest requires cluster version 3, .*Node 2 supports at most version 2/,

@@ -8,6 +8,7 @@ import {
   createMemoryStateMachine,
   enableVersion,
   grantLease,
+  openSession,
   put,
   read,
   request,
@@ -34,6 +35,21 @@ test('each feature of version 5 is rejected and has no effect at version 4', (t)
   for (const fields of [...steps, ...steps.map((step) => txn([], [step])), guarded])
     t.regex(String(write(machine, fields)['message']), /requires cluster version 5/);
   t.is(machine.rev, 1);
+});
+
+test('a session caches a version error exactly as earlier releases do', (t) => {
+  const machine = create(4);
+  const fields = { ...expire('a', 5), session: openSession(machine), seq: 1 };
+  t.like(machine.check(request(fields), 4), { requiresVersion: 5 });
+  write(machine, fields);
+  t.deepEqual(write(enableVersion(machine, 5), fields), {
+    ok: false,
+    code: 'BAD_REQUEST',
+    message:
+      'expire: this operation requires cluster version 5, but the cluster is at version 4; ' +
+      'it is enabled once every node runs a release that supports it',
+    outcome: 'rejected',
+  });
 });
 
 test('increment applies its TTL only when it creates the key', (t) => {

@@ -263,7 +263,7 @@ const requiresVersion3 = test.macro({
     const request = decodeRequest(encodeRequest(1, op, args));
     if ('refusal' in request) return t.fail();
     const refusal = parseCommand(request, limits, 2);
-    t.like(refusal, { ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
+    t.like(refusal, { ok: false, code: 'BAD_REQUEST', outcome: 'rejected', requiresVersion: 3 });
     const { message } = refusal as ErrorReply;
     t.true(
       message.includes(`${feature} requires cluster version 3, but the cluster is at version 2`),

@@ -34,7 +34,8 @@ export function handleLocalQuery(
   const { since } = OPERATIONS[op];
   const error = checkVersion(status, (version) => {
     if (since <= version) return null;
-    return errorReply('UNKNOWN_OP', formatVersionError(`the operation ${op}`, since, version));
+    const message = formatVersionError(`the operation ${op}`, since, version);
+    return { ...errorReply('UNKNOWN_OP', message), requiresVersion: since };
   });
   return error ?? HANDLERS[op](context, status, principal);
 }

@@ -1,4 +1,5 @@
 import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
+import { findOperation } from '../../../protocol/client/operations.ts';
 import type { Request, RequestId } from '../../../protocol/client/request.ts';
 import type { Index, Millis, NodeId, Term } from '../../../raft/types.ts';
 import type { NodeLimits } from '../../context.ts';
@@ -17,7 +18,6 @@ export const OWN_TRANSFER_ID = 0;
 const UPKEEP_RESERVE = 4096;
 /** Such requests are smaller than this, so the reserve is also limited in bytes. */
 const UPKEEP_BYTES_MAX = 256;
-const UPKEEP_OPERATIONS: readonly string[] = ['lease.keep', 'lease.revoke', 'session.keep'];
 
 /** Replaces the ID of a request once it has been replied to. */
 const REPLIED = -1;
@@ -127,7 +127,8 @@ export class PendingTable {
   /** Like `hasCapacity`, but a backlog of other requests must not make leases and sessions expire. */
   hasCapacityFor({ op, frame }: Request): boolean {
     if (this.hasCapacity(1, 0)) return true;
-    const isUpkeep = UPKEEP_OPERATIONS.includes(op) && frame.length <= UPKEEP_BYTES_MAX;
+    const isUpkeep =
+      frame.length <= UPKEEP_BYTES_MAX && findOperation(op, true)?.usesReserve === true;
     return isUpkeep && this.size < this.#limits.pendingRequests + UPKEEP_RESERVE;
   }
 

@@ -1,5 +1,6 @@
 import { readQuorum } from '../../../protocol/client/arguments.ts';
 import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
+import { findOperation } from '../../../protocol/client/operations.ts';
 import { readString } from '../../../protocol/msgpack/scan.ts';
 import { Span } from '../../../protocol/msgpack/span.ts';
 import {
@@ -14,13 +15,6 @@ import { sendFailed } from './forward.ts';
 import type { PendingRequest } from './pending.ts';
 import type { ReadQueue } from './read-queue.ts';
 import type { RequestContext } from './responder.ts';
-
-/**
- * The reads whose quorum the client may confirm. A client accepts an error without confirming it,
- * so an outdated state must not cause one. That excludes `lease.get`, which a deposed leader would
- * answer with `LEASE_EXPIRED` for a lease that its successor has granted.
- */
-const QUORUM_READ_OPS: ReadonlySet<string> = new Set(['get', 'range', 'changes', 'lease.list']);
 
 type OutgoingRequest = { readonly leader: NodeId; readonly reads: readonly PendingRequest[] };
 
@@ -203,7 +197,7 @@ function parseQuorum(pending: PendingRequest): readonly number[] {
     return [];
   }
   const quorum = pending.request.args.get('quorum');
-  if (!quorum || !QUORUM_READ_OPS.has(pending.request.op)) return [];
+  if (!quorum || !findOperation(pending.request.op, true)?.acceptsQuorum) return [];
   return readQuorum(Span.of(quorum.bytes)) ?? [];
 }
 

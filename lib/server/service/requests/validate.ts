@@ -142,7 +142,9 @@ export function checkVersion(
     unreported.length === 0
       ? 'All nodes support it'
       : `These nodes have not reported their version yet: ${unreported.join(', ')}`;
-  return errorReply('NOT_READY', `${error.message}. ${progress}; retry shortly`);
+  const message = `${error.message}. ${progress}; retry shortly`;
+  const { requiresVersion = requiredVersion } = error;
+  return { ...errorReply('NOT_READY', message), requiresVersion };
 }
 
 const UNKNOWN_CONNECTION = errorReply(

@@ -1,5 +1,5 @@
 import { isInt64, readInteger } from '../protocol/client/int64.ts';
-import type { TxnStep } from '../protocol/client/operations.ts';
+import type { Step } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { Span } from '../protocol/msgpack/span.ts';
@@ -12,7 +12,7 @@ import { counterOverflow, notAnInteger } from './stored-errors.ts';
  */
 export function incremented(
   current: Raw | undefined,
-  { key, by }: Extract<TxnStep, { op: 'increment' }>,
+  { key, by }: Step<'increment'>,
 ): Raw | ErrorReply {
   const value = current === undefined ? 0n : readInteger(Span.of(current.bytes));
   if (value === null) return notAnInteger(key.text);

@@ -1,8 +1,7 @@
-import type { Key, TxnStep } from '../protocol/client/operations.ts';
+import type { Expectation, Key } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
-import { Raw } from '../protocol/msgpack/raw.ts';
+import type { Raw } from '../protocol/msgpack/raw.ts';
 import { type Comparable, conditionHolds } from './conditions.ts';
-import { incremented } from './counter.ts';
 import type { KvDatabase } from './expiry.ts';
 import { isInRange, type KeyRange, listKeys, RANGE_KEYS_MAX } from './key-range.ts';
 import { expireTooLarge, rangeTooLarge } from './stored-errors.ts';
@@ -14,31 +13,10 @@ import { expireTooLarge, rangeTooLarge } from './stored-errors.ts';
 const REWRITTEN_BYTES_MAX = 1 << 20;
 
 /**
- * Returns the error that a step of a txn would produce, or null. Whether a step fails can depend on
- * the earlier ones, and writes cannot be undone, so the steps first run against an overlay.
+ * Tracks the values and revisions that the steps of a txn would write, without changing the
+ * database. Each method that imitates a step returns the error that the step would produce, or null.
  */
-export function findStepError(database: KvDatabase, steps: readonly TxnStep[]): ErrorReply | null {
-  const last = steps.findLastIndex(canFail);
-  if (last < 0) return null;
-  const dryRun = new DryRun(database);
-  for (const step of steps.slice(0, last + 1)) {
-    const error = dryRun.run(step);
-    if (error) return error;
-  }
-  return null;
-}
-
-function canFail(step: TxnStep): boolean {
-  const { op } = step;
-  return op === 'increment' || op === 'expire' || op === 'delete.range' || isCount(step);
-}
-
-function isCount(step: TxnStep): step is Extract<TxnStep, { op: 'range' }> {
-  return step.op === 'range' && step.countOnly;
-}
-
-/** Tracks the values and revisions that steps would write, without changing the database. */
-class DryRun {
+export class DryRun {
   readonly #database: KvDatabase;
   /** The keys that the steps have written. Null marks a deleted key. */
   readonly #written = new Map<string, Comparable | null>();
@@ -53,49 +31,51 @@ class DryRun {
     this.#rev = database.state.rev;
   }
 
-  run(step: TxnStep): ErrorReply | null {
-    if (step.op === 'put') this.#put(step.key, step.value);
-    else if (step.op === 'delete') {
-      if (this.#get(step.key)) this.#delete(step.key.text);
-    } else if (step.op === 'cas') {
-      const isMatch = conditionHolds(this.#database, this.#get(step.key), step.expect);
-      if (isMatch) this.#put(step.key, step.value);
-    } else if (step.op === 'increment') {
-      const value = incremented(this.#get(step.key)?.value, step);
-      if (!(value instanceof Raw)) return value;
-      this.#put(step.key, value);
-    } else if (step.op === 'expire') return this.#rewrite(step.key);
-    else if (step.op === 'delete.range' || isCount(step)) {
-      const keys = this.#scan(step);
-      if (keys === null) return rangeTooLarge(RANGE_KEYS_MAX);
-      if (step.op === 'delete.range') for (const key of keys) this.#delete(key);
-    }
-    return null;
-  }
-
-  #get(key: Key): Comparable | null {
+  get(key: Key): Comparable | null {
     const written = this.#written.get(key.text);
     return written === undefined ? this.#database.state.get(key) : written;
   }
 
-  #put(key: Key, value: Raw): void {
-    this.#rev += 1;
-    const created = this.#get(key)?.created ?? this.#rev;
-    this.#written.set(key.text, { value, rev: this.#rev, created });
-    this.#putKeys.set(key.text, key);
+  matches(key: Key, expect: Expectation): boolean {
+    return conditionHolds(this.#database, this.get(key), expect);
   }
 
-  #rewrite(key: Key): ErrorReply | null {
-    const value = this.#get(key)?.value;
+  put(key: Key, value: Raw): null {
+    this.#rev += 1;
+    const created = this.get(key)?.created ?? this.#rev;
+    this.#written.set(key.text, { value, rev: this.#rev, created });
+    this.#putKeys.set(key.text, key);
+    return null;
+  }
+
+  /** Writes the value of a key again, if the key exists. */
+  rewrite(key: Key): ErrorReply | null {
+    const value = this.get(key)?.value;
     if (value === undefined) return null;
     const isFirst = this.#rewrittenBytes === 0;
     this.#rewrittenBytes += value.bytes.length;
-    this.#put(key, value);
+    this.put(key, value);
     const fits = isFirst || this.#rewrittenBytes <= REWRITTEN_BYTES_MAX;
     return fits ? null : expireTooLarge(REWRITTEN_BYTES_MAX);
   }
 
-  #delete(key: string): void {
+  delete(key: Key): null {
+    if (this.get(key)) this.#markDeleted(key.text);
+    return null;
+  }
+
+  deleteRange(range: KeyRange): ErrorReply | null {
+    const keys = this.#scan(range);
+    if (keys === null) return rangeTooLarge(RANGE_KEYS_MAX);
+    for (const key of keys) this.#markDeleted(key);
+    return null;
+  }
+
+  count(range: KeyRange): ErrorReply | null {
+    return this.#scan(range) === null ? rangeTooLarge(RANGE_KEYS_MAX) : null;
+  }
+
+  #markDeleted(key: string): void {
     this.#rev += 1;
     this.#written.set(key, null);
   }

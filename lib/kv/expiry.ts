@@ -1,3 +1,4 @@
+import { TXN_OPERATIONS } from '../protocol/client/arguments.ts';
 import { parseCommand } from '../protocol/client/command.ts';
 import { findOperation } from '../protocol/client/operations.ts';
 import type { Request } from '../protocol/client/request.ts';
@@ -50,8 +51,11 @@ export function remainingMs({ now, lagMs }: KvDatabase, expiresAt: number): numb
   return Math.max(0, Math.floor(expiresAt - CLOCK_STEP_MS - now - lagMs()));
 }
 
-const TTL_NAME = Buffer.from('ttl');
-const PUBLISH_NAME = Buffer.from('queue.publish');
+const TIMED_STEPS: readonly string[] = [...TXN_OPERATIONS.values()]
+  .filter(({ renewsTtl }) => renewsTtl)
+  .map(({ op }) => op);
+/** A txn with a timed step contains one of these names. */
+const TIMED_NAMES: readonly Buffer[] = ['ttl', ...TIMED_STEPS].map((name) => Buffer.from(name));
 
 /** Returns whether a write starts or renews a TTL, so that log time must be current before it. */
 export function isTimed(request: Request): boolean {
@@ -59,16 +63,18 @@ export function isTimed(request: Request): boolean {
   if (session !== null || findOperation(op, true)?.renewsTtl || args.has('ttl')) return true;
   // Searching the bytes first spares most transactions a second parse.
   const bytes = asBuffer(frame);
-  if (op !== 'txn' || !(bytes.includes(TTL_NAME) || bytes.includes(PUBLISH_NAME))) return false;
+  if (op !== 'txn' || !TIMED_NAMES.some((name) => bytes.includes(name))) return false;
   const command = parseCommand(request);
   if ('ok' in command || command.op !== 'txn') return false;
   const steps = [...(command.then ?? []), ...(command.else ?? [])];
-  return steps.some((step) => step.op === 'queue.publish' || ('ttl' in step && step.ttl !== null));
+  return steps.some(
+    (step) => TIMED_STEPS.includes(step.op) || ('ttl' in step && step.ttl !== null),
+  );
 }
 
-/** Returns whether a read reports `remaining` and may wait for the leader. */
+/** Returns whether a read reports `remaining`, as any read of leases does, and may wait for the leader. */
 export function readsClock({ op, args }: Request): boolean {
-  if (op !== 'lease.get' && op !== 'lease.list' && !args.has('withTtl')) return false;
+  if (findOperation(op, true)?.touches !== 'leases' && !args.has('withTtl')) return false;
   const mode = args.get('read');
   return mode === undefined || readString(mode) !== 'stale';
 }

@@ -1,12 +1,15 @@
-import { type Command, parseCommand } from '../protocol/client/command.ts';
-import { findOperation, type TxnStep } from '../protocol/client/operations.ts';
+import { parseCommand } from '../protocol/client/command.ts';
+import {
+  findOperation,
+  OPERATIONS,
+  type OperationSpec,
+  type TxnStep,
+} from '../protocol/client/operations.ts';
 import type { Request } from '../protocol/client/request.ts';
 import { asBuffer } from '../protocol/msgpack/walk.ts';
-import { countBytes } from './queues/publish.ts';
+import { findKeyStep, KEY_STEPS } from './key-steps.ts';
+import { findQueueStep } from './queues/dry-run.ts';
 import type { SessionTable } from './tables/sessions.ts';
-
-/** The largest encoding of a value that a write computes itself, such as a counter. */
-const COMPUTED_VALUE_BYTES = 9;
 
 /** Returns whether a write may need more disk space. */
 export function mayGrow(request: Request): boolean {
@@ -19,10 +22,12 @@ function isGrowing({ op }: { readonly op: string }): boolean {
 }
 
 /** Returns the alternative sequences of steps that a request may run. */
-function listBranches(request: Request): readonly (readonly (Command | TxnStep)[])[] {
+function listBranches(request: Request): readonly (readonly TxnStep[])[] {
   const command = parseCommand(request);
   if ('ok' in command) return [];
-  return command.op === 'txn' ? [command.then ?? [], command.else ?? []] : [[command]];
+  if (command.op === 'txn') return [command.then ?? [], command.else ?? []];
+  const { isStep }: OperationSpec = OPERATIONS[command.op];
+  return isStep ? [[command as TxnStep]] : [];
 }
 
 /**
@@ -32,26 +37,26 @@ function listBranches(request: Request): readonly (readonly (Command | TxnStep)[
  * @param sizeOf Returns the current size of a key and its value, or 0 if the key does not exist.
  */
 export function estimateGrowth(request: Request, sizeOf: (key: Uint8Array) => number): number {
-  const growthOf = (steps: readonly (Command | TxnStep)[]): number => {
+  const growthOf = (steps: readonly TxnStep[]): number => {
     const growthByKey = new Map<string, number>();
     let jobBytes = 0;
     for (const step of steps) {
-      if (step.op === 'queue.publish')
-        jobBytes += countBytes(step) + (step.once?.bytes.length ?? 0);
-      if (!('key' in step) || step.op === 'get' || step.op === 'expire') continue;
-      const { text, bytes } = step.key;
-      const valueBytes = 'value' in step ? step.value.bytes.length : COMPUTED_VALUE_BYTES;
-      const growth = (isGrowing(step) ? bytes.length + valueBytes : 0) - sizeOf(bytes);
-      // A `cas` may leave the key as it is.
-      const unchanged = step.op === 'cas' ? (growthByKey.get(text) ?? 0) : growth;
-      growthByKey.set(text, Math.max(growth, unchanged));
+      jobBytes += findQueueStep(step)?.growth(step) ?? 0;
+      const change = findKeyStep(step)?.growth(step);
+      if (!change) continue;
+      const { key, valueBytes, isConditional } = change;
+      const growth = (valueBytes === null ? 0 : key.bytes.length + valueBytes) - sizeOf(key.bytes);
+      const unchanged = isConditional ? (growthByKey.get(key.text) ?? 0) : growth;
+      growthByKey.set(key.text, Math.max(growth, unchanged));
     }
     return [...growthByKey.values()].reduce((sum, growth) => sum + growth, jobBytes);
   };
   return Math.max(0, ...listBranches(request).map(growthOf));
 }
 
-const EXPIRE_NAME = Buffer.from('expire');
+const REWRITING_NAMES: readonly Buffer[] = Object.entries(KEY_STEPS)
+  .filter(([, { rewritesValue }]) => rewritesValue)
+  .map(([op]) => Buffer.from(op));
 
 /**
  * Returns the size of the stored values that a write would store again, which its own size does not
@@ -60,11 +65,16 @@ const EXPIRE_NAME = Buffer.from('expire');
  * @param sizeOf Returns the size of a key's value, or 0 if the key does not exist.
  */
 export function estimateRewrite(request: Request, sizeOf: (key: Uint8Array) => number): number {
-  const { op, frame } = request;
   // Searching the bytes first spares most transactions a second parse.
-  if (op !== 'expire' && (op !== 'txn' || !asBuffer(frame).includes(EXPIRE_NAME))) return 0;
-  const bytesOf = (steps: readonly (Command | TxnStep)[]): number =>
-    steps.reduce((sum, step) => sum + (step.op === 'expire' ? sizeOf(step.key.bytes) : 0), 0);
+  const mayRewrite =
+    request.op === 'txn'
+      ? REWRITING_NAMES.some((name) => asBuffer(request.frame).includes(name))
+      : findKeyStep(request)?.rewritesValue;
+  if (!mayRewrite) return 0;
+  const rewrittenBy = (step: TxnStep): number =>
+    findKeyStep(step)?.rewritesValue && 'key' in step ? sizeOf(step.key.bytes) : 0;
+  const bytesOf = (steps: readonly TxnStep[]): number =>
+    steps.reduce((sum, step) => sum + rewrittenBy(step), 0);
   return Math.max(0, ...listBranches(request).map(bytesOf));
 }
 

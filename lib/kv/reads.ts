@@ -1,5 +1,5 @@
 import type { ReadCommand } from '../protocol/client/command.ts';
-import type { Key, ParsedOperation, TxnStep } from '../protocol/client/operations.ts';
+import type { Key, ParsedOperation, Step } from '../protocol/client/operations.ts';
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../protocol/client/request.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
 import { ChangesRead } from './changes-read.ts';
@@ -79,11 +79,7 @@ function findRemaining(database: KvDatabase, key: Key): { readonly remaining: nu
 }
 
 /** @param withLease Whether the result names the key's lease (see `KvState.isVersion4`). */
-export function executeGet(
-  state: KvState,
-  { key }: Extract<TxnStep, { op: 'get' }>,
-  withLease: boolean,
-): ResultFields {
+export function executeGet(state: KvState, { key }: Step<'get'>, withLease: boolean): ResultFields {
   const found = state.get(key);
   if (!found) return { found: false, at: state.rev };
   return { found: true, value: found.value, ...keyMetadata(found, withLease), at: state.rev };
@@ -119,7 +115,7 @@ const SKIPPED_BYTES_RATIO = 64;
 /** @param maxBytes The approximate size limit. The first entry is returned whatever its size. */
 export function executeRange(
   state: KvState,
-  range: Extract<TxnStep, { op: 'range' }>,
+  range: Step<'range'>,
   maxBytes: number,
   withLease: boolean,
 ): RangePage {

@@ -1,89 +1,39 @@
 import type { WriteCommand } from '../protocol/client/command.ts';
-import type { ParsedOperation, TxnStep } from '../protocol/client/operations.ts';
+import type { Key, ParsedOperation, Step, TxnStep } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
-import { Raw } from '../protocol/msgpack/raw.ts';
 import { conditionHolds } from './conditions.ts';
-import { incremented } from './counter.ts';
-import { findStepError } from './dry-run.ts';
 import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
-import { listKeys, RANGE_KEYS_MAX } from './key-range.ts';
+import { findKeyStep, findStepError, KEY_STEPS, type KeyStepName } from './key-steps.ts';
 import { onLeaseEnded } from './queues/cleanup.ts';
 import { findQueueStepError } from './queues/dry-run.ts';
 import { QUEUE_WRITE_HANDLERS } from './queues/writes.ts';
-import {
-  executeCount,
-  executeGet,
-  executeRange,
-  type ResultFields,
-  STEP_REPLY_BYTES,
-} from './reads.ts';
+import { executeRange, type ResultFields, STEP_REPLY_BYTES } from './reads.ts';
 import type { KvState } from './state.ts';
-import {
-  leaseExpired,
-  leaseFull,
-  rangeTooLarge,
-  sessionExpired,
-  txnReplyTooLarge,
-} from './stored-errors.ts';
+import { leaseExpired, leaseFull, sessionExpired, txnReplyTooLarge } from './stored-errors.ts';
 import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
-import { expiringAt, type Lifetime, PERMANENT } from './tables/lifetime.ts';
 import type { KvSession } from './tables/sessions.ts';
 
 /**
- * The implementation of each write. A handler depends only on the command and the database, so that
- * all nodes behave identically. A condition that does not hold is a result, not an error.
- *
- * @param id The ID for a session, lease or claim that the write creates.
- * @returns The reply fields (docs/protocol.md) except `index`, or an error reply if the write had
- * no effect. A txn step must not fail, because earlier steps cannot be undone, so `findStepError`
- * has to predict every error of an operation that can be a step.
+ * The implementation of each write that is not in `KEY_STEPS`. A handler depends only on the command
+ * and the database, so that all nodes behave identically. A condition that does not hold is a
+ * result, not an error.
  */
 type WriteHandlers = {
-  readonly [Name in WriteCommand['op']]: (
-    database: KvDatabase,
-    command: ParsedOperation<Name>,
-    id: number,
-  ) => ResultFields | ErrorReply;
+  readonly [Name in Exclude<WriteCommand['op'], KeyStepName>]: Handler<ParsedOperation<Name>>;
 };
 
+/**
+ * @param id The ID for a session, lease or claim that the write creates.
+ * @returns The reply fields (docs/protocol.md) except `index`, or an error reply if the write had
+ * no effect.
+ */
+type Handler<Command> = (
+  database: KvDatabase,
+  command: Command,
+  id: number,
+) => ResultFields | ErrorReply;
+
 const WRITE_HANDLERS: WriteHandlers = {
-  put({ state, now }, command) {
-    state.put(command.key, command.value, requestedLifetime(command, now));
-    return { rev: state.rev };
-  },
-  delete({ state }, { key }) {
-    const deleted = state.delete(key);
-    return { deleted, rev: state.rev };
-  },
-  cas(database, command) {
-    const { key, expect, value } = command;
-    const { state, now } = database;
-    const found = state.get(key);
-    const swapped = conditionHolds(database, found, expect);
-    if (!swapped) return { swapped, current: found?.value, rev: state.rev };
-    state.put(key, value, requestedLifetime(command, now));
-    return { swapped, rev: state.rev };
-  },
-  increment({ state, now }, command) {
-    const { key, ttl } = command;
-    const found = state.get(key);
-    const value = incremented(found?.value, command);
-    if (!(value instanceof Raw)) return value;
-    state.put(key, value, found === null && ttl !== null ? lifetimeOfTtl(ttl, now) : 'keep');
-    return { value, rev: state.rev };
-  },
-  // The lifetime is part of the key's row and of its change, so this writes the value again.
-  expire({ state, now }, { key, ttl }) {
-    const found = state.get(key);
-    if (found) state.put(key, found.value, lifetimeOfTtl(ttl, now));
-    return { found: found !== null, rev: state.rev };
-  },
-  'delete.range'({ state }, range) {
-    const keys = listKeys(state, range, RANGE_KEYS_MAX);
-    if (keys === null) return rangeTooLarge(RANGE_KEYS_MAX);
-    state.deleteAll(keys);
-    return { deleted: keys.length, rev: state.rev };
-  },
   txn,
   'session.open'({ sessions, now }, { ttl }, id) {
     sessions.open(id, ttl, expiryTime(now, ttl));
@@ -105,31 +55,26 @@ const WRITE_HANDLERS: WriteHandlers = {
   ...QUEUE_WRITE_HANDLERS,
 };
 
+const HANDLERS: ReadonlyMap<string, Handler<never>> = new Map<string, Handler<never>>([
+  ...Object.entries(WRITE_HANDLERS),
+  ...Object.entries(KEY_STEPS).map(([op, { execute }]) => [op, execute] as const),
+]);
+
 export function executeWrite(
   database: KvDatabase,
   command: WriteCommand,
   id: number,
 ): ResultFields | ErrorReply {
-  return checkLeases(database.state, [command]) ?? dispatchWrite(database, command, id);
+  return checkLeases(database.state, [command]) ?? dispatch(database, command, id);
 }
 
-function dispatchWrite<Name extends WriteCommand['op']>(
+function dispatch(
   database: KvDatabase,
-  command: ParsedOperation<Name>,
+  command: WriteCommand | TxnStep,
   id: number,
-) {
-  return WRITE_HANDLERS[command.op](database, command, id);
-}
-
-function requestedLifetime(
-  { lease, ttl }: Pick<ParsedOperation<'put'>, 'lease' | 'ttl'>,
-  now: number,
-): Lifetime | 'keep' {
-  return lease ?? lifetimeOfTtl(ttl, now);
-}
-
-function lifetimeOfTtl(ttl: number | null, now: number): Lifetime {
-  return ttl === null ? PERMANENT : expiringAt(expiryTime(now, ttl));
+): ResultFields | ErrorReply {
+  const handler = HANDLERS.get(command.op) as Handler<WriteCommand | TxnStep>;
+  return handler(database, command, id);
 }
 
 function withSession(change: (session: KvSession, database: KvDatabase) => void) {
@@ -167,15 +112,7 @@ function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultField
     findQueueStepError(database.queues, steps) ??
     findStepError(database, steps);
   if (error) return error;
-  return { succeeded, results: steps.map((step) => executeStep(database, step)), rev: state.rev };
-}
-
-function executeStep(database: KvDatabase, step: TxnStep): ResultFields {
-  const { state } = database;
-  if (step.op === 'get') return executeGet(state, step, state.isVersion4);
-  if (step.op !== 'range') return dispatchWrite(database, step, 0);
-  if (step.countOnly) return executeCount(state, step);
-  return executeRange(state, step, STEP_REPLY_BYTES, state.isVersion4);
+  return { succeeded, results: steps.map((step) => dispatch(database, step, 0)), rev: state.rev };
 }
 
 /**
@@ -217,8 +154,12 @@ const TXN_REPLY_BYTES = 1 << 20;
  * it.
  */
 function isReplyTooLarge(state: KvState, steps: readonly TxnStep[]): boolean {
-  const readSteps = steps.filter(returnsStoredData);
-  if (readSteps.length < 2) return false;
+  const sources: (Key | Step<'range'>)[] = [];
+  for (const step of steps) {
+    const source = findKeyStep(step)?.returns(step);
+    if (source) sources.push(source);
+  }
+  if (sources.length < 2) return false;
   const written = new Map<string, number>();
   let writtenBytes = 0;
   for (const step of steps) {
@@ -228,23 +169,17 @@ function isReplyTooLarge(state: KvState, steps: readonly TxnStep[]): boolean {
     writtenBytes += bytes;
   }
   let bytes = 0;
-  for (const step of readSteps) {
-    if ('key' in step) {
-      const before = state.get(step.key)?.value.bytes.length ?? 0;
-      bytes += Math.max(before, written.get(step.key.text) ?? 0);
-    } else bytes += rangeBytes(state, step) + writtenBytes;
+  for (const source of sources) {
+    if ('text' in source) {
+      const before = state.get(source)?.value.bytes.length ?? 0;
+      bytes += Math.max(before, written.get(source.text) ?? 0);
+    } else bytes += rangeBytes(state, source) + writtenBytes;
     if (bytes > TXN_REPLY_BYTES) return true;
   }
   return false;
 }
 
-function returnsStoredData(
-  step: TxnStep,
-): step is Extract<TxnStep, { op: 'get' | 'cas' | 'range' }> {
-  return step.op === 'get' || step.op === 'cas' || (step.op === 'range' && !step.countOnly);
-}
-
-function rangeBytes(state: KvState, step: Extract<TxnStep, { op: 'range' }>): number {
+function rangeBytes(state: KvState, step: Step<'range'>): number {
   const { entries } = executeRange(state, step, STEP_REPLY_BYTES, false);
   let bytes = 0;
   for (const { key, value } of entries) bytes += key.length + (value?.bytes.length ?? 0);

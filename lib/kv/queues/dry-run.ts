@@ -1,4 +1,4 @@
-import type { ParsedOperation, TxnStep } from '../../protocol/client/operations.ts';
+import type { OperationsWith, Step, TxnStep } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { NEW_QUEUE, QUEUES_MAX } from './catalog.ts';
 import { jobLost, queueFull, tooManyJobs, tooManyQueues } from './errors.ts';
@@ -8,6 +8,38 @@ import type { QueueStore } from './store.ts';
 /** Limits the work of one entry, and the size of its reply. */
 const TXN_JOBS_MAX = 10_000;
 
+export type QueueStepName = OperationsWith<{ isStep: true; touches: 'queues' }>;
+
+/** Describes one kind of step on a queue. Its handler is in writes.ts. */
+type QueueStep<Args = TxnStep> = {
+  /** Repeats the effect of the step on the dry run, and returns the error that it would produce. */
+  readonly predict: (dryRun: QueueDryRun, step: Args) => ErrorReply | null;
+  /** The number of jobs that count against the limit of a txn. */
+  readonly countJobs: (step: Args) => number;
+  /** The most bytes that the step adds to the data, for the quota. */
+  readonly growth: (step: Args) => number;
+};
+
+const QUEUE_STEPS: { readonly [Name in QueueStepName]: QueueStep<Step<Name>> } = {
+  'queue.publish': {
+    predict: (dryRun, step) => dryRun.publish(step),
+    countJobs: ({ values }) => values.length,
+    growth: (step) => countBytes(step) + (step.once?.bytes.length ?? 0),
+  },
+  'queue.ack': {
+    predict: (dryRun, step) => dryRun.acknowledge(step),
+    countJobs: ({ ids }) => ids.length,
+    growth: () => 0,
+  },
+};
+
+const QUEUE_STEPS_BY_NAME = new Map(Object.entries(QUEUE_STEPS)) as ReadonlyMap<string, QueueStep>;
+
+/** Returns undefined for a step on keys. Pass the result only steps that have the same `op`. */
+export function findQueueStep({ op }: TxnStep): QueueStep | undefined {
+  return QUEUE_STEPS_BY_NAME.get(op);
+}
+
 /** Returns the error that a queue step of a txn would produce, or null. */
 export function findQueueStepError(
   queues: QueueStore,
@@ -16,11 +48,12 @@ export function findQueueStepError(
   let dryRun: QueueDryRun | undefined;
   let jobs = 0;
   for (const step of steps) {
-    if (step.op !== 'queue.publish' && step.op !== 'queue.ack') continue;
-    jobs += (step.op === 'queue.ack' ? step.ids : step.values).length;
+    const queueStep = findQueueStep(step);
+    if (queueStep === undefined) continue;
+    jobs += queueStep.countJobs(step);
     if (jobs > TXN_JOBS_MAX) return tooManyJobs(TXN_JOBS_MAX);
     dryRun ??= new QueueDryRun(queues);
-    const error = step.op === 'queue.ack' ? dryRun.acknowledge(step) : dryRun.publish(step);
+    const error = queueStep.predict(dryRun, step);
     if (error) return error;
   }
   return null;
@@ -40,7 +73,7 @@ class QueueDryRun {
     this.#queues = queues;
   }
 
-  publish(step: ParsedOperation<'queue.publish'>): ErrorReply | null {
+  publish(step: Step<'queue.publish'>): ErrorReply | null {
     const { queue: name, once } = step;
     const { catalog, onceKeys } = this.#queues;
     const queue = catalog.find(name);
@@ -61,7 +94,7 @@ class QueueDryRun {
     return queueFull(name, bytes + growth, added, maxBytes);
   }
 
-  acknowledge({ queue: name, claim, ids }: ParsedOperation<'queue.ack'>): ErrorReply | null {
+  acknowledge({ queue: name, claim, ids }: Step<'queue.ack'>): ErrorReply | null {
     const key = `${name}\0${claim}`;
     const held = this.#held.get(key) ?? this.#readClaim(name, claim);
     this.#held.set(key, held);

@@ -11,7 +11,7 @@ import { READ_OPTIONS } from './read-options.ts';
 /**
  * Describes one client operation (docs/protocol.md). Parsing, routing, authorization, retries and
  * the CLI are all driven by the OPERATIONS table. Database operations are implemented in
- * lib/kv/writes.ts and lib/kv/reads.ts.
+ * lib/kv: key-steps.ts, writes.ts and reads.ts.
  */
 export type OperationSpec = {
   /**
@@ -523,6 +523,9 @@ export type TxnStep = {
     keyof typeof READ_OPTIONS | 'withTtl'
   >;
 }[OperationsWith<{ isStep: true }>];
+
+/** The step of one operation, such as `Step<'put'>`. */
+export type Step<Name extends TxnStep['op']> = Extract<TxnStep, { op: Name }>;
 
 export type MemberChange = ParsedOperation<
   Exclude<OperationsWith<{ kind: 'change' }>, 'member.change'>

@@ -34,8 +34,15 @@ export const KV_OPERATIONS = {
       return result;
     },
   }),
-  'failed-txn-is-partly-applied': replace(() => import('../../../../lib/kv/dry-run.ts'), {
+  'failed-txn-is-partly-applied': replace(() => import('../../../../lib/kv/key-steps.ts'), {
     findStepError: () => null,
+  }),
+  'dry-run-ignores-a-step': replace(() => import('../../../../lib/kv/key-steps.ts'), {
+    findStepError: (real, database, steps) =>
+      real(
+        database,
+        steps.filter(({ op }) => op !== 'put'),
+      ),
   }),
   'entry-boundaries-not-recorded': replace(
     () => import('../../../../lib/kv/tables/change-log.ts'),

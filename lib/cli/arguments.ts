@@ -77,16 +77,23 @@ export function parseCommandLine(
   return { options, settings, configFile, positionals };
 }
 
-/** Inserts `--` before the second positional argument, so that the program named there gets the rest. */
+/**
+ * Normalizes `NAME [--] PROGRAM...` to have the `--`, so that the program gets the remaining
+ * arguments. If no name precedes `--`, as happens with an unset shell variable, the name is empty.
+ */
 export function separateProgram(
   argv: readonly string[],
   commandOptions: OptionTable,
 ): readonly string[] {
   const names = [...Object.keys(commandOptions), ...Object.keys(CONFIG_OPTIONS), ...PATHS];
   const tokens = tokenize(argv, commandOptions, names);
-  const index = tokens.filter(({ kind }) => kind === 'positional')[1]?.index ?? argv.length;
-  const isSeparated = tokens.some((it) => it.kind === 'option-terminator' && it.index < index);
-  return isSeparated || index === argv.length ? argv : argv.toSpliced(index, 0, '--');
+  const [first, second] = tokens.filter(({ kind }) => kind !== 'option');
+  if (first?.kind === 'option-terminator') {
+    // A name that starts with a hyphen can only be given after `--`, and is not a program.
+    const isName = argv[first.index + 1]?.startsWith('-');
+    return isName ? argv : argv.toSpliced(first.index, 0, '');
+  }
+  return second?.kind === 'positional' ? argv.toSpliced(second.index, 0, '--') : argv;
 }
 
 /** Matches the dashes that editors and web pages substitute for the two hyphens of an option. */

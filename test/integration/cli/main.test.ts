@@ -124,6 +124,8 @@ test(
   /--limit requires --entries or --batches/,
 );
 test(rejects, 'log docs --raft.heartbeat 3', /unknown option --raft.heartbeat/);
+test(rejects, 'lock --try -- env true', /the lock name is missing/);
+test(rejects, 'lock -- -name', /the command is missing/);
 test(rejects, 'replay', /no recording specified/);
 test(rejects, 'replay /no/where', /no such file/);
 test(rejects, 'replay docs docs', /specify only one recording/);

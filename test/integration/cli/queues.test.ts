@@ -205,6 +205,7 @@ test.serial('the queue commands reject invalid usage', async (t) => {
     ['publish q a b', /unexpected argument "b"/],
     ['publish q --bytes', /--bytes requires -/],
     ['publish q 1 --delay soon', /--delay soon: expected/],
+    ['work -- env true', /the queue name is missing/],
     ['work q', /the command is missing/],
     ['work q --concurrency 0', /--concurrency 0: expected/],
     ['queues --purge', /the queue name is missing/],

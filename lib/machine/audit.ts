@@ -30,6 +30,12 @@ export const NONDETERMINISM_ADVICE =
   'Use context.now and context.random() instead of Date and Math.random(), keep all data in the ' +
   'state, and do not change the state in a query or a view';
 
+export type Mistake = {
+  readonly message: string;
+  /** Set if the audit has found only that a node differs from the replay, and not why. */
+  readonly isDivergence?: true;
+};
+
 /** Decides which calls are checked, since each check encodes the whole state twice. */
 class CheckBudget {
   readonly #counts = new Map<string, number>();
@@ -87,13 +93,18 @@ export class Audit {
     return result;
   }
 
+  /** Describes the first mistake that the log and the queries show, or returns null. */
+  findMistake(): string | null {
+    return this.checkNodes(new Map())?.message ?? null;
+  }
+
   /**
-   * Describes the first mistake, or returns null.
+   * Like `findMistake`, but also compares nodes with the replay.
    *
    * @param nodes stopped nodes, whose last state and results must equal those of the replay.
    */
-  findMistake(nodes: ReadonlyMap<number, MachineAdapter> = new Map()): string | null {
-    if (this.#queryMistake !== null) return this.#queryMistake;
+  checkNodes(nodes: ReadonlyMap<number, MachineAdapter>): Mistake | null {
+    if (this.#queryMistake !== null) return { message: this.#queryMistake };
     const unfinished = new Map<Index, string>();
     const observer: HandlerObserver = {
       afterHandler(handler, index, outcome) {
@@ -101,9 +112,10 @@ export class Audit {
         if (thrown !== null) unfinished.set(index, `${handler} ${thrown}`);
       },
     };
-    let difference: string | null = null;
+    let difference: Mistake | null = null;
     for (const executor of this.#replay(() => observer)) difference ??= compare(executor, nodes);
-    return (unfinished.size > 0 && this.#findPartialChange(unfinished)) || difference;
+    const message = unfinished.size > 0 ? this.#findPartialChange(unfinished) : null;
+    return message === null ? difference : { message };
   }
 
   /** Replays the log again, and compares the state before and after the handlers that threw. */
@@ -116,10 +128,10 @@ export class Audit {
         const kind = unfinished.get(index);
         before = kind !== undefined && budget.take(kind) ? budget.digest(getState()) : null;
       },
-      afterHandler: (handler, index, outcome) => {
+      afterHandler: (handler, index, outcome, failure) => {
         const thrown = before === null ? null : describeThrown(outcome);
         if (thrown === null || budget.digest(getState()) === before) return;
-        const detail = outcome.field === 'failed' ? ` (${failureReason(outcome)})` : '';
+        const detail = failure === null ? '' : ` (${failure})`;
         mistake ??=
           `${handler} changed the state and then threw ${thrown}${detail} at ` +
           `${describeEntry(this.#log.get(index)?.entry as Entry)}. Nothing is rolled back, so make ` +
@@ -162,17 +174,11 @@ function describeThrown(outcome: Outcome): string | null {
   return `the Rejection ${(decodeRaw(outcome) as { code: string }).code}`;
 }
 
-function failureReason({ bytes }: Outcome): string {
-  return Buffer.from(bytes)
-    .toString()
-    .replace(/^.*?the state: /, '');
-}
-
 /** Compares the replay with the nodes that stopped at the same entry. */
 function compare(
   { state, bookkeeping }: Executor,
   nodes: ReadonlyMap<number, MachineAdapter>,
-): string | null {
+): Mistake | null {
   const { index, version, outcomeSum } = bookkeeping;
   for (const [id, node] of nodes) {
     if (node.applied !== index || version === 0) continue;
@@ -180,12 +186,13 @@ function compare(
       const isSame = digestNow(node.state).sum === digestNow(state).sum;
       if (isSame && node.bookkeeping.outcomeSum === outcomeSum) continue;
     } catch (error) {
-      return `no snapshot can be taken after entry ${index}: ${(error as Error).message}`;
+      const reason = (error as Error).message;
+      return { message: `no snapshot can be taken after entry ${index}: ${reason}` };
     }
-    return (
+    const message =
       `a handler is not deterministic: the state or a result of node ${id} after entry ${index} ` +
-      `differs from a replay of the log. ${NONDETERMINISM_ADVICE}`
-    );
+      `differs from a replay of the log. ${NONDETERMINISM_ADVICE}`;
+    return { message, isDivergence: true };
   }
   return null;
 }

@@ -46,7 +46,8 @@ const LARGE_RESULT_BYTES = 32 << 10;
 /** Sees each call of a command, of `onTimer` and of `upgrade`. Only the first two have an outcome. */
 export type HandlerObserver = {
   beforeHandler?(handler: string, index: Index): void;
-  afterHandler?(handler: string, index: Index, outcome: Outcome): void;
+  /** @param failure Describes the exception if the outcome is `failed`. */
+  afterHandler?(handler: string, index: Index, outcome: Outcome, failure: string | null): void;
 };
 
 type ExecutorOptions = {
@@ -156,12 +157,14 @@ export class Executor {
     const { index } = bookkeeping;
     this.#observer.beforeHandler?.(handler, index);
     let outcome: SummedOutcome;
+    let failure: string | null = null;
     try {
       outcome = runHandler(() => run(context));
     } catch (error) {
       const details = describeException(error);
       this.#logger.error('handler.failed', { handler, index, ...details });
-      const message = `${handler} failed, and may have changed the state: ${details.reason}`;
+      failure = details.reason;
+      const message = `${handler} failed, and may have changed the state: ${failure}`;
       outcome = { field: 'failed', bytes: Buffer.from(message), sum: FAILURE_SUM };
     }
     const { field, bytes } = outcome;
@@ -178,7 +181,7 @@ export class Executor {
     this.entrySum = combine(this.entrySum, sum) >>> 0;
     this.lastHandler = handler;
     if (bytes.length >= LARGE_RESULT_BYTES) this.#reportResult(handler, `${bytes.length} bytes`);
-    this.#observer.afterHandler?.(handler, index, outcome);
+    this.#observer.afterHandler?.(handler, index, outcome, failure);
     return { field, bytes, index };
   }
 

@@ -197,7 +197,7 @@ class TestCluster<Node extends TestNode> {
     await this.client.close();
     await Promise.allSettled([...this.#running.keys()].map((id) => this.stop(id)));
     await rm(this.#config.data, { recursive: true, force: true });
-    this.#mistakes.throwFirst(this.#audit.findMistake(this.#adapters));
+    this.#mistakes.throwFirst(this.#audit.checkNodes(this.#adapters));
   }
 
   async #startNode(id: number, machine: AnyMachine | null): Promise<TestNode> {

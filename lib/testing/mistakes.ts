@@ -1,3 +1,4 @@
+import type { Mistake } from '../machine/audit.ts';
 import type { Index } from '../raft/types.ts';
 import type { StateDigest } from '../storage/state-machine-hooks.ts';
 import { formatLogMessage } from '../util/log-messages.ts';
@@ -22,10 +23,9 @@ export class MistakeDetector {
     this.#first ??= { error };
   }
 
-  /** @param cause the result of the audit, which explains a divergence better than the nodes can. */
-  throwFirst(cause: string | null): void {
-    if (cause !== null && (!this.#first || !cause.startsWith('a handler is not')))
-      throw new Error(cause);
+  /** @param cause the result of the audit. It takes precedence if it explains why nodes diverged. */
+  throwFirst(cause: Mistake | null): void {
+    if (cause !== null && !(this.#first && cause.isDivergence)) throw new Error(cause.message);
     if (this.#first) throw this.#first.error;
   }
 

@@ -69,6 +69,9 @@ export class IdentityError extends Error {
 /** A node with an empty log started as an initial member, but its cluster exists without it. */
 export class NotMemberError extends IdentityError {}
 
+/** The cluster has enabled a version that this node does not support. */
+export class UnsupportedVersionError extends IdentityError {}
+
 /** A socket failed, for example because its port could not be bound. */
 export class TransportError extends Error {
   static {

@@ -4,7 +4,7 @@ import { isQuorum } from '../../raft/membership/quorum.ts';
 import { committedConfiguration } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import { IdentityError, NotMemberError } from '../../util/errors.ts';
+import { IdentityError, NotMemberError, UnsupportedVersionError } from '../../util/errors.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
@@ -84,7 +84,7 @@ export class ExitPolicy {
     const version = enabledVersion(configuration);
     const { maxSupported } = this.#context.versions;
     if (version <= maxSupported) return;
-    throw new IdentityError(describeUnsupportedVersion(version, maxSupported));
+    throw new UnsupportedVersionError(describeUnsupportedVersion(version, maxSupported));
   }
 
   /** @throws {IdentityError} if a quorum of the members has been replaced by another cluster. */
@@ -176,6 +176,7 @@ export class ExitPolicy {
     if (!this.#handleRejection(rejection)) return;
     if (rejection.reason === 'ClusterIdMismatch') throw this.#createOtherClusterError(rejection);
     const message = describeRejection(rejection, identity.node, versions.maxSupported);
+    if (rejection.reason === 'VersionUnsupported') throw new UnsupportedVersionError(message);
     throw new (rejection.reason === 'NotMember' ? NotMemberError : IdentityError)(message);
   }
 

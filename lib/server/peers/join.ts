@@ -8,7 +8,7 @@ import { isVoter } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
-import { ConfigError, IdentityError } from '../../util/errors.ts';
+import { ConfigError, IdentityError, UnsupportedVersionError } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { Endpoints } from '../context.ts';
 import type { OpenStateMachine } from '../startup/open-state-machine.ts';
@@ -127,7 +127,9 @@ export async function resolveJoinOptions(context: JoinContext): Promise<JoinOpti
     ]);
   }
   if (clusterVersion > config.clusterVersion) {
-    throw new IdentityError(describeUnsupportedVersion(clusterVersion, config.clusterVersion));
+    throw new UnsupportedVersionError(
+      describeUnsupportedVersion(clusterVersion, config.clusterVersion),
+    );
   }
   if (stored && stored.history !== null && clusterId !== null && stored.history !== clusterId) {
     throw new IdentityError(

@@ -6,6 +6,6 @@ import { PLAIN_READ, WRITE } from './operation-kinds.ts';
  * neither.
  */
 export const MACHINE_OPERATIONS = {
-  call: { ...WRITE, since: 4, mayGrow: true, touches: 'machine', args: {} },
+  call: { ...WRITE, since: 4, mayGrow: true, renewsTtl: false, touches: 'machine', args: {} },
   query: { ...PLAIN_READ, since: 4, touches: 'machine', args: {} },
 } as const;

@@ -26,6 +26,7 @@ export const READ = {
   role: 'read',
   isIdempotent: true,
   mayGrow: false,
+  renewsTtl: false,
 } as const;
 
 /** A read that the leader confirms itself, and whose arguments mean the same in every cluster. */

@@ -68,8 +68,11 @@ export type OperationSpec = {
    * every read that names a revision or a lease.
    */
   readonly needsClusterId: boolean;
-  /** Set if the operation starts or renews a TTL, which is measured in log time. */
-  readonly renewsTtl?: true;
+  /**
+   * Whether the write always starts or renews a TTL or a delay, so that log time must be current
+   * before it. Any write counts as such if its request has the argument `ttl`.
+   */
+  readonly renewsTtl: boolean;
   /** The minimum role that a client needs when authentication is enabled. */
   readonly role: Role;
   /** The cluster version that introduced the operation (lib/raft/membership/cluster-version.ts). */
@@ -174,6 +177,7 @@ const CHANGE = {
   role: 'admin',
   touches: 'members',
   mayGrow: false,
+  renewsTtl: false,
 } as const;
 const LOCAL_QUERY = { ...PLAIN_READ, kind: 'local', touches: 'node', args: {} } as const;
 
@@ -182,6 +186,7 @@ export const OPERATIONS = {
     ...WRITE_KEY,
     since: 1,
     mayGrow: true,
+    renewsTtl: false,
     args: { key: KEY, value: VALUE, lease: LEASE_OPTION, ttl: KEY_TTL },
     help: 'set KEY to VALUE, which is parsed as JSON or else stored as a string',
   },
@@ -200,6 +205,7 @@ export const OPERATIONS = {
     ...WRITE_KEY,
     since: 1,
     mayGrow: false,
+    renewsTtl: false,
     isRepeatable: true,
     args: { key: KEY },
     help: 'delete KEY',
@@ -208,6 +214,7 @@ export const OPERATIONS = {
     ...WRITE_KEY,
     since: 1,
     mayGrow: true,
+    renewsTtl: false,
     args: {
       key: KEY,
       expect: EXPECT,
@@ -221,12 +228,14 @@ export const OPERATIONS = {
     ...WRITE_KEY,
     since: 4,
     mayGrow: true,
+    renewsTtl: false,
     args: { key: KEY, by: { type: 'int64', optional: true }, ttl: { ...KEY_TTL, since: 5 } },
   },
   expire: {
     ...WRITE_KEY,
     since: 5,
     mayGrow: true,
+    renewsTtl: false,
     args: { key: KEY, ttl: { ...TTL, optional: true } },
   },
   range: {
@@ -246,6 +255,7 @@ export const OPERATIONS = {
     ...WRITE,
     since: 4,
     mayGrow: false,
+    renewsTtl: false,
     touches: 'keys',
     isStep: true,
     args: { ...KEY_RANGE, all: FLAG },
@@ -254,6 +264,7 @@ export const OPERATIONS = {
     ...WRITE,
     since: 1,
     mayGrow: true,
+    renewsTtl: false,
     touches: 'keys',
     args: {
       if: { type: 'conditions', optional: true },
@@ -300,6 +311,7 @@ export const OPERATIONS = {
     ...LEASE,
     since: 1,
     mayGrow: false,
+    renewsTtl: false,
     isRepeatable: true,
     usesReserve: true,
     args: { lease: POSITIVE_UINT, unused: { ...FLAG, since: 5 } },
@@ -343,6 +355,7 @@ export const OPERATIONS = {
   'session.close': {
     ...SESSION,
     since: 1,
+    renewsTtl: false,
     args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } },
   },
   ...QUEUE_OPERATIONS,

@@ -26,7 +26,7 @@ const JOB_IDS = { ...ID, type: 'ids' } as const;
 const FROM_ID = { ...ID, min: 0, optional: true, defaultValue: 0 } as const;
 const LIMIT = { type: 'uint', optional: true, min: 1, max: JOBS_PER_OPERATION_MAX } as const;
 
-const QUEUE_WRITE = { ...WRITE, touches: 'queues' } as const;
+const QUEUE_WRITE = { ...WRITE, touches: 'queues', renewsTtl: false } as const;
 /** These writes record when a job becomes ready, so log time must be current. */
 const TIMED_WRITE = { ...QUEUE_WRITE, renewsTtl: true } as const;
 const QUEUE_READ = { ...PLAIN_READ, touches: 'queues' } as const;

@@ -4,10 +4,18 @@ import { MACHINE_OPERATIONS } from '../../../lib/protocol/client/machine-operati
 import {
   findOperation,
   OPERATIONS,
+  type OperationSpec,
   takesSessionSeq,
 } from '../../../lib/protocol/client/operations.ts';
 
 const NAMES = Object.keys({ ...OPERATIONS, ...MACHINE_OPERATIONS }).sort();
+
+function listNames(matches: (operation: OperationSpec) => boolean): readonly string[] {
+  return Object.entries<OperationSpec>(OPERATIONS)
+    .filter(([, operation]) => matches(operation))
+    .map(([name]) => name)
+    .sort();
+}
 
 /** Returns the operations that the first group of `sentence` lists. `queue.*` stands for several. */
 function readList(page: string, sentence: RegExp): readonly string[] {
@@ -29,7 +37,7 @@ test('docs/protocol.md lists the writes that a session deduplicates', (t) => {
 test('docs/protocol.md lists the reads that accept read options', (t) => {
   t.deepEqual(
     readList('docs/protocol.md', /## Read consistency (.*?) accept these read options/),
-    NAMES.filter((name) => name in OPERATIONS && findOperation(name, true)?.kind === 'read'),
+    listNames(({ kind }) => kind === 'read'),
   );
 });
 
@@ -37,5 +45,46 @@ test('docs/library.md lists the operations that a raw request does not retry', (
   t.deepEqual(
     readList('docs/library.md', /may have its own (.*?), so `request` does not retry/),
     NAMES.filter((name) => findOperation(name) === undefined),
+  );
+});
+
+test('docs/protocol.md lists the steps of a transaction', (t) => {
+  t.deepEqual(
+    readList('docs/protocol.md', /A step is a map with an `op` of (.*?), and that operation/),
+    listNames(({ isStep }) => isStep === true),
+  );
+});
+
+test('docs/protocol.md lists the reads whose quorum a client can confirm', (t) => {
+  t.deepEqual(
+    readList('docs/protocol.md', /in parallel with a (.*?):/),
+    listNames(({ acceptsQuorum }) => acceptsQuorum),
+  );
+});
+
+test('docs/protocol.md lists the operations that have reserved places on a busy node', (t) => {
+  t.deepEqual(
+    readList('docs/protocol.md', /places are reserved for (.*?) \|/),
+    listNames(({ usesReserve }) => usesReserve),
+  );
+});
+
+test('docs/disk-space.md lists the writes that a full disk rejects and accepts', (t) => {
+  const rejected = /\| ([^|]*) \| Rejected\. [^|]*\| \| `txn` \|/;
+  const conditional = ['lease.grant', 'txn'];
+  t.deepEqual(
+    [...readList('docs/disk-space.md', rejected), ...conditional].sort(),
+    listNames(({ mayGrow }) => mayGrow),
+  );
+  t.deepEqual(
+    readList('docs/disk-space.md', /\| ([^|]*) \| Accepted \|/),
+    listNames(({ kind, mayGrow }) => kind === 'write' && !mayGrow),
+  );
+});
+
+test('docs/upgrading.md lists the operations of cluster version 4', (t) => {
+  t.deepEqual(
+    readList('docs/upgrading.md', /- The operations (.*?)\. /),
+    listNames(({ since }) => since === 4),
   );
 });

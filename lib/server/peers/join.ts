@@ -3,12 +3,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { Client } from '../../client/client.ts';
 import { RaftmqError } from '../../client/error.ts';
-import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
-import { ConfigError, IdentityError } from '../../util/errors.ts';
+import { ConfigError, IdentityError, UnsupportedVersionError } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { Endpoints } from '../context.ts';
 import type { OpenStateMachine } from '../startup/open-state-machine.ts';
@@ -127,7 +127,9 @@ export async function resolveJoinOptions(context: JoinContext): Promise<JoinOpti
     ]);
   }
   if (clusterVersion > config.clusterVersion) {
-    throw new IdentityError(describeUnsupportedVersion(clusterVersion, config.clusterVersion));
+    throw new UnsupportedVersionError(
+      describeUnsupportedVersion(clusterVersion, config.clusterVersion),
+    );
   }
   if (stored && stored.history !== null && clusterId !== null && stored.history !== clusterId) {
     throw new IdentityError(
@@ -250,7 +252,7 @@ async function addToCluster(
   if (member === undefined) {
     const { clusterVersion = OLDEST_VERSION } = await client.status(REQUEST_OPTIONS);
     // Nodes of cluster version 1 reject unknown fields.
-    const acceptsVersion = clusterVersion > OLDEST_VERSION;
+    const acceptsVersion = hasFeature(clusterVersion, 'joinVersion');
     await client.addMember(acceptsVersion ? { ...self, version: config.clusterVersion } : self);
   } else if (!isSameEndpoints(member, endpoints)) {
     await client.updateMember(self);

@@ -1,19 +1,17 @@
 import { checkDefinition, defineMachine } from '../machine/definition.ts';
+import { decodeResult, encodeInput } from '../machine/messages.ts';
+import { type Expiring, type ExpiringSystem, HOUR_MS } from './checkers/long-expiry.ts';
 import { kvSystem, queueSystem } from './kv-system.ts';
 import { createMachineSystem, type GeneratedCall } from './machine-system.ts';
 import type { Prng } from './prng.ts';
+import { getSeedRole } from './seed-cycle.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
-
-/** One seed in this many runs an embedded machine. */
-const MACHINE_SEED_EVERY = 8;
-/** In each cycle of this many seeds, those with these remainders use work queues. */
-const QUEUE_SEED_CYCLE = 32;
-const QUEUE_SEED_REMAINDERS = [24, 25, 26, 27];
+import { EXPIRING_SESSION } from './workloads/expiring-items.ts';
 
 /** Returns the system that `raftmq simulate` tests with a seed. */
 export function selectSystem(seed: number): SystemUnderTest<unknown> {
-  if ((seed + 1) % MACHINE_SEED_EVERY === 0) return machineSystem;
-  return QUEUE_SEED_REMAINDERS.includes(seed % QUEUE_SEED_CYCLE) ? queueSystem : kvSystem;
+  const systems = { database: kvSystem, queues: queueSystem, machine: machineSystem };
+  return systems[getSeedRole(seed).system];
 }
 
 const SEATS = 6;
@@ -60,7 +58,37 @@ function hasEachSeatOnce(state: unknown): boolean {
   return free.length + held.size === SEATS && new Set([...free, ...held.values()]).size === SEATS;
 }
 
-const machineSystem = createMachineSystem(checkDefinition(seats), {
-  generate,
-  invariant: hasEachSeatOnce,
-});
+function toRequest(op: 'call' | 'query', name: string, input?: unknown): object {
+  return { op, machine: seats.name, name, ...encodeInput(input) };
+}
+
+const EXPIRING_TIMER: Expiring = {
+  description: 'a timer',
+  point: 'longTimerFired',
+  async create(send, guest, ms) {
+    const listGuests = async (): Promise<readonly string[]> => [
+      ...(decodeResult(await send(toRequest('query', 'list'))) as Seats['held']).keys(),
+    ];
+    // The random guests may hold all seats.
+    const other = (await listGuests()).find((name) => name.startsWith('g'));
+    if (other) await send(toRequest('call', 'release', other));
+    await send(toRequest('call', 'hold', { guest, ms }));
+    return async () => !(await listGuests()).includes(guest);
+  },
+};
+
+const EXPIRING_IDEMPOTENCY_KEY: Expiring = {
+  description: 'an idempotency key',
+  point: 'idempotencyKeyExpired',
+  fixedMs: HOUR_MS,
+  async create(send, once) {
+    const request = { ...toRequest('call', 'release', once), once };
+    const { index } = await send(request);
+    return async () => (await send(request))['index'] !== index;
+  },
+};
+
+export const machineSystem: ExpiringSystem<unknown> = {
+  ...createMachineSystem(checkDefinition(seats), { generate, invariant: hasEachSeatOnce }),
+  expiring: [EXPIRING_SESSION, EXPIRING_TIMER, EXPIRING_IDEMPOTENCY_KEY],
+};

@@ -5,11 +5,15 @@ import { enabledVersion } from '../raft/membership/cluster-version.ts';
 import type { Output } from '../raft/output.ts';
 import { proposedRequestIds } from '../raft/proposals.ts';
 import type { Configuration } from '../raft/types.ts';
+import { EXPIRY_COVERAGE_POINTS } from './expiry-coverage.ts';
 import type { CommittedEntry, KvRequest } from './history/operation.ts';
 import { isSpare } from './identity.ts';
+import { QUEUE_COVERAGE_POINTS } from './queue-coverage.ts';
 
 /** Rare situations that a campaign must reach to be meaningful, each with its description. */
 export const COVERAGE_POINTS = {
+  ...QUEUE_COVERAGE_POINTS,
+  ...EXPIRY_COVERAGE_POINTS,
   conflict: 'a follower rejects entries because of a log conflict',
   replaced: 'entries are overwritten by those of another leader',
   lateReceipt: 'a log write completes after its entries were overwritten',

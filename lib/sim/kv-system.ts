@@ -1,4 +1,5 @@
 import { SnapshottableKvStateMachine } from '../kv/snapshot-support.ts';
+import type { ExpiringSystem } from './checkers/long-expiry.ts';
 import { openInMemory } from './env/tables-memory.ts';
 import { DatabaseModel } from './history/database-model.ts';
 import type {
@@ -13,6 +14,8 @@ import type { ClientsPlan, Plan } from './plan.ts';
 import type { Prng } from './prng.ts';
 import type { SystemUnderTest, Workload } from './system-under-test.ts';
 import { generateColdKeyRequest } from './workloads/cold-keys.ts';
+import { EXPIRING_IN_DATABASE } from './workloads/expiring-items.ts';
+import { QueueRequests } from './workloads/queue-requests.ts';
 import { SharedSessions } from './workloads/shared-sessions.ts';
 import { generateVersionedRequest } from './workloads/versioned-requests.ts';
 
@@ -37,8 +40,16 @@ export const kvSystem: SystemUnderTest<KvRequest> = {
   watched: ({ clients }) => (clients.isWatched ? ['', 'k1', 'absent'] : []),
 };
 
-/** The same database, with producers and workers of a queue among its clients. */
-export const queueSystem: SystemUnderTest<KvRequest> = { ...kvSystem, hasQueues: true };
+/**
+ * The same database with work queues. Producers and workers use one through the client library, and
+ * the other clients send every queue operation.
+ */
+export const queueSystem: ExpiringSystem<KvRequest> = {
+  ...kvSystem,
+  asking: (plan) => new KvWorkload(plan, new QueueRequests(plan)),
+  hasQueues: true,
+  expiring: EXPIRING_IN_DATABASE,
+};
 
 const WRITES: readonly string[] = [
   'put',
@@ -50,9 +61,17 @@ const WRITES: readonly string[] = [
   'txn',
   'lease.grant',
   'lease.keep',
+  'queue.publish',
+  'queue.take',
+  'queue.ack',
+  'queue.release',
+  'queue.retry',
+  'queue.purge',
+  'queue.delete',
 ];
 
 const COLD_KEY_PROBABILITY = 0.4;
+const QUEUE_REQUEST_PROBABILITY = 0.7;
 
 /**
  * The key-value workload. Half of its requests are reads, and each written value identifies its
@@ -62,12 +81,14 @@ class KvWorkload implements Workload<KvRequest> {
   readonly sessions?: SharedSessions<KvRequest>;
   readonly #plan: ClientsPlan;
   readonly #coldKeys: number;
+  readonly #queueRequests: QueueRequests | undefined;
   /** The last rev and value that any client has seen for each key. */
   readonly #lastSeen = new Map<string, { rev: number; value: string | null }>();
   /** The granted leases, newest first. */
   readonly #leases: number[] = [];
 
-  constructor({ clients, database }: Plan) {
+  constructor({ clients, database }: Plan, queueRequests?: QueueRequests) {
+    this.#queueRequests = queueRequests;
     this.#plan = clients;
     this.#coldKeys = database.coldKeys;
     if (!clients.hasSessions) return;
@@ -77,6 +98,8 @@ class KvWorkload implements Workload<KvRequest> {
 
   draw(prng: Prng, id: number): KvRequest {
     const { hasTransactions, hasLeases, paddingBytes } = this.#plan;
+    if (this.#queueRequests && prng.happens(QUEUE_REQUEST_PROBABILITY))
+      return this.#queueRequests.draw(prng, id);
     if (this.#coldKeys > 0 && prng.happens(COLD_KEY_PROBABILITY))
       return generateColdKeyRequest(prng, id, this.#coldKeys);
     const roll = prng.between(0, 1);
@@ -166,6 +189,7 @@ class KvWorkload implements Workload<KvRequest> {
 
   learn(_: number, request: KvRequest, result: OperationResult): void {
     this.sessions?.onComplete(request);
+    this.#queueRequests?.learn(request, result);
     if (result.kind !== 'ok') return;
     const { rev, value, found, deleted, swapped, lease } = result.reply;
     const { op, key } = request;

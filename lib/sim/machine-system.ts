@@ -124,7 +124,8 @@ function indexOf({ ask: request, answer: result }: Operation<MachineRequest>): I
 
 /** Checks that each call saw every call that had returned before it started. */
 function checkRealTime(operations: readonly Operation<MachineRequest>[]): string | null {
-  const completed = operations.filter((operation) => indexOf(operation) !== null);
+  // A call that repeats an idempotency key returns the index of the first call.
+  const completed = operations.filter((it) => indexOf(it) !== null && !('once' in it.ask));
   const returned = completed.toSorted((a, b) => Number(a.returnedAt) - Number(b.returnedAt));
   let seen = 0;
   let position = 0;

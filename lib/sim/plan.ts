@@ -5,6 +5,7 @@ import { FAULT_NAMES, type Fault } from './faults/kinds.ts';
 import { generateSchedule } from './faults/schedule.ts';
 import { isSpare, SPARES } from './identity.ts';
 import { derivePrng, type Prng } from './prng.ts';
+import { getSeedRole } from './seed-cycle.ts';
 
 /**
  * The parameters of one run. Each seed generates its own cluster size, timings and faults, and
@@ -44,7 +45,8 @@ const FINAL_FAULT_PROBABILITY = 0.25;
 export function generatePlan(seed: number, changes: PlanChanges = {}): Plan {
   const prng = derivePrng(seed, 'plan');
   // Swarm testing: each fault is disabled in about a third of the runs, so that none masks another.
-  const disabled = FAULT_NAMES.filter(() => prng.happens(0.35));
+  const { without: obstacles = [] } = getSeedRole(seed);
+  const disabled = FAULT_NAMES.filter((fault) => prng.happens(0.35) || obstacles.includes(fault));
   const without = [...disabled, ...(changes.without ?? [])];
   return applyPlanChanges(generateBasePlan(seed, prng, disabled, changes), { ...changes, without });
 }
@@ -86,7 +88,7 @@ function generateBasePlan(
     database: generateDatabase(derivePrng(seed, 'database')),
     /** The maximum relative clock drift, in either direction. */
     drift: prng.pick([0.001, 0.02, 0.1]),
-    clients: generateClients(prng, electionMsMax),
+    clients: enableWorkloads(generateClients(prng, electionMsMax), seed),
     /** The nodes that support only the oldest cluster version until they are upgraded. */
     old: actions.flatMap((action): readonly NodeId[] => {
       const isNewer = action.fault === 'upgrade' && action.version === NEWEST_VERSION;
@@ -188,6 +190,11 @@ function generateClients(prng: Prng, electionMsMax: number) {
     /** Whether nodes publish all events, and some keys are watched. */
     isWatched: prng.happens(0.4),
   };
+}
+
+function enableWorkloads(clients: ClientsPlan, seed: number): ClientsPlan {
+  const { workloads = [] } = getSeedRole(seed);
+  return { ...clients, ...Object.fromEntries(workloads.map((name) => [name, true])) };
 }
 
 function generateNetwork(prng: Prng, electionMsMax: number) {

@@ -5,6 +5,7 @@ import { FaultInjector } from './faults/injector.ts';
 import { checkOrigins } from './faults/origins.ts';
 import { checkRebootstrap } from './faults/rebootstrap.ts';
 import { generatePlan, type Plan, type PlanChanges } from './plan.ts';
+import { countQueueCoverage } from './queue-coverage.ts';
 import { Simulation } from './simulation.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 import type { Tracer } from './trace/tracer.ts';
@@ -46,6 +47,7 @@ export async function runPlan(
     const { operations } = sim.clients;
     const { committed } = sim;
     countLogCoverage(sim.checker.coverage, committed);
+    if (system.hasQueues) countQueueCoverage(sim.checker.coverage, operations);
     const problem = system.checkHistory({ operations, committed }, plan);
     if (problem !== null) throw new Violation('history', problem);
     await checkRebootstrap(sim);

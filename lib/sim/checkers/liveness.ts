@@ -15,6 +15,7 @@ import {
   HealedCluster,
 } from './healed-cluster.ts';
 import { checkAvailability } from './latency.ts';
+import { checkLongExpiry } from './long-expiry.ts';
 import { isQuorum } from './members.ts';
 
 /** After converging, the term must stay the same for this many maximum election timeouts. */
@@ -89,6 +90,7 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   for (const node of healthy) node.start();
   await cluster.checkDatabasesEqual();
   await cluster.waitUntilReady();
+  await checkLongExpiry(cluster);
   await checkDuplicateProcess(cluster);
   await cluster.checkDatabasesEqual();
   await checkDiskRollback(cluster);

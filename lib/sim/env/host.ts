@@ -11,6 +11,9 @@ const EPOCH_MS = 1_700_000_000_000;
  */
 const BLOCKED_MS_MIN = 50;
 
+/** A pending timer of a process. `at` is the simulated time at which it fires. */
+type HostTimer = { at: Millis; readonly task: () => void; cancel: () => void };
+
 /**
  * The clock and event loop of a simulated process. Tasks that one process scheduled never run in a
  * later process on the same host.
@@ -24,6 +27,7 @@ export class SimHost {
   readonly #rate: number;
   #totalJumpMs: Millis = 0;
   readonly #jumps: { readonly at: Millis; readonly ms: Millis }[] = [];
+  readonly #timers = new Set<HostTimer>();
   /** Incremented whenever a process starts or stops. */
   generation = 0;
   isAlive = false;
@@ -65,6 +69,7 @@ export class SimHost {
   start(): void {
     this.generation += 1;
     this.isAlive = true;
+    this.#timers.clear();
     this.#freeAt = 0;
     this.#busyUntil = 0;
     this.startedAt = this.#eventQueue.now;
@@ -72,6 +77,7 @@ export class SimHost {
 
   stop(): void {
     this.#waiting = [];
+    this.#timers.clear();
     this.#drainId += 1;
     this.generation += 1;
     this.isAlive = false;
@@ -118,10 +124,15 @@ export class SimHost {
     if (this.#waiting.length > 0) this.#scheduleDrain();
   }
 
-  /** Moves the clocks of this host forward by `ms`. */
+  /** Moves the clocks of this host forward by `ms`. Its timers fire that much sooner. */
   jump(ms: Millis): void {
     this.#totalJumpMs += ms;
     this.#jumps.push({ at: this.#eventQueue.now, ms });
+    for (const timer of [...this.#timers].sort((a, b) => a.at - b.at)) {
+      timer.cancel();
+      timer.at -= ms / this.#rate;
+      this.#scheduleTimer(timer, timer.at - this.#eventQueue.now);
+    }
   }
 
   jumpedSince(time: Millis): Millis {
@@ -169,6 +180,23 @@ export class SimHost {
     };
   }
 
+  #startTimer(ms: Millis, task: () => void): () => void {
+    const timer = { at: this.#eventQueue.now + ms, task, cancel: (): void => {} };
+    this.#timers.add(timer);
+    this.#scheduleTimer(timer, ms);
+    return () => {
+      this.#timers.delete(timer);
+      timer.cancel();
+    };
+  }
+
+  #scheduleTimer(timer: HostTimer, ms: Millis): void {
+    timer.cancel = this.after(ms, () => {
+      this.#timers.delete(timer);
+      timer.task();
+    });
+  }
+
   /**
    * The clock that the process sees. Like Node.js timers, its timers use whole milliseconds and
    * often fire late.
@@ -185,7 +213,7 @@ export class SimHost {
     },
     after: (ms, task) => {
       const late = this.aheadMs + this.#prng.between(0, this.#loopMs);
-      return this.after(Math.max(1, Math.trunc(ms)) / this.#rate + late, task);
+      return this.#startTimer(Math.max(1, Math.trunc(ms)) / this.#rate + late, task);
     },
   };
 }

@@ -76,7 +76,7 @@ const SCHEDULED_FAULTS = {
     peer: randomNode(),
     kind: prng.integer(0, 999),
   })),
-  jump: weighted(1, ({ randomTimeouts }) => ({ ms: randomTimeouts(0.1, 4) })),
+  jump: weighted(1, generateJump),
   stall: weighted(2, generateDuration),
   ioError: weighted(1, generateDiskFailure),
   lie: weighted(1, generateDiskFailure),
@@ -92,10 +92,22 @@ const SCHEDULED_FAULTS = {
   remove: weighted(4, () => ({})),
 };
 
+const LONG_JUMP_PROBABILITY = 0.3;
+
 type ScheduledFault = keyof typeof SCHEDULED_FAULTS;
 
 function generateDuration({ randomTimeouts }: GeneratorContext) {
   return { ms: randomTimeouts(0.1, 3) };
+}
+
+/**
+ * Generates a jump that is usually short, and otherwise outlasts every TTL of the workloads. The
+ * jumps of a run stay far below a day in total, so that no `once` key of a producer expires.
+ * checkers/long-expiry.ts makes the longer ones.
+ */
+function generateJump({ prng, randomTimeouts }: GeneratorContext) {
+  const isLong = prng.happens(LONG_JUMP_PROBABILITY);
+  return { ms: isLong ? prng.between(1, 2) * 3_600_000 : randomTimeouts(0.1, 4) };
 }
 
 function generateDiskFailure({ prng, crash: { downMs } }: GeneratorContext) {

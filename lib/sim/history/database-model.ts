@@ -111,10 +111,12 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   #apply(request: KvRequest, index: number): ReplyFields {
     const { op, session: id = 0 } = request;
     if (op === 'session.open' || op === 'lease.grant') return this.#open(request, index);
-    if (op === 'session.close') {
+    if (op === 'session.keep' || op === 'session.close') {
       const session = this.#sessions.get(id);
-      this.#sessions.delete(id);
-      return session ? { session: id, ttl: session.ttl, index } : errorReply('SESSION_EXPIRED');
+      if (!session) return errorReply('SESSION_EXPIRED');
+      if (op === 'session.keep') session.expiresAt = this.#expiryTime(session.ttl);
+      else this.#sessions.delete(id);
+      return { session: id, ttl: session.ttl, index };
     }
     if (this.#namesExpiredLease(request)) return errorReply('LEASE_EXPIRED');
     if (op === 'lease.keep' || op === 'lease.revoke') {
@@ -166,21 +168,22 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       .sort(byteOrder);
   }
 
-  /** Runs the steps, and rolls the keys back if one fails. Steps of queues are not rolled back. */
+  /** Runs the steps, and rolls them back if one fails. */
   #txn(request: KvRequest): ReplyFields {
     const succeeded = (request.if ?? []).every((condition) => this.#evaluate(condition));
     const steps = (succeeded ? request.then : request.else) ?? [];
     if (steps.some((step) => this.#namesExpiredLease(step))) return errorReply('LEASE_EXPIRED');
-    if (steps.some((step) => this.queues.findLost(step).length > 0)) return errorReply('JOB_LOST');
+    const undoQueues = steps.some(({ op }) => op.startsWith('queue.')) && this.queues.checkpoint();
     const [keysBefore, revBefore] = [[...this.keys], this.rev];
     const results = steps.map((step) =>
       this.freshness(step) ? this.#readKeys(step, this.#isVersion4) : this.#write(step),
     );
-    const error = results.find((result) => result['ok'] === false);
+    const error = results.map(toStepError).find((found) => found !== null);
     if (!error) return { succeeded, results, rev: this.rev };
     this.keys.clear();
     for (const [key, stored] of keysBefore) this.keys.set(key, stored);
     this.changes.length = revBefore;
+    if (undoQueues) undoQueues();
     return error;
   }
 
@@ -323,6 +326,13 @@ function matchesModelReply(actual: unknown, expected: unknown, name = ''): boole
 
 function isContainer(value: unknown): value is ReplyFields {
   return typeof value === 'object' && value !== null;
+}
+
+/** Returns the error with which the result of a step rejects its transaction, or null. */
+function toStepError(result: ReplyFields): ReplyFields | null {
+  const { ok, lost } = result;
+  if (Array.isArray(lost) && lost.length > 0) return errorReply('JOB_LOST');
+  return ok === false ? result : null;
 }
 
 function errorReply(code: string): ReplyFields {

@@ -1,13 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import { DatabaseModel } from './database-model.ts';
 import { formatRequest, type History, type Operation, type ReplyFields } from './operation.ts';
-import type { TakenJob } from './queue-model.ts';
+import type { QueueRequest, TakenJob } from './queue-model.ts';
+import { matchesQueueRead, QUEUE_READS } from './queue-reads.ts';
 
 /**
  * `checkWitness` cannot judge the results of these operations. A take that waits may be in the log
  * any number of times, and gets its jobs only when the node replies. The reads report no rev.
  */
-const OPS: readonly string[] = ['queue.take', 'queue.info', 'queue.dead'];
+const OPS: readonly string[] = ['queue.take', ...QUEUE_READS];
 
 /** A read, which must match the state after some entry from `firstIndex` on. */
 type Read = { readonly read: Operation; readonly reply: ReplyFields; readonly firstIndex: number };
@@ -25,9 +26,14 @@ export function checkQueueResults({ operations, committed }: History): string | 
   if (checked.length === 0) return null;
   const takes = checked.filter(isTake);
   let unmatched = checked.flatMap((operation) => toRead(operation, operations));
+  const callTimes = new Map(operations.map(({ id, calledAt }) => [id, calledAt]));
   const model = new DatabaseModel();
   const replies = new Map<number | null, ReplyFields[]>(takes.map(({ id }) => [id, []]));
   for (const { index, id, ask: request, clockMs, history, version } of committed) {
+    // A read cannot have seen a write that was called after its return.
+    const calledAt = callTimes.get(id ?? 0) ?? 0;
+    const missed = unmatched.find(({ read }) => Number(read.returnedAt) < calledAt);
+    if (missed) return describeRead(missed, `to entry ${index - 1}`);
     if (clockMs !== undefined) model.pass(clockMs);
     if (history !== undefined) model.begin(history);
     if (version !== undefined) model.enable(version);
@@ -35,19 +41,19 @@ export function checkQueueResults({ operations, committed }: History): string | 
     if (result) replies.get(id)?.push(result);
     unmatched = unmatched.filter(
       ({ read, reply, firstIndex }) =>
-        index < firstIndex || !model.queues.matches(read.ask, reply, model.now),
+        index < firstIndex || !matchesQueueRead(model.queues, read.ask, reply, model.now),
     );
   }
   for (const take of takes) {
     const problem = findTakeProblem(take, replies.get(take.id) ?? [], model.queues.claims);
     if (problem) return describe(take, problem);
   }
-  if (!unmatched[0]) return null;
-  const { read, reply, firstIndex } = unmatched[0];
-  return describe(
-    read,
-    `returned ${JSON.stringify(reply)}, which matches no state from entry ${firstIndex} on`,
-  );
+  return unmatched[0] ? describeRead(unmatched[0], 'on') : null;
+}
+
+function describeRead({ read, reply, firstIndex }: Read, end: string): string {
+  const states = `no state from entry ${firstIndex} ${end}`;
+  return describe(read, `returned ${JSON.stringify(reply)}, which matches ${states}`);
 }
 
 /** A read must see every write that was acknowledged before its call. */
@@ -63,13 +69,20 @@ function toRead(read: Operation, operations: readonly Operation[]): readonly Rea
 
 /** @param replies The model's reply to each log entry of the take. */
 function findTakeProblem(
-  { answer }: Operation,
+  { ask: request, answer }: Operation,
   replies: readonly ReplyFields[],
   claims: ReadonlyMap<number, readonly TakenJob[]>,
 ): string | null {
-  const [claim = null, second] = replies.flatMap((reply) => (reply['claim'] as number) ?? []);
+  const granted = replies.flatMap((reply) => (reply['claim'] as number) ?? []);
+  // A session answers a retry with the claim of the first attempt.
+  const [claim = null, second] = request.seq === undefined ? granted : new Set(granted);
   if (second !== undefined) return `was logged again after it had got claim ${claim}`;
   if (answer.kind === 'unknown') return null;
+  // A take that waits may end with a reply that is not in the log.
+  const codes = (request as QueueRequest).wait ? [] : replies.map((reply) => reply['code'] ?? 'ok');
+  const code = answer.kind === 'ok' ? 'ok' : answer.code;
+  if (codes.length > 0 && !codes.includes(code))
+    return `ended with ${code}, but replaying the log gives ${codes}`;
   if (answer.kind === 'rejected')
     return claim === null ? null : `was rejected with ${answer.code}, but got claim ${claim}`;
   const { claim: returned, jobs } = answer.reply;

@@ -22,6 +22,13 @@ const COUNTERS = ['kn1', 'kn2'];
 /** Few requests write this key, so that its TTL has time to expire. */
 const QUIET_KEY = 'kq';
 
+/** The errors that the requests of queue-requests.ts provoke on purpose. */
+const QUEUE_ERRORS: Readonly<Record<string, string>> = {
+  'queue.publish': 'QUEUE_FULL',
+  'queue.take': 'BAD_REQUEST',
+  'queue.ack': 'JOB_LOST',
+};
+
 /** Generates a request that needs cluster version 4 or 5. A cluster below that version rejects it. */
 export function generateVersionedRequest(prng: Prng, parts: RequestParts): KvRequest {
   const roll = prng.between(0, 1);
@@ -44,6 +51,8 @@ export function expectedErrors(request: unknown, version: number): readonly stri
   const fields = (request ?? {}) as KvRequest;
   const parts = Array.isArray(fields.then) ? fields.then : [fields];
   if (parts.some((part) => version < requiredVersion(part))) return ['NOT_READY', 'BAD_REQUEST'];
+  const queueErrors = parts.flatMap(({ op }) => QUEUE_ERRORS[op] ?? []);
+  if (queueErrors.length > 0) return queueErrors;
   const mayFindString = parts.some(
     ({ op, key = '' }) => op === 'increment' && !COUNTERS.includes(key),
   );

@@ -12,6 +12,8 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   turns: async () => (await import('./detectors.ts')).detectWithRecipes,
   workers: async () => (await import('./detectors.ts')).detectWithWorkers,
   queues: async () => (await import('./detectors.ts')).detectWithQueues,
+  'queue-requests': async () => (await import('./detectors.ts')).detectWithQueueRequests,
+  expiry: async () => (await import('./detectors.ts')).detectWithLongExpiry,
   failover: async () => (await import('./detectors.ts')).detectWithFailover,
   scenarios: async () => (await import('./detectors.ts')).detectWithRaftScenarios,
   links: async () => (await import('./detectors.ts')).detectWithLinkScenarios,

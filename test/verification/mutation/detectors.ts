@@ -1,3 +1,4 @@
+import { machineSystem } from '../../../lib/sim/built-in-systems.ts';
 import { CommittedChanges, WatchChecker } from '../../../lib/sim/checkers/changes.ts';
 import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
 import { checkAvailability } from '../../../lib/sim/checkers/latency.ts';
@@ -65,6 +66,18 @@ export const detectWithWorkers = createSeedDetector(async (seed) => {
   const clients = { perConnection: 0, hasLeaseReads: true };
   const plan = quietPlan(1, { seed, troubleMs: 15_000, clients, snapshots: { everyEntries: 200 } });
   return (await runPlan(plan, queueSystem)).violation;
+});
+
+/** Sends every queue operation to one healthy node, which makes many requests cheap. */
+export const detectWithQueueRequests = createSeedDetector(async (seed) => {
+  const plan = quietPlan(1, { seed, troubleMs: 3000, clients: { perConnection: 3, ttlMs: 300 } });
+  return (await runPlan(plan, queueSystem)).violation;
+});
+
+/** Runs little but the long jumps of the clocks, alternately with the database and a machine. */
+export const detectWithLongExpiry = createSeedDetector(async (seed) => {
+  const plan = quietPlan(1, { seed, snapshots: { everyEntries: 20 } });
+  return (await runPlan(plan, seed % 2 === 0 ? machineSystem : queueSystem)).violation;
 });
 
 /** Runs three nodes whose only fault is a partition at commit, which makes many leader changes cheap to simulate. */

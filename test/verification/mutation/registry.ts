@@ -15,7 +15,7 @@ import {
 } from './mutants/node.ts';
 import { KV_OPERATIONS } from './mutants/operations.ts';
 import { ORIGINS } from './mutants/origins.ts';
-import { QUEUES } from './mutants/queues.ts';
+import { EXPIRY, QUEUE_OPERATIONS, QUEUES } from './mutants/queues.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
 
@@ -50,6 +50,8 @@ const GROUPS: readonly (readonly [
   ['operations', 'database sim', KV_OPERATIONS],
   ['turns', 'locks turns sim', { ...RECIPES, ...LOCK_LIFE_CYCLE }],
   ['queues', 'workers queues', QUEUES],
+  ['queue-operations', 'queue-requests sim', QUEUE_OPERATIONS],
+  ['expiry', 'expiry sim', EXPIRY],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],
 ];

@@ -1,6 +1,13 @@
 import type { Table } from '../../../../lib/kv/engine/store.ts';
+import type { Queue } from '../../../../lib/kv/queues/catalog.ts';
+import type { Job } from '../../../../lib/kv/queues/job.ts';
+import type { TimedList } from '../../../../lib/kv/queues/job-lists.ts';
+import type { IdRange } from '../../../../lib/kv/queues/once-keys.ts';
 import { ROW_KINDS } from '../../../../lib/kv/queues/rows.ts';
+import type { Bookkeeping } from '../../../../lib/machine/replicated.ts';
 import { patch, replace } from '../inject.ts';
+
+const HOUR_MS = 3_600_000;
 
 /** Bugs in work queues: in the database, in the parked takes of a node, and in the client library. */
 export const QUEUES = {
@@ -67,4 +74,176 @@ export const QUEUES = {
         },
     },
   ),
+};
+
+/** Bugs in the counters of queues, and in the operations that workers do not use. */
+export const QUEUE_OPERATIONS = {
+  'purge-counts-running-jobs-twice': replace(() => import('../../../../lib/kv/queues/writes.ts'), {
+    QUEUE_WRITE_HANDLERS: (handlers) =>
+      patch(handlers, {
+        'queue.purge': (database, command) => {
+          const result = handlers['queue.purge'](database, command);
+          const queue = database.queues.catalog.find(command.queue);
+          if (queue) queue.bytes += queue.runningBytes;
+          return result;
+        },
+      }),
+  }),
+  'delete-only-purges': replace(() => import('../../../../lib/kv/queues/writes.ts'), {
+    QUEUE_WRITE_HANDLERS: (handlers) =>
+      patch(handlers, {
+        'queue.delete': (database, { queue }) => {
+          handlers['queue.purge'](database, { op: 'queue.purge', queue });
+          return { deleted: database.queues.catalog.find(queue) !== null };
+        },
+      }),
+  }),
+  'retry-ignores-its-ids': replace(() => import('../../../../lib/kv/queues/writes.ts'), {
+    QUEUE_WRITE_HANDLERS: (handlers) =>
+      patch(handlers, {
+        'queue.retry': (database, command) =>
+          handlers['queue.retry'](database, patch(command, { ids: null })),
+      }),
+  }),
+  'retried-job-counts-as-published': replace(() => import('../../../../lib/kv/queues/writes.ts'), {
+    QUEUE_WRITE_HANDLERS: (handlers) =>
+      patch(handlers, {
+        'queue.retry': (database, command) => {
+          const result = handlers['queue.retry'](database, command);
+          const queue = database.queues.catalog.find(command.queue);
+          if (queue) queue.published += result.retried;
+          return result;
+        },
+      }),
+  }),
+  'release-drops-its-reason': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+    release: (release, database, command) => release(database, patch(command, { reason: null })),
+  }),
+  'backoff-does-not-double': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+    release: (release, database, command) => {
+      const { backoff = null } = database.queues.catalog.find(command.queue) ?? {};
+      return release(database, patch(command, { delay: command.delay ?? backoff }));
+    },
+  }),
+  'revoke-ignores-unused': replace(() => import('../../../../lib/kv/queues/cleanup.ts'), {
+    onLeaseEnded: (onLeaseEnded, queues, lease, end) =>
+      onLeaseEnded(queues, lease, end === 'unused' ? 'revoked' : end),
+  }),
+  'txn-checks-the-size-of-each-publish-alone': replace(
+    () => import('../../../../lib/kv/queues/dry-run.ts'),
+    {
+      findQueueStepError: (findError, queues, steps) => {
+        const error = findError(queues, steps);
+        const fitsAlone = steps.every((step) => findError(queues, [step]) === null);
+        return error?.code === 'QUEUE_FULL' && fitsAlone ? null : error;
+      },
+    },
+  ),
+  'list-skips-its-first-name': replace(() => import('../../../../lib/kv/queues/catalog.ts'), {
+    QueueCatalog: (QueueCatalog) =>
+      class extends QueueCatalog {
+        override list(from: string, limit: number): readonly Queue[] {
+          return super.list(`${from}\0`, limit);
+        }
+      },
+  }),
+  'age-includes-jobs-that-were-taken': replace(
+    () => import('../../../../lib/kv/queues/job-lists.ts'),
+    {
+      JobLists: (JobLists) =>
+        class extends JobLists {
+          override shift(queue: Queue, list: TimedList, run: Job, count?: number): void {
+            const { oldestAt } = queue;
+            super.shift(queue, list, run, count);
+            queue.oldestAt = oldestAt;
+          }
+        },
+    },
+  ),
+};
+
+/** Bugs that show only after hours or days, some of them only if a node restarts in between. */
+export const EXPIRY = {
+  'once-key-expires-after-an-hour': replace(
+    () => import('../../../../lib/kv/queues/once-keys.ts'),
+    {
+      OnceKeys: (OnceKeys) =>
+        class extends OnceKeys {
+          override add(queueId: number, key: Uint8Array, ids: IdRange, expiresAt: number): void {
+            super.add(queueId, key, ids, expiresAt - 23 * HOUR_MS);
+          }
+        },
+    },
+  ),
+  'once-key-never-expires-after-a-restart': replace(
+    () => import('../../../../lib/kv/queues/once-keys.ts'),
+    {
+      OnceKeys: (OnceKeys) =>
+        class extends OnceKeys {
+          constructor(...args: ConstructorParameters<typeof OnceKeys>) {
+            super(...args);
+            this.next = null;
+          }
+        },
+    },
+  ),
+  'delayed-job-is-never-due-after-a-restart': replace(
+    () => import('../../../../lib/kv/queues/catalog.ts'),
+    {
+      QueueCatalog: (QueueCatalog) =>
+        class extends QueueCatalog {
+          constructor(table: Table) {
+            super(table);
+            for (const queue of this.totals.delaying) queue.dueAt = 2 ** 47;
+          }
+        },
+    },
+  ),
+  'backoff-has-no-limit': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+    release: (release, database, command) => {
+      const { catalog, claims } = database.queues;
+      const { id = 0, backoff = 0 } = catalog.find(command.queue) ?? {};
+      const jobs = claims.find(id, command.claim)?.jobs ?? [];
+      const { attempts = 1 } = jobs.find((job) => command.ids.includes(job.id)) ?? {};
+      const delay = backoff * 2 ** (attempts - 1);
+      const isLimited = command.delay === null && delay > HOUR_MS;
+      return release(database, isLimited ? patch(command, { delay }) : command);
+    },
+  }),
+  'ttl-wraps-at-32-bits': replace(() => import('../../../../lib/kv/expiry.ts'), {
+    expiryTime: (expiryTime, now, ttlMs) => expiryTime(now, ttlMs >>> 0),
+  }),
+  'clock-entry-counts-at-most-an-hour': replace(() => import('../../../../lib/kv/expiry.ts'), {
+    advanceLogTime: (advanceLogTime, database, ms) =>
+      advanceLogTime(database, Math.min(ms, HOUR_MS)),
+  }),
+  'idempotency-key-expires-with-any-session': replace(
+    () => import('../../../../lib/machine/deduplication.ts'),
+    {
+      Deduplication: (Deduplication) =>
+        class extends Deduplication {
+          readonly #bookkeeping: Bookkeeping;
+
+          constructor(bookkeeping: Bookkeeping) {
+            super(bookkeeping);
+            this.#bookkeeping = bookkeeping;
+          }
+
+          override expire(): void {
+            const { sessions, once } = this.#bookkeeping;
+            const { size } = sessions;
+            super.expire();
+            if (sessions.size < size) once.clear();
+          }
+        },
+    },
+  ),
+  'timer-wraps-at-32-bits': replace(() => import('../../../../lib/machine/timers.ts'), {
+    TimerQueue: (TimerQueue) =>
+      class extends TimerQueue {
+        override set(key: string, at: number): void {
+          super.set(key, at >>> 0);
+        }
+      },
+  }),
 };

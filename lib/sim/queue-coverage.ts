@@ -1,0 +1,99 @@
+import type { QUEUE_OPERATIONS } from '../protocol/client/queue-operations.ts';
+import type { Operation, ReplyFields } from './history/operation.ts';
+import type { QueueRequest } from './history/queue-model.ts';
+import { RAW_QUEUES } from './workloads/queue-requests.ts';
+
+type Request = QueueRequest & { readonly unused?: boolean; readonly then?: readonly Request[] };
+
+/** The coverage points of workloads/queue-requests.ts. Each operation must have one. */
+export const QUEUE_COVERAGE_POINTS = {
+  'queue.publish': 'a publish succeeds',
+  'queue.take': 'a take gets jobs',
+  'queue.ack': 'an acknowledgement removes jobs',
+  'queue.release': 'a release returns jobs after the backoff of their queue',
+  'queue.configure': 'a queue is configured',
+  'queue.retry': 'dead letters are retried without a list of IDs',
+  'queue.purge': 'a purge removes jobs',
+  'queue.delete': 'a queue is deleted',
+  'queue.info': 'a client reads the counts of a queue that has jobs',
+  'queue.list': 'a client lists several queues',
+  'queue.dead': 'a client reads dead letters',
+  publishedWithDelay: 'a publish with a delay succeeds',
+  publishedWithOnce: 'a publish with a once key succeeds',
+  queueFull: 'a publish is rejected because its queue is full',
+  takenWithSerial: 'a take with a serial gets jobs',
+  serialOutdated: 'a take is rejected because its serial is outdated',
+  releasedWithDelay: 'a release returns jobs after a delay of its own',
+  releasedAsDead: 'a release makes jobs dead letters',
+  releasedAsUnused: 'a release returns jobs without using an attempt',
+  retriedById: 'dead letters are retried by their IDs',
+  publishedInTxn: 'a transaction publishes jobs',
+  acknowledgedInTxn: 'a transaction acknowledges jobs',
+  jobLostInTxn: 'a transaction is rejected because its claim has lost a job',
+  revokedAsUnused: 'a lease is revoked with `unused`',
+} as const satisfies Record<keyof typeof QUEUE_OPERATIONS, string> & Record<string, string>;
+
+type Point = keyof typeof QUEUE_COVERAGE_POINTS;
+
+/** Returns the points that a successful request has reached, and false for those it has not. */
+type Detector = (request: Request, reply: ReplyFields) => readonly (Point | false)[];
+
+const DETECTORS: Readonly<Record<string, Detector>> = {
+  'queue.publish': ({ delay = 0, once }) => [
+    'queue.publish',
+    delay > 0 && 'publishedWithDelay',
+    once !== undefined && 'publishedWithOnce',
+  ],
+  'queue.take': ({ serial }, { jobs }) =>
+    count(jobs) > 0 ? ['queue.take', serial !== undefined && 'takenWithSerial'] : [],
+  'queue.ack': (_, { lost }) => [count(lost) === 0 && 'queue.ack'],
+  'queue.release': ({ as, delay }, { lost }) => {
+    if (count(lost) > 0) return [];
+    if (as === 'retry') return [delay === undefined ? 'queue.release' : 'releasedWithDelay'];
+    return [as === 'dead' ? 'releasedAsDead' : 'releasedAsUnused'];
+  },
+  'queue.configure': () => ['queue.configure'],
+  'queue.retry': ({ ids }, { retried }) => [retried !== 0 && (ids ? 'retriedById' : 'queue.retry')],
+  'queue.purge': (_, { purged }) => [purged !== 0 && 'queue.purge'],
+  'queue.delete': (_, { deleted }) => [deleted === true && 'queue.delete'],
+  'queue.info': (_, { bytes }) => [bytes !== 0 && 'queue.info'],
+  'queue.list': (_, { queues }) => [count(queues) > 1 && 'queue.list'],
+  'queue.dead': (_, { jobs }) => [count(jobs) > 0 && 'queue.dead'],
+  'lease.revoke': ({ unused }) => [unused === true && 'revokedAsUnused'],
+  txn: ({ then = [] }) => [
+    then.some(({ op }) => op === 'queue.publish') && 'publishedInTxn',
+    then.some(({ op }) => op === 'queue.ack') && 'acknowledgedInTxn',
+  ],
+};
+
+/** By operation and error code, the point that a rejection reaches. */
+const POINT_BY_REJECTION: Readonly<Record<string, Point>> = {
+  'queue.publish QUEUE_FULL': 'queueFull',
+  'queue.take BAD_REQUEST': 'serialOutdated',
+  'txn JOB_LOST': 'jobLostInTxn',
+};
+
+/** Counts the points that the operations of a run have reached, except on other workloads' queues. */
+export function countQueueCoverage(
+  counts: Record<Point, number>,
+  operations: readonly Operation<unknown>[],
+): void {
+  for (const { ask, answer } of operations) {
+    const request = ask as Request;
+    if (answer.kind === 'unknown' || namesOtherQueue(request)) continue;
+    const points =
+      answer.kind === 'ok'
+        ? (DETECTORS[request.op]?.(request, answer.reply) ?? [])
+        : [POINT_BY_REJECTION[`${request.op} ${answer.code}`]];
+    for (const point of points) if (point) counts[point] += 1;
+  }
+}
+
+function namesOtherQueue({ queue, then }: Request): boolean {
+  if (Array.isArray(then)) return then.some(namesOtherQueue);
+  return queue !== undefined && !RAW_QUEUES.includes(queue);
+}
+
+function count(list: unknown): number {
+  return (list as readonly unknown[]).length;
+}

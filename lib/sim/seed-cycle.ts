@@ -1,0 +1,37 @@
+import type { Fault } from './faults/kinds.ts';
+
+/** The client workloads that a plan otherwise enables at random. */
+export type OptionalWorkload =
+  | 'hasTransactions'
+  | 'hasSessions'
+  | 'hasLeases'
+  | 'hasPrograms'
+  | 'isWatched';
+
+/** What a seed is certain to run. */
+export type SeedRole = {
+  readonly system: 'database' | 'queues' | 'machine';
+  readonly workloads?: readonly OptionalWorkload[];
+  /** The faults that would keep the seed's workload from running. */
+  readonly without?: readonly Fault[];
+};
+
+/**
+ * The roles of consecutive seeds. Random choices alone can leave a workload out of dozens of seeds
+ * in a row, and a short campaign would then pass without having tested it.
+ */
+const CYCLE: readonly SeedRole[] = [
+  { system: 'database' },
+  { system: 'database', workloads: ['hasSessions', 'isWatched'] },
+  { system: 'database' },
+  // A single node of an old version keeps the whole cluster from using queues.
+  { system: 'queues', without: ['upgrade'] },
+  { system: 'database', workloads: ['hasPrograms'] },
+  { system: 'database', workloads: ['hasTransactions', 'hasLeases'] },
+  { system: 'queues' },
+  { system: 'machine' },
+];
+
+export function getSeedRole(seed: number): SeedRole {
+  return CYCLE.at(seed % CYCLE.length) as SeedRole;
+}

@@ -1,0 +1,174 @@
+import type { KvRequest, OperationResult, ReplyFields } from '../history/operation.ts';
+import type { QueueRequest, TakenJob } from '../history/queue-model.ts';
+import type { Plan } from '../plan.ts';
+import type { Prng } from '../prng.ts';
+
+/** The queues of this workload. Most requests name the first, so that its jobs get somewhere. */
+export const RAW_QUEUES: readonly string[] = ['q1', 'q1', 'q1', 'q2', 'q3'];
+const ONCE_KEYS = 4;
+/** The number of leases, claims and dead letters that are remembered for later requests. */
+const RECENT_ITEMS = 4;
+
+type Request = QueueRequest & {
+  readonly ttl?: number;
+  readonly unused?: boolean;
+  readonly then?: readonly (QueueRequest | KvRequest)[];
+};
+type Claim = { readonly queue: string; readonly claim: number; readonly ids: readonly number[] };
+type Generate = (prng: Prng, queue: string, id: number) => Request;
+
+/**
+ * Generates every operation of work queues, with every argument but `wait`, as a client of the wire
+ * protocol may send it. Unlike the client library, it also settles jobs twice, repeats old serials,
+ * and purges or deletes queues whose jobs are running. The history check judges the replies.
+ */
+export class QueueRequests {
+  readonly #ttlMs: number;
+  /** The recent leases, newest first, each with the serial of its last claim. */
+  #leases: { readonly lease: number; serial: number }[] = [];
+  /** The recent claims, newest first. */
+  #claims: Claim[] = [];
+  /** The jobs that were recently released as dead letters, newest first. */
+  #dead: Claim[] = [];
+  readonly #generators: readonly Generate[];
+
+  constructor({ clients }: Plan) {
+    this.#ttlMs = clients.ttlMs;
+    const weights: readonly (readonly [number, Generate])[] = [
+      [10, (prng, queue, id) => this.#publish(prng, queue, `${id}`)],
+      [12, (prng, queue) => this.#take(prng, queue)],
+      [3, (prng, queue) => ({ op: 'queue.ack', ...this.#pickJobs(prng, queue) })],
+      [8, (prng, queue, id) => this.#release(prng, queue, id)],
+      [4, (prng, queue, id) => this.#txn(prng, queue, id)],
+      [2, (prng, queue) => this.#configure(prng, queue)],
+      [3, (prng, queue) => this.#retry(prng, queue)],
+      [1, (_, queue) => ({ op: 'queue.purge', queue })],
+      [1, (prng) => ({ op: 'queue.delete', queue: prng.pick([...new Set(RAW_QUEUES)]) })],
+      [2, (prng) => this.#replaceLease(prng)],
+      [10, (prng, queue) => this.#read(prng, queue)],
+    ];
+    this.#generators = weights.flatMap(([weight, generate]) =>
+      Array<Generate>(weight).fill(generate),
+    );
+  }
+
+  /** @param id The ID of the request, which makes its values unique. */
+  draw(prng: Prng, id: number): KvRequest {
+    return prng.pick(this.#generators)(prng, prng.pick(RAW_QUEUES), id) as KvRequest;
+  }
+
+  learn(request: Request, result: OperationResult): void {
+    if (result.kind === 'ok') this.#learnFromReply(request, result.reply);
+    const isExpired = result.kind === 'rejected' && result.code === 'LEASE_EXPIRED';
+    if (isExpired || request.op === 'lease.revoke')
+      this.#leases = this.#leases.filter(({ lease }) => lease !== request.lease);
+  }
+
+  #learnFromReply(request: Request, reply: ReplyFields): void {
+    const { op, queue = '', serial = 0, ids = [] } = request;
+    if (op === 'lease.grant')
+      this.#leases = prepend({ lease: Number(reply['lease']), serial: 0 }, this.#leases);
+    if (request.as === 'dead') this.#dead = prepend({ queue, claim: 0, ids }, this.#dead);
+    const jobs = op === 'queue.take' ? (reply['jobs'] as readonly TakenJob[]) : [];
+    if (jobs.length === 0) return;
+    const claim = { queue, claim: Number(reply['claim']), ids: jobs.map(({ id }) => id) };
+    this.#claims = prepend(claim, this.#claims);
+    const holder = this.#leases.find(({ lease }) => lease === request.lease);
+    if (holder) holder.serial = Math.max(holder.serial, serial);
+  }
+
+  /** Returns a delay that is usually short enough to end during the run. */
+  #delay(prng: Prng): number {
+    return Math.floor(this.#ttlMs * prng.between(0, 1) ** 3);
+  }
+
+  #publish(prng: Prng, queue: string, prefix: string): Request {
+    return {
+      op: 'queue.publish',
+      queue,
+      values: Array.from({ length: prng.integer(1, 5) }, (_, i) => `${prefix}.${i}`),
+      ...(prng.happens(0.25) && { delay: this.#delay(prng) }),
+      ...(prng.happens(0.25) && { once: `once${prng.integer(1, ONCE_KEYS)}` }),
+    };
+  }
+
+  #take(prng: Prng, queue: string): Request {
+    if (this.#leases.length === 0) return { op: 'lease.grant', ttl: this.#ttlMs };
+    const { lease, serial: last } = prng.pick(this.#leases);
+    const serial = Math.max(1, last + prng.pick([1, 1, 1, 0, -1]));
+    return {
+      op: 'queue.take',
+      queue,
+      lease,
+      ...(prng.happens(0.7) && { limit: prng.integer(1, 4) }),
+      ...(prng.happens(0.5) && { serial }),
+    };
+  }
+
+  /** Picks jobs of a recent claim, which may have lost them by now. */
+  #pickJobs(prng: Prng, queue: string): Claim {
+    const claim = this.#claims[prng.pick([0, 0, 1, 2, 3])] ?? this.#claims[0];
+    if (!claim) return { queue, claim: 1, ids: [1] };
+    return { ...claim, ids: [prng.pick(claim.ids), ...prng.some(claim.ids, 1)] };
+  }
+
+  #release(prng: Prng, queue: string, id: number): Request {
+    const as = prng.pick(['retry', 'retry', 'dead', 'dead', 'unused'] as const);
+    return {
+      op: 'queue.release',
+      ...this.#pickJobs(prng, queue),
+      as,
+      ...(as === 'retry' && prng.happens(0.4) && { delay: prng.pick([0, this.#delay(prng)]) }),
+      ...(prng.happens(0.5) && { reason: `reason ${id}` }),
+    };
+  }
+
+  /** The `put` shows whether a transaction that a later step rejects has had an effect. */
+  #txn(prng: Prng, queue: string, id: number): Request {
+    const steps = Array.from({ length: prng.integer(1, 3) }, (_, i) =>
+      prng.happens(0.6)
+        ? this.#publish(prng, queue, `${id}.${i}`)
+        : { op: 'queue.ack', ...this.#pickJobs(prng, queue) },
+    );
+    // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
+    return { op: 'txn', then: [{ op: 'put', key: 'k1', value: `${id}:queued` }, ...steps] };
+  }
+
+  #configure(prng: Prng, queue: string): Request {
+    return {
+      op: 'queue.configure',
+      queue,
+      ...(prng.happens(0.6) && { maxAttempts: prng.integer(1, 4) }),
+      ...(prng.happens(0.6) && { maxBytes: prng.pick([60, 200, 1 << 20]) }),
+      ...(prng.happens(0.6) && { backoff: this.#delay(prng) }),
+    };
+  }
+
+  #retry(prng: Prng, queue: string): Request {
+    const op = 'queue.retry';
+    if (this.#dead.length === 0 || prng.happens(0.3)) return { op, queue };
+    const dead = prng.pick(this.#dead);
+    const id = prng.pick(dead.ids);
+    return { op, queue: dead.queue, ...(prng.happens(0.7) ? { ids: [id] } : { from: id }) };
+  }
+
+  #replaceLease(prng: Prng): Request {
+    if (this.#leases.length < 2) return { op: 'lease.grant', ttl: this.#ttlMs };
+    const { lease } = prng.pick(this.#leases);
+    return { op: 'lease.revoke', lease, ...(prng.happens(0.5) && { unused: true }) };
+  }
+
+  #read(prng: Prng, queue: string): Request {
+    const roll = prng.between(0, 1);
+    if (roll < 0.4) return { op: 'queue.info', queue };
+    const limit = prng.happens(0.4) && { limit: prng.integer(1, 2) };
+    if (roll < 0.75)
+      return { op: 'queue.list', ...(prng.happens(0.3) && { from: queue }), ...limit };
+    const from = prng.happens(0.3) && { from: this.#dead[0]?.ids[0] ?? 0 };
+    return { op: 'queue.dead', queue, ...from, ...limit };
+  }
+}
+
+function prepend<T>(item: T, items: readonly T[]): T[] {
+  return [item, ...items].slice(0, RECENT_ITEMS);
+}

@@ -1,0 +1,47 @@
+import test from 'ava';
+import { machineSystem, selectSystem } from '../../../lib/sim/built-in-systems.ts';
+import type { CoveragePoint } from '../../../lib/sim/coverage.ts';
+import { EXPIRY_COVERAGE_POINTS } from '../../../lib/sim/expiry-coverage.ts';
+import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
+import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
+import { QUEUE_COVERAGE_POINTS } from '../../../lib/sim/queue-coverage.ts';
+import { runPlan } from '../../../lib/sim/run-seed.ts';
+import type { SystemUnderTest } from '../../../lib/sim/system-under-test.ts';
+import { quietPlan } from './cluster.ts';
+
+const WINDOW_SEEDS = 10;
+
+/** For each workload, whether a run has it. */
+const WORKLOADS: Record<string, (plan: Plan, system: SystemUnderTest<unknown>) => boolean> = {
+  'keys and values': (_, system) => system === kvSystem,
+  machine: (_, system) => system === machineSystem,
+  'queues, without old nodes': ({ actions }, system) =>
+    system === queueSystem && actions.every(({ fault }) => fault !== 'upgrade'),
+  'locks and elections': ({ clients }, { hasTurns }) => hasTurns === true && clients.hasPrograms,
+  watches: (plan, system) => (system.watched?.(plan) ?? []).length > 0,
+  sessions: ({ clients }, system) => system === kvSystem && clients.hasSessions,
+  leases: ({ clients }, system) => system === kvSystem && clients.hasLeases,
+  transactions: ({ clients }, system) => system === kvSystem && clients.hasTransactions,
+};
+
+test('any ten consecutive seeds run every workload', (t) => {
+  const runs = Array.from({ length: 300 }, (_, i) => [generatePlan(i), selectSystem(i)] as const);
+  for (let first = 0; first + WINDOW_SEEDS <= runs.length; first += 1) {
+    const window = runs.slice(first, first + WINDOW_SEEDS);
+    const missing = Object.entries(WORKLOADS).filter(([, has]) => !window.some((it) => has(...it)));
+    t.deepEqual(missing, [], `from seed ${first}`);
+  }
+});
+
+test('every queue operation occurs, and everything with an expiry expires', async (t) => {
+  const clients = { perConnection: 3, thinkMs: 1, ttlMs: 300 };
+  const results = [
+    await runPlan(quietPlan(1, { troubleMs: 2000, clients }), queueSystem),
+    await runPlan(quietPlan(1), machineSystem),
+  ];
+  for (const { violation } of results) t.is(violation, null);
+  const points = Object.keys({ ...QUEUE_COVERAGE_POINTS, ...EXPIRY_COVERAGE_POINTS });
+  const isMissed = (point: string): boolean =>
+    results.every(({ coverage }) => coverage[point as CoveragePoint] === 0);
+  t.deepEqual(points.filter(isMissed), []);
+});

@@ -17,7 +17,7 @@ const HEADER_BYTES = 9;
 /** The initial flow-control window of a stream and of the connection (RFC 9113, section 6.9.2). */
 const INITIAL_WINDOW_BYTES = 65_535;
 /** A message and its 5-byte gRPC prefix must fit in one frame of the default maximum size. */
-export const MAX_MESSAGE_BYTES = 16_384 - 5;
+const MAX_MESSAGE_BYTES = 16_384 - 5;
 const RECEIVE_WINDOW_BYTES = 0x3fff_ffff;
 const CONNECT_TIMEOUT_MS = 5_000;
 

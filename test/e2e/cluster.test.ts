@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import test from 'ava';
-import { dump } from '../../bench/write-tracker.ts';
+import { dump } from './write-tracker.ts';
 import type { Change } from '../../lib/client/client.ts';
 import { formatMetrics } from '../../lib/server/observability/http/routes.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';

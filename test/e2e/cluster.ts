@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { WriteTracker } from '../../bench/write-tracker.ts';
+import { WriteTracker } from './write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
 import { type Client, type ClientOptions, connect } from '../../lib/client/client.ts';
 import { type LocalAddress as Address, freeAddress } from '../../lib/util/free-ports.ts';

@@ -1,7 +1,7 @@
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import { WriteTracker } from '../../bench/write-tracker.ts';
+import { WriteTracker } from './write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
 import type { NodeAddress } from '../../config/values.ts';
 import {

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { dump } from '../../bench/write-tracker.ts';
+import { dump } from './write-tracker.ts';
 import { type Client, RaftmqError } from '../../lib/client/client.ts';
 import { command } from '../integration/cli/command.ts';
 import { fileContext } from '../support/file-context.ts';

@@ -1,4 +1,4 @@
-import type { WriteTracker } from '../../bench/write-tracker.ts';
+import type { WriteTracker } from './write-tracker.ts';
 import type { Status } from '../../lib/client/client.ts';
 import { until } from '../support/wait.ts';
 import type { TestCluster } from './cluster.ts';

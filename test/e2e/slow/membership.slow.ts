@@ -1,7 +1,7 @@
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { dump } from '../../../bench/write-tracker.ts';
+import { dump } from '../write-tracker.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { retryUntilDone, testCluster } from '../cluster.ts';
 import { untilChanged, untilPinned, untilVoters } from '../members.ts';

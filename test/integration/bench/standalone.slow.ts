@@ -9,29 +9,19 @@ function runBenchScript(name: string, ...argv: readonly string[]) {
   return spawnSync(process.execPath, [script, ...argv], { encoding: 'utf8' });
 }
 
-for (const name of ['compare', 'cost', 'restart', 'watch']) {
-  test(`bench:${name} rejects two key counts and points to npm run bench`, (t) => {
-    const { status, stderr } = runBenchScript(name, '--keys', '10,20');
-    t.is(stderr, '--keys: this comparison is only available in npm run bench\n');
-    t.is(status, 2);
-  });
-}
-
-for (const comparison of ['--curve', '--runtime=async,threaded']) {
-  test(`bench:restart rejects ${comparison}`, (t) => {
-    const { status, stderr } = runBenchScript('restart', comparison);
-    t.regex(stderr, /^--(?:curve|runtime): this comparison is only available in npm run bench$/m);
+for (const comparison of ['--keys=10,20', '--curve', '--runtime=async,threaded']) {
+  test(`bench:cost rejects ${comparison} and points to npm run bench`, (t) => {
+    const { status, stderr } = runBenchScript('cost', comparison);
+    const [option] = comparison.split('=');
+    t.is(stderr, `${option}: this comparison is only available in npm run bench\n`);
     t.is(status, 2);
   });
 }
 
 /** The last option of each command is invalid, so it exits after the header without starting a cluster. */
 const CLIENT_MODES: readonly (readonly [string, string])[] = [
-  ['compare --size 1048000', 'raw protocol'],
-  ['compare --library --size 1048000', 'client library'],
   ['cost --other nowhere', 'raw protocol'],
   ['cost --library --other nowhere', 'client library'],
-  ['failover --nodes 1', 'client library'],
 ];
 
 for (const [line, mode] of CLIENT_MODES) {

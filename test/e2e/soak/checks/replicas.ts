@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import type { WriteTracker } from '../../../../bench/write-tracker.ts';
+import type { WriteTracker } from '../../write-tracker.ts';
 import type { KeyValue } from '../../../../lib/client/client.ts';
 import { until } from '../../../support/wait.ts';
 import type { Report } from '../report.ts';

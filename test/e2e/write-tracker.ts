@@ -1,10 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BenchError } from '../lib/cli/bench/errors.ts';
-import { type Client, RaftmqError } from '../lib/client/client.ts';
+import { type Client, RaftmqError } from '../../lib/client/client.ts';
 
 const PREFIX = 'load/';
-/** The polling interval, which limits the resolution of the measurements. */
-const TICK_MS = 2;
+const POLL_INTERVAL_MS = 2;
 /** A cluster that makes no progress for this long is considered hung. */
 const STALL_TIMEOUT_MS = 60_000;
 const PAGE_SIZE = 5000;
@@ -21,7 +19,6 @@ export class WriteTracker {
   readonly rejected = new Set<string>();
   /** Keys whose writes may or may not have taken effect. */
   readonly unknown = new Set<string>();
-  started = 0;
   /** The highest acknowledged revision. */
   rev = 0;
   readonly #client: Client;
@@ -29,6 +26,7 @@ export class WriteTracker {
   readonly #pending = new Set<Promise<unknown>>();
   readonly #acks: { readonly startedAt: number; readonly at: number }[] = [];
   #gapSampledAt = performance.now();
+  #started = 0;
   #isClosed = false;
 
   /** @param describeCluster returns diagnostics to include in the error if the cluster hangs. */
@@ -50,28 +48,14 @@ export class WriteTracker {
     return this;
   }
 
-  /** Starts writes at a fixed rate without waiting for replies, so a stall does not reduce the load. */
-  startOpenLoop(perSecond: number): this {
-    const startedAt = performance.now();
-    const runScheduler = async (): Promise<void> => {
-      while (!this.#isClosed) {
-        const due = ((performance.now() - startedAt) * perSecond) / 1000;
-        while (this.started < due) this.#track(this.#write());
-        await sleep(TICK_MS);
-      }
-    };
-    this.#track(runScheduler());
-    return this;
-  }
-
   #track(work: Promise<unknown>): void {
     this.#pending.add(work);
     void work.then(() => this.#pending.delete(work));
   }
 
   async #write(): Promise<boolean> {
-    this.started += 1;
-    const key = `${PREFIX}${String(this.started).padStart(8, '0')}`;
+    this.#started += 1;
+    const key = `${PREFIX}${String(this.#started).padStart(8, '0')}`;
     const startedAt = performance.now();
     try {
       const { rev } = await this.#client.put(key, key);
@@ -91,35 +75,31 @@ export class WriteTracker {
   /**
    * Waits until `count` writes that started after this call have been acknowledged.
    *
-   * @throws {BenchError} if no write is acknowledged for STALL_TIMEOUT_MS.
+   * @throws {Error} if no write is acknowledged for STALL_TIMEOUT_MS.
    */
   async waitForAcks(count: number): Promise<void> {
     const since = performance.now();
     const skipped = this.#acks.length;
     while (this.#acks.slice(skipped).filter(({ startedAt }) => startedAt >= since).length < count) {
       if (performance.now() - Math.max(since, this.#acks.at(-1)?.at ?? 0) > STALL_TIMEOUT_MS) {
-        throw new BenchError(
+        throw new Error(
           `no write was acknowledged for ${STALL_TIMEOUT_MS / 1000} s, after ${this.acknowledged.size} successful writes:\n${this.#describeCluster()}`,
         );
       }
-      await sleep(TICK_MS);
+      await sleep(POLL_INTERVAL_MS);
     }
-  }
-
-  /** Returns the longest time without an acknowledgement between two `performance.now()` times. */
-  longestGapMs(from: number, to: number): number {
-    const ackTimes = this.#acks.map(({ at }) => at).filter((at) => at > from && at < to);
-    return [...ackTimes, to].reduce(
-      ({ last, longest }, at) => ({ last: at, longest: Math.max(longest, at - last) }),
-      { last: from, longest: 0 },
-    ).longest;
   }
 
   /** Returns the longest time without an acknowledgement since the previous call. */
   sampleGapMs(): number {
     const from = this.#gapSampledAt;
-    this.#gapSampledAt = performance.now();
-    return this.longestGapMs(from, this.#gapSampledAt);
+    const to = performance.now();
+    this.#gapSampledAt = to;
+    const ackTimes = this.#acks.map(({ at }) => at).filter((at) => at > from && at < to);
+    return [...ackTimes, to].reduce(
+      ({ last, longest }, at) => ({ last: at, longest: Math.max(longest, at - last) }),
+      { last: from, longest: 0 },
+    ).longest;
   }
 
   /** Stops writing and waits for the writes in flight. */

@@ -1,5 +1,4 @@
 import { parseArgs } from 'node:util';
-import { deprecatedFields } from './deprecated.ts';
 import {
   checkBaseline,
   type EvaluationOptions,
@@ -22,8 +21,6 @@ const { values } = parseArgs({
   options: {
     only: { type: 'string', default: '' },
     detectors: { type: 'string', default: '' },
-    /** @deprecated Use `--detectors`. */
-    hunters: { type: 'string' },
     seconds: { type: 'string', default: '60' },
     minutes: { type: 'string' },
     'first-seed': { type: 'string', default: '1' },
@@ -39,7 +36,7 @@ process.channel?.unref();
 
 const results: MutantResult[] = [];
 const options: EvaluationOptions = {
-  detectors: splitList(values.hunters ?? values.detectors),
+  detectors: splitList(values.detectors),
   seconds: Number(values.seconds),
   firstSeed: Number(values['first-seed']),
   signal: abort.signal,
@@ -61,7 +58,7 @@ try {
 const score = computeScore(results);
 if (values.json) {
   const report = { ...score, left: waiting.length, mutants: results.map(toJson) };
-  console.log(JSON.stringify({ ...report, ...deprecatedFields(score) }, null, 2));
+  console.log(JSON.stringify(report, null, 2));
 }
 for (const line of formatScore(score)) print(line);
 if (waiting.length > 0)
@@ -85,6 +82,5 @@ function splitList(list: string): readonly string[] {
 
 function toJson({ mutant, detectors, finding, isReached, cpuMs }: MutantResult): object {
   const { name, group } = mutant;
-  const json = { name, group, detectors, isReached, killed: finding !== null, ...finding, cpuMs };
-  return { ...json, ...deprecatedFields(json) };
+  return { name, group, detectors, isReached, killed: finding !== null, ...finding, cpuMs };
 }

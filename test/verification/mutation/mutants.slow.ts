@@ -37,7 +37,7 @@ test.serial('the mutation runner prints the score as JSON', async (t) => {
   const { stdout } = await promisify(execFile)(process.execPath, [MAIN, ...only, '--json']);
   const { planted, killed, mutants } = JSON.parse(stdout);
   t.deepEqual([planted, killed], [1, 1]);
-  t.like(mutants[0], { killed: true, kind: 'invariant', detectors: ['sim'], hunters: ['sim'] });
+  t.like(mutants[0], { killed: true, kind: 'invariant', detectors: ['sim'] });
 });
 
 test.serial('the model checker reports the shortest trace to a violation', async (t) => {

@@ -1,4 +1,3 @@
-import { resolveDeprecatedNames } from './deprecated.ts';
 import type { Mutation } from './inject.ts';
 import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
 import {
@@ -86,14 +85,12 @@ export const MUTANTS: readonly Mutant[] = GROUPS.flatMap(([group, detectors, mut
 );
 
 /**
- * Returns the mutants that `wanted` selects by name or group, or all of them if it is empty.
- * Deprecated names are accepted too.
+ * Returns the mutants that `selectors` names, singly or by group, or all of them if it is empty.
  *
  * @throws {Error} if a selector matches no mutant.
  */
-export function selectMutants(wanted: readonly string[]): readonly Mutant[] {
-  if (wanted.length === 0) return MUTANTS;
-  const selectors = resolveDeprecatedNames(wanted);
+export function selectMutants(selectors: readonly string[]): readonly Mutant[] {
+  if (selectors.length === 0) return MUTANTS;
   const isNamed = ({ name, group }: Mutant, selector: string): boolean =>
     name === selector || group === selector;
   const unknown = selectors.filter(

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
-import type { Client } from '../../../lib/client/client.ts';
-import { command } from '../../integration/cli/command.ts';
-import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { eventually } from '../../support/wait.ts';
+import type { Client } from '../../lib/client/client.ts';
+import { command } from '../integration/cli/command.ts';
+import { startInProcessCluster } from '../support/in-process-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 /** Commands to run in order, with their exit code and their output on stdout or else stderr. */
 const COMMANDS: readonly (readonly [argv: string, code: number, output: RegExp])[] = [

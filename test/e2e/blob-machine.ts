@@ -1,5 +1,5 @@
-import { type EntryId, ORIGIN } from '../../../lib/raft/types.ts';
-import type { OpenStateMachine } from '../../../lib/server/startup/open-state-machine.ts';
+import { type EntryId, ORIGIN } from '../../lib/raft/types.ts';
+import type { OpenStateMachine } from '../../lib/server/startup/open-state-machine.ts';
 
 /** The size of every snapshot. It spans several chunks and ends within one. */
 export const BLOB_BYTES = (3 << 20) + 12_345;

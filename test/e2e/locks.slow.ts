@@ -1,13 +1,13 @@
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import type { Client } from '../../../lib/client/client.ts';
-import { raftmq, raftmqInTerminal, startProcess } from '../../integration/cli/process.ts';
-import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { eventually } from '../../support/wait.ts';
-import { testCluster } from '../cluster.ts';
+import type { Client } from '../../lib/client/client.ts';
+import { raftmq, raftmqInTerminal, startProcess } from '../integration/cli/process.ts';
+import { startInProcessCluster } from '../support/in-process-cluster.ts';
+import { eventually } from '../support/wait.ts';
+import { testCluster } from './cluster.ts';
 
 const WORKER = fileURLToPath(new URL('./lock-worker.js', import.meta.url));
-const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
+const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));
 const ROUNDS = 20;
 
 test.serial(

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { testCluster } from '../../../lib/testing/index.ts';
-import { bank } from '../../unit/machine/bank.ts';
+import { testCluster } from '../../lib/testing/index.ts';
+import { bank } from '../unit/machine/bank.ts';
 
 test('the leader and a follower can leave at the same time, and leave() can be called twice', async (t) => {
   const settings = { 'raft.heartbeat': 50, 'raft.election': [600, 1200] };

@@ -6,7 +6,7 @@
  * In PAUSE_ROUND the process stops itself between its read and its write.
  */
 import { writeSync } from 'node:fs';
-import { connect, RaftmqError } from '../../../lib/client/client.ts';
+import { connect, RaftmqError } from '../../lib/client/client.ts';
 
 const [endpoints = '', name = '', rounds, pauseRound] = process.argv.slice(2);
 const client = connect({ endpoints: endpoints.split(','), timeoutMs: 30_000 });

@@ -4,13 +4,13 @@ import { appendFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import type { Client, RaftmqError } from '../../../lib/client/client.ts';
-import type { SpaceStatus } from '../../../lib/server/service/space/gauges.ts';
-import { command } from '../../integration/cli/command.ts';
-import { until } from '../../support/wait.ts';
-import { retryUntilDone, TestCluster } from '../cluster.ts';
-import { untilVoters } from '../members.ts';
-import { mountSmallDisk, smallDiskTest } from '../small-disk.ts';
+import type { Client, RaftmqError } from '../../lib/client/client.ts';
+import type { SpaceStatus } from '../../lib/server/service/space/gauges.ts';
+import { command } from '../integration/cli/command.ts';
+import { until } from '../support/wait.ts';
+import { retryUntilDone, TestCluster } from './cluster.ts';
+import { untilVoters } from './members.ts';
+import { mountSmallDisk, smallDiskTest } from './small-disk.ts';
 
 const TIMEOUT = { timeoutMs: 30_000 };
 

@@ -4,12 +4,12 @@ import { copyFileSync, cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { readKeyring } from '../../../lib/auth/keyring.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
-import { until } from '../../support/wait.ts';
-import { retryUntilDone, testCluster } from '../cluster.ts';
+import { readKeyring } from '../../lib/auth/keyring.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
+import { until } from '../support/wait.ts';
+import { retryUntilDone, testCluster } from './cluster.ts';
 
-const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
+const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));
 const WAIT = { timeoutMs: 60_000 };
 
 /** Follows "Enable authentication", and connects as the client. */

@@ -2,8 +2,8 @@
 
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
-import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { eventually } from '../../support/wait.ts';
+import { startInProcessCluster } from '../support/in-process-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 test('the consumers of one change each get a value of their own', async (t) => {
   const client = (await startInProcessCluster(t, 1)).client();

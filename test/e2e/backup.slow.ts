@@ -1,13 +1,13 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
-import { connect } from '../../../lib/client/client.ts';
-import { freePorts } from '../../../lib/util/free-ports.ts';
-import { createConfig, runNode, SILENT } from '../../../streams/index.ts';
-import { raftmq } from '../../integration/cli/process.ts';
-import { removeDirectory, temporaryDirectory } from '../../support/temporary.ts';
-import { eventually } from '../../support/wait.ts';
+import { addClient, createClusterKeys } from '../../lib/auth/edit-keys.ts';
+import { connect } from '../../lib/client/client.ts';
+import { freePorts } from '../../lib/util/free-ports.ts';
+import { createConfig, runNode, SILENT } from '../../streams/index.ts';
+import { raftmq } from '../integration/cli/process.ts';
+import { removeDirectory, temporaryDirectory } from '../support/temporary.ts';
+import { eventually } from '../support/wait.ts';
 import { BLOB_BYTES } from './blob-machine.ts';
 
 const MACHINE = new URL('./blob-machine.js', import.meta.url);

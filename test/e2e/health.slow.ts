@@ -1,19 +1,19 @@
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { connect } from '../../../lib/client/client.ts';
-import { freePorts } from '../../../lib/util/free-ports.ts';
+import { connect } from '../../lib/client/client.ts';
+import { freePorts } from '../../lib/util/free-ports.ts';
 import {
   type Config,
   createConfig,
   type RunningNode,
   runNode,
   SILENT,
-} from '../../../streams/index.ts';
-import { command } from '../../integration/cli/command.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
-import { eventually } from '../../support/wait.ts';
+} from '../../streams/index.ts';
+import { command } from '../integration/cli/command.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
+import { eventually } from '../support/wait.ts';
 
-const COUNTER = new URL('../../support/counting-machine.js', import.meta.url);
+const COUNTER = new URL('../support/counting-machine.js', import.meta.url);
 const PATIENT = ['--timeout', '30000'];
 const WAIT = { timeoutMs: 30_000 };
 

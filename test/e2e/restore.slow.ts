@@ -1,7 +1,7 @@
 import { cpSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
+import { openDataDirectory } from '../../lib/storage/data-dir/data-directory.ts';
 import {
   backUp,
   createOldNode,
@@ -11,9 +11,9 @@ import {
   newCluster,
   recoverNode,
   SNAPSHOT_INDEX,
-} from '../../integration/cli/backup-fixture.ts';
-import { command } from '../../integration/cli/command.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
+} from '../integration/cli/backup-fixture.ts';
+import { command } from '../integration/cli/command.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 /** Returns a copy of each distinct set of files that `data` passes through while `work` runs. */
 async function recordStates(t: ExecutionContext, data: string, work: Promise<unknown>) {

@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { createServer, connect as dialTcp } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { freePorts } from '../../../lib/util/free-ports.ts';
-import { raftmq } from '../../integration/cli/process.ts';
-import { serialTestWithSecondLoopback } from '../../support/second-loopback.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
+import { freePorts } from '../../lib/util/free-ports.ts';
+import { raftmq } from '../integration/cli/process.ts';
+import { serialTestWithSecondLoopback } from '../support/second-loopback.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 /** Forwards a port of 127.0.0.1 to `host`, like NAT or `ssh -L`. */
 async function forward(t: ExecutionContext, port: number, host: string, targetPort = port) {

@@ -1,12 +1,10 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 
-const script = process.env.npm_lifecycle_event;
-
 /** Test files are listed from their sources, so that stale output of a deleted test does not run. */
-function listFiles(suffix) {
+function listFiles() {
   return readdirSync('test', { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith(suffix))
+    .filter((path) => /\.(test|slow)\.ts$/.test(path))
     .map((path) => `dist/test/${path.replaceAll('\\', '/').replace(/\.ts$/, '.js')}`);
 }
 
@@ -21,19 +19,18 @@ function groupByFolder(files) {
     const group = `dist/test/unit/${folder}`;
     const members = files.filter((file) => file.startsWith(`${group}/`));
     const imports = members.map((file) => `import './${folder}${file.slice(group.length)}';\n`);
-    writeFileSync(`${group}.js`, imports.join(''));
-    return `${group}.js`;
+    writeFileSync(`${group}.test.js`, imports.join(''));
+    return `${group}.test.js`;
   });
 }
 
+/** Returns every test file. The scripts in package.json select among them by pattern. */
 function selectFiles() {
-  if (script === 'test:slow') return listFiles('.slow.ts');
-  const files = listFiles('.test.ts');
+  const files = listFiles();
+  const isUnit = (path) => /dist\/test\/unit\/[^/]+\//.test(path);
   // ava runs a file that is named on the command line only if it is listed.
-  if (process.argv.some((argument) => argument.includes('dist/test/'))) return files;
-  const isUnit = (file) => file.startsWith('dist/test/unit/');
-  const unit = groupByFolder(files.filter(isUnit));
-  return script === 'test:unit' ? unit : [...unit, ...files.filter((file) => !isUnit(file))];
+  if (process.argv.some(isUnit)) return files;
+  return [...groupByFolder(files.filter(isUnit)), ...files.filter((file) => !isUnit(file))];
 }
 
 /** The slowest files start first, so that none of them runs alone at the end. */

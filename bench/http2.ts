@@ -16,12 +16,10 @@ const END_HEADERS = 4;
 const HEADER_BYTES = 9;
 /** The initial flow-control window of a stream and of the connection (RFC 9113, section 6.9.2). */
 const INITIAL_WINDOW_BYTES = 65_535;
-/** A message and its 5-byte gRPC prefix must fit in one frame of the default maximum size. */
-const MAX_MESSAGE_BYTES = 16_384 - 5;
 const RECEIVE_WINDOW_BYTES = 0x3fff_ffff;
 const CONNECT_TIMEOUT_MS = 5_000;
 
-/** A unary call. `path` is the method, such as `/etcdserverpb.KV/Put`; `message` fits MAX_MESSAGE_BYTES. */
+/** A unary call. `path` is the method, such as `/etcdserverpb.KV/Put`; `message` fits one 16 KiB frame. */
 export type Call = { readonly id: number; readonly path: string; readonly message: Buffer };
 type Stream = { readonly call: Call; response: Buffer | null };
 type OnResponse = (call: Call, response: Buffer | null) => void;

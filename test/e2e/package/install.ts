@@ -3,7 +3,7 @@
  * there. It covers the tarball and the git URL, hoisted and nested dependencies, and both this Node.js and
  * the latest release. The git URL installs the last commit, not the working tree.
  *
- *     npm run installed
+ *     npm run check:package
  */
 import { equal } from 'node:assert/strict';
 import { execFile } from 'node:child_process';

@@ -8,14 +8,14 @@ import { extractCoverage, STAGES, type Stage, type StageReport } from './parts.t
 /**
  * Runs all verification stages for about the given number of minutes, and writes a report:
  *
- *     npm run proof -- --minutes 60 --out proof.md
+ *     npm run check:safety -- --minutes 60 --out safety-report.md
  *
  * Exits with 1 if any stage finds a violation or a mutant survives.
  */
 const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '60' },
-    out: { type: 'string', default: 'proof.md' },
+    out: { type: 'string', default: 'safety-report.md' },
   },
 });
 

@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { WriteTracker } from './write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
 import { type Client, type ClientOptions, connect } from '../../lib/client/client.ts';
 import { type LocalAddress as Address, freeAddress } from '../../lib/util/free-ports.ts';
 import { until } from '../support/wait.ts';
 import { EventWaiter } from './events.ts';
+import { WriteTracker } from './write-tracker.ts';
 
 const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));
 const HOST = '127.0.0.1';

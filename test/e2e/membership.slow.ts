@@ -1,10 +1,10 @@
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { dump } from './write-tracker.ts';
 import { fileContext } from '../support/file-context.ts';
 import { retryUntilDone, testCluster } from './cluster.ts';
 import { untilChanged, untilPinned, untilVoters } from './members.ts';
+import { dump } from './write-tracker.ts';
 
 /**
  * A cluster that starts with one node. Each test leaves it with members 1, 2 and 3. Replication

@@ -1,7 +1,6 @@
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import { WriteTracker } from './write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
 import type { NodeAddress } from '../../config/values.ts';
 import {
@@ -16,6 +15,7 @@ import type { Logger } from '../../lib/util/logger.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { eventually } from '../support/wait.ts';
+import { WriteTracker } from './write-tracker.ts';
 
 /** A longer gap between acknowledged writes means that the cluster was unavailable. */
 const GAP_MS_MAX = 10_000;

@@ -1,13 +1,13 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { dump } from './write-tracker.ts';
 import { type Client, RaftmqError } from '../../lib/client/client.ts';
 import { command } from '../integration/cli/command.ts';
 import { fileContext } from '../support/file-context.ts';
 import { fingerprint } from '../support/fingerprint.ts';
 import { testCluster } from './cluster.ts';
 import { untilVoters } from './members.ts';
+import { dump } from './write-tracker.ts';
 
 /** A generous timeout for restarted nodes to connect and complete the handshake. */
 const HANDSHAKE_TIMEOUT_MS = 20_000;

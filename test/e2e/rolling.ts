@@ -1,7 +1,7 @@
-import type { WriteTracker } from './write-tracker.ts';
 import type { Status } from '../../lib/client/client.ts';
 import { until } from '../support/wait.ts';
 import type { TestCluster } from './cluster.ts';
+import type { WriteTracker } from './write-tracker.ts';
 
 /** The number of writes that must be acknowledged before and after each restart. */
 const WRITES = 50;

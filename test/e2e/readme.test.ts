@@ -1,33 +1,62 @@
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import test from 'ava';
-import { freePorts } from '../../lib/util/free-ports.ts';
-import { startProcess } from '../integration/cli/process.ts';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import { connect } from '../../lib/client/client.ts';
+import { freeAddress } from '../../lib/util/free-ports.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
+import { Terminal } from './package/terminal.ts';
 
-test('the README quick start works: npm start, events, piped commands and Ctrl-C', async (t) => {
+/** What each line of the README's block must print, if its comment does not say that. */
+const STEPS: readonly { pattern: RegExp; prints?: string; keepsRunning?: true }[] = [
+  { pattern: /^npm start\b/, prints: 'node … leads', keepsRunning: true },
+  { pattern: /^npm run .* put / },
+  { pattern: /^echo .*dealer/, prints: '"value":"hello"' },
+  { pattern: /^npm run .*events/, prints: 'kv.probe', keepsRunning: true },
+  { pattern: /^kill /, prints: 'node 3 …SIGKILL' },
+  { pattern: /^npm run node /, prints: 'follower', keepsRunning: true },
+];
+
+/** Returns the lines for a checkout, except for the installation and the run of these tests. */
+function readLines(): readonly string[] {
+  const readme = readFileSync('README.md', 'utf8');
+  const [, block = ''] = /In a checkout:\n\n```sh\n(.*?)```/s.exec(readme) ?? [];
+  const lines = block.replace('npm install && ', '').split('\n');
+  return lines.filter((line) => line !== '' && !line.startsWith('npm test'));
+}
+
+/** Creates a built checkout whose configuration has three nodes on free ports. */
+async function createCheckout(t: ExecutionContext) {
   const directory = temporaryDirectory(t);
-  const [peer, client, events] = (await freePorts(3)).map((port) => `tcp://127.0.0.1:${port}`);
-  const file = join(directory, 'cluster.json');
-  const nodes = [{ id: 1, peer, client, events }];
-  await writeFile(file, JSON.stringify({ nodes, data: join(directory, 'data') }));
-  /** Runs an npm command from the README, with the test's own ports. */
-  const npm = (...args: readonly string[]) =>
-    startProcess(t, 'npm', [...args, '--config', file], true);
-  const cluster = npm('start', '--');
-  await cluster.waitForStdout(/node 1 leads/);
+  for (const name of ['package.json', 'dist']) symlinkSync(resolve(name), join(directory, name));
+  const nodes = [await freeAddress(1), await freeAddress(2), await freeAddress(3)] as const;
+  writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ nodes }));
+  return { directory, endpoint: nodes[0].client };
+}
 
-  const subscriber = npm('run', '-s', 'events', '--', '--json', 'raft.');
-  t.is(JSON.parse(await subscriber.waitForStdout(/"topic":"raft\.heartbeat".*\}$/)).leader, 1);
-  subscriber.signal('SIGINT');
-  await subscriber.finish();
+/** Writes until `printed` resolves, because a subscriber sees only the writes after it connects. */
+async function writeUntil(printed: Promise<void>, endpoint: string): Promise<void> {
+  await using client = connect({ endpoints: [endpoint] });
+  const isPrinted = printed.then(() => true);
+  while (!(await Promise.race([isPrinted, sleep(100, false)]))) await client.put('probe', 1);
+}
 
-  const cli = npm('run', '-s', 'client', '--', '--json');
-  const { code, lines } = await cli.finish('put a 1\nget a\n');
-  t.like(JSON.parse(lines[0] ?? ''), { ok: true, rev: 1 });
-  t.like(JSON.parse(lines[1] ?? ''), { ok: true, found: true, value: 1 });
-  t.is(code, 0);
-
-  cluster.signal('SIGINT');
-  await cluster.waitForStdout(/all nodes have stopped/);
+// `npm run check:package` runs the programs of the README, from the installed package.
+test("the README's commands for a checkout work as printed", async (t) => {
+  const lines = readLines();
+  t.is(lines.length, STEPS.length, lines.join('\n'));
+  const { directory, endpoint } = await createCheckout(t);
+  await using terminal = new Terminal(directory);
+  await terminal.type('export RAFTMQ_CONFIG=cluster.json');
+  for (const [i, { pattern, prints, keepsRunning }] of STEPS.entries()) {
+    const [command = '', comment = ''] = (lines[i] as string).split(/ +# /);
+    t.regex(command, pattern);
+    const expected = prints ?? comment.split('prints: ')[1];
+    t.truthy(expected, `the README does not say what "${command}" prints`);
+    // The example does not read the configuration.
+    const redirected = command.replace('dealer.js', `$& ${endpoint}`);
+    await terminal.type(keepsRunning ? `${redirected} &` : redirected);
+    const printed = terminal.expect([expected as string]);
+    await (command.endsWith('events') ? writeUntil(printed, endpoint) : printed);
+  }
 });

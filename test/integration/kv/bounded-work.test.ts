@@ -1,3 +1,4 @@
+import { ok } from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { ByteSlice } from '../../../lib/kv/engine/byte-slice.ts';
@@ -88,8 +89,23 @@ function openKeys(backing: Tables, limits = STORE_LIMITS) {
   return { store, keys, write };
 }
 
-/** Returns the number of memtable rows that `work` visits in key order. */
-function countVisitedRows(work: () => unknown): number {
+/**
+ * Returns the number of memtable rows that `scan` visits. Zero is the best result, so this then
+ * scans a new row, to prove that the count sees the scans of `store` at all.
+ */
+function countVisitedRows(store: WriteBackStore, scan: () => unknown): number {
+  const rows = countMemtableRows(scan);
+  const table = store.open('keys');
+  const value = new ByteSlice(Buffer.alloc(0));
+  store.transaction(() => void new KeyTable(table).put(new ByteSlice(keyOf(0)), value, 1, 0, true));
+  for (const order of ['ascending', 'descending'] as const) {
+    const visited = countMemtableRows(() => [...table.keys(null, null, order)]);
+    ok(visited > 0, `the count missed the ${order} scan of a memtable`);
+  }
+  return rows;
+}
+
+function countMemtableRows(work: () => unknown): number {
   const { between } = Memtable.prototype;
   let rows = 0;
   Memtable.prototype.between = function* (...bounds) {
@@ -113,12 +129,12 @@ test('keys that are deleted before a flush leave nothing behind', async (t) => {
     await write(first, first + 100, 10);
     await write(first, first + 100, null);
   }
-  t.true(countVisitedRows(() => t.deepEqual([...keys.keys(null, null)], [])) <= ROWS);
+  t.true(countVisitedRows(store, () => t.deepEqual([...keys.keys(null, null)], [])) <= ROWS);
   t.true(store.journalBytes < STORE_LIMITS.generationBytes / 16, `${store.journalBytes} bytes`);
 });
 
 for (const order of ['ascending', 'descending'] as const) {
-  test(`a ${order} scan passes few tombstones after stored keys were deleted in bulk`, async (t) => {
+  test(`a scan in ${order} order passes few tombstones after stored keys were deleted in bulk`, async (t) => {
     const backing = new CountingTables();
     const { store, keys, write } = openKeys(backing);
     await write(0, 3000, 10);
@@ -126,8 +142,11 @@ for (const order of ['ascending', 'descending'] as const) {
     backing.mostWritesPerTransaction = 0;
     await write(0, 3000, null, 1000);
     backing.keysScanned = 0;
-    const visited = countVisitedRows(() => t.deepEqual([...keys.keys(null, null, order)], []));
-    t.true(visited <= ROWS && backing.keysScanned <= ROWS, `${visited}, ${backing.keysScanned}`);
+    const visited = countVisitedRows(store, () => {
+      t.deepEqual([...keys.keys(null, null, order)], []);
+      t.true(backing.keysScanned <= ROWS, `${backing.keysScanned} stored keys`);
+    });
+    t.true(visited <= ROWS, `${visited} memtable rows`);
     t.true(backing.mostWritesPerTransaction <= 2 * ROWS, `${backing.mostWritesPerTransaction}`);
   });
 }
@@ -148,7 +167,7 @@ test('a restart replays the journal in steps, and revives no tombstones', async 
   });
   t.true(pauses >= 11_999 / 1024 - 1);
   const scan = () => t.deepEqual([...store.open('keys').keys(null, null)], [keyOf(5999)]);
-  t.true(countVisitedRows(scan) <= 1);
+  t.true(countVisitedRows(store, scan) <= 1);
 });
 
 test('large rows cannot outrun the flush of a memtable full of small ones', async (t) => {

@@ -1,3 +1,4 @@
+import { GCProfiler, getHeapStatistics } from 'node:v8';
 import test from 'ava';
 import { concatRecords, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { ORIGIN } from '../../../lib/raft/types.ts';
@@ -8,25 +9,32 @@ import { EntryIndex } from '../../../lib/storage/wal/entry-index.ts';
 const createEntries = (length: number) =>
   Array.from({ length }, (_, i) => makeEntry(i + 1, 1, 'command', Buffer.alloc(1)));
 
-test.serial('merging many writes copies each entry once', (t) => {
-  const entries = createEntries(1000);
+/** Returns the bytes that `work` allocates on the heap, including those that are collected again. */
+function measureAllocation(work: () => void): number {
+  const profiler = new GCProfiler();
+  profiler.start();
+  const before = getHeapStatistics().used_heap_size;
+  work();
+  const retained = getHeapStatistics().used_heap_size - before;
+  return profiler
+    .stop()
+    .statistics.map(
+      ({ beforeGC, afterGC }) => [beforeGC.heapStatistics, afterGC.heapStatistics] as const,
+    )
+    .reduce((sum, [from, to]) => sum + from.usedHeapSize - to.usedHeapSize, retained);
+}
+
+test('merging many writes allocates a constant amount of memory per write', (t) => {
+  const entries = createEntries(10_000);
   const writes = entries.map((entry) => ({ hard: null, entries: [entry] }));
-  // Arrays have no hook for copies, so the test counts what `slice` returns.
-  const { slice } = Array.prototype;
-  let copied = 0;
-  Array.prototype.slice = function (...range) {
-    const copy = slice.apply(this, range);
-    copied += copy.length;
-    return copy;
-  };
-  let merged: ReturnType<typeof coalesce>;
-  try {
-    merged = coalesce(writes, { term: 1, vote: null }, ORIGIN);
-  } finally {
-    Array.prototype.slice = slice;
-  }
-  t.true(copied <= entries.length, `${copied} entries were copied`);
-  t.true(entries.every((entry, i) => merged?.entries[i] === entry));
+  let merged: readonly unknown[] = [];
+  const bytes = measureAllocation(() => {
+    merged = coalesce(writes, { term: 1, vote: null }, ORIGIN)?.entries ?? [];
+  });
+  // The result needs one pointer per write. A copy of the earlier entries would need 5,000.
+  const perWrite = bytes / writes.length;
+  t.true(perWrite >= 4 && perWrite < 2000, `${perWrite} bytes per write`);
+  t.true(entries.every((entry, i) => merged[i] === entry));
 });
 
 test('one read from the log returns a bounded number of small entries', (t) => {

@@ -8,6 +8,7 @@ import { openDatabase } from '../../../lib/kv/open.ts';
 import type { SnapshottableKvStateMachine as Database } from '../../../lib/kv/snapshot-support.ts';
 import { checkDatabase } from '../../../lib/tools/doctor/check-database.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
+import { runLength } from '../../support/run-length.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import {
   apply,
@@ -171,7 +172,8 @@ test('a flipped bit in the structure of a page is either detected or harmless', 
   const random = seededRandom(3);
   const pageBytes = intact.readUInt32LE(48);
   let detected = 0;
-  for (let i = 0; i < 150; i += 1) {
+  const flips = runLength(45, 150);
+  for (let i = 0; i < flips; i += 1) {
     // The header and the first nodes are at the two ends of a page.
     const offset = Math.floor(random() ** 2 * 200);
     const page = 2 + Math.floor(random() * (intact.length / pageBytes - 2));
@@ -183,5 +185,5 @@ test('a flipped bit in the structure of a page is either detected or harmless', 
     if (error?.code === 'CORRUPT') detected += 1;
     else t.is(await use(2), expected, `offset ${at}`);
   }
-  t.true(detected > 20, `${detected} of the flips were detected`);
+  t.true(detected > (flips * 2) / 15, `${detected} of the flips were detected`);
 });

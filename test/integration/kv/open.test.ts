@@ -40,7 +40,7 @@ function reopen(directory: string, cache = CURRENT_CACHE): Promise<OpenedDatabas
  */
 const templates = mkdtempSync(join(tmpdir(), 'raftmq-databases-'));
 test.after.always(() => rmSync(templates, { recursive: true, force: true }));
-const templatesReady = makeTemplates();
+test.before(makeTemplates);
 
 async function makeTemplates(): Promise<void> {
   const directory = join(templates, 'closed');
@@ -54,7 +54,6 @@ async function makeTemplates(): Promise<void> {
 
 /** Copies a template database to a temporary directory. */
 async function copyTemplate(t: ExecutionContext, template: 'closed' | 'killed'): Promise<string> {
-  await templatesReady;
   const directory = join(temporaryDirectory(t), 'db');
   cpSync(join(templates, template), directory, { recursive: true });
   return directory;
@@ -325,7 +324,7 @@ test('a database is consistent with its applied index after kill -9 during apply
       limits: LIMITS,
     });
     t.deepEqual(notes, [], 'the host did not reboot, so the file is trusted');
-    t.true(machine.applied > reference.applied, 'the process templatesReady progress');
+    t.true(machine.applied > reference.applied, 'the process made progress');
     reference.apply(generatedEntries(reference.applied + 1, machine.applied));
     t.is(machine.rev, reference.rev);
     t.is(machine.digest(), reference.digest());

@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
+import { runLength } from '../../support/run-length.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { QueueDriver } from '../../unit/kv/queues-fixture.ts';
 import { advanceTime, enableVersion, LIMITS } from '../../unit/kv/state-machine-fixture.ts';
@@ -187,9 +188,10 @@ test('queues on disk follow a model across restarts, and leave no row behind', a
   const [onDisk, inMemory] = [new QueueDriver(enableVersion(await open(), 5)), new QueueDriver()];
   t.teardown(() => onDisk.machine.close());
   const model = new QueueModel(t, 1, [onDisk, inMemory]);
-  for (let step = 1; step <= 600; step += 1) {
+  const stepsPerRestart = runLength(70, 200);
+  for (let step = 1; step <= 3 * stepsPerRestart; step += 1) {
     model.step();
-    if (step % 200 !== 0) continue;
+    if (step % stepsPerRestart !== 0) continue;
     await onDisk.machine.close();
     onDisk.machine = await open();
     model.each(({ machine }) => machine.digest());

@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { dirname } from 'node:path';
 
 /** Test files are listed from their sources, so that stale output of a deleted test does not run. */
 function listFiles() {
@@ -9,32 +10,36 @@ function listFiles() {
 }
 
 /**
- * Writes one module per folder that imports its test files, and returns those modules. ava starts a
- * process for each file, which takes longer than most unit tests do.
+ * Matches the test files that share a process with the rest of their folder. Starting a process,
+ * loading the product and compiling its hot functions take longer than most of these tests do.
+ * Tests that depend on the timing of sockets keep a process per file.
  */
+const GROUPED =
+  /(dist\/test\/(?:unit\/[^/]+|integration\/(?:kv|storage)|verification\/simulation|e2e\/soak))\/.*\.test\.js$/;
+
+/** Writes one module per folder that imports its test files, and returns those modules. */
 function groupByFolder(files) {
-  const folders = new Set(files.map((file) => file.split('/')[3]));
-  mkdirSync('dist/test/unit', { recursive: true });
+  const folders = new Set(files.map((file) => GROUPED.exec(file)[1]));
   return [...folders].map((folder) => {
-    const group = `dist/test/unit/${folder}`;
-    const members = files.filter((file) => file.startsWith(`${group}/`));
-    const imports = members.map((file) => `import './${folder}${file.slice(group.length)}';\n`);
-    writeFileSync(`${group}.test.js`, imports.join(''));
-    return `${group}.test.js`;
+    const members = files.filter((file) => file.startsWith(`${folder}/`));
+    const imports = members.map((file) => `import '.${file.slice(dirname(folder).length)}';\n`);
+    mkdirSync(dirname(folder), { recursive: true });
+    writeFileSync(`${folder}.test.js`, imports.join(''));
+    return `${folder}.test.js`;
   });
 }
 
 /** Returns every test file. The scripts in package.json select among them by pattern. */
 function selectFiles() {
   const files = listFiles();
-  const isUnit = (path) => /dist\/test\/unit\/[^/]+\//.test(path);
+  const isGrouped = (path) => GROUPED.test(path);
   // ava runs a file that is named on the command line only if it is listed.
-  if (process.argv.some(isUnit)) return files;
-  return [...groupByFolder(files.filter(isUnit)), ...files.filter((file) => !isUnit(file))];
+  if (process.argv.some(isGrouped)) return files;
+  return [...groupByFolder(files.filter(isGrouped)), ...files.filter((file) => !isGrouped(file))];
 }
 
 /** The slowest files start first, so that none of them runs alone at the end. */
-const LONGEST = ['e2e/', 'simulation/', 'fuzz/', 'model-check/', 'diagnostics/', 'cli/start'];
+const LONGEST = ['simulation', 'e2e/', 'integration/kv', 'fuzz/', 'diagnostics/', 'cli/start'];
 const place = (file) => {
   const found = LONGEST.findIndex((part) => file.includes(part));
   return found === -1 ? LONGEST.length : found;

@@ -2,7 +2,6 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import test from 'ava';
-import { dump } from './write-tracker.ts';
 import type { Change } from '../../lib/client/client.ts';
 import { formatMetrics } from '../../lib/server/observability/http/routes.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
@@ -11,6 +10,7 @@ import { fileContext } from '../support/file-context.ts';
 import { testIf } from '../support/prerequisite.ts';
 import { eventually } from '../support/wait.ts';
 import { retryUntilDone, testCluster } from './cluster.ts';
+import { dump } from './write-tracker.ts';
 
 /** A timeout that only a hang exceeds. */
 const EVENT_MS = 30_000;
@@ -125,9 +125,9 @@ test.serial(
     };
     const reading = [read(all, ''), read(some, 'load/0000')];
     const load = cluster.load(16);
-    for (let round = 0; round < 3; round += 1) {
+    for (const role of ['leader', 'follower']) {
       await load.waitForAcks(100);
-      const victim = round % 2 === 0 ? leader : (leader % 3) + 1;
+      const victim = role === 'leader' ? leader : (leader % 3) + 1;
       await cluster.kill(victim);
       if (victim === leader) ({ leader, term } = await cluster.leader(term));
       await load.waitForAcks(100);

@@ -7,18 +7,25 @@ import { FlightRecorder } from '../../../lib/diagnostics/recorder/recorder.ts';
 import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
 import { SegmentRing } from '../../../lib/diagnostics/recorder/ring.ts';
 import { segmentName } from '../../../lib/diagnostics/recorder/segment.ts';
-import { restoreState } from '../../../lib/raft/state/init.ts';
 import { step } from '../../../lib/raft/step.ts';
 import { MemoryDisk, type MemoryDiskOptions } from '../../../lib/sim/env/disk-memory.ts';
 import type { DiskFile } from '../../../lib/storage/fs/disk.ts';
 import { type LogFields, type Logger, SILENT } from '../../../lib/util/logger.ts';
 import { manualClock } from '../../support/manual-clock.ts';
-import { findLongest, recordSeed } from './tape.ts';
+import { append, createNode, from } from '../../unit/raft/builders.ts';
 
 const RING_BYTES = 8 << 10;
-const { startState, turns } = findLongest(await recordSeed(2)).segment;
+const NODE_ID = 2;
+/**
+ * In each turn, the leader of a new term replaces the follower's only entry, so the state changes
+ * without growing. `replay.slow.ts` covers the variety of turns in a simulated cluster.
+ */
+const turns = Array.from({ length: 1200 }, (_, i) => ({
+  now: i,
+  inputs: [from(1, append(i + 1, '0/0', `${i + 1}`))],
+}));
 
-/** Creates a recorder on an in-memory disk, and a node that runs the turns of a long recording. */
+/** Creates a recorder on an in-memory disk, and a node that runs `turns`. */
 async function setUp(
   options: MemoryDiskOptions = {},
   disk = new MemoryDisk(options),
@@ -28,13 +35,13 @@ async function setUp(
   const warnings: { event: string; fields: LogFields }[] = [];
   const warn = (event: string, fields: LogFields = {}) => warnings.push({ event, fields });
   const logger: Logger = { ...SILENT, warn };
-  const owner = { cluster: 'test', node: startState.id, incarnation: 1 };
+  const owner = { cluster: 'test', node: NODE_ID, incarnation: 1 };
   const ring = await SegmentRing.open(disk, ringBytes);
   const recorder = new FlightRecorder(ring, { owner, version: '0', clock, logger });
-  const state = restoreState(startState);
+  const state = createNode(NODE_ID);
   let next = 0;
   const runTurns = (count = 1): void => {
-    for (const { turn } of turns.slice(next, next + count)) {
+    for (const turn of turns.slice(next, next + count)) {
       recorder.before(state, turn);
       recorder.after(step(state, turn));
     }

@@ -36,6 +36,10 @@ export class MemoryRecording {
     );
   }
 
+  get turnCount(): number {
+    return this.#blocks.length - 2;
+  }
+
   get bytes(): Buffer {
     return Buffer.concat(this.#blocks);
   }
@@ -67,10 +71,9 @@ export function findLongest(
   recordings: readonly MemoryRecording[],
   turnsMax = Number.POSITIVE_INFINITY,
 ): MemoryRecording {
-  const countTurns = ({ segment }: MemoryRecording): number => segment.turns.length;
   const [longest] = recordings
-    .filter((recording) => countTurns(recording) <= turnsMax)
-    .sort((a, b) => countTurns(b) - countTurns(a));
+    .filter(({ turnCount }) => turnCount <= turnsMax)
+    .sort((a, b) => b.turnCount - a.turnCount);
   if (!longest) throw new Error(`no recording has at most ${turnsMax} turns`);
   return longest;
 }

@@ -10,3 +10,11 @@ test('no acknowledged write is lost in any crash state or corruption of two oper
   t.deepEqual([failure, exhaustiveTo], [null, 2]);
   t.true(states > 10_000 && distinct > 3000 && rotten > 1000);
 });
+
+test('no acknowledged write is lost in any crash state of one operation with the other settings', async (t) => {
+  for (const setting of SETTINGS.slice(1)) {
+    const options = { operations: 1, seconds: 100, settings: [setting] };
+    const { exhaustiveTo, failure } = await explore(options);
+    t.deepEqual([failure, exhaustiveTo], [null, 1]);
+  }
+});

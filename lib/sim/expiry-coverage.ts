@@ -8,6 +8,7 @@ export const EXPIRY_COVERAGE_POINTS = {
   longBackoffEnded: 'a job becomes ready after a backoff that has reached its limit',
   onceKeyExpired: 'the once key of a publish expires',
   backlogAged: 'a queue reports the age of an old backlog',
+  holderResumed: 'a client library regains a lock and a job after a long suspension',
   longTimerFired: 'a long timer of an embedded machine fires',
   idempotencyKeyExpired: 'the idempotency key of a command expires',
 } as const satisfies Record<string, string>;

@@ -1,3 +1,4 @@
+import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { CoveragePoint } from '../coverage.ts';
@@ -6,6 +7,7 @@ import { derivePrng, type Prng } from '../prng.ts';
 import type { SystemUnderTest } from '../system-under-test.ts';
 import { Violation } from '../violation.ts';
 import type { ReceivedReply } from '../workloads/clients.ts';
+import { SuspendedHolder } from '../workloads/suspended-holder.ts';
 import type { HealedCluster } from './healed-cluster.ts';
 
 export const HOUR_MS = 3_600_000;
@@ -62,14 +64,20 @@ type Item = {
  * jumps, between which nodes restart. Each item must exist shortly before its deadline, and must
  * have expired shortly after it.
  *
- * The workloads that use the client library must have stopped, because their clocks do not jump.
+ * The other processes with a client library must have stopped, because their clocks do not jump.
  */
 export async function checkLongExpiry(cluster: HealedCluster): Promise<void> {
   const { sim } = cluster;
   const { expiring } = sim.system as Partial<ExpiringSystem<unknown>>;
   if (!expiring) return;
   const prng = derivePrng(sim.plan.seed, 'long expiry');
-  const items = await createItems(cluster, expiring, prng);
+  const { state } = cluster.leader;
+  const version = state ? committedVersion(state.status) : 0;
+  const hasQueues = sim.system.hasQueues && version >= OPERATIONS['queue.take'].since;
+  const holder = hasQueues ? new SuspendedHolder(sim) : null;
+  await holder?.start();
+  const kinds = expiring.filter(({ since = 0 }) => since <= version);
+  const items = await createItems(cluster, kinds, prng);
   const startMs = sim.eventQueue.now;
   let jumpedMs = 0;
   const advanceTo = async (elapsedMs: Millis): Promise<void> => {
@@ -77,6 +85,7 @@ export async function checkLongExpiry(cluster: HealedCluster): Promise<void> {
     await restartNodes(cluster, prng);
     await jumpClocks(cluster, ms, prng);
     jumpedMs += ms;
+    await holder?.resumeAfter(ms);
     cluster.sendRequests(cluster.leader, RANDOM_REQUESTS, cluster.leaderDeadlineMs);
     await cluster.waitUntilReady();
   };
@@ -92,6 +101,7 @@ export async function checkLongExpiry(cluster: HealedCluster): Promise<void> {
       sim.checker.coverage[item.kind.point] += 1;
     }
   }
+  holder?.stop();
   await cluster.checkDatabasesEqual();
 }
 
@@ -109,10 +119,8 @@ async function createItems(
   prng: Prng,
 ): Promise<readonly Item[]> {
   const send: Send = (request, expectedCode) => sendToLeader(cluster, request, expectedCode);
-  const { state } = cluster.leader;
-  const version = state ? committedVersion(state.status) : 0;
   const items: Item[] = [];
-  for (const kind of kinds.filter(({ since = 0 }) => since <= version)) {
+  for (const kind of kinds) {
     const lifetimeMs = kind.fixedMs ?? prng.pick(LIFETIMES_MS);
     const before = await kind.create(send, `early${items.length}`, lifetimeMs);
     const after = await kind.create(send, `expired${items.length}`, lifetimeMs);

@@ -119,12 +119,6 @@ export const QUEUE_OPERATIONS = {
   'release-drops-its-reason': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
     release: (release, database, command) => release(database, patch(command, { reason: null })),
   }),
-  'backoff-does-not-double': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
-    release: (release, database, command) => {
-      const { backoff = null } = database.queues.catalog.find(command.queue) ?? {};
-      return release(database, patch(command, { delay: command.delay ?? backoff }));
-    },
-  }),
   'revoke-ignores-unused': replace(() => import('../../../../lib/kv/queues/cleanup.ts'), {
     onLeaseEnded: (onLeaseEnded, queues, lease, end) =>
       onLeaseEnded(queues, lease, end === 'unused' ? 'revoked' : end),
@@ -199,6 +193,12 @@ export const EXPIRY = {
         },
     },
   ),
+  'backoff-does-not-double': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+    release: (release, database, command) => {
+      const { backoff = null } = database.queues.catalog.find(command.queue) ?? {};
+      return release(database, patch(command, { delay: command.delay ?? backoff }));
+    },
+  }),
   'backoff-has-no-limit': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
     release: (release, database, command) => {
       const { catalog, claims } = database.queues;
@@ -246,4 +246,15 @@ export const EXPIRY = {
         }
       },
   }),
+  'client-keeps-an-expired-session': replace(
+    () => import('../../../../lib/client/requests/session.ts'),
+    {
+      SessionManager: (SessionManager) =>
+        class extends SessionManager {
+          override renumber(): boolean {
+            return false;
+          }
+        },
+    },
+  ),
 };

@@ -111,8 +111,8 @@ export class Calls {
       throw clientError('update', 'BAD_REQUEST', message);
     }
     const deadline = this.deadline('update', options);
-    const hasVersion = this.#coordinator.hasVersion.bind(this.#coordinator);
-    const context = { request: this.send, hasVersion };
+    const isEnabled = this.#coordinator.isEnabled.bind(this.#coordinator);
+    const context = { request: this.send, isEnabled };
     const requests = createUpdateRequests<Value>(context, key, fields, deadline);
     return await this.#updater.update(key, change, requests, deadline);
   }
@@ -123,7 +123,8 @@ export class Calls {
     checkArgument('readAll', 'prefix', prefix, OPERATIONS.range.args.prefix);
     const query = prepareCall('range', { prefix }, readOptions);
     const deadline = this.deadline('readAll', options);
-    const reportsLeases = () => this.#coordinator.hasVersion(4, () => deadline.requestOptions());
+    const reportsLeases = () =>
+      this.#coordinator.isEnabled('leasesInReads', () => deadline.requestOptions());
     const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
     return await readAll({ request, reportsLeases }, query);
   }

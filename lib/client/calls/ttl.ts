@@ -1,3 +1,4 @@
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { RaftmqError } from '../error.ts';
 import type * as Op from '../operations.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
@@ -10,7 +11,6 @@ export type TtlContext = {
   readonly clusterVersion: () => number;
 };
 
-const KEY_TTL_VERSION = 4;
 /** A new or just upgraded cluster enables its next version well within this time. */
 const PROBE_TIMEOUT_MS = 1000;
 
@@ -41,7 +41,7 @@ export class TtlWriter {
   }
 
   get #support(): boolean | null {
-    return this.#context.clusterVersion() >= KEY_TTL_VERSION || this.#isSupported;
+    return hasFeature(this.#context.clusterVersion(), 'keyTtl') || this.#isSupported;
   }
 
   /**

@@ -1,4 +1,5 @@
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
+import type { Feature } from '../../raft/membership/cluster-version.ts';
 import { RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type * as Op from '../operations.ts';
@@ -13,7 +14,7 @@ export type ChangeFunction<Value> = (
 /** The parts of the client that an update uses. */
 export type UpdateContext = {
   readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
-  readonly hasVersion: (version: number, options: () => RequestOptions) => Promise<boolean>;
+  readonly isEnabled: (feature: Feature, options: () => RequestOptions) => Promise<boolean>;
 };
 
 /** The requests that one update makes, bound to its key. */
@@ -135,7 +136,7 @@ export class Updater {
 
 /** @param fields The arguments for each write. Without a lease or a TTL, the key keeps its own. */
 export function createUpdateRequests<Value>(
-  { request, hasVersion }: UpdateContext,
+  { request, isEnabled }: UpdateContext,
   key: string,
   fields: Arguments,
   deadline: Deadline,
@@ -150,7 +151,7 @@ export function createUpdateRequests<Value>(
       const expect = current.found ? { rev: current.rev } : { absent: true };
       const keepsLifetime = current.found && lease === undefined && ttl === undefined;
       if (!keepsLifetime) return await cas({ expect, value, lease, ttl });
-      if (await hasVersion(3, options)) return await cas({ expect, value, lease: 'keep' });
+      if (await isEnabled('keepLease', options)) return await cas({ expect, value, lease: 'keep' });
       // Below cluster version 3, only `put` takes a lease, and only by its ID.
       if (current.lease === undefined) return await cas({ expect, value });
       const steps = [{ op: 'put', key, value, lease: current.lease }];

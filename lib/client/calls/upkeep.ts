@@ -1,21 +1,10 @@
+import { findOperation } from '../../protocol/client/operations.ts';
 import type { Coordinator } from '../cluster/coordinator.ts';
 import type { Change, LeaseResult, RevokeResult } from '../operations.ts';
 import type { WatchOptions } from '../options.ts';
 import type { RecipeRequests, UpkeepOptions } from '../recipes/environment.ts';
 import type { Arguments, RequestOptions, Result } from '../request.ts';
 import type { Watch } from '../watch/watch.ts';
-
-/**
- * These writes need no session, so a full session window cannot delay them. Repeating them is
- * harmless, because a recipe deletes only a key that is named after its own lease, and a
- * worker numbers its takes.
- */
-const REPEATABLE: ReadonlySet<string> = new Set([
-  'lease.keep',
-  'lease.revoke',
-  'delete',
-  'queue.take',
-]);
 
 /**
  * The client that locks, elections, leases, registrations and workers use. Its requests are exempt from the
@@ -34,7 +23,9 @@ export class UpkeepClient implements RecipeRequests {
 
   request(op: string, args: Arguments, options: UpkeepOptions = {}): Promise<Result> {
     const { timeoutMs, signal, resendUntil } = options;
-    const isRepeatable = REPEATABLE.has(op);
+    // Such a write needs no session, so a full session window cannot delay it. A recipe deletes only
+    // a key that is named after its own lease, and a worker numbers its takes.
+    const isRepeatable = findOperation(op, true)?.isRepeatable === true;
     return this.#coordinator.submit(op, args, {
       timeoutMs,
       signal,

@@ -1,5 +1,5 @@
 import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts';
-import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { FEATURES, type Feature, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { type ClientClock, sleep, waitAtMost } from '../clock.ts';
 import { type ClientErrorReply, RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
@@ -120,10 +120,11 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   }
 
   /**
-   * Resolves to whether the cluster has enabled `version`. A lower known version may be out of date,
+   * Resolves to whether the cluster has enabled `feature`. A lower known version may be out of date,
    * so a node is asked again. Call it after a request has succeeded.
    */
-  async hasVersion(version: number, limits: () => RequestOptions): Promise<boolean> {
+  async isEnabled(feature: Feature, limits: () => RequestOptions): Promise<boolean> {
+    const version = FEATURES[feature];
     // The oldest releases report no version.
     if (this.clusterVersion >= version || this.clusterVersion === 0) return this.clusterVersion > 0;
     const { timeoutMs, signal } = limits();

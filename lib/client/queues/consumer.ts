@@ -1,7 +1,5 @@
-import {
-  JOBS_PER_OPERATION_MAX,
-  QUEUE_OPERATIONS,
-} from '../../protocol/client/queue-operations.ts';
+import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
+import { FEATURES } from '../../raft/membership/cluster-version.ts';
 import type { RaftmqError } from '../error.ts';
 import { hasCode, isFatal } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
@@ -29,7 +27,7 @@ export type ConsumerListener = DeliveryListener & {
 /** A node may give a job to the parked take of a worker that has died, so takes are renewed. */
 const WAIT_MS = { min: 1000, max: 10_000 };
 const WAITS_PER_TTL = 3;
-const TAKE_VERSION = QUEUE_OPERATIONS['queue.take'].since;
+const TAKE_VERSION = FEATURES.queues;
 
 type TakeResult = { readonly claim: number | null; readonly jobs: readonly TakenJob[] };
 
@@ -185,7 +183,10 @@ function isUnsupported(reason: unknown, clusterVersion: number): reason is Raftm
 /** A node that has not received the upgrade of the cluster yet rejects a take until it catches up. */
 function isFromLaggingNode(reason: unknown, clusterVersion: number): boolean {
   if (clusterVersion < TAKE_VERSION || !hasCode(reason, 'BAD_REQUEST')) return false;
-  return (reason as RaftmqError).message.includes(`requires cluster version ${TAKE_VERSION}`);
+  const { reply, message } = reason as RaftmqError;
+  if (reply.requiresVersion !== undefined) return reply.requiresVersion === TAKE_VERSION;
+  // Nodes up to release 0.4.0 name the version only in the message.
+  return message.includes(`requires cluster version ${TAKE_VERSION}`);
 }
 
 /** An outage, a full disk and a limit on leases can all pass. */

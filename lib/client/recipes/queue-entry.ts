@@ -1,4 +1,4 @@
-import { CREATED_CONDITION_VERSION } from '../../protocol/client/arguments.ts';
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { Deadline } from '../calls/deadline.ts';
 import { collect, readPages } from '../calls/pages.ts';
 import { RaftmqError } from '../error.ts';
@@ -62,7 +62,7 @@ export class QueueEntry {
   /** A condition that holds while this entry's key exists. Older clusters can compare only its rev. */
   get expectation(): Expect {
     const { clusterVersion = 0 } = this.#context.client;
-    return clusterVersion >= CREATED_CONDITION_VERSION
+    return hasFeature(clusterVersion, 'createdCondition')
       ? { created: this.fence }
       : { rev: this.rev };
   }

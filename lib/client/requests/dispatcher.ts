@@ -1,5 +1,9 @@
 import { FastRequestEncoder } from '../../protocol/client/fast-request.ts';
-import { takesSessionSeq } from '../../protocol/client/operations.ts';
+import {
+  findOperation,
+  isSessionOperation,
+  takesSessionSeq,
+} from '../../protocol/client/operations.ts';
 import {
   type DecodedReply,
   decodeRequest,
@@ -55,11 +59,6 @@ export type DispatcherContext = {
 
 /** Extra time after the deadline for the node's own timeout reply to arrive. */
 const DEADLINE_GRACE_MS = 250;
-const SESSION_OPERATIONS: ReadonlySet<string> = new Set([
-  'session.open',
-  'session.keep',
-  'session.close',
-]);
 const ABORTED_MESSAGE = 'the request was aborted by its signal';
 /**
  * The number of redirects followed without backoff. The limit prevents a tight loop when two
@@ -145,7 +144,7 @@ export class Dispatcher {
       if (signal?.aborted) throw clientError(op, 'ABORTED', ABORTED_MESSAGE);
       if (!isTimeout(timeoutMs))
         throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
-      const isInternal = target !== null || SESSION_OPERATIONS.has(op);
+      const isInternal = target !== null || isSessionOperation(op);
       const origin = isInternal ? 'internal' : options.isUpkeep ? 'upkeep' : 'application';
       if (origin === 'application') this.#limits.check(op);
       if (!isInternal) this.#context.wake();
@@ -162,7 +161,7 @@ export class Dispatcher {
         customWrites: this.customWrites,
         target,
         timeoutMs,
-        waitMs: op === 'queue.take' && isTimeout(args['wait']) ? args['wait'] : 0,
+        waitMs: findOperation(op, true)?.canWait && isTimeout(args['wait']) ? args['wait'] : 0,
         hasExplicitTimeout: isInternal || explicitTimeoutMs !== null,
         isLinearizableRead: target === null && isLinearizableKeyRead(op, args),
         resendUntil: options.resendUntil,
@@ -448,7 +447,8 @@ export class Dispatcher {
 
 /** Whether the request is a linearizable `get` or `range`. */
 function isLinearizableKeyRead(op: string, { read }: Arguments): boolean {
-  return (op === 'get' || op === 'range') && (read === undefined || read === 'linearizable');
+  const isLinearizable = read === undefined || read === 'linearizable';
+  return isLinearizable && findOperation(op, true)?.prefersQuorum === true;
 }
 
 /** Whether the request is a write or a linearizable read. */

@@ -22,8 +22,8 @@ export function needsClusterId(
   args: Readonly<Record<string, unknown>>,
   isBuiltIn = false,
 ): boolean {
-  if (findOperation(op, isBuiltIn) === undefined) return false;
-  if (isReadOnly(op, isBuiltIn))
-    return op === 'changes' || op === 'lease.get' || args['atLeast'] !== undefined;
+  const operation = findOperation(op, isBuiltIn);
+  if (operation === undefined) return false;
+  if (isReadOnly(op, isBuiltIn)) return operation.needsClusterId || args['atLeast'] !== undefined;
   return args['session'] === undefined;
 }

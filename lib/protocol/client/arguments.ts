@@ -40,8 +40,6 @@ export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 export const TXN_ITEMS_MAX = 128;
 /** The maximum number of changes in one `member.change` request. */
 export const CHANGES_MAX = 64;
-/** The cluster version that introduced the condition `{created: n}`. */
-export const CREATED_CONDITION_VERSION = FEATURES.createdCondition;
 export const READ_MODES = ['linearizable', 'lease', 'stale'];
 /** The maximum number of nodes in the `quorum` argument of a read. */
 const QUORUM_MAX = 64;

@@ -10,7 +10,7 @@ import {
 import { isMember } from '../../raft/membership/quorum.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Configuration, ConfigurationAt, Index, NodeId } from '../../raft/types.ts';
-import { IdentityError, StorageError } from '../../util/errors.ts';
+import { StorageError, UnsupportedVersionError } from '../../util/errors.ts';
 import { invariant } from '../violation.ts';
 import type { ObservedNode } from './observed-node.ts';
 
@@ -143,7 +143,7 @@ export function isQuorum(
 /** Returns true if a process exited because it does not support the cluster version. */
 export function isVersionError(reason: unknown): boolean {
   if (reason instanceof StorageError) return reason.code === 'TOO_NEW';
-  return reason instanceof IdentityError && reason.message.includes('has switched to version');
+  return reason instanceof UnsupportedVersionError;
 }
 
 /**

@@ -1,6 +1,5 @@
-import { CREATED_CONDITION_VERSION } from '../../protocol/client/arguments.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
-import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { FEATURES, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { KvRequest } from '../history/operation.ts';
 import type { Prng } from '../prng.ts';
 
@@ -65,7 +64,7 @@ function requiredVersion(request: KvRequest): number {
     since > OLDEST_VERSION ? since : 0,
     ...Object.keys(request).map((name) => args[name]?.since ?? 0),
     request.lease === 'keep' ? 4 : 0,
-    request.expect?.created === undefined ? 0 : CREATED_CONDITION_VERSION,
+    request.expect?.created === undefined ? 0 : FEATURES.createdCondition,
   );
 }
 

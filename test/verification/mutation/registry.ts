@@ -1,4 +1,5 @@
 import type { Mutation } from './inject.ts';
+import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
 import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
 import {
   BATCHING,
@@ -51,6 +52,8 @@ const GROUPS: readonly (readonly [
   ['queues', 'workers queues', QUEUES],
   ['queue-operations', 'queue-requests sim', QUEUE_OPERATIONS],
   ['expiry', 'expiry sim', EXPIRY],
+  ['library', 'locks turns sim', CLIENT_CALLS],
+  ['workers', 'workers queues', CLIENT_WORKERS],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],
 ];

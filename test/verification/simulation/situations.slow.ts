@@ -166,7 +166,7 @@ const SITUATIONS: readonly Situation[] = [
       'locks and elections have one holder at a time, and pass on from a paused or dead holder',
     changes: { troubleMs: 6000, clients: { hasPrograms: true, hasLeaseReads: true } },
     reaches: ['overtaken'],
-    seeds: [2],
+    seeds: [1],
   },
   {
     title:

@@ -114,7 +114,10 @@ export class Client {
   #closed: Promise<void> | null = null;
 
   /** Creates a client, as `connect` does. */
-  constructor(options: ClientOptions, /** @internal */ platform: Platform = SYSTEM_PLATFORM) {
+  constructor(options: ClientOptions);
+  /** @internal The simulator supplies its own clock, randomness and connections. */
+  constructor(options: ClientOptions, platform: Platform);
+  constructor(options: ClientOptions, platform: Platform = SYSTEM_PLATFORM) {
     const settings = resolveClientOptions(options);
     this.#coordinator = new Coordinator(platform, settings);
     this.#calls = new Calls(this.#coordinator, platform);

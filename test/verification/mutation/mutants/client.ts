@@ -10,7 +10,7 @@ export const CLIENT_CALLS = {
       KeepAliveLease: (Real) =>
         Object.assign(Object.create(Real), {
           open(...[client, ttlMs, options, clock]: Parameters<typeof KeepAliveLease.open>) {
-            // The lease's clock stands still for as long as each renewal took.
+            // The lease's clock stops for as long as each renewal took.
             let lagMs = 0;
             const renewLease: typeof client.renewLease = async (...args) => {
               const sentAtMs = clock.now();

@@ -14,7 +14,7 @@ export type Platform = {
   readonly subscribe: (options: SubscriptionOptions) => Subscription;
   readonly probeMechanism: (endpoint: string) => Promise<MechanismProbe | null>;
   readonly diagnoseEndpoint: (endpoint: string) => Promise<UnreachableReason>;
-  /** Tells the user about a problem that no call can report. */
+  /** Warns about a problem that no call can report. */
   readonly warn: (message: string) => void;
   /** Receives an unexpected error of a background task, which indicates a bug. */
   readonly onError: (reason: unknown) => void;

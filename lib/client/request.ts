@@ -35,7 +35,7 @@ export type SubmitOptions = RawRequestOptions & {
   readonly isRepeatable?: boolean;
   /**
    * Until this signal aborts, a write whose outcome is unknown is resent beyond its timeout. A new
-   * request would get a new sequence number, and could not tell whether the first had taken effect.
+   * request would get a new sequence number, which would leave the outcome of the first unknown.
    */
   readonly resendUntil?: AbortSignal | undefined;
 };

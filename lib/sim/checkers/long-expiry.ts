@@ -179,7 +179,7 @@ async function jumpClocks(cluster: HealedCluster, ms: Millis, prng: Prng): Promi
     throw new Violation('liveness', `${advance} after all clocks jumped by ${ms} ms`);
   }
   leader.start();
-  // The jump ends every election timeout, so an election may still be under way.
+  // The jump ends every election timeout, so an election may still be in progress.
   await cluster.run(cluster.electionTimeouts(1));
   await cluster.waitUntilReady();
   if (!hasFollowed()) await jumpClocks(cluster, ms, prng);

@@ -16,7 +16,7 @@ export type LinkOwner = {
 
 /** A TCP connection between a client process and a node. It reconnects until it is closed. */
 export class ClientLink {
-  /** The state that the process has been told of. */
+  /** The state that was last reported to the process. */
   up = false;
   readonly #owner: LinkOwner;
   readonly #toNode: SimConnection;

@@ -52,7 +52,7 @@ export class SuspendedHolder {
       invariant(lock.signal.aborted, `a client believes that it holds a lock ${when}`);
       invariant(job.signal.aborted, `a client believes that it holds a job ${when}`);
       const failure = await job.ack().catch((reason: unknown) => reason);
-      // The expired session cannot tell the outcome of a resent ack. The next delivery shows it.
+      // After the session has expired, the outcome of a resent ack is unknown. The next delivery shows it.
       const isUnknown = failure instanceof RaftmqError && failure.outcome === 'unknown';
       invariant(
         isUnknown || hasCode(failure, 'JOB_LOST'),

@@ -10,6 +10,8 @@ export type SimNodeSetup = {
   /** The IDs in the node's configuration file. An empty list makes the node join. */
   readonly initialMembers?: readonly NodeId[];
   readonly bootstrap?: Config['bootstrap'];
+  /** The setting `db.quotaBytes`. It needs a disk with a size. */
+  readonly quotaBytes?: number;
   /** The checksum of the backup that `restore` writes. */
   readonly origin?: number;
   /** Writes a backup to the snapshot directory of a new data directory. */

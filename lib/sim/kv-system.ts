@@ -1,6 +1,6 @@
 import { SnapshottableKvStateMachine } from '../kv/snapshot-support.ts';
 import type { ExpiringSystem } from './checkers/long-expiry.ts';
-import { openInMemory } from './env/tables-memory.ts';
+import { openInMemory } from './env/database-memory.ts';
 import { DatabaseModel } from './history/database-model.ts';
 import type {
   KvCondition,
@@ -19,7 +19,7 @@ import { QueueRequests } from './workloads/queue-requests.ts';
 import { SharedSessions } from './workloads/shared-sessions.ts';
 import { generateVersionedRequest } from './workloads/versioned-requests.ts';
 
-const LIMITS = { valueBytes: 1 << 16, sessions: 1000, leases: 1000, digestEvery: 16 };
+export const LIMITS = { valueBytes: 1 << 16, sessions: 1000, leases: 1000, digestEvery: 16 };
 
 /** raftmq's key-value database as a system under test. */
 export const kvSystem: SystemUnderTest<KvRequest> = {

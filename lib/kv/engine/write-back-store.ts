@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setTimeout } from 'node:timers/promises';
 import { type FreeSpace, noSpaceError } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, StorageError } from '../../util/errors.ts';
@@ -16,6 +16,8 @@ export type WriteBackLimits = {
   readonly generationBytes: number;
   /** The most that stays in memory while the disk is full. The default is `generationBytes`. */
   readonly deferredBytes?: number;
+  /** Waits before the free space is measured again. By default, it uses a real timer. */
+  readonly sleep?: (ms: number) => Promise<unknown>;
 };
 
 /**
@@ -243,6 +245,7 @@ export class WriteBackStore implements Tables {
   }
 
   async #waitForSpace(): Promise<void> {
+    const { sleep = setTimeout } = this.#limits;
     while (!this.#isClosed && this.#isWaitingForSpace) await sleep(SPACE_POLL_MS);
   }
 

@@ -6,16 +6,13 @@ import type { FreeSpace } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
 import { hasApplied } from '../applied-version.ts';
-import { CountedTable } from '../engine/counted-table.ts';
-import type { Tables } from '../engine/store.ts';
-import { U48_BYTES } from '../engine/u48.ts';
 import { DEFAULT_LIMITS, WriteBackStore } from '../engine/write-back-store.ts';
 import { QUEUE_TABLES } from '../queues/store.ts';
 import type { DatabaseFile, WriteBytes } from '../snapshot-support.ts';
-import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
+import type { KvLimits, KvStateMachine } from '../state-machine.ts';
 import { KEY_DRAFT_MERGER } from '../tables/keys.ts';
 import { CrashDetectingStore } from './crash-detecting-store.ts';
-import { COPY_NAMES } from './defragment.ts';
+import { COPY_NAMES, Defragmentation } from './defragment.ts';
 import { corruptionError } from './errors.ts';
 import { LmdbMaintenance, type OpenFile } from './maintenance.ts';
 import type { PageCacheId } from './page-cache.ts';
@@ -25,9 +22,6 @@ import { verifyFile } from './verify-file.ts';
 export const FILE_NAME = 'data.mdb';
 
 const OLDER_FORMAT = { laterTables: Object.values(QUEUE_TABLES) };
-
-/** The size of the metadata in a row of `KeyTable`, which does not count against the quota. */
-const KEY_METADATA_BYTES = 4 * U48_BYTES;
 
 /** The space for the marker and LMDB's lock file. Using that file on a full disk raises SIGBUS. */
 const OPENING_BYTES = 64 << 10;
@@ -56,7 +50,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
   readonly #limits: KvLimits;
   readonly #space: SpaceOptions;
   readonly storage: LmdbMaintenance;
-  #openFile: OpenFile | null = null;
+  #openFile: OpenFile<CrashDetectingStore> | null = null;
 
   constructor(directory: string, cache: PageCacheId, limits: KvLimits, space: SpaceOptions = {}) {
     this.#directory = directory;
@@ -64,7 +58,11 @@ export class LmdbDatabaseFile implements DatabaseFile {
     this.#pageCacheId = cache;
     this.#space = space;
     const path = join(directory, FILE_NAME);
-    this.storage = new LmdbMaintenance(path, space.volume, () => this.#openFile);
+    this.storage = new LmdbMaintenance(
+      () => this.#openFile,
+      (isInterrupted) =>
+        new Defragmentation(this.#requireOpenFile().file, path, space.volume, isInterrupted),
+    );
     this.#limits = limits;
   }
 
@@ -86,7 +84,11 @@ export class LmdbDatabaseFile implements DatabaseFile {
         await file.pause();
       }
       await tables.prepare('keys', KEY_DRAFT_MERGER, setImmediate);
-      const { stateMachine, keys } = this.#openStateMachine(tables);
+      const { stateMachine, keys } = this.storage.openStateMachine(
+        tables,
+        this.#limits,
+        this.#space.countsStoredBytes === true,
+      );
       await keys?.count(setImmediate);
       await writeMarker(this.#disk, { ...marker, state: 'open' });
       this.#openFile = { file, tables, stateMachine, keys };
@@ -95,26 +97,6 @@ export class LmdbDatabaseFile implements DatabaseFile {
       await file.abandon();
       throw error;
     }
-  }
-
-  #openStateMachine(tables: WriteBackStore): Pick<OpenFile, 'stateMachine' | 'keys'> {
-    const limits = { ...this.#limits, history: this.storage.capHistory(this.#limits.history) };
-    if (!this.#space.countsStoredBytes) {
-      return { stateMachine: openKvStateMachine(tables, limits), keys: null };
-    }
-    const keys = new CountedTable(tables.open('keys'), KEY_METADATA_BYTES);
-    const counting: Tables = {
-      open: (name) => (name === 'keys' ? keys : tables.open(name)),
-      transaction: (work, flush) => tables.transaction(work, flush),
-      get busyUntil() {
-        return tables.busyUntil;
-      },
-      get isCatchingUp() {
-        return tables.isCatchingUp;
-      },
-      close: () => tables.close(),
-    };
-    return { stateMachine: openKvStateMachine(counting, limits), keys };
   }
 
   copy(write: WriteBytes): Promise<SnapshotPoint> {

@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { realDisk, removeFile, withStorageError } from '../../storage/fs/node-disk.ts';
 import { type FreeSpace, leavingSpace, noSpaceError } from '../../storage/space/volume.ts';
+import { COPY_OVERHEAD_BYTES, Interrupted } from './maintenance.ts';
 import { LmdbStore } from './store.ts';
 
 const COPY_NAME = 'defrag.mdb';
@@ -18,13 +19,8 @@ const WRITE_OVERHEAD_BYTES = 256;
 /** The limits of one step of catching up. They exceed what one write-back adds. */
 const STEP_WRITES = 1536;
 const STEP_BYTES = 4 << 20;
-/** The space that a defragmentation needs in addition to the pages of the tables. */
-const COPY_OVERHEAD_BYTES = 512 << 10;
 /** The most that a write adds to the copy in addition to its value: a leaf page and its split. */
 const WRITE_PAGES_BYTES = 8 << 10;
-
-/** Unwinds maintenance that must give way to other work. */
-export class Interrupted extends Error {}
 
 type Write = { readonly table: string; readonly key: Buffer; readonly value: Buffer | null };
 

@@ -1,19 +1,41 @@
 import type { Request } from '../../protocol/client/request.ts';
 import type { ManagedStorage, StorageUsage } from '../../storage/space/managed-storage.ts';
-import type { FreeSpace } from '../../storage/space/volume.ts';
-import type { CountedTable } from '../engine/counted-table.ts';
+import { CountedTable } from '../engine/counted-table.ts';
+import type { Tables } from '../engine/store.ts';
+import { U48_BYTES } from '../engine/u48.ts';
 import type { WriteBackStore } from '../engine/write-back-store.ts';
 import { estimateGrowth, estimateRewrite } from '../growth.ts';
-import type { KvStateMachine } from '../state-machine.ts';
+import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
 import type { ChangeLogLimits } from '../tables/change-log.ts';
-import type { CrashDetectingStore } from './crash-detecting-store.ts';
-import { Defragmentation, Interrupted } from './defragment.ts';
 
 /** The ratio of the pages that flushed rows occupy to the size of the rows, in the worst case. */
 const PAGE_OVERHEAD = 2;
+/** The size of the metadata in a row of `KeyTable`, which does not count against the quota. */
+const KEY_METADATA_BYTES = 4 * U48_BYTES;
 
-export type OpenFile = {
-  readonly file: CrashDetectingStore;
+/** The space that a defragmentation needs in addition to the pages of the tables. */
+export const COPY_OVERHEAD_BYTES = 512 << 10;
+
+/** Unwinds maintenance that must give way to other work. */
+export class Interrupted extends Error {}
+
+/** A compacted copy of the file that replaces it. */
+export type FileCopy = {
+  /** The size of the copy so far. */
+  readonly copyBytes: number;
+  /** @throws {Interrupted} or {StorageError}. */
+  run(): Promise<void>;
+};
+
+/** The file below the write-back cache. The simulator replaces it. */
+export type MeasuredFile = {
+  measure(): Pick<StorageUsage, 'fileBytes' | 'usedBytes'>;
+  /** Lets other work run between two steps of a long job. */
+  pause(): Promise<void>;
+};
+
+export type OpenFile<File extends MeasuredFile = MeasuredFile> = {
+  readonly file: File;
   /** The write-back cache in front of `file`. */
   readonly tables: WriteBackStore;
   readonly stateMachine: KvStateMachine;
@@ -23,8 +45,7 @@ export type OpenFile = {
 
 /** Measures the LMDB file and reclaims its space. It also serializes all work on the whole file. */
 export class LmdbMaintenance implements ManagedStorage {
-  readonly #path: string;
-  readonly #volume: FreeSpace | undefined;
+  readonly #createCopy: (isInterrupted: () => boolean) => FileCopy;
   readonly #getOpenFile: () => OpenFile | null;
   /** Settles when the last exclusive job has ended. Null if there is none. */
   #lastJob: Promise<unknown> | null = null;
@@ -32,12 +53,14 @@ export class LmdbMaintenance implements ManagedStorage {
   /** The number of reasons for which maintenance must stop. */
   #interruptions = 0;
   #isStopped = false;
-  #defragmentation: Defragmentation | null = null;
+  #defragmentation: FileCopy | null = null;
   #historyBytesMax = Number.POSITIVE_INFINITY;
 
-  constructor(path: string, volume: FreeSpace | undefined, getOpenFile: () => OpenFile | null) {
-    this.#path = path;
-    this.#volume = volume;
+  constructor(
+    getOpenFile: () => OpenFile | null,
+    createCopy: (isInterrupted: () => boolean) => FileCopy,
+  ) {
+    this.#createCopy = createCopy;
     this.#getOpenFile = getOpenFile;
   }
 
@@ -76,8 +99,33 @@ export class LmdbMaintenance implements ManagedStorage {
     this.#historyBytesMax = bytes;
   }
 
+  /** Opens the state machine on `tables`, so that this instance can limit and count its data. */
+  openStateMachine(
+    tables: WriteBackStore,
+    configured: KvLimits,
+    countsStoredBytes: boolean,
+  ): Pick<OpenFile, 'stateMachine' | 'keys'> {
+    const limits = { ...configured, history: this.#capHistory(configured.history) };
+    if (!countsStoredBytes) {
+      return { stateMachine: openKvStateMachine(tables, limits), keys: null };
+    }
+    const keys = new CountedTable(tables.open('keys'), KEY_METADATA_BYTES);
+    const counting: Tables = {
+      open: (name) => (name === 'keys' ? keys : tables.open(name)),
+      transaction: (work, flush) => tables.transaction(work, flush),
+      get busyUntil() {
+        return tables.busyUntil;
+      },
+      get isCatchingUp() {
+        return tables.isCatchingUp;
+      },
+      close: () => tables.close(),
+    };
+    return { stateMachine: openKvStateMachine(counting, limits), keys };
+  }
+
   /** Returns limits for the change log that follow later calls to `limitHistory`. */
-  capHistory({ revs, bytes }: ChangeLogLimits): ChangeLogLimits {
+  #capHistory({ revs, bytes }: ChangeLogLimits): ChangeLogLimits {
     const getBytes = (): number => Math.min(bytes, this.#historyBytesMax);
     return {
       revs,
@@ -107,8 +155,7 @@ export class LmdbMaintenance implements ManagedStorage {
   defragment(): Promise<boolean> {
     return this.#maintain(async ({ file, tables }) => {
       await tables.flush(() => this.#interruptAfter(file.pause()));
-      const isInterrupted = (): boolean => this.#interruptions > 0;
-      this.#defragmentation = new Defragmentation(file, this.#path, this.#volume, isInterrupted);
+      this.#defragmentation = this.#createCopy(() => this.#interruptions > 0);
       try {
         await this.#defragmentation.run();
       } finally {

@@ -22,6 +22,8 @@ export type MemoryDiskOptions = {
   readonly scheduleSync?: (done: () => void) => void;
   /** Called for each `syncBlocking`, which blocks the caller's thread. */
   readonly onBlockingSync?: () => void;
+  /** Called before a write makes a file longer. It throws if there is no space. */
+  readonly onGrowth?: (bytes: number, name: string) => void;
 };
 
 type FileMap = Map<string, MemoryFile>;
@@ -74,6 +76,17 @@ export class MemoryDisk implements Disk {
 
   sizeOf(name: string): number {
     return this.#file(name).size;
+  }
+
+  /** The files and their sizes, sorted by name. */
+  get files(): readonly { readonly name: string; readonly bytes: number }[] {
+    return [...this.names].sort().map((name) => ({ name, bytes: this.sizeOf(name) }));
+  }
+
+  get bytes(): number {
+    let total = 0;
+    for (const { size } of this.#directory.names.values()) total += size;
+    return total;
   }
 
   static fromFiles(
@@ -225,6 +238,8 @@ export class MemoryDisk implements Disk {
       read: async (position, length) => file.read(position, length),
       write: (position, parts) => {
         this.#startOperation({ kind: 'write', name: file.name });
+        const growth = parts.reduce((end, { length }) => end + length, position) - file.size;
+        if (growth > 0) this.#options.onGrowth?.(growth, file.name);
         for (const part of parts) {
           file.write(position, part);
           position += part.length;

@@ -146,8 +146,15 @@ export class MemoryFile {
   }
 }
 
+/** The buffers that `extend` has allocated. Their bytes after the end of the file are zero. */
+const EXTENDED = new WeakSet<ArrayBufferLike>();
+
+/** Doubles the capacity when it runs out, so that appending to a large file takes linear time. */
 function extend(bytes: Buffer, length: number): Buffer {
-  const longer = Buffer.alloc(length);
+  const { buffer } = bytes;
+  if (EXTENDED.has(buffer) && length <= buffer.byteLength) return Buffer.from(buffer, 0, length);
+  const longer = Buffer.from(new ArrayBuffer(Math.max(length, 2 * bytes.length)), 0, length);
+  EXTENDED.add(longer.buffer);
   longer.set(bytes);
   return longer;
 }

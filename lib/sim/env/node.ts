@@ -19,6 +19,7 @@ import { createInitialState } from '../../server/startup/boot.ts';
 import type { TurnRecorder } from '../../server/turn-recorder.ts';
 import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
+import { leavingSpace } from '../../storage/space/volume.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { createLog } from '../../storage/wal/segment-writer.ts';
 import { SILENT } from '../../util/logger.ts';
@@ -49,6 +50,9 @@ type SimNodeContext = InstrumentationContext & {
   checkLifetimes(): void;
   onProcessExit(node: SimNode, reason: unknown): void;
 };
+
+/** What a flight recording is charged for one input. It is high, so that short runs fill the ring. */
+const RECORDED_INPUT_BYTES = 4096;
 
 /** Keeps the internal request IDs of successive processes far apart. */
 const REQUEST_IDS_PER_PROCESS = 1e9;
@@ -187,8 +191,9 @@ export class SimNode {
       unguarded = this.#openStateMachine();
       return guardInstalls(unguarded);
     };
+    const volume = this.storage.sized?.volume ?? null;
     const recovered = await recoverNode(
-      { wal, snapshots, openStateMachine },
+      { wal, snapshots: volume ? leavingSpace(snapshots, volume) : snapshots, openStateMachine },
       {
         owner: identity,
         segmentBytes,
@@ -196,6 +201,7 @@ export class SimNode {
         timer: this.host.clock,
         inThreadBytes: plan.disk.inThreadBytes,
         idleMs: plan.disk.idleMs,
+        volume,
       },
     );
     if (this.host.generation !== generation) return;
@@ -287,7 +293,7 @@ export class SimNode {
       startedAt: clock.now(),
       shutdown: this.#shutdown,
       recorder: this.#createRecorder(),
-      space: createSimSpace(plan, this.id, this.storage),
+      space: createSimSpace(plan, this.id, this.storage, this.setup.quotaBytes),
     };
   }
 
@@ -326,6 +332,7 @@ export class SimNode {
     return {
       before: (_, turn) => {
         currentTurn = turn;
+        this.storage.sized?.record(RECORDED_INPUT_BYTES * turn.inputs.length);
       },
       after: (output) => {
         this.state = output.state;

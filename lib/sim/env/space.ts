@@ -1,5 +1,5 @@
 import { SpaceGauges } from '../../server/service/space/gauges.ts';
-import type { NodeSpace } from '../../server/service/space/node-space.ts';
+import { measureDisk, type NodeSpace } from '../../server/service/space/node-space.ts';
 import type { Plan } from '../plan.ts';
 import { derivePrng } from '../prng.ts';
 import type { SimStorage } from './storage.ts';
@@ -8,16 +8,26 @@ const DISK_BYTES = 2 ** 40;
 const RESERVE_BYTES = 8 << 20;
 
 /**
- * Returns a node's view of its simulated disk, which reports no free space during the fault `full`.
- * Half of the runs with that fault get none, so that writes also run into a full disk unannounced.
+ * Returns a node's view of its simulated disk. A disk without a size reports no free space during
+ * the fault `full`. Half of the runs with that fault get no view, so that writes also run into a full
+ * disk unannounced.
  */
-export function createSimSpace(plan: Plan, id: number, storage: SimStorage): NodeSpace | undefined {
+export function createSimSpace(
+  plan: Plan,
+  id: number,
+  storage: SimStorage,
+  quotaBytes = 0,
+): NodeSpace | undefined {
+  const common = { gauges: new SpaceGauges(), quotaBytes, volumeId: `disk ${id}` };
+  const volume = storage.sized?.volume;
+  if (volume) {
+    const measure = () => measureDisk(volume, storage.disk.files, storage.snapshots.files);
+    return { ...common, volume, measure };
+  }
   const hasFault = plan.actions.some(({ fault }) => fault === 'full');
   if (!hasFault || !derivePrng(plan.seed, 'space').happens(0.5)) return undefined;
   return {
-    gauges: new SpaceGauges(),
-    quotaBytes: 0,
-    volumeId: `disk ${id}`,
+    ...common,
     volume: { ensureFree: () => !storage.isFull, fillReserve: () => {} },
     measure: () => ({
       free: storage.isFull ? 0 : DISK_BYTES,

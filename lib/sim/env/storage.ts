@@ -10,6 +10,7 @@ import {
 } from './disk-memory.ts';
 import type { SimHost } from './host.ts';
 import type { CrashOptions } from './memory-file.ts';
+import { SizedDisk } from './sized-disk.ts';
 import { MemoryTables } from './tables-memory.ts';
 
 const SLOW_READ_PROBABILITY = 0.1;
@@ -53,6 +54,8 @@ export class SimStorage {
   disk: MemoryDisk;
   snapshots: MemoryDisk;
   #tables: MemoryTables;
+  /** Null unless the disk has a size. */
+  sized: SizedDisk | null = null;
   /** True if the database was closed cleanly, and is therefore durable. */
   #isClosed = false;
   #faults = NO_FAULTS;
@@ -76,14 +79,25 @@ export class SimStorage {
   #createTables(): MemoryTables {
     return new MemoryTables({
       pause: () => new Promise((resolve) => this.#host.clock.defer(resolve)),
+      sleep: (ms) => new Promise((resolve) => this.#host.after(ms, resolve)),
+      getDisk: () => this.sized,
       count: (point) => {
         this.#sim.checker.coverage[point] += 1;
       },
     });
   }
 
+  /** Gives the disk a size. The node must not have started yet. */
+  limitSize(bytes: number): SizedDisk {
+    const measure = (): number => this.disk.bytes + this.snapshots.bytes + this.#tables.fileBytes;
+    this.sized = new SizedDisk(bytes, measure);
+    return this.sized;
+  }
+
   onProcessStart(): void {
     this.hasFailed = false;
+    if (this.sized) this.sized.copyBytes = 0;
+    this.sized?.volume.prepareForStartup();
   }
 
   /** Resets the storage to an empty data directory. */
@@ -171,6 +185,7 @@ export class SimStorage {
         this.#host.after(this.#syncMs(), done);
       },
       onBlockingSync: () => this.#host.spend(this.#syncMs()),
+      onGrowth: (bytes, name) => this.sized?.requireFree(bytes, name),
     };
   }
 

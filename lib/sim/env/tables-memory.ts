@@ -1,4 +1,3 @@
-import { hasApplied } from '../../kv/applied-version.ts';
 import type { ByteSlice } from '../../kv/engine/byte-slice.ts';
 import {
   KEY_BYTES_MAX,
@@ -11,23 +10,37 @@ import {
   updateByCopy,
   type ValueHead,
 } from '../../kv/engine/store.ts';
-import { type WriteBackLimits, WriteBackStore } from '../../kv/engine/write-back-store.ts';
-import { type DatabaseFile, SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
-import { type KvLimits, openKvStateMachine } from '../../kv/state-machine.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
-import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
-import { StorageError } from '../../util/errors.ts';
+import type { SizedDisk } from './sized-disk.ts';
 
 /** The simulated process in which the tables are open. */
 export type TablesHost = {
   /** Lets other events run between two steps of a flush. */
   pause(): Promise<void>;
+  sleep(ms: number): Promise<void>;
+  /** Returns the disk that is charged for the file, if it has a size. */
+  getDisk(): SizedDisk | null;
   count(point: 'flushOverlapped' | 'snapshotOverlapped'): void;
 };
 
-const NO_HOST: TablesHost = { pause: async () => {}, count: () => {} };
+const NO_HOST: TablesHost = {
+  pause: async () => {},
+  sleep: async () => {},
+  getDisk: () => null,
+  count: () => {},
+};
+
+const PAGE_BYTES = 4096;
+const ROW_HEADER_BYTES = 16;
+
+/** Returns the space that LMDB needs for a row. A large value gets whole pages of its own. */
+function measureRow(key: string, value: Buffer | undefined): number {
+  if (value === undefined) return 0;
+  const bytes = ROW_HEADER_BYTES + key.length + value.length;
+  return bytes < PAGE_BYTES / 2 ? bytes : Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
+}
 
 /**
  * An in-memory replacement for LMDB that returns the same results in the same order. It is suitable
@@ -38,9 +51,28 @@ export class MemoryTables implements Tables {
   /** The undo log of the current transaction, or null outside a transaction. */
   #undo: (() => void)[] | null = null;
   readonly host: TablesHost;
+  /** The size of the file, which keeps its free pages until it is defragmented. */
+  fileBytes = 0;
 
   constructor(host: TablesHost = NO_HOST) {
     this.host = host;
+  }
+
+  get usedBytes(): number {
+    return this.#sum('usedBytes');
+  }
+
+  #sum(field: 'usedBytes' | 'writtenBytes'): number {
+    let total = 0;
+    for (const table of this.#tables.values()) total += table[field];
+    return total;
+  }
+
+  /** @throws {StorageError} FULL if the file would outgrow the disk. */
+  #extendFile(bytes: number): void {
+    if (bytes <= this.fileBytes) return;
+    this.host.getDisk()?.requireFree(bytes - this.fileBytes, 'the database');
+    this.fileBytes = bytes;
   }
 
   /** Returns the number of writes to a table so far. */
@@ -63,9 +95,12 @@ export class MemoryTables implements Tables {
     assert(this.#undo === null, 'cannot nest transactions');
     const undo: (() => void)[] = [];
     this.#undo = undo;
+    const [usedBytes, writtenBytes] = [this.usedBytes, this.#sum('writtenBytes')];
     try {
       work();
       settle?.();
+      // LMDB copies on write, so a transaction cannot reuse the pages that it frees.
+      this.#extendFile(usedBytes + this.#sum('writtenBytes') - writtenBytes);
     } catch (reason) {
       for (const step of undo.reverse()) step();
       throw reason;
@@ -95,6 +130,7 @@ export class MemoryTables implements Tables {
       const table = this.open(name) as MemoryTable;
       for (const [key, value] of rows) table.set(latin1(key), value);
     }
+    this.#extendFile(this.usedBytes);
     return true;
   }
 
@@ -102,6 +138,7 @@ export class MemoryTables implements Tables {
   abandon(): void {
     for (const table of this.#tables.values()) table.isClosed = true;
     this.#tables.clear();
+    this.fileBytes = 0;
   }
 
   async close(): Promise<void> {
@@ -119,6 +156,9 @@ class MemoryTable implements Table {
   #sortedKeys: readonly string[] | null = null;
   isClosed = false;
   writeCount = 0;
+  usedBytes = 0;
+  /** The total size of all rows that were ever written. */
+  writtenBytes = 0;
 
   /** @param recordUndo receives, for each write, a function that reverts it. */
   constructor(recordUndo: (undo: () => void) => void) {
@@ -163,12 +203,14 @@ class MemoryTable implements Table {
   /** Writes a value, or removes the key if the value is undefined, bypassing the transaction. */
   set(name: string, value: Buffer | undefined): void {
     if (this.#values.has(name) !== (value !== undefined)) this.#sortedKeys = null;
+    this.usedBytes += measureRow(name, value) - measureRow(name, this.#values.get(name));
     if (value === undefined) this.#values.delete(name);
     else this.#values.set(name, value);
   }
 
   clear(): void {
     this.#values.clear();
+    this.usedBytes = 0;
     this.#sortedKeys = null;
   }
 
@@ -179,6 +221,7 @@ class MemoryTable implements Table {
   #write(name: string, value: Buffer | undefined): void {
     this.#assertOpen();
     this.writeCount += 1;
+    this.writtenBytes += measureRow(name, value);
     const before = this.#values.get(name);
     this.#recordUndo(() => this.set(name, before));
     this.set(name, value);
@@ -204,67 +247,4 @@ function encodeKey(key: Uint8Array): string {
 
 function latin1(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
-}
-
-/** The stored name of the table of keys and values. */
-const KEY_TABLE = 'keys';
-
-/** Small limits, so that even short runs use both the memtable and the backing store. */
-const WRITE_BACK_LIMITS: WriteBackLimits = { rows: 32, bytes: 64 * 1024, generationBytes: 4096 };
-
-/** Counts the transactions that leave a flush half done, so that the next writes overlap it. */
-class ObservedStore extends WriteBackStore {
-  readonly #tables: MemoryTables;
-
-  constructor(tables: MemoryTables, limits: WriteBackLimits) {
-    super(tables, limits, null, tables.host.pause);
-    this.#tables = tables;
-  }
-
-  override transaction(...args: Parameters<WriteBackStore['transaction']>): void {
-    const { journalBytes } = this;
-    const writes = this.#tables.countWrites(KEY_TABLE);
-    super.transaction(...args);
-    // Only a flush writes to the key table, and its last step shortens the journal.
-    const hasFlushed = this.#tables.countWrites(KEY_TABLE) > writes;
-    if (hasFlushed && this.journalBytes >= journalBytes) this.#tables.host.count('flushOverlapped');
-  }
-}
-
-/** Opens the key-value database in memory. `tables` lacks the latest writes until it is closed. */
-export function openInMemory(
-  tables: MemoryTables,
-  limits: KvLimits,
-  writeBack: WriteBackLimits = WRITE_BACK_LIMITS,
-): SnapshottableKvStateMachine {
-  const { host } = tables;
-  let store = new ObservedStore(tables, writeBack);
-  let stateMachine = openKvStateMachine(store, limits);
-  const image: DatabaseFile = {
-    copy: async (write): Promise<SnapshotPoint> => {
-      const startRev = stateMachine.rev;
-      const capture = (): readonly [Buffer, SnapshotPoint] => {
-        const { applied: index, appliedTerm: term, rev } = stateMachine;
-        return [tables.image(), { applied: { index, term }, rev }];
-      };
-      const allowsJournal = hasApplied(stateMachine.context.database, 'snapshotJournal');
-      const [content, point] = await store.checkpoint(capture, host.pause, allowsJournal);
-      if (point.rev > startRev) host.count('snapshotOverlapped');
-      await write(content);
-      return point;
-    },
-    replace: async (content) => {
-      store.abandon();
-      tables.abandon();
-      const parts: Uint8Array[] = [];
-      for await (const part of content) parts.push(Uint8Array.from(part));
-      if (!tables.restore(Buffer.concat(parts))) {
-        throw new StorageError('CORRUPT', 'the snapshot does not contain serialized tables');
-      }
-      store = new ObservedStore(tables, writeBack);
-      stateMachine = openKvStateMachine(store, limits);
-      return stateMachine;
-    },
-  };
-  return new SnapshottableKvStateMachine(stateMachine, image);
 }

@@ -1,11 +1,7 @@
-import { randomBytes } from 'node:crypto';
-import { appendFileSync, statfsSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { StorageError } from '../../util/errors.ts';
 import type { Disk, DiskFile } from '../fs/disk.ts';
-
-/** The name of the reserve file in a node's data directory. */
-export const RESERVE_FILE = 'reserve';
+import { realVolumeFiles, type VolumeFiles } from './volume-files.ts';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -36,24 +32,16 @@ export type FreeSpace = Pick<Volume, 'freeBytes' | 'ensureFree'>;
  * on disk, so each thread can have its own instance.
  */
 export class Volume {
-  readonly #path: string;
-  readonly #reservePath: string;
+  readonly #files: VolumeFiles;
 
-  /** @param path the node's data directory. */
-  constructor(path: string) {
-    this.#path = path;
-    this.#reservePath = join(path, RESERVE_FILE);
+  /** @param location the node's data directory, or a replacement for its file system. */
+  constructor(location: string | VolumeFiles) {
+    this.#files = typeof location === 'string' ? realVolumeFiles(location) : location;
   }
 
   /** Returns the free and total bytes. Both are infinite if the file system reports no size. */
   measure(): { readonly free: number; readonly size: number } {
-    try {
-      const { bavail, blocks, bsize } = statfsSync(this.#path);
-      if (blocks > 0) return { free: bavail * bsize, size: blocks * bsize };
-    } catch {
-      // A failing disk or a missing directory is reported by the next write.
-    }
-    return { free: Number.POSITIVE_INFINITY, size: Number.POSITIVE_INFINITY };
+    return this.#files.measure();
   }
 
   get freeBytes(): number {
@@ -62,12 +50,7 @@ export class Volume {
 
   /** The size of the reserve file, or null if there is none. */
   get reserveBytes(): number | null {
-    try {
-      return statSync(this.#reservePath).size;
-    } catch {
-      // A reserve that cannot be inspected cannot be released either.
-      return null;
-    }
+    return this.#files.measureReserve();
   }
 
   /**
@@ -80,7 +63,7 @@ export class Volume {
     const remaining = (this.reserveBytes ?? 0) - Math.ceil(missing / BLOCK_BYTES) * BLOCK_BYTES;
     if (remaining < RESERVE_FLOOR_BYTES[consumer]) return false;
     try {
-      truncateSync(this.#reservePath, remaining);
+      this.#files.truncateReserve(remaining);
       return true;
     } catch {
       // The caller treats this like any other lack of space.
@@ -102,12 +85,8 @@ export class Volume {
       free - FILL_HEADROOM_BYTES,
     );
     if (missing <= 0 || !Number.isFinite(free)) return;
-    // Random bytes occupy their full size on a file system that compresses data.
-    const chunk = randomBytes(Math.min(missing, MIB));
     try {
-      for (let left = missing; left > 0; left -= chunk.length) {
-        appendFileSync(this.#reservePath, chunk.subarray(0, left), { mode: 0o600 });
-      }
+      this.#files.extendReserve(missing);
     } catch {
       // The node works without a full reserve, and the next call tries again.
     }
@@ -132,7 +111,15 @@ export function leavingSpace(disk: Disk, volume: FreeSpace): Disk {
       file.write(position, parts);
     },
   });
-  return { ...disk, create: async (name) => guard(await disk.create(name)) };
+  return {
+    path: disk.path,
+    list: () => disk.list(),
+    open: (name) => disk.open(name),
+    create: async (name) => guard(await disk.create(name)),
+    rename: (from, to) => disk.rename(from, to),
+    remove: (name) => disk.remove(name),
+    syncDirectory: () => disk.syncDirectory(),
+  };
 }
 
 /** Creates the error for an action that was not attempted, or was abandoned, for lack of space. */

@@ -11,7 +11,7 @@ import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { RESTORE_MARKER, RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
-import { RESERVE_FILE } from '../../storage/space/volume.ts';
+import { RESERVE_FILE } from '../../storage/space/volume-files.ts';
 import { isTemporary, segmentId } from '../../storage/wal/segment.ts';
 
 /** The directories of a node, relative to its root. The empty string is the root itself. */

@@ -51,6 +51,11 @@ export function historyBytesWhenLow(free: number): number {
   return Math.max(MIB, free * HISTORY_SHARE);
 }
 
+/** Returns the size of a node's flight recordings, which must not crowd out its data. */
+export function computeRecordingBytes(configured: number, _diskSize: number): number {
+  return configured;
+}
+
 /**
  * Computes a node's budget.
  *

@@ -40,24 +40,31 @@ export function createNodeSpace(
   memory?: SharedArrayBuffer,
 ): NodeSpace {
   const { walPath, snapshotsPath } = nodePaths(path);
-  const volume = new Volume(path);
   // Containers on one host have different host names, but the same boot ID and device numbers.
   const volumeId = `${readPageCacheId(path).boot ?? hostname()}/${statSync(path).dev}`;
-  const measure = (): DiskUsage => {
-    const snapshots = listFiles(snapshotsPath);
-    const newest = snapshots.findLast(({ name }) => classifyFileName(name) === 'snapshot');
-    return {
-      ...volume.measure(),
-      reserve: volume.reserveBytes,
-      log: totalBytes(listFiles(walPath)),
-      snapshots: totalBytes(snapshots),
-      newestSnapshot: newest?.bytes ?? 0,
-    };
-  };
+  const volume = new Volume(path);
+  const measure = (): DiskUsage =>
+    measureDisk(volume, listFiles(walPath), listFiles(snapshotsPath));
   return { gauges: new SpaceGauges(memory), quotaBytes, volumeId, volume, measure };
 }
 
-type FileSize = { readonly name: string; readonly bytes: number };
+/** @param snapshots the files of the snapshot directory, sorted by name. */
+export function measureDisk(
+  volume: Volume,
+  log: readonly FileSize[],
+  snapshots: readonly FileSize[],
+): DiskUsage {
+  const newest = snapshots.findLast(({ name }) => classifyFileName(name) === 'snapshot');
+  return {
+    ...volume.measure(),
+    reserve: volume.reserveBytes,
+    log: totalBytes(log),
+    snapshots: totalBytes(snapshots),
+    newestSnapshot: newest?.bytes ?? 0,
+  };
+}
+
+export type FileSize = { readonly name: string; readonly bytes: number };
 
 /** Lists files by name. A file may be renamed or removed meanwhile, and then counts as empty. */
 function listFiles(path: string): readonly FileSize[] {

@@ -1,0 +1,65 @@
+import { Volume } from '../../storage/space/volume.ts';
+import type { VolumeFiles } from '../../storage/space/volume-files.ts';
+import { StorageError } from '../../util/errors.ts';
+
+/**
+ * A file system of a fixed size. It charges the node's files, its reserve, its flight recordings and
+ * the files of another program.
+ */
+export class SizedDisk implements VolumeFiles {
+  readonly size: number;
+  /** The shipped code that manages the reserve. */
+  readonly volume = new Volume(this);
+  /** The most that the node's flight recordings may take. */
+  recordingBytesMax = 0;
+  /** The size of the copy that a defragmentation is writing. */
+  copyBytes = 0;
+  foreignBytes = 0;
+  #recordingBytes = 0;
+  #reserveBytes: number | null = null;
+  readonly #measureFiles: () => number;
+
+  /** @param measureFiles returns the total size of the log, the snapshots and the database. */
+  constructor(size: number, measureFiles: () => number) {
+    this.size = size;
+    this.#measureFiles = measureFiles;
+  }
+
+  get free(): number {
+    const own = this.#measureFiles() + this.copyBytes + this.#recordingBytes;
+    return Math.max(0, this.size - own - (this.#reserveBytes ?? 0) - this.foreignBytes);
+  }
+
+  /** Lets another program take this share of the free space. */
+  fill(share: number): void {
+    this.foreignBytes += Math.floor(share * this.free);
+  }
+
+  /** Charges a recorded turn. The recorder stops when the disk is full. */
+  record(bytes: number): void {
+    const room = Math.max(0, this.recordingBytesMax - this.#recordingBytes);
+    this.#recordingBytes += Math.min(bytes, room, this.free);
+  }
+
+  /** @throws {StorageError} FULL if a file cannot grow by `bytes`. */
+  requireFree(bytes: number, file: string): void {
+    if (bytes <= this.free) return;
+    throw new StorageError('FULL', `${file} needs ${bytes} bytes, and ${this.free} are free`);
+  }
+
+  measure(): { readonly free: number; readonly size: number } {
+    return { free: this.free, size: this.size };
+  }
+
+  measureReserve(): number | null {
+    return this.#reserveBytes;
+  }
+
+  truncateReserve(bytes: number): void {
+    this.#reserveBytes = bytes;
+  }
+
+  extendReserve(bytes: number): void {
+    this.#reserveBytes = (this.#reserveBytes ?? 0) + Math.min(bytes, this.free);
+  }
+}

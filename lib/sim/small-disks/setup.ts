@@ -1,0 +1,58 @@
+import { DEFAULT_LIMITS } from '../../kv/engine/write-back-store.ts';
+import { createRaftSettings, type RaftConfig } from '../../server/startup/boot.ts';
+import { openInMemory } from '../env/database-memory.ts';
+import { FAULT_NAMES } from '../faults/kinds.ts';
+import { SPARES } from '../identity.ts';
+import { kvSystem, LIMITS } from '../kv-system.ts';
+import { generatePlan, type Plan } from '../plan.ts';
+import type { Prng } from '../prng.ts';
+import { Simulation } from '../simulation.ts';
+
+export const MIB = 1 << 20;
+
+/**
+ * Creates a simulation without scheduled faults. Unlike other runs, it has the sizes of a real node,
+ * because the budget of a disk has fixed parts that do not scale down.
+ */
+export function createSimulation(seed: number, size: number, prng: Prng): Simulation {
+  const base = generatePlan(seed, { size, keep: [], without: FAULT_NAMES });
+  const config = generateConfig(prng);
+  const plan: Plan = {
+    ...base,
+    spares: SPARES.slice(0, 1),
+    config,
+    settings: createRaftSettings(config),
+    network: { ...base.network, messagesMax: 1024, detectMs: 1000 },
+    disk: { ...base.disk, segmentBytes: prng.pick([1, 16]) * MIB, lateReadMs: 0, idleMs: 50 },
+    snapshots: {
+      everyEntries: prng.pick([300, 100_000]),
+      everyBytes: prng.pick([8, 256]) * MIB,
+      chunkBytes: MIB / 4,
+      keepBytes: prng.pick([4, 256]) * MIB,
+    },
+    clients: { ...base.clients, pendingRequests: 10_000, isWatched: false, hasPrograms: false },
+  };
+  const history = { revs: 100_000, bytes: prng.pick([1, 12]) * MIB };
+  const writeBack = { ...DEFAULT_LIMITS, generationBytes: prng.pick([1, 16]) * MIB };
+  return new Simulation(plan, {
+    ...kvSystem,
+    openMachine: (tables) => openInMemory(tables, { ...LIMITS, history }, writeBack),
+  });
+}
+
+function generateConfig(prng: Prng): RaftConfig {
+  return {
+    raft: {
+      heartbeat: 100,
+      election: [500, 1000],
+      clockDrift: 0,
+      diskStall: 20_000,
+      inflightMessages: 256,
+      inflightBytes: prng.pick([2, 16]) * MIB,
+      messageBytes: prng.pick([MIB / 8, MIB / 2]),
+      windowBytes: prng.pick([1, 16]) * MIB,
+      uncommittedBytes: 64 * MIB,
+    },
+    snapshot: { keepEntries: prng.pick([50, 10_000]) },
+  };
+}

@@ -1,12 +1,14 @@
-import { filter, mergeMap, type Observable, share } from 'rxjs';
+import { filter, finalize, mergeMap, type Observable, share } from 'rxjs';
 import { decodeHeartbeat, PROGRESS_TOPIC_PREFIX } from '../lib/protocol/events.ts';
 import { decodePeerMessage, type PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import { type AddressBook, isAuxiliaryLink } from '../lib/server/peers/address-book.ts';
+import { EntryGate } from '../lib/server/service/space/entry-gate.ts';
 import type { TurnFilter } from '../lib/server/turn-filter.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import { rateLimited } from '../lib/util/logger.ts';
+import { effect, stage } from './operators/effect.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';
 
 /** Everything that a node receives from its peers. */
@@ -95,6 +97,21 @@ function receiveHeartbeats(
     if (!addressBook.admit(from, message)) return null;
     reporter?.recentEvents.onMessage(from, message, clock.now());
     return { kind: 'Received', from, message };
+  });
+}
+
+/** Holds back the leader's entries while this node's disk has no room for them. */
+export function gateEntries(
+  { clock, space }: RaftContext,
+  raftMessage$: Inbound['raftMessage$'],
+): Inbound['raftMessage$'] {
+  if (!space) return raftMessage$;
+  return stage((out) => {
+    const gate = new EntryGate(clock, space.gauges, (input) => out.next(input));
+    return raftMessage$.pipe(
+      effect((input) => gate.receive(input)),
+      finalize(() => gate.stop()),
+    );
   });
 }
 

@@ -25,7 +25,7 @@ import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { withRecorder } from '../lib/server/turn-recorder.ts';
 import { deriveChanges } from './changes.ts';
 import { runHandshake } from './handshake.ts';
-import { receiveFromPeers, reportLinks } from './inbound.ts';
+import { gateEntries, receiveFromPeers, reportLinks } from './inbound.ts';
 import { loadEntries } from './load-entries.ts';
 import { countMetrics, logStateChanges, publishEvents, warnAboutSlowLinks } from './observers.ts';
 import { batchInputs } from './operators/batch-inputs.ts';
@@ -80,7 +80,8 @@ export function raftLoop(
   const feedback$ = new Subject<Input>();
   context.onLoopStart?.((input) => feedback$.next(input));
   const inbound = receiveFromPeers(context, addressBook, turnFilter);
-  const { raftMessage$, peerMessage$, heartbeat$, link$ } = inbound;
+  const { peerMessage$, heartbeat$, link$ } = inbound;
+  const raftMessage$ = gateEntries(context, inbound.raftMessage$);
 
   const output$ = merge(of(FIRST_TICK), raftMessage$, heartbeat$, feedback$).pipe(
     batchInputs(clock, TURN_INPUTS_MAX, turnFilter.maxDelayMs),
@@ -99,7 +100,8 @@ export function raftLoop(
   const activeOutput$ = output$.pipe(filter(createActivityFilter()), share());
   const { applied$, serviceInput$ } = service(peerMessage$, link$, activeOutput$, snapshots);
   const changes = deriveChanges(output$, initialStatus);
-  const snapshotEvent$ = snapshots?.run(changes, applied$).pipe(share()) ?? NEVER;
+  const snapshotResult$ = snapshots?.run(changes, applied$).pipe(share()) ?? NEVER;
+  const snapshotEvent$ = snapshotResult$.pipe(filter((event) => event.kind !== 'retention'));
   const observed = { ...changes, ...inbound, output$, applied$, snapshotEvent$ };
 
   // The order matters: messages leave first, then the disk write starts, then entries are applied.
@@ -110,7 +112,7 @@ export function raftLoop(
     serviceInput$,
     scheduleTicks(clock, output$, pauses, turnFilter),
     loadEntries(log, changes.notice$, getStatus),
-    snapshotEvent$.pipe(mergeMap(({ inputs }) => inputs)),
+    snapshotResult$.pipe(mergeMap(({ inputs }) => inputs)),
     reportLinks(link$),
     runHandshake(context, addressBook, observed),
     publishEvents(context, publisher, observed),

@@ -27,6 +27,7 @@ import {
 } from '../lib/server/peers/join-options.ts';
 import { withMachineCheck } from '../lib/server/peers/machine-identity.ts';
 import { PeerStatus } from '../lib/server/peers/peer-status.ts';
+import { computeRecordingBytes } from '../lib/server/service/space/budget.ts';
 import { createNodeSpace } from '../lib/server/service/space/node-space.ts';
 import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
 import { takeFinalSnapshot } from '../lib/server/snapshots/final-snapshot.ts';
@@ -285,15 +286,17 @@ const PROCESS_IDS_PER_MS = 1024;
 
 /** Opens the flight recorder. Returns null if it is disabled or its files cannot be created. */
 async function startRecorder(
-  { config: { record }, directory: { flightPath: path }, identity: owner, logger }: NodeSetup,
+  { config: { record }, directory, identity: owner, logger }: NodeSetup,
   cleanup: CleanupStack,
 ): Promise<FlightRecorder | null> {
   if (record.bytes === 0) return null;
   const { openRecorder } = await import('../lib/diagnostics/recorder/recorder.ts');
   const options = { owner, version: version(), clock: realClock, logger };
-  const recorder = await openRecorder(path, record.bytes, options);
+  const { flightPath: path } = directory;
+  const bytes = computeRecordingBytes(record.bytes, new Volume(directory.path).measure().size);
+  const recorder = await openRecorder(path, bytes, options);
   if (!recorder) return null;
-  logger.info('record.start', { path, bytes: record.bytes });
+  logger.info('record.start', { path, bytes });
   return cleanup.add(recorder);
 }
 

@@ -14,7 +14,7 @@ import type { SnapshotAction } from '../lib/raft/output.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import type { SnapshotListener } from '../lib/server/snapshots/context.ts';
-import type { SnapshotEvent } from '../lib/server/snapshots/events.ts';
+import type { RetentionEvent, SnapshotEvent } from '../lib/server/snapshots/events.ts';
 import { SnapshotManager, type SnapshotService } from '../lib/server/snapshots/manager.ts';
 import type { SnapshotChunk } from '../lib/server/snapshots/receiver.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
@@ -31,7 +31,7 @@ export type SnapshotStage = SnapshotService & {
   readonly run: (
     changes: Changes,
     applied$: Observable<readonly Applied[]>,
-  ) => Observable<SnapshotEvent>;
+  ) => Observable<SnapshotEvent | RetentionEvent>;
 };
 
 /** Returns null if the state machine does not support snapshots. */
@@ -40,7 +40,7 @@ export function createSnapshotStage(
   getStatus: () => RaftStatus,
 ): SnapshotStage | null {
   if (!context.snapshots) return null;
-  const event$ = new Subject<SnapshotEvent>();
+  const event$ = new Subject<SnapshotEvent | RetentionEvent>();
   const listener: SnapshotListener = {
     onEvent: (event) => event$.next(event),
     onError: (error) => event$.error(error),

@@ -48,9 +48,10 @@ type Inputs = {
   LinkChanged: { peer: NodeId; up: boolean };
   /**
    * This node has durably stored a snapshot of its own state machine. If `retentionIndex` is given,
-   * the log must be compacted up to that index to stay within its size limit.
+   * the log must be compacted up to that index to stay within its size limit. Up to `limitIndex`,
+   * that holds even for the entries that a follower needs after its snapshot.
    */
-  SnapshotCreated: { snapshot: Snapshot; retentionIndex?: Index };
+  SnapshotCreated: { snapshot: Snapshot; retentionIndex?: Index; limitIndex?: Index };
   /** A complete snapshot has been received, verified and stored durably, but not yet installed. */
   SnapshotReceived: { snapshot: Snapshot };
   /**

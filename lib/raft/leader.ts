@@ -88,6 +88,10 @@ export const onAppendEntriesReply: MessageHandler<'AppendEntriesReply'> = (state
     );
   }
   recordMatch(progress, m.index, state.log);
+  if (!m.notReady) {
+    progress.readyIndex = Math.max(progress.readyIndex, m.index);
+    progress.readyAt = state.now;
+  }
   recordDelivery(state, progress, progress.inflightBytes);
   if (m.index >= progress.ackedIndex) progress.regressedSince = Number.POSITIVE_INFINITY;
   if (progress.match >= state.commit) progress.snapshotAttempts = 0;

@@ -27,12 +27,13 @@ type Messages = {
    */
   AppendEntries: { prev: EntryId; entries: readonly Entry[]; commit: Index };
   /**
-   * - `matched`: the follower has durably stored the leader's log up to `index`.
+   * - `matched`: the follower has durably stored the leader's log up to `index`. A learner sets
+   *   `notReady` if it cannot serve that far yet, so that the reply does not lead to its promotion.
    * - `conflict`: the follower does not have the request's `prev` entry, whose index is `rejected`.
    *   `hint` is the last entry that the two logs may have in common.
    */
   AppendEntriesReply:
-    | { result: 'matched'; index: Index }
+    | { result: 'matched'; index: Index; notReady?: true }
     | { result: 'conflict'; rejected: Index; hint: EntryId };
 
   /**

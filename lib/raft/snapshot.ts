@@ -82,10 +82,11 @@ export const onSnapshotReceived: InputHandler<'SnapshotReceived'> = (state, { sn
 /** Records a new snapshot. One with the same index as the known one replaces a damaged file. */
 export const onSnapshotCreated: InputHandler<'SnapshotCreated'> = (
   state,
-  { snapshot, retentionIndex },
+  { snapshot, retentionIndex, limitIndex = 0 },
 ) => {
   if (snapshot.index === state.snapshot?.index) state.snapshot = snapshot;
   recordSnapshot(state, snapshot, retentionIndex);
+  state.limitIndex = Math.max(state.limitIndex, limitIndex);
 };
 
 /** Records a durable snapshot, unless a newer one is already known. */
@@ -100,10 +101,11 @@ function recordSnapshot(state: RaftState, snapshot: Snapshot, retentionIndex: In
  * is much cheaper than sending a snapshot.
  */
 export function compactLog(state: RaftState, out: OutputBuilder): void {
-  const { snapshot, log, applyingIndex, settings, retentionIndex } = state;
+  const { snapshot, log, applyingIndex, settings, retentionIndex, limitIndex } = state;
   if (snapshot === null) return;
   const discardableUpTo = Math.max(snapshot.index - settings.keepEntries, retentionIndex);
-  const index = Math.min(discardableUpTo, applyingIndex, compactionLimit(state));
+  const neededAfter = Math.max(compactionLimit(state), limitIndex);
+  const index = Math.min(discardableUpTo, applyingIndex, neededAfter);
   if (index < log.first) return;
   log.compact(index);
   compactConfigurations(state, index);
@@ -117,7 +119,7 @@ export function compactLog(state: RaftState, out: OutputBuilder): void {
  * Such a follower needs the entries after the snapshot. If they were compacted, it would need
  * another snapshot, possibly forever. The leader therefore keeps them until the log is twice as
  * long as it was when the snapshot arrived. A follower that needs longer would never catch up. An
- * unresponsive follower does not delay compaction.
+ * unresponsive follower does not delay compaction, and none keeps the log beyond `limitIndex`.
  */
 function compactionLimit({ role, now, settings, log }: RaftState): Index {
   if (role.name !== 'leader') return Number.POSITIVE_INFINITY;

@@ -174,6 +174,7 @@ export class ServiceHost {
   readonly #snapshots: ServiceSnapshots = {
     install: (snapshot) => this.#channel.call('installSnapshot', snapshot),
     take: () => this.#channel.call('takeSnapshot'),
+    discardRetained: () => this.#channel.call('discardRetained'),
     openDownload: () => this.#channel.call('openDownload'),
     readDownload: (range) => this.#channel.call('readDownload', range),
   };

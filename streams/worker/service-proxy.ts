@@ -93,6 +93,7 @@ export class ServiceProxy implements RecoverableStateMachine {
     failed: (error) => this.fail(deserializeError(error)),
     load: ({ from, bytesMax }) => this.#context.log.read(from, bytesMax).then(packEntries),
     takeSnapshot: async () => (await this.#snapshots?.take()) ?? null,
+    discardRetained: async () => (await this.#snapshots?.discardRetained()) ?? 0,
     openDownload: async () => (await this.#snapshots?.openDownload()) ?? null,
     readDownload: async (range) =>
       withCopiedBytes((await this.#snapshots?.readDownload(range)) ?? null),

@@ -38,21 +38,23 @@ const SNAPSHOT: is.Codec<Snapshot> = {
   },
 };
 
-/** The output arrays of `encodeState` for format 7, in which `sinceFormat8` omits its fields. */
-const FORMAT_7_FIELDS = new WeakSet<unknown[]>();
+/** The format of each output array of `encodeState`, in which `sinceFormat` omits later fields. */
+const FORMAT_OF_FIELDS = new WeakMap<unknown[], number>();
 
-/** A field that was added in format 8. Older recordings yield `defaultValue`. */
-function sinceFormat8<T>(codec: is.Codec<T>, defaultValue: T): is.Codec<T> {
+/** A field that was added in `format`. Older recordings yield `defaultValue`. */
+function sinceFormat<T>(format: number, codec: is.Codec<T>, defaultValue: T): is.Codec<T> {
   return {
-    ...is.since(8, codec, defaultValue),
-    encode: (fields, value) => void (FORMAT_7_FIELDS.has(fields) || codec.encode(fields, value)),
+    ...is.since(format, codec, defaultValue),
+    encode(fields, value) {
+      if ((FORMAT_OF_FIELDS.get(fields) ?? format) >= format) codec.encode(fields, value);
+    },
   };
 }
 
 /** Encodes a state in recording format 7 or later. */
 export function encodeState(state: SavedState, format: number): readonly unknown[] {
   const fields: unknown[] = [];
-  if (format < 8) FORMAT_7_FIELDS.add(fields);
+  FORMAT_OF_FIELDS.set(fields, format);
   STATE.encode(fields, state);
   return fields;
 }
@@ -77,9 +79,9 @@ const LEADER = is.struct<Omit<Leader, 'name'>>({
     electedAt: is.number,
     confirmedAt: is.number,
     unconfirmed: is.list(is.struct({ round: is.number, sentAt: is.number })),
-    confirmedRound: sinceFormat8(is.number, 0),
-    firstRound: sinceFormat8(is.number, 0),
-    lastReadAt: sinceFormat8(is.number, Number.NEGATIVE_INFINITY),
+    confirmedRound: sinceFormat(8, is.number, 0),
+    firstRound: sinceFormat(8, is.number, 0),
+    lastReadAt: sinceFormat(8, is.number, Number.NEGATIVE_INFINITY),
   }),
   progress: is.map(
     is.number,
@@ -101,9 +103,11 @@ const LEADER = is.struct<Omit<Leader, 'name'>>({
       ackedAtRound: is.since(4, is.number, 0),
       regressedSince: is.since(4, is.number, Number.POSITIVE_INFINITY),
       inflight: is.list(is.struct({ last: is.number, bytes: is.number })),
-      deliveredAt: sinceFormat8(is.number, 0),
-      bytesInTransit: sinceFormat8(is.number, 0),
-      hasSendFailed: sinceFormat8(is.boolean, false),
+      deliveredAt: sinceFormat(8, is.number, 0),
+      bytesInTransit: sinceFormat(8, is.number, 0),
+      hasSendFailed: sinceFormat(8, is.boolean, false),
+      readyIndex: sinceFormat(10, is.number, 0),
+      readyAt: sinceFormat(10, is.number, 0),
     }),
   ),
   change: is.orNull(is.struct({ requestId: is.number, index: is.number })),
@@ -117,7 +121,7 @@ const LEADER = is.struct<Omit<Leader, 'name'>>({
     }),
   ),
   departing: is.map(is.number, is.millisOrNull),
-  linkCheck: sinceFormat8(is.struct({ round: is.number, sentAt: is.number }), {
+  linkCheck: sinceFormat(8, is.struct({ round: is.number, sentAt: is.number }), {
     round: 0,
     sentAt: 0,
   }),
@@ -146,7 +150,7 @@ const CANDIDATE = is.struct({ votes: is.map(is.number, is.boolean) });
 
 /**
  * Codec for the Raft state. Add a new field at the end of its record, but before any `is.trailing`
- * field. A new field needs a new recording format (segment.ts) and a wrapper like `sinceFormat8`.
+ * field. A new field needs a new recording format (segment.ts) and a wrapper like `sinceFormat`.
  */
 export const STATE = is.struct<SavedState>({
   id: is.number,
@@ -199,7 +203,8 @@ export const STATE = is.struct<SavedState>({
     candidate: CANDIDATE,
     leader: LEADER,
   }),
-  failover: sinceFormat8(FAILOVER, createFailoverState(Number.NEGATIVE_INFINITY)),
+  failover: sinceFormat(8, FAILOVER, createFailoverState(Number.NEGATIVE_INFINITY)),
+  limitIndex: sinceFormat(10, is.number, 0),
   retentionIndex: is.trailing(is.number, 0),
 });
 
@@ -320,7 +325,11 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
   Unreachable: is.struct({ peer: is.number }),
   TransferRequested: is.struct({ requestId: is.number, to: is.nodeOrNull }),
   ReconfigureRequested: is.struct({ requestId: is.number, changes: CHANGES }),
-  SnapshotCreated: is.struct({ snapshot: SNAPSHOT, retentionIndex: is.trailing(is.number) }),
+  SnapshotCreated: is.struct({
+    snapshot: SNAPSHOT,
+    retentionIndex: is.trailing(is.number),
+    limitIndex: is.trailing(is.number),
+  }),
   SnapshotReceived: is.struct({ snapshot: SNAPSHOT }),
   SnapshotSendFinished: is.struct({
     to: is.number,

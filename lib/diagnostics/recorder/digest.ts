@@ -25,7 +25,8 @@ function addState(hash: Hash, state: RaftState): void {
   const { hard, log, role, transfer, failover } = state;
   hash.add(state.id).add(state.wasMember).add(state.now).add(state.random);
   hash.add(hard.term).add(hard.vote).add(state.commit).id(state.leaderCommit);
-  hash.add(state.applyingIndex).add(state.retentionIndex).add(state.electionDeadline);
+  hash.add(state.applyingIndex).add(state.retentionIndex).add(state.limitIndex);
+  hash.add(state.electionDeadline);
   hash.add(state.unpersistedSince).add(state.clockAt);
   hash.id(log.base).id(log.last).add(log.persisted).add(log.epoch).add(log.firstCached);
   for (const { term, first } of log.terms) hash.add(term).add(first);
@@ -67,6 +68,7 @@ function addProgress(hash: Hash, progress: Progress): void {
   hash.add(progress.lastContactAt).add(progress.round).add(progress.missedHeartbeats);
   hash.add(progress.ackedIndex).add(progress.ackedAtRound).add(progress.regressedSince);
   hash.add(progress.deliveredAt).add(progress.bytesInTransit).add(progress.hasSendFailed);
+  hash.add(progress.readyIndex).add(progress.readyAt);
   for (const { last, bytes } of progress.inflight) hash.add(last).add(bytes);
 }
 

@@ -10,7 +10,7 @@ import { encodeState, STATE } from './codecs.ts';
 /**
  * The file format of a flight recording. Each segment is one file and can be replayed on its own.
  *
- *     16 bytes     "raftmq flight 9\n", where the number is the format
+ *     16 bytes     "raftmq flight 10", where the number is the format; a newline pads one digit
  *     blocks       each: u32 body length, u32 CRC-32 of kind and body, u8 kind, body
  *
  *     'S'  start   one msgpack map: the node's identity, and the state before the first turn
@@ -21,7 +21,7 @@ import { encodeState, STATE } from './codecs.ts';
  * Numbers outside msgpack are little-endian. Blocks are appended and never synced. A killed process
  * leaves complete blocks and no end block. A power failure may leave a partial block.
  */
-export const FORMAT = 9;
+export const FORMAT = 10;
 /**
  * The oldest readable format. The later formats differ as follows:
  * - Format 4 added fields to the state.
@@ -29,6 +29,7 @@ export const FORMAT = 9;
  * - In format 7, a leader waits longer before it sends the heartbeat of a read round to all nodes.
  * - Format 8 added link checks and fast failover.
  * - In format 9, a leader lease needs a quorum of the current configuration, and the digest is new.
+ * - Format 10 added the readiness of learners, and a limit on the log that is kept for a follower.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';
@@ -70,7 +71,7 @@ export function segmentId(name: string): number | null {
 }
 
 export function encodeMagic(): Buffer {
-  return Buffer.from(`${MAGIC}${FORMAT}\n`.padEnd(MAGIC_BYTES), 'latin1');
+  return Buffer.from(`${MAGIC}${FORMAT}`, 'latin1');
 }
 
 /** @throws {TypeError} if `bytes` is not a recording, or its format is not supported. */

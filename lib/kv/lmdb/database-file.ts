@@ -27,7 +27,7 @@ const OLDER_FORMAT = { laterTables: Object.values(QUEUE_TABLES) };
 const OPENING_BYTES = 64 << 10;
 
 /** The space for one step of `LmdbStore.addChecksums`. */
-const CONVERSION_STEP_BYTES = 4 << 20;
+const CONVERSION_STEP_BYTES = 1280 << 10;
 
 export type SpaceOptions = {
   /** The disk of the directory. If omitted, the database writes without checking for space. */
@@ -80,8 +80,8 @@ export class LmdbDatabaseFile implements DatabaseFile {
     const tables = new WriteBackStore(file, limits, volume, setImmediate);
     try {
       for (const _ of file.addChecksums()) {
-        volume?.ensureFree(CONVERSION_STEP_BYTES, 'startup');
         await file.pause();
+        volume?.ensureFree(CONVERSION_STEP_BYTES, 'startup');
       }
       await tables.prepare('keys', KEY_DRAFT_MERGER, setImmediate);
       const { stateMachine, keys } = this.storage.openStateMachine(
@@ -138,6 +138,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
     try {
       let at = 0;
       for await (const bytes of content) {
+        this.#space.volume?.ensureFree(bytes.length + OPENING_BYTES, 'startup');
         file.write(at, [bytes]);
         at += bytes.length;
       }

@@ -23,7 +23,7 @@ const MAX_DATABASES = 32;
 const FREE_LIST_LIMITS = { maxFreeSpaceToLoad: 3000, maxFreeSpaceToRetain: 3000 };
 
 /** The limits of one step of the conversion of an older file. */
-const CONVERSION_STEP = { rows: 1024, bytes: 1 << 20 };
+const CONVERSION_STEP = { rows: 1024, bytes: 256 << 10 };
 
 /** Receives a write. `value` is null for a removal. The buffers are valid only during the call. */
 export type WriteObserver = (table: string, key: Uint8Array, value: Uint8Array | null) => void;
@@ -118,13 +118,14 @@ export class LmdbStore implements Tables {
   }
 
   /**
-   * Converts the tables that were stored without checksums, and yields after each step. The rows
+   * Converts the tables that were stored without checksums, and yields before each step. The rows
    * move to a new table, which reuses the pages of the old one. No table may be in use yet.
    */
   *addChecksums(): Iterable<undefined> {
     for (const stored of [...this.#env.getKeys()]) {
       const parsed = parseTableName(stored);
       if (parsed === null || parsed.hasChecksums) continue;
+      yield;
       const [old, table] = [this.#openDatabase(parsed.name), this.open(parsed.name)];
       for (let rows = readFirstRows(old); rows.length > 0; rows = readFirstRows(old)) {
         this.transaction(() => {

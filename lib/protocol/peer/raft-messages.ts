@@ -40,7 +40,8 @@ const APPEND_RESULT = is.variant<
 >(
   'result',
   {
-    matched: is.struct({ index: is.index }),
+    // `notReady` is sent only when it is set, which requires cluster version 6.
+    matched: is.struct({ index: is.index, notReady: is.trailing(is.ifTrue) }),
     conflict: is.struct({ rejected: is.index, hint: is.entryId }),
   },
   { matched: true, conflict: false },

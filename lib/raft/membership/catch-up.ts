@@ -17,7 +17,7 @@ export function startCatchUp(state: RaftState, id: NodeId, match: Index, round =
  */
 export function advanceCatchUps(state: RaftState, leader: Leader): void {
   const isRoundComplete = ({ id, target }: CatchUp): boolean =>
-    (leader.progress.get(id)?.match ?? 0) >= target;
+    (leader.progress.get(id)?.readyIndex ?? 0) >= target;
   if (!leader.catchUps.some(isRoundComplete)) return;
   leader.catchUps = leader.catchUps.flatMap((catchUp) => {
     const { id, round, startedAt } = catchUp;
@@ -29,15 +29,17 @@ export function advanceCatchUps(state: RaftState, leader: Leader): void {
 
 /**
  * Returns true if a learner can become a voter without delaying commits: it has finished its
- * catch-up rounds, has been sent every committed entry, and has replied recently.
+ * catch-up rounds, has been sent every committed entry, is ready to serve, and has replied recently.
  */
 export function isCaughtUp(state: RaftState, leader: Leader, id: NodeId): boolean {
   const progress = leader.progress.get(id);
+  const recently = state.now - state.settings.electionMsMin;
   return (
     progress !== undefined &&
     !leader.catchUps.some((catchUp) => catchUp.id === id) &&
     progress.mode === 'replicate' &&
     progress.next > state.commit &&
-    state.now - progress.lastContactAt < state.settings.electionMsMin
+    (progress.readyIndex >= progress.match || progress.readyAt > recently) &&
+    progress.lastContactAt > recently
   );
 }

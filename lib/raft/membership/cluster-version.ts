@@ -14,7 +14,7 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 /** The version assumed for a member or configuration that does not specify one. */
 export const OLDEST_VERSION = 1;
 /** The highest cluster version that this release supports. */
-export const NEWEST_VERSION = 5;
+export const NEWEST_VERSION = 6;
 
 /**
  * The cluster version that introduced each feature. Entries are never removed. Code asks for a
@@ -65,6 +65,8 @@ export const FEATURES = {
   createdCondition: 5,
   /** The database has work queues. */
   queues: 5,
+  /** A learner can acknowledge entries without asking to be promoted (see learner-acks.ts). */
+  learnerReadiness: 6,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -45,6 +45,7 @@ export function createState(initial: InitialState): RaftState {
     applyingIndex: applied,
     snapshot,
     retentionIndex,
+    limitIndex: 0,
     log: new Log(initial.log),
     role: { name: 'follower', leader: null, lastContactAt },
     electionDeadline: Number.POSITIVE_INFINITY,

@@ -30,6 +30,9 @@ export function createProgress(next: Index, now: Millis) {
     mode: 'probe' as 'probe' | 'replicate' | 'snapshot',
     /** The highest index known to be durable on the follower (`matchIndex` in the thesis). */
     match: 0,
+    /** The highest index that the follower has acknowledged without `notReady`, and when. */
+    readyIndex: 0,
+    readyAt: now,
     /** The index of the next entry to send (`nextIndex` in the thesis). */
     next,
     /**

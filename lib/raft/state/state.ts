@@ -56,6 +56,8 @@ export type RaftState = {
    * regardless of `keepEntries`.
    */
   retentionIndex: Index;
+  /** A leader does not keep the entries up to this index for a follower, which bounds their size. */
+  limitIndex: Index;
   role: RaftRole;
   /** The time at which the election timeout expires. */
   electionDeadline: Millis;

@@ -4,11 +4,11 @@ import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { RaftContext, SnapshotOptions } from '../context.ts';
-import type { SnapshotEvent } from './events.ts';
+import type { RetentionEvent, SnapshotEvent } from './events.ts';
 
 /** Receives the results of snapshot work that runs in the background. */
 export type SnapshotListener = {
-  readonly onEvent: (event: SnapshotEvent) => void;
+  readonly onEvent: (event: SnapshotEvent | RetentionEvent) => void;
   /** Reports a fatal error, which stops the node. */
   readonly onError: (error: unknown) => void;
 };

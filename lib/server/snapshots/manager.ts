@@ -14,6 +14,8 @@ import { Snapshotter } from './snapshotter.ts';
 export type SnapshotService = {
   /** Takes a snapshot of everything applied so far. Resolves to null if none can be taken. */
   readonly take: () => Promise<Snapshot | null>;
+  /** See `Snapshotter.discardRetained`. */
+  readonly discardRetained: () => Promise<number>;
   /** Like `take`, but also pins the snapshot for `readDownload`. */
   readonly openDownload: () => Promise<Snapshot | null>;
   /** Resolves to null if the snapshot is gone or damaged. */
@@ -46,6 +48,7 @@ export class SnapshotManager {
 
   readonly service: SnapshotService = {
     take: () => this.snapshotter.takeCurrent(),
+    discardRetained: () => this.snapshotter.discardRetained(),
     openDownload: async () => {
       const snapshot = await this.snapshotter.takeCurrent();
       if (snapshot) this.#downloads.open(snapshot);

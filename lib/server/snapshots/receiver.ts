@@ -2,15 +2,13 @@ import { isSameSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
+import { computeInstallRoom } from '../service/space/budget.ts';
 import { isFullDisk } from '../service/space/reclaimer.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { SnapshotEvent } from './events.ts';
 
 /** The flow control window: the number of chunks that the leader may have in flight. */
 const CREDIT_CHUNKS = 8;
-/** An install also needs a new log segment, and may add checksums to the rows of the database. */
-const INSTALL_OVERHEAD_BYTES = 2 << 20;
-const DATABASE_GROWTH = 1.1;
 /** The wait after a write has failed for lack of space. Resuming rewrites the partial file. */
 const RETRY_MS = 5000;
 
@@ -22,8 +20,8 @@ export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'
  * at any other offset (after a loss, or because it is a duplicate, late, or from another snapshot)
  * is not written, and the reply asks the leader to resume at the expected offset.
  *
- * While the disk has no room for the snapshot and the database that is built from it, the replies
- * grant no credit. The leader then sends only probes, and the transfer continues once there is room.
+ * While the disk has no room for the snapshot (see `computeInstallRoom`), the replies grant no
+ * credit. The leader then sends only probes, and the transfer continues once there is room.
  */
 export class SnapshotReceiver {
   readonly #context: SnapshotContext;
@@ -84,7 +82,7 @@ export class SnapshotReceiver {
     if (clock.now() < this.#retryAt) return 'no-room';
     try {
       const download = await this.#open(snapshot, from);
-      if (!(await this.#checkRoom(snapshot, download.offset))) return 'no-room';
+      if (!(await this.#checkRoom(snapshot))) return 'no-room';
       if (chunk.length === 0 || offset !== download.offset) return 'resume';
       await download.write(chunk);
       return 'continue';
@@ -97,20 +95,19 @@ export class SnapshotReceiver {
     }
   }
 
-  async #checkRoom({ index, bytes }: Snapshot, receivedBytes: number): Promise<boolean> {
+  async #checkRoom({ index, bytes }: Snapshot): Promise<boolean> {
     const { space, store, logger, isBuiltInMachine } = this.#context;
     if (!space) return true;
-    // The install removes the current database file first.
-    const database = isBuiltInMachine ? bytes * DATABASE_GROWTH - space.gauges.get('fileBytes') : 0;
-    const required =
-      bytes - receivedBytes + Math.ceil(Math.max(0, database)) + INSTALL_OVERHEAD_BYTES;
-    const { free } = space.measure();
+    const disk = space.measure();
+    const fileBytes = isBuiltInMachine ? space.gauges.get('fileBytes') : null;
+    const [{ free }, required] = [disk, computeInstallRoom(disk, fileBytes).requiredFor(bytes)];
     space.gauges.set({ awaitedBytes: free < required ? required : 0 });
+    // The room includes that of the previous snapshot.
+    if (free < required + disk.snapshots) await store.removeFallback();
     if (free >= required) return true;
     if (index === this.#reportedIndex) return false;
     this.#reportedIndex = index;
     logger.error('snapshot.no-space', { index, bytes, free, required });
-    await store.removeFallback();
     return false;
   }
 

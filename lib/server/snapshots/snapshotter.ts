@@ -5,7 +5,7 @@ import { StorageError, UnsupportedValueError } from '../../util/errors.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
 import { Timer } from '../timer.ts';
 import type { SnapshotContext } from './context.ts';
-import { computeRetentionIndex } from './retention.ts';
+import { computeRetention } from './retention.ts';
 
 /** A snapshot up to this size is cheap enough to take every `everyEntries` entries. */
 const SMALL_SNAPSHOT_BYTES = 4 << 20;
@@ -116,9 +116,29 @@ export class Snapshotter {
     return snapshot !== null && snapshot.index < applied ? this.take() : snapshot;
   }
 
+  /**
+   * Discards the previous snapshot, and the log before the newest one, which needs no free space.
+   * Resolves to the size of the entries that a new snapshot would cover in addition.
+   */
+  discardRetained(): Promise<number> {
+    const { store, log, stateMachine } = this.#context;
+    return this.#queue.run(async () => {
+      await store.removeFallback();
+      const { newest } = store;
+      // The core must not hear of a received snapshot in this way before it has installed it.
+      if (newest && newest.index <= stateMachine.applied) this.#announce('retention', newest);
+      return log.bytesAfter(newest?.index ?? 0) - log.bytesAfter(stateMachine.applied);
+    });
+  }
+
+  #announce(kind: 'taken' | 'retention', snapshot: Snapshot): void {
+    const { log, keepBytes, space, onEvent } = this.#context;
+    const retention = computeRetention(snapshot, log, keepBytes, space?.gauges);
+    onEvent({ kind, snapshot, inputs: [{ kind: 'SnapshotCreated', snapshot, ...retention }] });
+  }
+
   async #createSnapshot(): Promise<Snapshot | null> {
-    const { clock, stateMachine, log, store, keepBytes, getStatus, onEvent, onError } =
-      this.#context;
+    const { clock, stateMachine, store, getStatus, onEvent, onError } = this.#context;
     const previous = store.newest;
     if (stateMachine.applied === 0 || stateMachine.applied === previous?.index) return previous;
     const startedAt = clock.now();
@@ -130,13 +150,7 @@ export class Snapshotter {
       if (isReclaiming) await store.removeFallback();
       this.#startCooldown(snapshot, startedAt);
       if (snapshot === null) this.#failedAtIndex = stateMachine.applied;
-      else if (snapshot !== previous) {
-        const retentionIndex = isReclaiming
-          ? snapshot.index
-          : computeRetentionIndex(snapshot.index, log, keepBytes);
-        const inputs = [{ kind: 'SnapshotCreated', snapshot, retentionIndex } as const];
-        onEvent({ kind: 'taken', snapshot, inputs });
-      }
+      else if (snapshot !== previous) this.#announce('taken', snapshot);
       return snapshot;
     } catch (reason) {
       this.#failedAtIndex = stateMachine.applied;

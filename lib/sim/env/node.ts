@@ -273,6 +273,7 @@ export class SimNode {
       endpoints: createMember(this.id),
       configuredNodes: [],
       initialMembers: this.#initialMembers,
+      isBuiltInMachine: stateMachine.managedStorage !== undefined,
       bootstrap: this.setup.bootstrap ?? 'majority',
       peerStatus: this.peerStatus,
       // A node that already has members in its configuration does not join again.

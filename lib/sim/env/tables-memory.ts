@@ -130,6 +130,7 @@ export class MemoryTables implements Tables {
       const table = this.open(name) as MemoryTable;
       for (const [key, value] of rows) table.set(latin1(key), value);
     }
+    this.host.getDisk()?.volume.ensureFree(this.usedBytes - this.fileBytes, 'startup');
     this.#extendFile(this.usedBytes);
     return true;
   }

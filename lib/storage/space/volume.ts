@@ -55,16 +55,17 @@ export class Volume {
 
   /**
    * Shrinks the reserve until `bytes` are free, and returns true. If the reserve is too small for
-   * that, returns false and leaves it unchanged.
+   * that, returns false and leaves it unchanged, except at startup, which then takes all of it.
    */
   ensureFree(bytes: number, consumer: keyof typeof RESERVE_FLOOR_BYTES): boolean {
     const missing = bytes - this.freeBytes;
     if (missing <= 0) return true;
     const remaining = (this.reserveBytes ?? 0) - Math.ceil(missing / BLOCK_BYTES) * BLOCK_BYTES;
-    if (remaining < RESERVE_FLOOR_BYTES[consumer]) return false;
+    const isEnough = remaining >= RESERVE_FLOOR_BYTES[consumer];
+    if (!isEnough && consumer !== 'startup') return false;
     try {
-      this.#files.truncateReserve(remaining);
-      return true;
+      this.#files.truncateReserve(Math.max(0, remaining));
+      return isEnough;
     } catch {
       // The caller treats this like any other lack of space.
       return false;
@@ -73,7 +74,7 @@ export class Volume {
 
   /** Releases the space that a node needs to start, if the disk is full. */
   prepareForStartup(): void {
-    if (!this.ensureFree(STARTUP_BYTES, 'startup')) this.ensureFree(BLOCK_BYTES, 'startup');
+    this.ensureFree(STARTUP_BYTES, 'startup');
   }
 
   /** Creates or refills the reserve, as far as the free space allows. */

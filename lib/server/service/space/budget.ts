@@ -22,6 +22,18 @@ const AMPLE_BYTES = 1024 * MIB;
 /** With less than this in free space and reserve together, the log may get no further segment. */
 const EXHAUSTED_BYTES = 384 * 1024;
 
+/** An install also needs a new log segment, and may add checksums to the rows of the database. */
+const INSTALL_OVERHEAD_BYTES = 2 * MIB;
+const DATABASE_GROWTH = 1.1;
+const RECORDING_SHARE = 1 / 16;
+
+export type InstallRoom = {
+  /** The size of the largest snapshot that fits. */
+  readonly largest: number;
+  /** Returns the free space that a snapshot of this size needs. */
+  requiredFor(bytes: number): number;
+};
+
 /** How much a node's disk can still take. All sizes are in bytes. */
 export type Budget = {
   /** The expected size of the next snapshot. */
@@ -36,6 +48,13 @@ export type Budget = {
   readonly headroom: number;
   /** The total size of the further writes that certainly fit. */
   readonly writable: number;
+  /**
+   * The total size of the further entries that a follower may store. It includes half of the margin,
+   * so that the leader stops before a follower does, but never the `working` space.
+   */
+  readonly logRoom: number;
+  /** The size of the log that a leader can afford to keep for its followers. */
+  readonly spare: number;
   /** The size of the largest single write that the disk can store. */
   readonly largestWrite: number;
   /** Whether other nodes need to know about this node's space. */
@@ -52,8 +71,46 @@ export function historyBytesWhenLow(free: number): number {
 }
 
 /** Returns the size of a node's flight recordings, which must not crowd out its data. */
-export function computeRecordingBytes(configured: number, _diskSize: number): number {
-  return configured;
+export function computeRecordingBytes(configured: number, diskSize: number): number {
+  return Math.min(configured, Math.floor(diskSize * RECORDING_SHARE));
+}
+
+function computeMargin({ size }: DiskUsage): number {
+  return Math.min(MARGIN_BYTES_MAX, Math.max(MARGIN_BYTES_MIN, size * MARGIN_SHARE));
+}
+
+/**
+ * Computes the room for a snapshot from the leader. The node must be able to download it, to build
+ * its database from it, and then to run. A node that filled its disk with a snapshot would have no
+ * room for a later and smaller one.
+ *
+ * @param fileBytes the size of the database file, or null for a custom state machine.
+ */
+export function computeInstallRoom(disk: DiskUsage, fileBytes: number | null): InstallRoom {
+  const database = fileBytes === null ? 0 : DATABASE_GROWTH;
+  // An older snapshot is removed first, and a partial download is either resumed or removed.
+  const start = disk.snapshots - disk.newestSnapshot - INSTALL_OVERHEAD_BYTES;
+  const building = start + (fileBytes ?? 0);
+  const running = building + disk.newestSnapshot + disk.log - computeMargin(disk);
+  const steps = [
+    { copies: 1, released: start },
+    { copies: 1 + database, released: building },
+    { copies: 2 + database, released: running },
+  ];
+  const limits = steps.map(({ copies, released }) => (disk.free + released) / copies);
+  return {
+    largest: Math.max(0, Math.floor(Math.min(...limits))),
+    requiredFor: (bytes) =>
+      Math.ceil(Math.max(...steps.map(({ copies, released }) => copies * bytes - released))),
+  };
+}
+
+/**
+ * Returns the free space that a follower lacks in order to store one entry, when it has applied all
+ * others. The entry may take twice the `logRoom`, because the node can then reclaim space at once.
+ */
+export function computeShortfall(entryBytes: number, logRoom: number): number {
+  return Math.max(0, (entryBytes / 2 - logRoom) * TOTAL_COPIES);
 }
 
 /**
@@ -62,7 +119,7 @@ export function computeRecordingBytes(configured: number, _diskSize: number): nu
  * @param database null for a custom state machine, whose next snapshot is assumed to be as large as
  * its last one.
  * @param neighbors the `working` space of each other node on the same file system.
- * @param awaited the free space that a snapshot from the leader is waiting for.
+ * @param awaited the free space that a snapshot or an entry from the leader is waiting for.
  */
 export function computeBudget(
   disk: DiskUsage,
@@ -82,7 +139,7 @@ export function computeBudget(
   // The snapshot replaces a smaller one, and there must be space for another one afterwards.
   const snapshotGrowth = Math.max(0, snapshot - newestSnapshot);
   const working = Math.ceil(unflushed + Math.max(0, snapshot - available) + snapshotGrowth);
-  const margin = Math.min(MARGIN_BYTES_MAX, Math.max(MARGIN_BYTES_MIN, disk.size * MARGIN_SHARE));
+  const margin = computeMargin(disk);
   const shared = neighbors.reduce((sum, bytes) => sum + bytes + margin / 4, working + margin);
   const required = Math.ceil(Math.max(shared, awaited));
   const headroom = free - required;
@@ -94,6 +151,8 @@ export function computeBudget(
     required,
     headroom,
     writable: Math.max(0, Math.ceil(headroom / (TOTAL_COPIES * nodes))),
+    logRoom: Math.max(0, Math.floor((free - shared + margin / 2) / (TOTAL_COPIES * nodes))),
+    spare: headroom > 0 ? (disk.log + headroom) / 2 : 0,
     largestWrite: Math.max(0, Math.floor((free - margin / 4) / (IMMEDIATE_COPIES * nodes))),
     // The other nodes on this file system, if any, are not known until they report.
     isTight: free < AMPLE_BYTES + TOTAL_COPIES * (working + trimmable) + awaited,

@@ -31,7 +31,14 @@ const GAUGES = [
   'isReclaiming',
   /** The highest applied index at which the disk is known to have room. */
   'roomAtIndex',
-  /** The free space that a snapshot from the leader is waiting for, or 0. The Raft thread sets it. */
+  /** The size of the log that may be kept for followers while `isReclaiming` is set. */
+  'spareBytes',
+  /** The size of the entries after `measuredIndex` that a follower may store. */
+  'logRoom',
+  'measuredIndex',
+  /** 1 if this node is a voter, and no quorum has room without it. */
+  'isNeeded',
+  /** The free space that a snapshot or an entry is waiting for, or 0. The Raft thread sets it. */
   'awaitedBytes',
   'fileBytes',
   'usedBytes',

@@ -6,7 +6,6 @@ import {
   type Request,
 } from '../../../protocol/client/request.ts';
 import type { PeerMessage } from '../../../protocol/peer/envelope.ts';
-import type { Input } from '../../../raft/input.ts';
 import { votersOnly } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
@@ -15,9 +14,9 @@ import type { ServiceContext } from '../../context.ts';
 import type { StatusChange } from '../../status-change.ts';
 import { Timer } from '../../timer.ts';
 import { OWN_TRANSFER_ID } from '../requests/pending.ts';
-import { type Budget, computeBudget } from './budget.ts';
+import { type Budget, computeBudget, computeInstallRoom } from './budget.ts';
 import { SpaceGuard } from './guard.ts';
-import { type ClusterSpace, findSuccessors } from './quorum.ts';
+import { type ClusterSpace, findSuccessors, isNeeded } from './quorum.ts';
 import { isFullDisk, Reclaimer, type ReclaimerContext } from './reclaimer.ts';
 import { type SpaceReport, SpaceReports } from './reports.ts';
 
@@ -35,10 +34,7 @@ const GRACE_MS_MAX = 2000;
 const TRANSFER_RETRY_MS = 5000;
 
 export type SpaceContext = Pick<ServiceContext, 'identity' | 'network'> &
-  Omit<ReclaimerContext, 'onReclaimed'> & {
-    /** Passes an input to the Raft core. */
-    readonly submit: (input: Input) => void;
-  };
+  Omit<ReclaimerContext, 'onReclaimed'>;
 
 /**
  * Keeps a node from filling its disk (docs/disk-space.md). It measures the free space, exchanges
@@ -144,18 +140,23 @@ export class SpaceManager {
     const { free } = disk;
     const wasFull = this.#own?.report.isFull ?? false;
     this.#shortSince = headroom > 0 ? null : (this.#shortSince ?? this.#checkedAt);
-    this.#reclaimer.onMeasured(free, disk.log, budget, wasFull);
+    const wasReclaiming = this.#reclaimer.isRunning;
+    this.#reclaimer.onMeasured(disk, budget, wasFull);
     // Writes resume only with some headroom, so that the state does not flap.
     const isFull = wasFull
       ? headroom < margin / 2
       : this.#hasRunOut(free, margin, neighbors.length > 0);
     const { applied } = stateMachine;
-    const report = { volume, applied, free, required, working, writable, largestWrite, isFull };
+    const isStuck = isFull && gauges.get('awaitedBytes') > 0 && !wasReclaiming;
+    const installable = isStuck ? computeInstallRoom(disk, usage?.fileBytes ?? null).largest : 0;
+    const sizes = { free, required, working, writable, largestWrite, installable };
+    const report = { volume, applied, isFull, ...sizes };
     this.#own = { report, budget };
     this.#reports.send(budget.isTight ? report : null, this.#connectedPeers);
     if (!this.#reclaimer.isRunning || disk.reserve === null) space.volume.fillReserve();
     gauges.set({ free, required, fileBytes: usage?.fileBytes ?? 0 });
     gauges.set({ usedBytes: usage?.usedBytes ?? 0 });
+    gauges.set({ logRoom: budget.isTight ? budget.logRoom : Infinity, measuredIndex: applied });
     if (headroom > 0 && !isFull) gauges.set({ roomAtIndex: budget.isTight ? applied : Infinity });
     else gauges.set({ roomAtIndex: 0 });
     if (isFull && !wasFull) this.#context.logger.error('space.full', { free, required });
@@ -179,12 +180,14 @@ export class SpaceManager {
     const cluster = { self: identity.node, configuration, running, reports };
     this.guard.update({ ...cluster, isExhausted: this.#own.budget.isExhausted });
     this.#transferIfFull(cluster);
+    this.#helpStuckFollowers(cluster);
     const [fullNode = 0] = [...reports].find(([, { isFull }]) => isFull) ?? [];
     const stored = stateMachine.managedStorage?.storedBytes ?? space.gauges.get('stored');
     const quota = stateMachine.managedStorage ? space.quotaBytes : 0;
     const { isQuotaReached } = this.guard;
     const wasQuotaReached = space.gauges.get('overQuotaNode') > 0;
     space.gauges.set({
+      isNeeded: isNeeded(cluster) ? 1 : 0,
       fullNode,
       stored,
       quota,
@@ -192,6 +195,14 @@ export class SpaceManager {
     });
     if (isQuotaReached && !wasQuotaReached) logger.error('quota.reached', { stored, quota });
     if (wasQuotaReached && !isQuotaReached) logger.info('quota.available', { stored, quota });
+  }
+
+  #helpStuckFollowers({ self, reports }: ClusterSpace): void {
+    if (this.#status?.leader !== self) return;
+    const behind = [...reports.values()].filter(({ applied }) => {
+      return applied < this.#context.stateMachine.applied;
+    });
+    this.#reclaimer.shrinkSnapshot(behind.flatMap(({ installable }) => installable || []));
   }
 
   #transferIfFull(cluster: ClusterSpace): void {

@@ -1,4 +1,4 @@
-import { isQuorum } from '../../../raft/membership/quorum.ts';
+import { isQuorum, isVoter } from '../../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../../raft/types.ts';
 import type { SpaceReport } from './reports.ts';
 
@@ -25,6 +25,15 @@ export function findSuccessors(cluster: ClusterSpace): readonly NodeId[] {
     return running.has(id) && (!report || (hasRoom(report) && report.volume !== own.volume));
   };
   return isQuorum(configuration, isSuitable) ? configuration.voters.filter(isSuitable) : [];
+}
+
+/** Returns true if this node is a voter, and the others cannot commit growing writes without it. */
+export function isNeeded({ self, configuration, running, reports }: ClusterSpace): boolean {
+  const canStore = (id: NodeId): boolean => {
+    const report = reports.get(id);
+    return id !== self && running.has(id) && (!report || hasRoom(report));
+  };
+  return isVoter(configuration, self) && !isQuorum(configuration, canStore);
 }
 
 function hasRoom({ isFull, writable }: SpaceReport): boolean {

@@ -1,3 +1,4 @@
+import type { Input } from '../../../raft/input.ts';
 import type { Index, Millis } from '../../../raft/types.ts';
 import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
 import { StorageError } from '../../../util/errors.ts';
@@ -5,7 +6,7 @@ import { SerialQueue } from '../../../util/serial-queue.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { Snapshotter } from '../../snapshots/snapshotter.ts';
 import { type Budget, computeBudget, historyBytesWhenLow } from './budget.ts';
-import type { NodeSpace } from './node-space.ts';
+import type { DiskUsage, NodeSpace } from './node-space.ts';
 
 const MIB = 1 << 20;
 /** On a nearly full disk, a copy is worthwhile if it frees this much, and this share of its size. */
@@ -22,6 +23,8 @@ const IDLE_ENTRIES = 1000;
 const COOLDOWN_FACTOR = 4;
 const FULL_COOLDOWN_FACTOR = 0.5;
 const COOLDOWN_MS_MIN = 250;
+/** The pause after a round for a stuck follower. It limits such rounds to a tenth of the time. */
+const SHRINK_COOLDOWN = { factor: 9, msMin: 2000 };
 const COMPACTION_POLL_MS = 100;
 /** The space that a snapshot needs in addition to its content. */
 const SNAPSHOT_OVERHEAD_BYTES = MIB / 2;
@@ -29,7 +32,9 @@ const SNAPSHOT_OVERHEAD_BYTES = MIB / 2;
 export type ReclaimerContext = Pick<ServiceContext, 'clock' | 'logger' | 'stateMachine'> & {
   readonly space: NodeSpace;
   /** Null if the state machine does not support snapshots. */
-  readonly snapshotter: Pick<Snapshotter, 'take'> | null;
+  readonly snapshotter: Pick<Snapshotter, 'take' | 'discardRetained'> | null;
+  /** Passes an input to the Raft core. */
+  readonly submit: (input: Input) => void;
   /** Called after each round, so that the caller can measure again. */
   readonly onReclaimed: () => void;
   /** Receives any failure other than a lack of space. Such a failure must stop the node. */
@@ -50,6 +55,8 @@ export class Reclaimer {
   #rounds = 0;
   #requestedRounds = 0;
   #isLow = false;
+  #spareBytes = 0;
+  #nextShrinkAt: Millis = Number.NEGATIVE_INFINITY;
   #lastEnd = { at: Number.NEGATIVE_INFINITY, durationMs: 0 };
   /** The applied index and the free space when the last round on a nearly full disk started. */
   #lastRound: { readonly applied: Index; readonly free: number } | null = null;
@@ -72,13 +79,14 @@ export class Reclaimer {
    * @param isFull true if the disk is reported as full. If it is not, but has no headroom, writes are
    * waiting for the result, which overrides the cooldown.
    */
-  onMeasured(free: number, logBytes: number, { isLow, headroom }: Budget, isFull: boolean): void {
+  onMeasured({ free, log }: DiskUsage, { isLow, headroom, spare }: Budget, isFull: boolean): void {
     const { clock, stateMachine } = this.#context;
     const { applied, managedStorage: storage } = stateMachine;
-    this.#logFloor = Math.min(this.#logFloor, logBytes);
+    this.#logFloor = Math.min(this.#logFloor, log);
     this.#isLow = isLow;
-    this.#publish();
     if (this.#requestedRounds === 0) {
+      this.#spareBytes = spare;
+      this.#publish();
       storage?.limitHistory(isLow ? historyBytesWhenLow(free) : Infinity);
     }
     const factor = isFull ? FULL_COOLDOWN_FACTOR : COOLDOWN_FACTOR;
@@ -120,9 +128,69 @@ export class Reclaimer {
     });
   }
 
+  /**
+   * Replaces the log with a snapshot that a stuck follower can install. The follower then skips the
+   * history that it has no room for. The leader gives up as much of its own history as that takes.
+   *
+   * @param limits for each stuck follower, the size of the largest snapshot that fits on its disk.
+   */
+  shrinkSnapshot(limits: readonly number[]): void {
+    const { clock, stateMachine, snapshotter } = this.#context;
+    const startedAt = clock.now();
+    if (limits.length === 0 || !snapshotter || startedAt < this.#nextShrinkAt) return;
+    const usage = stateMachine.managedStorage?.usage;
+    // A flush is needed to find out what deletes have freed.
+    if (!usage?.hasUnflushedDeletes && this.#measureLiveData() > Math.max(...limits)) return;
+    this.#nextShrinkAt = Number.POSITIVE_INFINITY;
+    this.#requestedRounds += 1;
+    this.#start(async () => {
+      try {
+        await this.#shrinkSnapshot(limits);
+      } finally {
+        const { factor, msMin } = SHRINK_COOLDOWN;
+        this.#nextShrinkAt = clock.now() + Math.max(msMin, factor * (clock.now() - startedAt));
+        this.#requestedRounds -= 1;
+      }
+    });
+  }
+
+  async #shrinkSnapshot(limits: readonly number[]): Promise<void> {
+    const { stateMachine, submit } = this.#context;
+    const { managedStorage: storage } = stateMachine;
+    await storage?.flush();
+    const liveBytes = this.#measureLiveData();
+    const limit = Math.min(...limits.filter((bytes) => bytes >= liveBytes));
+    if (limit === Number.POSITIVE_INFINITY) return;
+    this.#spareBytes = 0;
+    this.#publish();
+    if (storage) {
+      // A snapshot replaces the newest one only if it has a later index, so append a clock entry.
+      submit({ kind: 'ExpiryDue' });
+      storage.limitHistory((limit - liveBytes) / 2);
+      await storage.flush();
+      await this.#sleep(COMPACTION_POLL_MS);
+    }
+    await this.#takeSnapshot();
+  }
+
+  /** Returns the size of a snapshot without the change history and the unflushed writes. */
+  #measureLiveData(): number {
+    const { space, stateMachine } = this.#context;
+    const usage = stateMachine.managedStorage?.usage;
+    if (!usage) return space.measure().newestSnapshot;
+    return usage.usedBytes - usage.journalBytes - usage.historyBytes;
+  }
+
+  #sleep(ms: Millis): Promise<void> {
+    return new Promise((resolve) => this.#context.clock.after(ms, resolve));
+  }
+
   #publish(): void {
     const isReclaiming = this.#isLow || this.#requestedRounds > 0;
-    this.#context.space.gauges.set({ isReclaiming: isReclaiming ? 1 : 0 });
+    this.#context.space.gauges.set({
+      isReclaiming: isReclaiming ? 1 : 0,
+      spareBytes: this.#spareBytes,
+    });
   }
 
   /** Returns true once per `IDLE_MS`, if few entries were applied in that time. */
@@ -164,16 +232,21 @@ export class Reclaimer {
   /** Makes space on a nearly full disk. A step that does not fit may fit after the next one. */
   async #reclaim(): Promise<void> {
     const { managedStorage: storage } = this.#context.stateMachine;
+    const appliedBytes = (await this.#context.snapshotter?.discardRetained()) ?? 0;
     if (storage) await ignoreFullDisk(storage.flush());
     const usage = storage?.usage;
     if (usage && freePageBytes(usage) > Math.max(GAIN_BYTES_MIN, usage.usedBytes * GAIN_SHARE)) {
       await ignoreFullDisk(this.#defragmentFile());
     }
-    await this.#snapshotIfWorthwhile();
+    await this.#snapshotIfWorthwhile(appliedBytes);
   }
 
-  /** Takes a snapshot if that removes enough of the log, or replaces a larger snapshot. */
-  async #snapshotIfWorthwhile(): Promise<void> {
+  /**
+   * Takes a snapshot if that removes enough of the log, or replaces a larger snapshot.
+   *
+   * @param appliedBytes the size of the entries that were applied since the newest snapshot.
+   */
+  async #snapshotIfWorthwhile(appliedBytes: number): Promise<void> {
     const { space, stateMachine, snapshotter } = this.#context;
     const disk = space.measure();
     const { snapshot, margin } = computeBudget(
@@ -181,7 +254,8 @@ export class Reclaimer {
       stateMachine.managedStorage?.usage ?? null,
       [],
     );
-    const gain = disk.log - this.#logFloor + Math.max(0, disk.snapshots - snapshot);
+    const logGain = Math.max(appliedBytes, disk.log - this.#logFloor);
+    const gain = logGain + Math.max(0, disk.snapshots - snapshot);
     const gainMin = Math.max(GAIN_BYTES_MIN, Math.min(snapshot * GAIN_SHARE, margin / 4));
     if (!snapshotter || gain < gainMin) return;
     const bytes = snapshot + SNAPSHOT_OVERHEAD_BYTES - (disk.snapshots - disk.newestSnapshot);
@@ -194,13 +268,15 @@ export class Reclaimer {
    * background, and a disk must not be reported as full just before that frees space.
    */
   async #takeSnapshot(): Promise<void> {
-    const { clock, space, snapshotter } = this.#context;
+    const { space, snapshotter } = this.#context;
     let bytes = space.measure().log;
     if (!(await snapshotter?.take())) return;
+    // If nothing was applied since the newest snapshot, no new one has shortened the log.
+    await snapshotter?.discardRetained();
     this.#logFloor = bytes;
     let previousBytes: number;
     do {
-      await new Promise<void>((resolve) => clock.after(COMPACTION_POLL_MS, resolve));
+      await this.#sleep(COMPACTION_POLL_MS);
       previousBytes = bytes;
       bytes = space.measure().log;
     } while (bytes < previousBytes);

@@ -25,6 +25,8 @@ export type SpaceReport = {
   readonly largestWrite: number;
   /** Whether growing writes must be rejected. */
   readonly isFull: boolean;
+  /** If the node is stuck, the size of the largest snapshot that it can install. */
+  readonly installable?: number;
 };
 
 const NUMBER_FIELDS = ['applied', 'free', 'required', 'working', 'writable', 'largestWrite'];
@@ -78,6 +80,7 @@ function isReport(fields: Readonly<Record<string, unknown>>): fields is SpaceRep
   return (
     typeof fields['volume'] === 'string' &&
     typeof fields['isFull'] === 'boolean' &&
+    isUint(fields['installable'] ?? 0) &&
     NUMBER_FIELDS.every((name) => isUint(fields[name]))
   );
 }

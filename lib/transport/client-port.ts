@@ -32,12 +32,14 @@ export function openClientPort(context: Context, options: ClientPortOptions) {
   return {
     fromClients: receiveMessages(socket, (frames) => {
       const message = readClientMessage(frames);
+      if (message !== null) replies.onMessage(message.client);
       if (message === null || !authenticator?.serverKeyPair) return message;
       const client = new AuthenticatedRoute(message.client, authenticator);
       return { client, frames: message.frames };
     }),
     toClient: (client, frames) => replies.send(client, frames),
-    isSlowClient: (client, unsentBytes) => replies.isSlow(client, unsentBytes),
+    isSlowClient: (client, unsentBytes, resultBytes) =>
+      replies.isSlow(client, unsentBytes, resultBytes),
     close: async () => {
       const deadline = performance.now() + LINGER_MS;
       await replies.flush(deadline);

@@ -50,8 +50,12 @@ export interface Network {
    * The caller must then reject its request. A network without queues omits this function.
    *
    * @param unsentBytes the size of the replies that the caller still holds for this client.
+   * @param resultBytes the size of a large result that the caller wants to send, for which the limit
+   * is stricter than for a request.
    */
-  readonly isSlowClient?: ((client: ClientRoute, unsentBytes: number) => boolean) | undefined;
+  readonly isSlowClient?:
+    | ((client: ClientRoute, unsentBytes: number, resultBytes?: number) => boolean)
+    | undefined;
   /** Returns whether a subscription may match `topic`. If not, the caller can skip the event. */
   hasSubscriber(topic: string): boolean;
   /** Returns whether a subscription may match any topic that starts with `prefix`. */

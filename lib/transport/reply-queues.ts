@@ -1,31 +1,29 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Router } from 'zeromq';
+import { partitionBySize } from '../protocol/client/multi-request.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
+import { CollectionTrigger } from './collection-trigger.ts';
 import type { ClientRoute } from './network.ts';
-import { detach, type Retained, RetainedBytes, sumBytes, totalLength } from './retained-bytes.ts';
+import { ReplyBudget } from './reply-budget.ts';
+import { detach, totalLength } from './retained-bytes.ts';
+import { insertMarker, SentMessages } from './sent-messages.ts';
 import type { SlowConsumerMetrics } from './slow-consumers.ts';
-import { REPLY_MESSAGES_MAX } from './sockets.ts';
-
-/** The limits on unread replies, in bytes (docs/protocol.md#unread-replies). */
-const LIMITS = {
-  /** The requests of a client with this much unread are rejected. */
-  client: 64 << 20,
-  /** Once all clients together have this much unread, `reserved` replaces `client`. */
-  total: 128 << 20,
-  reserved: 1 << 20,
-  /** The room for replies to clients that are over their limit, which includes the rejections. */
-  overflow: 64 << 20,
-};
 
 /** The approximate memory that a queued frame needs in addition to its contents. */
 const FRAME_OVERHEAD_BYTES = 400;
+/** A message up to this size does not count inside ZeroMQ, which takes only a few per client. */
+const SMALL_MESSAGE_BYTES = 8 << 10;
+/** A message of tiny frames cannot be counted there (see `insertMarker`), so it is kept short. */
+const MESSAGE_FRAMES_MAX = 128;
 /** ZeroMQ does not signal when one client's queue has room, so a full one is polled. */
 const RETRY_MS_MAX = 50;
 
 type Message = {
   /** The routing ID, the envelope and the replies. */
-  frames: readonly Uint8Array[];
+  readonly frames: Uint8Array[];
   readonly bytes: number;
+  /** The frame that reveals when ZeroMQ has released the message, or null if it will not count. */
+  readonly marker: Uint8Array | null;
   readonly isOverflow: boolean;
   next: Message | null;
 };
@@ -35,12 +33,10 @@ class Backlog {
   /** The messages that ZeroMQ has not accepted yet, as a linked list. */
   first: Message | null = null;
   last: Message | null = null;
-  /** The size of those messages and of `retained`. */
+  /** The size of those messages and of `sent`. */
   bytes = 0;
   overflowBytes = 0;
-  /** The messages that ZeroMQ was last seen to hold, and the number it has accepted since. */
-  retained: Retained<string>[] | null = null;
-  acceptedSince = 0;
+  sent: SentMessages | null = null;
   isSending = false;
   retryMs = 0;
   isReported = false;
@@ -58,17 +54,16 @@ export type ReplyQueuesOptions = {
 
 /**
  * Sends replies in order, and limits the bytes that clients leave unread. ZeroMQ takes only a few
- * messages for each client, and the others wait here, where they can be counted and dropped.
+ * messages for each client, and the others wait here, where they can be dropped.
  */
 export class ReplyQueues {
   readonly #socket: Pick<Router, 'send' | 'closed'>;
   readonly #logger: Logger;
   readonly #metrics: SlowConsumerMetrics | undefined;
-  /** By routing ID. A client that reads its replies has an entry only during a send. */
+  /** By routing ID. A client that gets only small replies has an entry only during a send. */
   readonly #backlogs = new Map<string, Backlog>();
-  readonly #inSocket = new RetainedBytes<string>((retained) => this.#setRetained(retained));
-  #bytes = 0;
-  #overflowBytes = 0;
+  readonly #budget = new ReplyBudget();
+  readonly #collections = new CollectionTrigger();
 
   constructor(socket: Pick<Router, 'send' | 'closed'>, options: ReplyQueuesOptions) {
     this.#socket = socket;
@@ -80,28 +75,35 @@ export class ReplyQueues {
   send({ route, envelope }: ClientRoute, replies: readonly Uint8Array[]): void {
     if (this.#socket.closed || replies.length === 0) return;
     const backlog = this.#backlogOf(route.toString('latin1'));
-    this.#enqueue(backlog, [route, ...envelope, ...replies]);
+    const { isScarce } = this.#budget;
+    // A REQ socket accepts only one message.
+    if (envelope.length > 0 || (!isScarce && replies.length <= MESSAGE_FRAMES_MAX)) {
+      this.#enqueue(backlog, [route, ...envelope, ...replies]);
+    } else {
+      const bytesMax = isScarce ? SMALL_MESSAGE_BYTES - sizeOf(route) : Number.POSITIVE_INFINITY;
+      for (const part of partitionBySize(replies, bytesMax, sizeOf, MESSAGE_FRAMES_MAX)) {
+        this.#enqueue(backlog, [route, ...part]);
+      }
+    }
     if (!backlog.isSending) this.#sendNext(backlog);
-    while (this.#overflowBytes > LIMITS.overflow) this.#dropLargestOverflow();
+    while (this.#budget.isOverflowFull) this.#dropLargestOverflow();
+  }
+
+  /** Call this for each message from a client, which shows that the client is running. */
+  onMessage({ route }: ClientRoute): void {
+    this.#budget.onMessage(route);
   }
 
   /** See `Network.isSlowClient`. */
-  isSlow({ route, principal }: ClientRoute, unsentBytes: number): boolean {
-    if (this.#bytes + unsentBytes < LIMITS.reserved) return false;
-    const key = route.toString('latin1');
-    const bytes = (this.#backlogs.get(key)?.bytes ?? 0) + unsentBytes;
-    if (!this.#isOverLimit(bytes)) return false;
+  isSlow(client: ClientRoute, unsentBytes: number, resultBytes = 0): boolean {
+    if (this.#budget.isAmple(unsentBytes)) return false;
+    const key = client.route.toString('latin1');
+    const backlog = this.#backlogs.get(key);
+    const bytes = (backlog?.bytes ?? 0) + unsentBytes;
+    if (this.#budget.allows(key, bytes, resultBytes)) return false;
+    this.#onDenied(key);
     // The entry is removed once the client has caught up, so each episode is reported once.
-    const backlog = this.#backlogOf(key);
-    if (backlog.isReported) return true;
-    backlog.isReported = true;
-    const action = 'reject-requests';
-    this.#metrics?.count(action);
-    this.#logger.warn('consumer.slow', {
-      action,
-      bytes,
-      ...(principal && { client: principal.name }),
-    });
+    if (!backlog?.isReported) this.#report(this.#backlogOf(key), client, bytes);
     return true;
   }
 
@@ -111,10 +113,21 @@ export class ReplyQueues {
     while (!this.#socket.closed && isSending() && performance.now() < deadline) await sleep(1);
   }
 
-  #isOverLimit(bytes: number): boolean {
-    const { client, total, reserved } = LIMITS;
-    // The overflow does not count, so that one client cannot use up the total.
-    return bytes >= (this.#bytes - this.#overflowBytes >= total ? reserved : client);
+  /** The denial may be due to replies that have been read, which only a collection reveals. */
+  #onDenied(key: string): void {
+    this.#budget.onRejected(key);
+    this.#collections.request();
+  }
+
+  #report(backlog: Backlog, { principal }: ClientRoute, bytes: number): void {
+    backlog.isReported = true;
+    const action = 'reject-requests';
+    this.#metrics?.count(action);
+    this.#logger.warn('consumer.slow', {
+      action,
+      bytes,
+      ...(principal && { client: principal.name }),
+    });
   }
 
   #backlogOf(key: string): Backlog {
@@ -126,12 +139,15 @@ export class ReplyQueues {
     return backlog;
   }
 
-  #enqueue(backlog: Backlog, frames: Uint8Array[]): void {
+  #enqueue(backlog: Backlog, shared: Uint8Array[]): void {
+    const mayWait = backlog.retryMs > 0 || this.#budget.isScarce;
+    const frames = mayWait ? shared.map((frame) => detach(frame)) : shared;
     const bytes = totalLength(frames) + frames.length * FRAME_OVERHEAD_BYTES;
     const message = {
-      frames: backlog.retryMs > 0 ? frames.map((frame) => detach(frame)) : frames,
+      frames,
       bytes,
-      isOverflow: this.#isOverLimit(backlog.bytes),
+      marker: bytes > SMALL_MESSAGE_BYTES ? insertMarker(frames) : null,
+      isOverflow: backlog.bytes >= this.#budget.shareOf(backlog.key),
       next: null,
     };
     if (backlog.last) backlog.last.next = message;
@@ -148,10 +164,8 @@ export class ReplyQueues {
 
   #count(backlog: Backlog, bytes: number, isOverflow = false): void {
     backlog.bytes += bytes;
-    this.#bytes += bytes;
-    if (!isOverflow) return;
-    backlog.overflowBytes += bytes;
-    this.#overflowBytes += bytes;
+    if (isOverflow) backlog.overflowBytes += bytes;
+    this.#budget.count(bytes, isOverflow);
   }
 
   /** Sends one message at a time, because ZeroMQ reports a full queue asynchronously. */
@@ -160,32 +174,54 @@ export class ReplyQueues {
     const message = backlog.first;
     backlog.isSending = message !== null;
     if (!message) return this.#removeIfEmpty(backlog);
-    if (backlog.retryMs === 0) message.frames = this.#inSocket.track(message.frames, backlog.key);
-    this.#socket.send(message.frames as Uint8Array[]).then(
+    if (this.#mustStayDroppable(backlog, message)) {
+      this.#onDenied(backlog.key);
+      return this.#retryLater(backlog);
+    }
+    this.#socket.send(message.frames).then(
       () => this.#onAccepted(backlog, message),
       (error: NodeJS.ErrnoException) => this.#onRefused(backlog, error),
     );
   }
 
+  /** A message cannot be dropped from ZeroMQ, so overflow enters it only within the client's share. */
+  #mustStayDroppable({ key, sent }: Backlog, { isOverflow, marker }: Message): boolean {
+    return isOverflow && marker !== null && (sent?.bytes ?? 0) >= this.#budget.shareOf(key);
+  }
+
   #onAccepted(backlog: Backlog, message: Message): void {
+    const { bytes, marker } = message;
+    if (marker) {
+      backlog.sent ??= this.#createSent(backlog);
+      this.#count(backlog, bytes);
+      this.#collections.onSent();
+    }
+    backlog.sent?.add(bytes, marker);
     if (backlog.first === message) this.#dequeue(backlog, message);
     backlog.retryMs = 0;
-    backlog.acceptedSince += 1;
-    // ZeroMQ's queue has turned over, so it no longer holds the messages that it was seen with.
-    if (backlog.acceptedSince > REPLY_MESSAGES_MAX) this.#releaseRetained(backlog);
     this.#sendNext(backlog);
   }
 
+  /** This is a method of its own, so that the callback cannot capture a message. */
+  #createSent(backlog: Backlog): SentMessages {
+    return new SentMessages((bytes) => {
+      this.#count(backlog, -bytes);
+      this.#budget.onRead(backlog.key, bytes);
+      this.#removeIfEmpty(backlog);
+    });
+  }
+
   #onRefused(backlog: Backlog, { code }: NodeJS.ErrnoException): void {
-    if (code === 'EAGAIN') {
-      backlog.retryMs = Math.min(RETRY_MS_MAX, backlog.retryMs * 1.5 || 1);
-      setTimeout(() => this.#sendNext(backlog), backlog.retryMs).unref();
-      return;
-    }
+    if (code === 'EAGAIN') return this.#retryLater(backlog);
     this.#logger.debug('reply.undelivered', { reason: 'gone' });
     this.#clear(backlog);
-    this.#releaseRetained(backlog);
+    backlog.sent?.releaseAll();
     this.#sendNext(backlog);
+  }
+
+  #retryLater(backlog: Backlog): void {
+    backlog.retryMs = Math.min(RETRY_MS_MAX, backlog.retryMs * 1.5 || 1);
+    setTimeout(() => this.#sendNext(backlog), backlog.retryMs).unref();
   }
 
   /** ZeroMQ cannot disconnect one client, so the node drops the client's queue instead. */
@@ -202,29 +238,11 @@ export class ReplyQueues {
     while (backlog.first) this.#dequeue(backlog, backlog.first);
   }
 
-  #setRetained(samples: ReadonlySet<Retained<string>>): void {
-    for (const backlog of this.#backlogs.values()) this.#forgetRetained(backlog);
-    for (const sample of samples) {
-      const backlog = this.#backlogOf(sample.owner);
-      backlog.retained ??= [];
-      backlog.retained.push(sample);
-      backlog.acceptedSince = 0;
-      this.#count(backlog, sample.bytes);
-    }
-    for (const backlog of this.#backlogs.values()) this.#removeIfEmpty(backlog);
-  }
-
-  #releaseRetained(backlog: Backlog): void {
-    if (backlog.retained) this.#inSocket.release(backlog.retained);
-    this.#forgetRetained(backlog);
-  }
-
-  #forgetRetained(backlog: Backlog): void {
-    if (backlog.retained) this.#count(backlog, -sumBytes(backlog.retained));
-    backlog.retained = null;
-  }
-
   #removeIfEmpty({ key, bytes, isSending }: Backlog): void {
     if (bytes === 0 && !isSending) this.#backlogs.delete(key);
   }
+}
+
+function sizeOf({ length }: Uint8Array): number {
+  return length + FRAME_OVERHEAD_BYTES;
 }

@@ -3,7 +3,7 @@ const SAMPLE_BYTES = 512 << 10;
 /** A message that is younger than this may simply be in transit, so it does not count. */
 const TRANSIT_MS = 50;
 /** zeromq.js copies a frame up to this size, and references a larger one. */
-const COPIED_BYTES_MAX = 128;
+export const COPIED_BYTES_MAX = 128;
 
 type Sample<Owner> = { readonly owner: Owner; readonly bytes: number; isReleased: boolean };
 
@@ -59,11 +59,6 @@ export class RetainedBytes<Owner> {
       sample.isReleased = true;
       this.#retained.delete(sample);
     };
-  }
-
-  /** Excludes samples that are known to be released before the next garbage collection. */
-  release(samples: readonly Retained<Owner>[]): void {
-    for (const sample of samples) this.#retained.delete(sample);
   }
 
   /** Waits for the other callbacks of the same collection, which come in any order. */

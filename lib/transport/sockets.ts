@@ -15,7 +15,7 @@ import type { Port } from './ports.ts';
 
 /**
  * The size limits of a node's sockets. The high-water marks below count messages, per connection
- * and per side. The limits in bytes are in reply-queues.ts and event-port.ts.
+ * and per side. The limits in bytes are in reply-budget.ts and event-port.ts.
  */
 export type NetworkLimits = {
   /** The largest frame from a peer. ZeroMQ silently closes a connection that exceeds it. */

@@ -64,11 +64,16 @@ export class Admission {
     return admitted;
   }
 
-  /** Checks a write that has waited, during which its key may be revoked or the disk fill up. */
+  /**
+   * Checks a write that has waited. Meanwhile, its key may have been revoked, its client may have
+   * stopped reading, or the disk may have filled up.
+   */
   recheckWrite(request: Request, requester: Requester): ErrorReply | null {
     const principal = principalOf(requester);
     const denial = principal && this.#authorizer.check(principal, request.op);
-    return denial ?? this.#context.spaceManager?.guard.admit(request) ?? null;
+    if (denial) return denial;
+    if (this.#context.replies.isSlowConsumer(requester)) return UNREAD_REPLIES;
+    return this.#context.spaceManager?.guard.admit(request) ?? null;
   }
 
   /** Rejects a message with little work, because such messages arrive faster than any others. */

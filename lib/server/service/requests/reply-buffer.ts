@@ -55,6 +55,13 @@ const NODE_BYTES_MAX = 64 << 20;
 /** A client's replies are sent early at this size, so that they count toward its limit. */
 const CLIENT_MESSAGE_BYTES = 1 << 20;
 
+/**
+ * The limit on the replies that wait for the rest of a REQ socket's message, such as a waiting take.
+ * Beyond it, a message that has `HELD_MESSAGE_BYTES` of replies gets no further results.
+ */
+const HELD_BYTES_MAX = 64 << 20;
+const HELD_MESSAGE_BYTES = 64 << 10;
+
 type ClientReplies = Pick<ClientRequester, 'client' | 'isMultiRequest'> & {
   readonly frames: Uint8Array[];
 };
@@ -70,6 +77,8 @@ export class ReplyBuffer {
   readonly #retryQueues = new Map<NodeId, (readonly Uint8Array[])[]>();
   /** The size of the replies in `#toNodes`. */
   #nodeBytes = 0;
+  /** The size of the replies that are held for all REQ sockets. */
+  #heldBytes = 0;
   readonly #logger: Logger;
 
   constructor(context: ReplyBufferContext) {
@@ -107,7 +116,9 @@ export class ReplyBuffer {
       reqSocketReplies.frames.push(frame);
       reqSocketReplies.bytes += frame.length;
       reqSocketReplies.remaining -= count;
+      this.#heldBytes += frame.length;
       if (reqSocketReplies.remaining === 0) {
+        this.#heldBytes -= reqSocketReplies.bytes;
         this.#sendToClient({ client, isMultiRequest, frames: reqSocketReplies.frames });
       }
       return;
@@ -125,11 +136,20 @@ export class ReplyBuffer {
     this.#sendToClient(buffered);
   }
 
-  /** Returns true if the request must be rejected, because the requester has too much unread. */
-  isSlowConsumer(requester: Requester): boolean {
+  /**
+   * Returns true if the request must be rejected, because the requester has too much unread.
+   * @param resultBytes the size of the request's result, if that is known to be large.
+   */
+  isSlowConsumer(requester: Requester, resultBytes = 0): boolean {
     if (requester.kind === 'node') return this.#nodeBytes >= NODE_BYTES_MAX;
-    const { client, reqSocketReplies } = requester;
-    return this.#context.network.isSlowClient?.(client, reqSocketReplies?.bytes ?? 0) === true;
+    const { client, key, reqSocketReplies: held } = requester;
+    if (held && this.#heldBytes >= HELD_BYTES_MAX) {
+      // The reply that completes a message is not held.
+      const addedBytes = held.remaining > 1 ? resultBytes : 0;
+      if (held.bytes + addedBytes >= HELD_MESSAGE_BYTES) return true;
+    }
+    const unsent = held ?? (resultBytes > 0 ? this.#toClients.get(key) : null);
+    return this.#context.network.isSlowClient?.(client, unsent?.bytes ?? 0, resultBytes) === true;
   }
 
   #sendToClient({ client, isMultiRequest, frames }: ClientReplies): void {

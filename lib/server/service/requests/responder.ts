@@ -83,7 +83,7 @@ export class Responder {
       if (id === null) continue;
       // Encoding comes first: if it throws, the request is still open for an error reply.
       const frame = encodeReply(id, reply);
-      if (reply.ok && this.#rejectIfSlow(pending, position, frame)) {
+      if (reply.ok && this.#rejectIfSlow(pending, position, frame.length)) {
         remaining -= 1;
         continue;
       }
@@ -126,6 +126,9 @@ export class Responder {
       const sizeBefore = this.#fastReplies.size;
       try {
         if (fastPath.find(batch.key(position), this.#getResult)) {
+          const valueBytes = this.#getResult.bytes.length - this.#getResult.valueStart;
+          // The caller may then reject the other gets without reading their values.
+          if (this.#rejectIfSlow(pending, position, valueBytes)) break;
           this.#fastReplies.writeFound(id as number, this.#getResult, fastPath.rev);
         } else this.#fastReplies.writeNotFound(id as number, fastPath.rev);
       } catch (error) {
@@ -153,7 +156,8 @@ export class Responder {
       // The request may already have timed out.
       if (pending?.forwardedTo !== from) continue;
       const position = internalId - pending.internalId;
-      if (pending.idAt(position) === null || this.#rejectIfSlow(pending, position, frame)) continue;
+      if (pending.idAt(position) === null || this.#rejectIfSlow(pending, position, frame.length))
+        continue;
       this.#pending.markReplied(pending, position);
       if (this.#context.serviceMetrics) this.#recordMetrics(pending, peekReply(frame), 1);
       this.#replies.addEncoded(pending.requester, frame);
@@ -164,8 +168,8 @@ export class Responder {
    * Sends an error instead of a large result, and returns true, if the requester has too much unread.
    * Admission cannot prevent that, because a small request such as a `txn` can have a large result.
    */
-  #rejectIfSlow(pending: PendingRequest, position: number, { length }: Uint8Array): boolean {
-    if (length <= SMALL_REPLY_BYTES || !this.#replies.isSlowConsumer(pending.requester))
+  #rejectIfSlow(pending: PendingRequest, position: number, bytes: number): boolean {
+    if (bytes <= SMALL_REPLY_BYTES || !this.#replies.isSlowConsumer(pending.requester, bytes))
       return false;
     const error = pending.kind === 'read' ? UNREAD_REPLIES : RESULT_DISCARDED;
     this.reply(pending, error, position, position + 1);

@@ -40,6 +40,7 @@ export function serveRequests(
     const handler = new RequestHandler(context, {
       ...managers,
       submit: (input) => out.next(input),
+      fail: (reason) => out.error(reason),
     });
     const service = new RequestService(handler, context.clock, () => out.complete());
     const handle = <T>(source$: Observable<T>, action: (value: T) => void): Observable<never> =>

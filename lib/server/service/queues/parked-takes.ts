@@ -7,7 +7,7 @@ import {
   type Request,
 } from '../../../protocol/client/request.ts';
 import { readHeader } from '../../../protocol/msgpack/header.ts';
-import { isNil, readString, readUint, scanMap } from '../../../protocol/msgpack/scan.ts';
+import { isNil, readUint, scanMap } from '../../../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX } from '../../../protocol/msgpack/walk.ts';
 import type { ForwardedItem } from '../../../protocol/peer/forwarded-batch.ts';
 import type { Index, NodeId } from '../../../raft/types.ts';
@@ -16,6 +16,7 @@ import { isBuiltIn } from '../requests/built-in.ts';
 import { notLeader } from '../requests/errors.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
+import { queueOf, TakeReplies } from './take-replies.ts';
 import { WaitingLine, type WaitingTake } from './waiting-line.ts';
 
 const NO_JOBS: Reply = { ok: true, claim: null, jobs: [] };
@@ -42,6 +43,7 @@ export class ParkedTakes {
   readonly #context: RequestContext;
   readonly #admission: Pick<Admission, 'recheckWrite'>;
   readonly #dispatch: (writes: readonly PendingRequest[]) => void;
+  readonly #replies: TakeReplies;
   readonly #lines = new Map<string, WaitingLine>();
   /** The lines to examine again even if their queue does not change. */
   readonly #unsettled = new Set<WaitingLine>();
@@ -59,6 +61,7 @@ export class ParkedTakes {
     this.#context = context;
     this.#admission = admission;
     this.#dispatch = dispatch;
+    this.#replies = new TakeReplies(context);
   }
 
   /**
@@ -105,16 +108,17 @@ export class ParkedTakes {
     if (woken.length > 0) this.#dispatch(woken);
   }
 
-  /** Adds the jobs to the result of an applied take. Returns null if the take waits again. */
+  /** Returns the reply to an applied write, or null for a take that waits again or has jobs. */
   completeReply(pending: PendingRequest, reply: Reply | ErrorReply): Reply | ErrorReply | null {
     const { queues } = this.#context.stateMachine;
-    const request = pending.request as Request;
-    if (request.op !== 'queue.take' || !reply.ok || !queues) return reply;
+    if (pending.request.op !== 'queue.take' || !reply.ok || !queues) return reply;
     // The reply that a session has cached is still encoded.
     const { claim: field } = reply as { readonly claim?: number | null | { bytes: Uint8Array } };
     const claim = typeof field === 'object' && field !== null ? readUint(field) : (field ?? null);
     if (this.#onResult(pending, claim === null, pending.index)) return null;
-    return { ...reply, jobs: claim === null ? [] : queues.readClaim(queueOf(request), claim) };
+    if (claim === null) return { ...reply, jobs: [] };
+    this.#replies.add({ pending, reply, claim });
+    return null;
   }
 
   /** Examines the leader's reply to a forwarded request. A take that waits again gets no reply. */
@@ -146,6 +150,7 @@ export class ParkedTakes {
 
   /** Cancels the timers, once the node has stopped. */
   stop(): void {
+    this.#replies.stop();
     for (const { parked } of this.#lines.values()) for (const take of parked) take.cancelTimer?.();
   }
 
@@ -297,9 +302,4 @@ export class ParkedTakes {
 
 function isTakeOrPublish({ request: { op } }: PendingRequest): boolean {
   return op === 'queue.take' || op === 'queue.publish';
-}
-
-function queueOf({ args }: Request): string {
-  const queue = args.get('queue');
-  return (queue && readString(queue)) ?? '';
 }

@@ -30,6 +30,8 @@ export type RequestContext = ServiceContext & {
   readonly connectedPeers: Set<NodeId>;
   /** Passes an input to the Raft core. */
   readonly submit: (input: Input) => void;
+  /** Stops the node, for a failure in work that was deferred. */
+  readonly fail: (reason: unknown) => void;
   /** Null if the state machine does not support snapshots. */
   readonly snapshotter: SnapshotService | null;
   /** Omitted if the node does not watch its disk space. */

@@ -20,6 +20,7 @@ import {
   withCopiedBytes,
 } from '../../lib/server/worker/messages.ts';
 import { RpcChannel, type RpcMessage, serializeError } from '../../lib/server/worker/rpc.ts';
+import { createStatusRestorer } from '../../lib/server/worker/status-identity.ts';
 import type { Applied, StateMachine } from '../../lib/storage/state-machine.ts';
 import { assert } from '../../lib/util/assert.ts';
 import { createLogger, type Logger } from '../../lib/util/logger.ts';
@@ -47,6 +48,7 @@ export class ServiceHost {
   readonly #shutdown = new ShutdownSignal();
   readonly #peerStatus = new PeerStatus();
   readonly #transfers = new SnapshotTransfers();
+  readonly #restoreStatus = createStatusRestorer();
   /** Set by `attach`, before any other method is called. */
   #stateMachine!: ServiceContext['stateMachine'];
   #isWatched = false;
@@ -72,10 +74,14 @@ export class ServiceHost {
   }
 
   readonly #methods: Partial<ServiceMethods> = {
-    output: ({ isWatched, transfers, ...summary }) => {
+    output: ({ isWatched, transfers, configurationsId, ...summary }) => {
       this.#isWatched = isWatched;
       Object.assign(this.#transfers, transfers ?? new SnapshotTransfers());
-      this.#output$.next(deserializeOutput(summary));
+      const output = deserializeOutput(summary);
+      this.#output$.next({
+        ...output,
+        status: this.#restoreStatus(output.status, configurationsId),
+      });
     },
     peerMessage: (message) => {
       this.#peerMessage$.next(deserializePeerMessage(message));

@@ -23,6 +23,7 @@ import {
   withCopiedBytes,
 } from '../../lib/server/worker/messages.ts';
 import { deserializeError, RpcChannel, type RpcMessage } from '../../lib/server/worker/rpc.ts';
+import { createConfigurationsCounter } from '../../lib/server/worker/status-identity.ts';
 import type {
   Applied,
   RecoverableStateMachine,
@@ -69,6 +70,7 @@ export class ServiceProxy implements RecoverableStateMachine {
   #context!: ProxyContext;
   #snapshots: ServiceSnapshots | null = null;
   #previousSummary: OutputSummary | null = null;
+  readonly #identifyConfigurations = createConfigurationsCounter();
   /** The last output that was queued while the channel was full. */
   #coalesced: {
     readonly summary: OutputSummary;
@@ -182,6 +184,7 @@ export class ServiceProxy implements RecoverableStateMachine {
     const hasTransfers = transfers?.incoming || transfers?.outgoing.size;
     const payload = {
       ...serializeOutput(summary),
+      configurationsId: this.#identifyConfigurations(summary.status),
       isWatched,
       transfers: hasTransfers ? transfers : null,
     };

@@ -35,6 +35,8 @@ export type ServiceMethods = {
   serve(options: ServeOptions): Promise<void>;
   output(
     output: Serialized<OutputSummary> & {
+      /** Changes whenever `status.configurations` does, whose identity is lost between threads. */
+      readonly configurationsId: number;
       /** True if a client is watching keys, so the service must report key changes. */
       readonly isWatched: boolean;
       /** The snapshot transfers in progress, for `status`, or null if there are none. */

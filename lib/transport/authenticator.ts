@@ -39,15 +39,16 @@ export type AuthOptions = {
 type KeyEntry = { principal: Principal; readonly tag: Buffer };
 
 const TAG_BYTES = 16;
+const ADDRESS_OFFSET = TAG_BYTES + 4;
 const NODE_PRINCIPAL: Principal = { name: NODE_PRINCIPAL_NAME, role: 'admin' };
 const ANONYMOUS: Principal = { name: null, role: null };
 
 /**
  * Authenticates connections and identifies the sender of each message.
  *
- * Each key has a random secret tag. A connection's routing ID consists of that tag and a counter.
- * ZeroMQ delivers the routing ID with every message, so one map lookup finds the sender, and no
- * state is kept per connection.
+ * Each key has a random secret tag. A connection's routing ID consists of that tag, a counter and
+ * the IP address. ZeroMQ delivers the routing ID with every message, so one map lookup finds the
+ * sender, and no state is kept per connection.
  */
 export class Authenticator {
   readonly plain: AuthOptions['plain'];
@@ -117,12 +118,13 @@ export class Authenticator {
    * Returns the routing ID for a new connection. If `key` may not use `port`, it returns the
    * rejected principal instead, for logging.
    */
-  authenticate(port: Port, key: string): Buffer | Principal {
+  authenticate(port: Port, key: string, address: string): Buffer | Principal {
     const entry = this.#byKey.get(key);
     if (!entry || entry.principal.role === null) return ANONYMOUS;
     if (port === 'peer' && entry.principal !== NODE_PRINCIPAL) return entry.principal;
-    const routingId = Buffer.allocUnsafe(TAG_BYTES + 4);
-    routingId.set(entry.tag);
+    // A socket that listens on both families reports an IPv4 address in its IPv6 form.
+    const host = Buffer.from(address.replace(/^::ffff:(?=\d+\.)/, ''), 'latin1');
+    const routingId = Buffer.concat([entry.tag, Buffer.alloc(4), host]);
     this.#connectionCounter = (this.#connectionCounter + 1) >>> 0;
     routingId.writeUInt32BE(this.#connectionCounter, TAG_BYTES);
     return routingId;
@@ -130,6 +132,10 @@ export class Authenticator {
 
   findPrincipal(routingId: Buffer): Principal {
     return this.#byTag.get(routingId.toString('latin1', 0, TAG_BYTES))?.principal ?? ANONYMOUS;
+  }
+
+  findAddress(routingId: Buffer): string {
+    return routingId.toString('latin1', ADDRESS_OFFSET);
   }
 
   isNode(routingId: Buffer): boolean {

@@ -64,6 +64,10 @@ class AuthenticatedRoute implements ClientRoute {
   get principal(): Principal {
     return this.#authenticator.findPrincipal(this.route);
   }
+
+  get address(): string {
+    return this.#authenticator.findAddress(this.route);
+  }
 }
 
 /** Splits a message into its routing ID, optional envelope and request frames. */

@@ -105,7 +105,7 @@ export class ConnectionGate {
 
   #authenticate(request: ZapRequest, key: string, authenticator: Authenticator): void {
     const { port, address } = request;
-    const result = authenticator.authenticate(port, key);
+    const result = authenticator.authenticate(port, key, address);
     if (Buffer.isBuffer(result)) {
       this.#barrier?.runAfter(() => this.#reply(request, '200', result));
       return;

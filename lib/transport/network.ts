@@ -100,6 +100,8 @@ export type ClientRoute = {
    * permits everything.
    */
   readonly principal?: Principal;
+  /** The client's IP address. ZeroMQ reveals it only if authentication is enabled. */
+  readonly address?: string;
 };
 
 /** One or more request frames from a client. */

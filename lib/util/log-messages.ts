@@ -207,6 +207,14 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'the node at {endpoint} rejected every key in access.keys; copy the same key files to all ' +
     'nodes, and restart the nodes that were started before the cluster key changed',
 
+  // Audit log
+  'audit.request': ({ client }) =>
+    client === null
+      ? 'an unauthenticated client requested {op} {args}'
+      : 'client {client} at {address} requested {op} {args}',
+  'audit.suppressed': ({ client }) =>
+    `did not log {count} more {op} requests from ${client === null ? 'unauthenticated clients' : 'client {client}'}`,
+
   // Flight recorder
   'record.start': 'flight recorder is writing to {path}',
   'record.gap': {

@@ -81,6 +81,8 @@ export type OperationSpec = {
   readonly sharesName?: true;
   /** Set if the operation may be a step of a `txn`. */
   readonly isStep?: true;
+  /** Set if the operation is administrative or destroys data in bulk, so that nodes log it. */
+  readonly isAudited?: true;
   readonly args: ArgumentTable;
   /** One line of CLI help. An operation without it can only be sent from the CLI as JSON. */
   readonly help?: string;
@@ -175,6 +177,7 @@ const CHANGE = {
   ...WRITE,
   kind: 'change',
   role: 'admin',
+  isAudited: true,
   touches: 'members',
   mayGrow: false,
   renewsTtl: false,
@@ -258,6 +261,7 @@ export const OPERATIONS = {
     renewsTtl: false,
     touches: 'keys',
     isStep: true,
+    isAudited: true,
     args: { ...KEY_RANGE, all: FLAG },
   },
   txn: {
@@ -399,6 +403,7 @@ export const OPERATIONS = {
     since: 1,
     kind: 'snapshot',
     role: 'admin',
+    isAudited: true,
     help: "take a snapshot of one node's database now",
   },
   defrag: {
@@ -406,6 +411,7 @@ export const OPERATIONS = {
     since: 1,
     kind: 'snapshot',
     role: 'admin',
+    isAudited: true,
     sharesName: true,
     args: { dropHistory: { type: 'boolean', optional: true, defaultValue: false } },
     help: "return the unused space in one node's files to the file system",

@@ -96,12 +96,19 @@ export const QUEUE_OPERATIONS = {
     mayGrow: false,
     args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, from: FROM_ID },
   },
-  'queue.purge': { ...QUEUE_WRITE, since: FEATURES.queues, mayGrow: false, args: { queue: QUEUE } },
+  'queue.purge': {
+    ...QUEUE_WRITE,
+    since: FEATURES.queues,
+    mayGrow: false,
+    args: { queue: QUEUE },
+    isAudited: true,
+  },
   'queue.delete': {
     ...QUEUE_WRITE,
     since: FEATURES.queues,
     mayGrow: false,
     args: { queue: QUEUE },
+    isAudited: true,
   },
   'queue.info': { ...QUEUE_READ, since: FEATURES.queues, args: { queue: QUEUE, ...READ_OPTIONS } },
   'queue.list': {

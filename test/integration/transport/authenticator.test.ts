@@ -44,6 +44,7 @@ test('a node identifies each client by its key, whatever routing ID it claims', 
       .sort(),
     ['a node: admin', 'alice: write', 'bob again: read', 'bob by REQ: read', 'bob: read'],
   );
+  t.deepEqual([...new Set(messages.map(({ client }) => client.address))], ['127.0.0.1']);
 });
 
 test('a claimed routing ID never overrides the one from the ZAP handler', async (t) => {

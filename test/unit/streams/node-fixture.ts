@@ -17,7 +17,7 @@ import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
 import { startThreadedNode } from '../../../lib/sim/env/worker.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { ClientRoute } from '../../../lib/transport/network.ts';
-import { SILENT } from '../../../lib/util/logger.ts';
+import { type Logger, SILENT } from '../../../lib/util/logger.ts';
 import { type NodeListener, startNode } from '../../../streams/node-handle.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';
@@ -90,6 +90,7 @@ type Options = {
   /** Runs the client service behind a worker channel, as in the threaded runtime. */
   readonly isThreaded?: boolean;
   readonly pendingRequests?: number;
+  readonly logger?: Logger;
   /** Overrides for the initial Raft configuration. */
   readonly configuration?: Partial<Configuration>;
 };
@@ -97,6 +98,7 @@ type Options = {
 export function createNodeFixture({
   isThreaded,
   pendingRequests = 100,
+  logger = SILENT,
   configuration,
 }: Options = {}) {
   const trace: string[] = [];
@@ -110,7 +112,7 @@ export function createNodeFixture({
     network,
     log: log as unknown as LogStore,
     stateMachine,
-    logger: SILENT,
+    logger,
     identity: identityOf(1),
     endpoints: member(1),
     configuredNodes: [],

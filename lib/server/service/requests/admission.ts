@@ -14,6 +14,7 @@ import type { Principal } from '../../../transport/authenticator.ts';
 import type { ClientMessage, ClientRoute } from '../../../transport/network.ts';
 import { checkReservedName } from '../reserved-operations.ts';
 import type { AdminRequests } from './admin.ts';
+import { AuditLog } from './audit-log.ts';
 import { isBuiltIn, metricName } from './built-in.ts';
 import { replyToCheck } from './consistency-check.ts';
 import { UNREAD_REPLIES } from './errors.ts';
@@ -44,6 +45,7 @@ const INTAKE_FULL = errorReply(
 export class Admission {
   readonly #context: RequestContext;
   readonly #authorizer: Authorizer;
+  readonly #auditLog: AuditLog;
   readonly #admin: Pick<AdminRequests, 'isTransferring'>;
   /** True once this node has stopped accepting requests. */
   isClosing = false;
@@ -51,7 +53,13 @@ export class Admission {
   constructor(context: RequestContext, admin: Pick<AdminRequests, 'isTransferring'>) {
     this.#context = context;
     this.#authorizer = new Authorizer(context);
+    this.#auditLog = new AuditLog(context);
     this.#admin = admin;
+  }
+
+  /** Call this once the node has stopped. */
+  stop(): void {
+    this.#auditLog.endInterval();
   }
 
   fromClients(messages: readonly ClientMessage[]): readonly PendingRequest[] {
@@ -159,8 +167,10 @@ export class Admission {
       if (isInvalid(request)) return this.#reply(requester, request.id, '', request.refusal);
       op = request.op;
       const result = this.#check(request, requester);
-      if (typeof result === 'string') admitted.push(this.#add(requester, request, result));
-      else this.#reply(requester, request.id, op, result);
+      if (typeof result !== 'string') return this.#reply(requester, request.id, op, result);
+      // Only the node that received a request knows its client.
+      if (requester.kind === 'client') this.#auditLog.record(request, result, requester.client);
+      admitted.push(this.#add(requester, request, result));
     } catch (error) {
       this.#reply(
         requester,

@@ -66,7 +66,7 @@ export class RequestHandler {
 
   constructor(
     service: ServiceContext,
-    core: Pick<RequestContext, 'submit' | 'snapshotter' | 'spaceManager'>,
+    core: Pick<RequestContext, 'submit' | 'fail' | 'snapshotter' | 'spaceManager'>,
   ) {
     const pending = new PendingTable(service.firstInternalId, service.limits);
     const connectedPeers = new Set<NodeId>();
@@ -253,6 +253,7 @@ export class RequestHandler {
 
   /** Cancels the handler's timers, once the node has stopped. */
   stop(): void {
+    this.#admission.stop();
     this.#consistencyCheck.stop();
     this.#takes.stop();
   }

@@ -1,0 +1,135 @@
+/**
+ * Three voters on small file systems of different sizes, which another program fills and frees. The
+ * soak test runs this as one of its faults (faults/small-disks.ts). To run it alone:
+ *
+ *     unshare --user --map-root-user --mount node dist/test/e2e/soak/presets/small-disks.js [--seed S]
+ */
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { appendFileSync, mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import type { Client } from '../../../../lib/client/client.ts';
+import { derivePrng } from '../../../../lib/sim/prng.ts';
+import { until } from '../../../support/wait.ts';
+import { findBinary, Harness, parseFlags } from '../harness.ts';
+import type { SupervisedCluster } from '../supervised-cluster.ts';
+
+const DISK_MIB = [40, 64, 96];
+/** The live data stays near 1 MiB, which fits on every disk, while the history exceeds them. */
+const KEYS = 20;
+const VALUE_BYTES = 50_000;
+const JOBS_PER_STEP = 20;
+const QUEUE = 'failing';
+/** A node keeps 1 KiB of a reason, so a dead letter is far larger than its job. */
+const REASON = 'the handler failed. '.repeat(200);
+const LOAD_MS = 4000;
+const DEADLINE_MS = 30_000;
+const SPACE_ERRORS: ReadonlySet<string> = new Set(['space.full', 'snapshot.no-space']);
+
+const flags = parseFlags({
+  seed: { type: 'string', default: '1' },
+  build: { type: 'string', default: fileURLToPath(new URL('../../../../..', import.meta.url)) },
+});
+const random = derivePrng(Number(flags.seed), 'small disks');
+
+/** Retries `request` until it succeeds, and fails with `what` at the deadline. */
+function expect<T>(what: string, request: () => Promise<T>): Promise<T> {
+  return until(what, request, () => true, DEADLINE_MS);
+}
+
+async function startCluster(harness: Harness): Promise<SupervisedCluster> {
+  const binary = findBinary('--build', flags.build);
+  const shape = { nodes: DISK_MIB.length, settings: { wal: {} } };
+  const cluster = await harness.createCluster({ name: 'disks', binary, ...shape });
+  const first = random.pick(cluster.members);
+  for (const id of cluster.members) {
+    const [path, mib] = [cluster.nodes.dataOf(id), DISK_MIB[(id + first) % DISK_MIB.length]];
+    mkdirSync(path, { recursive: true });
+    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mib}m,mode=700`, 'none', path]);
+    harness.addCleanup(() => spawnSync('umount', ['-l', path]));
+    cluster.overrides.set(id, { flags: [], expectedErrors: SPACE_ERRORS });
+    harness.report.print(`node ${id} has a disk of ${mib} MiB`);
+  }
+  await cluster.startAll();
+  return cluster;
+}
+
+/** Uses up a file system, as another program would. Returns a function that frees it again. */
+function fill(directory: string): () => void {
+  const [file, chunk] = [join(directory, 'other-program'), Buffer.alloc(1 << 20)];
+  const fillUp = (): void => {
+    for (let mib = 0; mib <= Math.max(...DISK_MIB); mib++) appendFileSync(file, chunk);
+  };
+  assert.throws(fillUp, { code: 'ENOSPC' });
+  return () => rmSync(file);
+}
+
+/** Overwrites keys and publishes jobs for a while. A full cluster may reject any of these writes. */
+async function runLoad(client: Client): Promise<void> {
+  const options = { timeoutMs: 1000 };
+  const jobs = { queue: QUEUE, values: new Array(JOBS_PER_STEP).fill(0) };
+  for (const end = performance.now() + LOAD_MS; performance.now() < end; ) {
+    const puts = Array.from({ length: KEYS }, (_, key) =>
+      client.put(`load/${key}`, randomBytes(VALUE_BYTES), options),
+    );
+    await Promise.allSettled([...puts, client.request('queue.publish', jobs, options), sleep(50)]);
+  }
+}
+
+async function checkReadsAndDeletes(client: Client, key: string): Promise<void> {
+  assert.equal((await expect('a read', () => client.get(key))).value, key);
+  await expect('a delete', () => client.delete(key));
+  assert.equal((await expect('a read of the deleted key', () => client.get(key))).found, false);
+  await expect('a read of dead letters', () => client.request('queue.dead', { queue: QUEUE }));
+  await expect('a purge', () => client.request('queue.purge', { queue: QUEUE }));
+}
+
+/** Nothing but the freed space may help a node, so it is neither restarted nor defragmented. */
+async function checkCatchUp(cluster: SupervisedCluster): Promise<void> {
+  const { rev } = await expect('a write to succeed again', () => cluster.client.put('last', 0));
+  for (const id of cluster.members) {
+    const read = () => cluster.nodeClient(id).get('last', { read: 'stale', atLeast: rev });
+    await expect(`node ${id} to catch up with rev ${rev}`, read);
+  }
+}
+
+async function runRound(cluster: SupervisedCluster, fullIds: readonly number[]): Promise<void> {
+  const { client, nodes } = cluster;
+  const key = `delete/${fullIds}`;
+  await expect('a write before the disks are filled', () => client.put(key, key));
+  const frees = fullIds.map((id) => fill(nodes.dataOf(id)));
+  try {
+    await runLoad(client);
+    await checkReadsAndDeletes(client, key);
+  } finally {
+    for (const free of frees) free();
+  }
+  await checkCatchUp(cluster);
+}
+
+await Harness.run(async (harness) => {
+  const { report } = harness;
+  const cluster = await startCluster(harness);
+  const { client, members } = cluster;
+  const { clusterVersion = 1 } = await until(
+    'a cluster version with queues',
+    () => client.status(),
+    (status) => (status.clusterVersion ?? 1) >= 5,
+  );
+  report.progress(`the cluster runs version ${clusterVersion}`);
+  await client.request('queue.configure', { queue: QUEUE, maxAttempts: 1 });
+  let failures = 0;
+  const fail = (): never => {
+    failures += 1;
+    throw new Error(REASON);
+  };
+  client.queue(QUEUE).work(fail, { concurrency: JOBS_PER_STEP });
+  for (const fullIds of [[], [random.pick(members)], members]) {
+    await report.attempt(`full disks [${fullIds}]`, () => runRound(cluster, fullIds));
+    report.progress(`full disks [${fullIds}]: the handler has failed ${failures} times so far`);
+  }
+  assert.ok(failures > 0, 'the worker ran no job, so there were no dead letters');
+});

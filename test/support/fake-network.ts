@@ -22,6 +22,7 @@ export class FakeNetwork implements Network {
   readonly published: { readonly topic: string; readonly body: Uint8Array }[] = [];
   /** A client is slow once it has this many bytes in `replies`. */
   unreadBytesMax = Number.POSITIVE_INFINITY;
+  resultBytesMax = Number.POSITIVE_INFINITY;
   readonly unreachable = new Set<number>();
   /** The topic prefix that counts as subscribed: '' for every topic, or null for none. */
   subscribedPrefix: string | null = '';
@@ -45,7 +46,8 @@ export class FakeNetwork implements Network {
     this.replies.push({ client, frames: [...frames] });
   }
 
-  isSlowClient = (client: ClientRoute, unsentBytes: number): boolean => {
+  isSlowClient = (client: ClientRoute, unsentBytes: number, resultBytes = 0): boolean => {
+    if (resultBytes > this.resultBytesMax) return true;
     if (this.unreadBytesMax === Number.POSITIVE_INFINITY) return false;
     const unread = this.replies.filter((sent) => sent.client.route.equals(client.route));
     const frames = unread.flatMap((sent) => sent.frames);

@@ -31,6 +31,16 @@ for (const isThreaded of [false, true]) {
     }
   });
 
+  test(`${runtime}: a large result is rejected if only small ones have room`, async (t) => {
+    const node = await createLeader(isThreaded);
+    await node.request(BOB, put(1, { key: 'small' }));
+    node.network.resultBytesMax = VALUE.length - 1;
+    for (const args of [{}, { read: 'stale' }]) {
+      const gets = ['small', 'k', 'small'].map((key, id) => get(id, { key, ...args }));
+      t.is(toCodes(await node.request(ALICE, ...gets)), 'ok BUSY ok');
+    }
+  });
+
   test(`${runtime}: accepted writes lose their large results beyond the limit`, async (t) => {
     const node = await createLeader(isThreaded);
     const args = { key: 'k', expect: { absent: true }, value: 1 };

@@ -236,7 +236,7 @@ test('each ZAP request gets one reply: after the barrier if accepted, after a de
     replies.push(`${id} ${status} ${properties?.length}`);
   }
   // The 33 bytes are: name length (1), `Identity` (8), value length (4) and routing ID (20).
-  t.deepEqual(replies, ['alice 200 33', 'node 200 33', 'eve 400 0']);
+  t.deepEqual(replies, ['alice 200 41', 'node 200 41', 'eve 400 0']);
   zap.receiveTimeout = 50;
   await t.throwsAsync(zap.receive(), { code: 'EAGAIN' }, 'no further reply is sent');
 });

@@ -8,6 +8,8 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
     return ({ seconds }) => findCrashViolation({ operations: CRASH_STATE_OPERATIONS, seconds });
   },
   watches: async () => (await import('./detectors.ts')).detectWithWatchModel,
+  'stalled-clients': async () =>
+    (await import('./stalled-clients-detector.ts')).detectWithStalledClients,
   locks: async () => (await import('./detectors.ts')).detectWithLockHolders,
   turns: async () => (await import('./detectors.ts')).detectWithRecipes,
   workers: async () => (await import('./detectors.ts')).detectWithWorkers,

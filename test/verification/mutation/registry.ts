@@ -1,6 +1,7 @@
 import type { Mutation } from './inject.ts';
 import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
 import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
+import { MEMORY } from './mutants/memory.ts';
 import {
   BATCHING,
   CLIENTS,
@@ -54,6 +55,7 @@ const GROUPS: readonly (readonly [
   ['expiry', 'expiry sim', EXPIRY],
   ['library', 'locks turns sim', CLIENT_CALLS],
   ['workers', 'workers queues', CLIENT_WORKERS],
+  ['memory', 'stalled-clients', MEMORY],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],
 ];

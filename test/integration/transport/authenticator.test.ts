@@ -235,7 +235,8 @@ test('each ZAP request gets one reply: after the barrier if accepted, after a de
     const [, , id, status, , , properties] = await zap.receive();
     replies.push(`${id} ${status} ${properties?.length}`);
   }
-  // The 33 bytes are: name length (1), `Identity` (8), value length (4) and routing ID (20).
+  // The 41 bytes are: name length (1), `Identity` (8), value length (4) and routing ID (20, and 8
+  // for the address).
   t.deepEqual(replies, ['alice 200 41', 'node 200 41', 'eve 400 0']);
   zap.receiveTimeout = 50;
   await t.throwsAsync(zap.receive(), { code: 'EAGAIN' }, 'no further reply is sent');

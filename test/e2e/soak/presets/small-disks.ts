@@ -18,14 +18,15 @@ import { findBinary, Harness, parseFlags } from '../harness.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
 
 const DISK_MIB = [40, 64, 96];
-/** The live data stays near 1 MiB, which fits on every disk, while the history exceeds them. */
+/** The keys take 1 MB, which fits on every disk, while their history exceeds the smallest. */
 const KEYS = 20;
 const VALUE_BYTES = 50_000;
-const JOBS_PER_STEP = 20;
+const JOBS_PER_STEP = 250;
 const QUEUE = 'failing';
 /** A node keeps 1 KiB of a reason, so a dead letter is far larger than its job. */
 const REASON = 'the handler failed. '.repeat(200);
-const LOAD_MS = 4000;
+/** A round is a fixed amount of work, so that a busy computer writes as much as an idle one. */
+const STEPS = 20;
 const DEADLINE_MS = 30_000;
 const SPACE_ERRORS: ReadonlySet<string> = new Set(['space.full', 'snapshot.no-space']);
 
@@ -67,15 +68,15 @@ function fill(directory: string): () => void {
   return () => rmSync(file);
 }
 
-/** Overwrites keys and publishes jobs for a while. A full cluster may reject any of these writes. */
+/** Overwrites keys and publishes jobs. A full cluster may reject any of these writes. */
 async function runLoad(client: Client): Promise<void> {
   const options = { timeoutMs: 1000 };
   const jobs = { queue: QUEUE, values: new Array(JOBS_PER_STEP).fill(0) };
-  for (const end = performance.now() + LOAD_MS; performance.now() < end; ) {
+  for (let step = 0; step < STEPS; step++) {
     const puts = Array.from({ length: KEYS }, (_, key) =>
       client.put(`load/${key}`, randomBytes(VALUE_BYTES), options),
     );
-    await Promise.allSettled([...puts, client.request('queue.publish', jobs, options), sleep(50)]);
+    await Promise.allSettled([...puts, client.request('queue.publish', jobs, options), sleep(100)]);
   }
 }
 

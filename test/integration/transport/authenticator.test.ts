@@ -44,6 +44,7 @@ test('a node identifies each client by its key, whatever routing ID it claims', 
       .sort(),
     ['a node: admin', 'alice: write', 'bob again: read', 'bob by REQ: read', 'bob: read'],
   );
+  t.deepEqual([...new Set(messages.map(({ client }) => client.address))], ['127.0.0.1']);
 });
 
 test('a claimed routing ID never overrides the one from the ZAP handler', async (t) => {
@@ -234,8 +235,9 @@ test('each ZAP request gets one reply: after the barrier if accepted, after a de
     const [, , id, status, , , properties] = await zap.receive();
     replies.push(`${id} ${status} ${properties?.length}`);
   }
-  // The 33 bytes are: name length (1), `Identity` (8), value length (4) and routing ID (20).
-  t.deepEqual(replies, ['alice 200 33', 'node 200 33', 'eve 400 0']);
+  // The 41 bytes are: name length (1), `Identity` (8), value length (4) and routing ID (20, and 8
+  // for the address).
+  t.deepEqual(replies, ['alice 200 41', 'node 200 41', 'eve 400 0']);
   zap.receiveTimeout = 50;
   await t.throwsAsync(zap.receive(), { code: 'EAGAIN' }, 'no further reply is sent');
 });

@@ -1,5 +1,6 @@
 import { connect, RaftmqError, type WatchOptions } from '../../client/client.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
+import { printable } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
@@ -26,10 +27,10 @@ export async function run(args: ParsedArgs): Promise<number> {
   const client = connect({ endpoints, ...resolveCredentials(args), rawValues });
   const watch = client.watch(options);
   onStopSignal(() => watch.close());
-  client.status({ timeoutMs: CONNECT_WARNING_MS }).catch(({ code }: RaftmqError) => {
+  client.status({ timeoutMs: CONNECT_WARNING_MS }).catch((error: RaftmqError) => {
     // An authorization error also ends the watch, and is reported below.
-    if (code !== 'UNAUTHORIZED')
-      warn(`cannot reach any node at ${endpoints.join(', ')}; still trying`);
+    const hasEnded = error.code === 'UNAUTHORIZED' || error.code === 'CLOSED';
+    if (!hasEnded) warn(`${printable(error.reply.message)}; still trying`);
   });
 
   const isJson = args.options['json'] !== undefined;

@@ -32,10 +32,10 @@ export async function detectOutage(
   const forwarded = await Promise.all(available.map((node) => isForwarded(node, probeMechanism)));
   if (forwarded.includes(true)) return null;
   const missing = await Promise.all(
-    unavailable.map(async ({ id, endpoint, up, clusterMatch }) => ({
-      id,
-      endpoint,
-      ...(up && clusterMatch === 'different' ? OTHER_CLUSTER : await diagnoseEndpoint(endpoint)),
+    unavailable.map(async (node) => ({
+      id: node.id,
+      endpoint: node.endpoint,
+      ...(explainByReplies(node, clock.now()) ?? (await diagnoseEndpoint(node.endpoint))),
     })),
   );
   const errorReply = createOutageError(missing, voters.length, quorumSize);
@@ -55,6 +55,20 @@ function hasLeader(node: Connection, nowMs: number): boolean {
 }
 
 const OTHER_CLUSTER = { reason: 'the node at {at} belongs to another cluster', isCertain: false };
+const NOT_SERVING = {
+  reason: 'the node at {at} replies, but is not ready to serve',
+  isCertain: false,
+};
+/** A node that has sent a message within this time is known to be running. */
+const RECENT_REPLY_MS = 3000;
+
+/** Returns the reason why a node that replies is unavailable. A TCP probe would call it silent. */
+function explainByReplies(node: Connection, nowMs: number): UnreachableReason | null {
+  if (!node.up) return null;
+  if (node.clusterMatch === 'different') return OTHER_CLUSTER;
+  const isReplying = !node.isUnresponsive && nowMs - node.lastContactAtMs < RECENT_REPLY_MS;
+  return isReplying ? NOT_SERVING : null;
+}
 
 /**
  * Whether a running node cannot be reached at its own advertised address. The addresses of the

@@ -3,7 +3,7 @@ import { Packr } from 'msgpackr';
 import { XPublisher } from 'zeromq';
 import { fileContext } from '../../support/file-context.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { unusedEndpoint } from '../client/fake-node.ts';
+import { fakeCluster, fakeErrorReply, unusedEndpoint } from '../client/fake-node.ts';
 import { command } from './command.ts';
 import { raftmq } from './process.ts';
 
@@ -92,12 +92,29 @@ test('events reports missed events, but not the sequence reset of a restarted no
   t.is(lines.length, 2, 'duplicate events are printed once');
 });
 
-for (const name of ['events', 'watch']) {
+test('watch does not call a node unreachable that replies but cannot serve yet', async (t) => {
+  const [node] = await fakeCluster(1);
+  if (!node) return t.fail();
+  t.teardown(() => node.close());
+  node.behaviour = () => fakeErrorReply('NOT_READY', 'this node is still starting');
+  const cli = raftmq(t, 'watch', '--endpoints', node.endpoint);
+  await cli.waitForStderr('still trying');
+  cli.child.kill('SIGINT');
+  const { stderr } = await cli.finish();
+  t.regex(stderr, /replies, but is not ready to serve|answered, but did not serve/);
+  t.notRegex(stderr, /cannot reach|does not reply/);
+});
+
+for (const name of ['events', 'watch'] as const) {
   test(`${name} warns if no node is reachable and keeps trying`, async (t) => {
     const endpoint = await unusedEndpoint();
     // Use a separate process, so that the wait does not block the in-process commands.
     const cli = raftmq(t, name, '--endpoints', endpoint);
-    await cli.waitForStderr(`cannot reach any node at ${endpoint}; still trying`);
+    const causes = {
+      events: `cannot reach any node at ${endpoint}`,
+      watch: `nothing is listening at ${endpoint}`,
+    };
+    await cli.waitForStderr(`${causes[name]}; still trying`);
     cli.child.kill('SIGINT');
     t.is((await cli.finish()).code, 0);
   });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Index } from '../raft/types.ts';
 import { readOnlyDisk, removeFile, withStorageError } from '../storage/fs/node-disk.ts';
 import { StorageError } from '../util/errors.ts';
+import { DAMAGE_NAME, describeDamage } from './lmdb/damage-record.ts';
 import { FILE_NAME, LmdbDatabaseFile, type SpaceOptions } from './lmdb/database-file.ts';
 import { type PageCacheId, readPageCacheId } from './lmdb/page-cache.ts';
 import { discardMarker, FORMAT, isOlderFormat, readMarker } from './lmdb/shutdown-marker.ts';
@@ -23,6 +24,8 @@ export type OpenedDatabase = {
   readonly machine: SnapshottableKvStateMachine;
   /** Messages for the operator that explain why the database was discarded. */
   readonly notes: readonly string[];
+  /** True if it was discarded because of damage, as opposed to a crash or a change of release. */
+  readonly isDamaged: boolean;
 };
 
 /**
@@ -49,6 +52,7 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
   await withStorageError('create', directory, mkdir(directory, { recursive: true, mode: 0o700 }));
   const cache = options.cache ?? readPageCacheId(directory);
   const reason = await findRebuildReason(directory, cache);
+  let isDamaged = reason !== null && (await hasLostMarker(directory));
   if (reason !== null) await discard(directory, reason, notes);
   const file = new LmdbDatabaseFile(directory, cache, limits, options);
   let stateMachine: KvStateMachine;
@@ -56,12 +60,13 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
     stateMachine = await file.open();
   } catch (error) {
     if (!isUnreadable(error)) throw error;
+    isDamaged = true;
     await discard(directory, error.message, notes);
     stateMachine = await file.open();
   }
   const machine = new SnapshottableKvStateMachine(stateMachine, file);
   await throwIfAheadOfLog(machine, options);
-  return { machine, notes };
+  return { machine, notes, isDamaged };
 }
 
 /**
@@ -75,7 +80,7 @@ export async function findRebuildReason(
 ): Promise<string | null> {
   const marker = await readMarker(readOnlyDisk(directory)).catch(unreadableMarkerReason);
   const exists = existsSync(join(directory, FILE_NAME));
-  if (marker === null) return exists ? 'its shutdown marker is missing' : null;
+  if (marker === null) return exists ? describeDamage(directory) : null;
   if (typeof marker === 'string') return marker;
   if (marker.format > FORMAT) {
     throw new StorageError(
@@ -110,6 +115,12 @@ export function isUnreadable(error: unknown): error is StorageError {
   return error.code === 'CORRUPT' || ['EIO', 'EINVAL'].includes(systemCode(error) ?? '');
 }
 
+/** A marker is replaced atomically, so only damage makes it unreadable or has it removed. */
+async function hasLostMarker(directory: string): Promise<boolean> {
+  const marker = await readMarker(readOnlyDisk(directory)).catch(unreadableMarkerReason);
+  return marker === null || typeof marker === 'string';
+}
+
 /** Returns the rebuild reason for a permanently unreadable marker. Rethrows transient errors. */
 function unreadableMarkerReason(error: unknown): string {
   const isDirectory = error instanceof StorageError && systemCode(error) === 'EISDIR';
@@ -124,6 +135,7 @@ function systemCode({ cause }: StorageError): string | undefined {
 async function discard(directory: string, reason: string, notes: string[]): Promise<void> {
   await removeFile(join(directory, FILE_NAME));
   await discardMarker(directory);
+  await removeFile(join(directory, DAMAGE_NAME));
   notes.push(`discarded the database ${directory} and will rebuild it from the log: ${reason}`);
 }
 

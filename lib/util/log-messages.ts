@@ -125,7 +125,11 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
 
   // Storage
   'log.note': 'write-ahead log: {note}',
-  'database.note': 'database: {note}',
+  'database.note': {
+    by: 'isDamaged',
+    true: 'database: {note}; check the disk and the memory of this host',
+    otherwise: 'database: {note}',
+  },
   'database.defragmented': 'defragmented the database file from {before} to {after} bytes',
   'space.full':
     'the disk is nearly full ({free} bytes free, {required} required), so this node may fall ' +
@@ -267,7 +271,11 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'otherwise give each member its own address',
   'join.moved': "updated this node's address in the cluster membership from {was} to {is}",
   'join.refused': 'the cluster has not accepted the join request yet: {reason}',
-  'join.added': 'joined the cluster as a learner; this node becomes a voter once it has caught up',
+  'join.added': {
+    by: 'isPermanent',
+    true: 'joined the cluster as a learner; this node does not vote unless an operator promotes it',
+    otherwise: 'joined the cluster as a learner; this node becomes a voter once it has caught up',
+  },
   'join.behind': 'catching up: last entry is {last}, cluster commit index is {commit}',
   'join.promoted': 'caught up and became a voter',
 

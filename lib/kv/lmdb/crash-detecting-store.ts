@@ -1,10 +1,11 @@
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Disk } from '../../storage/fs/disk.ts';
 import { withFile } from '../../storage/fs/files.ts';
 import { withStorageError } from '../../storage/fs/node-disk.ts';
 import { StorageError } from '../../util/errors.ts';
+import { recordDamage } from './damage-record.ts';
 import { MARKER_NAME, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
 import { LmdbStore } from './store.ts';
 import { WritebackPacer } from './writeback-pacer.ts';
@@ -21,7 +22,7 @@ export class CrashDetectingStore extends LmdbStore {
   #isAbandoned = false;
 
   constructor(disk: Disk, name: string, marker: ShutdownMarker) {
-    super(join(disk.path, name), () => removeMarker(disk.path));
+    super(join(disk.path, name), (reason) => recordDamage(disk.path, reason));
     this.#disk = disk;
     this.#name = name;
     this.#marker = marker;
@@ -79,17 +80,8 @@ export class CrashDetectingStore extends LmdbStore {
       await sync;
     } catch (error) {
       // Some data did not reach the disk, and the page cache may drop it at any time.
-      removeMarker(this.#disk.path);
+      recordDamage(this.#disk.path, (error as Error).message);
       throw error;
     }
-  }
-}
-
-/** Removes the marker, which makes the next start rebuild the database. */
-function removeMarker(directory: string): void {
-  try {
-    rmSync(join(directory, MARKER_NAME), { force: true });
-  } catch {
-    // The caller is about to throw an error that reports the damage anyway.
   }
 }

@@ -8,7 +8,7 @@ import { StorageError } from '../../util/errors.ts';
 export function translateLmdbError(
   error: unknown,
   path: string,
-  onCorruption: () => void,
+  onCorruption: (reason: string) => void,
 ): unknown {
   if (error instanceof StorageError || !(error instanceof Error) || !('code' in error))
     return error;
@@ -39,9 +39,9 @@ const NEARLY_FULL_BYTES = 1 << 20;
 export function corruptionError(
   path: string,
   reason: string,
-  onCorruption?: () => void,
+  onCorruption?: (reason: string) => void,
 ): StorageError {
-  onCorruption?.();
+  onCorruption?.(reason);
   const advice = onCorruption ? '; restart the node to rebuild it from the log' : '';
   return new StorageError('CORRUPT', `the database ${path} is corrupt: ${reason}${advice}`);
 }

@@ -60,7 +60,7 @@ export class LmdbStore implements Tables {
    * @param onCorruption Called before the error is thrown if the file is found to be corrupt.
    * @throws {StorageError} if the file cannot be opened as an LMDB file.
    */
-  constructor(path: string, onCorruption: () => void) {
+  constructor(path: string, onCorruption: (reason: string) => void) {
     this.#path = path;
     this.#translateError = (error) => translateLmdbError(error, path, onCorruption);
     this.#corruptionError = (reason) => corruptionError(path, reason, onCorruption);

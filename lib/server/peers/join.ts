@@ -220,7 +220,8 @@ export async function becomeMember(context: JoinContext, node: JoiningNode): Pro
       isMember = true;
       const status = node.status();
       const isLearner = status?.configuration.learners.includes(id) ?? false;
-      if (isLearner && !wasAdded) logger.info('join.added');
+      const isPermanent = !status?.configuration.promoting.includes(id);
+      if (isLearner && !wasAdded) logger.info('join.added', { isPermanent });
       wasAdded ||= isLearner;
       const { commit } = await client.status(REQUEST_OPTIONS);
       if (status && status.last < commit) {

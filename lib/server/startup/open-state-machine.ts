@@ -30,8 +30,13 @@ export function createDatabaseOpener(config: Config): OpenStateMachine {
       countsStoredBytes: config.db.quotaBytes > 0,
       memtableBytes: config.db.memtableBytes || defaultMemtableBytes(),
     };
-    const { machine, notes } = await openDatabase({ directory, lastLogIndex, limits, ...space });
-    for (const note of notes) logger.warn('database.note', { note });
+    const { machine, notes, isDamaged } = await openDatabase({
+      directory,
+      lastLogIndex,
+      limits,
+      ...space,
+    });
+    for (const note of notes) logger.warn('database.note', { note, isDamaged });
     return machine;
   };
 }

@@ -1,6 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { segmentId as recordingSegmentId } from '../../diagnostics/recorder/segment.ts';
+import { DAMAGE_NAME } from '../../kv/lmdb/damage-record.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { COPY_NAMES } from '../../kv/lmdb/defragment.ts';
 import { MARKER_NAME, STAMP_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
@@ -34,6 +35,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
   db: [
     FILE_NAME,
     `${FILE_NAME}-lock`,
+    DAMAGE_NAME,
     MARKER_NAME,
     STAMP_NAME,
     TEMPORARY_NAME,

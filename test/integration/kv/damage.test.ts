@@ -76,8 +76,9 @@ for (const [place, text] of Object.entries(PLACES)) {
     t.like((await checkDatabase(root, null).next()).value, { level: 'ok' });
     flip(directory, text);
     t.like((await checkDatabase(root, null).next()).value, { level: 'warning' });
-    const { machine, notes } = await open(directory);
+    const { machine, notes, isDamaged } = await open(directory);
     t.is(machine.applied, 0);
+    t.true(isDamaged);
     t.regex(notes.join(), /will rebuild it from the log: .* is corrupt/);
     await machine.close();
   });
@@ -131,10 +132,13 @@ for (const [use, [text, bit, run]] of Object.entries(USES)) {
     const directory = copyTemplate(t);
     const { machine } = await open(directory);
     flip(directory, text, bit);
-    t.throws(() => run(machine), CORRUPT);
+    const error = t.throws(() => run(machine), CORRUPT);
     await machine.close();
     const again = await open(directory);
     t.is(again.machine.applied, 0);
+    const [, cause] = /is corrupt: (.*); restart/.exec(error.message) ?? [];
+    t.true(again.isDamaged);
+    t.true(again.notes.join().endsWith(`the previous process found it damaged: ${cause}`));
     await again.machine.close();
   });
 }

@@ -62,7 +62,8 @@ async function copyTemplate(t: ExecutionContext, template: 'closed' | 'killed'):
 const trustTest = test.macro({
   async exec(t, template: 'closed' | 'killed', change: Partial<PageCacheId>, isTrusted: boolean) {
     const directory = await copyTemplate(t, template);
-    const { machine, notes } = await reopen(directory, { ...CURRENT_CACHE, ...change });
+    const { machine, notes, isDamaged } = await reopen(directory, { ...CURRENT_CACHE, ...change });
+    t.false(isDamaged);
     if (isTrusted && template === 'closed') t.is(machine.applied, LAST);
     else t.is(machine.applied > 0, isTrusted);
     t.is(notes.length, isTrusted ? 0 : 1);

@@ -18,7 +18,7 @@ const HANDSHAKE_INTERVAL_MS = 2000;
 export function runHandshake(
   context: RaftContext,
   addressBook: AddressBook,
-  sources: Changes & Pick<Inbound, 'peerMessage$' | 'anyLink$'>,
+  sources: Changes & Pick<Inbound, 'raftMessage$' | 'peerMessage$' | 'anyLink$'>,
 ): Observable<Input> {
   return stage((out) => {
     const handshake = new Handshake(context, addressBook, (input) => out.next(input));
@@ -32,6 +32,7 @@ export function runHandshake(
       sources.membership$.pipe(effect(({ status }) => handshake.onMembershipChange(status))),
       sources.change$.pipe(effect(({ status }) => handshake.onStatusChange(status))),
       sources.notice$.pipe(effect((output) => handshake.onNotices(output))),
+      sources.raftMessage$.pipe(effect(({ from }) => handshake.onRaftMessage(from))),
       sources.peerMessage$.pipe(effect((message) => handshake.onMessage(message))),
       sources.anyLink$.pipe(effect((link) => handshake.onLink(link))),
     ).pipe(finalize(() => timer.stop()));

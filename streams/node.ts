@@ -27,7 +27,13 @@ import { deriveChanges } from './changes.ts';
 import { runHandshake } from './handshake.ts';
 import { receiveFromPeers, reportLinks } from './inbound.ts';
 import { loadEntries } from './load-entries.ts';
-import { countMetrics, logStateChanges, publishEvents, warnAboutSlowLinks } from './observers.ts';
+import {
+  countMetrics,
+  logStateChanges,
+  monitorHealth,
+  publishEvents,
+  warnAboutSlowLinks,
+} from './observers.ts';
 import { batchInputs } from './operators/batch-inputs.ts';
 import { effect, untilComplete } from './operators/effect.ts';
 import { sendMessages } from './outbound.ts';
@@ -115,6 +121,7 @@ export function raftLoop(
     runHandshake(context, addressBook, observed),
     publishEvents(context, publisher, observed),
     countMetrics(context, observed),
+    monitorHealth(context, observed),
     logStateChanges(context, pauses, observed),
     warnAboutSlowLinks(context, observed),
   );

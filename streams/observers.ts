@@ -1,17 +1,22 @@
-import { EMPTY, filter, merge, type Observable, takeUntil } from 'rxjs';
+import { defer, EMPTY, filter, finalize, merge, type Observable, takeUntil } from 'rxjs';
+import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftContext } from '../lib/server/context.ts';
+import { HealthMonitor } from '../lib/server/observability/health/monitor.ts';
 import type { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { StateLogger } from '../lib/server/observability/state-logger.ts';
 import { SlowLinkDetector } from '../lib/server/peers/slow-link-detector.ts';
 import type { EventPublisher } from '../lib/server/service/events/publisher.ts';
 import type { SnapshotEvent } from '../lib/server/snapshots/events.ts';
+import { Timer } from '../lib/server/timer.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import type { Changes } from './changes.ts';
 import { effect } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
+
+const HEALTH_INTERVAL_MS = 250;
 
 /** The streams that the observers of a node report on. Observers feed nothing back. */
 export type Observed = Changes & {
@@ -54,6 +59,28 @@ export function countMetrics(
     link$.pipe(effect((link) => metrics.onLink(link))),
     snapshotEvent$.pipe(effect((event) => metrics.onSnapshot(event))),
   );
+}
+
+/** Keeps the conditions of this node and its followers up to date for the health signals. */
+export function monitorHealth(
+  context: RaftContext,
+  { change$, peerMessage$ }: Changes & { readonly peerMessage$: Observable<PeerMessage> },
+): Observable<never> {
+  const { clock, peerStatus, shutdown } = context;
+  if (!peerStatus) return EMPTY;
+  return defer(() => {
+    const monitor = new HealthMonitor(context, peerStatus);
+    const timer = new Timer(clock, () => {
+      monitor.sample();
+      timer.start(HEALTH_INTERVAL_MS);
+    });
+    timer.start(HEALTH_INTERVAL_MS);
+    return merge(
+      change$.pipe(effect(({ output }) => monitor.onChange(output.state))),
+      peerMessage$.pipe(effect((message) => monitor.reports.receive(message))),
+      fromShutdown(shutdown).pipe(effect(() => monitor.onShutdown())),
+    ).pipe(finalize(() => timer.stop()));
+  });
 }
 
 /** Logs changes of role, leader, membership, links and snapshots. */

@@ -1,6 +1,7 @@
 import { type Client, type ClientOptions, connect, RaftmqError } from '../client/client.ts';
 import type { Member, Status } from '../client/operations.ts';
 import { printable } from '../util/characters.ts';
+import { readCondition } from './health/condition.ts';
 import { formatTable } from './terminal.ts';
 
 /** How long to wait for a node's status before reporting that it does not answer. */
@@ -13,17 +14,7 @@ export async function formatMemberTable(client: Client, options: ClientOptions):
     client.status(),
   ]);
   const members = [...unsorted].sort((a, b) => a.id - b.id);
-  const endpoints = new Set([...options.endpoints, ...members.map((member) => member.client)]);
-  const replies = await Promise.all(
-    [...endpoints].map(async (endpoint) => ({
-      endpoint,
-      status: await fetchStatus(endpoint, options),
-    })),
-  );
-  // Behind a forwarded port, an address may lead to another node or another cluster.
-  const found = replies.flatMap(({ endpoint, status }) =>
-    status?.cluster === own.cluster && status.history === own.history ? { endpoint, status } : [],
-  );
+  const found = await findNodes(members, own, options);
   const statuses = new Map([own, ...found.map(({ status }) => status)].map((it) => [it.node, it]));
   const isAtOwnAddress = ({ id, client }: Member): boolean =>
     found.some(({ endpoint, status }) => endpoint === client && status.node === id);
@@ -32,10 +23,17 @@ export async function formatMemberTable(client: Client, options: ClientOptions):
   const leader = [...statuses.values()].find(
     ({ role, term }) => role === 'leader' && term === newest.term,
   );
+  const problems = members.flatMap(({ id }) => {
+    const status = statuses.get(id);
+    return status ? readCondition(status, [...statuses.values()]) : [];
+  });
   const rows = members.map(({ id, role, client: endpoint, machineVersion }) => {
     const status = statuses.get(id);
     const behind = status && leader ? Math.max(0, leader.last - status.last) : '-';
-    const state = status ? describeState(status) : describeMissing(id, newest, isForwarded);
+    const suffix = problems.some(({ node }) => node === id) ? ', unhealthy' : '';
+    const state = status
+      ? describeState(status) + suffix
+      : describeMissing(id, newest, isForwarded);
     const machine = own.machine ? [`${status?.machine?.version ?? machineVersion ?? '-'}`] : [];
     return [`${id}`, role, state, `${behind}`, ...machine, printable(endpoint)];
   });
@@ -48,10 +46,30 @@ export async function formatMemberTable(client: Client, options: ClientOptions):
     'CLIENTS',
   ];
   const notes = [
+    ...problems.map(({ node, message }) => `node ${node}: ${printable(message)}`),
     ...(joint ? ['the voters are being changed'] : []),
     ...describeUpgrade(leader ?? own),
   ];
   return [...formatTable([header, ...rows]), ...notes].join('\n');
+}
+
+/** Returns the nodes of the cluster of `own` that reply at a member's or the user's endpoints. */
+async function findNodes(
+  members: readonly Member[],
+  own: Status,
+  options: ClientOptions,
+): Promise<readonly { readonly endpoint: string; readonly status: Status }[]> {
+  const endpoints = new Set([...options.endpoints, ...members.map((member) => member.client)]);
+  const replies = await Promise.all(
+    [...endpoints].map(async (endpoint) => ({
+      endpoint,
+      status: await fetchStatus(endpoint, options),
+    })),
+  );
+  // Behind a forwarded port, an address may lead to another node or another cluster.
+  return replies.flatMap(({ endpoint, status }) =>
+    status?.cluster === own.cluster && status.history === own.history ? { endpoint, status } : [],
+  );
 }
 
 function describeUpgrade({ machine }: Status): readonly string[] {

@@ -341,6 +341,17 @@ export type Status = {
   readonly awaited?: readonly number[];
   /** The members from which no direct message has arrived lately. Absent if there are none. */
   readonly silent?: readonly number[];
+  /** The results of the health checks (docs/monitoring.md). Releases up to 0.4.0 omit it. */
+  readonly health?: {
+    /** The node's failed checks. A leader adds those that it observes in the other members. */
+    readonly problems: readonly {
+      readonly node: number;
+      readonly check: string;
+      readonly message: string;
+    }[];
+    /** How many more voters can fail without affecting writes. Only a leader reports it. */
+    readonly failuresTolerated?: number;
+  };
   /** The node's disk space in bytes, and the limit that `node` has reached (docs/disk-space.md). */
   readonly space?: {
     readonly free?: number;

@@ -7,6 +7,7 @@ import {
   type NodeTimeline,
   type QueueListing,
 } from '../protocol/dashboard-events.ts';
+import { listProblems, type Problem } from '../protocol/health.ts';
 import { majority } from '../util/majority.ts';
 import { Rates } from './rates.ts';
 
@@ -159,16 +160,25 @@ export class DashboardModel {
       : 'follower';
   }
 
-  /** How many more voters can fail without losing quorum. Negative if quorum is already lost. */
+  /** The failed health checks of a node, as it reports them and as the leader observes them. */
+  problems(node: NodeModel): readonly Problem[] {
+    if (!this.isReachable(node)) return [];
+    return listProblems(node.id, node.report?.health, this.leader?.report?.health);
+  }
+
+  /**
+   * How many more voters can fail without affecting writes. Negative if quorum is already lost. The
+   * leader judges that, but an older one does not, and its report may predate a failure.
+   */
   get failuresTolerated(): number {
+    const reported = this.leader?.report?.health?.failuresTolerated ?? Number.POSITIVE_INFINITY;
     const spareVoters = (ids: readonly number[]): number => {
       const up = ids.filter((id) => this.isReachable(this.#node(id))).length;
       return up - majority(ids.length);
     };
     const { voters, outgoing } = this.members;
-    return outgoing.length === 0
-      ? spareVoters(voters)
-      : Math.min(spareVoters(voters), spareVoters(outgoing));
+    const groups = outgoing.length === 0 ? [voters] : [voters, outgoing];
+    return Math.min(reported, ...groups.map(spareVoters));
   }
 }
 

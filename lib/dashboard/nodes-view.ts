@@ -67,7 +67,9 @@ type RowContext = {
 
 function renderNode(node: NodeModel, role: DisplayRole, context: RowContext): TemplateResult {
   const { id, report } = node;
-  return html`<article class="node" data-node=${id} data-role=${role}>
+  const problems = context.model.problems(node).map(({ message }) => message);
+  const isUnhealthy = problems.length > 0;
+  return html`<article class="node" data-node=${id} data-role=${role} ?data-unhealthy=${isUnhealthy}>
     <div class="identity">
       <span class="dot" aria-hidden="true"></span>
       <h3>Node ${id}</h3>
@@ -79,6 +81,7 @@ function renderNode(node: NodeModel, role: DisplayRole, context: RowContext): Te
       <p>${describeProgress(node, role, context)}</p>
       <p>${listDetails(node, role, context).join(' · ')}</p>
     </div>
+    ${isUnhealthy ? html`<p class="problems">Unhealthy: ${problems.join('; ')}</p>` : nothing}
   </article>`;
 }
 

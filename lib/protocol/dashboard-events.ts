@@ -1,5 +1,6 @@
 import type { Configuration, Index, NodeId, Term } from '../raft/types.ts';
 import type { LogFields, LogLevel } from '../util/logger.ts';
+import type { HealthReport } from './health.ts';
 
 /**
  * The events that nodes publish for the dashboard (lib/dashboard) while one is open. Nodes of
@@ -35,6 +36,8 @@ export type NodeReport = {
   readonly logBytes: number;
   /** The node's latency histograms since startup, or null if metrics are not collected. */
   readonly work: LatencyHistograms | null;
+  /** Releases up to 0.4.0 omit it. */
+  readonly health?: HealthReport;
 };
 
 /** Counts for each histogram bucket in `bounds` (in seconds), followed by the overflow count. */

@@ -109,7 +109,7 @@ type CommonContext = {
   readonly logger: Logger;
   readonly identity: NodeIdentity;
   readonly limits: NodeLimits;
-  /** Receives the findings of the peer handshake, if present. */
+  /** Receives the findings of the peer handshake and of the health monitor, if present. */
   readonly peerStatus?: PeerStatus | undefined;
   /** The node's disk space. If omitted, no write is rejected for lack of space. */
   readonly space?: NodeSpace | undefined;

@@ -21,6 +21,8 @@ export const METRICS = {
   raftmq_members: 'Number of cluster members, including voters and learners.',
   raftmq_is_voter: 'Whether this node is a voter (1) or not (0).',
   raftmq_is_leader: 'Whether this node is the leader (1) or not (0).',
+  raftmq_database_damaged:
+    'Whether this process found its database damaged at startup and rebuilt it from the log.',
   raftmq_databases_differing:
     'Number of nodes whose database was found to differ from the database of this node.',
   raftmq_conflicting_nodes:
@@ -48,7 +50,7 @@ export const METRICS = {
   raftmq_follower_silence_seconds:
     'Time since the last message from a follower, in seconds, by follower. Reported by the leader.',
   raftmq_failures_tolerated:
-    'Number of additional voters that can fail before the quorum is lost. Reported by the leader.',
+    'Number of healthy voters beyond a majority, which can fail without affecting writes. Reported by the leader.',
   raftmq_requests_total:
     'Total number of client requests received by this node, by operation and result. A request with the result unknown may have taken effect.',
   raftmq_requests_refused_total:
@@ -78,6 +80,8 @@ export const METRICS = {
     'Highest age of a ready job among the queues that have no time series of their own, in seconds.',
   raftmq_other_queues_usage_ratio:
     'Highest ratio of size to limit among the queues that have no time series of their own.',
+  raftmq_other_queues_dead_jobs:
+    'Number of dead letters in the queues that have no time series of their own.',
   raftmq_apply_duration_seconds:
     'Time to apply one batch of entries to the state machine, in seconds.',
   raftmq_event_loop_delay_seconds:

@@ -94,6 +94,31 @@ test.serial('health --without passes only if the other voters can commit', async
   t.is((await command('health', '--without', 'two').finish()).code, 2);
 });
 
+test.serial('a reached quota fails health, but allows the restart that raises it', async (t) => {
+  const { start, endpoint, http } = await setUp(t, {
+    runtime: 'threaded',
+    'db.quotaBytes': 100_000,
+  });
+  await Promise.all([1, 2, 3].map((id) => start(id)));
+  await using client = connect({ endpoints: [endpoint(1)] });
+  let count = 0;
+  const isRejected = () =>
+    client.put(`key/${count++}`, 'x'.repeat(20_000), WAIT).then(
+      () => false,
+      ({ code }) => code === 'NO_SPACE',
+    );
+  await eventually(isRejected);
+  const writer = setInterval(isRejected, 500);
+  t.teardown(() => clearInterval(writer));
+  t.regex((await health(endpoint(1), '--timeout', '3000')).reason, /db\.quotaBytes$/);
+  for (const id of [1, 2, 3]) {
+    t.is((await health(endpoint(1), '--without', `${id}`, ...PATIENT)).code, 0);
+    t.is((await http(id, '/readyz')).status, 200);
+  }
+  const { stdout } = await command('members', '--endpoints', endpoint(1)).finish();
+  t.regex(stdout, /leads, unhealthy.*node \d: no space: the data has reached db\.quotaBytes/s);
+});
+
 test.serial('health falls back to a read with a read-only key', async (t) => {
   const { config, data, start, endpoint } = await setUp(t);
   const keys = join(data, 'keys');

@@ -1,15 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
-import { MAX_STALENESS_MS } from '../../server/observability/metrics/health.ts';
+import { MAX_STALENESS_MS } from '../../server/observability/health/condition.ts';
 import { printable } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
-import { findLagging } from '../health/catch-up.ts';
+import { waitForCatchUp } from '../health/catch-up.ts';
 import { type ProbeMethod, probeCommit } from '../health/probe.ts';
 import {
   describeMembers,
   findClusterProblem,
+  findSpaceProblem,
   listReached,
   type MemberHealth,
 } from '../health/report.ts';
@@ -75,16 +76,22 @@ async function checkHealth(surveyor: Surveyor, check: Check): Promise<ClusterHea
   const { endpoints, nodeTimeoutMs, deadline, without } = check;
   const survey = await surveyor.survey(endpoints, nodeTimeoutMs);
   const members = describeMembers(survey);
-  const reason = findClusterProblem(survey);
+  // A lack of space must not forbid a restart, which it takes to raise the quota or to change a disk.
+  const needsSpace = without === null;
+  const reason = findClusterProblem(survey) ?? (needsSpace ? findSpaceProblem(survey) : null);
   const [best] = [...listReached(survey), ...survey.seeds.filter(isReached)].sort(compareKnowledge);
   if (reason !== null || !best) return { healthy: false, reason, probe: null, members };
   const timeoutMs = Math.min(deadline - performance.now(), 2 * nodeTimeoutMs);
-  const { method, error } = await probeCommit(surveyor.client(best.endpoint), timeoutMs);
+  const { method, error } = await probeCommit(
+    surveyor.client(best.endpoint),
+    timeoutMs,
+    needsSpace,
+  );
   if (error !== null) return { healthy: false, reason: error, probe: method, members };
   const caughtUpBy = Math.min(deadline, performance.now() + MAX_STALENESS_MS);
-  const lagging = await findLagging(surveyor, survey, caughtUpBy);
-  const checked = describeMembers(survey, lagging);
-  const problem = without === null ? null : findProblemWithout(without, survey, lagging);
+  const { survey: latest, lagging } = await waitForCatchUp(surveyor, survey, caughtUpBy);
+  const checked = describeMembers(latest, lagging);
+  const problem = without === null ? null : findProblemWithout(without, latest, lagging);
   return { healthy: problem === null, reason: problem, probe: method, members: checked };
 }
 

@@ -1,44 +1,61 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RaftmqError } from '../../client/client.ts';
 import type { Status } from '../../client/operations.ts';
+import { readCondition } from './condition.ts';
 import { listReached } from './report.ts';
-import { compareKnowledge, type Survey, type Surveyor } from './survey.ts';
+import { compareKnowledge, isReached, type Survey, type Surveyor } from './survey.ts';
 
 const POLL_MS = 50;
+/** The checks that fail while a member is catching up. */
+const LAG_CHECKS: ReadonlySet<string> = new Set(['database', 'replication']);
+
+type CatchUp = {
+  /** The survey, with the latest status of each member. */
+  readonly survey: Survey;
+  /** The problem of each member that has not applied what was committed at the start. */
+  readonly lagging: ReadonlyMap<number, string>;
+};
 
 /**
- * Waits until the members have applied what is committed now, and returns the problem of each one
- * that has not by `deadline`. After a test write, only a member to which the leader really
- * replicates can pass. This relies on no new field, so it also judges nodes of older releases.
+ * Waits until the members have applied what is committed now, or until `deadline`. After a test
+ * write, only a member to which the leader really replicates can pass. That finds a stalled disk in
+ * an idle cluster, and it also judges nodes of older releases.
  */
-export async function findLagging(
+export async function waitForCatchUp(
   surveyor: Surveyor,
   survey: Survey,
   deadline: number,
-): Promise<ReadonlyMap<number, string>> {
+): Promise<CatchUp> {
   const nodes = listReached(survey).toSorted(compareKnowledge);
-  const readStatus = async (endpoint: string): Promise<Status | null> => {
+  const statuses = new Map(nodes.map(({ endpoint, status }) => [endpoint, status]));
+  const refresh = async (endpoint: string): Promise<void> => {
     const timeoutMs = Math.max(POLL_MS, Math.ceil(deadline - performance.now()));
     try {
-      return await surveyor.client(endpoint).status({ timeoutMs });
+      statuses.set(endpoint, await surveyor.client(endpoint).status({ timeoutMs }));
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
-      return null;
     }
   };
-  const latest = nodes[0] && (await readStatus(nodes[0].endpoint));
-  const commit = Math.max(latest?.commit ?? 0, ...nodes.map(({ status }) => status.commit));
-  const problems = new Map<number, string>();
-  const waits = nodes.map(async ({ endpoint, status: { node, applied: first } }) => {
-    for (let applied = first; applied < commit; ) {
-      applied = (await readStatus(endpoint))?.applied ?? applied;
-      if (applied >= commit) return;
-      if (performance.now() + POLL_MS > deadline) {
-        return void problems.set(node, `behind: applied ${applied} of ${commit} committed entries`);
-      }
+  if (nodes[0]) await refresh(nodes[0].endpoint);
+  const commit = Math.max(0, ...[...statuses.values()].map((status) => status.commit));
+  const isBehind = (status: Status): boolean =>
+    status.applied < commit ||
+    readCondition(status, [...statuses.values()]).some(({ check }) => LAG_CHECKS.has(check));
+  const waits = nodes.map(async ({ endpoint }) => {
+    for (;;) {
+      await refresh(endpoint);
+      if (![...statuses.values()].some(isBehind) || performance.now() + POLL_MS > deadline) return;
       await sleep(POLL_MS);
     }
   });
   await Promise.all(waits);
-  return problems;
+  const members = survey.members.map(({ member, contact }) => {
+    const status = isReached(contact) && statuses.get(contact.endpoint);
+    return { member, contact: status ? { ...contact, status } : contact };
+  });
+  const behind = [...statuses.values()].filter(({ applied }) => applied < commit);
+  const lagging = behind.map(({ node, applied }) => {
+    return [node, `behind: applied ${applied} of ${commit} committed entries`] as const;
+  });
+  return { survey: { ...survey, members }, lagging: new Map(lagging) };
 }

@@ -17,8 +17,16 @@ const POLL_MS = 100;
 /** Without a request to confirm it, a leader must last this long, as it may have lost its quorum. */
 const LEADER_LASTS_MS = 500;
 
-/** Tests whether the cluster can commit a write, through the single node that `client` uses. */
-export async function probeCommit(client: Client, timeoutMs: number): Promise<ProbeResult> {
+/**
+ * Tests whether the cluster can commit a write, through the single node that `client` uses.
+ *
+ * @param needsSpace If false, a read takes the place of a write that is rejected with `NO_SPACE`.
+ */
+export async function probeCommit(
+  client: Client,
+  timeoutMs: number,
+  needsSpace: boolean,
+): Promise<ProbeResult> {
   const deadline = performance.now() + timeoutMs;
   const remaining = () => ({ timeoutMs: Math.max(1, Math.ceil(deadline - performance.now())) });
   let method: ProbeMethod = 'read';
@@ -27,7 +35,11 @@ export async function probeCommit(client: Client, timeoutMs: number): Promise<Pr
     const read = await unless(UNSUPPORTED, client.request('get', { key: PROBE_KEY }, remaining()));
     if (typeof read?.['found'] === 'boolean') {
       method = 'write';
-      const skipped = new Set([...UNSUPPORTED, 'UNAUTHORIZED']);
+      const skipped = new Set([
+        ...UNSUPPORTED,
+        'UNAUTHORIZED',
+        ...(needsSpace ? [] : ['NO_SPACE']),
+      ]);
       if (await unless(skipped, client.request('txn', {}, remaining())))
         return { method, error: null };
     }

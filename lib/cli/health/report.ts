@@ -1,7 +1,9 @@
 import type { Member, Status } from '../../client/operations.ts';
+import type { Problem } from '../../protocol/health.ts';
 import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import type { PeerConflict } from '../../server/peers/peer-status.ts';
+import { describeLimit } from '../../server/observability/health/condition.ts';
 import { majority } from '../../util/majority.ts';
+import { readCondition } from './condition.ts';
 import { isOtherCluster, isReached, type Reached, type Survey, type Unreached } from './survey.ts';
 
 /** One member in the output of `raftmq health --json`. */
@@ -19,53 +21,37 @@ export type MemberHealth = {
 
 /** @param lagging The problem of each member that has not caught up with the leader. */
 export function describeMembers(
-  { members }: Survey,
+  survey: Survey,
   lagging: ReadonlyMap<number, string> = new Map(),
 ): readonly MemberHealth[] {
-  return members.map(({ member: { id, role }, contact }) => {
+  return survey.members.map(({ member: { id, role }, contact }) => {
     const { endpoint } = contact;
     if (!isReached(contact)) {
       return { id, role, endpoint, state: 'unreachable', leader: null, problems: [contact.error] };
     }
-    const problems = findNodeProblems(contact.status, lagging.get(id));
+    const problems = findMemberProblems(contact.status, survey, lagging).map(
+      ({ message }) => message,
+    );
     const state = problems.length === 0 ? 'healthy' : 'unhealthy';
     return { id, role, endpoint, state, leader: contact.status.leader, problems };
   });
 }
 
-const CONFLICTS: Readonly<Record<PeerConflict['reason'], string>> = {
-  cluster: 'belongs to another running cluster with the same name',
-  data: 'has data from another cluster',
-  machine: 'runs a different or outdated state machine',
-};
-
-/** Returns the reasons for which a node cannot help to commit a write at once. */
-export function findCommitProblems(status: Status, lag: string | undefined): readonly string[] {
-  const { node, leader, silent = [], space } = status;
-  return [
-    leader === null ? 'knows no leader' : null,
-    leader !== null && silent.includes(leader)
-      ? 'the leader cannot connect to its peer port'
-      : null,
-    lag ?? null,
-    space?.node === node ? describeSpace(status) : null,
-  ].filter((problem) => problem !== null);
-}
-
-function findNodeProblems(status: Status, lag: string | undefined): readonly string[] {
-  const { awaited = [], differing = [], conflicts = [] } = status;
-  return [
-    ...findCommitProblems(status, lag),
-    awaited.length > 0 ? `waits for node ${awaited.join(', ')} to create the cluster` : null,
-    differing.length > 0 ? `its database differs from node ${differing.join(', ')}` : null,
-    ...conflicts.map(({ node, reason }) => `node ${node} ${CONFLICTS[reason] ?? 'is rejected'}`),
-  ].filter((problem) => problem !== null);
+/** Returns the condition of a member, and its lag after the test write unless it reports one. */
+export function findMemberProblems(
+  status: Status,
+  survey: Survey,
+  lagging: ReadonlyMap<number, string>,
+): readonly Problem[] {
+  const statuses = listReached(survey).map((node) => node.status);
+  const problems = readCondition(status, statuses);
+  const message = lagging.get(status.node);
+  if (message === undefined || problems.some(({ check }) => check === 'database')) return problems;
+  return [{ node: status.node, check: 'database', message }, ...problems];
 }
 
 function describeSpace({ space }: Status): string | null {
-  if (!space?.limit) return null;
-  if (space.limit === 'quota') return 'no space: the data has reached db.quotaBytes';
-  return `no space: the disk of node ${space.node} is full`;
+  return space?.limit ? describeLimit(space.limit, space.node) : null;
 }
 
 /** Returns the nodes of the surveyed cluster that have replied. */
@@ -84,13 +70,12 @@ export function findClusterProblem(survey: Survey): string | null {
   const members = listReached(survey);
   const split = findSplit([...seeds, ...members].filter(({ status }) => status.leader !== null));
   if (split !== null) return split;
-  if ([...seeds, ...members].every(({ status }) => status.leader === null))
-    return 'there is no leader';
-  return findSpaceProblem(survey);
+  const hasLeader = [...seeds, ...members].some(({ status }) => status.leader !== null);
+  return hasLeader ? null : 'there is no leader';
 }
 
 /** Returns a problem if growing writes are rejected. A minority of full disks does not cause that. */
-function findSpaceProblem(survey: Survey): string | null {
+export function findSpaceProblem(survey: Survey): string | null {
   const statuses = listReached(survey).map(({ status }) => status);
   const limited = statuses.filter(({ space }) => space?.limit);
   const overQuota = limited.find(({ space }) => space?.limit === 'quota');

@@ -11,8 +11,8 @@ export type QueueOverview = {
   readonly count: number;
   /** The first queues by name. This choice is stable, so time series do not come and go. */
   readonly first: readonly QueueSummary[];
-  /** The highest age in ms, and the highest share of `maxBytes`, of the queues not in `first`. */
-  readonly others: { readonly age: number; readonly usage: number };
+  /** For the queues not in `first`: the highest age in ms and share of `maxBytes`, and all dead letters. */
+  readonly others: { readonly age: number; readonly usage: number; readonly dead: number };
   /** The queues with the oldest ready jobs, followed by those with the most jobs. */
   readonly busiest: readonly QueueSummary[];
 };
@@ -28,7 +28,7 @@ export async function scanQueues(
   getQueues: () => Pick<QueueHooks, 'list'> | undefined,
 ): Promise<QueueOverview | null> {
   const first: QueueSummary[] = [];
-  const others = { age: 0, usage: 0 };
+  const others = { age: 0, usage: 0, dead: 0 };
   let busiest: readonly QueueSummary[] = [];
   let count = 0;
   for (let from = ''; ; await setImmediate()) {
@@ -41,6 +41,7 @@ export async function scanQueues(
       else {
         others.age = Math.max(others.age, queue.age);
         others.usage = Math.max(others.usage, queue.bytes / queue.maxBytes);
+        others.dead += queue.dead;
       }
     }
     busiest = [...busiest, ...page].sort(compareBacklogs).slice(0, SHOWN_QUEUES_MAX);

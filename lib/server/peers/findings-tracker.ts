@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { RaftContext } from '../context.ts';
 import type { AddressBook } from './address-book.ts';
@@ -71,14 +70,13 @@ export class FindingsTracker {
     const { peerStatus, identity } = this.#context;
     if (!peerStatus) return;
     const conflicts = [...this.#conflicts.values()].map(({ node, reason }) => ({ node, reason }));
-    const findings = {
+    peerStatus.update({
       conflicts: conflicts.sort((a, b) => a.node - b.node),
       awaited: this.#addressBook.awaitedNodes,
       silent: this.#addressBook.status.configuration.members
         .map(({ id }) => id)
         .filter((id) => id !== identity.node && !this.#quietIntervals.has(id)),
       machineVersions: new Map(this.#machineVersions),
-    };
-    if (!isDeepStrictEqual(findings, peerStatus.current)) peerStatus.update(findings);
+    });
   }
 }

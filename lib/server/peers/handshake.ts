@@ -133,6 +133,11 @@ export class Handshake {
     this.#waitReporter.onInterval(this.#openLinks);
   }
 
+  /** On a slow link the handshake queues behind entries, so those also show that the link works. */
+  onRaftMessage(from: NodeId): void {
+    this.#findings.onMessage(from);
+  }
+
   onMessage(message: PeerMessage): void {
     this.#findings.onMessage(message.from);
     if (message.kind === 'VersionInfo') this.#onAdvertisement(message);

@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { HealthReport } from '../../protocol/health.ts';
 import type { NodeId } from '../../raft/types.ts';
 
 /**
@@ -13,7 +15,7 @@ export type PeerConflict = {
   readonly reason: (typeof CONFLICT_REASONS)[number];
 };
 
-/** The findings of the peer handshake. They are plain data, so they can be sent to a worker. */
+/** What a node has found out about the members. It is plain data, so it can be sent to a worker. */
 export type PeerFindings = {
   /** The peers that have failed the handshake in the last few seconds. */
   readonly conflicts: readonly PeerConflict[];
@@ -23,9 +25,11 @@ export type PeerFindings = {
   readonly silent: readonly NodeId[];
   /** For each connected peer that runs this node's state machine, its `machineVersion`. */
   readonly machineVersions: ReadonlyMap<NodeId, number>;
+  /** The latest result of the `HealthMonitor`. Absent until the node's first turn. */
+  readonly health?: HealthReport;
 };
 
-/** Shares the findings of the handshake with the health checks and the client service. */
+/** Shares the findings of the handshake and of the health monitor with the rest of the node. */
 export class PeerStatus {
   #current: PeerFindings = {
     conflicts: [],
@@ -39,7 +43,9 @@ export class PeerStatus {
     return this.#current;
   }
 
-  update(findings: PeerFindings): void {
+  update(changes: Partial<PeerFindings>): void {
+    const findings = { ...this.#current, ...changes };
+    if (isDeepStrictEqual(findings, this.#current)) return;
     this.#current = findings;
     for (const listener of this.#listeners) listener(findings);
   }

@@ -113,7 +113,13 @@ export function setUp({
   ];
   const inputs: Input[] = [];
   const errors: unknown[] = [];
-  const sources = { ...deriveChanges(output$, status), peerMessage$, anyLink$: link$ };
+  const raftMessage$ = new Subject<Input<'Received'>>();
+  const sources = {
+    ...deriveChanges(output$, status),
+    raftMessage$,
+    peerMessage$,
+    anyLink$: link$,
+  };
   runHandshake(context, addressBook, sources).subscribe({
     next: (input) => inputs.push(input),
     error: (reason: unknown) => errors.push(reason),
@@ -165,6 +171,7 @@ export function setUp({
     addressBook,
     peerStatus,
     peerMessage$,
+    raftMessage$,
     link$,
     emitOutput,
     inputs,

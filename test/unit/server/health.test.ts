@@ -2,24 +2,38 @@ import test from 'ava';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Clock } from '../../../lib/server/context.ts';
-import { NodeHealth } from '../../../lib/server/observability/metrics/health.ts';
-import { RaftMetrics } from '../../../lib/server/observability/metrics/raft.ts';
+import { HealthMonitor } from '../../../lib/server/observability/health/monitor.ts';
+import { NodeHealth } from '../../../lib/server/observability/health/readiness.ts';
 import { PeerStatus } from '../../../lib/server/peers/peer-status.ts';
-import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
-import { isSameLeadership } from '../../../lib/server/status-change.ts';
+import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
+import { SnapshotTransfers } from '../../../lib/server/snapshots/transfers.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 
 const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }];
 
-/** Creates the health checks of a follower of node 2, with the clock fixed at 10 s. */
+/** Creates the health checks of a follower of node 2. They are read at the time of 10 s. */
 function createFixture() {
-  const clock = { now: () => 10_000 } as Clock;
-  const raftMetrics = new RaftMetrics();
-  const shutdown = new ShutdownSignal();
+  let now = 10_000;
+  const clock = { now: () => now } as Clock;
   const stateMachine = { applied: 0, rev: 0 };
+  const peerStatus = new PeerStatus();
+  const service = { stalledSeconds: 0 };
+  const [gauges, transfers] = [new SpaceGauges(), new SnapshotTransfers()];
+  const context = {
+    clock,
+    serviceMetrics: { loops: { service } },
+    peerStatus,
+    stateMachine,
+    space: { gauges },
+    snapshots: { transfers },
+    identity: { node: 1, cluster: 'test', incarnation: 1 },
+    network: { toPeer: () => {} },
+  } as never;
+  const monitor = new HealthMonitor(context, peerStatus);
   const health = new NodeHealth(clock);
   const { state: idle, status } = idleOutput({ leader: 2, term: 1, hasCommitted: true });
-  const state = { ...idle, leaderCommit: { index: 0, term: 1 } };
+  const failover = { ...idle.failover, connected: [2] };
+  const state = { ...idle, failover, leaderCommit: { index: 0, term: 1 } };
   const configuration = { ...state.configuration, members: MEMBERS };
   const turn = (
     change: Partial<RaftState>,
@@ -27,57 +41,38 @@ function createFixture() {
     more: Partial<RaftStatus> = {},
   ): void => {
     const changed = { ...state, configuration, ...change, status: { ...status, leader, ...more } };
-    const { status: previous = null } = raftMetrics.state ?? {};
-    if (previous && isSameLeadership(previous, changed.status)) raftMetrics.state = changed;
-    else raftMetrics.onLeadershipChange({ previous, status: changed.status }, changed);
-    raftMetrics.timeCommits(changed.status, changed.now);
-    for (const now of [changed.now - 200, changed.now]) {
-      raftMetrics.freshness.sample(now, changed, stateMachine.applied);
+    // A follower trusts the leader's commit index from the second sample on.
+    for (now of leader === 2 ? [changed.now - 200, changed.now] : [changed.now]) {
+      monitor.onChange(changed);
     }
   };
-  raftMetrics.onLink({ peer: 2, up: true });
-  const peerStatus = new PeerStatus();
-  const service = { stalledSeconds: 0 };
-  const serviceMetrics = { loops: { service } };
-  const attach = () =>
-    health.attach({
-      clock,
-      serviceMetrics,
-      raftMetrics,
-      shutdown,
-      peerStatus,
-      stateMachine,
-      identity: { node: 1 },
-    } as never);
+  const read = (): NodeHealth => {
+    now = 10_000;
+    monitor.sample();
+    return health;
+  };
   const failures = () =>
-    health
+    read()
       .ready()
       .flatMap(({ name, failure }) => (failure === null ? [] : [`${name}: ${failure}`]));
-  return {
-    health,
-    stateMachine,
-    peerStatus,
-    service,
-    raftMetrics,
-    shutdown,
-    turn,
-    attach,
-    failures,
-  };
+  const attach = () => health.attach(context);
+  const isHealthy = () => read().isHealthy;
+  const parts = { stateMachine, peerStatus, service, monitor, failover, gauges, transfers };
+  return { ...parts, turn, attach, failures, isHealthy };
 }
 
 const COMMITTED = { leaderCommit: { index: 9, term: 1 } };
 
 test('each readiness check fails with a reason while its condition is not met', (t) => {
-  const { service, raftMetrics, shutdown, turn, attach, failures } = createFixture();
+  const { service, failover, monitor, turn, attach, failures } = createFixture();
   t.regex(failures().join(), /^start: still loading the log/);
   attach();
   t.regex(failures().join(), /^start: /);
   turn({ now: 9900 });
   t.deepEqual(failures(), []);
-  raftMetrics.onLink({ peer: 2, up: false });
+  failover.connected = [];
   t.deepEqual(failures(), ['leader: not connected to the leader (node 2)']);
-  raftMetrics.onLink({ peer: 2, up: true });
+  failover.connected = [2];
   service.stalledSeconds = 5;
   t.deepEqual(failures(), ['thread: the client service thread has been blocked for 5.0 s']);
   service.stalledSeconds = 0;
@@ -87,7 +82,7 @@ test('each readiness check fails with a reason while its condition is not met', 
   t.regex(failures().join(), /^member: /);
   turn({ now: 9950, unpersistedSince: 4000 });
   t.deepEqual(failures(), ['disk: a log write has been waiting for the disk for 6.0 s']);
-  shutdown.request();
+  monitor.onShutdown();
   turn({ now: 9950 });
   t.deepEqual(failures(), ['stop: this node is shutting down']);
 });
@@ -125,33 +120,33 @@ test('a node that returns from an outage is not ready before it has caught up', 
 });
 
 test('a leader is unhealthy while its entries do not reach a quorum or stay uncommitted', (t) => {
-  const { health, turn, attach, failures } = createFixture();
+  const { isHealthy, turn, attach, failures } = createFixture();
   attach();
   turn({ now: 9900 }, 1, { role: 'leader', isReplicationStalled: true });
   t.regex(failures().join(), /^leader: .* entries do not reach a majority/);
-  t.false(health.isHealthy);
+  t.false(isHealthy());
   turn({ now: 5000 }, 1, { role: 'leader', commit: 4, last: 5 });
   turn({ now: 9900 }, 1, { role: 'leader', commit: 4, last: 6 });
   t.regex(failures().join(), /leader: .* committed none of its pending entries for 5\.0 s/);
   turn({ now: 9950 }, 1, { role: 'leader', commit: 5, last: 7 });
-  t.true(health.isHealthy, 'a leader under load always has pending entries');
+  t.true(isHealthy(), 'a leader under load always has pending entries');
 });
 
 test('a follower is unhealthy unless its connections to and from the leader both work', (t) => {
-  const { health, peerStatus, turn, attach, failures } = createFixture();
+  const { isHealthy, peerStatus, turn, attach, failures } = createFixture();
   attach();
   turn({ now: 9900 }, 3);
   t.deepEqual(failures(), ['leader: not connected to the leader (node 3)']);
-  t.false(health.isHealthy);
+  t.false(isHealthy());
   turn({ now: 9900 });
-  t.true(health.isHealthy);
+  t.true(isHealthy());
   peerStatus.update({ ...peerStatus.current, silent: [2] });
   t.regex(failures().join(), /^leader: only heartbeats arrive from the leader \(node 2\)/);
-  t.false(health.isHealthy);
+  t.false(isHealthy());
 });
 
 test('a second cluster makes a node unhealthy, but a single stray node does not', (t) => {
-  const { health, peerStatus, turn, attach, failures } = createFixture();
+  const { isHealthy, peerStatus, turn, attach, failures } = createFixture();
   attach();
   turn({ now: 9900 });
   const strays = [
@@ -164,7 +159,7 @@ test('a second cluster makes a node unhealthy, but a single stray node does not'
   t.deepEqual(failures(), [
     'cluster: node 5 belongs to another running cluster with the same name',
   ]);
-  t.false(health.isHealthy);
+  t.false(isHealthy());
 });
 
 test('a node that waits to bootstrap names the missing nodes', (t) => {
@@ -172,5 +167,32 @@ test('a node that waits to bootstrap names the missing nodes', (t) => {
   attach();
   turn({ now: 9900 }, null);
   peerStatus.update({ ...peerStatus.current, awaited: [2, 3] });
-  t.regex(failures().join(), /^leader: waiting for node 2, 3 before creating the cluster/);
+  t.regex(failures().join(), /^leader: waits for node 2, 3 to create the cluster/);
+});
+
+test('a node with a full disk is ready and healthy only while it stores entries', (t) => {
+  const { gauges, isHealthy, turn, attach, failures } = createFixture();
+  attach();
+  gauges.set({ fullNode: 1 });
+  turn({ now: 9900 });
+  t.deepEqual(failures(), []);
+  for (const now of [4000, 5000, 9950]) turn({ now, ...(now > 4000 && COMMITTED) });
+  t.is(failures().at(-1), 'disk: the disk is full, and has stored only 0 of 9 committed entries');
+  t.false(isHealthy());
+  gauges.set({ fullNode: 3 });
+  t.regex(failures().join(), /^database: [^,]*$/, 'the disk of another node is not to blame');
+  t.true(isHealthy());
+});
+
+test('a node is not ready from the first chunk of a snapshot until it has installed it', (t) => {
+  const { stateMachine, transfers, turn, attach, failures } = createFixture();
+  attach();
+  turn({ now: 9900 });
+  transfers.incoming = { from: 2, index: 70, bytes: 100, done: 1 };
+  t.deepEqual(failures(), ['database: behind: installing the snapshot at entry 70']);
+  transfers.incoming = null;
+  turn({ now: 9950 }, 2, { snapshot: 70 });
+  t.deepEqual(failures(), ['database: behind: installing the snapshot at entry 70']);
+  stateMachine.applied = 70;
+  t.deepEqual(failures(), []);
 });

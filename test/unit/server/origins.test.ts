@@ -183,6 +183,17 @@ test('a member is silent until it sends a direct message, and again when those s
   t.deepEqual(peerStatus.current.silent, []);
 });
 
+test('a member is not silent while its entries arrive, although its handshake is delayed', (t) => {
+  const { clock, raftMessage$, peerStatus } = setUp();
+  const prev = { index: 0, term: 0 };
+  const message = { kind: 'AppendEntries', term: 1, prev, entries: [], commit: 0 } as const;
+  for (let i = 0; i < 5; i += 1) {
+    raftMessage$.next({ kind: 'Received', from: 2, message });
+    clock.advance(4000);
+    t.deepEqual(peerStatus.current.silent, [3]);
+  }
+});
+
 test('a lone node exits if its former cluster calls, unless it has data of its own', (t) => {
   const FORMER = { clusterId: 6, receiverIncarnation: 99 };
   const meet = (report: Partial<ClusterInfo>, rev: number, origin: number | null = null) => {

@@ -41,12 +41,13 @@ test('the metrics of 10,000 queues are bounded and reveal a backlog in any of th
   });
   const overview = await scanQueues(() => queues);
   const lines = (await formatMetrics(collectQueueMetrics(overview))).split('\n');
-  t.is(lines.filter((line) => line.startsWith('raftmq_')).length, 100 * 9 + 3);
+  t.is(lines.filter((line) => line.startsWith('raftmq_')).length, 100 * 9 + 4);
   for (const line of [
     'raftmq_queues 10000',
     'raftmq_queue_oldest_age_seconds{queue="q00099"} 9000',
     'raftmq_other_queues_oldest_age_seconds 5000',
     'raftmq_other_queues_usage_ratio 0.9',
+    'raftmq_other_queues_dead_jobs 3',
   ]) {
     t.true(lines.includes(line), line);
   }

@@ -31,6 +31,8 @@ const ELECTION_MESSAGES: ReadonlySet<Message['kind']> = new Set<Message['kind']>
  */
 export class RecentEvents {
   readonly logCountsByLevel = { warn: 0, error: 0 };
+  /** True once the node has logged that it discarded a damaged database, in either thread. */
+  wasDatabaseDamaged = false;
   readonly #logEvents: LogEvent[] = [];
   readonly #messages: TracedMessage[] = [];
   /** The log events and messages since the last `drainUnpublished`. */
@@ -69,6 +71,7 @@ export class RecentEvents {
   #recordLogEvent(level: LogLevel, event: string, fields: LogFields): void {
     const publicFields = Object.entries(fields).filter(([name]) => !PRIVATE_FIELDS.has(name));
     if (level === 'warn' || level === 'error') this.logCountsByLevel[level] += 1;
+    if (event === 'database.note' && fields['isDamaged']) this.wasDatabaseDamaged = true;
     this.#lastEventId += 1;
     const logEvent = [
       this.#lastEventId,

@@ -16,6 +16,7 @@ import type { LogStore } from '../../../storage/log-store.ts';
 import type { StateMachine } from '../../../storage/state-machine.ts';
 import type { LinkEvent, RaftNetwork } from '../../../transport/network.ts';
 import { Histogram } from '../../../util/metrics.ts';
+import type { PeerStatus } from '../../peers/peer-status.ts';
 import type { RaftMetrics } from '../metrics/raft.ts';
 import type { ServiceMetrics } from '../metrics/requests.ts';
 import type { DashboardAuth } from './auth.ts';
@@ -35,6 +36,7 @@ type ReporterContext = {
   readonly dashboardAuth?: DashboardAuth | undefined;
   readonly serviceMetrics?: ServiceMetrics | undefined;
   readonly raftMetrics?: RaftMetrics | undefined;
+  readonly peerStatus?: PeerStatus | undefined;
 };
 
 type Publisher = { publish<T extends Topic>(topic: T, fields: EventFields[T]): void };
@@ -112,6 +114,7 @@ export class Reporter {
     const { voters, outgoing, learners } = configuration;
     const members = { index: status.configurationIndex, voters, outgoing, learners };
     const { applied } = stateMachine;
+    const health = context.peerStatus?.current.health;
     return {
       run: this.#startedAt,
       version,
@@ -128,6 +131,7 @@ export class Reporter {
       others: this.#followers(state),
       logBytes: log.bytesAfter(first - 1),
       work: readHistograms(context),
+      ...(health && { health }),
     };
   }
 

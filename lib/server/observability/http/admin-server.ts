@@ -8,8 +8,8 @@ import type { RaftContext } from '../../context.ts';
 import { buildStatusReply } from '../../service/requests/local-queries.ts';
 import { DASHBOARD_ROUTES } from '../dashboard/assets.ts';
 import type { RecentEvents } from '../dashboard/recent-events.ts';
+import { NodeHealth } from '../health/readiness.ts';
 import { collectMetrics, type PartialStatus } from '../metrics/collect.ts';
-import { NodeHealth } from '../metrics/health.ts';
 import {
   collectConnectionMetrics,
   collectProcessMetrics,
@@ -59,11 +59,7 @@ export class AdminServer {
   async open(directory: DataDirectory, logger: Logger, cleanup: CleanupStack): Promise<void> {
     this.#readDiskMetrics = createDiskMetricsReader(directory);
     cleanup.add(await openHttp(this.#address, this.#routes, logger));
-    const sample = (now: number): void => {
-      const { state, freshness } = this.metrics.raftMetrics;
-      if (this.#context && state) freshness.sample(now, state, this.#context.stateMachine.applied);
-    };
-    cleanup.add({ close: this.metrics.serviceMetrics.loops.raft.monitor(sample) });
+    cleanup.add({ close: this.metrics.serviceMetrics.loops.raft.monitor() });
   }
 
   /** Connects the server to the node once recovery is complete, and adds `routes`. */
@@ -82,6 +78,7 @@ export class AdminServer {
     const queues = (await this.#context?.readQueues?.()) ?? null;
     return {
       ...this.#health.metrics,
+      raftmq_database_damaged: this.#recentEvents.wasDatabaseDamaged ? 1 : 0,
       raftmq_log_messages_total: labelBy(
         'level',
         Object.entries(this.#recentEvents.logCountsByLevel),

@@ -2,6 +2,7 @@
 import type { ServerResponse } from 'node:http';
 // Only the registry is loaded, because importing all of prom-client adds about 100 ms to startup.
 import Registry from 'prom-client/lib/registry.js';
+import type { HealthReport } from '../../../protocol/health.ts';
 import { Histogram, type LabeledValue, METRICS, type MetricValues } from '../../../util/metrics.ts';
 import { type Routes, send, sendJson } from './server.ts';
 
@@ -38,9 +39,12 @@ export type AdminSources = {
 export function adminRoutes(sources: AdminSources): Routes {
   return {
     '/health': (_, response) => {
-      const { node, role, term, leader } = sources.status();
+      const { node, role, term, leader, health } = sources.status();
       const healthy = sources.healthy();
-      sendJson(response, healthy ? 200 : 503, { healthy, node, role, term, leader });
+      const problems = (health as HealthReport | undefined)?.problems.filter(
+        (it) => it.node === node,
+      );
+      sendJson(response, healthy ? 200 : 503, { healthy, node, role, term, leader, problems });
     },
     '/status': (_, response) => sendJson(response, 200, sources.status()),
     '/metrics': (_, response) => {

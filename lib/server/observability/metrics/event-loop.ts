@@ -35,12 +35,8 @@ export class EventLoopMetrics {
     this.#sampledAt = allocate(1);
   }
 
-  /**
-   * Starts sampling the calling thread, and returns a function that stops it.
-   *
-   * @param onSample Called after each sample.
-   */
-  monitor(onSample?: (now: number) => void): () => void {
+  /** Starts sampling the calling thread, and returns a function that stops it. */
+  monitor(): () => void {
     // A PerformanceObserver costs about 0.2 ms per collection, whereas the profiler is nearly free.
     let profiler = new GCProfiler();
     profiler.start();
@@ -52,7 +48,6 @@ export class EventLoopMetrics {
       this.#activeSeconds[0] = performance.eventLoopUtilization().active / 1000;
       this.#sampledAt[0] = monotonicSeconds();
       due = now + SAMPLE_INTERVAL_MS;
-      onSample?.(now);
       samples += 1;
       if (samples % SAMPLES_PER_GC_PROFILE !== 0) return;
       this.#recordCollections(profiler.stop());

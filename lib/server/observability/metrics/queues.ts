@@ -22,5 +22,6 @@ export function collectQueueMetrics(overview: QueueOverview | null): MetricValue
     raftmq_queue_acknowledged_total: byQueue(({ acknowledged }) => acknowledged),
     raftmq_other_queues_oldest_age_seconds: others.age / 1000,
     raftmq_other_queues_usage_ratio: others.usage,
+    raftmq_other_queues_dead_jobs: others.dead,
   };
 }

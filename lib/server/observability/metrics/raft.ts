@@ -5,11 +5,9 @@ import type { RaftState } from '../../../raft/state/state.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../../raft/types.ts';
 import type { LinkEvent } from '../../../transport/network.ts';
-import { majority } from '../../../util/majority.ts';
 import { Histogram, labelBy, type MetricValues } from '../../../util/metrics.ts';
 import type { SnapshotEvent } from '../../snapshots/events.ts';
 import type { StatusChange } from '../../status-change.ts';
-import { Freshness } from './freshness.ts';
 
 type SnapshotEventKind = SnapshotEvent['kind'];
 
@@ -34,11 +32,6 @@ export class RaftMetrics {
   readonly links = new Map<NodeId, { up: boolean; breaks: number }>();
   /** The live state, or null before the first turn. Each turn mutates it, so read it only between turns. */
   state: RaftState | null = null;
-  /** When the node lost its leader, or null while it has one. */
-  leaderlessSince: Millis | null = null;
-  /** On a leader with uncommitted entries, when it began to wait for the next commit. */
-  commitPendingSince: Millis | null = null;
-  readonly freshness = new Freshness();
   /** The last index and the commit index when commits were last timed. */
   #timed = { last: 0, commit: 0 };
   #lastKnownLeader: NodeId | null = null;
@@ -47,8 +40,6 @@ export class RaftMetrics {
 
   onLeadershipChange({ previous, status }: StatusChange, state: RaftState): void {
     this.state = state;
-    if (status.leader !== null) this.leaderlessSince = null;
-    else this.leaderlessSince ??= state.now;
     if (status.leader !== null && status.leader !== this.#lastKnownLeader) {
       this.leaderChanges += 1;
       this.#lastKnownLeader = status.leader;
@@ -57,7 +48,6 @@ export class RaftMetrics {
     const { last, commit } = previous ?? status;
     this.#timed = { last, commit };
     this.#uncommitted.length = 0;
-    this.commitPendingSince = null;
   }
 
   onSnapshot({ kind }: SnapshotEvent): void {
@@ -75,8 +65,6 @@ export class RaftMetrics {
     let from = this.#timed.commit;
     if (last > this.#timed.last) this.#uncommitted.push({ last, at: now });
     this.#timed = { last, commit };
-    if (commit !== from) this.commitPendingSince = null;
-    if (last > commit) this.commitPendingSince ??= now;
     for (
       let batch = this.#uncommitted[0];
       batch && batch.last <= commit;
@@ -106,13 +94,11 @@ export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): MetricVal
 }
 
 function stateMetrics(state: RaftState, now: Millis): MetricValues {
-  const { configuration, role, log, settings } = state;
+  const { configuration, role, log } = state;
   const followers = role.name === 'leader' ? [...role.progress] : [];
   const sinceContact = new Map(
     followers.map(([id, { lastContactAt }]) => [id, (now - lastContactAt) / 1000]),
   );
-  const isReachable = (id: NodeId): boolean =>
-    (sinceContact.get(id) ?? 0) * 1000 < settings.electionMsMax;
   return {
     raftmq_cluster_version: enabledVersion(configuration),
     raftmq_voters: configuration.voters.length,
@@ -120,17 +106,5 @@ function stateMetrics(state: RaftState, now: Millis): MetricValues {
       return [{ follower }, log.last.index - trustedMatch(progress)];
     }),
     raftmq_follower_silence_seconds: labelBy('follower', sinceContact),
-    raftmq_failures_tolerated: role.name === 'leader' ? failuresTolerated(state, isReachable) : [],
   };
-}
-
-/** Returns the number of reachable voters beyond a majority. */
-function failuresTolerated(
-  { configuration: { voters, outgoing } }: RaftState,
-  isReachable: (id: NodeId) => boolean,
-): number {
-  const spare = [voters, outgoing]
-    .filter((ids) => ids.length > 0)
-    .map((ids) => ids.filter(isReachable).length - majority(ids.length));
-  return Math.max(0, Math.min(...spare));
 }

@@ -91,7 +91,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
   const { role, term, leader, commit, last, first, snapshot } = status;
   const { configuration, configurationIndex } = status;
   const { outgoing, incoming } = context.snapshots?.transfers ?? new SnapshotTransfers();
-  const { conflicts = [], awaited = [], silent = [] } = context.peerStatus?.current ?? {};
+  const { conflicts = [], awaited = [], silent = [], health } = context.peerStatus?.current ?? {};
   const clusterId = committedClusterId(status) ?? identity.clusterId ?? null;
   const machine = describeMachineVersions(context, status);
   return {
@@ -117,6 +117,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, status: 
     ...(conflicts.length > 0 && { conflicts }),
     ...(awaited.length > 0 && { awaited }),
     ...(silent.length > 0 && { silent }),
+    ...(health && { health }),
     ...(context.space && { space: context.space.gauges.status }),
     uptime: Math.round(clock.now() - context.startedAt),
     version,

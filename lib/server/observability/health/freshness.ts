@@ -1,0 +1,30 @@
+import type { Index, Millis } from '../../../raft/types.ts';
+
+/**
+ * Measures how far a log or a database lags behind the leader, in rounds: it notes the leader's
+ * commit index, and waits until that is reached. A lag in entries would depend on the write rate.
+ */
+export class Freshness {
+  /** Everything that the leader had committed at this time has been reached. */
+  #freshAt: Millis = Number.NEGATIVE_INFINITY;
+  #round: { readonly index: Index; readonly startedAt: Millis } | null = null;
+
+  /**
+   * Returns the lag, which is Infinity until the first round ends. The caller must call this
+   * periodically.
+   *
+   * @param commit the leader's current commit index, or null if it is unknown.
+   */
+  sample(now: Millis, commit: Index | null, reached: Index): Millis {
+    this.#finishRound(reached);
+    if (commit !== null) this.#round ??= { index: commit, startedAt: now };
+    this.#finishRound(reached);
+    return now - this.#freshAt;
+  }
+
+  #finishRound(reached: Index): void {
+    if (this.#round === null || reached < this.#round.index) return;
+    this.#freshAt = this.#round.startedAt;
+    this.#round = null;
+  }
+}

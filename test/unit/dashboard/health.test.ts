@@ -1,0 +1,36 @@
+import test from 'ava';
+import { DashboardModel, type NodeModel } from '../../../lib/dashboard/model.ts';
+import type { NodeReport } from '../../../lib/protocol/dashboard-events.ts';
+import type { HealthReport } from '../../../lib/protocol/health.ts';
+
+/** Node 1 leads three voters. A node without a health report runs an older release. */
+function createModel(reports: Record<number, HealthReport>): DashboardModel {
+  const model = new DashboardModel();
+  const members = { index: 1, voters: [1, 2, 3], outgoing: [], learners: [] };
+  for (const node of members.voters) {
+    const report = {
+      members,
+      term: 1,
+      role: node === 1 ? 'leader' : 'follower',
+      health: reports[node],
+    };
+    model.handleMessage({ node, report: report as unknown as NodeReport }, 0);
+  }
+  return model;
+}
+
+test("the dashboard shows each node's problems, and the failures that the leader tolerates", (t) => {
+  const behind = { node: 2, check: 'replication', message: 'behind' };
+  const full = { node: 3, check: 'space', message: 'full' };
+  const model = createModel({
+    1: { problems: [behind, full], failuresTolerated: 0 },
+    3: { problems: [full] },
+  });
+  const problems = [1, 2, 3].map((id) => model.problems(model.nodes.get(id) as NodeModel));
+  t.deepEqual(problems, [[], [behind], [full]]);
+  t.is(model.failuresTolerated, 0);
+});
+
+test('the dashboard counts the reachable voters if the leader runs an older release', (t) => {
+  t.is(createModel({}).failuresTolerated, 1);
+});

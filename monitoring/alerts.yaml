@@ -85,8 +85,9 @@ groups:
         annotations:
           summary: '{{ $labels.job }} will lose its quorum if one more node fails'
           runbook: >-
-            The leader can reach only a bare majority of the voters. Restore the nodes that are down or partitioned
-            first, and do not restart any running node. Remove and replace nodes that are permanently lost.
+            Only a bare majority of the voters is healthy, or fewer. A voter does not count while it is down, cut
+            off, behind or out of disk space, and raftmq health shows which. Repair those nodes first. Do not restart
+            another node unless raftmq health --without allows it. Remove and replace nodes that are permanently lost.
 
       - alert: RaftmqNodeCutOff
         expr: |
@@ -173,6 +174,19 @@ groups:
             all nodes: the node that all others list is the damaged one. Keep a copy of its data directory for a bug
             report. If it is the leader, run raftmq transfer. Then remove it from the cluster, and add a node with a
             new ID and an empty directory. Test the memory and disk of that host.
+
+      # The node finds damage before its first scrape, so a counter would never be seen to increase.
+      - alert: RaftmqDatabaseDamaged
+        expr: |
+          raftmq_database_damaged == 1
+            and on (job, instance) raftmq_uptime_milliseconds < 3 * 86400 * 1000
+        labels: { severity: warning }
+        annotations:
+          summary: 'The database of {{ $labels.instance }} was damaged, and the node rebuilt it from the log'
+          runbook: >-
+            No data is lost, but the disk or the memory of this host may be failing. The event database.note in the
+            node's log gives the cause. Check the kernel log, the disk and the memory. If the damage repeats, remove
+            the node and add one on another host. The alert ends after three days, or when the node restarts.
 
       - alert: RaftmqSnapshotsFail
         expr: increase(raftmq_snapshots_total{event=~"failed|damaged"}[1h]) > 0
@@ -289,6 +303,18 @@ groups:
             Each connection uses a file descriptor, and new clients are rejected at the limit. Raise the limit
             (LimitNOFILE or ulimit -n), and look for an application that opens a new client for each request.
 
+      - alert: RaftmqSlowConsumers
+        expr: sum by (job, instance, action) (increase(raftmq_slow_consumers_total[10m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Clients of {{ $labels.instance }} keep reading too slowly ({{ $labels.action }})'
+          runbook: >-
+            The node limits the replies and events that it keeps for clients that do not read them. With
+            reject-requests and drop-replies, their requests fail. With drop-events and reset-subscribers, watchers
+            must fetch the changes that they missed. Look for an application that is blocked, paused or behind a
+            slow link, and have it send fewer requests at once or watch fewer keys.
+
       # Queues. These rules read the leader, because a node that is cut off reports old values.
       # An alert without the label `queue` is about the queues that have no time series of their own.
 
@@ -322,6 +348,21 @@ groups:
             At the limit, publishes fail with QUEUE_FULL. raftmq queues shows which jobs take up the space. For ready
             jobs, see RaftmqQueueBacklogOld. Dead letters count too, so fix their cause and run raftmq queues QUEUE
             --retry-dead. If the backlog is expected, raise the queue's maxBytes, up to 1 GiB.
+
+      - alert: RaftmqQueueDeadLetters
+        expr: |
+          max by (job, queue) (
+            raftmq_queue_jobs{state="dead"} and on (job, instance) raftmq_is_leader == 1
+              or raftmq_other_queues_dead_jobs and on (job, instance) raftmq_is_leader == 1
+          ) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'There are {{ $value }} dead letters in {{ or $labels.queue "the other queues" }} of {{ $labels.job }}'
+          runbook: >-
+            These jobs have used all their attempts, and do not run again by themselves. They count toward the
+            queue's size limit. raftmq queues QUEUE --dead lists them with the reason of each failure. Fix the
+            cause, and then run raftmq queues QUEUE --retry-dead.
 
       # Maintenance
 

@@ -43,6 +43,17 @@ tests:
       - { series: 'raftmq_conflicting_nodes{job="SplitCluster", reason="data"}', values: '0x60' }
       - { series: 'raftmq_conflicting_nodes{job="NodeRejected", reason="machine"}', values: '1x60' }
       - { series: 'raftmq_databases_differing{job="DatabasesDiffer"}', values: '1x60' }
+      - { series: 'raftmq_database_damaged{job="DatabaseDamaged"}', values: '1x60' }
+      - { series: 'raftmq_uptime_milliseconds{job="DatabaseDamaged"}', values: '0+60000x60' }
+      - { series: 'raftmq_database_damaged{job="damaged four days ago"}', values: '1x60' }
+      - { series: 'raftmq_uptime_milliseconds{job="damaged four days ago"}', values: '345600000+60000x60' }
+      - { series: 'raftmq_slow_consumers_total{job="SlowConsumers", action="drop-events"}', values: '0+1x60' }
+      - { series: 'raftmq_queue_jobs{job="QueueDeadLetters", queue="a", state="dead"}', values: '2x60' }
+      - { series: 'raftmq_queue_jobs{job="QueueDeadLetters", queue="b", state="dead"}', values: '0x60' }
+      - { series: 'raftmq_queue_jobs{job="QueueDeadLetters", queue="b", state="ready"}', values: '5x60' }
+      - { series: 'raftmq_is_leader{job="QueueDeadLetters"}', values: '1x60' }
+      - { series: 'raftmq_other_queues_dead_jobs{job="QueueDeadLetters2"}', values: '1x60' }
+      - { series: 'raftmq_is_leader{job="QueueDeadLetters2"}', values: '1x60' }
       - { series: 'raftmq_snapshots_total{job="SnapshotsFail", event="failed"}', values: '0x30 1x30' }
       - { series: 'raftmq_ready_check{job="DiskStalled", check="disk"}', values: '0x60' }
 
@@ -114,6 +125,10 @@ tests:
           - { labels: '{alertname="RaftmqSplitCluster", job="SplitCluster"}', value: 1 }
           - { labels: '{alertname="RaftmqNodeRejected", job="NodeRejected"}', value: 1 }
           - { labels: '{alertname="RaftmqDatabasesDiffer", job="DatabasesDiffer"}', value: 1 }
+          - { labels: '{alertname="RaftmqDatabaseDamaged", job="DatabaseDamaged"}', value: 1 }
+          - { labels: '{alertname="RaftmqSlowConsumers", job="SlowConsumers"}', value: 1 }
+          - { labels: '{alertname="RaftmqQueueDeadLetters", job="QueueDeadLetters"}', value: 1 }
+          - { labels: '{alertname="RaftmqQueueDeadLetters", job="QueueDeadLetters2"}', value: 1 }
           - { labels: '{alertname="RaftmqSnapshotsFail", job="SnapshotsFail"}', value: 1 }
           - { labels: '{alertname="RaftmqDiskStalled", job="DiskStalled"}', value: 1 }
           - { labels: '{alertname="RaftmqDiskFilling", job="DiskFilling"}', value: 1 }

@@ -48,6 +48,7 @@ export const COVERAGE_POINTS = {
   timeout: 'a request has an unknown outcome because it timed out',
   noLeader: 'a request is rejected because there is no leader',
   noSpace: 'a write is rejected because a disk is full',
+  safeToStop: 'a node that is reported as safe to stop is stopped during a fault',
   joint: 'a leader enters a joint configuration',
   changed: 'a leader leaves a joint configuration',
   joined: 'a node that is not an initial member becomes a voter',

@@ -14,6 +14,7 @@ import {
   findConvergenceProblem,
   HealedCluster,
 } from './healed-cluster.ts';
+import { checkSafeToStop } from './health.ts';
 import { checkAvailability } from './latency.ts';
 import { checkLongExpiry } from './long-expiry.ts';
 import { isQuorum } from './members.ts';
@@ -29,6 +30,8 @@ const MEMBERSHIP_MS = 40_000;
  * only one change each.
  */
 const WATCH_MS = 60_000;
+/** The check of the health signals takes about as much simulated time as the rest of a run. */
+const HEALTH_CHECK_PROBABILITY = 0.3;
 
 /**
  * Runs the liveness phase: heals a majority permanently, leaves the other nodes down, and checks
@@ -80,6 +83,9 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   );
   await checkExpiry(cluster);
   await checkAvailability(cluster);
+  if (derivePrng(sim.plan.seed, 'safe to stop').happens(HEALTH_CHECK_PROBABILITY)) {
+    await checkSafeToStop(cluster);
+  }
   await cluster.checkDatabasesEqual();
   await cluster.waitUntilResolved(WATCH_MS, () => sim.watches.missing);
   const { leader } = cluster;

@@ -22,6 +22,7 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   requests: async () => (await import('./detectors.ts')).detectWithRequestScenarios,
   database: async () => (await import('./detectors.ts')).detectWithDatabaseScenarios,
   service: async () => (await import('./detectors.ts')).detectWithLatencyBounds,
+  health: async () => (await import('./detectors.ts')).detectWithHealthSignals,
   origins: async () => (await import('./origin-detector.ts')).detectWithOriginScenarios,
   sim: async () => (await import('./detectors.ts')).detectWithSimulation,
 };

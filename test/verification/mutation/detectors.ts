@@ -1,6 +1,7 @@
 import { machineSystem } from '../../../lib/sim/built-in-systems.ts';
 import { CommittedChanges, WatchChecker } from '../../../lib/sim/checkers/changes.ts';
 import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
+import { checkSafeToStop } from '../../../lib/sim/checkers/health.ts';
 import { checkAvailability } from '../../../lib/sim/checkers/latency.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { isSpare } from '../../../lib/sim/identity.ts';
@@ -105,6 +106,20 @@ export const detectWithLatencyBounds = createSeedDetector(async (seed) => {
     sim.start();
     await cluster.waitUntilReady();
     await checkAvailability(cluster);
+  } catch (reason) {
+    sim.fail(reason);
+  }
+  return sim.violation;
+});
+
+/** Runs three nodes without scheduled faults through the check of the health signals. */
+export const detectWithHealthSignals = createSeedDetector(async (seed) => {
+  const sim = new Simulation(quietPlan(3, { seed }), kvSystem);
+  const cluster = new HealedCluster(sim, sim.nodes);
+  try {
+    sim.start();
+    await cluster.waitUntilReady();
+    await checkSafeToStop(cluster);
   } catch (reason) {
     sim.fail(reason);
   }

@@ -1,5 +1,6 @@
 import type { Mutation } from './inject.ts';
 import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
+import { HEALTH } from './mutants/health.ts';
 import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
 import {
   BATCHING,
@@ -56,6 +57,7 @@ const GROUPS: readonly (readonly [
   ['workers', 'workers queues', CLIENT_WORKERS],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],
+  ['health', 'health sim', HEALTH],
 ];
 
 /** The detector to try first, for mutants that the order of their group kills only slowly. */

@@ -29,7 +29,7 @@ export async function formatMemberTable(client: Client, options: ClientOptions):
   });
   const rows = members.map(({ id, role, client: endpoint, machineVersion }) => {
     const status = statuses.get(id);
-    const behind = status && leader ? Math.max(0, leader.last - status.last) : '-';
+    const behind = status && leader ? countBehind(status, leader) : '-';
     const suffix = problems.some(({ node }) => node === id) ? ', unhealthy' : '';
     const state = status
       ? describeState(status) + suffix
@@ -95,6 +95,11 @@ async function fetchStatus(endpoint: string, options: ClientOptions): Promise<St
     if (!(reason instanceof RaftmqError)) throw reason;
     return null;
   }
+}
+
+/** A node with a stalled disk keeps its new entries in memory, so only its applied index lags. */
+function countBehind({ last, applied }: Status, leader: Status): number {
+  return Math.max(0, leader.last - last, leader.applied - applied);
 }
 
 function describeState({ role, leader }: Status): string {

@@ -87,10 +87,18 @@ function applyConfiguration(database: KvDatabase, entry: Entry): void {
 
 function applyCommand(database: KvDatabase, entry: Entry): Reply | ErrorReply {
   const request = decodeRequest(payloadOf(entry));
-  if (isInvalid(request)) return request.refusal;
+  return isInvalid(request) ? request.refusal : applyDecoded(database, request, entry.index);
+}
+
+/** Applies the request of the entry at `index`, either to the database or to a fork of it. */
+export function applyDecoded(
+  database: KvDatabase,
+  request: Request,
+  index: Index,
+): Reply | ErrorReply {
   const { session, seq } = request;
-  if (session === null || seq === null) return applyRequest(database, request, entry.index);
-  return applyDeduplicated(database, request, session, seq, entry.index);
+  if (session === null || seq === null) return applyRequest(database, request, index);
+  return applyDeduplicated(database, request, session, seq, index);
 }
 
 /**

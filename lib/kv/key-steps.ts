@@ -34,22 +34,7 @@ export type KeyStep<Args = TxnStep> = {
   readonly canFail: (step: Args) => boolean;
   /** The key or range whose stored values the result can contain. The size of a reply is limited. */
   readonly returns: (step: Args) => Key | Step<'range'> | null;
-  /** The change to the size of the data, for the quota. Null if the step is known to add nothing. */
-  readonly growth: (step: Args) => KeyGrowth | null;
-  /** Whether the step stores the current value of its `key` again, which takes disk space. */
-  readonly rewritesValue: boolean;
 };
-
-export type KeyGrowth = {
-  readonly key: Key;
-  /** The largest size of the new value, or null if the key is deleted. */
-  readonly valueBytes: number | null;
-  /** Set if the step may leave the key as it is. */
-  readonly isConditional?: true;
-};
-
-/** The largest encoding of a counter. */
-const COUNTER_BYTES = 9;
 
 export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } = {
   put: {
@@ -60,16 +45,12 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
     predict: (dryRun, { key, value }) => dryRun.put(key, value),
     canFail: () => false,
     returns: () => null,
-    growth: ({ key, value }) => ({ key, valueBytes: value.bytes.length }),
-    rewritesValue: false,
   },
   get: {
     execute: ({ state }, step) => executeGet(state, step, state.isVersion4),
     predict: () => null,
     canFail: () => false,
     returns: ({ key }) => key,
-    growth: () => null,
-    rewritesValue: false,
   },
   delete: {
     execute({ state }, { key }) {
@@ -79,8 +60,6 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
     predict: (dryRun, { key }) => dryRun.delete(key),
     canFail: () => false,
     returns: () => null,
-    growth: ({ key }) => ({ key, valueBytes: null }),
-    rewritesValue: false,
   },
   cas: {
     execute(database, step) {
@@ -96,8 +75,6 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
       dryRun.matches(key, expect) ? dryRun.put(key, value) : null,
     canFail: () => false,
     returns: ({ key }) => key,
-    growth: ({ key, value }) => ({ key, valueBytes: value.bytes.length, isConditional: true }),
-    rewritesValue: false,
   },
   increment: {
     execute({ state, now }, step) {
@@ -114,8 +91,6 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
     },
     canFail: () => true,
     returns: () => null,
-    growth: ({ key }) => ({ key, valueBytes: COUNTER_BYTES }),
-    rewritesValue: false,
   },
   // The lifetime is part of the key's row and of its change, so this writes the value again.
   expire: {
@@ -127,8 +102,6 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
     predict: (dryRun, { key }) => dryRun.rewrite(key),
     canFail: () => true,
     returns: () => null,
-    growth: () => null,
-    rewritesValue: true,
   },
   range: {
     execute: ({ state }, range) =>
@@ -138,8 +111,6 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
     predict: (dryRun, range) => (range.countOnly ? dryRun.count(range) : null),
     canFail: ({ countOnly }) => countOnly,
     returns: (range) => (range.countOnly ? null : range),
-    growth: () => null,
-    rewritesValue: false,
   },
   'delete.range': {
     execute({ state }, range) {
@@ -151,8 +122,6 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
     predict: (dryRun, range) => dryRun.deleteRange(range),
     canFail: () => true,
     returns: () => null,
-    growth: () => null,
-    rewritesValue: false,
   },
 };
 

@@ -2,7 +2,7 @@ import type { Request } from '../protocol/client/request.ts';
 import type { ManagedStorage } from '../storage/space/managed-storage.ts';
 import type { SnapshotPoint } from '../storage/state-machine.ts';
 import { InvariantViolation } from '../util/errors.ts';
-import { isDuplicate, mayGrow } from './growth.ts';
+import { isDuplicate, mayGrowDatabase } from './growth.ts';
 import { KvStateMachine } from './state-machine.ts';
 
 /** Consumes the next chunk of a byte stream. */
@@ -36,9 +36,7 @@ export class SnapshottableKvStateMachine extends KvStateMachine {
   }
 
   mayGrow(request: Request): boolean {
-    // A worker needs a lease in order to drain a queue. `client.leases` bounds the space of leases.
-    const hasJobs = this.context.database.queues.catalog.totals.jobs > 0;
-    return !(request.op === 'lease.grant' && hasJobs) && mayGrow(request);
+    return mayGrowDatabase(this.context.database.queues, request);
   }
 
   isDuplicate(request: Request): boolean {

@@ -23,6 +23,7 @@ import type {
   StateMachineSizes,
 } from '../storage/state-machine-hooks.ts';
 import { assert } from '../util/assert.ts';
+import { KvAccounting } from './accounting.ts';
 import { readAppliedVersion, writeAppliedVersion } from './applied-version.ts';
 import { applyEntries } from './apply.ts';
 import { ChangesRead } from './changes-read.ts';
@@ -136,6 +137,7 @@ export type KvContext = {
 export class KvStateMachine implements NodeStateMachine {
   readonly isKeyValueDatabase = true;
   context: KvContext;
+  #accounting: KvAccounting | null = null;
 
   constructor(context: KvContext) {
     this.context = context;
@@ -180,6 +182,14 @@ export class KvStateMachine implements NodeStateMachine {
 
   get queues(): QueueHooks {
     return this.context.queueHooks;
+  }
+
+  /** Installing a snapshot replaces it, together with `context`. */
+  get accounting(): KvAccounting {
+    if (this.#accounting?.context !== this.context) {
+      this.#accounting = new KvAccounting(this.context);
+    }
+    return this.#accounting;
   }
 
   get applyPausedUntil(): Promise<unknown> | null {

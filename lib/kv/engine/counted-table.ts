@@ -37,14 +37,14 @@ export class CountedTable implements Table {
     let rows = 0;
     for (const key of this.#table.keys(from, null)) {
       if (rows === STEP_ROWS) return key;
-      this.#bytes += this.rowBytes(key);
+      this.#bytes += this.#rowBytes(key);
       rows += 1;
     }
     return null;
   }
 
   /** Returns the counted size of the row with this key, or 0 if there is none. */
-  rowBytes(key: Uint8Array): number {
+  #rowBytes(key: Uint8Array): number {
     const value = this.#table.peek(key);
     return value === null ? 0 : this.#sizeOf(key, value.length);
   }
@@ -54,17 +54,17 @@ export class CountedTable implements Table {
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
-    this.#bytes += this.#sizeOf(key, value.length) - this.rowBytes(key);
+    this.#bytes += this.#sizeOf(key, value.length) - this.#rowBytes(key);
     this.#table.put(key, value);
   }
 
   updateInPlace(key: ByteSlice, length: number, update: RowUpdate): void {
-    this.#bytes += this.#sizeOf(key, length) - this.rowBytes(key.view);
+    this.#bytes += this.#sizeOf(key, length) - this.#rowBytes(key.view);
     this.#table.updateInPlace(key, length, update);
   }
 
   remove(key: Uint8Array): void {
-    this.#bytes -= this.rowBytes(key);
+    this.#bytes -= this.#rowBytes(key);
     this.#table.remove(key);
   }
 

@@ -1,5 +1,6 @@
 import type { Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48s } from '../engine/u48.ts';
+import { JOB_BYTES } from './job.ts';
 import { rowKey, rowRange } from './rows.ts';
 
 /** All queues are kept in memory, so their number is limited. */
@@ -38,7 +39,32 @@ export type Queue = Record<keyof typeof NEW_QUEUE, number> & {
   readyFrom: Buffer | null;
   /** Caches the `readyAt` of the oldest ready job. */
   oldestAt: number | null;
+  /**
+   * The sizes of the deduplication keys and of the long reasons of dead letters. They are not
+   * stored, so they include older rows only after `QueueStore.count`.
+   */
+  onceBytes: number;
+  reasonBytes: number;
 };
+
+/** The initial values of the fields of a queue that are not stored. */
+export const UNSTORED_FIELDS = { readyFrom: null, oldestAt: null, onceBytes: 0, reasonBytes: 0 };
+
+const QUEUE_ROW_BYTES = Object.keys(NEW_QUEUE).length * U48_BYTES;
+
+function countJobs({ ready, isolated, delayed, dead, running }: Queue): number {
+  return ready + isolated + delayed + dead + running;
+}
+
+/**
+ * Returns the size of a queue that counts against the quota. The record of a job counts in every
+ * state, so that taking or returning a job adds nothing.
+ */
+export function countStoredBytes(queue: Queue): number {
+  const { name, bytes, onceBytes, reasonBytes } = queue;
+  const jobBytes = bytes + countJobs(queue) * JOB_BYTES;
+  return Buffer.byteLength(name) + QUEUE_ROW_BYTES + jobBytes + onceBytes + reasonBytes;
+}
 
 /** The counters that all queues share, in the order of their row. */
 const NEW_COUNTERS = {
@@ -47,6 +73,7 @@ const NEW_COUNTERS = {
   /** The last number that was used for the `id` or the `lists` of a queue. */
   lastNumber: 0,
   tasks: 0,
+  /** The size of all deduplication keys, including those of deleted queues. */
   onceBytes: 0,
   /** The running checksum of `SummedTable`. */
   sum: 0,
@@ -54,6 +81,7 @@ const NEW_COUNTERS = {
 
 export type QueueTotals = {
   readonly jobs: number;
+  readonly running: number;
   readonly bytes: number;
   readonly hasReadyJobs: boolean;
   /** The queues that have delayed jobs. */
@@ -74,12 +102,14 @@ export class QueueCatalog {
   readonly #changedNames = new Set<string>();
   #sortedNames: readonly string[] | null = null;
   #totals: QueueTotals | null = null;
+  #storedBytes: number | null = null;
 
   constructor(table: Table) {
     this.#table = table;
     this.counters = decodeFields(NEW_COUNTERS, table.get(COUNTERS_KEY));
     for (const { key, value } of table.rows(...rowRange('queue'))) {
-      this.#add(key.toString('utf8', 1), decodeFields(NEW_QUEUE, value));
+      const name = key.toString('utf8', 1);
+      this.add({ ...decodeFields(NEW_QUEUE, value), name, ...UNSTORED_FIELDS });
     }
   }
 
@@ -103,7 +133,7 @@ export class QueueCatalog {
 
   create(name: string): Queue {
     const id = this.allocateNumber();
-    const queue = this.#add(name, { ...NEW_QUEUE, id, lists: id });
+    const queue = this.add({ ...NEW_QUEUE, id, lists: id, name, ...UNSTORED_FIELDS });
     this.touch(queue);
     return queue;
   }
@@ -123,6 +153,14 @@ export class QueueCatalog {
   touch({ name }: Queue): void {
     this.#changedNames.add(name);
     this.#totals = null;
+    this.#storedBytes = null;
+  }
+
+  /** Adds to a size that is not stored. It does nothing if the queue has been deleted. */
+  addBytes(queue: Queue | null, size: 'onceBytes' | 'reasonBytes', bytes: number): void {
+    if (queue === null) return;
+    queue[size] += bytes;
+    this.#storedBytes = null;
   }
 
   /** Returns up to `limit` queues in the order of their names, starting at `from`. */
@@ -135,15 +173,25 @@ export class QueueCatalog {
 
   get totals(): QueueTotals {
     if (this.#totals !== null) return this.#totals;
-    const totals = { jobs: 0, bytes: 0, hasReadyJobs: false, delaying: [] as Queue[] };
+    const totals = { jobs: 0, running: 0, bytes: 0, hasReadyJobs: false, delaying: [] as Queue[] };
     for (const queue of this.#byName.values()) {
-      totals.jobs += queue.ready + queue.isolated + queue.delayed + queue.dead + queue.running;
+      totals.jobs += countJobs(queue);
+      totals.running += queue.running;
       totals.bytes += queue.bytes;
       totals.hasReadyJobs ||= queue.ready + queue.isolated > 0;
       if (queue.delayed > 0) totals.delaying.push(queue);
     }
     this.#totals = totals;
     return totals;
+  }
+
+  /** The size of all queues that counts against the quota. */
+  get storedBytes(): number {
+    if (this.#storedBytes !== null) return this.#storedBytes;
+    let bytes = 0;
+    for (const queue of this.#byName.values()) bytes += countStoredBytes(queue);
+    this.#storedBytes = bytes;
+    return bytes;
   }
 
   /** Writes the changed queues and the counters. It requires a transaction. */
@@ -158,9 +206,8 @@ export class QueueCatalog {
     this.#table.put(COUNTERS_KEY, encodeFields(NEW_COUNTERS, this.counters));
   }
 
-  #add(name: string, fields: Record<keyof typeof NEW_QUEUE, number>): Queue {
-    const queue: Queue = { ...fields, name, readyFrom: null, oldestAt: null };
-    this.#byName.set(name, queue);
+  protected add(queue: Queue): Queue {
+    this.#byName.set(queue.name, queue);
     this.#byId.set(queue.id, queue);
     this.#sortedNames = null;
     return queue;

@@ -6,12 +6,23 @@ export type LeaseEnd = 'expired' | 'revoked' | 'unused';
 
 /**
  * Work that may be too much for one entry. `target` is the lease whose jobs must be returned, the
- * `lists` of a purged queue, or the ID of a deleted queue whose claims must be removed.
+ * `lists` of a purged queue, or the ID of a deleted queue whose claims or deduplication keys must
+ * be removed.
  */
-export type CleanupTask = { readonly kind: LeaseEnd | 'lists' | 'claims'; readonly target: number };
+export type CleanupTask = {
+  readonly kind: LeaseEnd | 'lists' | 'claims' | 'onceKeys';
+  readonly target: number;
+};
 
 /** In the order in which they run. Workers wait for the jobs of a lease, so those come first. */
-const KINDS: readonly CleanupTask['kind'][] = ['unused', 'revoked', 'expired', 'claims', 'lists'];
+const KINDS: readonly CleanupTask['kind'][] = [
+  'unused',
+  'revoked',
+  'expired',
+  'claims',
+  'lists',
+  'onceKeys',
+];
 const PRESENT = Buffer.from([1]);
 
 /** The unfinished tasks. Each is a row whose key holds its kind and its target as u48. */

@@ -57,6 +57,8 @@ function runTask(queues: QueueStore, task: CleanupTask, budget: number): number 
     const runs = queues.lists.removeAbandoned(target, budget);
     queues.values.remove(runs);
     used = runs.length;
+  } else if (kind === 'onceKeys') {
+    used = queues.onceKeys.removeOfQueue(target, budget);
   } else {
     const isOfQueue = kind === 'claims';
     const claims = isOfQueue

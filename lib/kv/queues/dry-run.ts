@@ -16,27 +16,23 @@ type QueueStep<Args = TxnStep> = {
   readonly predict: (dryRun: QueueDryRun, step: Args) => ErrorReply | null;
   /** The number of jobs that count against the limit of a txn. */
   readonly countJobs: (step: Args) => number;
-  /** The most bytes that the step adds to the data, for the quota. */
-  readonly growth: (step: Args) => number;
 };
 
 const QUEUE_STEPS: { readonly [Name in QueueStepName]: QueueStep<Step<Name>> } = {
   'queue.publish': {
     predict: (dryRun, step) => dryRun.publish(step),
     countJobs: ({ values }) => values.length,
-    growth: (step) => countBytes(step) + (step.once?.bytes.length ?? 0),
   },
   'queue.ack': {
     predict: (dryRun, step) => dryRun.acknowledge(step),
     countJobs: ({ ids }) => ids.length,
-    growth: () => 0,
   },
 };
 
 const QUEUE_STEPS_BY_NAME = new Map(Object.entries(QUEUE_STEPS)) as ReadonlyMap<string, QueueStep>;
 
 /** Returns undefined for a step on keys. Pass the result only steps that have the same `op`. */
-export function findQueueStep({ op }: TxnStep): QueueStep | undefined {
+function findQueueStep({ op }: TxnStep): QueueStep | undefined {
   return QUEUE_STEPS_BY_NAME.get(op);
 }
 

@@ -1,3 +1,4 @@
+import { SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
 import type { Row } from '../engine/store.ts';
 import type { Queue } from './catalog.ts';
 import { decodeJob, encodeJobs, JOB_BYTES, type Job, sliceRun } from './job.ts';
@@ -84,6 +85,7 @@ export class JobLists {
     const row = Buffer.concat([encodeJobs([job]), Buffer.from(reason)]);
     this.#table.put(rowKey('dead', [queue.lists, job.id]), row);
     queue.dead += 1;
+    queue.reasonBytes += countReasonBytes(row);
   }
 
   /** Returns up to `limit` dead letters whose ID is at least `from`, in ascending order. */
@@ -100,6 +102,7 @@ export class JobLists {
     const row = this.#table.get(key);
     if (row === null) return null;
     const job = decodeJob(row);
+    queue.reasonBytes -= countReasonBytes(row);
     this.#table.remove(key);
     queue.dead -= 1;
     return job;
@@ -116,6 +119,11 @@ export class JobLists {
     }
     return runs;
   }
+}
+
+/** Returns the part of a dead letter's row that counts against the quota, besides the job itself. */
+export function countReasonBytes({ length }: Buffer): number {
+  return Math.max(0, length - JOB_BYTES - SHORT_REASON_BYTES);
 }
 
 function runKey({ lists }: Queue, list: TimedList, { id, count, readyAt }: Job): Buffer {

@@ -4,15 +4,16 @@ import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import { NEW_QUEUE, QUEUES_MAX } from './catalog.ts';
 import { queueFull, tooManyQueues } from './errors.ts';
 import { type IdRange, ONCE_WINDOW_MS } from './once-keys.ts';
-import type { QueueDatabase } from './store.ts';
+import { isEnabled, type QueueDatabase } from './store.ts';
 
 type Publish = ParsedOperation<'queue.publish'>;
 
 /** Adds all the jobs or none. */
 export function publish(
-  { queues, now }: QueueDatabase,
+  database: QueueDatabase,
   command: Publish,
 ): { readonly ids: readonly number[] } | ErrorReply {
+  const { queues, now } = database;
   const { queue: name, values, delay, once } = command;
   const { catalog, onceKeys, lists } = queues;
   const existing = catalog.find(name);
@@ -29,7 +30,10 @@ export function publish(
   for (const run of queues.values.add(ids.first, values, timeAfter(now, delay ?? 0))) {
     lists.add(queue, delay ? 'delayed' : 'ready', run);
   }
-  if (once) onceKeys.add(queue.id, once.bytes, ids, timeAfter(now, ONCE_WINDOW_MS));
+  if (once) {
+    const isRemovable = isEnabled(database, 'onceKeyRemoval');
+    onceKeys.add(queue.id, once.bytes, ids, timeAfter(now, ONCE_WINDOW_MS), isRemovable);
+  }
   queue.bytes += added;
   queue.published += ids.count;
   queues.touch(queue);

@@ -1,6 +1,6 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
-import { NEW_QUEUE, type Queue } from './catalog.ts';
+import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './catalog.ts';
 import type { QueueDatabase } from './store.ts';
 import { CLAIM_BYTES_MAX } from './take.ts';
 
@@ -8,7 +8,7 @@ import { CLAIM_BYTES_MAX } from './take.ts';
 export const QUEUE_READ_HANDLERS = {
   'queue.info'(database: QueueDatabase, { queue: name }: ParsedOperation<'queue.info'>) {
     const queue = database.queues.catalog.find(name);
-    const shown = queue ?? { ...NEW_QUEUE, name, readyFrom: null, oldestAt: null };
+    const shown = queue ?? { ...NEW_QUEUE, name, ...UNSTORED_FIELDS };
     return { found: queue !== null, ...summarizeQueue(database, shown) };
   },
   'queue.list'(database: QueueDatabase, { from, limit }: ParsedOperation<'queue.list'>) {

@@ -24,6 +24,8 @@ export const ROW_KINDS = {
   task: 11,
 } as const;
 
+const PAGE_ROWS = 1024;
+
 export type RowKind = keyof typeof ROW_KINDS;
 
 /** Returns the key that consists of a kind and u48 fields, followed by `suffix`. */
@@ -84,6 +86,15 @@ export class SummedTable {
   /** The caller must not write to the table while it iterates. */
   rows(from: Uint8Array | null, to: Uint8Array | null): Iterable<Row> {
     return this.#table.rows(from, to);
+  }
+
+  /** Yields the rows of a range in pages. The table may be used between them. */
+  *pages([from, to]: readonly [Buffer, Buffer]): Iterable<readonly Row[]> {
+    for (let next: Buffer | undefined = from; next !== undefined; ) {
+      const rows = this.firstRows([next, to], PAGE_ROWS + 1);
+      next = rows[PAGE_ROWS]?.key;
+      yield rows.slice(0, PAGE_ROWS);
+    }
   }
 
   /** Returns the first rows of a range, up to a total weight of `limit`. */

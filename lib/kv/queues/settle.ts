@@ -30,11 +30,12 @@ export function release(
 ): Settled {
   const { as, delay, reason } = command;
   return settle(queues, command, (queue, jobs) => {
-    if (as === 'unused') return returnJobs(queues, queue, jobs, 'unused');
+    if (as === 'unused' && !delay) return returnJobs(queues, queue, jobs, 'unused');
     queues.values.separate(jobs);
     for (const job of jobs) {
       job.isIsolated = false;
-      if (as === 'dead' || job.attempts >= queue.maxAttempts) {
+      if (as === 'unused') job.attempts -= 1;
+      else if (as === 'dead' || job.attempts >= queue.maxAttempts) {
         const cause = as === 'dead' ? 'the worker failed the job' : 'the job has no attempts left';
         queues.lists.addDead(queue, job, reason ?? cause);
         continue;

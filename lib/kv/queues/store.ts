@@ -1,11 +1,13 @@
+import { type Feature, hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { Row, Tables } from '../engine/store.ts';
+import { readU48BE } from '../engine/u48.ts';
 import { type Queue, QueueCatalog } from './catalog.ts';
 import { Claims } from './claims.ts';
 import { CleanupTasks } from './cleanup-tasks.ts';
-import { JobLists } from './job-lists.ts';
+import { countReasonBytes, JobLists } from './job-lists.ts';
 import { JobValues } from './job-values.ts';
 import { OnceKeys } from './once-keys.ts';
-import { SummedTable } from './rows.ts';
+import { fieldOffset, rowRange, SummedTable } from './rows.ts';
 
 export const QUEUE_TABLES = { index: 'queues', values: 'jobs' } as const;
 
@@ -21,8 +23,14 @@ export type QueueDatabase = {
   /** Log time in ms. */
   readonly now: number;
   readonly lagMs: () => number;
+  readonly appliedVersion: number | null;
   readonly state: { readonly leases: { find(id: number): unknown } };
 };
+
+/** Returns whether the entries applied so far have enabled a feature (../applied-version.ts). */
+export function isEnabled({ appliedVersion }: QueueDatabase, feature: Feature): boolean {
+  return appliedVersion !== null && hasFeature(appliedVersion, feature);
+}
 
 /**
  * The work queues of a database (docs/queues.md). A value is written once, to the table `jobs`.
@@ -45,11 +53,15 @@ export class QueueStore {
   readonly tasks: CleanupTasks;
   /** See `QueueHooks.activity`. It is cleared before each batch of entries. */
   readonly activity = new Map<string, Set<number>>();
-  readonly #tables: readonly SummedTable[];
+  readonly #tables: readonly [index: SummedTable, values: SummedTable];
 
-  constructor(tables: Tables) {
+  /** @param fork For a dry run, the state that is otherwise read from the tables. */
+  constructor(
+    tables: Pick<Tables, 'open'>,
+    fork?: { readonly catalog: QueueCatalog; readonly nextOnceExpiry: number | null },
+  ) {
     const table = tables.open(QUEUE_TABLES.index);
-    this.catalog = new QueueCatalog(table);
+    this.catalog = fork?.catalog ?? new QueueCatalog(table);
     const { counters } = this.catalog;
     const index = new SummedTable(table, counters);
     const values = new SummedTable(tables.open(QUEUE_TABLES.values), counters);
@@ -57,7 +69,7 @@ export class QueueStore {
     this.values = new JobValues(values);
     this.lists = new JobLists(index);
     this.claims = new Claims(index);
-    this.onceKeys = new OnceKeys(index, counters);
+    this.onceKeys = new OnceKeys(index, this.catalog, fork?.nextOnceExpiry);
     this.tasks = new CleanupTasks(index, counters);
   }
 
@@ -69,9 +81,24 @@ export class QueueStore {
     if (lease !== undefined) leases.add(lease);
   }
 
-  /** The size of the values and deduplication keys, which counts against the quota. */
-  get storedBytes(): number {
-    return this.catalog.totals.bytes + this.catalog.counters.onceBytes;
+  /** Adds the stored rows to `onceBytes` and `reasonBytes` of each queue, and yields between steps. */
+  *count(): Iterable<undefined> {
+    const [{ catalog }, [index]] = [this, this.#tables];
+    const byLists = new Map(catalog.list('', catalog.count).map((queue) => [queue.lists, queue]));
+    for (const rows of index.pages(rowRange('dead'))) {
+      for (const { key, value } of rows) {
+        const queue = byLists.get(readU48BE(key, fieldOffset(0))) ?? null;
+        catalog.addBytes(queue, 'reasonBytes', countReasonBytes(value));
+      }
+      yield;
+    }
+    for (const rows of index.pages(rowRange('once'))) {
+      for (const { key } of rows) {
+        const queue = catalog.findById(readU48BE(key, fieldOffset(0)));
+        catalog.addBytes(queue, 'onceBytes', key.length - fieldOffset(1));
+      }
+      yield;
+    }
   }
 
   /** The numbers that a digest includes. There are none until the first queue is created. */

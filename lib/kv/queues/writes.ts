@@ -5,7 +5,7 @@ import { startTask } from './cleanup.ts';
 import { tooManyQueues } from './errors.ts';
 import { publish } from './publish.ts';
 import { acknowledge, release } from './settle.ts';
-import type { QueueDatabase, QueueStore } from './store.ts';
+import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 import { take } from './take.ts';
 
 /** The implementation of each write of a queue. See `WriteHandlers` in ../writes.ts. */
@@ -20,12 +20,15 @@ export const QUEUE_WRITE_HANDLERS = {
     const queue = queues.catalog.find(name);
     return { purged: queue ? purge(queues, queue) : 0 };
   },
-  'queue.delete'({ queues }: QueueDatabase, { queue: name }: ParsedOperation<'queue.delete'>) {
+  'queue.delete'(database: QueueDatabase, { queue: name }: ParsedOperation<'queue.delete'>) {
+    const { queues } = database;
     const queue = queues.catalog.find(name);
     if (queue === null) return { deleted: false };
     purge(queues, queue);
     queues.catalog.remove(queue);
     startTask(queues, { kind: 'claims', target: queue.id });
+    if (isEnabled(database, 'onceKeyRemoval'))
+      startTask(queues, { kind: 'onceKeys', target: queue.id });
     return { deleted: true };
   },
 };
@@ -66,7 +69,7 @@ function retryDead({ queues, now }: QueueDatabase, command: ParsedOperation<'que
 /** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
 function purge(queues: QueueStore, queue: Queue): number {
   const { lists, ready, isolated, delayed, dead } = queue;
-  Object.assign(queue, { ready: 0, isolated: 0, delayed: 0, dead: 0, dueAt: 0 });
+  Object.assign(queue, { ready: 0, isolated: 0, delayed: 0, dead: 0, dueAt: 0, reasonBytes: 0 });
   queue.lists = queues.catalog.allocateNumber();
   queue.bytes = queue.runningBytes;
   queue.readyFrom = queue.oldestAt = null;

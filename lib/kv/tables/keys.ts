@@ -68,11 +68,6 @@ export class KeyTable {
     return row && readU48BE(row, LIFETIME_AT);
   }
 
-  /** Returns the size of a key's value without reading it, or 0 if the key does not exist. */
-  valueBytes(key: Uint8Array): number {
-    return (this.#table.peek(key)?.length ?? VALUE_AT) - VALUE_AT;
-  }
-
   /**
    * Writes `value` at revision `rev`.
    *
@@ -140,6 +135,9 @@ const CREATED_AT = U48_BYTES;
 const VERSION_AT = 2 * U48_BYTES;
 const LIFETIME_AT = 3 * U48_BYTES;
 const VALUE_AT = 4 * U48_BYTES;
+
+/** The size of the metadata in a row, which does not count against the quota. */
+export const KEY_METADATA_BYTES = VALUE_AT;
 
 /**
  * Marks a draft in the lifetime field, which drafts do not use. In a draft, `created` and `version`

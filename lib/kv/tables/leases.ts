@@ -33,11 +33,14 @@ export class LeaseTable {
   #count = 0;
   #keyCount = 0;
 
-  constructor(table: Table, leased: Table, deadlines: ExpiryIndex) {
+  /** @param base For a dry run, the leases that the tables start with. */
+  constructor(table: Table, leased: Table, deadlines: ExpiryIndex, base?: LeaseTable) {
     this.#table = table;
     this.#leased = leased;
     this.#deadlines = deadlines;
-    for (const { keys } of this.from(0)) {
+    this.#count = base?.count ?? 0;
+    this.#keyCount = base?.keyCount ?? 0;
+    for (const { keys } of base ? [] : this.from(0)) {
       this.#count += 1;
       this.#keyCount += keys;
     }

@@ -6,6 +6,12 @@ import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
 /** Replies are cached for `SESSION_WINDOW` seqs, up to this size. The newest is always kept. */
 export const REPLIES_BYTES_MAX = 256 * 1024;
 
+/** The reply to a write is smaller than this, unless it has many results or returns stored values. */
+const LARGE_REPLY_BYTES = 256;
+
+/** The total by which the cached replies of all sessions exceed `LARGE_REPLY_BYTES`. */
+export type LargeReplies = { bytes: number };
+
 const ITEM_HEADER_BYTES = U48_BYTES + 4;
 /** Extra capacity for new replies, allocated when a cache is loaded. */
 const SPARE_BYTES = 1024;
@@ -24,9 +30,14 @@ export class ReplyCache {
   #end: number;
   #floor: number;
   #newest: number;
+  readonly #large: LargeReplies;
 
-  /** @param items The saved value of `items`, which is copied. */
-  constructor(floor: number, newest: number, items: Buffer) {
+  /**
+   * @param items The saved value of `items`, which is copied.
+   * @param large Follows the replies that are added and evicted. It already includes `items`.
+   */
+  constructor(floor: number, newest: number, items: Buffer, large: LargeReplies = { bytes: 0 }) {
+    this.#large = large;
     this.#floor = floor;
     this.#newest = newest;
     this.#bytes = Buffer.allocUnsafe(items.length + SPARE_BYTES);
@@ -50,6 +61,15 @@ export class ReplyCache {
     return this.#bytes.subarray(this.#start, this.#end);
   }
 
+  /** Returns the share of this cache in `LargeReplies`. */
+  countLargeBytes(): number {
+    let bytes = 0;
+    for (let at = this.#start; at < this.#end; at = this.#nextOffset(at)) {
+      bytes += Math.max(0, this.#bytes.readUInt32BE(at + U48_BYTES) - LARGE_REPLY_BYTES);
+    }
+    return bytes;
+  }
+
   /** Returns a view of the reply for `seq`, or null if it is not cached. */
   find(seq: number): Buffer | null {
     if (seq > this.#newest) return null;
@@ -64,6 +84,7 @@ export class ReplyCache {
     const at = seq > this.#newest ? this.#end : this.#offsetOf(seq);
     if (at < this.#end) this.#bytes.copyWithin(at + bytes, at, this.#end);
     this.#bytes.set(reply, at + ITEM_HEADER_BYTES);
+    this.#large.bytes += Math.max(0, reply.length - LARGE_REPLY_BYTES);
     this.#finishAdd(seq, at, reply.length);
   }
 
@@ -95,7 +116,9 @@ export class ReplyCache {
     if (seq <= this.#floor) return;
     this.#floor = seq;
     while (this.#start < this.#end && readU48BE(this.#bytes, this.#start) <= seq) {
-      this.#start = this.#nextOffset(this.#start);
+      const bytes = this.#bytes.readUInt32BE(this.#start + U48_BYTES);
+      this.#start += ITEM_HEADER_BYTES + bytes;
+      if (bytes > LARGE_REPLY_BYTES) subtractLarge(this.#large, bytes - LARGE_REPLY_BYTES);
     }
   }
 
@@ -133,4 +156,9 @@ export class ReplyCache {
     this.#start = 0;
     this.#end = live.length;
   }
+}
+
+/** Without a quota, the total lacks the replies that were stored before the database was opened. */
+export function subtractLarge(large: LargeReplies, bytes: number): void {
+  large.bytes = Math.max(0, large.bytes - bytes);
 }

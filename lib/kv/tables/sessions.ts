@@ -6,7 +6,7 @@ import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
 import type { Row, Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
-import { ReplyCache } from './reply-cache.ts';
+import { type LargeReplies, ReplyCache, subtractLarge } from './reply-cache.ts';
 
 /** A session that has been loaded into memory. */
 export type KvSession = {
@@ -34,12 +34,37 @@ export class SessionTable {
   readonly #deadlines: ExpiryIndex;
   /** Recently used sessions. */
   readonly #cache = new Map<number, KvSession>();
-  #count = 0;
+  readonly #largeReplies: LargeReplies;
+  /** Set in a dry run. The cache of the base may be newer than the rows. */
+  readonly #fork: { readonly base: SessionTable; readonly removed: Set<number> } | null;
+  #count: number;
 
-  constructor(table: Table, deadlines: ExpiryIndex) {
+  /** @param base For a dry run, the sessions that the table starts with. */
+  constructor(table: Table, deadlines: ExpiryIndex, base?: SessionTable) {
     this.#table = table;
     this.#deadlines = deadlines;
-    for (const _ of table.keys(null, null)) this.#count += 1;
+    this.#fork = base ? { base, removed: new Set() } : null;
+    this.#largeReplies = { bytes: base ? base.#largeReplies.bytes : 0 };
+    this.#count = base?.count ?? 0;
+    if (!base) for (const _ of table.keys(null, null)) this.#count += 1;
+  }
+
+  /** The size of the cached replies that counts against the quota. */
+  get storedBytes(): number {
+    return Math.max(0, this.#largeReplies.bytes - FREE_REPLY_BYTES);
+  }
+
+  /** Adds the stored sessions to `storedBytes`, and yields between steps. */
+  *countReplies(): Iterable<undefined> {
+    let bytes = 0;
+    for (const key of [...this.#table.keys(null, null)]) {
+      const row = this.#table.get(key) as Buffer;
+      bytes += row.length;
+      this.#largeReplies.bytes += this.#readRow(readU48BE(key, 0), row).replies.countLargeBytes();
+      if (bytes < COUNT_STEP_BYTES) continue;
+      bytes = 0;
+      yield;
+    }
   }
 
   get count(): number {
@@ -47,7 +72,7 @@ export class SessionTable {
   }
 
   open(id: number, ttlMs: number, expiresAt: number): void {
-    const replies = new ReplyCache(0, 0, EMPTY);
+    const replies = new ReplyCache(0, 0, EMPTY, this.#largeReplies);
     this.#cache.set(id, { id, ttlMs, expiresAt, checkAt: expiresAt, replies, isDirty: true });
     this.#deadlines.add({ kind: 'session', id, at: expiresAt });
     this.#count += 1;
@@ -59,13 +84,27 @@ export class SessionTable {
     if (session === undefined) {
       // A larger ID would be truncated to the key of another session.
       if (id > STORED_NUMBER_MAX) return null;
-      const row = this.#table.get(u48(id));
+      const row = this.#findRow(id);
       if (row === null) return null;
-      session = readRow(id, row);
+      session = this.#readRow(id, row);
       this.#cache.set(id, session);
     }
     session.isDirty = true;
     return session;
+  }
+
+  /** Returns the current state of a session as a row, without loading the session. */
+  #findRow(id: number): Buffer | null {
+    const cached = this.#cache.get(id);
+    if (cached) return encodeRow(cached);
+    if (this.#fork === null) return this.#table.get(u48(id));
+    return this.#fork.removed.has(id) ? null : this.#fork.base.#findRow(id);
+  }
+
+  #readRow(id: number, row: Buffer): KvSession {
+    const at = (i: number): number => readU48BE(row, i * U48_BYTES);
+    const replies = new ReplyCache(at(3), at(4), row.subarray(ITEMS_AT), this.#largeReplies);
+    return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), replies, isDirty: false };
   }
 
   /** Moves the expiry check to the session's current expiry time. */
@@ -75,7 +114,9 @@ export class SessionTable {
     this.#deadlines.add({ kind: 'session', id: session.id, at: session.checkAt });
   }
 
-  remove({ id, checkAt }: KvSession): void {
+  remove({ id, checkAt, replies }: KvSession): void {
+    subtractLarge(this.#largeReplies, replies.countLargeBytes());
+    this.#fork?.removed.add(id);
     this.#deadlines.remove({ kind: 'session', id, at: checkAt });
     this.#cache.delete(id);
     this.#table.remove(u48(id));
@@ -88,7 +129,7 @@ export class SessionTable {
     // Load one session at a time, because their cached replies may not fit in memory together.
     for (const key of [...this.#table.keys(null, null)]) {
       const row = this.#table.get(key);
-      if (row) this.remove(readRow(readU48BE(key, 0), row));
+      if (row) this.remove(this.#readRow(readU48BE(key, 0), row));
     }
   }
 
@@ -136,6 +177,12 @@ export function cacheReply({ replies }: KvSession, seq: number, reply: Reply | E
 const EMPTY = Buffer.alloc(0);
 /** The maximum number of sessions that stay cached between transactions. */
 const MAX_CACHED_SESSIONS = 64;
+/**
+ * The large replies of all sessions count as stored data only beyond this size, so that a `txn` or
+ * a `cas` can still return values at the quota.
+ */
+const FREE_REPLY_BYTES = 1 << 20;
+const COUNT_STEP_BYTES = 1 << 20;
 const ITEMS_AT = 5 * U48_BYTES;
 
 function encodeRow({ ttlMs, expiresAt, checkAt, replies }: KvSession): Buffer {
@@ -143,10 +190,4 @@ function encodeRow({ ttlMs, expiresAt, checkAt, replies }: KvSession): Buffer {
   const row = u48s([ttlMs, expiresAt, checkAt, replies.floor, replies.newest], items.length);
   row.set(items, ITEMS_AT);
   return row;
-}
-
-function readRow(id: number, row: Buffer): KvSession {
-  const at = (i: number): number => readU48BE(row, i * U48_BYTES);
-  const replies = new ReplyCache(at(3), at(4), row.subarray(ITEMS_AT));
-  return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), replies, isDirty: false };
 }

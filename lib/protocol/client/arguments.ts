@@ -1,4 +1,4 @@
-import { FEATURES } from '../../raft/membership/cluster-version.ts';
+import { FEATURES, hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { Member } from '../../raft/types.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { Raw } from '../msgpack/raw.ts';
@@ -351,15 +351,17 @@ export function parseArguments<Table extends ArgumentTable>(
   const parsed: Record<string, unknown> = op === undefined ? {} : { op };
   for (const definition of definitions)
     parsed[definition.name] = parseArgument(context, definition, findField(input, definition.name));
-  const conflict = findConflict(parsed);
+  const conflict = findConflict(parsed, context.version);
   return conflict === null ? (parsed as ParsedArguments<Table>) : throwInvalid(conflict);
 }
 
 /** Returns the error message for arguments that are each valid, but not in this combination. */
-function findConflict(parsed: Readonly<Record<string, unknown>>): string | null {
+function findConflict(parsed: Readonly<Record<string, unknown>>, version: number): string | null {
   const { op, ttl, lease, from, to, prefix, all } = parsed;
   if (ttl && lease) return 'a key has either a ttl or a lease; omit one of the two';
-  if (op === 'queue.release' && parsed['delay'] && parsed['as'] !== 'retry')
+  const mayDelay =
+    parsed['as'] === 'retry' || (parsed['as'] === 'unused' && hasFeature(version, 'unusedDelay'));
+  if (op === 'queue.release' && parsed['delay'] && !mayDelay)
     return 'delay applies only to a retry; omit it, or set as to "retry"';
   if (op !== 'delete.range' || all) return null;
   // An unset variable in a script must not delete the whole database.

@@ -50,6 +50,15 @@ export type OperationSpec = {
    */
   readonly mayGrow: boolean;
   /**
+   * Set if the operation can store much more than its request, so that the leader must find its cost
+   * with a dry run. A `txn` is judged by its steps.
+   *
+   * - `low`: it adds a record for each job, or stored values to the reply that its session caches.
+   *   That matters only when little space is left.
+   * - `high`: it writes stored values again, or repeats an argument for each job.
+   */
+  readonly amplification?: 'low' | 'high';
+  /**
    * Whether a node admits the operation beyond its limits on pending requests, so that a backlog
    * does not make leases and sessions expire.
    */
@@ -167,6 +176,7 @@ const READ_KEYS = {
   acceptsQuorum: true,
   prefersQuorum: true,
   isStep: true,
+  amplification: 'low',
 } as const;
 const LEASE = { ...WRITE, touches: 'leases' } as const;
 /** Clients need a session in order to delete keys, and `client.sessions` bounds their space. */
@@ -214,6 +224,7 @@ export const OPERATIONS = {
     ...WRITE_KEY,
     since: 1,
     mayGrow: true,
+    amplification: 'low',
     renewsTtl: false,
     args: {
       key: KEY,
@@ -235,6 +246,7 @@ export const OPERATIONS = {
     ...WRITE_KEY,
     since: 5,
     mayGrow: true,
+    amplification: 'high',
     renewsTtl: false,
     args: { key: KEY, ttl: { ...TTL, optional: true } },
   },

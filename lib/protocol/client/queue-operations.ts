@@ -8,6 +8,11 @@ export const QUEUE_NAME_BYTES_MAX = 255;
 /** The most jobs that one operation publishes, takes or settles. */
 export const JOBS_PER_OPERATION_MAX = 1000;
 export const REASON_BYTES_MAX = 1024;
+/**
+ * This much of a reason does not count against the quota, so that a job can always become a dead
+ * letter. The reasons that the cluster itself gives are shorter.
+ */
+export const SHORT_REASON_BYTES = 64;
 export const RELEASE_KINDS = ['retry', 'dead', 'unused'] as const;
 export type ReleaseKind = (typeof RELEASE_KINDS)[number];
 
@@ -36,6 +41,7 @@ export const QUEUE_OPERATIONS = {
     ...TIMED_WRITE,
     since: FEATURES.queues,
     mayGrow: true,
+    amplification: 'low',
     isStep: true,
     args: {
       queue: QUEUE,
@@ -69,6 +75,7 @@ export const QUEUE_OPERATIONS = {
     ...TIMED_WRITE,
     since: FEATURES.queues,
     mayGrow: false,
+    amplification: 'high',
     args: {
       queue: QUEUE,
       claim: ID,
@@ -82,6 +89,7 @@ export const QUEUE_OPERATIONS = {
     ...QUEUE_WRITE,
     since: FEATURES.queues,
     mayGrow: true,
+    amplification: 'low',
     isIdempotent: true,
     args: {
       queue: QUEUE,

@@ -14,7 +14,7 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 /** The version assumed for a member or configuration that does not specify one. */
 export const OLDEST_VERSION = 1;
 /** The highest cluster version that this release supports. */
-export const NEWEST_VERSION = 5;
+export const NEWEST_VERSION = 6;
 
 /**
  * The cluster version that introduced each feature. Entries are never removed. Code asks for a
@@ -65,6 +65,10 @@ export const FEATURES = {
   createdCondition: 5,
   /** The database has work queues. */
   queues: 5,
+  /** Deleting a queue removes the rows of its deduplication keys (see lib/kv/queues/once-keys.ts). */
+  onceKeyRemoval: 6,
+  /** `queue.release` accepts a `delay` for jobs that are `unused`. */
+  unusedDelay: 6,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -218,8 +218,7 @@ function createStorageStandIn(storage: ManagedStorage): ManagedStorage {
   return {
     usage: null,
     storedBytes: storage.storedBytes,
-    estimateGrowth: () => 0,
-    estimateRewrite: () => 0,
+    accounting: null,
     // The limit is a setting, which outlives the database file.
     limitHistory: (bytes) => storage.limitHistory(bytes),
     flush: async () => {},

@@ -197,6 +197,7 @@ function release({ options }: ModelQueue, job: ModelJob, request: QueueRequest, 
   job.holder = null;
   if (as === 'unused') {
     job.attempts -= 1;
+    if (delay) Object.assign(job, { isIsolated: false, readyAt: timeAfter(now, delay) });
     return;
   }
   job.isIsolated = false;

@@ -18,19 +18,46 @@ export type StorageUsage = Inlined<{
   readonly hasUnflushedDeletes: boolean;
 }>;
 
+/** The effect of writes on the size of the database, in bytes. */
+export type WriteCost = Inlined<{
+  /** The change in `storedBytes`. */
+  readonly growth: number;
+  /** The change in the size of the rows, including their metadata and indexes. */
+  readonly rowGrowth: number;
+  /** The size of the rows that were written, including those that replaced others. */
+  readonly writtenBytes: number;
+  /** The work that the writes took, in reads or writes of a small row. */
+  readonly accesses: number;
+}>;
+
+/** A copy-on-write view of the database, for dry runs. It is valid until its base changes. */
+export type DatabaseFork = Inlined<{
+  /** Applies a write to this fork only. */
+  apply(request: Request): void;
+  fork(): DatabaseFork;
+  /** The cost of the writes that this fork has applied. */
+  readonly cost: WriteCost;
+}>;
+
+/** Describes what takes up the space of the database, and measures writes. */
+export type SpaceAccounting = Inlined<{
+  readonly hasKeys: boolean;
+  /** The parts of `storedBytes` that belong to queues, and to the cached replies of sessions. */
+  readonly queueBytes: number;
+  readonly replyBytes: number;
+  fork(): DatabaseFork;
+}>;
+
 /** The storage of a state machine whose space the node measures and reclaims. */
 export type ManagedStorage = Inlined<{
   /** Null while a snapshot is being installed, and once the state machine is closing. */
   readonly usage: StorageUsage | null;
 
-  /** The total size of the keys, values and jobs. It is null unless a quota is set. */
+  /** The size of the data that counts against the quota. It is null unless a quota is set. */
   readonly storedBytes: number | null;
 
-  /** Returns an upper bound of the bytes that applying a valid write would add to `storedBytes`. */
-  estimateGrowth(request: Request): number;
-
-  /** Returns the size of the stored values that applying a valid write would store again. */
-  estimateRewrite(request: Request): number;
+  /** Null while a snapshot is being installed. */
+  readonly accounting: SpaceAccounting | null;
 
   /** Limits the change history to `bytes`, or to its configured size if that is smaller. */
   limitHistory(bytes: number): void;

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { estimateGrowth, mayGrow } from '../../../lib/kv/growth.ts';
+import { mayGrow } from '../../../lib/kv/growth.ts';
 import { QUEUES_MAX } from '../../../lib/kv/queues/catalog.ts';
 import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/once-keys.ts';
 import { QueueDriver } from './queues-fixture.ts';
@@ -9,9 +9,11 @@ import {
   createMemoryStateMachine,
   enableVersion,
   grantLease,
+  measure,
   openSession,
   put,
   request,
+  type TestRequest,
   txn,
 } from './state-machine-fixture.ts';
 
@@ -260,9 +262,14 @@ test('the digests of two databases differ if one job does', (t) => {
 test('only publishing and configuring need space', (t) => {
   const publish = { op: 'queue.publish', queue: 'q', values: ['abc', 1], once: 'key' };
   const ack = { op: 'queue.ack', queue: 'q', claim: 1, ids: [1] };
-  const growthOf = (fields: typeof publish | ReturnType<typeof txn>) =>
-    estimateGrowth(request(fields), () => 0);
-  t.deepEqual([growthOf(publish), growthOf(txn([], [publish, ack, publish]))], [8, 16]);
+  const { machine } = new QueueDriver();
+  apply(machine, { op: 'queue.configure', queue: 'q' });
+  const growthOf = (fields: TestRequest) => measure(machine, fields).growth;
+  // Each job also has a record of 22 bytes.
+  t.is(growthOf(publish), 8 + 44);
+  t.is(growthOf(txn([], [publish, { ...publish, once: 'two' }])), 16 + 88);
+  t.is(growthOf(txn([], [publish, publish])), 8 + 44, 'the second publish is a duplicate');
+  t.is(growthOf(txn([], [publish, ack])), 0, 'the transaction fails');
   t.true(mayGrow(request(txn([], [ack, publish]))));
   t.false(mayGrow(request(txn([], [ack]))));
   for (const verb of ['take', 'ack', 'release', 'retry', 'purge', 'delete']) {

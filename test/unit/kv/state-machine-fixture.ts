@@ -15,6 +15,7 @@ import { encodeClock } from '../../../lib/raft/log-clock.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
+import type { WriteCost } from '../../../lib/storage/space/managed-storage.ts';
 import {
   type Change,
   expandApplied,
@@ -69,6 +70,13 @@ export function apply(
 ): readonly unknown[] {
   const applied = machine.apply(entriesAfter(machine.applied, requests));
   return expandApplied(applied).map(({ reply }) => decodeAsClient(reply));
+}
+
+/** Returns the cost of a write, from a dry run. */
+export function measure(machine: KvStateMachine, fields: TestRequest): WriteCost {
+  const fork = machine.accounting.fork();
+  fork.apply(request(fields));
+  return fork.cost;
 }
 
 /** Opens a session and returns its ID. */

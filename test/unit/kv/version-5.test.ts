@@ -1,13 +1,14 @@
 import test from 'ava';
-import { estimateGrowth, estimateRewrite } from '../../../lib/kv/growth.ts';
 import type { ResultFields } from '../../../lib/kv/reads.ts';
 import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
+import { amplifies } from '../../../lib/protocol/client/amplification.ts';
 import {
   advanceTime,
   apply,
   createMemoryStateMachine,
   enableVersion,
   grantLease,
+  measure,
   openSession,
   put,
   read,
@@ -103,12 +104,13 @@ test('a txn cannot multiply a large value with expire steps', (t) => {
 });
 
 test('expire needs disk space for the value, but does not count against the quota', (t) => {
-  const sizeOf = (): number => 500;
-  t.is(estimateRewrite(request(expire('a', 5)), sizeOf), 500);
-  t.is(estimateRewrite(request(txn([], [expire('a'), expire('b')], [expire('c')])), sizeOf), 1000);
-  t.is(estimateRewrite(request(txn([], [put('expire', 1)])), sizeOf), 0);
-  t.is(
-    estimateGrowth(request(expire('a', 5)), () => 0),
-    0,
-  );
+  const machine = create();
+  // A key of 1 byte and a value of 475 bytes make a row of 500.
+  for (const key of ['a', 'b', 'c']) write(machine, put(key, 'x'.repeat(472)));
+  t.like(measure(machine, expire('a')), { writtenBytes: 500, growth: 0 });
+  t.like(measure(machine, expire('a', 5)), { growth: 0 });
+  const both = txn([], [expire('a'), expire('b')], [expire('c')]);
+  t.like(measure(machine, both), { writtenBytes: 1000, growth: 0 });
+  t.true(amplifies(request(both), 'high'));
+  t.false(amplifies(request(txn([], [put('expire', 1)])), 'high'));
 });

@@ -1,9 +1,20 @@
+import { amplifies } from '../../../protocol/client/amplification.ts';
 import type { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
-import { type ErrorReply, errorReply, type Request } from '../../../protocol/client/request.ts';
+import type { ErrorReply, Request } from '../../../protocol/client/request.ts';
 import { isQuorum, quorumValue, votersOf } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Index, Millis, NodeId, Term } from '../../../raft/types.ts';
 import type { ServiceContext } from '../../context.ts';
+import { DryRuns, type Projection } from './dry-runs.ts';
+import {
+  DRY_RUN_DEFERRED,
+  diskExhausted,
+  diskFull,
+  HANDING_OVER,
+  MEASURING,
+  quotaExceeded,
+  writeTooLarge,
+} from './errors.ts';
 import { WriteLedger } from './ledger.ts';
 import { type ClusterSpace, findSuccessors } from './quorum.ts';
 import type { SpaceReport } from './reports.ts';
@@ -15,6 +26,13 @@ const WRITE_OVERHEAD_BYTES = 64;
  * its state, because it may be a delete.
  */
 const SMALL_REQUEST_BYTES = 1024;
+/** With more space than this left for writes, a low amplification is not worth a dry run. */
+const AMPLE_BYTES = 64 << 20;
+/**
+ * The disk space that writes may add while disks are too full for them, if they add no stored data.
+ * A released job, for example, needs rows of its own.
+ */
+const OVERDRAFT_BYTES = 256 << 10;
 /** The ledger does not wait longer for a node that falls behind, as one with a full disk does. */
 const LEDGER_ENTRIES_MAX = 100_000;
 /** After a rejection, every write is examined individually for this long. */
@@ -44,10 +62,14 @@ export type GuardContext = Pick<ServiceContext, 'clock' | 'identity' | 'stateMac
  * A write must fit on the disks of the leader and of a quorum of voters. If it does not, it gets
  * `NO_SPACE`, which is final. If it may fit once the writes in progress are measured, or under
  * another leader, it gets `BUSY`, which clients retry.
+ *
+ * The ledger charges a write the size of its request, or what a dry run writes if the operation
+ * amplifies. At the quota, a dry run decides.
  */
 export class SpaceGuard {
   readonly #context: GuardContext;
   readonly #ledger = new WriteLedger();
+  readonly #dryRuns: DryRuns;
   #limits: SpaceLimits | null = null;
   /** The term in which this node is the leader, or null. */
   #term: Term | null = null;
@@ -55,11 +77,14 @@ export class SpaceGuard {
   #inheritedIndex: Index = 0;
   /** Writes need no individual examination while the ledger's total stays within this. */
   #openUntil = 0;
+  /** The part of `OVERDRAFT_BYTES` that was used since the disks last had space. */
+  #overdraft = 0;
   #rejectedAt: Millis = Number.NEGATIVE_INFINITY;
   #quotaRejection = { at: Number.NEGATIVE_INFINITY, storedBytes: 0 };
 
   constructor(context: GuardContext) {
     this.#context = context;
+    this.#dryRuns = new DryRuns(context, this.#ledger);
   }
 
   /** Whether the stored data has reached the quota, or came too close to it for a recent write. */
@@ -71,7 +96,7 @@ export class SpaceGuard {
     return stored >= quotaBytes || (stored >= storedBytes && clock.now() - at < QUOTA_REACHED_MS);
   }
 
-  /** The size of the keys, values and jobs, or null if no quota applies. */
+  /** The size of the data that counts against the quota, or null if no quota applies. */
   get #storedBytes(): number | null {
     const { quotaBytes, stateMachine } = this.#context;
     return quotaBytes > 0 ? (stateMachine.managedStorage?.storedBytes ?? null) : null;
@@ -85,8 +110,10 @@ export class SpaceGuard {
     this.#limits = limits;
     const measured = [...reports.values()].map((report) => report.applied);
     ledger.forget(Math.max(Math.min(applied, ...measured), applied - LEDGER_ENTRIES_MAX));
+    this.#dryRuns.forgetApplied();
     const endOf = (id: NodeId): number => (running.has(id) ? this.#endOf(reports.get(id)) : 0);
     const ends = [endOf(self), quorumValue(configuration, endOf)];
+    if (Math.min(...ends) - ledger.total > OVERDRAFT_BYTES) this.#overdraft = 0;
     const stored = this.#storedBytes;
     if (stored !== null) {
       ends.push(applied < this.#inheritedIndex ? 0 : ledger.totalAt(applied) + quotaBytes - stored);
@@ -117,26 +144,33 @@ export class SpaceGuard {
 
   /** Admits a batch of puts as a whole. If it returns false, each put must go through `admit`. */
   admitBatch({ bytes, ids, isInSession }: FastPathBatch): boolean {
-    return this.#admitUnexamined(bytes + ids.length * WRITE_OVERHEAD_BYTES, isInSession);
+    // A follower forwards the writes, and the leader decides.
+    if (this.#term === null) return true;
+    this.#context.refresh(this.#context.clock.now());
+    return this.#admitUnexamined(bytes + ids.length * WRITE_OVERHEAD_BYTES, isInSession, null);
   }
 
   /** Admits a valid write and returns null, or returns the reply that rejects it. */
   admit(request: Request): ErrorReply | null {
+    if (this.#term === null) return null;
     const { session, seq, frame } = request;
-    const { stateMachine, clock } = this.#context;
-    const rewrittenBytes = stateMachine.managedStorage?.estimateRewrite(request) ?? 0;
-    const bytes = frame.length + rewrittenBytes + WRITE_OVERHEAD_BYTES;
+    const { stateMachine, clock, refresh } = this.#context;
+    refresh(clock.now());
+    const cost = this.#needsDryRun(request) ? this.#dryRuns.project(request) : undefined;
+    if (cost === null) return DRY_RUN_DEFERRED;
+    const amplifiedBytes = cost ? Math.max(cost.writtenBytes, cost.growth) : 0;
+    const bytes = Math.max(frame.length, amplifiedBytes) + WRITE_OVERHEAD_BYTES;
     const write = session === null || seq === null ? null : `${session}/${seq}`;
-    if (this.#admitUnexamined(bytes, write !== null)) return null;
-    const error = this.#examine(request, bytes);
+    if (this.#admitUnexamined(bytes, write !== null, request)) return null;
+    const error = this.#examine(request, bytes, cost);
     // A retry of an applied write must get its original result, which the log provides.
     if (error === null || (write !== null && (stateMachine.isDuplicate?.(request) ?? true))) {
       this.#ledger.add(bytes, write);
+      this.#retain(request);
       return null;
     }
     if (error.code === 'BUSY') return error;
-    this.#rejectedAt = clock.now();
-    this.#openUntil = 0;
+    this.#closeFastPath();
     // `NO_SPACE` would be wrong if an earlier attempt is in the log and has yet to be applied.
     return write !== null && this.#ledger.mayHold(write, stateMachine.applied) ? MEASURING : error;
   }
@@ -146,26 +180,68 @@ export class SpaceGuard {
     this.#ledger.seal(lastId);
   }
 
-  #admitUnexamined(bytes: number, isInSession: boolean): boolean {
-    // A follower forwards the write, and the leader decides.
-    if (this.#term === null) return true;
-    this.#context.refresh(this.#context.clock.now());
+  get #hasAmpleSpace(): boolean {
+    return this.#openUntil - this.#ledger.total > AMPLE_BYTES;
+  }
+
+  #needsDryRun(request: Request): boolean {
+    if (!this.#context.stateMachine.managedStorage) return false;
+    return amplifies(request, this.#hasAmpleSpace ? 'high' : 'low');
+  }
+
+  /** @param request Null for a batch. */
+  #admitUnexamined(bytes: number, isInSession: boolean, request: Request | null): boolean {
     if (this.#ledger.total + bytes > this.#openUntil) return false;
     this.#ledger.addUnidentified(bytes, isInSession);
+    this.#retain(request);
     return true;
   }
 
-  #examine(request: Request, bytes: number): ErrorReply | null {
+  /** Only the dry runs close to the quota need to know the writes in progress. */
+  #retain(request: Request | null): void {
+    const isNeeded = this.#context.quotaBytes > 0 && !this.#hasAmpleSpace;
+    this.#dryRuns.onAdmitted(isNeeded ? request : null);
+  }
+
+  #closeFastPath(): void {
+    this.#rejectedAt = this.#context.clock.now();
+    this.#openUntil = 0;
+  }
+
+  /** @param cost The result of a dry run, if the write amplifies. */
+  #examine(request: Request, bytes: number, cost?: Projection): ErrorReply | null {
     const limits = this.#limits;
     if (limits === null) return null;
+    if (limits.isExhausted) {
+      return findSuccessors(limits).length > 0 ? HANDING_OVER : diskExhausted(limits.self);
+    }
     const { stateMachine } = this.#context;
     const mayGrow = stateMachine.mayGrow?.(request) ?? request.frame.length > SMALL_REQUEST_BYTES;
-    if (!mayGrow && !limits.isExhausted) return null;
+    if (!mayGrow && !cost) return null;
+    const diskError = this.#checkDisks(limits, bytes);
+    if (diskError === null) return this.#checkQuota(request, bytes, cost);
+    if (
+      !mayGrow &&
+      cost &&
+      cost.growth <= 0 &&
+      this.#overdraft + cost.rowGrowth <= OVERDRAFT_BYTES
+    ) {
+      // The dry run of a new leader may have missed the jobs that the write refers to.
+      if (stateMachine.applied < this.#inheritedIndex) return MEASURING;
+      const quotaError = this.#checkQuota(request, bytes, cost);
+      if (quotaError === null) this.#overdraft += Math.max(0, cost.rowGrowth);
+      return quotaError;
+    }
+    return diskError === MEASURING
+      ? (this.#checkQuota(request, bytes, cost) ?? MEASURING)
+      : diskError;
+  }
+
+  #checkDisks(limits: SpaceLimits, bytes: number): ErrorReply | null {
     if (findSuccessors(limits).length > 0) return HANDING_OVER;
-    if (limits.isExhausted) return diskExhausted(limits.self);
     const errors = [this.#checkDisk(limits, limits.self, bytes), this.#checkQuorum(limits, bytes)];
     const final = errors.find((error) => error !== null && error !== MEASURING);
-    return final ?? this.#checkQuota(request) ?? (errors.includes(MEASURING) ? MEASURING : null);
+    return final ?? (errors.includes(MEASURING) ? MEASURING : null);
   }
 
   #checkQuorum(limits: SpaceLimits, bytes: number): ErrorReply | null {
@@ -182,68 +258,35 @@ export class SpaceGuard {
   #checkDisk({ reports }: SpaceLimits, node: NodeId, bytes: number): ErrorReply | null {
     const report = reports.get(node);
     if (!report) return null;
-    if (report.isFull) return diskFull(node, report);
+    if (report.isFull)
+      return diskFull(node, report, this.#context.stateMachine.managedStorage?.accounting);
     // One write may exceed `writable`, or else large writes would never use up the headroom.
     if (this.#bytesAfter(report.applied) >= report.writable) return MEASURING;
     return bytes > report.largestWrite ? writeTooLarge(node, report, bytes) : null;
   }
 
-  #checkQuota(request: Request): ErrorReply | null {
+  #checkQuota(request: Request, bytes: number, cost?: Projection): ErrorReply | null {
     const { stateMachine, quotaBytes, clock } = this.#context;
     const stored = this.#storedBytes;
     if (stored === null) return null;
     if (stateMachine.applied < this.#inheritedIndex) return MEASURING;
-    const growth = stateMachine.managedStorage?.estimateGrowth(request) ?? 0;
-    if (growth === 0) return null;
-    if (stored + growth <= quotaBytes) {
-      const fits = stored + growth + this.#bytesAfter(stateMachine.applied) <= quotaBytes;
-      return fits ? null : MEASURING;
+    if (stored + this.#bytesAfter(stateMachine.applied) + bytes <= quotaBytes) return null;
+    const projection = cost ?? this.#dryRuns.project(request);
+    if (projection === null) return DRY_RUN_DEFERRED;
+    const { pendingGrowth, growth, isExact } = projection;
+    if (isExact && (growth <= 0 || stored + pendingGrowth + growth <= quotaBytes)) return null;
+    if (growth <= 0 || stored + growth <= quotaBytes) {
+      // The fast path does not retain its puts, so it would keep the retry from being exact too.
+      if (!isExact) this.#closeFastPath();
+      return MEASURING;
     }
     this.#quotaRejection = { at: clock.now(), storedBytes: stored };
     this.#context.onQuotaExceeded();
-    return errorReply(
-      'NO_SPACE',
-      `the write would add ${growth} bytes to the ${stored} bytes of keys, values and jobs, ` +
-        `which exceeds the quota of ${quotaBytes} bytes; delete keys or raise db.quotaBytes`,
-    );
+    return quotaExceeded(growth, stored, quotaBytes, stateMachine.managedStorage?.accounting);
   }
 
   /** Returns the size of the admitted writes that come after `index`. */
   #bytesAfter(index: Index): number {
     return this.#ledger.total - this.#ledger.totalAt(index);
   }
-}
-
-const MEASURING = errorReply(
-  'BUSY',
-  'little space is left, and the writes in progress must be stored first; retry with backoff',
-);
-
-const HANDING_OVER = errorReply(
-  'BUSY',
-  "the leader's disk is full, so it is transferring leadership; retry with backoff",
-);
-
-function diskFull(node: NodeId, { free, required }: SpaceReport): ErrorReply {
-  return errorReply(
-    'NO_SPACE',
-    `the disk of node ${node} is nearly full: ${free} bytes are free, and ${required} are kept ` +
-      'for the log and snapshots; delete keys or free up space on that disk',
-  );
-}
-
-function writeTooLarge(node: NodeId, { free }: SpaceReport, bytes: number): ErrorReply {
-  return errorReply(
-    'NO_SPACE',
-    `the disk of node ${node} has ${free} bytes free, which is too little for a write of ${bytes} ` +
-      'bytes; write less at a time, or free up space on that disk',
-  );
-}
-
-function diskExhausted(node: NodeId): ErrorReply {
-  return errorReply(
-    'NO_SPACE',
-    `the disk of node ${node} is full and its reserve is used up, so it cannot log any write, ` +
-      'including deletes; free up space on that disk',
-  );
 }

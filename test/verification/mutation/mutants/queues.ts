@@ -163,8 +163,14 @@ export const EXPIRY = {
     {
       OnceKeys: (OnceKeys) =>
         class extends OnceKeys {
-          override add(queueId: number, key: Uint8Array, ids: IdRange, expiresAt: number): void {
-            super.add(queueId, key, ids, expiresAt - 23 * HOUR_MS);
+          override add(
+            queueId: number,
+            key: Uint8Array,
+            ids: IdRange,
+            expiresAt: number,
+            isRemovable: boolean,
+          ): void {
+            super.add(queueId, key, ids, expiresAt - 23 * HOUR_MS, isRemovable);
           }
         },
     },

@@ -1,0 +1,41 @@
+import { isNil, readString } from '../msgpack/scan.ts';
+import { asBuffer } from '../msgpack/walk.ts';
+import { parseCommand } from './command.ts';
+import { findOperation, OPERATIONS, type OperationSpec } from './operations.ts';
+import type { Request } from './request.ts';
+
+type Level = NonNullable<OperationSpec['amplification']>;
+
+const STEP_NAMES: Readonly<Record<Level, readonly Buffer[]>> = {
+  low: listStepNames('low'),
+  high: listStepNames('high'),
+};
+
+/** Returns whether a write to the database, or one of its steps, amplifies by `level` or more. */
+export function amplifies(request: Request, level: Level): boolean {
+  if (request.op !== 'txn') return reaches(request.op, level) && !undoesTake(request);
+  // Searching the bytes first spares most transactions a second parse.
+  const bytes = asBuffer(request.frame);
+  if (!STEP_NAMES[level].some((name) => bytes.includes(name))) return false;
+  const command = parseCommand(request);
+  if ('ok' in command || command.op !== 'txn') return false;
+  return [...(command.then ?? []), ...(command.else ?? [])].some(({ op }) => reaches(op, level));
+}
+
+/** A worker can always return jobs that it has not started, as the end of its lease would. */
+function undoesTake({ op, args }: Request): boolean {
+  if (op !== 'queue.release') return false;
+  const [kind, delay] = [args.get('as'), args.get('delay')];
+  return kind !== undefined && readString(kind) === 'unused' && (!delay || isNil(delay));
+}
+
+function reaches(op: string, level: Level): boolean {
+  const amplification = findOperation(op, true)?.amplification;
+  return amplification === 'high' || amplification === level;
+}
+
+function listStepNames(level: Level): readonly Buffer[] {
+  return Object.entries<OperationSpec>(OPERATIONS)
+    .filter(([op, { isStep }]) => isStep && reaches(op, level))
+    .map(([op]) => Buffer.from(op));
+}

@@ -37,7 +37,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   await using client = connect({ endpoints, ...resolveCredentials(args) });
   // A worker sits through any outage, but a wrong endpoint should fail the command at once.
   await client.status();
-  const commands = new CommandWorker(client.queue(queue), { ...options, program, argv });
+  const commands = new CommandWorker(client, queue, { ...options, program, argv });
   const { worker } = commands;
   // The library would repeat a fatal error as a warning.
   worker.signal.addEventListener('abort', () => process.removeAllListeners('warning'));

@@ -1,12 +1,14 @@
 import { abortable } from '../../client/abort.ts';
-import type { Job, Queue, Worker } from '../../client/client.ts';
+import type { Client, Job, Worker } from '../../client/client.ts';
 import { returnUnused } from '../../client/queues/delivery.ts';
+import { clientError } from '../../client/request.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import type { OptionValues } from '../options.ts';
 import { warn } from '../terminal.ts';
 import { JobProcess } from './job-process.ts';
 import type { WORK_OPTIONS } from './options.ts';
+import { SpaceCheck } from './space-check.ts';
 
 export type CommandSpec = OptionValues<typeof WORK_OPTIONS> & {
   readonly program: string;
@@ -14,6 +16,7 @@ export type CommandSpec = OptionValues<typeof WORK_OPTIONS> & {
 };
 
 const KILL_AFTER_MS_DEFAULT = 5000;
+const EXITED = 'exited with code';
 
 /** Runs a command for each job of a queue. */
 export class CommandWorker {
@@ -23,12 +26,14 @@ export class CommandWorker {
   readonly #queue: string;
   readonly #spec: CommandSpec;
   readonly #processes = new Set<JobProcess>();
+  readonly #spaceCheck: SpaceCheck;
 
-  constructor(queue: Queue, spec: CommandSpec) {
-    this.#queue = queue.name;
+  constructor(client: Client, queue: string, spec: CommandSpec) {
+    this.#queue = queue;
+    this.#spaceCheck = new SpaceCheck(client);
     this.#spec = spec;
     const options = { concurrency: spec.concurrency, ttlMs: spec.ttl };
-    this.worker = queue.work((job) => this.#handle(job), options);
+    this.worker = client.queue(queue).work((job) => this.#handle(job), options);
   }
 
   get runningCount(): number {
@@ -40,6 +45,7 @@ export class CommandWorker {
   }
 
   async #handle(job: Job): Promise<void> {
+    const startMs = performance.now();
     let running: JobProcess;
     try {
       running = await this.#start(job);
@@ -53,6 +59,10 @@ export class CommandWorker {
     const failure = await this.#supervise(running, job.signal);
     this.#processes.delete(running);
     if (failure === null) return;
+    // A command that was stopped did not fail for lack of space.
+    const limit = failure.startsWith(EXITED) ? await this.#spaceCheck.findLimit(startMs) : null;
+    // The library returns the job without using an attempt, and prints a warning.
+    if (limit) throw clientError('work', 'NO_SPACE', `job ${job.id} ${failure} while ${limit}`);
     warn(`raftmq: job ${job.id} failed on attempt ${job.attempt}: ${printable(failure)}`);
     throw new Error(failure);
   }
@@ -82,7 +92,7 @@ export class CommandWorker {
     try {
       const exit = await abortable(Promise.race([running.exited, timedOut]), signal);
       if (exit.code === 0) return null;
-      return exit.code === null ? `killed by ${exit.signal}` : `exited with code ${exit.code}`;
+      return exit.code === null ? `killed by ${exit.signal}` : `${EXITED} ${exit.code}`;
     } catch (reason) {
       await running.terminate(killAfterMs);
       return (reason as Error).message;

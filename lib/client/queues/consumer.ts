@@ -76,6 +76,7 @@ export class Consumer {
   /** Stops without waiting for running jobs, which are aborted and return to the queue. */
   async abort(): Promise<void> {
     this.stop(clientError('queue.take', 'CLOSED', 'the client was closed'));
+    for (const lease of this.#leases) lease.returnJobsLackingSpace();
     await this.#settler.drain();
     for (const lease of this.#leases) lease.revoke();
     await this.ended;
@@ -144,6 +145,8 @@ export class Consumer {
       });
     }
     await new Promise<void>((resolve) => this.#environment.clock.next(resolve));
+    const { shortage } = this.#settler;
+    if (shortage.isPauseDue) await shortage.pause(this.signal);
   }
 
   #wake(): void {

@@ -1,11 +1,12 @@
-import { inspect } from 'node:util';
-import { QUEUE_OPERATIONS, REASON_BYTES_MAX } from '../../protocol/client/queue-operations.ts';
+import { QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
 import { renameStepTimes } from '../calls/ttl.ts';
 import { checkArgument, checkCall, checkOptions, encodeValue } from '../calls/validate.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
 import type { TxnOp } from '../operations.ts';
 import { clientError, NO_OPTIONS } from '../request.ts';
+import { describeReason } from './reason.ts';
 import type { Claim, Release, Settled, Settler } from './settler.ts';
+import { findSpaceError } from './shortage.ts';
 import type { Job } from './types.ts';
 
 /** A job as `queue.take` returns it. */
@@ -24,6 +25,8 @@ export class Delivery {
   readonly job: Job;
   /** The request that is settling the job, or has settled it. It is null again if that fails. */
   settlement: Promise<void> | null = null;
+  /** Set if the job has failed for lack of space, so that a retry must not use an attempt. */
+  spaceError: Error | null = null;
   readonly #claim: Claim;
   readonly #settler: Settler;
   readonly #listener: DeliveryListener;
@@ -72,13 +75,27 @@ export class Delivery {
     const request =
       steps.length > 0
         ? this.#settler.acknowledgeWith(this.#claim, id, steps)
-        : this.#settler.settle(this.#claim, id, release);
+        : this.#settler.settle(this.#claim, id, this.#spareAttempt(release));
     this.settlement = request.then(
       (settled) => this.#onReply(op, settled),
       (reason: unknown) => this.#onError(reason),
     );
     this.#listener.onStopped(this);
     return this.settlement;
+  }
+
+  /** If the request fails, the job returns when its lease ends. */
+  returnIfLackingSpace(): void {
+    if (this.spaceError && this.settlement === null) this.settle({ as: 'unused' }).catch(() => {});
+  }
+
+  #spareAttempt(release: Release | null): Release | null {
+    if (release?.as !== 'retry' || this.spaceError === null) return release;
+    const { shortage } = this.#settler;
+    shortage.onError(this.spaceError);
+    // The delay lets the jobs behind this one run, which may free the space that it needs.
+    const delay = shortage.canDelay ? (release.delay ?? shortage.delayMs) : undefined;
+    return { as: 'unused', delay };
   }
 
   #onReply(op: string, { lost, isInDoubt }: Settled): void {
@@ -95,6 +112,7 @@ export class Delivery {
   }
 
   #onError(reason: unknown): never {
+    this.spaceError = findSpaceError(reason);
     if (this.#claim.lease.signal.aborted) this.#end(false);
     else this.settlement = null;
     throw reason;
@@ -162,24 +180,3 @@ class DeliveredJob implements Job {
 
 /** Returns a job without using an attempt. `raftmq work` does so if its command cannot start. */
 export const { returnUnused } = DeliveredJob;
-
-/** Returns the text of whatever a handler has thrown, within the limit of a reason. */
-export function describeReason(reason: unknown): string {
-  let text: string;
-  try {
-    // The `AggregateError` of a failed connection has no message of its own.
-    const isWrapper = reason instanceof AggregateError && reason.message === '';
-    text = isWrapper ? reason.errors.map(messageOf).join('; ') : messageOf(reason);
-  } catch {
-    text = 'the handler threw a value that cannot be described';
-  }
-  const bytes = Buffer.alloc(REASON_BYTES_MAX);
-  // `write` never stores a part of a character.
-  return bytes.toString('utf8', 0, bytes.write(text.slice(0, REASON_BYTES_MAX)));
-}
-
-function messageOf(reason: unknown): string {
-  const message = (reason as Error | null | undefined)?.message || reason;
-  if (typeof message === 'string') return message;
-  return reason instanceof Error ? String(reason) : inspect(reason, { breakLength: Infinity });
-}

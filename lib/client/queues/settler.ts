@@ -1,9 +1,11 @@
-import type { ReleaseKind } from '../../protocol/client/queue-operations.ts';
+import { type ReleaseKind, SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
 import { RaftmqError } from '../error.ts';
 import { hasCode, isFatal, isTransient } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { Arguments } from '../request.ts';
-import { retry } from '../retry.ts';
+import { backoffMs, retry } from '../retry.ts';
+import { describeReason } from './reason.ts';
+import { Shortage } from './shortage.ts';
 import type { WorkerLease } from './worker-lease.ts';
 
 /** The jobs of one take. */
@@ -30,6 +32,7 @@ type Batch = { readonly ids: number[]; readonly settled: Promise<Settled> };
 
 /** Acknowledges and releases the jobs of one worker. Those that are settled together share a request. */
 export class Settler {
+  readonly shortage: Shortage;
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
   readonly #batches = new Map<number | string, Batch>();
@@ -38,6 +41,7 @@ export class Settler {
   constructor(environment: RecipeEnvironment, queue: string) {
     this.#environment = environment;
     this.#queue = queue;
+    this.shortage = new Shortage(environment, queue);
   }
 
   /** Resolves when the requests so far have ended. */
@@ -83,10 +87,11 @@ export class Settler {
 
   /** Keeps trying while the lease lasts, since the jobs would otherwise stay with it forever. */
   async #send(lease: WorkerLease, op: string, args: Arguments, ids: number[]): Promise<Settled> {
-    const { client, clock, stalls } = this.#environment;
+    const { clock, stalls } = this.#environment;
     const stall = stalls.track('settle', `the settlement of a job of the queue ${this.#queue}`);
     /** The first error after which the request may have taken effect. */
     let doubt: RaftmqError | null = null;
+    let lacksSpace = false;
     const retries = (reason: unknown): boolean => {
       if (!(reason instanceof RaftmqError)) throw reason;
       if (reason.outcome === 'unknown') doubt ??= reason;
@@ -94,17 +99,44 @@ export class Settler {
       const isFinal = op === 'txn' ? !isTransient(reason) : isFatal(reason);
       if (isFinal && op !== 'txn') lease.abandon(reason);
       if (isFinal || lease.signal.aborted) throw doubt ?? reason;
+      lacksSpace = reason.code === 'NO_SPACE';
+      if (lacksSpace) this.shortage.onError(reason);
       return true;
     };
-    const lost = await retry(clock, { stall, retries }, async () => {
+    const delayMs = (failures: number): number =>
+      lacksSpace ? this.shortage.delayMs : backoffMs(failures, 1);
+    const lost = await retry(clock, { stall, retries, delayMs }, async () => {
       try {
-        const result = await client.request(op, args, { resendUntil: lease.signal });
+        const result = await this.#request(lease, op, args);
         return (result['lost'] as number[] | undefined) ?? [];
       } catch (reason) {
         if (hasCode(reason, 'JOB_LOST')) return ids;
         throw reason;
       }
     });
+    if (op !== 'queue.release') this.shortage.onAcknowledged();
     return { lost, isInDoubt: doubt !== null };
   }
+
+  /** Sends a request. If there is no space for a release, it tries one that needs less. */
+  #request(lease: WorkerLease, op: string, args: Arguments): Promise<Arguments> {
+    const result = this.#environment.client.request(op, args, { resendUntil: lease.signal });
+    if (op !== 'queue.release') return result;
+    return result.catch((reason: unknown) => {
+      // A node that has not received cluster version 6 yet rejects a delay for an unused job.
+      const isTooNew = args['as'] === 'unused' && hasCode(reason, 'BAD_REQUEST');
+      const smaller = (isTooNew || hasCode(reason, 'NO_SPACE')) && reduceRelease(args as Release);
+      if (!smaller) throw reason;
+      return this.#request(lease, op, smaller);
+    });
+  }
+}
+
+/** Returns a release that needs less space, or null if there is none. */
+function reduceRelease(release: Release): Release | null {
+  const { as, delay, reason } = release;
+  // A delayed job needs a row of its own for its value.
+  if (as === 'unused') return delay === undefined ? null : { ...release, delay: undefined };
+  if (reason === undefined || Buffer.byteLength(reason) <= SHORT_REASON_BYTES) return null;
+  return { ...release, reason: describeReason(reason, SHORT_REASON_BYTES) };
 }

@@ -53,7 +53,10 @@ export type Job<Value = unknown> = {
    * fails, nothing changes, and the job can be settled again.
    */
   readonly ack: (options?: { readonly then?: readonly TxnOp[] | undefined }) => Promise<void>;
-  /** Returns the job after `delayMs` or the queue's backoff. Without attempts left, it is dead. */
+  /**
+   * Returns the job after `delayMs` or the queue's backoff. Without attempts left, it is dead. It uses
+   * no attempt if `ack` has just failed with `NO_SPACE` or `QUEUE_FULL`.
+   */
   readonly retry: (options?: { readonly delayMs?: number | undefined }) => Promise<void>;
   /** Makes the job a dead letter at once. `reason` is a string or an error. */
   readonly fail: (reason?: unknown) => Promise<void>;

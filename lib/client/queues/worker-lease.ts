@@ -5,7 +5,7 @@ import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
 import { clientError } from '../request.ts';
 
-type HeldJob = { abort(reason: unknown): void };
+type HeldJob = { abort(reason: unknown): void; returnIfLackingSpace(): void };
 
 /** A lease of a worker, and the jobs that it holds. It is revoked once it is retired and has none. */
 export class WorkerLease {
@@ -60,6 +60,11 @@ export class WorkerLease {
     this.#jobs.delete(job);
     this.#hasUnsettledJobs ||= !isSettled;
     if (this.#isRetired && this.#jobs.size === 0) this.revoke();
+  }
+
+  /** Returns the jobs that lack space, because revoking the lease would use their attempts. */
+  returnJobsLackingSpace(): void {
+    for (const job of this.#jobs) job.returnIfLackingSpace();
   }
 
   /** Declares that the lease takes no more jobs. */

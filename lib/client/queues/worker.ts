@@ -3,8 +3,10 @@ import { hasCode } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { clientError } from '../request.ts';
 import { Consumer, type ConsumerSpec } from './consumer.ts';
-import { type Delivery, describeReason } from './delivery.ts';
+import type { Delivery } from './delivery.ts';
+import { describeReason } from './reason.ts';
 import type { Release } from './settler.ts';
+import { findSpaceError } from './shortage.ts';
 import type { Job } from './types.ts';
 
 export type WorkerSpec = ConsumerSpec & {
@@ -86,6 +88,7 @@ export class Worker {
       // The cluster may still accept an acknowledgement, which would lose an unfinished job.
       if (delivery.isInterrupted) throw delivery.signal.reason;
     } catch (reason) {
+      delivery.spaceError ??= findSpaceError(reason);
       release = { as: 'retry', reason: describeReason(reason) };
     }
     const { settlement } = delivery;

@@ -1,0 +1,84 @@
+import test, { type ExecutionContext } from 'ava';
+import { connect } from '../../../lib/client/client.ts';
+import { testCluster } from '../../../lib/testing/index.ts';
+import { eventually } from '../../support/wait.ts';
+import { command } from '../cli/command.ts';
+import { collect, outcomeOf, untilCounts } from './queue-fixture.ts';
+
+const LARGE = 'x'.repeat(5000);
+// biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
+const GROWING = { then: [{ op: 'put', key: 'result', value: LARGE }] } as const;
+
+/** Starts a node whose quota is exactly full, with a queue whose jobs have one attempt. */
+async function startFull(t: ExecutionContext, values: readonly unknown[], clusterVersion = 6) {
+  const settings = { 'db.quotaBytes': 20_000, clusterVersion };
+  const cluster = await testCluster({ size: 1, settings });
+  t.teardown(() => cluster.close());
+  const { client } = cluster;
+  const queue = client.queue('q');
+  await queue.configure({ maxAttempts: 1 });
+  for (const value of values) await queue.publish(value);
+  const fill = (bytes: number) => outcomeOf(client.put('ballast', 'x'.repeat(bytes)));
+  const { bytes } = await queue.info();
+  const free = 20_000 - 91 - bytes - 22 * values.length - 'ballast'.length - 3;
+  t.deepEqual([await fill(free), await fill(free + 1)], ['ok', 'NO_SPACE rejected']);
+  const endpoint = (await client.members()).members[0]?.client as string;
+  return { queue, endpoint };
+}
+
+test.serial(
+  'a job that fails at the quota becomes a dead letter with a short reason',
+  async (t) => {
+    const { queue } = await startFull(t, [1]);
+    await using _ = queue.work(() => Promise.reject(new Error('é'.repeat(500))));
+    await untilCounts(queue, { dead: 1 });
+    t.like(await collect(queue.deadLetters()), [{ reason: 'é'.repeat(32) }]);
+  },
+);
+
+test.serial('a job that lacks space lets the jobs behind it free that space', async (t) => {
+  const { queue } = await startFull(t, ['grows', LARGE, LARGE]);
+  await using _ = queue.work((job) => job.ack(job.value === 'grows' ? GROWING : {}));
+  t.like(await untilCounts(queue, { acknowledged: 3 }), { dead: 0 });
+});
+
+test.serial('a worker warns once and pauses, also below cluster version 6', async (t) => {
+  const { queue } = await startFull(t, [1], 5);
+  const warnings: string[] = [];
+  const onWarning = ({ message }: Error) => warnings.push(message);
+  process.on('warning', onWarning);
+  t.teardown(() => void process.off('warning', onWarning));
+  const startsMs: number[] = [];
+  const worker = queue.work((job) => {
+    startsMs.push(performance.now());
+    return job.ack(GROWING);
+  });
+  await eventually(() => startsMs.length > 4);
+  await worker.close();
+  // The take that is already in flight when a job fails cannot be delayed.
+  t.true(Number(startsMs[4]) - Number(startsMs[0]) > 400, startsMs.join());
+  t.like(await queue.info(), { ready: 1, dead: 0 });
+  t.is(warnings.length, 1);
+  t.regex(String(warnings[0]), /queue q are waiting for space, which uses no attempts: .*quota/);
+});
+
+test.serial('closing a client returns a job that lacks space with its attempt', async (t) => {
+  const { queue, endpoint } = await startFull(t, [1]);
+  const other = connect({ endpoints: [endpoint] });
+  const consume = async (): Promise<void> => {
+    for await (const job of other.queue('q').jobs()) await job.ack(GROWING);
+  };
+  await t.throwsAsync(consume(), { code: 'NO_SPACE' });
+  await other.close();
+  t.like(await untilCounts(queue, { running: 0 }), { ready: 1, dead: 0 });
+});
+
+test.serial('raftmq work uses no attempt for a command that fails at the quota', async (t) => {
+  const { queue, endpoint } = await startFull(t, [1]);
+  const worker = command('work', 'q', '--endpoints', endpoint, '--', 'false');
+  await untilCounts(queue, { delayed: 1 });
+  await worker.waitForStderr('exited with code 1 while the data has reached db.quotaBytes');
+  worker.signal('SIGTERM');
+  t.like(await worker.finish(), { code: 0 });
+  t.like(await queue.info(), { dead: 0 });
+});

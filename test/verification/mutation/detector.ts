@@ -22,6 +22,9 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   requests: async () => (await import('./detectors.ts')).detectWithRequestScenarios,
   database: async () => (await import('./detectors.ts')).detectWithDatabaseScenarios,
   service: async () => (await import('./detectors.ts')).detectWithLatencyBounds,
+  'stored-bytes': async () => (await import('./quota-detectors.ts')).detectWithRecount,
+  admission: async () => (await import('./quota-detectors.ts')).detectWithAdmissionModel,
+  'full-workers': async () => (await import('./quota-detectors.ts')).detectWithWorkersAtQuota,
   origins: async () => (await import('./origin-detector.ts')).detectWithOriginScenarios,
   sim: async () => (await import('./detectors.ts')).detectWithSimulation,
 };

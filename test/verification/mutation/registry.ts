@@ -16,6 +16,7 @@ import {
 import { KV_OPERATIONS } from './mutants/operations.ts';
 import { ORIGINS } from './mutants/origins.ts';
 import { EXPIRY, QUEUE_OPERATIONS, QUEUES } from './mutants/queues.ts';
+import { ADMISSION, SPARED_ATTEMPTS, STORED_BYTES } from './mutants/quota.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
 
@@ -51,6 +52,9 @@ const GROUPS: readonly (readonly [
   ['turns', 'locks turns sim', { ...RECIPES, ...LOCK_LIFE_CYCLE }],
   ['queues', 'workers queues', QUEUES],
   ['queue-operations', 'queue-requests sim', QUEUE_OPERATIONS],
+  ['stored-bytes', 'stored-bytes', STORED_BYTES],
+  ['admission', 'admission', ADMISSION],
+  ['spared-attempts', 'full-workers', SPARED_ATTEMPTS],
   ['expiry', 'expiry sim', EXPIRY],
   ['library', 'locks turns sim', CLIENT_CALLS],
   ['workers', 'workers queues', CLIENT_WORKERS],

@@ -1,0 +1,178 @@
+import test, { type ExecutionContext } from 'ava';
+import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/once-keys.ts';
+import { Leader } from '../../verification/quota-model/leader.ts';
+import { QueueDriver } from '../kv/queues-fixture.ts';
+import {
+  advanceTime,
+  apply,
+  enableVersion,
+  grantLease,
+  openSession,
+  put,
+  type TestRequest,
+  txn,
+} from '../kv/state-machine-fixture.ts';
+
+const LONG_REASON = 'x'.repeat(1024);
+
+/** Returns a node whose queue `q` has this many small jobs. */
+async function setUp(t: ExecutionContext, jobs = 0, version?: number) {
+  const leader = await Leader.open(version);
+  t.teardown(() => leader.close());
+  const driver = new QueueDriver(leader.machine);
+  for (let i = 0; i < jobs; i += 1000) {
+    driver.run('publish', { values: Array(Math.min(1000, jobs - i)).fill('job') });
+  }
+  const lease = grantLease(leader.machine, 1e9);
+  const offer = (write: TestRequest): string => leader.offer(write)?.code ?? 'ok';
+  /** Takes up to 1,000 jobs, and returns a request that releases them. */
+  const take = (args: object): TestRequest => {
+    const { claim, ids } = driver.take(lease, 1000);
+    return { op: 'queue.release', queue: 'q', claim, ids, ...args };
+  };
+  return { leader, driver, lease, offer, take };
+}
+
+test('a release is charged the reasons of all its jobs', async (t) => {
+  const { leader, offer, take } = await setUp(t, 1000);
+  const release = take({ as: 'dead', reason: LONG_REASON });
+  leader.lead();
+  leader.setWritable(500_000);
+  t.deepEqual([offer(release), offer(put('a', 1))], ['ok', 'BUSY']);
+});
+
+test('a full disk accepts a limited number of releases, and none with a long reason', async (t) => {
+  const { leader, offer, take } = await setUp(t, 6000);
+  const releases = Array.from({ length: 6 }, () => take({ as: 'dead', reason: 'short' }));
+  const last = releases.pop() as TestRequest;
+  leader.lead();
+  leader.setWritable(0);
+  t.is(offer({ ...last, reason: LONG_REASON }), 'NO_SPACE');
+  t.deepEqual(releases.map(offer), ['ok', 'ok', 'ok', 'ok', 'NO_SPACE']);
+  t.is(offer({ ...last, as: 'unused', delay: 1000 }), 'NO_SPACE');
+  t.is(offer({ ...last, as: 'unused' }), 'ok');
+  leader.applyPending();
+  leader.setWritable(1 << 20);
+  leader.setWritable(0);
+  t.is(offer(releases[4] as TestRequest), 'ok', 'the limit starts again after there was space');
+});
+
+test('a full disk rejects takes while workers hold 10,000 jobs', async (t) => {
+  const { leader, lease, offer, take } = await setUp(t, 11_000);
+  const [{ claim, ids }] = Array.from({ length: 10 }, () => take({})) as [TestRequest];
+  const another = { op: 'queue.take', queue: 'q', lease };
+  leader.lead();
+  leader.setWritable(0);
+  t.is(offer(another), 'NO_SPACE');
+  t.is(offer({ op: 'queue.ack', queue: 'q', claim, ids }), 'ok');
+  leader.applyPending();
+  t.is(offer(another), 'ok');
+});
+
+test('sessions cannot cache large values beyond a full disk or the quota', async (t) => {
+  for (const limit of ['disk', 'quota']) {
+    const { leader, offer } = await setUp(t);
+    apply(leader.machine, put('large', 'x'.repeat(300_000)));
+    const sessions = Array.from({ length: 5 }, () => openSession(leader.machine));
+    const read = (session: number) => ({
+      ...txn([], [{ op: 'get', key: 'large' }]),
+      session,
+      seq: 1,
+    });
+    leader.lead(limit === 'quota' ? 310_000 : 0);
+    if (limit === 'disk') leader.setWritable(0);
+    const outcomes = sessions.map((session) => [offer(read(session)), leader.applyPending()][0]);
+    t.deepEqual(outcomes, ['ok', 'ok', 'ok', 'NO_SPACE', 'NO_SPACE'], limit);
+    t.is(offer({ op: 'session.close', session: sessions[0] }), 'ok');
+    leader.applyPending();
+    t.is(offer(read(sessions[4] as number)), 'ok');
+  }
+});
+
+test('a write at the quota waits for the puts of the fast path, which a dry run cannot see', async (t) => {
+  const { leader, offer } = await setUp(t);
+  leader.lead(1000);
+  t.true(leader.offerAsBatch(put('flag', 1)));
+  const conditional = txn([{ key: 'flag', expect: { value: 1 } }], [put('a', 'x'.repeat(2000))]);
+  t.is(offer(conditional), 'BUSY');
+  t.false(leader.offerAsBatch(put('other', 1)), 'further puts would make the retry wait too');
+  leader.applyPending();
+  t.is(offer(conditional), 'NO_SPACE');
+});
+
+test('the dry runs of one event loop iteration are limited, and deletes need none', async (t) => {
+  const { leader, offer } = await setUp(t);
+  apply(leader.machine, put('large', 'x'.repeat(1_000_000)));
+  leader.lead();
+  const expire = { op: 'expire', key: 'large', ttl: 1000 };
+  const codes = Array.from({ length: 100 }, () => leader.offerInBurst(expire)?.code);
+  t.deepEqual([codes[0], codes[99]], [undefined, 'BUSY']);
+  t.is(leader.offerInBurst({ op: 'delete', key: 'other' }), null);
+  t.is(offer(expire), 'ok');
+});
+
+test('NO_SPACE advises freeing what the database holds', async (t) => {
+  const { leader, driver } = await setUp(t, 10);
+  const advise = (quotaBytes: number): string | undefined => {
+    leader.lead(quotaBytes);
+    leader.setWritable(quotaBytes === 0 ? 0 : 1 << 30);
+    return leader.offer(put('a', 'x'.repeat(1000)))?.message;
+  };
+  t.is(
+    advise(500),
+    'the write would add 1004 bytes to the 351 stored bytes (351 in queues), which exceeds the ' +
+      'quota of 500 bytes; drain, purge or delete queues, or raise db.quotaBytes',
+  );
+  t.regex(String(advise(0)), /; drain, purge or delete queues, or free up space on that disk$/);
+  driver.run('delete');
+  t.regex(String(advise(500)), /quota of 500 bytes; raise db.quotaBytes$/);
+  apply(leader.machine, put('key', 1));
+  t.regex(String(advise(500)), /\(4 in keys and values\).*; delete keys, or raise db.quotaBytes$/);
+  t.regex(String(advise(0)), /; delete keys, or free up space on that disk$/);
+});
+
+test('deleting a queue frees the quota at once, and many once keys in steps', async (t) => {
+  const { leader, driver } = await setUp(t);
+  const publish = (i: number) => ({ op: 'queue.publish', queue: 'q', values: [1], once: `${i}` });
+  apply(leader.machine, ...Array.from({ length: 1500 }, (_, i) => publish(i)));
+  const { storedBytes } = leader;
+  await leader.restart();
+  t.is(leader.storedBytes, storedBytes);
+  driver.machine = leader.machine;
+  driver.run('delete');
+  t.is(leader.storedBytes, 0);
+  t.true(driver.countRows('queues') > 1);
+  for (let i = 0; i < 2; i += 1) advanceTime(leader.machine, 1);
+  t.is(driver.countRows('queues'), 1);
+  t.is(leader.machine.context.database.queues.nextDeadline(0), null);
+});
+
+test('once keys from before cluster version 6 keep their rows until they expire', async (t) => {
+  const { leader, driver } = await setUp(t, 0, 5);
+  const { ids } = driver.run('publish', { values: [1], once: 'old' });
+  driver.run('publish', { queue: 'deleted', values: [1], once: 'old' });
+  driver.run('delete', { queue: 'deleted' });
+  t.is(driver.countRows('queues'), 7, 'the counters, a queue, a job, and two rows for each key');
+  enableVersion(leader.machine, 6);
+  t.like(driver.run('publish', { values: [1], once: 'old' }), { ids });
+  driver.run('delete');
+  t.deepEqual([leader.storedBytes, driver.countRows('queues')], [0, 4]);
+  advanceTime(leader.machine, 2 * ONCE_WINDOW_MS);
+  t.is(driver.countRows('queues'), 1);
+  t.is(leader.machine.context.database.queues.catalog.counters.onceBytes, 0);
+});
+
+test('an unused job can be delayed from cluster version 6 on, and keeps its attempt', async (t) => {
+  const { leader, driver, lease, take } = await setUp(t, 1, 5);
+  driver.run('configure', { maxAttempts: 1 });
+  const release = take({ as: 'unused', delay: 500 });
+  // Sessions store this error, so it must be the one of release 0.4.0.
+  const message = 'queue.release: delay applies only to a retry; omit it, or set as to "retry"';
+  t.like(driver.send(release), { code: 'BAD_REQUEST', message });
+  enableVersion(leader.machine, 6);
+  t.like(driver.send({ ...release, as: 'dead' }), { code: 'BAD_REQUEST' });
+  driver.send(release);
+  t.like(driver.counts(), { delayed: 1, ready: 0, running: 0 });
+  advanceTime(leader.machine, 1000);
+  t.like(driver.take(lease).jobs, [{ attempt: 1, value: 'job' }]);
+});

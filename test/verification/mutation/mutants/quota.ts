@@ -1,0 +1,74 @@
+import { patch, replace } from '../inject.ts';
+
+/** Bugs that leave stored data uncounted, or keep a client from freeing it. */
+export const STORED_BYTES = {
+  'reasons-are-not-counted-after-a-restart': replace(
+    () => import('../../../../lib/kv/queues/job-lists.ts'),
+    { countReasonBytes: () => 0 },
+  ),
+  'cached-replies-are-not-counted': replace(() => import('../../../../lib/kv/tables/sessions.ts'), {
+    SessionTable: (SessionTable) =>
+      class extends SessionTable {
+        override get storedBytes(): number {
+          return 0;
+        }
+      },
+  }),
+  'deleted-queue-keeps-its-once-keys': replace(
+    () => import('../../../../lib/kv/queues/once-keys.ts'),
+    {
+      OnceKeys: (OnceKeys) =>
+        class extends OnceKeys {
+          override removeOfQueue(): number {
+            return 0;
+          }
+        },
+    },
+  ),
+};
+
+/** Bugs in the leader's decision at the quota. */
+export const ADMISSION = {
+  'freed-jobs-do-not-offset-growth': replace(
+    () => import('../../../../lib/kv/queues/catalog-fork.ts'),
+    {
+      CatalogFork: (CatalogFork) =>
+        class extends CatalogFork {
+          override get growth(): number {
+            return Math.abs(super.growth);
+          }
+        },
+    },
+  ),
+  'dry-run-ignores-writes-in-progress': replace(
+    () => import('../../../../lib/server/service/space/dry-runs.ts'),
+    {
+      DryRuns: (DryRuns) =>
+        class extends DryRuns {
+          override onAdmitted(): void {}
+        },
+    },
+  ),
+  'release-is-charged-only-its-request': replace(
+    () => import('../../../../lib/protocol/client/amplification.ts'),
+    {
+      amplifies: (amplifies, request, level) =>
+        request.op !== 'queue.release' && amplifies(request, level),
+    },
+  ),
+};
+
+/** Bugs that make a lack of space cost a job an attempt. */
+export const SPARED_ATTEMPTS = {
+  'lack-of-space-uses-an-attempt': replace(
+    () => import('../../../../lib/client/queues/shortage.ts'),
+    { findSpaceError: () => null },
+  ),
+  'delayed-unused-job-uses-an-attempt': replace(
+    () => import('../../../../lib/kv/queues/settle.ts'),
+    {
+      release: (release, database, command) =>
+        release(database, command.delay ? patch(command, { as: 'retry' }) : command),
+    },
+  ),
+};

@@ -1,0 +1,25 @@
+import { AssertionError } from 'node:assert';
+import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
+import { checkAdmission, checkStoredBytes } from '../quota-model/checks.ts';
+import { checkAttemptsAtQuota } from '../quota-model/workers.ts';
+import type { Detector } from './finding.ts';
+
+export const detectWithRecount = createDetector(checkStoredBytes);
+export const detectWithAdmissionModel = createDetector(checkAdmission);
+/** The scenario has no seed, so it runs once. */
+export const detectWithWorkersAtQuota = createDetector(checkAttemptsAtQuota, 1);
+
+function createDetector(check: (seed: number) => Promise<unknown>, runs = Infinity): Detector {
+  return async ({ firstSeed, seconds }) => {
+    const endMs = cpuUsedMs() + seconds * 1000;
+    for (let seed = firstSeed; seed < firstSeed + runs && cpuUsedMs() < endMs; seed += 1) {
+      try {
+        await check(seed);
+      } catch (error) {
+        if (!(error instanceof AssertionError)) throw error;
+        return { kind: 'invariant', rule: error.message, seed };
+      }
+    }
+    return null;
+  };
+}

@@ -1,0 +1,18 @@
+import test from 'ava';
+import { checkAdmission, checkStoredBytes } from './checks.ts';
+import { checkAttemptsAtQuota } from './workers.ts';
+
+test.serial('the stored total equals a recount, and a dry run predicts each change', async (t) => {
+  for (const seed of [1, 2]) await t.notThrowsAsync(checkStoredBytes(seed));
+});
+
+test.serial('a write is admitted at the quota exactly if it fits or does not grow', async (t) => {
+  for (const seed of [1, 2]) {
+    const counts = await checkAdmission(seed);
+    t.true(counts.acceptedAtQuota > 10 && counts.NO_SPACE > 10, JSON.stringify(counts));
+  }
+});
+
+test.serial('lack of space costs a job no attempt, however its handler meets it', async (t) => {
+  await t.notThrowsAsync(checkAttemptsAtQuota());
+});

@@ -1,0 +1,53 @@
+import type { Row } from '../../../lib/kv/engine/store.ts';
+import { ROW_KINDS } from '../../../lib/kv/queues/rows.ts';
+import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
+import { type AnyReply, QueueDriver } from '../../unit/kv/queues-fixture.ts';
+
+/** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
+const QUEUE_BYTES = 90;
+const JOB_BYTES = 22;
+const SHORT_REASON_BYTES = 64;
+const SMALL_REPLY_BYTES = 256;
+export const FREE_REPLY_BYTES = 1 << 20;
+
+/** Computes the size that counts against the quota from the rows, without any of its counters. */
+export function recount(machine: KvStateMachine): number {
+  const { state, sessions } = machine.context.database;
+  machine.context.tables.transaction(() => sessions.flush());
+  const keys = [...state.values.between(null, null)];
+  const keyBytes = sum(keys, ({ key, value }) => key.length + value.bytes.length);
+  const replyBytes = sum([...sessions.rows()], countLargeReplies);
+  return keyBytes + countQueues(machine) + Math.max(0, replyBytes - FREE_REPLY_BYTES);
+}
+
+function countQueues(machine: KvStateMachine): number {
+  const driver = new QueueDriver(machine);
+  const index = machine.context.tables.open('queues');
+  const onceKeys = [...index.keys(Buffer.of(ROW_KINDS.once), Buffer.of(ROW_KINDS.once + 1))];
+  return sum<AnyReply>(driver.send({ op: 'queue.list' }).queues, (info) => {
+    const { queue, ready, running, delayed, dead, bytes } = info;
+    const id = machine.context.database.queues.catalog.find(queue)?.id;
+    const letters = driver.run('dead', { queue, limit: 1000 }).jobs;
+    return (
+      queue.length +
+      QUEUE_BYTES +
+      bytes +
+      (ready + running + delayed + dead) * JOB_BYTES +
+      sum(onceKeys, (key) => (key.readUIntBE(1, 6) === id ? key.length - 7 : 0)) +
+      sum<AnyReply>(letters, ({ reason }) => Math.max(0, reason.length - SHORT_REASON_BYTES))
+    );
+  });
+}
+
+/** See `SessionTable` and `ReplyCache` for the layout. */
+function countLargeReplies({ value }: Row): number {
+  let bytes = 0;
+  for (let at = 30; at < value.length; at += 10 + value.readUInt32BE(at + 6)) {
+    bytes += Math.max(0, value.readUInt32BE(at + 6) - SMALL_REPLY_BYTES);
+  }
+  return bytes;
+}
+
+function sum<Item>(items: readonly Item[], sizeOf: (item: Item) => number): number {
+  return items.reduce((total, item) => total + sizeOf(item), 0);
+}

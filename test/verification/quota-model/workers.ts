@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import type { Client, Job } from '../../../lib/client/client.ts';
+import { testCluster } from '../../../lib/testing/index.ts';
+import { outcomeOf, untilCounts } from '../../integration/queues/queue-fixture.ts';
+import { until } from '../../support/wait.ts';
+
+const QUOTA_BYTES = 50_000;
+const LARGE = 'x'.repeat(20_000);
+
+type Handler = (job: Job, client: Client) => Promise<unknown>;
+
+// biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
+const ackWith = (job: Job, step: object) => job.ack({ then: [step as never] });
+
+/** The ways in which a job can meet a lack of space. Each succeeds once there is space. */
+const HANDLERS: Readonly<Record<string, Handler>> = {
+  acknowledgement: (job) => ackWith(job, { op: 'put', key: 'result', value: LARGE }),
+  unawaited: async (job) => {
+    ackWith(job, { op: 'put', key: 'result', value: LARGE }).catch(() => {});
+  },
+  retried: (job) =>
+    ackWith(job, { op: 'put', key: 'result', value: LARGE }).catch(() => job.retry()),
+  write: (_, client) => client.put('result', LARGE),
+  wrapped: (_, client) =>
+    client.put('result', LARGE).catch((cause: unknown) => {
+      throw new AggregateError([new Error('cannot save the result', { cause })]);
+    }),
+  'full queue': (job) => ackWith(job, { op: 'queue.publish', queue: 'next', values: ['ab'] }),
+};
+
+/**
+ * Runs a job with one attempt through each handler at the quota, and checks that it is delivered
+ * again, and finishes once there is space.
+ *
+ * @throws {AssertionError}
+ */
+export async function checkAttemptsAtQuota(): Promise<void> {
+  const cluster = await testCluster({ size: 1, settings: { 'db.quotaBytes': QUOTA_BYTES } });
+  try {
+    const { client } = cluster;
+    await client.queue('next').configure({ maxBytes: 1 });
+    await client.put('ballast', 'x'.repeat(40_000));
+    assert.equal(await outcomeOf(client.put('result', LARGE)), 'NO_SPACE rejected');
+    const runs = await Promise.all(Object.keys(HANDLERS).map((name) => startJob(client, name)));
+    await client.delete('ballast');
+    await client.queue('next').configure({ maxBytes: 1000 });
+    for (const finish of runs) await finish();
+  } finally {
+    await cluster.close();
+  }
+}
+
+/** Resolves once the job has lacked space, to a function that waits for it to finish. */
+async function startJob(client: Client, name: string): Promise<() => Promise<void>> {
+  const queue = client.queue(name);
+  await queue.configure({ maxAttempts: 1 });
+  await queue.publish(1);
+  const attempts: number[] = [];
+  const worker = queue.work((job) => {
+    attempts.push(job.attempt);
+    return HANDLERS[name]?.(job, client);
+  });
+  const { dead } = await until(
+    `the job of ${name} to be returned`,
+    () => queue.info(),
+    (info) => info.dead + info.delayed > 0 || attempts.length > 1,
+  );
+  assert.equal(dead, 0, `${name}: lack of space has made the job a dead letter`);
+  return async () => {
+    await untilCounts(queue, { acknowledged: 1 });
+    await worker.close();
+    assert.ok(attempts.length > 1, `${name}: the job was not delivered again`);
+    assert.deepEqual(new Set(attempts), new Set([1]), `${name}: the job has used an attempt`);
+  };
+}

@@ -1,0 +1,99 @@
+import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
+import type { Prng } from '../../../lib/sim/prng.ts';
+import {
+  grantLease,
+  openSession,
+  type TestRequest,
+  txn,
+} from '../../unit/kv/state-machine-fixture.ts';
+
+export const KEYS = ['a', 'b', 'c', 'd', 'e'];
+export const QUEUES = ['first', 'second', 'third'];
+const YEAR_MS = 31_536_000_000;
+
+/** Generates writes of every kind that stores something, on few keys and queues so that they clash. */
+export class Workload {
+  readonly lease: number;
+  readonly session: number;
+  readonly #random: Prng;
+  #seq = 0;
+
+  constructor(random: Prng, machine: KvStateMachine) {
+    this.#random = random;
+    this.lease = grantLease(machine, YEAR_MS);
+    this.session = openSession(machine, YEAR_MS);
+  }
+
+  /** @param machine Provides the claims that the write may settle. */
+  next(machine: KvStateMachine): TestRequest {
+    const write = this.#random.happens(0.3) ? this.#txn(machine) : this.#single(machine);
+    if (this.#random.happens(0.5)) return write;
+    this.#seq += 1;
+    const acked = Math.max(0, this.#seq - this.#random.pick([1, 3, 10]));
+    return { ...write, session: this.session, seq: this.#seq, acked };
+  }
+
+  put(): TestRequest {
+    return { op: 'put', key: this.#random.pick(KEYS), value: this.#text() };
+  }
+
+  #txn(machine: KvStateMachine): TestRequest {
+    const random = this.#random;
+    const step = (): TestRequest =>
+      random.happens(0.15) ? { op: 'get', key: random.pick(KEYS) } : this.#step(machine);
+    const conditions = [{ key: random.pick(KEYS), expect: { absent: true } }];
+    return txn(random.happens(0.5) ? conditions : [], [step(), step()], [step(), step(), step()]);
+  }
+
+  #step(machine: KvStateMachine): TestRequest {
+    const random = this.#random;
+    const key = random.pick(KEYS);
+    return random.pick<() => TestRequest>([
+      () => this.put(),
+      () => ({ ...this.put(), ...random.pick([{ lease: this.lease }, { ttl: 1000 }]) }),
+      () => ({ op: 'delete', key }),
+      () => ({ op: 'delete.range', from: key, to: `${random.pick(KEYS)}~` }),
+      () => ({ op: 'cas', key, expect: { absent: true }, value: this.#text() }),
+      () => ({ op: 'increment', key, by: random.pick([1, 1e9]) }),
+      () => ({ op: 'expire', key, ttl: 1000 }),
+      () => this.#publish(),
+      () => this.#publish(),
+      () => ({ op: 'queue.ack', ...this.#pickJobs(machine) }),
+    ])();
+  }
+
+  #single(machine: KvStateMachine): TestRequest {
+    const random = this.#random;
+    if (random.happens(0.5)) return this.#step(machine);
+    const queue = random.pick(QUEUES);
+    if (random.happens(0.35)) return { op: 'queue.take', queue, lease: this.lease, limit: 3 };
+    if (random.happens(0.5)) {
+      const as = random.pick(['retry', 'dead', 'dead', 'unused']);
+      const delay = random.pick([0, 500]);
+      return { op: 'queue.release', ...this.#pickJobs(machine), as, delay, reason: this.#text() };
+    }
+    const configure = { op: 'queue.configure', maxAttempts: random.pick([1, 5]) };
+    const others = ['retry', 'retry', 'purge', 'delete'].map((verb) => ({ op: `queue.${verb}` }));
+    return { ...random.pick([configure, ...others]), queue };
+  }
+
+  #publish(): TestRequest {
+    const random = this.#random;
+    const values = random.happens(0.3) ? Array(12).fill(1) : [this.#text(), this.#text()];
+    const once = random.happens(0.5) && { once: `${random.pick(KEYS)}${this.#text()}` };
+    return { op: 'queue.publish', queue: random.pick(QUEUES), values, ...once };
+  }
+
+  #pickJobs(machine: KvStateMachine): object {
+    const { catalog, claims } = machine.context.database.queues;
+    const held = claims.firstOfLease(this.lease, 10);
+    if (held.length === 0) return { queue: 'first', claim: 1, ids: [1] };
+    const { id, queueId, jobs } = this.#random.pick(held);
+    const ids = jobs.map((job) => job.id).slice(0, this.#random.pick([1, 3]));
+    return { queue: catalog.findById(queueId)?.name ?? 'first', claim: id, ids };
+  }
+
+  #text(): string {
+    return 'x'.repeat(this.#random.pick([1, 40, 70, 300, 301, 900]));
+  }
+}

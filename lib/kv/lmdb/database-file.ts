@@ -90,6 +90,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
         this.#space.countsStoredBytes === true,
       );
       await keys?.count(setImmediate);
+      if (keys) for (const _ of stateMachine.accounting.count()) await setImmediate();
       await writeMarker(this.#disk, { ...marker, state: 'open' });
       this.#openFile = { file, tables, stateMachine, keys };
       return stateMachine;

@@ -1,17 +1,14 @@
-import type { Request } from '../../protocol/client/request.ts';
 import type { ManagedStorage, StorageUsage } from '../../storage/space/managed-storage.ts';
+import type { KvAccounting } from '../accounting.ts';
 import { CountedTable } from '../engine/counted-table.ts';
 import type { Tables } from '../engine/store.ts';
-import { U48_BYTES } from '../engine/u48.ts';
 import type { WriteBackStore } from '../engine/write-back-store.ts';
-import { estimateGrowth, estimateRewrite } from '../growth.ts';
 import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
 import type { ChangeLogLimits } from '../tables/change-log.ts';
+import { KEY_METADATA_BYTES } from '../tables/keys.ts';
 
 /** The ratio of the pages that flushed rows occupy to the size of the rows, in the worst case. */
 const PAGE_OVERHEAD = 2;
-/** The size of the metadata in a row of `KeyTable`, which does not count against the quota. */
-const KEY_METADATA_BYTES = 4 * U48_BYTES;
 
 /** The space that a defragmentation needs in addition to the pages of the tables. */
 export const COPY_OVERHEAD_BYTES = 512 << 10;
@@ -83,16 +80,12 @@ export class LmdbMaintenance implements ManagedStorage {
   get storedBytes(): number | null {
     const openFile = this.#getOpenFile();
     if (!openFile?.keys) return null;
-    return openFile.keys.bytes + openFile.stateMachine.context.database.queues.storedBytes;
+    const { queueBytes, replyBytes } = openFile.stateMachine.accounting;
+    return openFile.keys.bytes + queueBytes + replyBytes;
   }
 
-  estimateGrowth(request: Request): number {
-    return estimateGrowth(request, (key) => this.#getOpenFile()?.keys?.rowBytes(key) ?? 0);
-  }
-
-  estimateRewrite(request: Request): number {
-    const values = this.#getOpenFile()?.stateMachine.context.database.state.values;
-    return estimateRewrite(request, (key) => values?.valueBytes(key) ?? 0);
+  get accounting(): KvAccounting | null {
+    return this.#getOpenFile()?.stateMachine.accounting ?? null;
   }
 
   limitHistory(bytes: number): void {

@@ -67,6 +67,10 @@ export const FEATURES = {
   queues: 5,
   /** A learner can acknowledge entries without asking to be promoted (see learner-acks.ts). */
   learnerReadiness: 6,
+  /** Deleting a queue removes the rows of its deduplication keys (see lib/kv/queues/once-keys.ts). */
+  onceKeyRemoval: 6,
+  /** `queue.release` accepts a `delay` for jobs that are `unused`. */
+  unusedDelay: 6,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

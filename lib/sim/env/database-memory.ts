@@ -74,6 +74,7 @@ class MemoryDatabaseFile implements DatabaseFile {
     const measure = () => ({ fileBytes: backing.fileBytes, usedBytes: backing.usedBytes });
     // The workloads of small disks have so few keys that the count ends without a pause.
     void opened.keys?.count(async () => {});
+    if (opened.keys) for (const _ of opened.stateMachine.accounting.count());
     this.#openFile = { ...opened, tables, file: { measure, pause: backing.host.pause } };
     return opened.stateMachine;
   }

@@ -25,6 +25,9 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   database: async () => (await import('./detectors.ts')).detectWithDatabaseScenarios,
   service: async () => (await import('./detectors.ts')).detectWithLatencyBounds,
   health: async () => (await import('./detectors.ts')).detectWithHealthSignals,
+  'stored-bytes': async () => (await import('./quota-detectors.ts')).detectWithRecount,
+  admission: async () => (await import('./quota-detectors.ts')).detectWithAdmissionModel,
+  'full-workers': async () => (await import('./quota-detectors.ts')).detectWithWorkersAtQuota,
   origins: async () => (await import('./origin-detector.ts')).detectWithOriginScenarios,
   sim: async () => (await import('./detectors.ts')).detectWithSimulation,
 };

@@ -6,7 +6,9 @@ import { checkOrigins } from './faults/origins.ts';
 import { checkRebootstrap } from './faults/rebootstrap.ts';
 import { generatePlan, type Plan, type PlanChanges } from './plan.ts';
 import { countQueueCoverage } from './queue-coverage.ts';
+import { getSeedRole } from './seed-cycle.ts';
 import { Simulation } from './simulation.ts';
+import { runOnSmallDisks } from './small-disks/run.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 import type { Tracer } from './trace/tracer.ts';
 import { Violation } from './violation.ts';
@@ -18,12 +20,14 @@ export type RunResult = Readonly<Awaited<ReturnType<typeof runPlan>>>;
  * Runs one seed against its built-in system. The cluster must stay safe during the fault phase, and
  * converge during the liveness phase that follows.
  */
-export function runSeed(
+export async function runSeed(
   seed: number,
   changes: PlanChanges = {},
   tracers: readonly Tracer[] = [],
 ): Promise<RunResult> {
-  return runPlan(generatePlan(seed, changes), selectSystem(seed), tracers);
+  const result = await runPlan(generatePlan(seed, changes), selectSystem(seed), tracers);
+  if (result.violation || !getSeedRole(seed).hasSmallDisks) return result;
+  return { ...result, violation: (await runOnSmallDisks(seed)).violation };
 }
 
 /** Runs a plan against any system under test. */

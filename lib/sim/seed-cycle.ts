@@ -14,6 +14,8 @@ export type SeedRole = {
   readonly workloads?: readonly OptionalWorkload[];
   /** The faults that would keep the seed's workload from running. */
   readonly without?: readonly Fault[];
+  /** Whether a second cluster runs on small disks afterwards (see small-disks/run.ts). */
+  readonly hasSmallDisks?: true;
 };
 
 /**
@@ -21,7 +23,7 @@ export type SeedRole = {
  * in a row, and a short campaign would then pass without having tested it.
  */
 const CYCLE: readonly SeedRole[] = [
-  { system: 'database' },
+  { system: 'database', hasSmallDisks: true },
   { system: 'database', workloads: ['hasSessions', 'isWatched'] },
   { system: 'database' },
   // A single node of an old version keeps the whole cluster from using queues.

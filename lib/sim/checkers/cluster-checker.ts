@@ -285,6 +285,13 @@ class NodeChecker implements ObservedNode {
       this.#awaitingSync.shift();
       return this.#checker.oracle.checkSend(this, next);
     }
+    // An acknowledgement that is marked as not ready must be durable too, but need not be applied.
+    const marked = this.#awaitingApply.find(({ outgoing }) => {
+      const message = { ...outgoing.envelope.message, notReady: true } as const;
+      const envelope = { ...outgoing.envelope, message };
+      return isSent({ ...outgoing, envelope }, this.#latest.version);
+    });
+    if (marked) return this.#checker.oracle.checkSend(this, marked.outgoing);
     const at = this.#awaitingApply.findIndex(({ outgoing }) =>
       isSent(outgoing, this.#latest.version),
     );

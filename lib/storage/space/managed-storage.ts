@@ -57,7 +57,7 @@ export type ManagedStorage = Inlined<{
   readonly storedBytes: number | null;
 
   /** Null while a snapshot is being installed. */
-  readonly accounting: SpaceAccounting | null;
+  readonly accounting?: SpaceAccounting | null | undefined;
 
   /** Limits the change history to `bytes`, or to its configured size if that is smaller. */
   limitHistory(bytes: number): void;

@@ -1,3 +1,4 @@
+import { unpackMap } from '../msgpack/decode.ts';
 import { isNil, readString } from '../msgpack/scan.ts';
 import { asBuffer } from '../msgpack/walk.ts';
 import { parseCommand } from './command.ts';
@@ -20,6 +21,21 @@ export function amplifies(request: Request, level: Level): boolean {
   const command = parseCommand(request);
   if ('ok' in command || command.op !== 'txn') return false;
   return [...(command.then ?? []), ...(command.else ?? [])].some(({ op }) => reaches(op, level));
+}
+
+const RELEASE = Buffer.from('queue.release');
+
+/**
+ * Returns the size of the reasons that a logged command stores, one for each job that it releases.
+ * That is the only way in which a small entry adds much data, and it needs no database to measure.
+ */
+export function measureReasons(frame: Uint8Array): number {
+  const fields = asBuffer(frame).includes(RELEASE) ? unpackMap(frame) : '';
+  if (typeof fields === 'string') return 0;
+  const { ids, reason } = fields;
+  return Array.isArray(ids) && typeof reason === 'string'
+    ? ids.length * Buffer.byteLength(reason)
+    : 0;
 }
 
 /** A worker can always return jobs that it has not started, as the end of its lease would. */

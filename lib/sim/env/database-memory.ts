@@ -12,6 +12,7 @@ import {
   type WriteBytes,
 } from '../../kv/snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from '../../kv/state-machine.ts';
+import { KEY_DRAFT_MERGER } from '../../kv/tables/keys.ts';
 import { noSpaceError } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -70,6 +71,7 @@ class MemoryDatabaseFile implements DatabaseFile {
   open(): KvStateMachine {
     const backing = this.#tables;
     const tables = new ObservedStore(backing, this.#writeBack);
+    tables.open(KEY_TABLE, KEY_DRAFT_MERGER);
     const opened = this.#maintenance.openStateMachine(tables, this.#limits, !!this.storage);
     const measure = () => ({ fileBytes: backing.fileBytes, usedBytes: backing.usedBytes });
     // The workloads of small disks have so few keys that the count ends without a pause.

@@ -1,5 +1,6 @@
+import { measureReasons } from '../../../protocol/client/amplification.ts';
 import type { Input } from '../../../raft/input.ts';
-import { type Entry, recordBytes } from '../../../raft/log/entry.ts';
+import { type Entry, payloadOf, recordBytes } from '../../../raft/log/entry.ts';
 import type { Message } from '../../../raft/message.ts';
 import type { Index } from '../../../raft/types.ts';
 import type { Clock } from '../../context.ts';
@@ -82,7 +83,7 @@ export class EntryGate {
       const prev = { index: last.index, term: last.term };
       if (rest.length === 0) this.#held.shift();
       else this.#held[0] = { ...next, message: { ...message, prev, entries: rest } };
-      this.#unmeasured.push({ last: last.index, bytes: recordBytes(entries) });
+      this.#unmeasured.push({ last: last.index, bytes: weigh(entries) });
       this.#deliver({ ...next, message: { ...message, entries, commit } });
     }
     this.#awaitSpace(0);
@@ -96,20 +97,20 @@ export class EntryGate {
     if (!isBacklog && this.#gauges.get('isNeeded') === 1) return entries;
     if (logRoom === 0) {
       const admitted = takeWithin(entries, this.#overdraft);
-      this.#overdraft -= recordBytes(admitted);
+      this.#overdraft -= weigh(admitted);
       return admitted;
     }
     this.#overdraft = OVERDRAFT_BYTES;
     const used = this.#unmeasured.reduce((sum, { bytes }) => sum + bytes, 0);
     const admitted = takeWithin(entries, logRoom - used);
-    const fitsAlone = used === 0 && computeShortfall(entries[0]?.bytes ?? 0, logRoom) === 0;
+    const fitsAlone = used === 0 && computeShortfall(weigh(entries.slice(0, 1)), logRoom) === 0;
     return admitted.length === 0 && fitsAlone ? entries.slice(0, 1) : admitted;
   }
 
   #wait(next: Append, leaderCommit: Index): void {
     const { prev, entries } = next.message;
     if (!this.#timer.isPending) this.#timer.start(POLL_MS);
-    const shortfall = computeShortfall(entries[0]?.bytes ?? 0, this.#gauges.get('logRoom'));
+    const shortfall = computeShortfall(weigh(entries.slice(0, 1)), this.#gauges.get('logRoom'));
     this.#awaitSpace(shortfall > 0 ? this.#gauges.get('free') + shortfall : 0);
     // The stored entries free their space only once they are applied, which needs the commit index.
     const commit = Math.min(leaderCommit, prev.index);
@@ -125,10 +126,15 @@ export class EntryGate {
   }
 }
 
+/** Returns the size of entries, plus that of the data that they add beyond it. */
+function weigh(entries: readonly Entry[]): number {
+  return entries.reduce((sum, entry) => sum + entry.bytes + measureReasons(payloadOf(entry)), 0);
+}
+
 function takeWithin(entries: readonly Entry[], bytesMax: number): readonly Entry[] {
   let [count, bytes] = [0, 0];
   for (const entry of entries) {
-    bytes += entry.bytes;
+    bytes += weigh([entry]);
     if (bytes > bytesMax) break;
     count += 1;
   }

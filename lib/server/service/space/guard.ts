@@ -185,7 +185,7 @@ export class SpaceGuard {
   }
 
   #needsDryRun(request: Request): boolean {
-    if (!this.#context.stateMachine.managedStorage) return false;
+    if (this.#context.stateMachine.managedStorage?.accounting === undefined) return false;
     return amplifies(request, this.#hasAmpleSpace ? 'high' : 'low');
   }
 

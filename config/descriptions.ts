@@ -61,7 +61,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'access.plain':
     'Plaintext connections while a running cluster migrates to CURVE. listen accepts them, and opens them to nodes that have no keys yet; dial only opens them; never does neither.',
   'record.bytes':
-    'The size of the flight recording in DATA/N/flight. New turns overwrite the oldest ones. 0 disables recording.',
+    'The size of the flight recording in DATA/N/flight, at most a sixteenth of the disk. New turns overwrite the oldest ones. 0 disables recording.',
   'log.level': 'The minimum level of the events to log.',
   'log.format':
     'The log format. pretty is human-readable; auto selects pretty on a terminal and json elsewhere.',

@@ -133,11 +133,11 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'database.defragmented': 'defragmented the database file from {before} to {after} bytes',
   'space.full':
     'the disk is nearly full ({free} bytes free, {required} required), so this node may fall ' +
-    'behind, and growing writes get NO_SPACE unless a quorum has space; free up space or delete keys',
+    'behind, and growing writes get NO_SPACE unless a quorum has space; free up space, or delete keys or jobs',
   'space.available': 'the disk has space again ({free} bytes free, {required} required)',
   'quota.reached':
     'the stored data ({stored} bytes) has reached the quota of {quota} bytes, so writes that add ' +
-    'data are rejected with NO_SPACE; delete keys or raise db.quotaBytes',
+    'data are rejected with NO_SPACE; delete keys or jobs, or raise db.quotaBytes',
   'quota.available': 'the stored data ({stored} bytes) is within the quota of {quota} bytes again',
   'database.differs':
     'database mismatch: node {node} differs from this node after entry {index}. ' +

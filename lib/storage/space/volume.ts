@@ -127,6 +127,6 @@ export function leavingSpace(disk: Disk, volume: FreeSpace): Disk {
 export function noSpaceError(action: string, { freeBytes }: FreeSpace): StorageError {
   return new StorageError(
     'FULL',
-    `cannot ${action}: only ${freeBytes} bytes are free; delete keys or free up space on this disk`,
+    `cannot ${action}: only ${freeBytes} bytes are free; delete data or free up space on this disk`,
   );
 }

@@ -311,6 +311,14 @@ test('a format 8 recording is shown to its end, although this release refuses it
   t.like(summary.runs, [{ older: true, turns: segment.turns.length, alarms: [] }]);
 });
 
+test('a format 9 recording is shown to its end, with the promotion of a learner', (t) => {
+  const segment = olderSegment(t, 'recording-9.flight.gz') as RecordingSegment;
+  const replayed = [...replay([segment])];
+  t.deepEqual([segment.format, replayed.length], [9, segment.turns.length]);
+  t.true(replayed.every(({ result, isOlder }) => 'outcome' in result && isOlder));
+  t.deepEqual(replayed.at(-1)?.state.configuration.voters, [1, 2]);
+});
+
 test('the state of a leader in format 5 is decoded although fields were added later', (t) => {
   const segment = olderSegment(t, 'recording-5.flight.gz');
   const { format, startState, turns } = segment ?? {};

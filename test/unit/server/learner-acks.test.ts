@@ -5,8 +5,11 @@ import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import { LearnerAcks } from '../../../lib/server/peers/learner-acks.ts';
 import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
 
-const status = (commit: number, voters = [1]) =>
-  ({ id: 2, commit, configuration: votersOnly(voters) }) as RaftStatus;
+function status(commit: number, voters = [1], version = 5) {
+  const configuration = { ...votersOnly(voters), version };
+  const configurations = [{ index: 0, configuration }];
+  return { id: 2, commit, configuration, configurations } as unknown as RaftStatus;
+}
 
 const ack = (index: number): Envelope => {
   return {
@@ -56,4 +59,17 @@ test('a voter delays nothing, not even what it kept as a learner', (t) => {
   acks.filter([ack(10)], status(10));
   t.deepEqual(acks.filter([ack(11)], status(10, [1, 2])), [ack(11)]);
   t.deepEqual(acks.release(status(10, [1, 2])), [ack(10)]);
+});
+
+test('from version 6, a learner that is not ready acknowledges at once, and again when it is', (t) => {
+  const { stateMachine, gauges, acks } = setUp();
+  gauges.set({ roomAtIndex: 0 });
+  for (let index = 1; index <= 100; index += 1) {
+    const sent = acks.filter([ack(index)], status(index, [1], 6));
+    t.deepEqual(sent, [{ ...ack(index), message: { ...ack(index).message, notReady: true } }]);
+  }
+  stateMachine.applied = 100;
+  t.deepEqual(acks.release(status(100, [1], 6)), []);
+  gauges.set({ roomAtIndex: 100 });
+  t.deepEqual(acks.release(status(100, [1], 6)), [ack(1), ack(100)]);
 });

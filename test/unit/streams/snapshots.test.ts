@@ -134,7 +134,11 @@ async function exchange(
 test('a follower without room gets no chunk until it has room, and reports that once', async (t) => {
   const source = new MemorySnapshots();
   const snapshot = source.add(createSnapshotFile(9, 1000));
-  const [disk, gauges, logged] = [{ free: 1000 }, new SpaceGauges(), [] as string[]];
+  const [disk, gauges, logged] = [
+    { free: 1000, size: 1 << 30, log: 0, snapshots: 0, newestSnapshot: 0 },
+    new SpaceGauges(),
+    [] as string[],
+  ];
   const to = createReceiver(undefined, 0, CHUNK_BYTES, {
     space: { gauges, measure: () => disk },
     logger: { error: (event: string) => logged.push(event) },

@@ -28,6 +28,8 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   'stored-bytes': async () => (await import('./quota-detectors.ts')).detectWithRecount,
   admission: async () => (await import('./quota-detectors.ts')).detectWithAdmissionModel,
   'full-workers': async () => (await import('./quota-detectors.ts')).detectWithWorkersAtQuota,
+  space: async () => (await import('./detectors.ts')).detectWithSpaceScenarios,
+  'small-disks': async () => (await import('./detectors.ts')).detectWithSmallDisks,
   origins: async () => (await import('./origin-detector.ts')).detectWithOriginScenarios,
   sim: async () => (await import('./detectors.ts')).detectWithSimulation,
 };

@@ -10,6 +10,7 @@ import { generatePlan } from '../../../lib/sim/plan.ts';
 import { type RunResult, runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { Simulation } from '../../../lib/sim/simulation.ts';
+import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { watchScenario } from '../../integration/client/watch/scenario.ts';
@@ -26,6 +27,7 @@ import { MEMBERSHIP_SCENARIOS } from '../simulation/membership-scenarios.ts';
 import { RAFT_SCENARIOS } from '../simulation/raft-scenarios.ts';
 import { REQUEST_SCENARIOS } from '../simulation/request-scenarios.ts';
 import type { Scenario } from '../simulation/scenario.ts';
+import { SPACE_SCENARIOS } from '../simulation/space-scenarios.ts';
 import type { Detector, Finding } from './finding.ts';
 
 /** One seed in this many, starting with the first, is run twice to check determinism. */
@@ -135,6 +137,12 @@ export const detectWithFailoverScenarios = createScenarioDetector(FAILOVER_SCENA
 export const detectWithMembershipScenarios = createScenarioDetector(MEMBERSHIP_SCENARIOS);
 export const detectWithRequestScenarios = createScenarioDetector(REQUEST_SCENARIOS);
 export const detectWithDatabaseScenarios = createScenarioDetector(DATABASE_SCENARIOS);
+export const detectWithSpaceScenarios = createScenarioDetector(SPACE_SCENARIOS);
+
+/** Runs only the clusters on small disks. */
+export const detectWithSmallDisks = createSeedDetector(
+  async (seed) => (await runOnSmallDisks(seed)).violation,
+);
 
 function createScenarioDetector(scenarios: Readonly<Record<string, Scenario>>): Detector {
   return async ({ firstSeed }) => {

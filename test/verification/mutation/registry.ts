@@ -21,6 +21,7 @@ import { EXPIRY, QUEUE_OPERATIONS, QUEUES } from './mutants/queues.ts';
 import { ADMISSION, SPARED_ATTEMPTS, STORED_BYTES } from './mutants/quota.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
+import { SPACE } from './mutants/space.ts';
 
 /** A named mutation, with its group and its detectors in the order in which they are tried. */
 export type Mutant = Mutation & {
@@ -63,6 +64,7 @@ const GROUPS: readonly (readonly [
   ['memory', 'stalled-clients', MEMORY],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],
+  ['space', 'space small-disks', SPACE],
   ['health', 'health sim', HEALTH],
 ];
 

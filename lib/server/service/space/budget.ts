@@ -72,7 +72,7 @@ export function historyBytesWhenLow(free: number): number {
 
 /** Returns the size of a node's flight recordings, which must not crowd out its data. */
 export function computeRecordingBytes(configured: number, diskSize: number): number {
-  return Math.min(configured, Math.floor(diskSize * RECORDING_SHARE));
+  return Math.min(configured, Math.max(MIB, Math.floor(diskSize * RECORDING_SHARE)));
 }
 
 function computeMargin({ size }: DiskUsage): number {

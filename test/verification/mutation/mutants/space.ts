@@ -1,0 +1,38 @@
+import type { Input } from '../../../../lib/raft/input.ts';
+import { replace } from '../inject.ts';
+
+/** Bugs in the protection of a node's disk. */
+export const SPACE = {
+  'follower-stores-entries-until-its-disk-is-full': replace(
+    () => import('../../../../lib/server/service/space/entry-gate.ts'),
+    {
+      EntryGate: (Real) =>
+        class extends Real {
+          readonly #deliver: (input: Input<'Received'>) => void;
+          constructor(...args: ConstructorParameters<typeof Real>) {
+            super(...args);
+            this.#deliver = args[2];
+          }
+          override receive(input: Input<'Received'>): void {
+            this.#deliver(input);
+          }
+        },
+    },
+  ),
+  'stuck-follower-gets-no-smaller-snapshot': replace(
+    () => import('../../../../lib/server/service/space/reclaimer.ts'),
+    {
+      Reclaimer: (Real) =>
+        class extends Real {
+          override shrinkSnapshot(): void {}
+        },
+    },
+  ),
+  'log-is-kept-for-a-follower-without-limit': replace(
+    () => import('../../../../lib/server/snapshots/retention.ts'),
+    { computeRetention: (real, ...args) => ({ ...real(...args), limitIndex: 0 }) },
+  ),
+  'full-disk-rejects-deletes': replace(() => import('../../../../lib/kv/growth.ts'), {
+    mayGrow: () => true,
+  }),
+};

@@ -1,0 +1,13 @@
+import test from 'ava';
+import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
+import { SPACE_SCENARIOS } from './space-scenarios.ts';
+
+for (const [title, run] of Object.entries(SPACE_SCENARIOS)) {
+  test.serial(title, (t) => t.notThrowsAsync(run(1)));
+}
+
+for (let seed = 1; seed <= 10; seed += 1) {
+  test.serial(`seed ${seed} runs on small disks without a violation`, async (t) => {
+    t.is((await runOnSmallDisks(seed)).violation, null);
+  });
+}

@@ -1,0 +1,68 @@
+import { createMember, SPARES } from '../../../lib/sim/identity.ts';
+import { derivePrng } from '../../../lib/sim/prng.ts';
+import { SmallDiskCluster } from '../../../lib/sim/small-disks/cluster.ts';
+import * as episodes from '../../../lib/sim/small-disks/episodes.ts';
+import { createSimulation, MIB } from '../../../lib/sim/small-disks/setup.ts';
+import { expect, type Scenario } from './scenario.ts';
+
+/** Starts all nodes but those in `late`, on disks of these sizes. */
+async function start(seed: number, diskMibs: readonly number[], late: readonly number[] = []) {
+  const prng = derivePrng(seed, 'space scenario');
+  const sim = createSimulation(seed, diskMibs.length, prng);
+  const cluster = new SmallDiskCluster(sim, prng);
+  cluster.dataBytes = episodes.HOT_BYTES;
+  for (const [i, mibs] of diskMibs.entries()) {
+    sim.node(i + 1).storage.limitSize(mibs * MIB);
+    if (!late.includes(i + 1)) sim.node(i + 1).start();
+  }
+  await cluster.checkServes();
+  return cluster;
+}
+
+function countSnapshotsSent({ sim }: SmallDiskCluster): number {
+  return sim.checker.coverage.snapshotSent;
+}
+
+export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  async 'a follower skips a backlog of data that was deleted and never fitted on its disk'(seed) {
+    const cluster = await start(seed, [4096, 4096, 14], [3]);
+    while (cluster.dataBytes < 7 * MIB) await episodes.load(cluster);
+    cluster.sim.node(3).start();
+    await cluster.run(4000);
+    await episodes.deleteData(cluster);
+    await cluster.checkCatchesUp();
+    expect(countSnapshotsSent(cluster) > 0, 'the leader sends a snapshot');
+  },
+
+  async 'a learner that downloads a snapshot slowly does not fill the disk of the leader'(seed) {
+    const cluster = await start(seed, [14]);
+    const { clients, network, offline } = cluster.sim;
+    const learner = cluster.sim.node(SPARES[0] as number);
+    await episodes.overwrite(cluster);
+    learner.storage.limitSize(4096 * MIB);
+    offline.delete(learner.id);
+    learner.start();
+    clients.sendAndForget(1, 'defrag', {});
+    await cluster.run(1000);
+    Object.assign(network.connections.find('mail', 1, learner.id) ?? {}, { bytesPerMs: 2 });
+    const node = { ...createMember(learner.id), incarnation: learner.incarnation };
+    clients.sendAndForget(1, 'member.add', { node, learner: true });
+    await cluster.run(1000);
+    expect(countSnapshotsSent(cluster) > 0, 'the leader sends a snapshot');
+    for (let i = 0; i < 3; i += 1) await episodes.overwrite(cluster);
+  },
+
+  async 'a cluster whose disks another program has filled restarts, reads and deletes'(seed) {
+    const cluster = await start(seed, [16, 16, 16]);
+    await cluster.send([{ op: 'put', key: 'bulk/1', value: 1 }], true);
+    await cluster.run(1500);
+    for (const node of cluster.nodes) node.storage.sized?.fill(1);
+    for (const node of cluster.nodes) node.kill();
+    await episodes.startAll(cluster);
+    await cluster.run(5000);
+    const put = await cluster.send([{ op: 'put', key: 'bulk/2', value: 1 }], false);
+    expect(put === null, 'a put is rejected');
+    await episodes.deleteData(cluster);
+    await cluster.checkServes();
+  },
+};

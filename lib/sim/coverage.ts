@@ -66,6 +66,7 @@ export const COVERAGE_POINTS = {
   sessionExpired: 'a client writes in an expired session',
   leaseExpired: 'a client writes with an expired lease',
   slowReply: 'a reply reaches a client library after a large part of a TTL',
+  replyLost: 'the connections of a client library are reset while it waits for a write',
   holdEnded: 'the lease of a lock or a job ends while its process is still working',
   overtaken: 'a paused lock holder finds that another client has taken over',
   takeWoken: 'a waiting take gets a job that was published after the take was sent',

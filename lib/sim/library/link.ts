@@ -10,6 +10,8 @@ export type LinkOwner = {
   readonly host: SimHost;
   /** Partitions that cut this address affect the links. */
   readonly address: SimAddress;
+  /** The links that are open. Each link adds and removes itself. */
+  readonly links: Set<ClientLink>;
   /** The time that is added to each message in this direction. */
   lagMs(direction: 'toNode' | 'toClient'): Millis;
 };
@@ -34,6 +36,15 @@ export class ClientLink {
     this.#toClient = connections.add(name, node, owner.address, update);
     this.#toNode.connect();
     this.#toClient.connect();
+    owner.links.add(this);
+  }
+
+  /** Resets the connection, and refuses new ones until the returned function is called. */
+  refuse(): () => void {
+    const unblocks = [this.#toNode.block('reject'), this.#toClient.block('reject')];
+    return () => {
+      for (const unblock of unblocks) unblock();
+    };
   }
 
   /** Identifies the current connection. It is null while there is none. */
@@ -78,6 +89,7 @@ export class ClientLink {
   /** Messages that were sent before still arrive. */
   close(): void {
     this.#isClosed = true;
+    this.#owner.links.delete(this);
     this.up = false;
     for (const connection of [this.#toNode, this.#toClient])
       this.#owner.sim.network.connections.remove(connection);

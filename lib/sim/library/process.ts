@@ -8,6 +8,7 @@ import type { KvRequest } from '../history/operation.ts';
 import { createMember, parseAddress, type SimAddress } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { LibraryContext } from './context.ts';
+import type { ClientLink } from './link.ts';
 import { SimNodeSocket, type SocketOwner } from './node-socket.ts';
 
 const SESSION_PROBABILITY = 0.75;
@@ -28,6 +29,7 @@ export class LibraryProcess implements SocketOwner {
   readonly prng: Prng;
   readonly address: SimAddress;
   readonly sessionTtlMs: number;
+  readonly links = new Set<ClientLink>();
   /** Observes the successful replies before the library does. */
   onReply: SocketOwner['onReply'] = () => {};
   readonly #ttlMs: Millis;
@@ -97,6 +99,23 @@ export class LibraryProcess implements SocketOwner {
   kill(): void {
     this.host.stop();
     for (const socket of this.#sockets) void socket.close();
+  }
+
+  /**
+   * Resets all connections at about the time when the reply to a write that is sent now is due. The
+   * outage that follows may outlast the write's deadline and the session.
+   */
+  loseReplies(): void {
+    const { eventQueue, plan, checker } = this.sim;
+    const roundTripMs = 2 * (plan.network.delayMs + plan.disk.syncMs);
+    const outageMs = this.prng.pick([0, 0, 1, 1.5]) * this.prng.between(0.8, 1) * this.sessionTtlMs;
+    eventQueue.after(this.prng.between(0, roundTripMs), () => {
+      const ends = [...this.links].map((link) => link.refuse());
+      checker.coverage.replyLost += 1;
+      eventQueue.after(outageMs, () => {
+        for (const end of ends) end();
+      });
+    });
   }
 
   /** Sleeps for a random time of up to this many TTLs. */

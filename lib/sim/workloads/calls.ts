@@ -11,6 +11,7 @@ const TTL_ELECTION_TIMEOUTS = 2;
 /** A call may end this long after its timeout: the library's grace period, and late timers. */
 const LATE_MS = 350;
 const DEADLINE_ELECTION_TIMEOUTS = 60;
+const LOST_REPLIES_PROBABILITY = 0.15;
 
 /** A key that a few concurrent calls each add one to. */
 type Counter = { readonly key: string; succeeded: number; unknown: number; watched: number };
@@ -61,6 +62,8 @@ export class CallWorkload {
       const counter = { key, succeeded: 0, unknown: 0, watched: 0 };
       this.#counters.set(key, counter);
       const calls = Array.from({ length: prng.integer(1, 4) }, () => this.#addOne(client, counter));
+      const hasFaults = this.#sim.eventQueue.now < this.#sim.plan.troubleMs;
+      if (hasFaults && prng.happens(LOST_REPLIES_PROBABILITY)) this.#process.loseReplies();
       await Promise.all(calls);
       await this.#check(client, counter);
       await this.#process.sleep(1 / 4);

@@ -2,6 +2,7 @@ import { type Client, type Job, type Lock, RaftmqError } from '../../client/clie
 import { hasCode } from '../../client/error-policy.ts';
 import type { Millis } from '../../raft/types.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
+import { finishWithin } from '../library/finish.ts';
 import { LibraryProcess } from '../library/process.ts';
 import { invariant } from '../violation.ts';
 
@@ -85,17 +86,7 @@ export class SuspendedHolder {
   #finish(when: string, task: () => Promise<void>): Promise<void> {
     const sim = this.#sim;
     const ms = LIBRARY_TIMEOUTS_MS + DEADLINE_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
-    let isDone = false;
-    task().then(
-      () => {
-        isDone = true;
-      },
-      (reason: unknown) => sim.fail(reason),
-    );
-    return sim.waitFor(
-      ms,
-      () => isDone,
-      () => `a client did not get a free lock and a ready job within ${ms} ms ${when}`,
-    );
+    const failure = `a client did not get a free lock and a ready job within ${ms} ms ${when}`;
+    return finishWithin(sim, ms, task(), failure);
   }
 }

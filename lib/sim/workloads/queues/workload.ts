@@ -5,6 +5,7 @@ import { enabledVersion } from '../../../raft/membership/cluster-version.ts';
 import type { Millis } from '../../../raft/types.ts';
 import { JobChecker } from '../../checkers/jobs.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../../library/context.ts';
+import { finishWithin } from '../../library/finish.ts';
 import { LibraryProcess } from '../../library/process.ts';
 import { derivePrng } from '../../prng.ts';
 import { invariant } from '../../violation.ts';
@@ -87,18 +88,7 @@ export class QueueWorkload implements QueueContext {
       LIBRARY_TIMEOUTS_MS +
       DEADLINE_TTLS * this.ttlMs +
       DEADLINE_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
-    let isDone = false;
-    task.then(
-      () => {
-        isDone = true;
-      },
-      (reason: unknown) => sim.fail(reason),
-    );
-    await sim.waitFor(
-      ms,
-      () => isDone,
-      () => `${failure} within ${Math.round(ms)} ms`,
-    );
+    await finishWithin(sim, ms, task, `${failure} within ${Math.round(ms)} ms`);
   }
 
   async #drain(): Promise<void> {

@@ -1,0 +1,27 @@
+import type { Millis } from '../../raft/types.ts';
+import type { LibraryContext } from './context.ts';
+
+/**
+ * Runs the simulation until a task of a client has ended. If the task fails, so does the run.
+ *
+ * @throws {Violation} with the message `failure` if that takes longer than `ms`.
+ */
+export function finishWithin(
+  sim: LibraryContext,
+  ms: Millis,
+  task: Promise<void>,
+  failure: string,
+): Promise<void> {
+  let isDone = false;
+  task.then(
+    () => {
+      isDone = true;
+    },
+    (reason: unknown) => sim.fail(reason),
+  );
+  return sim.waitFor(
+    ms,
+    () => isDone,
+    () => failure,
+  );
+}

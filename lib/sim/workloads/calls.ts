@@ -4,8 +4,7 @@ import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts'
 import { LibraryProcess } from '../library/process.ts';
 import { invariant } from '../violation.ts';
 
-const HOST_ID = 3000;
-const PREFIX = 'calls/';
+const FIRST_HOST_ID = 3000;
 /** The length of the process's faults, in maximum election timeouts. */
 const TTL_ELECTION_TIMEOUTS = 2;
 /** A call may end this long after its timeout: the library's grace period, and late timers. */
@@ -25,14 +24,17 @@ export class CallWorkload {
   readonly #sim: LibraryContext;
   readonly #process: LibraryProcess;
   readonly #ttlMs: Millis;
+  readonly #prefix: string;
   readonly #counters = new Map<string, Counter>();
   #isStopping = false;
   #isDone = false;
 
-  constructor(sim: LibraryContext) {
+  /** @param index Gives each call workload of a run its own host and keys. */
+  constructor(sim: LibraryContext, index: number = 0) {
     this.#sim = sim;
+    this.#prefix = `calls${index || ''}/`;
     this.#ttlMs = TTL_ELECTION_TIMEOUTS * sim.plan.settings.electionMsMax;
-    this.#process = new LibraryProcess(sim, HOST_ID, this.#ttlMs);
+    this.#process = new LibraryProcess(sim, FIRST_HOST_ID + index, this.#ttlMs);
   }
 
   start(): void {
@@ -58,7 +60,7 @@ export class CallWorkload {
   async #run(client: Client): Promise<void> {
     const { prng } = this.#process;
     while (!this.#isStopping) {
-      const key = `${PREFIX}${this.#counters.size}`;
+      const key = `${this.#prefix}${this.#counters.size}`;
       const counter = { key, succeeded: 0, unknown: 0, watched: 0 };
       this.#counters.set(key, counter);
       const calls = Array.from({ length: prng.integer(1, 4) }, () => this.#addOne(client, counter));
@@ -68,7 +70,7 @@ export class CallWorkload {
       await this.#check(client, counter);
       await this.#process.sleep(1 / 4);
     }
-    const { entries } = await this.#process.insist(() => client.readAll({ prefix: PREFIX }));
+    const { entries } = await this.#process.insist(() => client.readAll({ prefix: this.#prefix }));
     const values = new Map(entries.map(({ key, value }) => [key, Number(value)]));
     for (const counter of this.#counters.values()) {
       const value = values.get(counter.key) ?? 0;
@@ -81,7 +83,9 @@ export class CallWorkload {
   async #addOne(client: Client, counter: Counter): Promise<void> {
     const { prng, host } = this.#process;
     const { key } = counter;
-    const timeoutMs = prng.happens(0.5) ? prng.integer(1, 4 * this.#ttlMs) : undefined;
+    // Only a call that outlasts its session can be resent after the session has expired.
+    const longMs = 3 * this.#process.sessionTtlMs;
+    const timeoutMs = prng.pick([undefined, prng.integer(1, 4 * this.#ttlMs), longMs]);
     const startedAtMs = host.now();
     try {
       if (prng.happens(0.7)) await client.increment(key, 1, { timeoutMs });
@@ -106,7 +110,7 @@ export class CallWorkload {
   async #watch(client: Client): Promise<void> {
     let isRereading = false;
     for await (const item of client.watch<number>({
-      prefix: PREFIX,
+      prefix: this.#prefix,
       since: 0,
       onCompacted: 'reread',
     })) {

@@ -8,6 +8,7 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
     return ({ seconds }) => findCrashViolation({ operations: CRASH_STATE_OPERATIONS, seconds });
   },
   watches: async () => (await import('./detectors.ts')).detectWithWatchModel,
+  calls: async () => (await import('./detectors.ts')).detectWithCalls,
   locks: async () => (await import('./detectors.ts')).detectWithLockHolders,
   turns: async () => (await import('./detectors.ts')).detectWithRecipes,
   workers: async () => (await import('./detectors.ts')).detectWithWorkers,

@@ -10,6 +10,7 @@ import { type RunResult, runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { Simulation } from '../../../lib/sim/simulation.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import { CallWorkload } from '../../../lib/sim/workloads/calls.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { watchScenario } from '../../integration/client/watch/scenario.ts';
 import {
@@ -53,6 +54,27 @@ export const detectWithRecipes = createSeedDetector(async (seed) => {
 export const detectWithLockHolders = createSeedDetector(async (seed) => {
   const clients = { connections: 1, perConnection: 0, hasPrograms: true, hasLeaseReads: true };
   return (await runPlan(quietPlan(1, { seed, troubleMs: 60_000, clients }), kvSystem)).violation;
+});
+
+/** A client keeps its options for life, so it takes many clients to cover their combinations. */
+const CALL_CLIENTS = 12;
+
+/** Runs only the calls of many short-lived clients on one healthy node, and loses some replies. */
+export const detectWithCalls = createSeedDetector(async (seed) => {
+  const plan = quietPlan(1, { seed, troubleMs: 15_000, clients: { perConnection: 0 } });
+  const sim = new Simulation(plan, kvSystem);
+  const cluster = new HealedCluster(sim, sim.nodes);
+  const workloads = Array.from({ length: CALL_CLIENTS }, (_, i) => new CallWorkload(sim, i + 1));
+  try {
+    sim.start();
+    await cluster.waitUntilReady();
+    for (const workload of workloads) workload.start();
+    await cluster.run(plan.troubleMs);
+    for (const workload of workloads) await workload.checkLiveness();
+  } catch (reason) {
+    sim.fail(reason);
+  }
+  return sim.violation;
 });
 
 /** Runs the queue workload on three nodes with accurate clocks and little other traffic. */

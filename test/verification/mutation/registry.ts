@@ -52,7 +52,7 @@ const GROUPS: readonly (readonly [
   ['queues', 'workers queues', QUEUES],
   ['queue-operations', 'queue-requests sim', QUEUE_OPERATIONS],
   ['expiry', 'expiry sim', EXPIRY],
-  ['library', 'locks turns sim', CLIENT_CALLS],
+  ['library', 'calls locks turns sim', CLIENT_CALLS],
   ['workers', 'workers queues', CLIENT_WORKERS],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],

@@ -85,7 +85,9 @@ export class CallWorkload {
     const { key } = counter;
     // Only a call that outlasts its session can be resent after the session has expired.
     const longMs = 3 * this.#process.sessionTtlMs;
-    const timeoutMs = prng.pick([undefined, prng.integer(1, 4 * this.#ttlMs), longMs]);
+    // A slow reply overruns only a short timeout by more than `LATE_MS`.
+    const shortMs = prng.integer(1, Math.ceil(this.#ttlMs / 8));
+    const timeoutMs = prng.pick([undefined, shortMs, prng.integer(1, 4 * this.#ttlMs), longMs]);
     const startedAtMs = host.now();
     try {
       if (prng.happens(0.7)) await client.increment(key, 1, { timeoutMs });

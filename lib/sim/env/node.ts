@@ -117,6 +117,11 @@ export class SimNode {
     return this.#directory.incarnation;
   }
 
+  /** The highest cluster version that the latest process supports. */
+  get runningVersion(): number {
+    return this.#runningVersion;
+  }
+
   /**
    * Returns true if the given configuration records the version that this node's process supports.
    */

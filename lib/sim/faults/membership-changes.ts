@@ -85,7 +85,10 @@ export class MembershipOperator {
     node.start();
     this.#retryUntil(
       (leader) => {
-        if (!hasMember(leader, id)) return createAddChange(node, leader);
+        if (!hasMember(leader, id)) {
+          finishUpgrade(node);
+          return createAddChange(node, leader);
+        }
         const isPromoting = leader.state?.configuration.promoting.includes(id);
         return isPromoting ? null : { op: 'promote', id };
       },
@@ -138,7 +141,15 @@ export class MembershipOperator {
   }
 }
 
-function createAddChange({ id, incarnation, version }: SimNode, leader: SimNode): object {
+/** Restarts a node that still runs its previous version, which an upgraded cluster would reject. */
+function finishUpgrade(node: SimNode): void {
+  if (!node.isUp || node.isShuttingDown || node.runningVersion === node.version) return;
+  node.kill();
+  node.start();
+}
+
+function createAddChange(joiner: SimNode, leader: SimNode): object {
+  const { id, incarnation, runningVersion: version } = joiner;
   const { peer, client, events } = createMember(id);
   const known = leader.state?.configuration;
   const acceptsVersion = known !== undefined && enabledVersion(known) > OLDEST_VERSION;

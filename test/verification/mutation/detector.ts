@@ -10,6 +10,7 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   watches: async () => (await import('./detectors.ts')).detectWithWatchModel,
   'stalled-clients': async () =>
     (await import('./stalled-clients-detector.ts')).detectWithStalledClients,
+  calls: async () => (await import('./detectors.ts')).detectWithCalls,
   locks: async () => (await import('./detectors.ts')).detectWithLockHolders,
   turns: async () => (await import('./detectors.ts')).detectWithRecipes,
   workers: async () => (await import('./detectors.ts')).detectWithWorkers,

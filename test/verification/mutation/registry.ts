@@ -59,7 +59,7 @@ const GROUPS: readonly (readonly [
   ['admission', 'admission', ADMISSION],
   ['spared-attempts', 'full-workers', SPARED_ATTEMPTS],
   ['expiry', 'expiry sim', EXPIRY],
-  ['library', 'locks turns sim', CLIENT_CALLS],
+  ['library', 'calls locks turns sim', CLIENT_CALLS],
   ['workers', 'workers queues', CLIENT_WORKERS],
   ['memory', 'stalled-clients', MEMORY],
   ['watch', 'watches sim', WATCH],

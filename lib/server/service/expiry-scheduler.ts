@@ -81,7 +81,11 @@ export class ExpiryScheduler {
     logTime.setLagSource?.(this.#lagMs);
     if (entries !== this.#clockEntryCount) {
       this.#clockEntryCount = entries;
-      this.#lastEntryAt = this.#advancedAt = this.#context.clock.now();
+      const now = this.#context.clock.now();
+      // An entry lacks the time that it took to commit, which is long after a pause or a disk stall.
+      const isOutdated = this.#isRequested && now - this.#burst.startedAt > MIN_INTERVAL_MS;
+      this.#lastEntryAt = isOutdated ? this.#burst.startedAt : now;
+      this.#advancedAt = now;
       this.#isRequested = false;
     }
     this.#reschedule();

@@ -317,3 +317,13 @@ test('a leader requests no clock entry when no TTL is pending', (t) => {
   clock.advance(100_000);
   t.is(requestCount(), 0);
 });
+
+test('a clock entry that took long to commit is followed by another at once', (t) => {
+  const { clock, setLeaderTerm, applyClockEntry, requestCount } = setUpExpiry(300_000);
+  setLeaderTerm(1);
+  clock.advance(0);
+  clock.advance(600_000);
+  applyClockEntry(5, 300_000);
+  clock.advance(0);
+  t.is(requestCount(), 2);
+});

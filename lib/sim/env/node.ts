@@ -235,8 +235,10 @@ export class SimNode {
     try {
       await this.#sim.checker.forNode(this.id)?.checkRecovery(log);
     } catch (reason) {
-      // A bit can flip between recovery and this check. The process would hit that error later.
-      if (isStorageError(reason) && this.#sim.unrecoverable.has(this.id)) throw reason;
+      // A bit can flip, or a write of the log can fail, between recovery and this check. The process
+      // would hit that error later.
+      const isExplained = this.storage.hasFailed || this.#sim.unrecoverable.has(this.id);
+      if (isStorageError(reason) && isExplained) throw reason;
       this.#sim.fail(reason);
     }
   }

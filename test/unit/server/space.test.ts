@@ -191,6 +191,15 @@ test('writes between two measurements get BUSY before they can fill the disk', a
   t.is(node.offer(put('more')), 'ok');
 });
 
+test('the report of a full follower does not outlive its process', async (t) => {
+  const { machine } = await open(t);
+  const leader = new Node(machine);
+  new Node(machine, { id: 2, leader }).setFree(MIB);
+  t.is(leader.offer(put('a')), 'NO_SPACE');
+  for (const up of [false, true]) leader.manager.onLink({ peer: 2, up });
+  t.is(leader.offer(put('a')), 'ok');
+});
+
 test('writes are accepted while a quorum of the running voters has room', async (t) => {
   const { machine } = await open(t);
   const voters = [1, 2, 3];

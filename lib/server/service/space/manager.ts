@@ -87,7 +87,10 @@ export class SpaceManager {
 
   onLink({ peer, up }: LinkEvent): void {
     if (up) this.#connectedPeers.add(peer);
-    else this.#connectedPeers.delete(peer);
+    else {
+      this.#connectedPeers.delete(peer);
+      this.#reports.forget(peer);
+    }
     this.#publish();
     this.checkSoon();
   }

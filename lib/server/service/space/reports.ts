@@ -35,7 +35,7 @@ const NUMBER_FIELDS = ['applied', 'free', 'required', 'working', 'writable', 'la
 export class SpaceReports {
   readonly #context: Pick<ServiceContext, 'clock' | 'identity' | 'network'>;
   readonly #received = new Map<NodeId, SpaceReport & { readonly receivedAt: Millis }>();
-  #wasTight = false;
+  #reportedAt: Millis = Number.NEGATIVE_INFINITY;
 
   constructor(context: Pick<ServiceContext, 'clock' | 'identity' | 'network'>) {
     this.#context = context;
@@ -46,11 +46,11 @@ export class SpaceReports {
     return this.#received;
   }
 
-  /** Sends a report, or withdraws the previous one if `report` is null. A lost one is not resent. */
+  /** Sends a report. If it is null, withdraws the last one for as long as a peer may have that. */
   send(report: SpaceReport | null, peers: Iterable<NodeId>): void {
-    if (report === null && !this.#wasTight) return;
-    this.#wasTight = report !== null;
-    const { identity, network } = this.#context;
+    const { clock, identity, network } = this.#context;
+    if (report !== null) this.#reportedAt = clock.now();
+    else if (clock.now() - this.#reportedAt > REPORT_TTL_MS) return;
     const items = [{ internalId: REPORT_ID, frame: pack(report ?? {}) }];
     for (const peer of peers) {
       for (const frames of encodeForwardReply(items, peer, identity)) network.toPeer(peer, frames);
@@ -65,6 +65,11 @@ export class SpaceReports {
       this.#received.set(from, { ...report, receivedAt: this.#context.clock.now() });
     } else this.#received.delete(from);
     return true;
+  }
+
+  /** Forgets the report of a peer that may have restarted, and would then not withdraw it. */
+  forget(node: NodeId): void {
+    this.#received.delete(node);
   }
 
   /** Forgets outdated reports, and those of nodes that are not members. */

@@ -13,7 +13,7 @@ const CAUSES_MAX = 32;
 
 /**
  * Returns the error about a full disk, quota or queue that a handler has thrown or wrapped, or null.
- * It goes by the code, because the error may come from another copy of this package.
+ * It checks the code, because the error may come from another copy of this package.
  */
 export function findSpaceError(thrown: unknown): Error | null {
   const candidates = [thrown];
@@ -30,7 +30,7 @@ export function findSpaceError(thrown: unknown): Error | null {
   return null;
 }
 
-/** Slows a worker down while its jobs lack space, and tells the application why. */
+/** Slows a worker down while its jobs lack space, and warns the application. */
 export class Shortage {
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;

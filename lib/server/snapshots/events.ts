@@ -13,7 +13,7 @@ export type SnapshotEvent = { readonly inputs: readonly Input[] } & (
   | { readonly kind: 'sent' | 'lost'; readonly snapshot: Snapshot; readonly to: NodeId }
 );
 
-/** Tells the core to keep less of the log before the newest snapshot. Observers do not see it. */
+/** Makes the core keep less of the log before the newest snapshot. Observers do not see it. */
 export type RetentionEvent = { readonly kind: 'retention'; readonly inputs: readonly Input[] };
 
 /** Returns the sender or recipient of a transferred snapshot, as log or event fields. */

@@ -13,7 +13,7 @@ const RULE = { factor: 5, fixedBytes: 12 * MIB };
 /** The deadline for a request that must succeed, and for a node to catch up. */
 const DEADLINE_MS = 40_000;
 /** A request that may fail is given up after this long. */
-const PATIENCE_MS = 3000;
+const OPTIONAL_DEADLINE_MS = 3000;
 const REQUEST_TIMEOUT_MS = 2000;
 const RETRY_MS = 20;
 const POLL_MS = 50;
@@ -66,7 +66,7 @@ export class SmallDiskCluster {
    * @throws {Violation} if `isRequired` and a request does not succeed in time.
    */
   async send(requests: readonly SpaceRequest[], isRequired: boolean): Promise<Reply[] | null> {
-    const endMs = this.sim.eventQueue.now + (isRequired ? DEADLINE_MS : PATIENCE_MS);
+    const endMs = this.sim.eventQueue.now + (isRequired ? DEADLINE_MS : OPTIONAL_DEADLINE_MS);
     const replies: Reply[] = [];
     let [left, failure] = [requests, ''];
     while (this.sim.eventQueue.now < endMs) {

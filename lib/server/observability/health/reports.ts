@@ -16,7 +16,7 @@ const REPORT_TTL_MS = 5000;
 type ReportsContext = Pick<RaftContext, 'clock' | 'identity' | 'network'>;
 
 /**
- * Tells the leader that this node is not a spare. The leader cannot observe every cause, such as a
+ * Reports to the leader that this node is not a spare. The leader cannot observe every cause, such as a
  * database that lags behind its log. A healthy node sends nothing.
  */
 export class SpareReports {

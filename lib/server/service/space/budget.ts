@@ -25,10 +25,12 @@ const EXHAUSTED_BYTES = 384 * 1024;
 /** An install also needs a new log segment, and may add checksums to the rows of the database. */
 const INSTALL_OVERHEAD_BYTES = 2 * MIB;
 const DATABASE_GROWTH = 1.1;
+/** By the manual's rule, the data takes less than this share of a disk. */
+const DATA_SHARE = 1 / 5;
 const RECORDING_SHARE = 1 / 16;
 
 export type InstallRoom = {
-  /** The size of the largest snapshot that fits. */
+  /** The size of the largest snapshot with which the node would not be full. */
   readonly largest: number;
   /** Returns the free space that a snapshot of this size needs. */
   requiredFor(bytes: number): number;
@@ -80,9 +82,9 @@ function computeMargin({ size }: DiskUsage): number {
 }
 
 /**
- * Computes the room for a snapshot from the leader. The node must be able to download it, to build
- * its database from it, and then to run. A node that filled its disk with a snapshot would have no
- * room for a later and smaller one.
+ * Computes the room for a snapshot from the leader. The node must be able to download it and to build
+ * its database from it. It must then have room for a later and smaller snapshot, or it could never
+ * catch up again.
  *
  * @param fileBytes the size of the database file, or null for a custom state machine.
  */
@@ -91,18 +93,20 @@ export function computeInstallRoom(disk: DiskUsage, fileBytes: number | null): I
   // An older snapshot is removed first, and a partial download is either resumed or removed.
   const start = disk.snapshots - disk.newestSnapshot - INSTALL_OVERHEAD_BYTES;
   const building = start + (fileBytes ?? 0);
-  const running = building + disk.newestSnapshot + disk.log - computeMargin(disk);
-  const steps = [
-    { copies: 1, released: start },
-    { copies: 1 + database, released: building },
-    { copies: 2 + database, released: running },
-  ];
-  const limits = steps.map(({ copies, released }) => (disk.free + released) / copies);
-  return {
-    largest: Math.max(0, Math.floor(Math.min(...limits))),
-    requiredFor: (bytes) =>
-      Math.ceil(Math.max(...steps.map(({ copies, released }) => copies * bytes - released))),
+  const installed = building + disk.newestSnapshot + disk.log;
+  const margin = computeMargin(disk);
+  const { free, size } = disk;
+  const largest = Math.min(
+    free + start,
+    (free + building) / (1 + database),
+    (free + installed - margin) / (2 + database),
+  );
+  const requiredFor = (bytes: number): number => {
+    const built = (1 + database) * bytes;
+    const next = Math.min(bytes + margin, size * DATA_SHARE);
+    return Math.ceil(Math.max(bytes - start, built - building, built + next - installed));
   };
+  return { largest: Math.max(0, Math.floor(largest)), requiredFor };
 }
 
 /**

@@ -44,10 +44,10 @@ export class EntryGate {
 
   receive(input: Input<'Received'>): void {
     const { message } = input;
-    const isOpen = this.#held.length === 0;
+    const [held] = this.#held;
     if (message.kind === 'AppendEntries' && message.entries.length > 0) {
-      if (!isOpen || this.#gauges.get('logRoom') < Infinity) return this.#hold(input as Append);
-    } else if (message.kind === 'InstallSnapshot' && !isOpen) {
+      if (held || this.#gauges.get('logRoom') < Infinity) return this.#hold(input as Append);
+    } else if (held && supersedes(message, held.message)) {
       this.#held = [];
       this.#release();
     }
@@ -60,7 +60,7 @@ export class EntryGate {
 
   #hold(input: Append): void {
     const { term, prev } = input.message;
-    // The core tells a stale leader to step down.
+    // The core's reply makes a stale leader step down.
     if (term < (this.#held[0]?.message.term ?? 0)) return this.#deliver(input);
     // A leader that gets no reply starts again from an earlier entry.
     const earlier = this.#held.filter(({ message: m }) => {
@@ -124,6 +124,11 @@ export class EntryGate {
     if (awaitedBytes > 0 || this.#isAwaitingSpace) this.#gauges.set({ awaitedBytes });
     this.#isAwaitingSpace = awaitedBytes > 0;
   }
+}
+
+/** Returns true if the held entries are obsolete, because a snapshot or a new leader replaces them. */
+function supersedes({ kind, term }: Message, held: Message): boolean {
+  return kind === 'InstallSnapshot' || (kind === 'RequestVoteReply' && term > held.term);
 }
 
 /** Returns the size of entries, plus that of the data that they add beyond it. */

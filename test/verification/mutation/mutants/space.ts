@@ -33,6 +33,6 @@ export const SPACE = {
     { computeRetention: (real, ...args) => ({ ...real(...args), limitIndex: 0 }) },
   ),
   'full-disk-rejects-deletes': replace(() => import('../../../../lib/kv/growth.ts'), {
-    mayGrow: () => true,
+    mayGrowDatabase: () => true,
   }),
 };

@@ -129,7 +129,8 @@ test.serial(
       const { machine } = await until(
         'versions',
         () => client.status(),
-        (it) => !!it.machine?.heldBackBy.length,
+        // The leader samples the health of the restarted node a few times per second.
+        (it) => !!it.machine?.heldBackBy.length && it.health?.problems.length === 0,
       );
       t.like(machine, { enabled: 1, heldBackBy: [2] });
     }

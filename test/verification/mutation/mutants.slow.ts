@@ -94,5 +94,5 @@ function findMutant(name: string): Mutant {
 }
 
 function evaluate(mutant: Mutant, detector: string, seconds: number) {
-  return evaluateMutant(mutant, { detectors: [detector], seconds, firstSeed: 1, signal });
+  return evaluateMutant(mutant, { detectors: [detector], seconds, firstSeed: 2, signal });
 }

@@ -24,8 +24,16 @@ export const MEMBERSHIP_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.waitFor(isComplete, 'the new node becomes a voter');
     await cluster.replicate(4);
     await cluster.run(ELECTION_MS);
+    // A node normally exits before it has compacted its removal, and must not forget it if it does.
+    spare.shutDown = () => {};
     operator.remove(spare);
-    await cluster.waitFor(isComplete, 'the new node is removed');
+    const isCompacted = (): boolean => spare.state?.configurations.length === 1;
+    await cluster.waitFor(() => spare.state?.status.isRemoved === true, 'the new node is removed');
+    await cluster.run(ELECTION_MS);
+    cluster.sim.clients.sendAndForget(SPARE, 'snapshot', {});
+    await cluster.waitFor(isCompacted, 'the new node compacts its removal');
+    expect(spare.state?.status.isRemoved === true, 'the new node still knows of its removal');
+    await cluster.waitFor(() => cluster.sim.offline.has(SPARE), 'the new node is told to exit');
   },
 
   async 'snapshots stay readable for a member that runs the oldest version'(seed) {

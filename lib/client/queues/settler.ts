@@ -46,7 +46,8 @@ export class Settler {
 
   /** Resolves when the requests so far have ended. */
   async drain(): Promise<void> {
-    await Promise.allSettled(this.#inFlight);
+    // A waiting take may get a job that was just released, which is then released again.
+    while (this.#inFlight.size > 0) await Promise.allSettled(this.#inFlight);
   }
 
   /** Acknowledges a job, or releases it if `release` is given. */

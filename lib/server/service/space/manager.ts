@@ -19,6 +19,7 @@ import { SpaceGuard } from './guard.ts';
 import { type ClusterSpace, findSuccessors, isNeeded } from './quorum.ts';
 import { isFullDisk, Reclaimer, type ReclaimerContext } from './reclaimer.ts';
 import { type SpaceReport, SpaceReports } from './reports.ts';
+import { type ShrinkerContext, SnapshotShrinker } from './snapshot-shrinker.ts';
 
 /** The time between checks on an idle node, on a busy or full one, and on a nearly full one. */
 const IDLE_CHECK_MS = 1000;
@@ -34,7 +35,8 @@ const GRACE_MS_MAX = 2000;
 const TRANSFER_RETRY_MS = 5000;
 
 export type SpaceContext = Pick<ServiceContext, 'identity' | 'network'> &
-  Omit<ReclaimerContext, 'onReclaimed'>;
+  Omit<ReclaimerContext, 'onReclaimed'> &
+  ShrinkerContext;
 
 /**
  * Keeps a node from filling its disk (docs/disk-space.md). It measures the free space, exchanges
@@ -45,6 +47,7 @@ export class SpaceManager {
   readonly guard: SpaceGuard;
   readonly #context: SpaceContext;
   readonly #reclaimer: Reclaimer;
+  readonly #shrinker: SnapshotShrinker;
   readonly #reports: SpaceReports;
   readonly #timer: Timer;
   readonly #connectedPeers = new Set<NodeId>();
@@ -62,6 +65,7 @@ export class SpaceManager {
     this.#context = context;
     this.#reports = new SpaceReports(context);
     this.#reclaimer = new Reclaimer({ ...context, onReclaimed: () => this.checkSoon() });
+    this.#shrinker = new SnapshotShrinker(context, this.#reclaimer);
     this.#timer = new Timer(context.clock, () => this.check());
     const refresh = (now: Millis): void => {
       if (now - this.#checkedAt > BUSY_CHECK_MS) this.check();
@@ -205,7 +209,7 @@ export class SpaceManager {
     const behind = [...reports.values()].filter(({ applied }) => {
       return applied < this.#context.stateMachine.applied;
     });
-    this.#reclaimer.shrinkSnapshot(behind.flatMap(({ installable }) => installable || []));
+    this.#shrinker.shrink(behind.flatMap(({ installable }) => installable || []));
   }
 
   #transferIfFull(cluster: ClusterSpace): void {

@@ -17,23 +17,24 @@ export type ClusterSpace = {
  * of space, and a quorum has space on other disks.
  */
 export function findSuccessors(cluster: ClusterSpace): readonly NodeId[] {
-  const { self, configuration, running, reports } = cluster;
+  const { self, configuration, reports } = cluster;
   const own = reports.get(self);
   if (!own || hasRoom(own)) return [];
-  const isSuitable = (id: NodeId): boolean => {
-    const report = reports.get(id);
-    return running.has(id) && (!report || (hasRoom(report) && report.volume !== own.volume));
-  };
+  const isSuitable = (id: NodeId): boolean =>
+    canStore(cluster, id) && reports.get(id)?.volume !== own.volume;
   return isQuorum(configuration, isSuitable) ? configuration.voters.filter(isSuitable) : [];
 }
 
 /** Returns true if this node is a voter, and the others cannot commit growing writes without it. */
-export function isNeeded({ self, configuration, running, reports }: ClusterSpace): boolean {
-  const canStore = (id: NodeId): boolean => {
-    const report = reports.get(id);
-    return id !== self && running.has(id) && (!report || hasRoom(report));
-  };
-  return isVoter(configuration, self) && !isQuorum(configuration, canStore);
+export function isNeeded(cluster: ClusterSpace): boolean {
+  const { self, configuration } = cluster;
+  const canReplace = (id: NodeId): boolean => id !== self && canStore(cluster, id);
+  return isVoter(configuration, self) && !isQuorum(configuration, canReplace);
+}
+
+function canStore({ running, reports }: ClusterSpace, id: NodeId): boolean {
+  const report = reports.get(id);
+  return running.has(id) && (!report || hasRoom(report));
 }
 
 function hasRoom({ isFull, writable }: SpaceReport): boolean {

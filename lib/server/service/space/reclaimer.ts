@@ -1,4 +1,3 @@
-import type { Input } from '../../../raft/input.ts';
 import type { Index, Millis } from '../../../raft/types.ts';
 import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
 import { StorageError } from '../../../util/errors.ts';
@@ -23,8 +22,6 @@ const IDLE_ENTRIES = 1000;
 const COOLDOWN_FACTOR = 4;
 const FULL_COOLDOWN_FACTOR = 0.5;
 const COOLDOWN_MS_MIN = 250;
-/** The pause after a round for a stuck follower. It limits such rounds to a tenth of the time. */
-const SHRINK_COOLDOWN = { factor: 9, msMin: 2000 };
 const COMPACTION_POLL_MS = 100;
 /** The space that a snapshot needs in addition to its content. */
 const SNAPSHOT_OVERHEAD_BYTES = MIB / 2;
@@ -33,8 +30,6 @@ export type ReclaimerContext = Pick<ServiceContext, 'clock' | 'logger' | 'stateM
   readonly space: NodeSpace;
   /** Null if the state machine does not support snapshots. */
   readonly snapshotter: Pick<Snapshotter, 'take' | 'discardRetained'> | null;
-  /** Passes an input to the Raft core. */
-  readonly submit: (input: Input) => void;
   /** Called after each round, so that the caller can measure again. */
   readonly onReclaimed: () => void;
   /** Receives any failure other than a lack of space. Such a failure must stop the node. */
@@ -56,7 +51,6 @@ export class Reclaimer {
   #requestedRounds = 0;
   #isLow = false;
   #spareBytes = 0;
-  #nextShrinkAt: Millis = Number.NEGATIVE_INFINITY;
   #lastEnd = { at: Number.NEGATIVE_INFINITY, durationMs: 0 };
   /** The applied index and the free space when the last round on a nearly full disk started. */
   #lastRound: { readonly applied: Index; readonly free: number } | null = null;
@@ -129,56 +123,22 @@ export class Reclaimer {
   }
 
   /**
-   * Replaces the log with a snapshot that a stuck follower can install. The follower then skips the
-   * history that it has no room for. The leader gives up as much of its own history as that takes.
-   *
-   * @param limits for each stuck follower, the size of the largest snapshot that fits on its disk.
+   * Starts a round that keeps no spare log, and that ends with a snapshot if `prepare` resolves to
+   * true. Measurements do not change the limit of the history while it runs.
    */
-  shrinkSnapshot(limits: readonly number[]): void {
-    const { clock, stateMachine, snapshotter } = this.#context;
-    const startedAt = clock.now();
-    if (limits.length === 0 || !snapshotter || startedAt < this.#nextShrinkAt) return;
-    const usage = stateMachine.managedStorage?.usage;
-    // A flush is needed to find out what deletes have freed.
-    if (!usage?.hasUnflushedDeletes && this.#measureLiveData() > Math.max(...limits)) return;
-    this.#nextShrinkAt = Number.POSITIVE_INFINITY;
+  startSnapshotRound(prepare: () => Promise<boolean>, onEnd: () => void): void {
     this.#requestedRounds += 1;
     this.#start(async () => {
       try {
-        await this.#shrinkSnapshot(limits);
+        if (!(await prepare())) return;
+        this.#spareBytes = 0;
+        this.#publish();
+        await this.#takeSnapshot();
       } finally {
-        const { factor, msMin } = SHRINK_COOLDOWN;
-        this.#nextShrinkAt = clock.now() + Math.max(msMin, factor * (clock.now() - startedAt));
         this.#requestedRounds -= 1;
+        onEnd();
       }
     });
-  }
-
-  async #shrinkSnapshot(limits: readonly number[]): Promise<void> {
-    const { stateMachine, submit } = this.#context;
-    const { managedStorage: storage } = stateMachine;
-    await storage?.flush();
-    const liveBytes = this.#measureLiveData();
-    const limit = Math.min(...limits.filter((bytes) => bytes >= liveBytes));
-    if (limit === Number.POSITIVE_INFINITY) return;
-    this.#spareBytes = 0;
-    this.#publish();
-    if (storage) {
-      // A snapshot replaces the newest one only if it has a later index, so append a clock entry.
-      submit({ kind: 'ExpiryDue' });
-      storage.limitHistory((limit - liveBytes) / 2);
-      await storage.flush();
-      await this.#sleep(COMPACTION_POLL_MS);
-    }
-    await this.#takeSnapshot();
-  }
-
-  /** Returns the size of a snapshot without the change history and the unflushed writes. */
-  #measureLiveData(): number {
-    const { space, stateMachine } = this.#context;
-    const usage = stateMachine.managedStorage?.usage;
-    if (!usage) return space.measure().newestSnapshot;
-    return usage.usedBytes - usage.journalBytes - usage.historyBytes;
   }
 
   #sleep(ms: Millis): Promise<void> {

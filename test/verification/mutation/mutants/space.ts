@@ -20,11 +20,11 @@ export const SPACE = {
     },
   ),
   'stuck-follower-gets-no-smaller-snapshot': replace(
-    () => import('../../../../lib/server/service/space/reclaimer.ts'),
+    () => import('../../../../lib/server/service/space/snapshot-shrinker.ts'),
     {
-      Reclaimer: (Real) =>
+      SnapshotShrinker: (Real) =>
         class extends Real {
-          override shrinkSnapshot(): void {}
+          override shrink(): void {}
         },
     },
   ),

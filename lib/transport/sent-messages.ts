@@ -9,8 +9,8 @@ const FRAMES = new FinalizationRegistry<() => void>((onCollected) => onCollected
 
 /**
  * Counts the messages for one client that may still be inside ZeroMQ, which does not report when it
- * has written one. A message counts from the moment it is sent, until either so many others have
- * followed that ZeroMQ's queue has turned over, or one of its frames is garbage collected.
+ * has written one. A message counts from the moment it is sent, until either later messages have
+ * replaced all of ZeroMQ's queue, or one of its frames is garbage collected.
  * zeromq.js references a frame until it is written or dropped.
  */
 export class SentMessages {

@@ -33,7 +33,7 @@ export const MEMBERSHIP_SCENARIOS: Readonly<Record<string, Scenario>> = {
     cluster.sim.clients.sendAndForget(SPARE, 'snapshot', {});
     await cluster.waitFor(isCompacted, 'the new node compacts its removal');
     expect(spare.state?.status.isRemoved === true, 'the new node still knows of its removal');
-    await cluster.waitFor(() => cluster.sim.offline.has(SPARE), 'the new node is told to exit');
+    await cluster.waitFor(() => cluster.sim.offline.has(SPARE), 'the removed node exits');
   },
 
   async 'snapshots stay readable for a member that runs the oldest version'(seed) {

@@ -292,8 +292,10 @@ class NodeChecker implements ObservedNode {
       return isSent({ ...outgoing, envelope }, this.#latest.version);
     });
     if (marked) return this.#checker.oracle.checkSend(this, marked.outgoing);
-    const at = this.#awaitingApply.findIndex(({ outgoing }) =>
-      isSent(outgoing, this.#latest.version),
+    // It is encoded for the version of its own turn unless it was delayed.
+    const at = this.#awaitingApply.findIndex(
+      ({ outgoing }) =>
+        isSent(outgoing, this.#latest.version) || isSent(outgoing, outgoing.version),
     );
     const delayed = this.#awaitingApply.splice(0, at + 1).at(-1);
     invariant(

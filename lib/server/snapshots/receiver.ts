@@ -28,8 +28,6 @@ export class SnapshotReceiver {
   #current: { readonly snapshot: Snapshot; readonly download: SnapshotDownload } | null = null;
   /** The index of the last snapshot for which a lack of space was logged. */
   #reportedIndex = 0;
-  /** The newest local snapshot when the one before it was last removed. */
-  #prunedAt: Snapshot | null = null;
   #retryAt: Millis = Number.NEGATIVE_INFINITY;
 
   constructor(context: SnapshotContext) {
@@ -105,10 +103,7 @@ export class SnapshotReceiver {
     const [{ free }, required] = [disk, computeInstallRoom(disk, fileBytes).requiredFor(bytes)];
     space.gauges.set({ awaitedBytes: free < required ? required : 0 });
     // The room includes that of the previous snapshot.
-    if (free < required + disk.snapshots && store.newest !== this.#prunedAt) {
-      this.#prunedAt = store.newest;
-      await store.removeFallback();
-    }
+    if (free < required + disk.snapshots) await store.removeFallback();
     if (free >= required) return true;
     if (index === this.#reportedIndex) return false;
     this.#reportedIndex = index;

@@ -203,7 +203,7 @@ export class DiskSnapshots {
       file.pinCount > 0;
     const obsolete = this.#files.filter((file) => !isNeeded(file)).map(({ name }) => name);
     this.#files = this.#files.filter(isNeeded);
-    await this.#remove((name) => obsolete.includes(name));
+    if (obsolete.length > 0) await this.#remove((name) => obsolete.includes(name));
   }
 
   async #remove(shouldRemove: (name: string) => boolean): Promise<void> {

@@ -1,7 +1,6 @@
 import { concatMap, map, NEVER, of } from 'rxjs';
 import type { WaitOptions } from '../../../../lib/client/client.ts';
 import type { RevisionRange } from '../../../../lib/client/watch/revision-range.ts';
-import { errorReply } from '../../../../lib/protocol/client/request.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
 import type { PendingRequest } from '../../../../lib/server/service/requests/pending.ts';
 import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
@@ -191,8 +190,9 @@ export const CLIENTS = {
     () => import('../../../../lib/server/service/requests/forward.ts'),
     {
       failForwardedTo: (_, { responder, pending }, node) => {
+        const message = `node ${node} is unreachable`;
         for (const item of pending.filter(({ forwardedTo }) => forwardedTo === node))
-          responder.reply(item, errorReply('NO_LEADER', `node ${node} is unreachable`));
+          responder.reply(item, { ok: false, code: 'NO_LEADER', message, outcome: 'rejected' });
       },
     },
   ),

@@ -88,12 +88,14 @@ export const LINK_SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 
   async 'a leader whose links break on large messages is replaced and does not win again'(seed) {
-    const { cluster, leader, followers } = await startCluster(3, seed);
+    // A link stalls for much longer than it takes to reconnect.
+    const network = { detectMs: 2 * ELECTION_MS_MAX };
+    const { cluster, leader, followers } = await startCluster(3, seed, { network });
     const term = cluster.term(leader);
     for (const link of linksFrom(cluster, leader, followers)) link.messageBytesMax = 1500;
     cluster.send(leader, LARGE_PUT);
     // From here on the links break at different times, so the entry is always in transit on one.
-    await cluster.run(ELECTION_MS_MAX / 4);
+    await cluster.run(network.detectMs / 2);
     linksFrom(cluster, leader, followers)[0]?.block('reject')();
     const findCandidate = (): NodeId | undefined =>
       cluster.ids.find((id) => cluster.term(id) > term);

@@ -3,6 +3,7 @@ import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import { readMemoryUsage } from '../lib/cli/bench/host-info.ts';
 import { median, round3 } from '../lib/cli/bench/stats.ts';
 import { type Client, connect, type Queue } from '../lib/client/client.ts';
+import { assert } from '../lib/util/assert.ts';
 import { JOB_VALUE } from './queue-loads.ts';
 
 export type CostContext = { readonly client: Client; readonly cluster: RaftmqCluster };
@@ -51,27 +52,43 @@ async function fill(queue: Queue, count: number, value: Buffer): Promise<void> {
   }
 }
 
-/** Compares the time of a take with ten jobs in the queue and with a million. */
+/** Compares `take`, `get` and `remove` with ten jobs in the queue and with a million. */
 async function measureBacklog({ client }: CostContext): Promise<Figures> {
   const sides = [10, 1_000_000].map((count) => {
-    return { count, queue: client.queue(`backlog-${count}`), times: [] as number[] };
+    const times = { take: [] as number[], get: [] as number[], remove: [] as number[] };
+    return { count, queue: client.queue(`backlog-${count}`), times, lastId: 0 };
   });
-  for (const { queue, count } of sides) await fill(queue, count, JOB_VALUE);
+  for (const side of sides) {
+    await fill(side.queue, side.count - 1, JOB_VALUE);
+    side.lastId = (await side.queue.publish(JOB_VALUE)).id;
+  }
   await using lease = await client.lease(60_000);
   for (let i = 0; i < SAMPLES; i += 1) {
-    for (const { queue, times } of sides) {
+    for (const side of sides) {
+      const { queue, times, count, lastId } = side;
       const args = { queue: queue.name, lease: lease.id };
       const startedAt = performance.now();
       const { claim, jobs } = await client.request('queue.take', args);
-      times.push(performance.now() - startedAt);
+      times.take.push(performance.now() - startedAt);
       const ids = (jobs as readonly { readonly id: number }[]).map(({ id }) => id);
       await client.request('queue.ack', { queue: queue.name, claim, ids });
       await queue.publish(JOB_VALUE);
+      const newest = await queue.publish(JOB_VALUE);
+      // In the long queue, each sample uses a job from another part of it.
+      const id = count > SAMPLES ? lastId - i * Math.floor(count / SAMPLES / 2) : newest.id;
+      times.get.push(await time(() => queue.get(id)));
+      times.remove.push(
+        await time(async () =>
+          assert((await queue.remove([id])).removed === 1, 'a job was missing'),
+        ),
+      );
     }
   }
   for (const { queue } of sides) await queue.delete();
-  const [ten_ms = 0, million_ms = 0] = sides.map(({ times }) => round3(median(times)));
-  return { ten_ms, million_ms, ratio: round3(million_ms / ten_ms) };
+  const figures = (['take', 'get', 'remove'] as const).flatMap((op) =>
+    sides.map(({ count, times }) => [`${op}_${count}_ms`, round3(median(times[op]))]),
+  );
+  return Object.fromEntries(figures);
 }
 
 /** Counts the log entries while a thousand workers wait. Each renews its lease every ten seconds. */

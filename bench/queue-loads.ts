@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
 import { round3 } from '../lib/cli/bench/stats.ts';
-import type { Client } from '../lib/client/client.ts';
+import type { Client, PublishOptions } from '../lib/client/client.ts';
 
 export const JOB_VALUE = Buffer.alloc(100, 'm');
 
 /** An empty queue of the system under test. */
 export type BenchQueue = {
   /** Resolves when the cluster has confirmed one job. */
-  publish(): Promise<unknown>;
+  publish(isMixed?: boolean): Promise<unknown>;
   /** Handles up to `limit` jobs at a time, and calls `onDone` after each acknowledgement. */
   consume(limit: number, onDone: () => void, onError: (reason: unknown) => void): Promise<void>;
   /** Stops consuming, and deletes the queue. */
@@ -28,8 +28,16 @@ const DRAIN_POLL_MS = 10;
 export function openRaftmqQueue(client: Client, name: string): BenchQueue {
   const queue = client.queue(name);
   const stop = new AbortController();
+  let count = 0;
+  /** Every second job has a priority, and every fourth a unique key that no other job has. */
+  const nextOptions = (): PublishOptions => {
+    count += 1;
+    const priority = count % 2 === 0 ? 1 + (count % 9) : 0;
+    return { priority, unique: count % 4 === 1 ? `key-${count}` : undefined };
+  };
   return {
-    publish: () => queue.publish(JOB_VALUE),
+    publish: (isMixed) =>
+      isMixed ? queue.publish(JOB_VALUE, nextOptions()) : queue.publish(JOB_VALUE),
     async consume(concurrency, onDone, onError) {
       queue.jobs({ concurrency, signal: stop.signal }).subscribe({
         next: (job) => void job.ack().then(onDone, onError),
@@ -45,7 +53,8 @@ export function openRaftmqQueue(client: Client, name: string): BenchQueue {
 
 /**
  * Keeps a number of jobs outstanding. With `publish:N` a job ends when it is confirmed, and with
- * `jobs:N` when it has been run and acknowledged. A third of `seconds` is added as a warm-up.
+ * `jobs:N` when it has been run and acknowledged. `mixed:N` is the latter with priorities and
+ * unique keys, which only raftmq uses. A third of `seconds` is added as a warm-up.
  */
 export async function runQueueLoad(
   { pids }: QueueSystem,
@@ -62,14 +71,14 @@ export async function runQueueLoad(
   let isRunning = true;
   const start = (): void => {
     startedAt.push(performance.now());
-    queue.publish().then(kind === 'publish' ? onDone : undefined, onError);
+    queue.publish(kind === 'mixed').then(kind === 'publish' ? onDone : undefined, onError);
   };
   const onDone = (): void => {
     latencies.push(performance.now() - (startedAt.shift() as number));
     if (isRunning) start();
   };
   const readCpu = (): number => pids.reduce((sum: number, pid) => sum + readCpuMicros(pid), 0);
-  if (kind === 'jobs') await queue.consume(outstanding, onDone, onError);
+  if (kind !== 'publish') await queue.consume(outstanding, onDone, onError);
   for (let i = 0; i < outstanding; i += 1) start();
   await sleep((seconds * 1000) / 3);
   latencies = [];

@@ -18,8 +18,8 @@ import {
 import { findRabbitMq, startRabbitMq } from './rabbitmq-cluster.ts';
 import { runStandalone } from './standalone.ts';
 
-const LOADS = 'jobs:256,publish:256,latency,backlog,idle';
-const LOAD_PATTERN = `(?:(?:publish|jobs):[1-9]\\d{0,3}|${Object.keys(QUEUE_COSTS).join('|')})`;
+const LOADS = 'jobs:256,publish:256,mixed:256,latency,backlog,idle';
+const LOAD_PATTERN = `(?:(?:publish|jobs|mixed):[1-9]\\d{0,3}|${Object.keys(QUEUE_COSTS).join('|')})`;
 const TABLE = createTable('system', 'ops_per_s', 'p50_ms', 'p99_ms', 'server_us', 'ratio');
 
 await runStandalone(
@@ -28,7 +28,7 @@ await runStandalone(
     options: {
       loads: [
         'LIST',
-        `each is publish:N, jobs:N, latency, backlog, idle or memory (default: ${LOADS})`,
+        `each is publish:N, jobs:N, mixed:N, latency, backlog, idle or memory (default: ${LOADS})`,
         matching(`a list such as ${LOADS}`, new RegExp(`^${LOAD_PATTERN}(?:,${LOAD_PATTERN})*$`)),
       ],
       rounds: ['N', 'number of samples of each system and load (default: 3)', BENCH.rounds[2]],

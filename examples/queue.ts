@@ -19,7 +19,11 @@ const worker = emails.work(
     if (value.to.startsWith('grace') && attempt === 1) throw new Error('the SMTP server is busy');
     console.log(`sent to ${value.to} on attempt ${attempt}`);
   },
-  { concurrency: 2 },
+  {
+    concurrency: 2,
+    // Without this option, the worker prints its failures to standard error.
+    onError: (error, job) => console.log(`${job?.value.to ?? 'the worker'}: ${error.message}`),
+  },
 );
 
 // A real worker runs until it receives a signal. This one stops when no work is left.

@@ -26,6 +26,9 @@ const worker = emails.work(async ({ value, attempt, signal }) => {
   console.log(`sent to ${value.to}`);
 });
 
+// Every replica declares the schedule, and each tick makes one job.
+emails.schedule('digest', { cron: '0 8 1 * *', value: { to: 'team@example.com' } });
+
 // The lock lets only one replica at a time write the report.
 async function writeReport() {
   const lock = await node.client.tryLock('report');
@@ -57,7 +60,7 @@ server.listen(PORT, '127.0.0.1', () => console.log(`node ${node.id} is listening
 // Finish the requests, then the jobs, and stop the node last, because both need it.
 async function shutDown() {
   await new Promise((resolve) => server.close(resolve));
-  await worker.close();
+  await worker.close({ waitMs: 10_000 });
   await node.stop();
   console.log(`node ${node.id} has stopped`);
 }

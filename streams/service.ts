@@ -9,6 +9,7 @@ import {
   type SnapshotInstaller,
 } from '../lib/server/service/applier.ts';
 import { ExpiryScheduler } from '../lib/server/service/expiry-scheduler.ts';
+import { requestClockEntry } from '../lib/server/service/queues/wall-clock-reports.ts';
 import { SpaceManager } from '../lib/server/service/space/manager.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
@@ -74,7 +75,7 @@ export function scheduleExpiry(
 ): Observable<Input> {
   if (!context.stateMachine.logTime) return EMPTY;
   return stage((out) => {
-    const scheduler = new ExpiryScheduler(context, () => out.next({ kind: 'ExpiryDue' }));
+    const scheduler = new ExpiryScheduler(context, () => out.next(requestClockEntry(context)));
     return merge(
       leadership$.pipe(effect(({ status }) => scheduler.onLeadershipChange(status))),
       applied$.pipe(effect(() => scheduler.onApplied())),

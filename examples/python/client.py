@@ -43,7 +43,7 @@ IDEMPOTENT = {
     "lease.keep", "session.open", "session.keep", "session.close",
 }
 # These are sent in a session, so that they take effect only once however often they are sent.
-SESSION_WRITES = {"put", "delete", "cas", "increment", "expire", "delete.range", "txn", "lease.grant", "lease.revoke", "call"}
+SESSION_WRITES = {"put", "delete", "cas", "increment", "expire", "delete.range", "txn", "lease.grant", "lease.revoke", "call", "queue.publish"}
 # A node sends integers above 32 bits as floats. These fields are converted back, and values are not.
 INTEGER_FIELDS = {"session", "lease", "history", "ttl", "remaining", "rev", "created", "at", "index", "oldest"}
 LIST_FIELDS = {"entries", "changes", "results", "leases"}

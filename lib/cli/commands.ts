@@ -185,7 +185,7 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
   },
   queues: {
     synopsis: '[QUEUE]',
-    summary: 'list the work queues, or show, configure, purge or delete one',
+    summary: 'list the work queues, or inspect or change one and its jobs',
     options: QUEUES_OPTIONS,
     load: () => import('./commands/queues.ts'),
   },

@@ -1,4 +1,4 @@
-import { buffer } from 'node:stream/consumers';
+import { VALUE_BYTES_MAX } from '../../config/schema.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { decodeText } from '../util/decode.ts';
 import type { ConfigError } from '../util/errors.ts';
@@ -8,8 +8,9 @@ import { parseJsonOrText } from './tokenizer.ts';
  * Reads a value from standard input. For text, it strips the trailing newline that `get` and
  * editors add.
  */
-export async function readValue(isBytes: boolean): Promise<unknown> {
-  const bytes = await buffer(process.stdin);
+export async function readValue(isBytes: boolean, parse = parseJsonOrText): Promise<unknown> {
+  // Text in UTF-16 takes up to twice the size of its value.
+  const bytes = await readInput(isBytes ? VALUE_BYTES_MAX : 2 * VALUE_BYTES_MAX);
   if (isBytes) return bytes;
   const decoded = decodeText(bytes);
   if ('problem' in decoded) {
@@ -18,8 +19,23 @@ export async function readValue(isBytes: boolean): Promise<unknown> {
     );
   }
   try {
-    return parseJsonOrText({ text: decoded.text.replace(/\r?\n$/, ''), quote: '', column: 1 });
+    return parse({ text: decoded.text.replace(/\r?\n$/, ''), quote: '', column: 1 });
   } catch (reason) {
     return throwConfigError(`standard input: ${(reason as ConfigError).message}`);
   }
+}
+
+/** Stops at `bytesMax`, so that a huge input cannot exhaust the memory before a node rejects it. */
+async function readInput(bytesMax: number): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    chunks.push(chunk);
+    bytes += chunk.length;
+    if (bytes <= bytesMax) continue;
+    throwConfigError(
+      `standard input has more than ${bytesMax} bytes, which no node accepts as a value; store the data elsewhere, and send its location`,
+    );
+  }
+  return Buffer.concat(chunks);
 }

@@ -126,6 +126,18 @@ export function parseJsonOrText({ text: source, column }: Word): unknown {
   return throwConfigError(`${problem}; to store it as text, ${remedy}`);
 }
 
+/**
+ * Parses the value of a job. A scalar that would reach a worker's command as other text, such as the
+ * version `1.10` or the hash `4521e12`, is a string.
+ */
+export function parseJobValue(word: Word): unknown {
+  const { text } = word;
+  if (!NUMBER.test(text.trim()) && !/^(?:true|false|null)$/.test(text.trim()))
+    return parseJsonOrText(word);
+  const json = readJson(text);
+  return 'value' in json && `${json.value}` === text ? json.value : text;
+}
+
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 const IN_TYPOGRAPHIC_QUOTES =
   /^[\u2018-\u201f\u00ab\u00bb][^\u2018-\u201f\u00ab\u00bb]*[\u2018-\u201f\u00ab\u00bb]$/;

@@ -19,6 +19,7 @@ import {
   type WatchOptions,
 } from './options.ts';
 import type { Platform } from './platform.ts';
+import { rejectQueueSettings } from './queues/options.ts';
 import { listQueues, Queue, type QueueReadOptions } from './queues/queue.ts';
 import { Queues } from './queues/queues.ts';
 import type { QueueInfo } from './queues/types.ts';
@@ -45,6 +46,7 @@ import type { Watch } from './watch/watch.ts';
 export type { CommandOptions, QueryOptions, Remote, RemoteOf } from './calls/remote-machine.ts';
 export type * from './deprecated.ts';
 export type * from './operations.ts';
+export type { Schedule } from './queues/schedule.ts';
 export type * from './queues/types.ts';
 export type { Worker } from './queues/worker.ts';
 export type { Election, ElectionLeader } from './recipes/election.ts';
@@ -454,7 +456,9 @@ export class Client {
    * const worker = emails.work(({ value }) => console.log(value), { concurrency: 8 });
    * await worker.close();
    */
-  queue<Value = unknown>(name: string): Queue<Value> {
+  queue<Value = unknown>(name: string): Queue<Value>;
+  queue<Value = unknown>(name: string, settings?: unknown): Queue<Value> {
+    rejectQueueSettings(settings);
     return new Queue<Value>(this.#queues, name);
   }
 

@@ -233,7 +233,12 @@ export type TxnOp =
       readonly queue: string;
       readonly values: readonly unknown[];
       readonly delayMs?: number | undefined;
+      /** Epoch milliseconds. */
+      readonly at?: number | undefined;
+      readonly priority?: number | undefined;
       readonly once?: string | undefined;
+      readonly unique?: string | undefined;
+      readonly replace?: boolean | undefined;
     }
   | {
       readonly op: 'queue.ack';

@@ -16,6 +16,8 @@ export type Platform = {
   readonly diagnoseEndpoint: (endpoint: string) => Promise<UnreachableReason>;
   /** Warns about a problem that no call can report. */
   readonly warn: (message: string) => void;
+  /** Prints an error of a worker that has no `onError`. */
+  readonly printError: (text: string) => void;
   /** Receives an unexpected error of a background task, which indicates a bug. */
   readonly onError: (reason: unknown) => void;
 };

@@ -12,19 +12,26 @@ export type Stall = {
   onProgress(): void;
 };
 
+type Output = Pick<Platform, 'clock' | 'warn' | 'printError'>;
+
 /** Warns when a task that retries in the background keeps failing, because no call reports that. */
 export class StallReporter {
-  readonly #platform: Pick<Platform, 'clock' | 'warn'>;
+  readonly #platform: Output;
   /** By kind of task and error code, so that a thousand tasks share one warning. */
   readonly #warnedAtMs = new Map<string, number>();
 
-  constructor(platform: Pick<Platform, 'clock' | 'warn'>) {
+  constructor(platform: Output) {
     this.#platform = platform;
   }
 
   /** Reports a task that has stopped, or waits for an operator. */
   warn(message: string): void {
     this.#platform.warn(message);
+  }
+
+  /** Prints a failure that the application has no handler for. The caller limits the rate. */
+  print(text: string): void {
+    this.#platform.printError(text);
   }
 
   /** @param subject Names the task in a warning, such as `the worker of the queue emails`. */

@@ -14,5 +14,6 @@ export const SYSTEM_PLATFORM: Platform = {
   probeMechanism,
   diagnoseEndpoint,
   warn: emitWarning,
+  printError: (text) => console.error('%s', text),
   onError: warn,
 };

@@ -1,4 +1,10 @@
-import type { DashboardMessage, KeyListing, KeyQuery } from '../protocol/dashboard-events.ts';
+import type {
+  DashboardMessage,
+  JobListing,
+  JobQuery,
+  KeyListing,
+  KeyQuery,
+} from '../protocol/dashboard-events.ts';
 import { TOKEN_HEADER } from '../protocol/dashboard-token-header.ts';
 import type { DashboardModel } from './model.ts';
 
@@ -63,14 +69,13 @@ export class LiveConnection {
   }
 
   /** Returns null if the browser may not read keys or the request fails. */
-  async queryKeys({ prefix, key }: KeyQuery): Promise<KeyListing | null> {
-    const params = new URLSearchParams({ prefix, ...(key !== null && { key }) });
-    try {
-      const response = await request(`look?${params}`, { method: 'POST' });
-      return response.ok ? ((await response.json()) as KeyListing) : null;
-    } catch {
-      return null;
-    }
+  queryKeys({ prefix, key }: KeyQuery): Promise<KeyListing | null> {
+    return look({ prefix, ...(key !== null && { key }) });
+  }
+
+  /** Returns null like `queryKeys`. */
+  queryJobs({ queue, state, after }: JobQuery): Promise<JobListing | null> {
+    return look({ queue, state, ...(after !== null && { after }) });
   }
 
   async #run(): Promise<void> {
@@ -124,6 +129,15 @@ export class LiveConnection {
   #resetIdleTimer(): void {
     clearTimeout(this.#idleTimer);
     this.#idleTimer = setTimeout(() => this.#connection?.abort(), IDLE_TIMEOUT_MS);
+  }
+}
+
+async function look<Result>(params: Record<string, string>): Promise<Result | null> {
+  try {
+    const response = await request(`look?${new URLSearchParams(params)}`, { method: 'POST' });
+    return response.ok ? ((await response.json()) as Result) : null;
+  } catch {
+    return null;
   }
 }
 

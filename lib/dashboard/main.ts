@@ -15,6 +15,8 @@ import { renderKeys } from './keys-view.ts';
 import { LiveConnection } from './live.ts';
 import { DashboardModel } from './model.ts';
 import { renderLegend, renderNodes } from './nodes-view.ts';
+import { QueuePage } from './queue-page.ts';
+import { renderQueuePage } from './queue-page-view.ts';
 import { describeQueues, renderQueues } from './queues-view.ts';
 import { buildTimeline, type Timeline } from './timeline.ts';
 import {
@@ -38,6 +40,12 @@ const selection = {
   key: null as string | null,
 };
 
+const LOGIN_HINT =
+  "To see keys and queues, open the dashboard on the node's host, or use a login link from " +
+  '`raftmq page`.';
+
+/** Null unless the address selects a queue, whose page then replaces that of the cluster. */
+const queuePage = QueuePage.parse(location.search);
 const model = new DashboardModel();
 let timeline: Timeline = { leaderships: [], outages: [], items: [] };
 /** The model's `eventsVersion` at the last full render. */
@@ -60,6 +68,12 @@ function onHello({ version }: DashboardHello): void {
   if (loadedVersion !== null && loadedVersion !== version) location.reload();
   loadedVersion = version;
   void queryKeys();
+  refreshQueuePage();
+}
+
+function refreshQueuePage(): void {
+  if (!model.isConnected || !model.hello?.seesKeys) return;
+  void queuePage?.refresh((query) => live.queryJobs(query)).then(scheduleRender);
 }
 
 function element(id: string): HTMLElement {
@@ -88,6 +102,10 @@ function renderAll(isUserAction = false): void {
   // Time stops while disconnected, so that the last known state stays on screen.
   if (model.isConnected) model.now = performance.now();
   renderCluster();
+  if (queuePage) {
+    const isHidden = model.hello?.seesKeys === false;
+    renderInto('queue-page', isHidden ? renderInlineCode(LOGIN_HINT) : renderQueuePage(queuePage));
+  }
   renderQueueSection();
   renderKeyBrowser();
   const second = Math.floor(model.now / REFRESH_MS);
@@ -107,7 +125,8 @@ function renderCluster(): void {
   renderInto('headline', headline);
   renderInto('summary', renderSummary(model, timeline));
   renderInto('notice', renderNotice(model));
-  element('cluster').hidden = model.memberNodes.length === 0;
+  element('cluster').hidden = model.memberNodes.length === 0 || queuePage !== null;
+  element('queue-page').hidden = model.hello === null || queuePage === null;
   renderInto('nodes', renderNodes(model));
   renderInto('legend', renderLegend(model));
   document.body.classList.toggle('stale', !model.isConnected);
@@ -170,12 +189,7 @@ function renderQueueSection(): void {
 function renderKeyBrowser(): void {
   element('store').hidden = model.hello === null;
   element('prefix').hidden = model.hello?.seesKeys === false;
-  if (model.hello?.seesKeys === false) {
-    const hint =
-      "To see keys and queues, open the dashboard on the node's host, or use a login link from " +
-      '`raftmq page`.';
-    return renderInto('keys', renderInlineCode(hint));
-  }
+  if (model.hello?.seesKeys === false) return renderInto('keys', renderInlineCode(LOGIN_HINT));
   renderInto('keys', renderKeys(model));
 }
 
@@ -186,7 +200,7 @@ function renderKeyBrowser(): void {
 const keyQuery = { sequence: 0, isPending: false, applied: -1 };
 
 async function queryKeys(): Promise<void> {
-  if (!model.hello?.seesKeys) return;
+  if (!model.hello?.seesKeys || queuePage) return;
   keyQuery.sequence += 1;
   const { sequence } = keyQuery;
   Object.assign(keyQuery, { isPending: true, applied: model.localNode?.report?.applied });
@@ -232,4 +246,5 @@ document.addEventListener('click', ({ target }) => {
 element('prefix').addEventListener('input', () => void queryKeys());
 element('timeline').addEventListener('scroll', renderTimelineSection);
 setInterval(scheduleRender, REFRESH_MS);
+setInterval(refreshQueuePage, REFRESH_MS);
 await live.open();

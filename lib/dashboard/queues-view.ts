@@ -3,6 +3,7 @@ import { repeat } from 'lit-html/directives/repeat.js';
 import type { QueueListing, QueueRow } from '../protocol/dashboard-events.ts';
 import { unambiguous } from '../util/characters.ts';
 import { formatBytes, formatCount, formatDuration, formatInteger } from './format.ts';
+import { linkToQueue } from './queue-page.ts';
 
 const COLUMNS = ['Queue', 'Ready', 'Running', 'Delayed', 'Dead', 'Size', 'Oldest ready job'];
 
@@ -18,13 +19,22 @@ export function renderQueues({ rows }: QueueListing): TemplateResult {
   </table>`;
 }
 
-function renderRow({ queue, ready, running, delayed, dead, bytes, age }: QueueRow): TemplateResult {
+function renderRow({
+  queue,
+  ready,
+  running,
+  delayed,
+  dead,
+  bytes,
+  age,
+  paused,
+}: QueueRow): TemplateResult {
   return html`<tr>
-    <th scope="row">${unambiguous(queue)}</th>
+    <th scope="row"><a href=${linkToQueue(queue)}>${unambiguous(queue)}</a>${paused ? html` <span class="paused">paused</span>` : ''}</th>
     <td>${formatInteger(ready)}</td>
     <td>${formatInteger(running)}</td>
     <td>${formatInteger(delayed)}</td>
-    <td class=${dead > 0 ? 'dead' : ''}>${formatInteger(dead)}</td>
+    <td class=${dead > 0 ? 'dead' : ''}>${dead > 0 ? html`<a href=${linkToQueue(queue, 'dead')}>${formatInteger(dead)}</a>` : 0}</td>
     <td>${formatBytes(bytes)}</td>
     <td>${ready > 0 ? formatDuration(age) : 'none'}</td>
   </tr>`;

@@ -28,7 +28,7 @@ export class KvAccounting implements SpaceAccounting {
   }
 
   get queueBytes(): number {
-    return this.context.database.queues.catalog.storedBytes;
+    return this.context.database.queues.catalog.totals.storedBytes;
   }
 
   get replyBytes(): number {

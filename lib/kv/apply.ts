@@ -9,13 +9,14 @@ import {
   STORED_NUMBER_MAX,
 } from '../protocol/client/request.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
-import { decodeClock } from '../raft/log-clock.ts';
+import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied, ApplyBudget } from '../storage/state-machine.ts';
 import { applyClusterVersion, parsingVersion } from './applied-version.ts';
 import { AppliedPuts, applyFastPut, READ_AHEAD_ENTRIES, readAhead } from './apply-fast-put.ts';
 import { advanceLogTime, type KvDatabase, renewSession } from './expiry.ts';
+import { advanceWallClock, onConfiguration } from './queues/cleanup.ts';
 import { isErrorReply } from './reads.ts';
 import { applyClusterId, idForEntry } from './session-ids.ts';
 import { notAWrite, rewordForClient, sessionExpired } from './stored-errors.ts';
@@ -72,17 +73,25 @@ function recordDigest(database: KvDatabase, index: Index): void {
 function applyEntry(database: KvDatabase, entry: Entry): Applied {
   let reply: Reply | ErrorReply | null = null;
   if (entry.kind === 'command') reply = applyCommand(database, entry);
-  else if (entry.kind === 'clock') advanceLogTime(database, decodeClock(payloadOf(entry)));
+  else if (entry.kind === 'clock') applyClock(database, payloadOf(entry));
   else if (entry.kind === 'config') applyConfiguration(database, entry);
   if (reply?.ok === false) reply = rewordForClient(reply);
   return { index: entry.index, reply, changes: database.state.drainChanges() };
 }
 
+function applyClock(database: KvDatabase, payload: Uint8Array): void {
+  advanceLogTime(database, decodeClock(payload));
+  const wallMs = decodeWallClock(payload);
+  if (wallMs !== null) advanceWallClock(database, wallMs);
+}
+
 function applyConfiguration(database: KvDatabase, entry: Entry): void {
   const configuration = decodeConfiguration(payloadOf(entry));
   if (typeof configuration === 'string') return;
+  const previousId = database.clusterId;
   applyClusterId(database, configuration);
   applyClusterVersion(database, configuration);
+  onConfiguration(database, previousId !== 0 && previousId !== database.clusterId);
 }
 
 function applyCommand(database: KvDatabase, entry: Entry): Reply | ErrorReply {

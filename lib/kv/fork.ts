@@ -83,7 +83,10 @@ function forkDatabase(tables: ScratchTables, base: KvDatabase, catalog: CatalogF
     deadlines,
     sessions: new SessionTable(tables.open('sessions'), deadlines, base.sessions),
     state,
-    queues: new QueueStore(tables, { catalog, nextOnceExpiry: base.queues.onceKeys.next }),
+    queues: new QueueStore(tables, base.queues.hasJobControl, {
+      catalog,
+      nextOnceExpiry: base.queues.onceKeys.next,
+    }),
     now,
     entries,
     lagMs,

@@ -34,7 +34,8 @@ import { u48 } from './engine/u48.ts';
 import { isTimed, type KvDatabase, nextExpiry, readsClock } from './expiry.ts';
 import type { KeyRange } from './key-range.ts';
 import { createQueueHooks } from './queues/hooks.ts';
-import { QueueStore } from './queues/store.ts';
+import { findUpgradeError } from './queues/location-upgrade.ts';
+import { isEnabled, QueueStore } from './queues/store.ts';
 import { executeRead } from './reads.ts';
 import { RunningCount } from './running-count.ts';
 import { KvState } from './state.ts';
@@ -103,7 +104,7 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
     deadlines,
     sessions,
     state,
-    queues: new QueueStore(tables),
+    queues: new QueueStore(tables, isEnabled({ appliedVersion }, 'jobControl')),
     now: logTime,
     entries: 0,
     lagMs: () => 0,
@@ -203,7 +204,11 @@ export class KvStateMachine implements NodeStateMachine {
   check(request: Request, version?: number): ErrorReply | null {
     const command = parseCommand(request, this.context.limits, version);
     if ('ok' in command) return command;
-    return checkStoredNumbers(request, command) ?? this.#checkCapacity(command);
+    return (
+      checkStoredNumbers(request, command) ??
+      this.#checkCapacity(command) ??
+      findUpgradeError(this.#database.queues, command.op)
+    );
   }
 
   apply(entries: readonly Entry[], budget?: ApplyBudget): readonly Applied[] {

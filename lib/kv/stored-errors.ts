@@ -64,6 +64,14 @@ const REWORDINGS: readonly (readonly [stored: RegExp, forClients: string])[] = [
     /^the results of this txn could hold more than (\d+) bytes: .*/,
     'the results of this txn could exceed $1 bytes; read less data in one txn',
   ],
+  [
+    /^(the queue ".*") holds 0 bytes, so (\d+) more would exceed its limit of (\d+); .*/,
+    '$1 is empty, but $2 bytes of jobs exceed its limit of $3; publish less at once, or raise maxBytes',
+  ],
+  [
+    /^(the queue ".*" holds \d+ bytes, so \d+ more would exceed its limit of \d+); .*/,
+    '$1; raise maxBytes, or if the jobs are smaller than that limit, wait for its workers or purge the state dead',
+  ],
 ];
 
 /** Replaces a frozen message with the one that clients see. The result must never be stored. */

@@ -149,9 +149,38 @@ export type KeyVersion = readonly [rev: number, value: string | null];
 export type QueueListing = { readonly count: number; readonly rows: readonly QueueRow[] };
 
 /** The state of a queue, with the fields of `queue.info` (docs/protocol.md). */
-export type QueueRow = { readonly queue: string } & Readonly<
+export type QueueRow = { readonly queue: string; readonly paused: boolean } & Readonly<
   Record<'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age', number>
 >;
+
+/** Asks for a page of the jobs in one state. `after` is the `next` of the previous page. */
+export type JobQuery = {
+  readonly queue: string;
+  readonly state: string;
+  readonly after: string | null;
+};
+
+/** A job with a preview of its value. */
+export type JobRow = {
+  readonly id: number;
+  readonly value: string;
+  readonly attempts: number;
+  readonly priority: number;
+  readonly reason?: string;
+};
+
+export type JobListing =
+  | { readonly problem: string }
+  | {
+      readonly info: QueueRow &
+        Readonly<
+          Record<'published' | 'acknowledged' | 'maxAttempts' | 'maxBytes' | 'backoff', number>
+        >;
+      readonly jobs: readonly JobRow[];
+      readonly next: string | null;
+      /** Why the jobs are missing, as before the cluster has been upgraded. */
+      readonly jobsProblem?: string;
+    };
 
 export type DashboardMessage =
   | { readonly queues: QueueListing }

@@ -22,9 +22,10 @@ type Inputs = {
   ReadIndexRequested: { requestIds: readonly number[]; byLease?: true };
   /**
    * A TTL is about to expire, so the leader should advance log time (see log-clock.ts). An
-   * application's tests add `skipMs` to the time that has really passed.
+   * application's tests add `skipMs` to the time that has really passed. The entry records
+   * `wallMs`, the wall clock, if it is given.
    */
-  ExpiryDue: { skipMs?: number };
+  ExpiryDue: { skipMs?: number; wallMs?: number };
   /**
    * A client requested a leadership transfer (thesis §3.10). If `to` is null, the target is the
    * first voter that is ready.

@@ -21,23 +21,38 @@ import type { Millis } from './types.ts';
  * of the next leader's process. Leaders that run older releases count from their election.
  *
  * When a proposal starts or renews a TTL, log time lags real time by less than `CLOCK_STEP_MS`.
+ *
+ * A clock entry can also hold the leader's wall clock, which only delayed jobs use
+ * (lib/kv/queues/wall-clock.ts).
  */
 export const CLOCK_STEP_MS: Millis = 100;
 
-const PAYLOAD_BYTES = 6;
+const FIELD_BYTES = 6;
 
-/** Encodes the payload of a clock entry: milliseconds as a little-endian u48. */
-export function encodeClock(ms: number): Uint8Array {
-  const payload = Buffer.alloc(PAYLOAD_BYTES);
-  payload.writeUIntLE(ms, 0, PAYLOAD_BYTES);
+/**
+ * Encodes the payload of a clock entry: milliseconds as a little-endian u48, optionally followed by
+ * the wall clock in the same form.
+ */
+export function encodeClock(ms: number, wallMs?: number): Uint8Array {
+  const payload = Buffer.alloc(wallMs === undefined ? FIELD_BYTES : 2 * FIELD_BYTES);
+  payload.writeUIntLE(ms, 0, FIELD_BYTES);
+  if (wallMs !== undefined) payload.writeUIntLE(wallMs, FIELD_BYTES, FIELD_BYTES);
   return payload;
 }
 
 /** Returns the milliseconds in a clock entry, or 0 if the payload is malformed. */
 export function decodeClock(payload: Uint8Array): number {
-  if (payload.length !== PAYLOAD_BYTES) return 0;
-  const { buffer, byteOffset } = payload;
-  return Buffer.from(buffer, byteOffset, PAYLOAD_BYTES).readUIntLE(0, PAYLOAD_BYTES);
+  const isValid = payload.length === FIELD_BYTES || payload.length === 2 * FIELD_BYTES;
+  return isValid ? readField(payload, 0) : 0;
+}
+
+/** Returns the wall clock in a clock entry as epoch milliseconds, or null if it has none. */
+export function decodeWallClock(payload: Uint8Array): number | null {
+  return payload.length === 2 * FIELD_BYTES ? readField(payload, FIELD_BYTES) : null;
+}
+
+function readField({ buffer, byteOffset }: Uint8Array, offset: number): number {
+  return Buffer.from(buffer, byteOffset + offset, FIELD_BYTES).readUIntLE(0, FIELD_BYTES);
 }
 
 /** Appends a clock entry if log time is stale and one of the proposals starts or renews a TTL. */
@@ -57,7 +72,7 @@ export function appendClockBeforeProposals(
  */
 export function onExpiryDue(state: RaftState, input?: Input<'ExpiryDue'>): void {
   if (state.role.name === 'leader' && !state.transfer?.sentTimeoutNow)
-    appendClock(state, state.role, input?.skipMs);
+    appendClock(state, state.role, input?.skipMs, input?.wallMs);
 }
 
 /**
@@ -88,9 +103,9 @@ export function trackLeaderClock(
 }
 
 /** Appends a clock entry. The fraction of a millisecond carries over, so rounding loses no time. */
-function appendClock(state: RaftState, leader: Leader, skipMs = 0): void {
+function appendClock(state: RaftState, leader: Leader, skipMs = 0, wallMs?: number): void {
   const ms = Math.floor(state.now - state.clockAt);
   state.clockAt += ms;
-  const payload = encodeClock(ms + skipMs);
+  const payload = encodeClock(ms + skipMs, wallMs);
   leader.uncommittedBytes += state.log.append(state.hard.term, 'clock', [{ payload }]);
 }

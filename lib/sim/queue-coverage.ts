@@ -18,8 +18,18 @@ export const QUEUE_COVERAGE_POINTS = {
   'queue.info': 'a client reads the counts of a queue that has jobs',
   'queue.list': 'a client lists several queues',
   'queue.dead': 'a client reads dead letters',
+  'queue.remove': 'jobs are removed by their IDs',
+  'queue.pause': 'a queue is paused',
+  'queue.resume': 'a queue is resumed',
+  'queue.get': 'a client finds a job by its ID',
+  'queue.jobs': 'a client lists the jobs in a state',
   publishedWithDelay: 'a publish with a delay succeeds',
   publishedWithOnce: 'a publish with a once key succeeds',
+  publishedWithTime: 'a publish with a time succeeds',
+  publishedWithPriority: 'a publish with a priority succeeds',
+  uniqueJobKept: 'a publish finds a job with its unique key',
+  uniqueJobReplaced: 'a publish replaces a job with its unique key',
+  purgedByState: 'a purge removes the jobs in one state',
   queueFull: 'a publish is rejected because its queue is full',
   takenWithSerial: 'a take with a serial gets jobs',
   serialOutdated: 'a take is rejected because its serial is outdated',
@@ -39,10 +49,13 @@ type Point = keyof typeof QUEUE_COVERAGE_POINTS;
 type Detector = (request: Request, reply: ReplyFields) => readonly (Point | false)[];
 
 const DETECTORS: Readonly<Record<string, Detector>> = {
-  'queue.publish': ({ delay = 0, once }) => [
+  'queue.publish': ({ delay = 0, at, priority = 0, once, unique, replace }, { added }) => [
     'queue.publish',
     delay > 0 && 'publishedWithDelay',
     once !== undefined && 'publishedWithOnce',
+    at !== undefined && 'publishedWithTime',
+    priority > 0 && 'publishedWithPriority',
+    unique !== undefined && !once && !added && (replace ? 'uniqueJobReplaced' : 'uniqueJobKept'),
   ],
   'queue.take': ({ serial }, { jobs }) =>
     count(jobs) > 0 ? ['queue.take', serial !== undefined && 'takenWithSerial'] : [],
@@ -54,7 +67,14 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   },
   'queue.configure': () => ['queue.configure'],
   'queue.retry': ({ ids }, { retried }) => [retried !== 0 && (ids ? 'retriedById' : 'queue.retry')],
-  'queue.purge': (_, { purged }) => [purged !== 0 && 'queue.purge'],
+  'queue.purge': ({ state }, { purged }) => [
+    purged !== 0 && (state ? 'purgedByState' : 'queue.purge'),
+  ],
+  'queue.remove': (_, { removed }) => [removed !== 0 && 'queue.remove'],
+  'queue.pause': () => ['queue.pause'],
+  'queue.resume': () => ['queue.resume'],
+  'queue.get': (_, { job }) => [job !== null && 'queue.get'],
+  'queue.jobs': (_, { jobs }) => [count(jobs) > 0 && 'queue.jobs'],
   'queue.delete': (_, { deleted }) => [deleted === true && 'queue.delete'],
   'queue.info': (_, { bytes }) => [bytes !== 0 && 'queue.info'],
   'queue.list': (_, { queues }) => [count(queues) > 1 && 'queue.list'],

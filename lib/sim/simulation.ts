@@ -1,6 +1,6 @@
 import { unpackMap } from '../protocol/msgpack/decode.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
-import { decodeClock } from '../raft/log-clock.ts';
+import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
@@ -236,7 +236,10 @@ export class Simulation implements SimContext {
 function decodeCommitted(entry: Entry): CommittedEntry<unknown> {
   const { index, kind } = entry;
   const none = { index, id: null, ask: null };
-  if (kind === 'clock') return { ...none, clockMs: decodeClock(payloadOf(entry)) };
+  if (kind === 'clock') {
+    const wallMs = decodeWallClock(payloadOf(entry));
+    return { ...none, clockMs: decodeClock(payloadOf(entry)), ...(wallMs !== null && { wallMs }) };
+  }
   if (kind === 'config') {
     const configuration = decodeConfiguration(payloadOf(entry));
     if (typeof configuration === 'string') return none;

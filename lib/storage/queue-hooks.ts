@@ -10,7 +10,11 @@ export interface QueueHooks {
   readonly activity: ReadonlyMap<string, ReadonlySet<number>>;
   /** The number of queues. */
   readonly count: number;
-  /** Returns the number of ready jobs, and how many of them are delivered one per lease. */
+  /** Whether any delayed job waits for a time on the wall clock. */
+  readonly hasWallDeadlines: boolean;
+  /** Returns whether the database uses the wall clock, and its estimate is too far from `wallMs`. */
+  isWallClockStale(wallMs: number): boolean;
+  /** Returns the number of jobs that can be delivered, and how many of them are isolated. */
   countReady(queue: string): { readonly ready: number; readonly isolated: number };
   /** Predicts how a take would be applied now. */
   previewTake(take: ParsedOperation<'queue.take'>): TakePreview;
@@ -22,10 +26,12 @@ export interface QueueHooks {
 
 /**
  * - `decided`: the result does not depend on the ready jobs, as for a repeat or an expired lease;
- * - `any`: the lease may get any ready job;
- * - `ordinary`: the lease holds an isolated job, so it gets no second one.
+ * - `any`: the lease may get one isolated job, and ordinary jobs besides;
+ * - `ordinary`: the lease may get only jobs that are not isolated;
+ * - `isolated`: the lease gets one isolated job, and nothing besides;
+ * - `none`: the lease gets no job until it has settled those that it holds.
  */
-export type TakePreview = 'decided' | 'any' | 'ordinary';
+export type TakePreview = 'decided' | 'any' | 'ordinary' | 'isolated' | 'none';
 
 export type DeliveredJob = { readonly id: number; readonly attempt: number; readonly value: Raw };
 
@@ -45,4 +51,5 @@ export type QueueSummary = {
   readonly maxAttempts: number;
   readonly maxBytes: number;
   readonly backoff: number;
+  readonly paused: boolean;
 };

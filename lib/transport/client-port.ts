@@ -1,4 +1,4 @@
-import { type Context, Router } from 'zeromq';
+import type { Context } from 'zeromq';
 import { scanMap } from '../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../protocol/msgpack/walk.ts';
 import type { Authenticator, Principal } from './authenticator.ts';
@@ -6,7 +6,7 @@ import { listenAt } from './listen.ts';
 import type { ClientMessage, ClientRoute, Network, NodeEndpoints } from './network.ts';
 import { receiveMessages } from './receive.ts';
 import { ReplyQueues, type ReplyQueuesOptions } from './reply-queues.ts';
-import { clientPortOptions, LINGER_MS, type NetworkLimits } from './sockets.ts';
+import { clientPortOptions, LINGER_MS, type NetworkLimits, NotifyingRouter } from './sockets.ts';
 
 type ClientPortOptions = ReplyQueuesOptions & {
   readonly self: NodeEndpoints;
@@ -21,7 +21,7 @@ type ClientPortOptions = ReplyQueuesOptions & {
 export function openClientPort(context: Context, options: ClientPortOptions) {
   const { self, limits, authenticator } = options;
   const [socket, close] = listenAt(
-    Router,
+    NotifyingRouter,
     context,
     clientPortOptions(limits),
     self,

@@ -107,6 +107,14 @@ export type ClientRoute = {
 /** One or more request frames from a client. */
 export type ClientMessage = { readonly client: ClientRoute; readonly frames: readonly Buffer[] };
 
+/**
+ * ZeroMQ reports a closed connection as an empty message. A client can also send one by mistake, and
+ * the two look the same.
+ */
+export function isDisconnect({ client, frames }: ClientMessage): boolean {
+  return frames.length === 1 && frames[0]?.length === 0 && client.envelope.length === 0;
+}
+
 export type LinkEvent = { readonly peer: number; readonly up: boolean };
 
 /** The part of the network that Raft needs: everything except the client port. */

@@ -1,7 +1,8 @@
 import {
   Context,
+  capability,
   Dealer,
-  type Router,
+  Router,
   type Socket,
   type SocketOptions,
   Subscriber,
@@ -113,6 +114,20 @@ export function clientPortOptions({ clientFrameBytes }: NetworkLimits): Partial<
     zapDomain: 'client' satisfies Port,
     handover: false,
   };
+}
+
+/** A socket option of libzmq that zeromq.js has no property for, and its value for disconnects. */
+const [ZMQ_ROUTER_NOTIFY, ZMQ_NOTIFY_DISCONNECT] = [97, 2];
+
+/**
+ * A ROUTER that receives an empty message from each connection that closes. The prebuilt libzmq has this
+ * draft option. Without it, parked takes outlast their connections until their wait ends.
+ */
+export class NotifyingRouter extends Router {
+  constructor(options?: SocketOptions<Router>) {
+    super(options);
+    if (capability.draft) this.setInt32Option(ZMQ_ROUTER_NOTIFY, ZMQ_NOTIFY_DISCONNECT);
+  }
 }
 
 /** An XPUB is a PUB on the wire, but it also reports subscriptions to the node. */

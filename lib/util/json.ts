@@ -26,7 +26,7 @@ const LONG_NUMBER = /\d{16}|\d[eE]/;
 const NAME_ENDS = /"[ \t\r\n]*:/g;
 
 /**
- * Parses JSON written by a user, with helpful errors. Integers that a float would round become
+ * Parses JSON written by a user, with helpful errors. Integers above 2^53 become
  * BigInts, and duplicate field names are rejected. An error starts with its position, as in `line
  * 2, column 7: found …`.
  *
@@ -208,8 +208,9 @@ function parseNumber(literal: string): number | bigint | string {
     return `${literal} is too large for a number; quote it to use it as a string`;
   }
   const integer = BigInt(literal);
-  if (Number.isFinite(number) && BigInt(number) === integer) return number;
+  // A float that holds such an integer exactly would still be printed with other digits.
   if (integer >= INT64_MIN && integer <= UINT64_MAX) return integer;
+  if (Number.isFinite(number) && BigInt(number) === integer) return number;
   return `${literal} does not fit in 64 bits; quote it to use it as a string`;
 }
 

@@ -171,6 +171,9 @@ python(
     t.regex(await run('hello'), /^hello, at rev 1$/m);
     t.regex(await run('settings'), /^at rev 2 .* is green\nat rev 3 .* is blue$/m);
 
+    t.is(await run('worker'), 'hello, ada\nhello, grace\nhello, edsger\n');
+    t.like(await client.queue('greetings').info(), { acknowledged: 3, bytes: 0 });
+
     const lock = await client.lock('reports');
     const waiting = run('lock');
     const countWaiters = async (): Promise<number> =>

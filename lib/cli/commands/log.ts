@@ -1,7 +1,7 @@
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { type Entry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
-import { decodeClock } from '../../raft/log-clock.ts';
+import { decodeClock, decodeWallClock } from '../../raft/log-clock.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import type { LogScan, ReplayedBatch } from '../../storage/wal/scan.ts';
@@ -302,7 +302,11 @@ const COMMAND_LENGTH_MAX = 100;
 export function formatCommand(entry: Entry): string {
   if (entry.kind === 'noop') return 'start of term';
   if (entry.kind === 'config') return printable(`configuration ${payloadOf(entry)}`);
-  if (entry.kind === 'clock') return `log time +${decodeClock(payloadOf(entry))} ms`;
+  if (entry.kind === 'clock') {
+    const wallMs = decodeWallClock(payloadOf(entry));
+    const wall = wallMs === null ? '' : `, wall clock ${new Date(wallMs).toISOString()}`;
+    return `log time +${decodeClock(payloadOf(entry))} ms${wall}`;
+  }
   const request = unpackMap(payloadOf(entry));
   if (typeof request === 'string') return `invalid request: ${request}`;
   const text = printable(formatRequest(request));

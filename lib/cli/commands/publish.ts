@@ -13,7 +13,7 @@ import { PUBLISH_OPTIONS } from '../queues/options.ts';
 import { parseQueueName, rejectExtraArgument } from '../queues/queue-name.ts';
 import { readValue } from '../stdin-value.ts';
 import { BufferedOutput, printLine, warn } from '../terminal.ts';
-import { parseJsonOrText } from '../tokenizer.ts';
+import { parseJobValue } from '../tokenizer.ts';
 
 const USAGE = 'publish QUEUE [VALUE]';
 
@@ -23,30 +23,38 @@ const USAGE = 'publish QUEUE [VALUE]';
  * @returns 0 if every job was published.
  */
 export async function run(args: ParsedArgs): Promise<number> {
-  const {
-    delay,
-    once,
-    bytes = false,
-    json = false,
-  } = parseOptionValues(args.options, PUBLISH_OPTIONS);
+  const values = parseOptionValues(args.options, PUBLISH_OPTIONS);
+  const { delay, at, priority, once, unique, replace, bytes = false, json = false } = values;
   const [name, text, extra] = args.positionals;
   const queue = parseQueueName(name, USAGE);
   rejectExtraArgument(extra, USAGE);
   if (bytes && text !== '-') {
     throwConfigError('--bytes requires - as VALUE, to read the value from standard input');
   }
+  if (delay !== undefined && at !== undefined)
+    throwConfigError('--delay and --at cannot be combined; choose one');
+  if (replace && unique === undefined) throwConfigError('--replace requires --unique KEY');
+  if (unique !== undefined && text === undefined)
+    throwConfigError('--unique requires VALUE, because the key belongs to one job');
   const endpoints = resolveEndpoints(args, 'client');
   const options = { endpoints, ...resolveCredentials(args), ...parseTimeout(args) };
   if (text === undefined) {
     await using client = connect(options);
-    return await publishLines(client, { queue, delay, once }, json);
+    return await publishLines(
+      client,
+      { queue, delay, at, priority: priority || undefined, once },
+      json,
+    );
   }
   const value =
-    text === '-' ? await readValue(bytes) : parseJsonOrText({ text, quote: '', column: 1 });
+    text === '-'
+      ? await readValue(bytes, parseJobValue)
+      : parseJobValue({ text, quote: '', column: 1 });
   await using client = connect({ ...options, awaitStart: false });
   try {
-    const { id } = await client.queue(queue).publish(value, { delayMs: delay, once });
-    printLine(json ? JSON.stringify({ id }) : `${id}`);
+    const jobOptions = { delayMs: delay, at, priority, once, unique, replace };
+    const { id, added } = await client.queue(queue).publish(value, jobOptions);
+    printLine(json ? JSON.stringify({ id, ...(unique !== undefined && { added }) }) : `${id}`);
     return 0;
   } catch (reason) {
     return reportRequestFailure(reason, json);

@@ -1,4 +1,4 @@
-import { type Client, connect, type Queue } from '../../client/client.ts';
+import { type Client, connect, type JobState, type Queue } from '../../client/client.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
@@ -7,7 +7,13 @@ import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connectio
 import { type OptionValues, parseOptionValues } from '../options.ts';
 import { formatInvocation } from '../program.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
-import { formatCounts, formatDeadLetter, formatSettings } from '../queues/format.ts';
+import {
+  formatCounts,
+  formatDeadLetter,
+  formatJob,
+  formatJobDetails,
+  formatSettings,
+} from '../queues/format.ts';
 import { QUEUES_OPTIONS } from '../queues/options.ts';
 import { parseQueueName, rejectExtraArgument } from '../queues/queue-name.ts';
 import { BufferedOutput, printLine, warn } from '../terminal.ts';
@@ -15,20 +21,21 @@ import { BufferedOutput, printLine, warn } from '../terminal.ts';
 type Options = OptionValues<typeof QUEUES_OPTIONS>;
 
 const USAGE = 'queues [QUEUE]';
-const ACTIONS = ['retry-dead', 'purge', 'delete'] as const;
+const ACTIONS = ['get', 'remove', 'pause', 'resume', 'retry-dead', 'purge', 'delete'] as const;
 const SETTINGS = ['max-attempts', 'max-bytes', 'backoff'] as const;
 
 /**
  * `raftmq queues`: lists the queues, or shows or changes one of them.
  *
- * @returns 1 if the queue does not exist or a request failed.
+ * @returns 1 if the queue or a named job does not exist, or a request failed.
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const options = parseOptionValues(args.options, QUEUES_OPTIONS);
   const isJson = options.json === true;
   const isGiven = (flag: keyof Options): boolean => options[flag] !== undefined;
   const setting = SETTINGS.find(isGiven);
-  const [action, other] = [...ACTIONS.filter(isGiven), ...(setting ? [setting] : [])];
+  const listing = options.state && !options.purge ? ['state'] : [];
+  const [action, other] = [...ACTIONS.filter(isGiven), ...listing, ...(setting ? [setting] : [])];
   if (other) throwConfigError(`--${action} and --${other} cannot be combined; choose one`);
   const [word, extra] = args.positionals;
   rejectExtraArgument(extra, USAGE);
@@ -43,7 +50,11 @@ export async function run(args: ParsedArgs): Promise<number> {
       const remedy = `to list the queues, run: ${formatInvocation('queues')}`;
       warn(`raftmq: there is no queue ${toJson(name)}; ${remedy}`);
       return 1;
-    } else if (action) {
+    } else if (options.get) return await showJob(client.queue(name), options.get, isJson);
+    else if (options.remove) return await removeJobs(client.queue(name), options.remove, isJson);
+    else if (action === 'state')
+      await listJobs(client.queue(name), options.state as JobState, isJson);
+    else if (action) {
       const [result, text] = await change(client.queue(name), options);
       printLine(isJson ? toJson(result) : text);
     } else await showQueue(client.queue(name), isJson);
@@ -70,14 +81,42 @@ async function showQueue(queue: Queue, isJson: boolean): Promise<void> {
   const totals = `${info.published} published, ${info.acknowledged} acknowledged`;
   const summary = [...formatCounts([info]), '', totals, formatSettings(info)];
   printLine(isJson ? toJson(info) : summary.join('\n'));
+  await printEach(queue.deadLetters(), isJson ? toJson : formatDeadLetter);
+}
+
+async function listJobs(queue: Queue, state: JobState, isJson: boolean): Promise<void> {
+  await printEach(queue.list({ state }), isJson ? toJson : formatJob);
+}
+
+async function printEach<Item>(
+  items: AsyncIterable<Item>,
+  format: (item: Item) => string,
+): Promise<void> {
   const output = new BufferedOutput();
   try {
-    for await (const letter of queue.deadLetters()) {
-      await output.line(isJson ? toJson(letter) : formatDeadLetter(letter));
-    }
+    for await (const item of items) await output.line(format(item));
   } finally {
     await output.flush();
   }
+}
+
+async function showJob(queue: Queue, id: number, isJson: boolean): Promise<number> {
+  const job = await queue.get(id);
+  if (job) printLine(isJson ? toJson(job) : formatJobDetails(job));
+  else
+    warn(
+      `raftmq: the queue ${toJson(queue.name)} has no job ${id}; it may have finished or been removed`,
+    );
+  return job ? 0 : 1;
+}
+
+async function removeJobs(queue: Queue, ids: readonly number[], isJson: boolean): Promise<number> {
+  const result = await queue.remove(ids);
+  const missing = new Set(ids).size - result.removed;
+  printLine(isJson ? toJson(result) : `removed ${plural(result.removed, 'job')}`);
+  if (missing > 0)
+    warn(`raftmq: the queue ${toJson(queue.name)} did not have ${missing} of the jobs`);
+  return missing > 0 ? 1 : 0;
 }
 
 async function change(queue: Queue, options: Options): Promise<[result: object, text: string]> {
@@ -86,8 +125,12 @@ async function change(queue: Queue, options: Options): Promise<[result: object, 
     return [result, `retried ${plural(result.retried, 'dead letter')}`];
   }
   if (options.purge) {
-    const result = await queue.purge();
+    const result = await queue.purge(options.state ? { state: options.state } : {});
     return [result, `purged ${plural(result.purged, 'job')}`];
+  }
+  if (options.pause || options.resume) {
+    await (options.pause ? queue.pause() : queue.resume());
+    return [{ paused: options.pause === true }, options.pause ? 'paused' : 'resumed'];
   }
   if (options.delete) return [await queue.delete(), 'deleted'];
   const { 'max-attempts': maxAttempts, 'max-bytes': maxBytes, backoff: backoffMs } = options;

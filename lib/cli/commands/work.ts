@@ -7,10 +7,10 @@ import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
 import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
+import { findProgramProblem } from '../find-program.ts';
 import { parseOptionValues } from '../options.ts';
 import { DUPLICATE_SIGNAL_MS } from '../processes.ts';
 import { CommandWorker } from '../queues/command-worker.ts';
-import { findProgramProblem } from '../queues/job-process.ts';
 import { WORK_OPTIONS } from '../queues/options.ts';
 import { parseQueueName } from '../queues/queue-name.ts';
 import { warn } from '../terminal.ts';
@@ -39,13 +39,19 @@ export async function run(args: ParsedArgs): Promise<number> {
   await client.status();
   const commands = new CommandWorker(client, queue, { ...options, program, argv });
   const { worker } = commands;
-  // The library would repeat a fatal error as a warning.
+  // The library would repeat a fatal error as a warning, and advise its own options for a slow stop.
   worker.signal.addEventListener('abort', () => process.removeAllListeners('warning'));
   const killed = handleStopSignals(commands);
   await once(worker.signal, 'abort');
   await abortable(worker.close(), killed).catch(() => {});
   if (killed.aborted) return exitCodeOf(killed.reason);
   if (commands.startFailure !== null) return reportStartFailure(program, commands.startFailure);
+  if (commands.isOutputClosed) {
+    warn(
+      'raftmq: the output of the commands has been closed; start the worker again with a reader',
+    );
+    return 1;
+  }
   if (!hasCode(worker.signal.reason, 'CLOSED')) throw worker.signal.reason;
   return 0;
 }
@@ -57,7 +63,10 @@ function handleStopSignals(commands: CommandWorker): AbortSignal {
   const onSignal = (signal: NodeJS.Signals): void => {
     if (firstAtMs === null) {
       firstAtMs = performance.now();
-      void commands.worker.close();
+      commands.close();
+      // Node.js undoes the effect of nohup, whose user does not expect this.
+      if (signal === 'SIGHUP')
+        warn('raftmq: stopping after SIGHUP; to outlast the terminal, use setsid');
       if (commands.runningCount === 0) return;
       const jobs = plural(commands.runningCount, 'running job');
       warn(`raftmq: waiting for ${jobs}; send ${signal} again to stop at once`);

@@ -1,6 +1,8 @@
+import { writeSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { abortable } from '../../client/abort.ts';
 import type { Client, Job, Worker } from '../../client/client.ts';
-import { returnUnused } from '../../client/queues/delivery.ts';
+import { retryFor, returnUnused } from '../../client/queues/delivery.ts';
 import { clientError } from '../../client/request.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
@@ -17,12 +19,22 @@ export type CommandSpec = OptionValues<typeof WORK_OPTIONS> & {
 
 const KILL_AFTER_MS_DEFAULT = 5000;
 const EXITED = 'exited with code';
+/** `EX_TEMPFAIL` of sysexits.h. */
+const SNOOZE = `${EXITED} 75`;
+/** How a command ends, by itself or under a shell, after writing to a closed pipe. */
+const BROKEN_PIPE: readonly string[] = ['killed by SIGPIPE', `${EXITED} 141`];
+/** The host lacks a resource that other processes may free. */
+const TEMPORARY_CODES: readonly unknown[] = ['EAGAIN', 'EMFILE', 'ENFILE', 'ENOMEM', 'ETXTBSY'];
+const START_RETRY_MS = 1000;
 
 /** Runs a command for each job of a queue. */
 export class CommandWorker {
   readonly worker: Worker;
   /** The error that kept the command from starting, after which the worker closes. */
   startFailure: unknown = null;
+  /** Set if nothing reads the output of the commands any more, after which the worker closes. */
+  isOutputClosed = false;
+  readonly #overdue = new AbortController();
   readonly #queue: string;
   readonly #spec: CommandSpec;
   readonly #processes = new Set<JobProcess>();
@@ -40,6 +52,15 @@ export class CommandWorker {
     return this.#processes.size;
   }
 
+  /** Takes no more jobs, and stops the commands that outlast `--wait`. */
+  close(): void {
+    void this.worker.close();
+    const { wait } = this.#spec;
+    if (wait === undefined) return;
+    const reason = new Error(`stopped ${wait} ms after the worker began to shut down`);
+    setTimeout(() => this.#overdue.abort(reason), wait).unref();
+  }
+
   killAll(): void {
     for (const running of this.#processes) running.signal('SIGKILL');
   }
@@ -50,21 +71,37 @@ export class CommandWorker {
     try {
       running = await this.#start(job);
     } catch (reason) {
-      // Every other job would fail in the same way, and none of them is at fault.
-      this.startFailure ??= reason;
-      void this.worker.close();
+      await this.#onStartFailure(reason as NodeJS.ErrnoException);
       return await returnUnused(job);
     }
     this.#processes.add(running);
     const failure = await this.#supervise(running, job.signal);
     this.#processes.delete(running);
     if (failure === null) return;
+    if (failure === SNOOZE && this.#spec.snooze !== undefined)
+      return await job.snooze(this.#spec.snooze);
+    if (BROKEN_PIPE.includes(failure) && [1, 2].some(isClosedPipe)) {
+      this.isOutputClosed = true;
+      this.close();
+      return await returnUnused(job);
+    }
     // A command that was stopped did not fail for lack of space.
     const limit = failure.startsWith(EXITED) ? await this.#spaceCheck.findLimit(startMs) : null;
     // The library returns the job without using an attempt, and prints a warning.
     if (limit) throw clientError('work', 'NO_SPACE', `job ${job.id} ${failure} while ${limit}`);
     warn(`raftmq: job ${job.id} failed on attempt ${job.attempt}: ${printable(failure)}`);
-    throw new Error(failure);
+    // A job whose lease has ended is no longer this worker's to retry.
+    await retryFor(job, failure).catch(() => {});
+  }
+
+  /** Every other job would fail in the same way, and none of them is at fault. */
+  async #onStartFailure(error: NodeJS.ErrnoException): Promise<void> {
+    if (!TEMPORARY_CODES.includes(error.code)) {
+      this.startFailure ??= error;
+      return this.close();
+    }
+    warn(`raftmq: cannot start the command at present, which uses no attempt: ${error.message}`);
+    await sleep(START_RETRY_MS);
   }
 
   #start({ id, attempt, value }: Job): Promise<JobProcess> {
@@ -90,7 +127,8 @@ export class CommandWorker {
       timer = setTimeout(reject, timeoutMs, new Error(`timed out after ${timeoutMs} ms`));
     });
     try {
-      const exit = await abortable(Promise.race([running.exited, timedOut]), signal);
+      const ended = abortable(Promise.race([running.exited, timedOut]), this.#overdue.signal);
+      const exit = await abortable(ended, signal);
       if (exit.code === 0) return null;
       return exit.code === null ? `killed by ${exit.signal}` : `${EXITED} ${exit.code}`;
     } catch (reason) {
@@ -99,5 +137,15 @@ export class CommandWorker {
     } finally {
       clearTimeout(timer);
     }
+  }
+}
+
+/** Only a write reveals that a pipe has no reader, so this prints an empty line if it has one. */
+function isClosedPipe(fd: number): boolean {
+  try {
+    writeSync(fd, '\n');
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EPIPE';
   }
 }

@@ -1,7 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { accessSync, constants, statSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { type FileHandle, open, unlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Exit } from '../lock/job.ts';
 import { listProcesses } from '../lock/process-table.ts';
@@ -26,14 +28,15 @@ export class JobProcess {
   /** @throws If the program cannot be started. */
   static async start({ program, argv, variables, input }: ProcessSpec): Promise<JobProcess> {
     const env = { ...process.env, ...variables };
+    const file = await openInput(input);
     const child = spawn(program, argv, {
-      stdio: ['pipe', 'inherit', 'inherit'],
+      stdio: [file?.fd ?? 'pipe', 'inherit', 'inherit'],
       env,
       detached: true,
     });
-    await once(child, 'spawn');
+    await once(child, 'spawn').finally(() => void file?.close().catch(() => {}));
     // A command need not read its input. Only its exit code decides the outcome.
-    child.stdin.on('error', () => {}).end(input);
+    child.stdin?.on('error', () => {}).end(input);
     return new JobProcess(child);
   }
 
@@ -64,20 +67,18 @@ export class JobProcess {
   }
 }
 
-/** Returns why a program cannot be run, so that a worker can fail before its first job arrives. */
-export function findProgramProblem(program: string): NodeJS.ErrnoException | null {
-  const directories = (process.env['PATH'] ?? '/usr/bin:/bin').split(delimiter);
-  const paths = program.includes('/') ? [program] : directories.map((it) => join(it, program));
-  let code = 'ENOENT';
-  for (const path of paths) {
-    try {
-      const isFile = statSync(path).isFile();
-      code = 'EACCES';
-      accessSync(path, constants.X_OK);
-      if (isFile) return null;
-    } catch {
-      // A later directory may have the program.
-    }
+/**
+ * Returns a descriptor of a file that holds `input` and has no name. A command cannot open /dev/stdin if
+ * that is a socket, which is what Node.js uses as a pipe. A socket is the fallback if no file can be written.
+ */
+async function openInput(input: string | Uint8Array): Promise<FileHandle | null> {
+  const path = join(tmpdir(), `raftmq-job-${randomUUID()}`);
+  try {
+    await writeFile(path, input, { flag: 'wx', mode: 0o600 });
+    return await open(path);
+  } catch {
+    return null;
+  } finally {
+    await unlink(path).catch(() => {});
   }
-  return Object.assign(new Error('it is not an executable file'), { code });
 }

@@ -1,6 +1,6 @@
 import type { Undecodable } from '../../util/decode.ts';
 import { ConfigError } from '../../util/errors.ts';
-import { parseJsonOrText } from '../tokenizer.ts';
+import { parseJobValue } from '../tokenizer.ts';
 
 export type Line = {
   /** The position in the input, from 1. Empty lines count too. */
@@ -60,9 +60,9 @@ export class LineBatches {
       number += 1;
       if (this.#hasEnded) break;
       if (typeof text !== 'string') return text.problem;
-      if (text === '') continue;
+      if (text.trim() === '') continue;
       try {
-        this.#batch.push({ number, value: parseJsonOrText({ text, quote: '', column: 1 }) });
+        this.#batch.push({ number, value: parseJobValue({ text, quote: '', column: 1 }) });
       } catch (reason) {
         if (!(reason instanceof ConfigError)) throw reason;
         return `line ${number}: ${reason.message}`;

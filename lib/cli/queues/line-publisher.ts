@@ -8,6 +8,8 @@ export type PublishSpec = {
   readonly queue: string;
   readonly delay: number | undefined;
   readonly once: string | undefined;
+  readonly at?: number | undefined;
+  readonly priority?: number | undefined;
 };
 
 export type OnPublished = (lines: readonly Line[], ids: readonly number[]) => Promise<void>;
@@ -66,15 +68,15 @@ export class LinePublisher {
   }
 
   async #request(lines: readonly Line[]): Promise<readonly number[]> {
-    const { queue, delay, once } = this.#spec;
+    const { once, ...common } = this.#spec;
     const send = (op: string, args: Arguments) => this.#client.request(op, args, { builtIn: true });
     if (once === undefined) {
       const values = lines.map(({ value }) => value);
-      return (await send('queue.publish', { queue, values, delay }))['ids'] as number[];
+      return (await send('queue.publish', { ...common, values }))['ids'] as number[];
     }
     // A key for each line makes the result independent of how a repeated run divides the input.
     const then = lines.map(({ number, value }) => {
-      return { op: 'queue.publish', queue, values: [value], delay, once: `${once}/${number}` };
+      return { op: 'queue.publish', ...common, values: [value], once: `${once}/${number}` };
     });
     const { results } = await send('txn', { then });
     return (results as readonly { readonly ids: number[] }[]).flatMap(({ ids }) => ids);

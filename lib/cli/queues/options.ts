@@ -1,10 +1,28 @@
-import { integer } from '../../../config/values.ts';
-import { QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
+import { choice, integer, integerList, type ValueType } from '../../../config/values.ts';
+import { JOB_STATES, QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
 import { CONNECTION_OPTIONS, jsonOption, type OptionTable, TIMEOUT } from '../options.ts';
 
 /** The longest delay that a timer supports. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 const SETTINGS = QUEUE_OPERATIONS['queue.configure'].args;
+
+const PUBLISH = QUEUE_OPERATIONS['queue.publish'].args;
+const JOB_ID = rangeOf(QUEUE_OPERATIONS['queue.get'].args.job);
+/** It requires an offset, because a script would otherwise depend on the time zone of its host. */
+const ISO_TIME = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/;
+/** A smaller number is probably in seconds, as `date +%s` prints it, and would mean 1970. */
+const EPOCH_MS = /^\d{12,}$/;
+
+const TIME: ValueType<number> = {
+  ...rangeOf(PUBLISH.at),
+  expected: 'a time with its offset, such as 2030-01-31T09:00Z, or epoch milliseconds',
+  parse(input) {
+    if (EPOCH_MS.test(input)) return Number(input);
+    const day = ISO_TIME.exec(input)?.[1];
+    // `Date` would turn the 30th of February into a day in March.
+    return day && new Date(day).toJSON()?.startsWith(day) ? Date.parse(input) : input;
+  },
+};
 
 function rangeOf({ min, max }: { readonly min: number; readonly max: number }) {
   return integer(min, max);
@@ -15,8 +33,12 @@ export const PUBLISH_OPTIONS = {
   delay: [
     'MS',
     'let no worker have the jobs until this time has passed (default: 0)',
-    rangeOf(QUEUE_OPERATIONS['queue.publish'].args.delay),
+    rangeOf(PUBLISH.delay),
   ],
+  at: ['TIME', 'let no worker have the jobs before this time, such as 2030-01-31T09:00Z', TIME],
+  priority: ['N', 'from 0 to 9; higher goes first (default: 0)', rangeOf(PUBLISH.priority)],
+  unique: ['KEY', 'with VALUE, add no job while a ready or delayed one has KEY'],
+  replace: [null, 'with --unique, give that job the new value, time and priority'],
   once: ['KEY', 'add no job if KEY was used in the last 24 hours; line N has the key KEY/N'],
   bytes: [null, 'with - as VALUE, publish standard input as raw bytes'],
   json: jsonOption('each ID'),
@@ -25,7 +47,7 @@ export const PUBLISH_OPTIONS = {
 
 export const PUBLISH_MANUAL = `
 VALUE is JSON or plain text, and - reads it from standard input. Without VALUE, each line of standard
-input that is not empty becomes a job, in order. The command prints the ID of each job.
+input that is not blank becomes a job, in order. The command prints the ID of each job.
 
   raftmq publish emails '{"to": "ada@example.com"}' --once welcome/ada
   find photos -name '*.jpg' | raftmq publish thumbnails
@@ -49,6 +71,16 @@ export const WORK_OPTIONS = {
     'when stopping a command, send SIGKILL this long after SIGTERM (default: 5000)',
     integer(1, TIMER_MS_MAX),
   ],
+  wait: [
+    'MS',
+    'after a stop signal, stop the commands that still run after this time (default: no limit)',
+    integer(0, TIMER_MS_MAX),
+  ],
+  snooze: [
+    'MS',
+    'if a command exits with 75, return its job after this time without using an attempt',
+    rangeOf(PUBLISH.delay),
+  ],
 } as const satisfies OptionTable;
 
 export const WORK_MANUAL = `
@@ -61,6 +93,19 @@ job, and any other retries it. Ctrl-C or SIGTERM waits for the running jobs, and
 
 export const QUEUES_OPTIONS = {
   ...CONNECTION_OPTIONS,
+  state: [
+    'STATE',
+    'list the jobs of QUEUE that are ready, delayed, running or dead; with --purge, remove them',
+    choice(JOB_STATES),
+  ],
+  get: ['ID', 'show one job of QUEUE, with its whole value and reason', JOB_ID],
+  remove: [
+    'IDS',
+    'remove these jobs of QUEUE, in any state',
+    integerList<readonly number[]>('job IDs such as 7 or 7,8,12', [1, 100_000], JOB_ID),
+  ],
+  pause: [null, 'deliver no jobs of QUEUE, but keep accepting them'],
+  resume: [null, 'deliver the jobs of QUEUE again'],
   'retry-dead': [null, 'make all dead letters of QUEUE ready again'],
   purge: [null, 'remove all jobs of QUEUE that are not running, including dead letters'],
   delete: [null, 'remove QUEUE with all its jobs, settings and --once keys'],
@@ -79,6 +124,6 @@ export const QUEUES_OPTIONS = {
     'set the delay before the first retry in QUEUE, which doubles with each attempt',
     rangeOf(SETTINGS.backoff),
   ],
-  json: jsonOption('each queue, dead letter or result'),
+  json: jsonOption('each queue, job or result'),
   timeout: TIMEOUT,
 } as const satisfies OptionTable;

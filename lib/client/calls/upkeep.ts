@@ -54,6 +54,10 @@ export class UpkeepClient implements RecipeRequests {
     return this.request('lease.revoke', { lease }, options) as Promise<RevokeResult>;
   }
 
+  flushNow(): void {
+    this.#coordinator.flushNow();
+  }
+
   watch(options: WatchOptions): Watch<Change> {
     return this.#coordinator.watches.open(options);
   }

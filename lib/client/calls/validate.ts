@@ -24,7 +24,9 @@ import {
 } from '../../protocol/client/operations.ts';
 import {
   isQueueName,
+  JOB_STATES,
   JOBS_PER_OPERATION_MAX,
+  type JobState,
   QUEUE_NAME_BYTES_MAX,
   REASON_BYTES_MAX,
   RELEASE_KINDS,
@@ -106,6 +108,10 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
   releaseKind: {
     expected: `one of ${RELEASE_KINDS.join(', ')}`,
     accepts: (kind) => RELEASE_KINDS.includes(kind as ReleaseKind),
+  },
+  jobState: {
+    expected: `one of ${JOB_STATES.join(', ')}`,
+    accepts: (state) => JOB_STATES.includes(state as JobState),
   },
   reason: {
     expected: `a string of at most ${REASON_BYTES_MAX} bytes`,

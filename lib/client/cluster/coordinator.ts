@@ -141,6 +141,10 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     this.#dispatcher.queue.window.onLeaseRenewed(ttlMs, this.clock.now());
   }
 
+  flushNow(): void {
+    this.#dispatcher.queue.flushNow();
+  }
+
   /** Polls a node in the background, unless the newest cluster version is known to be enabled. */
   refreshVersion(): void {
     const node = this.clusterVersion < NEWEST_VERSION ? this.#nodes.choose() : null;

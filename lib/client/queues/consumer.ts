@@ -1,5 +1,7 @@
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { FEATURES } from '../../raft/membership/cluster-version.ts';
+import { onAbort } from '../abort.ts';
+import { waitAtMost } from '../clock.ts';
 import type { RaftmqError } from '../error.ts';
 import { hasCode, isFatal } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
@@ -8,13 +10,16 @@ import { clientError } from '../request.ts';
 import { retry } from '../retry.ts';
 import type { Stall } from '../stalls.ts';
 import { Delivery, type DeliveryListener, type TakenJob } from './delivery.ts';
+import { type ErrorHandler, ErrorReporter } from './error-reporter.ts';
 import { Settler } from './settler.ts';
+import { StartPacer } from './start-pacer.ts';
 import { WorkerLease } from './worker-lease.ts';
 
 export type ConsumerSpec = {
   readonly queue: string;
   readonly concurrency: number;
   readonly ttlMs: number;
+  readonly onError: ErrorHandler | null;
 };
 
 export type ConsumerListener = DeliveryListener & {
@@ -24,9 +29,11 @@ export type ConsumerListener = DeliveryListener & {
   onUnsupported?(error: RaftmqError): void;
 };
 
-/** A node may give a job to the parked take of a worker that has died, so takes are renewed. */
+/** A node cannot notice every worker that has died, such as one behind a proxy, so takes are renewed. */
 const WAIT_MS = { min: 1000, max: 10_000 };
 const WAITS_PER_TTL = 3;
+/** After its deadline, a worker that is closing waits this long for each of its two last requests. */
+const ABORT_WAIT_MS = 400;
 const TAKE_VERSION = FEATURES.queues;
 
 type TakeResult = { readonly claim: number | null; readonly jobs: readonly TakenJob[] };
@@ -38,10 +45,12 @@ type TakeResult = { readonly claim: number | null; readonly jobs: readonly Taken
 export class Consumer {
   /** Resolves when the consumer has stopped, all its jobs are settled and its leases have ended. */
   readonly ended: Promise<void>;
+  readonly reporter: ErrorReporter;
   readonly #environment: RecipeEnvironment;
   readonly #spec: ConsumerSpec;
   readonly #listener: ConsumerListener;
   readonly #settler: Settler;
+  readonly #pacer: StartPacer;
   readonly #stall: Stall;
   readonly #stopped = new AbortController();
   readonly #leases = new Set<WorkerLease>();
@@ -52,8 +61,10 @@ export class Consumer {
     this.#environment = environment;
     this.#spec = spec;
     this.#listener = listener;
-    this.#settler = new Settler(environment, spec.queue);
-    this.#stall = environment.stalls.track('work', `the worker of the queue ${spec.queue}`);
+    this.reporter = new ErrorReporter(environment, spec.queue, spec.onError);
+    this.#settler = new Settler(environment, spec.queue, this.reporter);
+    this.#pacer = new StartPacer(environment.clock);
+    this.#stall = this.reporter.track('work', `the worker of the queue ${spec.queue}`);
     this.ended = this.#run();
   }
 
@@ -82,6 +93,16 @@ export class Consumer {
     await this.ended;
   }
 
+  /** Like `abort`, but aborts the jobs first, and resolves soon even if the cluster does not reply. */
+  async abortNow(reason: unknown): Promise<void> {
+    const { clock } = this.#environment;
+    for (const lease of this.#leases) lease.returnJobsLackingSpace();
+    for (const delivery of [...this.#occupied]) delivery.abort(reason);
+    await waitAtMost(clock, ABORT_WAIT_MS, this.#settler.drain());
+    for (const lease of this.#leases) lease.revoke();
+    await waitAtMost(clock, ABORT_WAIT_MS, this.ended);
+  }
+
   /** Returns a job that has not started. If that fails, the job returns when its lease ends. */
   returnUnused(delivery: Delivery): void {
     delivery.settle({ as: 'unused' }).catch(() => {});
@@ -104,7 +125,11 @@ export class Consumer {
     const { client, clock } = this.#environment;
     const options = { signal: this.signal };
     const kept = await KeepAliveLease.open(client, this.#spec.ttlMs, options, clock);
-    const lease = new WorkerLease(this.#environment, kept);
+    const lease = new WorkerLease(this.#environment, kept, this.#spec.ttlMs);
+    onAbort(lease.signal, () => {
+      const { reason } = kept.signal;
+      if (hasCode(reason, 'LEASE_EXPIRED')) this.reporter.onLeaseLost(reason);
+    });
     this.#leases.add(lease);
     void lease.ended.then(() => this.#leases.delete(lease));
     return lease;
@@ -167,14 +192,14 @@ export class Consumer {
     const claim = { id, lease };
     // All jobs are held before the first one runs, because its handler may close the worker.
     const deliveries = jobs.map((job) => new Delivery(job, claim, this.#settler, this.#listener));
-    for (const delivery of deliveries) {
-      if (this.signal.aborted || delivery.isAborted) this.returnUnused(delivery);
-      else {
-        this.#occupied.add(delivery);
-        this.#listener.onDelivery(delivery);
-      }
-    }
+    if (deliveries.length > 0) await this.#pacer.run(deliveries, this.#start);
   }
+
+  readonly #start = (delivery: Delivery): void => {
+    if (this.signal.aborted || delivery.isAborted) return this.returnUnused(delivery);
+    this.#occupied.add(delivery);
+    this.#listener.onDelivery(delivery);
+  };
 }
 
 /** An older release does not know the operation, and a newer one rejects it as invalid. */

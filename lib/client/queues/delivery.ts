@@ -1,10 +1,10 @@
-import { QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
 import { renameStepTimes } from '../calls/ttl.ts';
-import { checkArgument, checkCall, checkOptions, encodeValue } from '../calls/validate.ts';
+import { checkCall, checkOptions, encodeValue } from '../calls/validate.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
 import type { TxnOp } from '../operations.ts';
 import { clientError, NO_OPTIONS } from '../request.ts';
-import { describeReason } from './reason.ts';
+import { resolveDelay } from './delay.ts';
+import { describeReason, withoutStack } from './reason.ts';
 import type { Claim, Release, Settled, Settler } from './settler.ts';
 import { findSpaceError } from './shortage.ts';
 import type { Job } from './types.ts';
@@ -27,12 +27,15 @@ export class Delivery {
   settlement: Promise<void> | null = null;
   /** Set if the job has failed for lack of space, so that a retry must not use an attempt. */
   spaceError: Error | null = null;
+  /** The error of the last attempt to settle the job, unless another one has started since. */
+  failedSettlement: { readonly reason: unknown } | null = null;
   readonly #claim: Claim;
   readonly #settler: Settler;
   readonly #listener: DeliveryListener;
   /** Most handlers never read the signal, and a controller costs more than the rest of a job. */
   #controller: AbortController | null = null;
   #aborted: { readonly reason: unknown } | null = null;
+  #isReported = false;
 
   constructor(taken: TakenJob, claim: Claim, settler: Settler, listener: DeliveryListener) {
     this.#claim = claim;
@@ -72,6 +75,7 @@ export class Delivery {
       const message = `job ${id} was already settled, or has timed out; settle each job once`;
       return Promise.reject(clientError(op, 'JOB_LOST', message));
     }
+    this.failedSettlement = null;
     const request =
       steps.length > 0
         ? this.#settler.acknowledgeWith(this.#claim, id, steps)
@@ -80,8 +84,16 @@ export class Delivery {
       (settled) => this.#onReply(op, settled),
       (reason: unknown) => this.#onError(reason),
     );
+    this.#claim.lease.renewIfOverdue();
     this.#listener.onStopped(this);
     return this.settlement;
+  }
+
+  /** Reports that this attempt has failed. Only the first call has an effect. */
+  report(reason: unknown): void {
+    if (this.#isReported) return;
+    this.#isReported = true;
+    this.#settler.reporter.onAttemptFailed(reason, this.job);
   }
 
   /** If the request fails, the job returns when its lease ends. */
@@ -103,16 +115,17 @@ export class Delivery {
     this.#end(true);
     if (!lost.includes(id)) return;
     const message = isInDoubt
-      ? `job ${id} is no longer held by this worker. An earlier attempt, whose reply was lost, may have settled it; or its lease ended, or its queue was deleted`
-      : `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, or its queue was deleted`;
+      ? `job ${id} is no longer held by this worker. An earlier attempt, whose reply was lost, may have settled it; or its lease ended, it was removed, or its queue was deleted`
+      : `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, it was removed, or its queue was deleted`;
     const outcome = isInDoubt ? 'unknown' : 'rejected';
-    const error = new RaftmqError(op, clientErrorReply('JOB_LOST', message, outcome));
+    const error = withoutStack(new RaftmqError(op, clientErrorReply('JOB_LOST', message, outcome)));
     this.abort(error);
     throw error;
   }
 
   #onError(reason: unknown): never {
     this.spaceError = findSpaceError(reason);
+    this.failedSettlement = { reason };
     if (this.#claim.lease.signal.aborted) this.#end(false);
     else this.settlement = null;
     throw reason;
@@ -142,6 +155,10 @@ class DeliveredJob implements Job {
     return (job as DeliveredJob).#delivery.settle({ as: 'unused' });
   }
 
+  static retryFor(job: Job, reason: string): Promise<void> {
+    return (job as DeliveredJob).#delivery.settle({ as: 'retry', reason: describeReason(reason) });
+  }
+
   get signal(): AbortSignal {
     return this.#delivery.signal;
   }
@@ -152,18 +169,22 @@ class DeliveredJob implements Job {
 
   readonly retry: Job['retry'] = async (options = {}) => {
     checkOptions('queue.release', options, ['delayMs']);
-    const delay = options.delayMs ?? undefined;
-    const argument = QUEUE_OPERATIONS['queue.release'].args.delay;
-    if (delay !== undefined) checkArgument('queue.release', 'delayMs', delay, argument);
-    await this.#delivery.settle({
-      as: 'retry',
-      delay: delay === undefined ? delay : Number(delay),
-    });
+    const delay =
+      options.delayMs == null ? undefined : resolveDelay('queue.release', options.delayMs);
+    await this.#delivery.settle({ as: 'retry', delay });
+  };
+
+  readonly snooze: Job['snooze'] = async (delayMs) => {
+    // Without a delay, an unused job would return to the front of the queue.
+    const delay = Math.max(1, resolveDelay('snooze', delayMs));
+    await this.#delivery.settle({ as: 'unused', delay, isSnooze: true });
   };
 
   readonly fail: Job['fail'] = (reason) => {
     const text = reason === undefined ? undefined : describeReason(reason);
-    return this.#delivery.settle({ as: 'dead', reason: text });
+    const delivery = this.#delivery;
+    if (delivery.settlement === null) delivery.report(reason ?? 'the worker failed the job');
+    return delivery.settle({ as: 'dead', reason: text });
   };
 
   async #ackWith(options: { readonly then?: readonly TxnOp[] | undefined }): Promise<void> {
@@ -178,5 +199,5 @@ class DeliveredJob implements Job {
   }
 }
 
-/** Returns a job without using an attempt. `raftmq work` does so if its command cannot start. */
-export const { returnUnused } = DeliveredJob;
+/** `raftmq work` returns a job whose command cannot start, and reports failed attempts itself. */
+export const { returnUnused, retryFor } = DeliveredJob;

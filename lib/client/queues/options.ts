@@ -1,11 +1,31 @@
+import { isDate } from 'node:util/types';
 import { OPERATIONS } from '../../protocol/client/operations.ts';
-import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.ts';
+import { describeValue } from '../../util/describe-value.ts';
+import {
+  checkArgument,
+  checkCloseOptions,
+  checkOptions,
+  REQUEST_OPTIONS,
+} from '../calls/validate.ts';
 import { TIMER_MS_MAX } from '../clock.ts';
 import { clientError, isTimeout, TIMEOUT_RANGE } from '../request.ts';
 import type { ConsumerSpec } from './consumer.ts';
+import { resolveDelay } from './delay.ts';
 import type { JobsOptions, PublishOptions, WorkOptions } from './types.ts';
 
-const PUBLISH_OPTIONS = ['delayMs', 'once', ...REQUEST_OPTIONS];
+/** The arguments of `queue.publish` that the options of a job set. Defaults are left undefined. */
+export type JobArguments = {
+  readonly delay?: number | undefined;
+  readonly at?: number | undefined;
+  readonly priority?: number | undefined;
+  readonly once?: string | undefined;
+  readonly unique?: string | undefined;
+  readonly replace?: true | undefined;
+};
+
+const PUBLISH = OPERATIONS['queue.publish'].args;
+const JOB_OPTIONS = ['delayMs', 'once', 'at', 'priority', 'unique', 'replace'];
+const PUBLISH_OPTIONS = [...JOB_OPTIONS, ...REQUEST_OPTIONS];
 const TTL_MS_DEFAULT = 30_000;
 /** A shorter lease would run out during an ordinary write. */
 const TTL = { ...OPERATIONS['lease.grant'].args.ttl, min: 100 } as const;
@@ -13,14 +33,44 @@ const CONCURRENCY = { type: 'uint', min: 1, max: 100_000 } as const;
 const JOB_TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
 
 /** @throws {RaftmqError} With code `BAD_REQUEST`, as do the other functions of this file. */
-export function checkPublishOptions(options: PublishOptions): void {
+export function resolvePublishOptions(options: PublishOptions): JobArguments {
   const op = 'queue.publish';
   checkOptions(op, options, PUBLISH_OPTIONS);
-  const { delayMs, once, timeoutMs } = options;
-  if (delayMs != null) checkArgument(op, 'delayMs', delayMs, OPERATIONS[op].args.delay);
-  if (once != null) checkArgument(op, 'once', once, OPERATIONS[op].args.once);
+  const { delayMs, at, priority, once, unique, replace, timeoutMs } = options;
+  for (const name of ['priority', 'once', 'unique', 'replace'] as const)
+    if (options[name] != null) checkArgument(op, name, options[name], PUBLISH[name]);
   if (timeoutMs != null && !isTimeout(timeoutMs))
     throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
+  if (delayMs != null && at != null)
+    throw clientError(op, 'BAD_REQUEST', 'specify either delayMs or at, not both');
+  if (replace && unique == null)
+    throw clientError(op, 'BAD_REQUEST', 'replace needs the key of the job to replace; set unique');
+  // Older clusters reject the newer arguments even if they have their default values.
+  return {
+    delay: resolveDelay(op, delayMs ?? 0) || undefined,
+    at: at == null ? undefined : resolveTime(at),
+    priority: Number(priority ?? 0) || undefined,
+    once: once ?? undefined,
+    unique: unique ?? undefined,
+    replace: replace || undefined,
+  };
+}
+
+function resolveTime(at: unknown): number {
+  const ms = isDate(at) ? at.getTime() : at;
+  if (typeof ms === 'number' && Number.isFinite(ms) && ms <= PUBLISH.at.max)
+    return Math.max(0, Math.ceil(ms));
+  const found = isDate(at) ? String(at) : describeValue(at);
+  const message = `at must be a Date or epoch milliseconds up to ${PUBLISH.at.max}, found ${found}`;
+  throw clientError('queue.publish', 'BAD_REQUEST', message);
+}
+
+/** Returns the deadline of `Worker.close`, or null if it has none. */
+export function resolveCloseWait(options: { readonly waitMs?: number | undefined }): number | null {
+  // As a listener, `close` gets the name of a signal or an event, which is not a mistake.
+  if (typeof options === 'string' || options === null || options instanceof Event) return null;
+  const waitMs = Math.max(0, checkCloseOptions(options));
+  return options.waitMs == null || waitMs > TIMER_MS_MAX ? null : waitMs;
 }
 
 /** @param ownOption The one further option of the method. */
@@ -30,15 +80,28 @@ export function resolveConsumerOptions(
   options: WorkOptions | JobsOptions,
   ownOption: string,
 ): ConsumerSpec {
-  checkOptions(method, options, ['concurrency', 'ttlMs', ownOption]);
+  checkOptions(method, options, ['concurrency', 'ttlMs', 'onError', ownOption]);
+  const onError = options.onError ?? null;
+  if (onError !== null && typeof onError !== 'function') {
+    const message = `onError must be a function, found ${describeValue(onError)}`;
+    throw clientError(method, 'BAD_REQUEST', message);
+  }
   const [concurrency, ttlMs] = [options.concurrency ?? 1, options.ttlMs ?? TTL_MS_DEFAULT];
   checkArgument(method, 'concurrency', concurrency, CONCURRENCY);
   checkArgument(method, 'ttlMs', ttlMs, TTL);
-  return { queue, concurrency: Number(concurrency), ttlMs: Number(ttlMs) };
+  return { queue, concurrency: Number(concurrency), ttlMs: Number(ttlMs), onError };
 }
 
 export function resolveJobTimeout({ timeoutMs }: WorkOptions): number | null {
   if (timeoutMs == null) return null;
   checkArgument('work', 'timeoutMs', timeoutMs, JOB_TIMEOUT);
   return Number(timeoutMs);
+}
+
+/** Other libraries take settings with the name of a queue. Ignoring them could make a job run twice. */
+export function rejectQueueSettings(settings: unknown): void {
+  if (typeof settings !== 'object' || settings === null || Object.keys(settings).length === 0)
+    return;
+  const message = `queue() takes only a name, found ${describeValue(settings)} too; pass settings to queue(name).configure()`;
+  throw clientError('queue', 'BAD_REQUEST', message);
 }

@@ -2,37 +2,42 @@ import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { onAbort } from '../abort.ts';
 import type { ClientClock } from '../clock.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
+import { NO_OPTIONS } from '../request.ts';
 import type { PendingLimits } from '../requests/pending-limits.ts';
-import type { PublishOptions } from './types.ts';
+import { type JobArguments, resolvePublishOptions } from './options.ts';
+import type { PublishOptions, PublishResult } from './types.ts';
 
 /** The time after its timeout for which a job that was sent still waits for a definite outcome. */
 const SENT_GRACE_MS = 300;
+const NO_ARGUMENTS: JobArguments = {};
 
 /** A call of `publish` that has no result yet. */
 export class OutgoingJob {
   readonly value: Raw;
-  readonly delay: number;
-  readonly once: string | null;
+  readonly args: JobArguments;
+  /** Whether the job has a key, so that it needs a `queue.publish` of its own, and may add nothing. */
+  readonly hasKey: boolean;
   readonly timeoutMs: number | undefined;
   readonly bytes: number;
   readonly createdAtMs: number;
-  readonly result: Promise<{ readonly id: number }>;
+  readonly result: Promise<PublishResult>;
   isSent = false;
   isSettled = false;
   readonly #limits: PendingLimits;
-  #resolve!: (result: { readonly id: number }) => void;
+  #resolve!: (result: PublishResult) => void;
   #reject!: (reason: unknown) => void;
   #cancelTimer: (() => void) | undefined;
   #stopListening: (() => void) | undefined;
 
-  /** @throws {RaftmqError} With code `TOO_MANY_PENDING`. */
+  /** @throws {RaftmqError} With code `BAD_REQUEST` or `TOO_MANY_PENDING`. */
   constructor(value: Raw, options: PublishOptions, limits: PendingLimits, clock: ClientClock) {
-    const { delayMs, once, timeoutMs, signal } = options;
+    this.args = options === NO_OPTIONS ? NO_ARGUMENTS : resolvePublishOptions(options);
+    const [{ timeoutMs, signal }, { once, unique }] = [options, this.args];
     this.value = value;
-    this.delay = Number(delayMs ?? 0);
-    this.once = once ?? null;
+    this.hasKey = once !== undefined || unique !== undefined;
     this.timeoutMs = timeoutMs ?? undefined;
-    this.bytes = value.bytes.length + (once ? Buffer.byteLength(once) : 0);
+    this.bytes =
+      value.bytes.length + (this.hasKey ? Buffer.byteLength(`${once ?? ''}${unique ?? ''}`) : 0);
     this.createdAtMs = clock.now();
     this.#limits = limits;
     limits.check('queue.publish', this.bytes);
@@ -47,8 +52,15 @@ export class OutgoingJob {
     else if (signal) this.#stopListening = onAbort(signal, abort);
   }
 
-  resolve(id: number): void {
-    if (this.#settle()) this.#resolve({ id });
+  /** Returns whether both jobs can be values of one `queue.publish`. */
+  canShareStep({ hasKey, args }: OutgoingJob): boolean {
+    if (hasKey || this.hasKey) return false;
+    const { delay, at, priority } = this.args;
+    return delay === args.delay && at === args.at && priority === args.priority;
+  }
+
+  resolve(id: number, added: boolean): void {
+    if (this.#settle()) this.#resolve({ id, added });
   }
 
   reject(reason: unknown): void {

@@ -15,10 +15,13 @@ export type PublisherContext = {
   readonly onIdle: () => void;
 };
 
+/** Below cluster version 6, the result does not say whether `once` has found an earlier job. */
+type Published = { readonly ids: readonly number[]; readonly added?: boolean };
+
 /** A batch stays within the default limit of a node. With a lower limit, it is split. */
 const BATCH_BYTES_MAX = 1_000_000;
-/** The most that a `txn` step takes in addition to its values and its key. */
-const STEP_BYTES = 320;
+/** The most that a `txn` step takes in addition to its values and its keys. */
+const STEP_BYTES = 384;
 
 /**
  * Publishes the jobs of one queue in the order of the calls. Sessions deduplicate writes but do not
@@ -64,18 +67,22 @@ export class Publisher {
   /** Removes the next jobs from the waiting ones. Each list of the result is one `queue.publish`. */
   #takeBatch(): readonly (readonly OutgoingJob[])[] {
     const steps: OutgoingJob[][] = [];
+    // Only jobs of one priority have an order, so the others need not split a step.
+    const lastByPriority: OutgoingJob[][] = [];
     let [taken, count, bytes] = [0, 0, 0];
     for (; taken < this.#waiting.length && count < this.#batchJobsMax; taken += 1) {
       const job = this.#waiting[taken] as OutgoingJob;
       if (job.isSettled) continue;
-      const step = steps.at(-1);
-      const first = step?.[0];
-      const isSameStep = first?.once === null && job.once === null && first.delay === job.delay;
+      const { priority = 0 } = job.args;
+      const [first, step] = [steps[0]?.[0], lastByPriority[priority]];
+      const isSameStep = step?.[0]?.canShareStep(job) === true;
       bytes += isSameStep ? job.bytes : job.bytes + STEP_BYTES;
       if (first && (bytes > BATCH_BYTES_MAX || first.timeoutMs !== job.timeoutMs)) break;
       if (isSameStep) step?.push(job);
-      else if (steps.length < TXN_ITEMS_MAX) steps.push([job]);
-      else break;
+      else if (steps.length < TXN_ITEMS_MAX) {
+        lastByPriority[priority] = [job];
+        steps.push(lastByPriority[priority]);
+      } else break;
       job.isSent = true;
       count += 1;
     }
@@ -87,8 +94,10 @@ export class Publisher {
     const jobs = steps.length === 1 ? (steps[0] as readonly OutgoingJob[]) : steps.flat();
     const waitingCount = this.#waiting.length;
     try {
-      const ids = await this.#request(steps);
-      for (let i = 0; i < jobs.length; i += 1) jobs[i]?.resolve(ids[i] as number);
+      const results = await this.#request(steps);
+      // A key that an earlier publish of several values has used returns all their IDs.
+      for (const [i, { ids, added = true }] of results.entries())
+        steps[i]?.forEach((job, at) => void job.resolve(ids[at] as number, added));
       this.#batchJobsMax = Math.min(JOBS_PER_OPERATION_MAX, 2 * this.#batchJobsMax);
     } catch (reason) {
       if (reason instanceof RaftmqError) this.#onError(reason, jobs, waitingCount);
@@ -96,22 +105,18 @@ export class Publisher {
     }
   }
 
-  async #request(steps: readonly (readonly OutgoingJob[])[]): Promise<readonly number[]> {
+  async #request(steps: readonly (readonly OutgoingJob[])[]): Promise<readonly Published[]> {
     const { request } = this.#context;
     const options = { timeoutMs: steps[0]?.[0]?.timeoutMs };
     const publishes = steps.map((jobs) => {
-      const { delay, once } = jobs[0] as OutgoingJob;
       const values = jobs.map(({ value }) => value);
-      return { queue: this.#queue, values, delay: delay || undefined, once: once ?? undefined };
+      return { queue: this.#queue, values, ...jobs[0]?.args };
     });
-    if (publishes.length === 1) {
-      return (await request('queue.publish', publishes[0] as Arguments, options))[
-        'ids'
-      ] as number[];
-    }
+    if (publishes.length === 1)
+      return [(await request('queue.publish', publishes[0] as Arguments, options)) as Published];
     const then = publishes.map((args) => ({ op: 'queue.publish', ...args }));
     const { results } = await request('txn', { then }, options);
-    return (results as readonly { readonly ids: number[] }[]).flatMap(({ ids }) => ids);
+    return results as readonly Published[];
   }
 
   /** @param waitingCount The number of jobs that were already waiting when `jobs` were sent. */
@@ -130,7 +135,7 @@ export class Publisher {
       // Jobs that are no smaller would have been rejected too, unless they repeat a key.
       const { bytes } = jobs[0] as OutgoingJob;
       for (const job of this.#waiting.slice(0, waitingCount)) {
-        if (job.once === null && job.bytes >= bytes) job.reject(own);
+        if (!job.hasKey && job.bytes >= bytes) job.reject(own);
       }
     } else if (!splitsBatch) this.#rejectOverdue(error);
   }

@@ -1,19 +1,18 @@
-import {
-  JOBS_PER_OPERATION_MAX,
-  QUEUE_OPERATIONS,
-} from '../../protocol/client/queue-operations.ts';
+import { QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import type { Inlined } from '../../util/inlined.ts';
 import { collect, readPages } from '../calls/pages.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.ts';
-import { RaftmqError } from '../error.ts';
 import type { ItemStream } from '../item-stream.ts';
 import type { ReadOptions } from '../operations.ts';
 import { clientError, NO_OPTIONS, type RequestOptions } from '../request.ts';
+import { ALL_DEAD_LETTERS, byIds, byState, runInPages } from './bulk.ts';
 import { JobStream } from './job-stream.ts';
-import { checkPublishOptions, resolveConsumerOptions, resolveJobTimeout } from './options.ts';
+import { resolveConsumerOptions, resolveJobTimeout } from './options.ts';
 import type { Queues } from './queues.ts';
+import { removeFrames } from './reason.ts';
+import { Schedule } from './schedule.ts';
 import type * as Types from './types.ts';
 import { Worker } from './worker.ts';
 
@@ -32,21 +31,32 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Adds a job, and resolves once a majority of the nodes has stored it. The jobs of one client
-   * enter the queue in the order of the calls, whether or not each call is awaited.
+   * Adds a job, and resolves once a majority of the nodes has stored it. A client's jobs of one
+   * priority enter the queue in the order of the calls, whether or not each call is awaited.
    * @example
    * const { id } = await client.queue('reminders').publish({ to: 'ada' }, { delayMs: 60_000 });
    */
-  publish(
-    value: Value,
-    options: Types.PublishOptions = NO_OPTIONS,
-  ): Promise<{ readonly id: number }> {
+  publish(value: Value, options: Types.PublishOptions = NO_OPTIONS): Promise<Types.PublishResult> {
     try {
-      if (options !== NO_OPTIONS) checkPublishOptions(options);
       return this.#queues.publish(this.name, value, options);
     } catch (reason) {
       return Promise.reject(reason);
     }
+  }
+
+  /**
+   * Publishes `value` at each tick of a cron expression, while this client is open. However many
+   * processes declare the same `name`, each tick makes one job.
+   * @example
+   * const reports = client.queue('reports');
+   * const schedule = reports.schedule('daily', { cron: '0 6 * * *', timeZone: 'Europe/Berlin', value: 'sales' });
+   * await schedule.close();
+   */
+  schedule(name: string, options: Types.ScheduleOptions<Value>): Schedule {
+    this.#queues.checkOpen('schedule');
+    const schedule = new Schedule(this.#queues.environment, this.name, name, options);
+    this.#queues.trackSchedule(schedule);
+    return schedule;
   }
 
   /**
@@ -56,13 +66,21 @@ export class Queue<Value = unknown> {
    * const worker = client.queue('emails').work((job) => console.log(job.value), { concurrency: 8 });
    * await worker.close();
    */
-  work(handler: (job: Types.Job<Value>) => unknown, options: Types.WorkOptions = {}): Worker {
+  work(
+    handler: (job: Types.Job<Value>) => unknown,
+    options: Types.WorkOptions<Value> = {},
+  ): Worker {
     if (typeof handler !== 'function') {
       const message = `the handler must be a function, found ${describeValue(handler)}`;
       throw clientError('work', 'BAD_REQUEST', message);
     }
-    const spec = resolveConsumerOptions('work', this.name, options, 'timeoutMs');
-    const timeoutMs = resolveJobTimeout(options);
+    const spec = resolveConsumerOptions(
+      'work',
+      this.name,
+      options as Types.WorkOptions,
+      'timeoutMs',
+    );
+    const timeoutMs = resolveJobTimeout(options as Types.WorkOptions);
     this.#queues.checkOpen('work');
     const run = handler as (job: Types.Job) => unknown;
     const worker = new Worker(this.#queues.environment, { ...spec, timeoutMs, handler: run });
@@ -81,8 +99,8 @@ export class Queue<Value = unknown> {
    *   break; // Leaving the loop closes the stream.
    * }
    */
-  jobs(options: Types.JobsOptions = {}): ItemStream<Types.Job<Value>> {
-    const spec = resolveConsumerOptions('jobs', this.name, options, 'signal');
+  jobs(options: Types.JobsOptions<Value> = {}): ItemStream<Types.Job<Value>> {
+    const spec = resolveConsumerOptions('jobs', this.name, options as Types.JobsOptions, 'signal');
     this.#queues.checkOpen('jobs');
     const stream = new JobStream(this.#queues.environment, spec, options.signal ?? undefined);
     this.#queues.track(stream.consumer);
@@ -115,7 +133,45 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Yields the dead letters by ascending ID. `timeoutMs` applies to each page of them.
+   * Returns a job, or undefined once it has been acknowledged or removed.
+   * @example
+   * const emails = client.queue('emails');
+   * const { id } = await emails.publish({ to: 'ada' });
+   * console.log((await emails.get(id))?.state);
+   */
+  async get(
+    id: number,
+    options: QueueReadOptions = NO_OPTIONS,
+  ): Promise<Types.JobRecord<Value> | undefined> {
+    checkArgument('queue.get', 'id', id, QUEUE_OPERATIONS['queue.get'].args.job);
+    const { job } = await this.#queues.call('queue.get', { queue: this.name, job: id }, options);
+    return (job as Types.JobRecord<Value> | null) ?? undefined;
+  }
+
+  /**
+   * Yields the jobs in a state, and ready jobs in the order of delivery. It reads them in pages, so it can
+   * miss or repeat a job whose state changes meanwhile. `timeoutMs` applies to each page.
+   * @example
+   * for await (const { id, reason } of client.queue('emails').list({ state: 'delayed' })) console.log(id, reason);
+   */
+  async *list(
+    options: QueueReadOptions & { readonly state: Types.JobState },
+  ): AsyncGenerator<Types.JobRecord<Value>, void, undefined> {
+    checkOptions('queue.jobs', options, ['state', 'read', ...REQUEST_OPTIONS]);
+    type Page = { readonly jobs: Types.JobRecord<Value>[]; readonly next: string | null };
+    const { state, ...others } = options;
+    const read = (after: string | undefined) =>
+      this.#queues.call('queue.jobs', { queue: this.name, state }, { ...others, after } as object);
+    const pages = readPages<string | undefined, Page>(
+      undefined,
+      (after) => read(after) as Promise<Page>,
+      ({ next }) => next,
+    );
+    for await (const page of pages) yield* page.jobs;
+  }
+
+  /**
+   * Yields the dead letters by ascending ID, with reasons that omit the stack. `timeoutMs` applies to each page.
    * @example
    * for await (const { id, reason } of client.queue('emails').deadLetters()) console.log(id, reason);
    */
@@ -129,7 +185,8 @@ export class Queue<Value = unknown> {
       (from) => this.#call('queue.dead', { ...options, from }) as Promise<Page>,
       ({ jobs, more }) => (more ? (jobs.at(-1)?.id ?? 0) + 1 : null),
     );
-    for await (const { jobs } of pages) yield* jobs;
+    for await (const { jobs } of pages)
+      for (const job of jobs) yield { ...job, reason: removeFrames(job.reason) };
   }
 
   /**
@@ -142,37 +199,62 @@ export class Queue<Value = unknown> {
     options: RequestOptions = NO_OPTIONS,
   ): Promise<{ readonly retried: number }> {
     checkOptions('queue.retry', options, REQUEST_OPTIONS);
-    const deadline = this.#queues.deadline('queue.retry', options);
-    let retried = 0;
-    const send = async (args: object): Promise<number | null> => {
-      const result = await this.#call('queue.retry', { ...deadline.requestOptions(), ...args });
-      retried += Number(result['retried']);
-      return result['next'] as number | null;
-    };
-    try {
-      if (ids !== undefined) for (const page of splitIds(ids)) await send({ ids: page });
-      else
-        await collect(
-          readPages(
-            0,
-            (from) => send({ from }),
-            (next) => next,
-          ),
-          () => [],
-        );
-    } catch (reason) {
-      throw retried === 0 ? reason : asPartialRetry(reason, retried);
-    }
-    return { retried };
+    const plan = ids === undefined ? ALL_DEAD_LETTERS : byIds('queue.retry', ids);
+    return { retried: await runInPages(this.#queues, 'queue.retry', this.name, options, plan) };
   }
 
   /**
-   * Removes all jobs that are not running, including delayed ones and dead letters.
+   * Removes jobs in any state, and skips IDs that the queue does not have. The handler of a running job
+   * continues, but cannot acknowledge it.
    * @example
-   * const { purged } = await client.queue('emails').purge();
+   * const emails = client.queue('emails');
+   * const { id } = await emails.publish({ to: 'ada' }, { delayMs: 60_000 });
+   * const { removed } = await emails.remove([id]);
    */
-  async purge(options: RequestOptions = NO_OPTIONS): Promise<{ readonly purged: number }> {
-    return { purged: (await this.#call('queue.purge', options))['purged'] as number };
+  async remove(
+    ids: readonly number[] | number,
+    options: RequestOptions = NO_OPTIONS,
+  ): Promise<{ readonly removed: number }> {
+    checkOptions('queue.remove', options, REQUEST_OPTIONS);
+    const plan = byIds('queue.remove', typeof ids === 'number' ? [ids] : ids);
+    return { removed: await runInPages(this.#queues, 'queue.remove', this.name, options, plan) };
+  }
+
+  /**
+   * Removes the jobs in `state`. Without one, it removes all that are not running.
+   * @example
+   * const { purged } = await client.queue('emails').purge({ state: 'dead' });
+   */
+  async purge(
+    options: RequestOptions & { readonly state?: Types.JobState } = NO_OPTIONS,
+  ): Promise<{ readonly purged: number }> {
+    checkOptions('queue.purge', options, ['state', ...REQUEST_OPTIONS]);
+    const { state, ...others } = options;
+    if (!('state' in options))
+      return { purged: (await this.#call('queue.purge', others))['purged'] as number };
+    // A state that is undefined by mistake must not remove the jobs in every state.
+    checkArgument('queue.purge', 'state', state, QUEUE_OPERATIONS['queue.jobs'].args.state);
+    const plan = byState(state as Types.JobState);
+    return { purged: await runInPages(this.#queues, 'queue.purge', this.name, others, plan) };
+  }
+
+  /**
+   * Stops the delivery of jobs to all workers. Running jobs continue, and new ones are accepted.
+   * @example
+   * await client.queue('emails').pause();
+   * await client.queue('emails').resume();
+   */
+  async pause(options: RequestOptions = NO_OPTIONS): Promise<void> {
+    await this.#call('queue.pause', options);
+  }
+
+  /**
+   * Ends a pause.
+   * @example
+   * await client.queue('emails').resume();
+   */
+  async resume(options: RequestOptions = NO_OPTIONS): Promise<void> {
+    await this.#call('queue.resume', options);
   }
 
   /**
@@ -209,29 +291,11 @@ export async function listQueues(
   return await collect(pages, (page) => page.queues.map(toQueueInfo));
 }
 
-/** The outcome `rejected` would claim that the call had no effect. */
-function asPartialRetry(reason: unknown, retried: number): unknown {
-  if (!(reason instanceof RaftmqError)) return reason;
-  const message = `${reason.reply.message}; ${retried} dead letters were retried before that`;
-  return new RaftmqError(reason.op, { ...reason.reply, message, outcome: 'unknown' });
-}
-
 function toQueueInfo(summary: QueueSummary): Types.QueueInfo {
   const { queue: name, ready, running, delayed, dead, bytes, age: ageMs } = summary;
   const { published, acknowledged, maxAttempts, maxBytes, backoff: backoffMs } = summary;
-  const totals = { published, acknowledged };
+  // Nodes up to release 0.4.0 do not report `paused`.
+  const totals = { published, acknowledged, paused: summary.paused === true };
   const settings = { maxAttempts, maxBytes, backoffMs };
   return { name, ready, running, delayed, dead, bytes, ageMs, ...totals, ...settings };
-}
-
-/** Checks all IDs before the first request is sent, and splits them into the pages of requests. */
-function splitIds(ids: readonly number[]): readonly (readonly number[])[] {
-  const argument = QUEUE_OPERATIONS['queue.retry'].args.ids;
-  if (!Array.isArray(ids)) checkArgument('queue.retry', 'ids', ids, argument);
-  const pages: (readonly number[])[] = [];
-  for (let at = 0; at < ids.length; at += JOBS_PER_OPERATION_MAX) {
-    pages.push(ids.slice(at, at + JOBS_PER_OPERATION_MAX));
-    checkArgument('queue.retry', 'ids', pages.at(-1), argument);
-  }
-  return pages;
 }

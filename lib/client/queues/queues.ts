@@ -11,9 +11,10 @@ import { PendingLimits } from '../requests/pending-limits.ts';
 import type { Consumer } from './consumer.ts';
 import { OutgoingJob } from './outgoing-job.ts';
 import { Publisher } from './publisher.ts';
+import type { Schedule } from './schedule.ts';
 import type { PublishOptions } from './types.ts';
 
-/** Holds the publishers and workers of one client, which all handles of a queue share. */
+/** Holds the publishers, workers and schedules of one client, which all handles of a queue share. */
 export class Queues {
   readonly environment: RecipeEnvironment;
   readonly #calls: Calls;
@@ -22,6 +23,7 @@ export class Queues {
   readonly #limits: PendingLimits;
   readonly #publishers = new Map<string, Publisher>();
   readonly #consumers = new Set<Consumer>();
+  readonly #schedules = new Set<Schedule>();
   #isClosed = false;
 
   constructor(calls: Calls, environment: RecipeEnvironment, settings: ClientSettings) {
@@ -66,6 +68,11 @@ export class Queues {
     void consumer.ended.then(() => this.#consumers.delete(consumer));
   }
 
+  trackSchedule(schedule: Schedule): void {
+    this.#schedules.add(schedule);
+    void schedule.ended.then(() => this.#schedules.delete(schedule));
+  }
+
   checkOpen(op: string): void {
     if (this.#isClosed) throw clientError(op, 'CLOSED', 'the client is closed');
   }
@@ -73,6 +80,7 @@ export class Queues {
   /** Returns the jobs of all workers to their queues, and waits a bounded time for that. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    for (const schedule of this.#schedules) void schedule.close();
     for (const publisher of this.#publishers.values()) publisher.close();
     const aborted = [...this.#consumers].map((consumer) => consumer.abort());
     await waitForCleanup(this.environment.clock, aborted);

@@ -4,6 +4,7 @@ import { hasCode, isFatal, isTransient } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { Arguments } from '../request.ts';
 import { backoffMs, retry } from '../retry.ts';
+import type { ErrorReporter } from './error-reporter.ts';
 import { describeReason } from './reason.ts';
 import { Shortage } from './shortage.ts';
 import type { WorkerLease } from './worker-lease.ts';
@@ -15,6 +16,8 @@ export type Release = {
   readonly as: ReleaseKind;
   readonly delay?: number | undefined;
   readonly reason?: string | undefined;
+  /** Set if the application has asked for the delay of an unused job, so that it must not be dropped. */
+  readonly isSnooze?: true;
 };
 
 /** The result of a request that settles jobs. */
@@ -33,12 +36,14 @@ type Batch = { readonly ids: number[]; readonly settled: Promise<Settled> };
 /** Acknowledges and releases the jobs of one worker. Those that are settled together share a request. */
 export class Settler {
   readonly shortage: Shortage;
+  readonly reporter: ErrorReporter;
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
   readonly #batches = new Map<number | string, Batch>();
   readonly #inFlight = new Set<Promise<unknown>>();
 
-  constructor(environment: RecipeEnvironment, queue: string) {
+  constructor(environment: RecipeEnvironment, queue: string, reporter: ErrorReporter) {
+    this.reporter = reporter;
     this.#environment = environment;
     this.#queue = queue;
     this.shortage = new Shortage(environment, queue);
@@ -88,8 +93,9 @@ export class Settler {
 
   /** Keeps trying while the lease lasts, since the jobs would otherwise stay with it forever. */
   async #send(lease: WorkerLease, op: string, args: Arguments, ids: number[]): Promise<Settled> {
-    const { clock, stalls } = this.#environment;
-    const stall = stalls.track('settle', `the settlement of a job of the queue ${this.#queue}`);
+    const { clock } = this.#environment;
+    const subject = `the settlement of a job of the queue ${this.#queue}`;
+    const stall = this.reporter.track('settle', subject);
     /** The first error after which the request may have taken effect. */
     let doubt: RaftmqError | null = null;
     let lacksSpace = false;
@@ -97,8 +103,10 @@ export class Settler {
       if (!(reason instanceof RaftmqError)) throw reason;
       if (reason.outcome === 'unknown') doubt ??= reason;
       // The other errors of a transaction are due to the caller's steps.
+      const isTooNew = args['isSnooze'] === true && reason.code === 'BAD_REQUEST';
       const isFinal = op === 'txn' ? !isTransient(reason) : isFatal(reason);
-      if (isFinal && op !== 'txn') lease.abandon(reason);
+      if (isTooNew && this.shortage.canDelay && !lease.signal.aborted) return true;
+      if (isFinal && op !== 'txn' && !isTooNew) lease.abandon(reason);
       if (isFinal || lease.signal.aborted) throw doubt ?? reason;
       lacksSpace = reason.code === 'NO_SPACE';
       if (lacksSpace) this.shortage.onError(reason);
@@ -121,8 +129,9 @@ export class Settler {
 
   /** Sends a request. If there is no space for a release, it tries one that needs less. */
   #request(lease: WorkerLease, op: string, args: Arguments): Promise<Arguments> {
-    const result = this.#environment.client.request(op, args, { resendUntil: lease.signal });
-    if (op !== 'queue.release') return result;
+    const sent = args['isSnooze'] ? { ...args, isSnooze: undefined } : args;
+    const result = this.#environment.client.request(op, sent, { resendUntil: lease.signal });
+    if (op !== 'queue.release' || sent !== args) return result;
     return result.catch((reason: unknown) => {
       // A node that has not received cluster version 6 yet rejects a delay for an unused job.
       const isTooNew = args['as'] === 'unused' && hasCode(reason, 'BAD_REQUEST');

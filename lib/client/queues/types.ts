@@ -1,17 +1,58 @@
 /** The argument and result types of work queues. See docs/queues.md. */
 
+import type { JobState } from '../../protocol/client/queue-operations.ts';
 import type { TxnOp } from '../operations.ts';
 import type { RequestOptions } from '../request.ts';
+
+export type { JobState };
 
 /** The options of `Queue.publish`. */
 export type PublishOptions = RequestOptions & {
   /** No worker gets the job until this many milliseconds have passed. */
   readonly delayMs?: number | undefined;
+  /** No worker gets the job before this time, which may be in epoch milliseconds. It excludes `delayMs`. */
+  readonly at?: Date | number | undefined;
+  /**
+   * An integer from 0 to 9. Jobs with a higher priority are delivered first.
+   * @default 0
+   */
+  readonly priority?: number | undefined;
+  /** While a ready or delayed job has this key, the publish adds no job, and returns that job's ID. */
+  readonly unique?: string | undefined;
+  /** Gives the job that has the `unique` key the new value, time and priority instead. */
+  readonly replace?: boolean | undefined;
   /** A publish with the same key within 24 hours adds no job, and returns the first one's ID. */
   readonly once?: string | undefined;
 };
 
-type ConsumerOptions = {
+/** The result of `Queue.publish`. */
+export type PublishResult = {
+  readonly id: number;
+  /** False if `once` or `unique` has found an earlier job. */
+  readonly added: boolean;
+};
+
+/** The options of `Queue.schedule`. */
+export type ScheduleOptions<Value = unknown> = {
+  /** A cron expression with five fields, or with six of which the first is the second. */
+  readonly cron: string;
+  /**
+   * An IANA time zone, such as `Europe/Berlin`.
+   * @default 'UTC'
+   */
+  readonly timeZone?: string | undefined;
+  /** The value of each job. */
+  readonly value: Value;
+  /** As for `publish`. */
+  readonly priority?: number | undefined;
+};
+
+type ConsumerOptions<Value> = {
+  /**
+   * Called for each failed attempt, and without a job when the worker cannot reach the cluster or loses
+   * its lease. By default, errors are written to standard error at a bounded rate.
+   */
+  readonly onError?: ((error: Error, job?: Job<Value>) => unknown) | undefined;
   /**
    * The most jobs that run at once.
    * @default 1
@@ -26,20 +67,20 @@ type ConsumerOptions = {
 };
 
 /** The options of `Queue.work`. */
-export type WorkOptions = ConsumerOptions & {
+export type WorkOptions<Value = unknown> = ConsumerOptions<Value> & {
   /** A job that runs for longer has its signal aborted and is retried. By default there is no limit. */
   readonly timeoutMs?: number | undefined;
 };
 
 /** The options of `Queue.jobs`. */
-export type JobsOptions = ConsumerOptions & {
+export type JobsOptions<Value = unknown> = ConsumerOptions<Value> & {
   /** Ends the stream. The jobs that it has yielded can still be settled. */
   readonly signal?: AbortSignal | undefined;
 };
 
 /**
- * One delivery of a job. It is settled by one call of `ack`, `retry` or `fail`. They reject with
- * `JOB_LOST` if the job was already settled, or may have gone to another worker.
+ * One delivery of a job. It is settled by one call of `ack`, `retry`, `snooze` or `fail`. They reject
+ * with `JOB_LOST` if the job was already settled or removed, or may have gone to another worker.
  */
 export type Job<Value = unknown> = {
   readonly id: number;
@@ -58,6 +99,8 @@ export type Job<Value = unknown> = {
    * no attempt if `ack` has just failed with `NO_SPACE` or `QUEUE_FULL`.
    */
   readonly retry: (options?: { readonly delayMs?: number | undefined }) => Promise<void>;
+  /** Returns the job after `delayMs`, and uses no attempt. */
+  readonly snooze: (delayMs: number) => Promise<void>;
   /** Makes the job a dead letter at once. `reason` is a string or an error. */
   readonly fail: (reason?: unknown) => Promise<void>;
 };
@@ -99,6 +142,20 @@ export type QueueInfo = QueueSettings & {
   /** The numbers of jobs since the queue was created. */
   readonly published: number;
   readonly acknowledged: number;
+  /** Whether the queue delivers no jobs, because of `pause`. */
+  readonly paused: boolean;
+};
+
+/** A job as `Queue.get` and `Queue.list` show it. */
+export type JobRecord<Value = unknown> = {
+  readonly id: number;
+  readonly state: JobState;
+  readonly value: Value;
+  /** The number of attempts that the job has used, including one that is running. */
+  readonly attempts: number;
+  readonly priority: number;
+  /** Describes the last failed attempt, if there was one. */
+  readonly reason?: string;
 };
 
 /** A job that has used all its attempts or was failed. `reason` describes its last failure. */

@@ -1,5 +1,5 @@
 import { onAbort } from '../abort.ts';
-import { RELEASE_WAIT_MS_MAX } from '../clock.ts';
+import { RELEASE_WAIT_MS_MAX, TIMER_MS_MAX } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
@@ -24,8 +24,9 @@ export class WorkerLease {
   #isRevoked = false;
   /** Whether a job has started and was not settled, so that it must lose its attempt. */
   #hasUnsettledJobs = false;
+  #cancelTimer: (() => void) | undefined;
 
-  constructor(environment: RecipeEnvironment, lease: KeepAliveLease) {
+  constructor(environment: RecipeEnvironment, lease: KeepAliveLease, ttlMs: number) {
     this.#environment = environment;
     this.#lease = lease;
     this.ended = new Promise((resolve) => {
@@ -34,6 +35,11 @@ export class WorkerLease {
     const { signal } = lease;
     onAbort(signal, () => {
       for (const job of [...this.#jobs]) job.abort(signal.reason);
+      if (this.#isRevoked) return;
+      // The application may never settle an aborted job, which would keep this object for good.
+      this.#cancelTimer = environment.clock.after(Math.min(ttlMs, TIMER_MS_MAX), () =>
+        this.revoke(),
+      );
     });
   }
 
@@ -49,6 +55,11 @@ export class WorkerLease {
   /** Stops renewing the lease, and aborts its jobs. */
   abandon(reason: unknown): void {
     this.#lease.abandon(reason);
+  }
+
+  /** Renews the lease between handlers that block the event loop one after the other. */
+  renewIfOverdue(): void {
+    if (!this.#isRevoked && this.#lease.renewIfOverdue()) this.#environment.client.flushNow?.();
   }
 
   hold(job: HeldJob): void {
@@ -77,6 +88,7 @@ export class WorkerLease {
   revoke(): void {
     if (this.#isRevoked) return;
     this.#isRevoked = true;
+    this.#cancelTimer?.();
     const unused = this.#jobs.size === 0 && !this.#hasUnsettledJobs;
     this.abandon(clientError('queue.take', 'CLOSED', 'the worker was closed'));
     const args = { lease: this.id, unused };

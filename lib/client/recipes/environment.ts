@@ -12,6 +12,8 @@ export interface RecipeRequests extends LeaseClient {
   /** The highest cluster version that a node has reported, if any has. */
   readonly clusterVersion?: number;
   request(op: string, args: Arguments, options?: UpkeepOptions): Promise<Result>;
+  /** Sends the queued requests without waiting for the next iteration of the event loop. */
+  flushNow?(): void;
   watch(options: WatchOptions): { batches(): AsyncIterable<readonly Change[]> };
 }
 

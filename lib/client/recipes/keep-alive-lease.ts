@@ -46,6 +46,7 @@ export class KeepAliveLease {
   readonly #lost = new AbortController();
   /** Measures the time since the last successful grant or renewal was sent. */
   #sinceRenewal: Stopwatch;
+  #renewalSentAtMs: number;
   #cancelRenewal = (): void => {};
   #cancelExpiryCheck = (): void => {};
   #closed: Promise<void> | null = null;
@@ -79,6 +80,7 @@ export class KeepAliveLease {
     this.#ttlMs = ttlMs;
     this.#sinceRenewal = sinceRenewal;
     this.#clock = clock;
+    this.#renewalSentAtMs = clock.now();
     this.#scheduleRenewal();
     this.#scheduleExpiryCheck();
   }
@@ -141,13 +143,33 @@ export class KeepAliveLease {
     this.#lost.abort(reason);
   }
 
+  /**
+   * Starts a renewal if its timer is late, because the event loop is blocked. It does so even after
+   * `signal` has aborted, because the replies to earlier renewals may only be unread.
+   * @returns whether it has started one.
+   * @internal
+   */
+  renewIfOverdue(): boolean {
+    const sinceSentMs = this.#clock.now() - this.#renewalSentAtMs;
+    if (sinceSentMs < this.#intervalMs * (1 + RETRY_INTERVAL_RATIO)) return false;
+    void this.#renew();
+    return true;
+  }
+
+  get #intervalMs(): number {
+    return Math.min(RENEW_INTERVAL_MS_MAX, this.#ttlMs / RENEWALS_PER_TTL);
+  }
+
   /** The interval counts from when the last renewal was sent, so a slow reply does not lengthen it. */
   #scheduleRenewal(isRetry = false): void {
-    const intervalMs = Math.min(RENEW_INTERVAL_MS_MAX, this.#ttlMs / RENEWALS_PER_TTL);
+    const intervalMs = this.#intervalMs;
     const delayMs = isRetry
       ? intervalMs * RETRY_INTERVAL_RATIO
       : Math.max(0, intervalMs - this.#sinceRenewal.elapsedMs);
-    this.#cancelRenewal = this.#clock.after(delayMs, () => void this.#renew());
+    this.#cancelRenewal();
+    this.#cancelRenewal = this.#clock.after(delayMs, () => {
+      if (!this.signal.aborted) void this.#renew();
+    });
   }
 
   #scheduleExpiryCheck(): void {
@@ -158,7 +180,8 @@ export class KeepAliveLease {
   }
 
   async #renew(): Promise<void> {
-    if (this.signal.aborted) return;
+    this.#cancelRenewal();
+    this.#renewalSentAtMs = this.#clock.now();
     const stopwatch = new Stopwatch(this.#clock);
     try {
       await this.#client.renewLease(this.id, { timeoutMs: this.#timeoutMs });

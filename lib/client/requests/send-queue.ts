@@ -78,6 +78,11 @@ export class SendQueue {
     }
   }
 
+  /** Sends queued requests now, for a caller that knows that the event loop is being blocked. */
+  flushNow(): void {
+    if (!this.#isSending && this.#queue.length > 0) this.#sendBatch().catch(this.#onError);
+  }
+
   /** Sends a request to a specific node immediately, bypassing the queue. */
   async #sendToTarget(pending: ClientRequest, connection: Connection): Promise<void> {
     const { epoch } = connection;

@@ -337,6 +337,10 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
     index: is.number,
     ok: is.boolean,
   }),
-  ExpiryDue: is.struct<{ skipMs?: number }>({ skipMs: is.trailing(is.safeUint) }),
+  // An input with `wallMs` always has `skipMs`, because only the last fields can be omitted.
+  ExpiryDue: is.struct<{ skipMs?: number; wallMs?: number }>({
+    skipMs: is.trailing(is.safeUint),
+    wallMs: is.trailing(is.safeUint),
+  }),
   LinkChanged: is.struct({ peer: is.number, up: is.boolean }),
 });

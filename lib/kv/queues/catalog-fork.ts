@@ -1,5 +1,6 @@
 import { ScratchTable } from '../engine/scratch-tables.ts';
-import { countStoredBytes, type Queue, QueueCatalog } from './catalog.ts';
+import { QueueCatalog } from './catalog.ts';
+import { countStoredBytes, type Queue } from './queue.ts';
 
 /**
  * A catalog for a dry run. It copies a queue from its base when the queue is first used, so its cost

@@ -1,70 +1,11 @@
 import type { Table } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48s } from '../engine/u48.ts';
-import { JOB_BYTES } from './job.ts';
+import { NEW_QUEUE, QUEUE_FIELDS_MIN, type Queue, UNSTORED_FIELDS } from './queue.ts';
 import { rowKey, rowRange } from './rows.ts';
+import { QueueTotals } from './totals.ts';
 
 /** All queues are kept in memory, so their number is limited. */
 export const QUEUES_MAX = 10_000;
-
-/** The stored fields of a queue, in the order of its row, with the values of a new queue. */
-export const NEW_QUEUE = {
-  /** Identifies the queue in claims and deduplication keys. It is never reused. */
-  id: 0,
-  /** Identifies the lists of jobs. A purge replaces it, and the old lists are removed later. */
-  lists: 0,
-  maxAttempts: 5,
-  maxBytes: 256 << 20,
-  backoff: 1000,
-  /** The lengths of the lists (job-lists.ts), and the number of jobs in claims. */
-  ready: 0,
-  isolated: 0,
-  delayed: 0,
-  dead: 0,
-  running: 0,
-  /** The size of the values of all jobs, and of the running ones. */
-  bytes: 0,
-  runningBytes: 0,
-  /** The log time at which the first delayed job is due, if there is one. */
-  dueAt: 0,
-  published: 0,
-  acknowledged: 0,
-} as const;
-
-export type Queue = Record<keyof typeof NEW_QUEUE, number> & {
-  readonly name: string;
-  /**
-   * A lower bound of the keys in the ready list. A scan starts there, so that it does not pass the
-   * tombstones of earlier takes. It is not stored, and does not affect any result.
-   */
-  readyFrom: Buffer | null;
-  /** Caches the `readyAt` of the oldest ready job. */
-  oldestAt: number | null;
-  /**
-   * The sizes of the deduplication keys and of the long reasons of dead letters. They are not
-   * stored, so they include older rows only after `QueueStore.count`.
-   */
-  onceBytes: number;
-  reasonBytes: number;
-};
-
-/** The initial values of the fields of a queue that are not stored. */
-export const UNSTORED_FIELDS = { readyFrom: null, oldestAt: null, onceBytes: 0, reasonBytes: 0 };
-
-const QUEUE_ROW_BYTES = Object.keys(NEW_QUEUE).length * U48_BYTES;
-
-function countJobs({ ready, isolated, delayed, dead, running }: Queue): number {
-  return ready + isolated + delayed + dead + running;
-}
-
-/**
- * Returns the size of a queue that counts against the quota. The record of a job counts in every
- * state, so that taking or returning a job adds nothing.
- */
-export function countStoredBytes(queue: Queue): number {
-  const { name, bytes, onceBytes, reasonBytes } = queue;
-  const jobBytes = bytes + countJobs(queue) * JOB_BYTES;
-  return Buffer.byteLength(name) + QUEUE_ROW_BYTES + jobBytes + onceBytes + reasonBytes;
-}
 
 /** The counters that all queues share, in the order of their row. */
 const NEW_COUNTERS = {
@@ -77,16 +18,23 @@ const NEW_COUNTERS = {
   onceBytes: 0,
   /** The running checksum of `SummedTable`. */
   sum: 0,
+  // The rest is 0 until cluster version 6.
+  /** Orders the jobs that go to the end of a list after their publish (job-lists.ts). */
+  lastRequeue: 0,
+  /** 1 while location-upgrade.ts has work left. */
+  isUpgrading: 0,
+  /** 1 from a change of the cluster ID until the next job ID is allocated (job-ids.ts). */
+  isRestored: 0,
+  /** The last record of the wall clock, and its log time (wall-clock.ts). */
+  wallMs: 0,
+  wallLogTime: 0,
+  /** The number of deadlines on the wall clock. None of them is before `wallDueAt`. */
+  wallDeadlines: 0,
+  wallDueAt: 0,
 };
+const COUNTER_FIELDS_MIN = 5;
 
-export type QueueTotals = {
-  readonly jobs: number;
-  readonly running: number;
-  readonly bytes: number;
-  readonly hasReadyJobs: boolean;
-  /** The queues that have delayed jobs. */
-  readonly delaying: readonly Queue[];
-};
+export type Counters = typeof NEW_COUNTERS;
 
 const COUNTERS_KEY = rowKey('counters', []);
 
@@ -95,14 +43,15 @@ const COUNTERS_KEY = rowKey('counters', []);
  * entry, so they are written only when the database is.
  */
 export class QueueCatalog {
-  readonly counters: typeof NEW_COUNTERS;
+  readonly counters: Counters;
   readonly #table: Table;
   readonly #byName = new Map<string, Queue>();
   readonly #byId = new Map<number, Queue>();
   readonly #changedNames = new Set<string>();
   #sortedNames: readonly string[] | null = null;
-  #totals: QueueTotals | null = null;
-  #storedBytes: number | null = null;
+  readonly #totals = new QueueTotals();
+  /** The queues whose changes `#totals` lacks. */
+  readonly #uncounted = new Set<Queue>();
 
   constructor(table: Table) {
     this.#table = table;
@@ -117,9 +66,10 @@ export class QueueCatalog {
     return this.#byName.size;
   }
 
-  /** False until the first queue is created. The tables are empty until then. */
+  /** False while there is nothing to store, which is usually until the first queue is created. */
   get isUsed(): boolean {
-    return this.counters.lastNumber > 0;
+    const { lastNumber, isRestored, wallMs } = this.counters;
+    return lastNumber + isRestored + wallMs > 0;
   }
 
   /** The caller must call `touch` if it changes the queue. */
@@ -150,17 +100,16 @@ export class QueueCatalog {
     this.touch(queue);
   }
 
-  touch({ name }: Queue): void {
-    this.#changedNames.add(name);
-    this.#totals = null;
-    this.#storedBytes = null;
+  touch(queue: Queue): void {
+    this.#changedNames.add(queue.name);
+    this.#uncounted.add(queue);
   }
 
   /** Adds to a size that is not stored. It does nothing if the queue has been deleted. */
   addBytes(queue: Queue | null, size: 'onceBytes' | 'reasonBytes', bytes: number): void {
     if (queue === null) return;
     queue[size] += bytes;
-    this.#storedBytes = null;
+    this.#uncounted.add(queue);
   }
 
   /** Returns up to `limit` queues in the order of their names, starting at `from`. */
@@ -171,27 +120,11 @@ export class QueueCatalog {
     return names.map((name) => this.#byName.get(name) as Queue);
   }
 
-  get totals(): QueueTotals {
-    if (this.#totals !== null) return this.#totals;
-    const totals = { jobs: 0, running: 0, bytes: 0, hasReadyJobs: false, delaying: [] as Queue[] };
-    for (const queue of this.#byName.values()) {
-      totals.jobs += countJobs(queue);
-      totals.running += queue.running;
-      totals.bytes += queue.bytes;
-      totals.hasReadyJobs ||= queue.ready + queue.isolated > 0;
-      if (queue.delayed > 0) totals.delaying.push(queue);
-    }
-    this.#totals = totals;
-    return totals;
-  }
-
-  /** The size of all queues that counts against the quota. */
-  get storedBytes(): number {
-    if (this.#storedBytes !== null) return this.#storedBytes;
-    let bytes = 0;
-    for (const queue of this.#byName.values()) bytes += countStoredBytes(queue);
-    this.#storedBytes = bytes;
-    return bytes;
+  get totals(): Readonly<QueueTotals> {
+    if (this.#uncounted.size === 0) return this.#totals;
+    for (const queue of this.#uncounted) this.#totals.update(queue, this.#byId.has(queue.id));
+    this.#uncounted.clear();
+    return this.#totals;
   }
 
   /** Writes the changed queues and the counters. It requires a transaction. */
@@ -199,26 +132,31 @@ export class QueueCatalog {
     if (!this.isUsed) return;
     for (const name of this.#changedNames) {
       const [key, queue] = [rowKey('queue', [], Buffer.from(name)), this.#byName.get(name)];
-      if (queue) this.#table.put(key, encodeFields(NEW_QUEUE, queue));
+      if (queue) this.#table.put(key, encodeFields(NEW_QUEUE, queue, QUEUE_FIELDS_MIN));
       else this.#table.remove(key);
     }
     this.#changedNames.clear();
-    this.#table.put(COUNTERS_KEY, encodeFields(NEW_COUNTERS, this.counters));
+    this.#table.put(COUNTERS_KEY, encodeFields(NEW_COUNTERS, this.counters, COUNTER_FIELDS_MIN));
   }
 
   protected add(queue: Queue): Queue {
     this.#byName.set(queue.name, queue);
     this.#byId.set(queue.id, queue);
+    this.#uncounted.add(queue);
     this.#sortedNames = null;
     return queue;
   }
 }
 
+/** Omits trailing zeros beyond `countMin`, so a row has its older form until a later field is used. */
 function encodeFields<Name extends string>(
   layout: Readonly<Record<Name, number>>,
   fields: Readonly<Record<NoInfer<Name>, number>>,
+  countMin: number,
 ): Buffer {
-  return u48s(Object.keys(layout).map((name) => fields[name as Name]));
+  const values = Object.keys(layout).map((name) => fields[name as Name]);
+  while (values.length > countMin && values.at(-1) === 0) values.pop();
+  return u48s(values);
 }
 
 export function decodeFields<Name extends string>(
@@ -226,6 +164,7 @@ export function decodeFields<Name extends string>(
   row: Buffer | null,
 ): Record<Name, number> {
   if (row === null) return { ...layout };
-  const entries = Object.keys(layout).map((name, i) => [name, readU48BE(row, i * U48_BYTES)]);
+  const read = (at: number): number => (at < row.length ? readU48BE(row, at) : 0);
+  const entries = Object.keys(layout).map((name, i) => [name, read(i * U48_BYTES)]);
   return Object.fromEntries(entries);
 }

@@ -1,5 +1,6 @@
 import { readU48BE, U48_BYTES, u48, u48s, writeU48BE } from '../engine/u48.ts';
 import { decodeJob, encodeJobs, JOB_BYTES, type Job } from './job.ts';
+import type { Locations } from './locations.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
 
 /** The running jobs that one take delivered. */
@@ -27,9 +28,11 @@ export type Worker = {
  */
 export class Claims {
   readonly #table: SummedTable;
+  readonly #locations: Locations;
 
-  constructor(table: SummedTable) {
+  constructor(table: SummedTable, locations: Locations) {
     this.#table = table;
+    this.#locations = locations;
   }
 
   find(queueId: number, id: number): Claim | null {
@@ -39,7 +42,9 @@ export class Claims {
 
   add(claim: Claim, serial: number | null): void {
     const { id, queueId, lease, jobs } = claim;
-    this.#write(claim, jobs);
+    const key = rowKey('claim', [queueId, id]);
+    this.#write(key, lease, jobs);
+    this.#locations.updateClaim(key, [], jobs);
     this.#table.put(rowKey('claimOfLease', [lease, id]), u48(queueId));
     const worker = this.findWorker(lease) ?? { serial: 0, claim: 0, holdsIsolatedJob: false };
     this.#writeWorker(lease, {
@@ -51,9 +56,11 @@ export class Claims {
   /** Keeps only `jobs` in a claim, and removes the claim if there are none. */
   shrink(claim: Claim, jobs: readonly Job[]): void {
     const { id, queueId, lease } = claim;
-    if (jobs.length > 0) this.#write(claim, jobs);
+    const key = rowKey('claim', [queueId, id]);
+    this.#locations.updateClaim(key, claim.jobs, jobs);
+    if (jobs.length > 0) this.#write(key, lease, jobs);
     else {
-      this.#table.remove(rowKey('claim', [queueId, id]));
+      this.#table.remove(key);
       this.#table.remove(rowKey('claimOfLease', [lease, id]));
     }
     if (!claim.jobs.some(isIsolated) || jobs.some(isIsolated)) return;
@@ -61,10 +68,15 @@ export class Claims {
     if (worker) this.#writeWorker(lease, { ...worker, holdsIsolatedJob: false });
   }
 
-  /** Returns the first claims of a queue, up to the one that reaches a total of `jobs` jobs. */
-  firstOfQueue(queueId: number, jobs: number): readonly Claim[] {
+  /**
+   * Returns the first claims of a queue, up to the one that reaches a total of `jobs` jobs.
+   *
+   * @param from The lowest ID of a claim.
+   */
+  firstOfQueue(queueId: number, jobs: number, from = 0): readonly Claim[] {
+    const range = [rowKey('claim', [queueId, from]), rowKey('claim', [queueId + 1])] as const;
     return this.#table
-      .firstRows(rowRange('claim', queueId), jobs, ({ value }) => countJobs(value.length))
+      .firstRows(range, jobs, ({ value }) => countJobs(value.length))
       .map(({ key, value }) => decodeClaim(queueId, readU48BE(key, fieldOffset(1)), value));
   }
 
@@ -78,6 +90,10 @@ export class Claims {
       return claim.jobs.length;
     });
     return claims;
+  }
+
+  holdsJobs(lease: number): boolean {
+    return this.#table.firstRows(rowRange('claimOfLease', lease), 1).length > 0;
   }
 
   findWorker(lease: number): Worker | null {
@@ -95,10 +111,10 @@ export class Claims {
     this.#table.put(rowKey('worker', [lease]), u48s([serial, claim, holdsIsolatedJob ? 1 : 0]));
   }
 
-  #write({ id, queueId, lease }: Claim, jobs: readonly Job[]): void {
+  #write(key: Buffer, lease: number, jobs: readonly Job[]): void {
     const row = encodeJobs(jobs, U48_BYTES);
     writeU48BE(row, lease, 0);
-    this.#table.put(rowKey('claim', [queueId, id]), row);
+    this.#table.put(key, row);
   }
 }
 
@@ -111,7 +127,11 @@ function countJobs(rowBytes: number): number {
 }
 
 function decodeClaim(queueId: number, id: number, row: Buffer): Claim {
+  return { id, queueId, lease: readU48BE(row, 0), jobs: decodeClaimJobs(row) };
+}
+
+export function decodeClaimJobs(row: Buffer): readonly Job[] {
   const jobs: Job[] = [];
   for (let at = U48_BYTES; at < row.length; at += JOB_BYTES) jobs.push(decodeJob(row, at));
-  return { id, queueId, lease: readU48BE(row, 0), jobs };
+  return jobs;
 }

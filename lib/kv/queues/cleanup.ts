@@ -1,6 +1,7 @@
 import type { CleanupTask, LeaseEnd } from './cleanup-tasks.ts';
+import { indexOlderJobs } from './location-upgrade.ts';
 import { returnClaim } from './settle.ts';
-import type { QueueDatabase, QueueStore } from './store.ts';
+import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 
 /**
  * The approximate number of jobs or runs that one entry handles for each kind of background work.
@@ -16,21 +17,51 @@ export function advanceQueues({ queues, now }: QueueDatabase): void {
     budget -= runTask(queues, task, budget);
     if (budget <= 0) break;
   }
+  if (queues.catalog.counters.isUpgrading === 1) indexOlderJobs(queues, ROWS_PER_ENTRY);
   promoteDueJobs(queues, now);
   queues.onceKeys.expire(now, ROWS_PER_ENTRY);
 }
 
 function promoteDueJobs(queues: QueueStore, now: number): void {
-  // The order of the catalog in memory differs between nodes, so the queues are sorted.
-  const due = queues.catalog.totals.delaying
-    .filter(({ dueAt }) => dueAt <= now)
-    .sort((a, b) => a.dueAt - b.dueAt || a.id - b.id);
   let budget = ROWS_PER_ENTRY;
-  for (const queue of due) {
-    budget -= queues.lists.promoteDue(queue, now, budget);
+  // The list does not change until `totals` is read again.
+  for (const queue of queues.catalog.totals.delaying) {
+    if (queue.dueAt > now || budget <= 0) return;
+    const promoted = queues.lists.promoteDue(queue, now, budget);
+    // If the job that was due has been removed, the search for the next one is work too.
+    budget -= Math.max(1, promoted);
     queues.touch(queue);
-    if (budget <= 0) return;
   }
+}
+
+/** Records the leader's wall clock, and makes the jobs ready whose time it has reached. */
+export function advanceWallClock({ queues, now }: QueueDatabase, wallMs: number): void {
+  if (!queues.hasJobControl) return;
+  const { wallClock, catalog, locations, lists } = queues;
+  wallClock.record(now, wallMs);
+  for (const { lastId, queueId } of wallClock.removeDue(ROWS_PER_ENTRY)) {
+    const [queue, key] = [catalog.findById(queueId), locations.find(lastId)];
+    const row = queue && key && lists.find(queue, key);
+    // The job has been purged, and its rows are about to be removed.
+    if (!queue || !row) continue;
+    lists.remove(queue, row);
+    lists.addLast(queue, { ...row.run, readyAt: now }, { ...row.details, wallAt: 0 });
+    queues.touch(queue);
+  }
+}
+
+/**
+ * Adapts the queues to a configuration entry that has been applied.
+ *
+ * @param isRestored Whether the entry has replaced the cluster ID.
+ */
+export function onConfiguration(database: QueueDatabase, isRestored: boolean): void {
+  if (!isEnabled(database, 'jobControl')) return;
+  const { queues } = database;
+  if (isRestored) queues.catalog.counters.isRestored = 1;
+  if (queues.hasJobControl) return;
+  queues.locations.isEnabled = true;
+  if (queues.catalog.isUsed) indexOlderJobs(queues, ROWS_PER_ENTRY);
 }
 
 /** Returns the jobs of a lease that has ended. */
@@ -55,7 +86,7 @@ function runTask(queues: QueueStore, task: CleanupTask, budget: number): number 
   let used = 0;
   if (kind === 'lists') {
     const runs = queues.lists.removeAbandoned(target, budget);
-    queues.values.remove(runs);
+    queues.discard(null, runs);
     used = runs.length;
   } else if (kind === 'onceKeys') {
     used = queues.onceKeys.removeOfQueue(target, budget);

@@ -1,8 +1,10 @@
 import type { OperationsWith, Step, TxnStep } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
-import { NEW_QUEUE, QUEUES_MAX } from './catalog.ts';
-import { jobLost, queueFull, tooManyJobs, tooManyQueues } from './errors.ts';
-import { countBytes } from './publish.ts';
+import { QUEUES_MAX } from './catalog.ts';
+import { jobLost, queueFull, tooManyJobs, tooManyQueues, wallClockUnknown } from './errors.ts';
+import { findUniqueJob } from './lookup.ts';
+import { findGrowth, measureJob } from './publish.ts';
+import { NEW_QUEUE, type Queue } from './queue.ts';
 import type { QueueStore } from './store.ts';
 
 /** Limits the work of one entry, and the size of its reply. */
@@ -41,6 +43,7 @@ export function findQueueStepError(
   queues: QueueStore,
   steps: readonly TxnStep[],
 ): ErrorReply | null {
+  if (canAllBePublished(queues, steps)) return null;
   let dryRun: QueueDryRun | undefined;
   let jobs = 0;
   for (const step of steps) {
@@ -55,6 +58,24 @@ export function findQueueStepError(
   return null;
 }
 
+/**
+ * Recognizes the batches of the client library: publishes to one queue that has room even if no key finds
+ * an earlier job. They need no dry run, which would look up every key a second time.
+ */
+function canAllBePublished({ catalog }: QueueStore, steps: readonly TxnStep[]): boolean {
+  const [first] = steps;
+  const queue = first?.op === 'queue.publish' ? catalog.find(first.queue) : null;
+  if (queue === null) return false;
+  let [jobs, bytes] = [0, queue.bytes];
+  for (const step of steps) {
+    if (step.op !== 'queue.publish' || step.queue !== queue.name) return false;
+    if (step.at !== null && catalog.counters.wallMs === 0) return false;
+    jobs += step.values.length;
+    bytes += findGrowth(step, null);
+  }
+  return jobs <= TXN_JOBS_MAX && bytes <= queue.maxBytes;
+}
+
 /** Tracks the effects that steps would have on later ones, without changing the database. */
 class QueueDryRun {
   readonly #queues: QueueStore;
@@ -63,6 +84,8 @@ class QueueDryRun {
   /** By queue and claim, the size of each job that is still held. */
   readonly #held = new Map<string, Map<number, number>>();
   readonly #onceKeys = new Set<string>();
+  /** By queue and unique key, the size of the job that a step has published. */
+  readonly #uniqueJobs = new Map<string, number>();
   #createdCount = 0;
 
   constructor(queues: QueueStore) {
@@ -83,11 +106,23 @@ class QueueDryRun {
       this.#createdCount += 1;
       if (catalog.count + this.#createdCount > QUEUES_MAX) return tooManyQueues(name, QUEUES_MAX);
     }
+    if (step.at !== null && catalog.counters.wallMs === 0) return wallClockUnknown();
     const { bytes, maxBytes } = queue ?? NEW_QUEUE;
-    const [growth, added] = [this.#growth.get(name) ?? 0, countBytes(step)];
+    const [growth, added] = [this.#growth.get(name) ?? 0, this.#addValues(queue, step)];
     this.#growth.set(name, growth + added);
-    if (bytes + growth + added <= maxBytes) return null;
+    if (added <= 0 || bytes + growth + added <= maxBytes) return null;
     return queueFull(name, bytes + growth, added, maxBytes);
+  }
+
+  /** Returns the change in the size of the queue. */
+  #addValues(queue: Queue | null, step: Step<'queue.publish'>): number {
+    if (step.unique === null) return findGrowth(step, null);
+    const key = `${step.queue}\0${step.unique.text}`;
+    const stored = queue && findUniqueJob(this.#queues, queue, step.unique.bytes);
+    const before = this.#uniqueJobs.get(key) ?? (stored && measureJob(this.#queues, stored));
+    const growth = findGrowth(step, before);
+    this.#uniqueJobs.set(key, (before ?? 0) + growth);
+    return growth;
   }
 
   acknowledge({ queue: name, claim, ids }: Step<'queue.ack'>): ErrorReply | null {

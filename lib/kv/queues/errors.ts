@@ -11,6 +11,11 @@ export function tooManyQueues(queue: string, max: number): ErrorReply {
   return errorReply('TOO_LARGE', message);
 }
 
+export function wallClockUnknown(): ErrorReply {
+  const message = 'the cluster has not recorded its wall clock yet, so it cannot convert at; retry';
+  return errorReply('NOT_READY', message);
+}
+
 export function jobLost(queue: string, id: number): ErrorReply {
   const message = `this claim no longer holds job ${id} of the queue ${JSON.stringify(queue)}, so the transaction had no effect: the job was already settled, its lease ended, or the queue was deleted`;
   return errorReply('JOB_LOST', message);

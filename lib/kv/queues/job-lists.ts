@@ -1,72 +1,132 @@
-import { SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
 import type { Row } from '../engine/store.ts';
-import type { Queue } from './catalog.ts';
-import { decodeJob, encodeJobs, JOB_BYTES, type Job, sliceRun } from './job.ts';
-import { rowKey, rowRange, type SummedTable } from './rows.ts';
+import { readU48BE, u48 } from '../engine/u48.ts';
+import type { Counters } from './catalog.ts';
+import { decodeJob, type Job, lastIdOf, sliceRun } from './job.ts';
+import {
+  countLane,
+  countReasonBytes,
+  type Details,
+  decodeListRow,
+  encodeListRow,
+  LANES,
+  type Lane,
+  type List,
+  type ListRow,
+  laneRange,
+  listKey,
+  NO_DETAILS,
+  priorityField,
+} from './list-rows.ts';
+import { type Locations, readOwner } from './locations.ts';
+import type { Queue } from './queue.ts';
+import { rowKey, rowRange, type SummedTable, withLastField } from './rows.ts';
+import type { WallClock } from './wall-clock.ts';
 
-/** The lists that are ordered by the time at which their jobs are ready. */
-export type TimedList = 'ready' | 'isolated' | 'delayed';
-
-export type DeadLetter = { readonly job: Job; readonly reason: string };
-
-const ALL_LISTS = ['ready', 'isolated', 'delayed', 'dead'] as const;
+const ALL_KINDS = ['ready', 'isolated', 'delayed', 'dead', 'prioritized'] as const;
 
 /**
- * The jobs that are not running. Each row is a job or a run (job.ts), and has one of these keys:
+ * The jobs that are not running (list-rows.ts). These methods also update the counts of the queue, and
+ * the indexes that lead to a row: its location, its wall clock deadline and its unique key.
  *
- *     ready, isolated or delayed    u48 lists    u48 readyAt    u48 ID of the last job of the run
- *     dead                          u48 lists    u48 ID
- *
- * A run is keyed by its last job, so that taking its first jobs does not move it. A dead letter's
- * row ends with the reason. These methods also update the queue's counts.
+ *     unique    u48 lists    key    ─►  u48 job ID
  */
 export class JobLists {
   readonly #table: SummedTable;
+  readonly #counters: Counters;
+  readonly #locations: Locations;
+  readonly #wallClock: WallClock;
 
-  constructor(table: SummedTable) {
+  constructor(table: SummedTable, counters: Counters, locations: Locations, wallClock: WallClock) {
     this.#table = table;
+    this.#counters = counters;
+    this.#locations = locations;
+    this.#wallClock = wallClock;
   }
 
-  add(queue: Queue, list: TimedList, run: Job): void {
-    const key = runKey(queue, list, run);
-    this.#table.put(key, encodeJobs([run]));
-    if (list === 'delayed') {
-      queue.dueAt = queue.delayed === 0 ? run.readyAt : Math.min(queue.dueAt, run.readyAt);
-    } else if (queue.oldestAt !== null) queue.oldestAt = Math.min(queue.oldestAt, run.readyAt);
-    if (list === 'ready' && (queue.ready === 0 || queue.readyFrom?.compare(key) === 1)) {
-      queue.readyFrom = key;
+  /** Adds a run at the position that its time and its IDs give it. */
+  add(queue: Queue, list: List, run: Job, details = NO_DETAILS): void {
+    this.#insert(queue, { list, key: listKey(queue, list, run, []), run, details });
+  }
+
+  /** Adds a run whose `readyAt` is the current time behind all ready jobs of its priority. */
+  addLast(queue: Queue, run: Job, details = NO_DETAILS): void {
+    this.#counters.lastRequeue += 1;
+    const place = [this.#counters.lastJob, this.#counters.lastRequeue];
+    this.#insert(queue, { list: 'ready', key: listKey(queue, 'ready', run, place), run, details });
+  }
+
+  addDead(queue: Queue, job: Job, reason: string): void {
+    this.add(queue, 'dead', job, { ...NO_DETAILS, reason: Buffer.from(reason) });
+  }
+
+  /**
+   * Returns the first rows of a lane. They hold at least `jobs` jobs, if the lane has that many.
+   *
+   * @param from The key at which to start instead.
+   */
+  first(queue: Queue, lane: Lane, jobs: number, from?: Buffer): readonly ListRow[] {
+    const limit = Math.min(jobs, countLane(queue, lane));
+    if (limit <= 0) return [];
+    const [start, end] = laneRange(queue, lane);
+    const range = [from ?? findLowerBound(queue, lane) ?? start, end] as const;
+    return this.#table.firstRows(range, limit, countJobs).map(decodeListRow);
+  }
+
+  /** Returns the row with this key, or null if it does not exist or belongs to other lists. */
+  find(queue: Queue, key: Buffer): ListRow | null {
+    const value = readOwner(key) === queue.lists ? this.#table.get(key) : null;
+    return value && decodeListRow({ key, value: Buffer.from(value) });
+  }
+
+  /** Returns the ID of the waiting job that has this unique key, or null. */
+  findUnique({ lists }: Queue, unique: Uint8Array): number | null {
+    const row = this.#table.get(rowKey('unique', [lists], unique));
+    return row && readU48BE(row, 0);
+  }
+
+  /** Removes the first `count` jobs of a lane, which all belong to `row`. */
+  shift(queue: Queue, row: ListRow, count: number): void {
+    const { list, key, run } = row;
+    if (count === run.count) this.remove(queue, row);
+    else {
+      this.#table.put(key, encodeListRow({ ...row, run: sliceRun(run, count, run.count - count) }));
+      addToCounts(queue, row, -count);
     }
-    queue[list] += run.count;
+    if (list === 'ready') setLowerBound(queue, run, key);
+    else if (list === 'delayed') queue.dueAt = run.readyAt;
   }
 
-  /** Returns the first runs of a list. They hold at least `jobs` jobs, if the list has that many. */
-  first(queue: Queue, list: TimedList, jobs: number): readonly Job[] {
-    const [start, end] = rowRange(list, queue.lists);
-    const range = [(list === 'ready' && queue.readyFrom) || start, end] as const;
-    return this.#table.firstRows(range, Math.min(jobs, queue[list]), countJobs).map(toJob);
+  remove(queue: Queue, row: ListRow): void {
+    this.#erase(queue.lists, row);
+    addToCounts(queue, row, -row.run.count);
+    addToSizes(queue, row.details, -1);
   }
 
-  /** Removes the first `count` jobs of a list, which all belong to `run`. */
-  shift(queue: Queue, list: TimedList, run: Job, count = run.count): void {
-    const key = runKey(queue, list, run);
-    if (count === run.count) this.#table.remove(key);
-    else this.#table.put(key, encodeJobs([sliceRun(run, count, run.count - count)]));
-    if (list === 'ready') queue.readyFrom = key;
-    queue.oldestAt = null;
-    queue[list] -= count;
+  /** Removes one job of a row. The other jobs of its run keep their places. */
+  removeJob(queue: Queue, row: ListRow, id: number): void {
+    const { key, run } = row;
+    this.remove(queue, row);
+    const [before, after] = [id - run.id, lastIdOf(run) - id];
+    if (before > 0)
+      this.#insert(queue, {
+        ...row,
+        key: withLastField(key, id - 1),
+        run: sliceRun(run, 0, before),
+      });
+    if (after > 0) this.#insert(queue, { ...row, run: sliceRun(run, before + 1, after) });
   }
 
   /** Makes up to `limit` delayed runs ready if they are due, and returns their number. */
   promoteDue(queue: Queue, now: number, limit: number): number {
     const from = rowKey('delayed', [queue.lists, queue.dueAt]);
     const due = this.#table.firstRows([from, rowKey('delayed', [queue.lists, now + 1])], limit);
-    for (const run of due.map(toJob)) {
-      this.shift(queue, 'delayed', run);
-      this.add(queue, 'ready', run);
+    for (const row of due.map(decodeListRow)) {
+      this.remove(queue, row);
+      this.add(queue, 'ready', row.run, { ...row.details, wallAt: 0 });
     }
     const rest = [due.at(-1)?.key ?? from, rowKey('delayed', [queue.lists + 1])] as const;
     const [next] = this.#table.firstRows(rest, Math.min(1, queue.delayed));
-    queue.dueAt = next ? toJob(next).readyAt : 0;
+    queue.dueAt = next ? decodeJob(next.value).readyAt : 0;
     return due.length;
   }
 
@@ -74,66 +134,82 @@ export class JobLists {
   findOldest(queue: Queue): number | null {
     if (queue.ready + queue.isolated === 0) return null;
     queue.oldestAt ??= Math.min(
-      ...[...this.first(queue, 'ready', 1), ...this.first(queue, 'isolated', 1)].map(
-        ({ readyAt }) => readyAt,
-      ),
+      ...LANES.ready.flatMap((lane) => this.first(queue, lane, 1)).map(({ run }) => run.readyAt),
     );
     return queue.oldestAt;
   }
 
-  addDead(queue: Queue, job: Job, reason: string): void {
-    const row = Buffer.concat([encodeJobs([job]), Buffer.from(reason)]);
-    this.#table.put(rowKey('dead', [queue.lists, job.id]), row);
-    queue.dead += 1;
-    queue.reasonBytes += countReasonBytes(row);
-  }
-
   /** Returns up to `limit` dead letters whose ID is at least `from`, in ascending order. */
-  listDead({ lists }: Queue, from: number, limit: number): readonly DeadLetter[] {
-    const range = [rowKey('dead', [lists, from]), rowKey('dead', [lists + 1])] as const;
-    return this.#table
-      .firstRows(range, limit)
-      .map((row) => ({ job: toJob(row), reason: row.value.toString('utf8', JOB_BYTES) }));
-  }
-
-  /** Removes and returns a dead letter, or returns null if there is none with this ID. */
-  removeDead(queue: Queue, id: number): Job | null {
-    const key = rowKey('dead', [queue.lists, id]);
-    const row = this.#table.get(key);
-    if (row === null) return null;
-    const job = decodeJob(row);
-    queue.reasonBytes -= countReasonBytes(row);
-    this.#table.remove(key);
-    queue.dead -= 1;
-    return job;
+  listDead(queue: Queue, from: number, limit: number): readonly ListRow[] {
+    return this.first(queue, LANES.dead[0] as Lane, limit, rowKey('dead', [queue.lists, from]));
   }
 
   /** Removes and returns up to `limit` runs from lists that no queue uses any more. */
   removeAbandoned(lists: number, limit: number): readonly Job[] {
     const runs: Job[] = [];
-    for (const list of ALL_LISTS) {
-      for (const row of this.#table.firstRows(rowRange(list, lists), limit - runs.length)) {
-        this.#table.remove(row.key);
-        runs.push(toJob(row));
+    for (const kind of ALL_KINDS) {
+      for (const stored of this.#table.firstRows(rowRange(kind, lists), limit - runs.length)) {
+        const row = decodeListRow(stored);
+        this.#erase(lists, row);
+        runs.push(row.run);
       }
     }
     return runs;
   }
+
+  #insert(queue: Queue, row: ListRow): void {
+    const { list, key, run, details } = row;
+    const [{ wallAt, unique }, lastId] = [details, lastIdOf(run)];
+    this.#table.put(key, encodeListRow(row));
+    this.#locations.add(lastId, key);
+    if (wallAt > 0) this.#wallClock.add({ wallAt, lastId, queueId: queue.id });
+    if (unique) this.#table.put(rowKey('unique', [queue.lists], unique), u48(run.id));
+    if (list === 'delayed') {
+      queue.dueAt = queue.delayed === 0 ? run.readyAt : Math.min(queue.dueAt, run.readyAt);
+    } else if (list === 'ready') {
+      const isFirst = countLane(queue, { list, priority: run.priority }) === 0;
+      if (isFirst || queue.readyFrom[run.priority]?.compare(key) === 1)
+        setLowerBound(queue, run, key);
+    }
+    addToCounts(queue, row, run.count);
+    addToSizes(queue, details, 1);
+  }
+
+  #erase(lists: number, { key, run, details: { wallAt, unique } }: ListRow): void {
+    this.#table.remove(key);
+    this.#locations.remove(lastIdOf(run));
+    if (wallAt > 0) this.#wallClock.remove(wallAt, lastIdOf(run));
+    if (unique) this.#table.remove(rowKey('unique', [lists], unique));
+  }
 }
 
-/** Returns the part of a dead letter's row that counts against the quota, besides the job itself. */
-export function countReasonBytes({ length }: Buffer): number {
-  return Math.max(0, length - JOB_BYTES - SHORT_REASON_BYTES);
+function addToCounts(queue: Queue, { list, run }: ListRow, count: number): void {
+  queue[list] += count;
+  if (list === 'delayed' || list === 'dead') return;
+  if (count < 0) queue.oldestAt = null;
+  else if (queue.oldestAt !== null) queue.oldestAt = Math.min(queue.oldestAt, run.readyAt);
+  if (list === 'isolated' || run.priority === 0) return;
+  queue.prioritized += count;
+  queue[priorityField(run.priority)] += count;
 }
 
-function runKey({ lists }: Queue, list: TimedList, { id, count, readyAt }: Job): Buffer {
-  return rowKey(list, [lists, readyAt, id + count - 1]);
+function addToSizes(queue: Queue, details: Details, sign: 1 | -1): void {
+  queue.uniqueBytes += sign * (details.unique?.length ?? 0);
+  queue.reasonBytes += sign * countReasonBytes(details);
 }
 
-function toJob({ value }: Row): Job {
-  return decodeJob(value);
+function findLowerBound(queue: Queue, { list, priority }: Lane): Buffer | undefined {
+  if (list === 'delayed') return rowKey(list, [queue.lists, queue.dueAt]);
+  return list === 'ready' ? queue.readyFrom[priority] : undefined;
 }
 
-function countJobs(row: Row): number {
-  return toJob(row).count;
+/** It replaces the array, which a dry run shares with the real queue. */
+function setLowerBound(queue: Queue, { priority }: Job, key: Buffer): void {
+  const bounds = [...queue.readyFrom];
+  bounds[priority] = key;
+  queue.readyFrom = bounds;
+}
+
+function countJobs({ value }: Row): number {
+  return decodeJob(value).count;
 }

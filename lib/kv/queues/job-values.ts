@@ -1,12 +1,14 @@
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { U48_BYTES, writeU48BE } from '../engine/u48.ts';
-import type { Job } from './job.ts';
+import { decodeJob, JOB_BYTES, type Job } from './job.ts';
 import type { SummedTable } from './rows.ts';
 
 /** A shared row fits in one page of LMDB, so any free page can be reused for it. */
 const SHARED_ROW_BYTES_MAX = 4000;
 const SHARED_ROW_JOBS_MAX = 255;
 const OFFSET_BYTES = 2;
+
+const NEW_JOB: Job = decodeJob(Buffer.alloc(JOB_BYTES));
 
 const SINGLE = 0;
 const SHARED = 1;
@@ -30,14 +32,13 @@ export class JobValues {
   }
 
   /** Stores new jobs with consecutive IDs, and returns one run for each row. */
-  add(firstId: number, values: readonly Raw[], readyAt: number): readonly Job[] {
+  add(firstId: number, values: readonly Raw[], priority: number): readonly Job[] {
     const runs: Job[] = [];
     for (let first = 0; first < values.length; ) {
       const [id, count] = [firstId + first, countForRow(values, first)];
       if (count === 1) this.#table.put(valueKey(id, SINGLE), (values[first] as Raw).bytes);
       else this.#table.put(valueKey(id, SHARED), encodeRow(values.slice(first, first + count)));
-      const unused = { bytes: 0, attempts: 0, slot: 0, isIsolated: false };
-      runs.push({ id, count, readyAt, rowJobs: count, ...unused });
+      runs.push({ ...NEW_JOB, id, count, rowJobs: count, priority });
       first += count;
     }
     return runs;

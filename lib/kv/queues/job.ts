@@ -5,7 +5,7 @@ import { readU48BE, writeU48BE } from '../engine/u48.ts';
  * whose values share a row. It is stored as:
  *
  *     offset  0  u48 id    6  u48 readyAt    12  u32 bytes    16  u16 attempts
- *            18  u8 count    19  u8 slot    20  u8 rowJobs    21  u8 isIsolated
+ *            18  u8 count    19  u8 slot    20  u8 rowJobs    21  u8 flags, with the priority in bits 4 to 7
  */
 export type Job = {
   /** The ID of the first job of the run. */
@@ -20,11 +20,21 @@ export type Job = {
   /** The position of the value in its row, and the number of values in that row. */
   slot: number;
   rowJobs: number;
-  /** Set if the job may have killed its last worker, so that it is delivered one per lease. */
+  priority: number;
+  /** Set if the job may have killed its last worker, so that it must not share a lease (take.ts). */
   isIsolated: boolean;
+  /** Set if the reason of a failed attempt is stored (failure-reasons.ts). */
+  hasReason: boolean;
+  /** Set if the last attempt failed because its lease expired. */
+  hasExpired: boolean;
 };
 
 export const JOB_BYTES = 22;
+
+const IS_ISOLATED = 1;
+const HAS_REASON = 2;
+const HAS_EXPIRED = 4;
+const PRIORITY_SHIFT = 4;
 
 /** Encodes jobs after `headerBytes` uninitialized bytes. */
 export function encodeJobs(jobs: readonly Job[], headerBytes = 0): Buffer {
@@ -38,13 +48,18 @@ export function encodeJobs(jobs: readonly Job[], headerBytes = 0): Buffer {
     row[at + 18] = job.count;
     row[at + 19] = job.slot;
     row[at + 20] = job.rowJobs;
-    row[at + 21] = job.isIsolated ? 1 : 0;
+    row[at + 21] =
+      (job.priority << PRIORITY_SHIFT) |
+      (job.isIsolated ? IS_ISOLATED : 0) |
+      (job.hasReason ? HAS_REASON : 0) |
+      (job.hasExpired ? HAS_EXPIRED : 0);
     at += JOB_BYTES;
   }
   return row;
 }
 
 export function decodeJob(row: Buffer, at = 0): Job {
+  const flags = row[at + 21] as number;
   return {
     id: readU48BE(row, at),
     count: row[at + 18] as number,
@@ -53,7 +68,10 @@ export function decodeJob(row: Buffer, at = 0): Job {
     attempts: row.readUInt16BE(at + 16),
     slot: row[at + 19] as number,
     rowJobs: row[at + 20] as number,
-    isIsolated: row[at + 21] === 1,
+    priority: flags >> PRIORITY_SHIFT,
+    isIsolated: (flags & IS_ISOLATED) !== 0,
+    hasReason: (flags & HAS_REASON) !== 0,
+    hasExpired: (flags & HAS_EXPIRED) !== 0,
   };
 }
 
@@ -67,6 +85,13 @@ export function sliceRun(run: Job, first: number, count: number): Job {
     attempts: run.attempts,
     slot: run.slot + first,
     rowJobs: run.rowJobs,
+    priority: run.priority,
     isIsolated: run.isIsolated,
+    hasReason: run.hasReason,
+    hasExpired: run.hasExpired,
   };
+}
+
+export function lastIdOf({ id, count }: Job): number {
+  return id + count - 1;
 }

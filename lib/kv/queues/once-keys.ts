@@ -2,7 +2,7 @@ import { readU48BE, U48_BYTES, u48s } from '../engine/u48.ts';
 import type { QueueCatalog } from './catalog.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
 
-/** The time for which a deduplication key is remembered. */
+/** The time for which a deduplication key is remembered by default. */
 export const ONCE_WINDOW_MS = 24 * 60 * 60 * 1000;
 
 /** The consecutive IDs that a publish created. */
@@ -51,8 +51,7 @@ export class OnceKeys {
     this.#table.put(rowKey('once', [queueId], key), u48s(fields));
     this.#table.put(rowKey('onceExpiry', [expiresAt, queueId], key), PRESENT);
     this.#addBytes(queueId, key.length);
-    // Log time never goes back, so a new key never expires before an older one.
-    this.next ??= expiresAt;
+    this.next = Math.min(this.next ?? expiresAt, expiresAt);
   }
 
   /** Forgets up to `limit` keys that have expired. */

@@ -1,6 +1,7 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
-import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './catalog.ts';
+import { getJob, listJobs } from './job-records.ts';
+import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
 import type { QueueDatabase } from './store.ts';
 import { CLAIM_BYTES_MAX } from './take.ts';
 
@@ -17,6 +18,8 @@ export const QUEUE_READ_HANDLERS = {
     return { queues, more: found.length > limit };
   },
   'queue.dead': listDeadLetters,
+  'queue.get': getJob,
+  'queue.jobs': listJobs,
 };
 
 export function summarizeQueue({ queues, now, lagMs }: QueueDatabase, queue: Queue): QueueSummary {
@@ -25,7 +28,7 @@ export function summarizeQueue({ queues, now, lagMs }: QueueDatabase, queue: Que
   const oldestAt = queues.lists.findOldest(queue);
   const age = oldestAt === null ? 0 : Math.max(0, Math.floor(now + lagMs() - oldestAt));
   const counts = { ready: queue.ready + queue.isolated, running, delayed, dead, bytes };
-  const options = { maxAttempts, maxBytes, backoff };
+  const options = { maxAttempts, maxBytes, backoff, paused: queue.paused === 1 };
   return { queue: queue.name, ...counts, age, published, acknowledged, ...options };
 }
 
@@ -37,7 +40,8 @@ function listDeadLetters(
   const found = queue ? queues.lists.listDead(queue, from, limit + 1) : [];
   const jobs: object[] = [];
   let bytes = 0;
-  for (const { job, reason } of found.slice(0, limit)) {
+  for (const { run: job, details } of found.slice(0, limit)) {
+    const reason = String(details.reason);
     bytes += job.bytes + reason.length;
     if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
     jobs.push({ id: job.id, value: queues.values.read([job])[0], attempts: job.attempts, reason });

@@ -22,6 +22,17 @@ export const ROW_KINDS = {
   onceExpiry: 10,
   /** cleanup-tasks.ts */
   task: 11,
+  /** job-lists.ts */
+  prioritized: 12,
+  unique: 13,
+  /** locations.ts */
+  location: 14,
+  /** location-upgrade.ts */
+  upgradeCursor: 15,
+  /** failure-reasons.ts */
+  reason: 16,
+  /** wall-clock.ts */
+  wallDeadline: 17,
 } as const;
 
 const PAGE_ROWS = 1024;
@@ -36,6 +47,13 @@ export function rowKey(kind: RowKind, fields: readonly number[], suffix?: Uint8A
   for (let i = 0; i < fields.length; i += 1) writeU48BE(key, fields[i] as number, fieldOffset(i));
   if (suffix) key.set(suffix, suffixAt);
   return key;
+}
+
+/** Returns a copy of a key that ends with a u48, with another value in that place. */
+export function withLastField(key: Buffer, value: number): Buffer {
+  const copy = Buffer.from(key);
+  writeU48BE(copy, value, key.length - U48_BYTES);
+  return copy;
 }
 
 export function fieldOffset(position: number): number {

@@ -1,13 +1,15 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
-import type { Queue } from './catalog.ts';
 import type { Claim } from './claims.ts';
 import type { LeaseEnd } from './cleanup-tasks.ts';
 import type { Job } from './job.ts';
-import { timeAfter } from './publish.ts';
+import type { Queue } from './queue.ts';
+import { schedule } from './scheduling.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 
 /** The backoff doubles up to this, or stays at the queue's own if that is longer. */
 const BACKOFF_MS_MAX = 3_600_000;
+/** From this attempt on, a job is isolated when its lease expires. The first time is rarely its fault. */
+const ISOLATION_ATTEMPT = 2;
 
 type Settled = { readonly lost: readonly number[] };
 
@@ -17,18 +19,17 @@ export function acknowledge(
   command: ParsedOperation<'queue.ack'>,
 ): Settled {
   return settle(queues, command, (queue, jobs) => {
-    queues.values.remove(jobs);
-    queue.bytes -= countBytes(jobs);
+    queues.discard(queue, jobs);
     queue.acknowledged += jobs.length;
   });
 }
 
 /** Returns jobs to their queue, or makes them dead letters. Neither needs more space in the queue. */
 export function release(
-  { queues, now }: QueueDatabase,
+  database: QueueDatabase,
   command: ParsedOperation<'queue.release'>,
 ): Settled {
-  const { as, delay, reason } = command;
+  const [{ queues }, { as, delay, reason }] = [database, command];
   return settle(queues, command, (queue, jobs) => {
     if (as === 'unused' && !delay) return returnJobs(queues, queue, jobs, 'unused');
     queues.values.separate(jobs);
@@ -37,12 +38,10 @@ export function release(
       if (as === 'unused') job.attempts -= 1;
       else if (as === 'dead' || job.attempts >= queue.maxAttempts) {
         const cause = as === 'dead' ? 'the worker failed the job' : 'the job has no attempts left';
-        queues.lists.addDead(queue, job, reason ?? cause);
+        addDeadLetter(queues, queue, job, reason ?? cause);
         continue;
-      }
-      const delayMs = delay ?? backoffMs(queue, job);
-      job.readyAt = timeAfter(now, delayMs);
-      queues.lists.add(queue, delayMs > 0 ? 'delayed' : 'ready', job);
+      } else if (queues.hasJobControl) queues.reasons.set(queue, job, reason);
+      schedule(database, queue, job, delay ?? backoffMs(queue, job));
     }
   });
 }
@@ -51,7 +50,7 @@ export function release(
 export function returnClaim(queues: QueueStore, claim: Claim, end: LeaseEnd): void {
   const queue = queues.catalog.findById(claim.queueId);
   queues.claims.shrink(claim, []);
-  if (queue === null) return queues.values.remove(claim.jobs);
+  if (queue === null) return queues.discard(null, claim.jobs);
   stopRunning(queues, queue, claim, claim.jobs);
   returnJobs(queues, queue, claim.jobs, end);
 }
@@ -59,17 +58,33 @@ export function returnClaim(queues: QueueStore, claim: Claim, end: LeaseEnd): vo
 /** The jobs keep the time at which they became ready, which puts them ahead of newer ones. */
 function returnJobs(queues: QueueStore, queue: Queue, jobs: readonly Job[], end: LeaseEnd): void {
   for (const job of jobs) {
+    if (end === 'expired' && queues.hasJobControl) recordExpiry(queue, job);
+    else job.isIsolated ||= end === 'expired';
     if (end === 'unused') job.attempts -= 1;
     else if (job.attempts >= queue.maxAttempts) {
       const cause = end === 'expired' ? 'expired' : 'was revoked';
-      job.isIsolated = false;
       queues.values.separate([job]);
-      queues.lists.addDead(queue, job, `the lease of the worker ${cause} during the last attempt`);
+      addDeadLetter(queues, queue, job, `the lease of the worker ${cause} during the last attempt`);
       continue;
     }
-    job.isIsolated ||= end === 'expired';
     queues.lists.add(queue, job.isIsolated ? 'isolated' : 'ready', job);
   }
+}
+
+/**
+ * Any job of a lease may have killed its worker, so a job uses up its last attempt in this way only if it
+ * ran alone. A limit of one attempt is the exception, because it promises that no job runs twice.
+ */
+function recordExpiry({ maxAttempts }: Queue, job: Job): void {
+  if (!job.isIsolated && maxAttempts > 1) job.attempts = Math.min(job.attempts, maxAttempts - 1);
+  job.isIsolated ||= job.attempts >= Math.min(ISOLATION_ATTEMPT, maxAttempts - 1);
+  job.hasExpired = true;
+}
+
+function addDeadLetter(queues: QueueStore, queue: Queue, job: Job, reason: string): void {
+  job.isIsolated = false;
+  queues.reasons.clear(queue, job);
+  queues.lists.addDead(queue, job, reason);
 }
 
 /** Removes the jobs that a claim still holds from it, and passes them to `onSettled`. */
@@ -82,26 +97,33 @@ function settle(
   const queue = queues.catalog.find(name);
   const claim = queue && queues.claims.find(queue.id, id);
   if (!queue || !claim) return { lost: [...lost] };
-  const [settled, kept]: [Job[], Job[]] = [[], []];
-  for (const job of claim.jobs) (lost.delete(job.id) ? settled : kept).push(job);
-  if (settled.length > 0) {
-    queues.claims.shrink(claim, kept);
-    stopRunning(queues, queue, claim, settled);
-    onSettled(queue, settled);
-  }
+  const settled = detachJobs(queues, queue, claim, lost);
+  if (settled.length > 0) onSettled(queue, settled);
   return { lost: [...lost] };
+}
+
+/** Removes the jobs that are in `ids` from a claim and from that set, and returns them. */
+export function detachJobs(
+  queues: QueueStore,
+  queue: Queue,
+  claim: Claim,
+  ids: Set<number>,
+): readonly Job[] {
+  const [detached, kept]: [Job[], Job[]] = [[], []];
+  for (const job of claim.jobs) (ids.delete(job.id) ? detached : kept).push(job);
+  if (detached.length === 0) return detached;
+  queues.claims.shrink(claim, kept);
+  stopRunning(queues, queue, claim, detached);
+  return detached;
 }
 
 function stopRunning(queues: QueueStore, queue: Queue, claim: Claim, jobs: readonly Job[]): void {
   queue.running -= jobs.length;
-  queue.runningBytes -= countBytes(jobs);
+  for (const job of jobs) {
+    queue.runningBytes -= job.bytes;
+    queue.runningReasonBytes -= queues.reasons.measure(job);
+  }
   queues.touch(queue, claim.lease);
-}
-
-function countBytes(jobs: readonly Job[]): number {
-  let bytes = 0;
-  for (const job of jobs) bytes += job.bytes;
-  return bytes;
 }
 
 function backoffMs({ backoff }: Queue, { attempts }: Job): number {

@@ -1,13 +1,19 @@
 import { type Feature, hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { Row, Tables } from '../engine/store.ts';
 import { readU48BE } from '../engine/u48.ts';
-import { type Queue, QueueCatalog } from './catalog.ts';
+import { QueueCatalog } from './catalog.ts';
 import { Claims } from './claims.ts';
 import { CleanupTasks } from './cleanup-tasks.ts';
-import { countReasonBytes, JobLists } from './job-lists.ts';
+import { FailureReasons } from './failure-reasons.ts';
+import type { Job } from './job.ts';
+import { JobLists } from './job-lists.ts';
 import { JobValues } from './job-values.ts';
+import { countReasonBytes, decodeListRow } from './list-rows.ts';
+import { Locations } from './locations.ts';
 import { OnceKeys } from './once-keys.ts';
+import type { Queue } from './queue.ts';
 import { fieldOffset, rowRange, SummedTable } from './rows.ts';
+import { WallClock } from './wall-clock.ts';
 
 export const QUEUE_TABLES = { index: 'queues', values: 'jobs' } as const;
 
@@ -28,7 +34,10 @@ export type QueueDatabase = {
 };
 
 /** Returns whether the entries applied so far have enabled a feature (../applied-version.ts). */
-export function isEnabled({ appliedVersion }: QueueDatabase, feature: Feature): boolean {
+export function isEnabled(
+  { appliedVersion }: Pick<QueueDatabase, 'appliedVersion'>,
+  feature: Feature,
+): boolean {
   return appliedVersion !== null && hasFeature(appliedVersion, feature);
 }
 
@@ -51,6 +60,11 @@ export class QueueStore {
   readonly claims: Claims;
   readonly onceKeys: OnceKeys;
   readonly tasks: CleanupTasks;
+  readonly locations: Locations;
+  readonly reasons: FailureReasons;
+  readonly wallClock: WallClock;
+  /** The table `queues`. */
+  readonly index: SummedTable;
   /** See `QueueHooks.activity`. It is cleared before each batch of entries. */
   readonly activity = new Map<string, Set<number>>();
   readonly #tables: readonly [index: SummedTable, values: SummedTable];
@@ -58,6 +72,7 @@ export class QueueStore {
   /** @param fork For a dry run, the state that is otherwise read from the tables. */
   constructor(
     tables: Pick<Tables, 'open'>,
+    hasJobControl: boolean,
     fork?: { readonly catalog: QueueCatalog; readonly nextOnceExpiry: number | null },
   ) {
     const table = tables.open(QUEUE_TABLES.index);
@@ -67,10 +82,32 @@ export class QueueStore {
     const values = new SummedTable(tables.open(QUEUE_TABLES.values), counters);
     this.#tables = [index, values];
     this.values = new JobValues(values);
-    this.lists = new JobLists(index);
-    this.claims = new Claims(index);
+    this.index = index;
+    this.locations = new Locations(index, hasJobControl);
+    this.reasons = new FailureReasons(index);
+    this.wallClock = new WallClock(index, counters);
+    this.lists = new JobLists(index, counters, this.locations, this.wallClock);
+    this.claims = new Claims(index, this.locations);
     this.onceKeys = new OnceKeys(index, this.catalog, fork?.nextOnceExpiry);
     this.tasks = new CleanupTasks(index, counters);
+  }
+
+  /** Whether the feature `jobControl` is enabled. Until then, every row is as older releases write it. */
+  get hasJobControl(): boolean {
+    return this.locations.isEnabled;
+  }
+
+  /**
+   * Removes what is left of jobs that are in no list or claim.
+   *
+   * @param queue Null if the jobs no longer count toward any queue.
+   */
+  discard(queue: Queue | null, runs: readonly Job[]): void {
+    for (const run of runs) {
+      if (queue) queue.bytes -= run.bytes || this.values.measure(run).reduce((a, b) => a + b);
+      this.reasons.clear(queue, run);
+    }
+    this.values.remove(runs);
   }
 
   /** Records that a queue has changed, and that the jobs of `lease` have if one is given. */
@@ -86,9 +123,9 @@ export class QueueStore {
     const [{ catalog }, [index]] = [this, this.#tables];
     const byLists = new Map(catalog.list('', catalog.count).map((queue) => [queue.lists, queue]));
     for (const rows of index.pages(rowRange('dead'))) {
-      for (const { key, value } of rows) {
+      for (const { key, details } of rows.map(decodeListRow)) {
         const queue = byLists.get(readU48BE(key, fieldOffset(0))) ?? null;
-        catalog.addBytes(queue, 'reasonBytes', countReasonBytes(value));
+        catalog.addBytes(queue, 'reasonBytes', countReasonBytes(details));
       }
       yield;
     }
@@ -111,11 +148,14 @@ export class QueueStore {
   /** Returns the earliest log time at which the queues need a clock entry, or null. */
   nextDeadline(now: number): number | null {
     if (!this.catalog.isUsed) return null;
-    if (this.tasks.count > 0) return now;
-    const { hasReadyJobs, delaying } = this.catalog.totals;
-    let next = this.onceKeys.next ?? Number.POSITIVE_INFINITY;
-    if (hasReadyJobs) next = Math.min(next, now + BACKLOG_HORIZON_MS);
-    for (const { dueAt } of delaying) next = Math.min(next, dueAt);
+    if (this.tasks.count + this.catalog.counters.isUpgrading > 0) return now;
+    const { ready, delaying } = this.catalog.totals;
+    const next = Math.min(
+      this.onceKeys.next ?? Number.POSITIVE_INFINITY,
+      ready > 0 ? now + BACKLOG_HORIZON_MS : Number.POSITIVE_INFINITY,
+      delaying[0]?.dueAt ?? Number.POSITIVE_INFINITY,
+      Math.max(now, this.wallClock.next),
+    );
     return Number.isFinite(next) ? next : null;
   }
 

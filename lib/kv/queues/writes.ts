@@ -1,9 +1,14 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
-import { QUEUES_MAX, type Queue } from './catalog.ts';
+import type { ErrorReply } from '../../protocol/client/request.ts';
+import { QUEUES_MAX } from './catalog.ts';
 import { startTask } from './cleanup.ts';
 import { tooManyQueues } from './errors.ts';
 import { publish } from './publish.ts';
+import type { Queue } from './queue.ts';
+import { purgeAll, purgeState, removeJobs } from './removal.ts';
+import { rowKey } from './rows.ts';
+import { schedule } from './scheduling.ts';
 import { acknowledge, release } from './settle.ts';
 import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 import { take } from './take.ts';
@@ -16,15 +21,24 @@ export const QUEUE_WRITE_HANDLERS = {
   'queue.release': release,
   'queue.configure': configure,
   'queue.retry': retryDead,
-  'queue.purge'({ queues }: QueueDatabase, { queue: name }: ParsedOperation<'queue.purge'>) {
+  'queue.remove': removeJobs,
+  'queue.purge'({ queues }: QueueDatabase, { queue: name, state }: ParsedOperation<'queue.purge'>) {
     const queue = queues.catalog.find(name);
-    return { purged: queue ? purge(queues, queue) : 0 };
+    if (state === null) return { purged: queue ? purgeAll(queues, queue) : 0 };
+    return queue ? purgeState(queues, queue, state) : { purged: 0, remaining: 0 };
+  },
+  'queue.pause'({ queues }: QueueDatabase, { queue: name }: ParsedOperation<'queue.pause'>) {
+    const queue = findOrCreate(queues, name);
+    return 'ok' in queue ? queue : setPaused(queues, queue, true);
+  },
+  'queue.resume'({ queues }: QueueDatabase, { queue: name }: ParsedOperation<'queue.resume'>) {
+    return setPaused(queues, queues.catalog.find(name), false);
   },
   'queue.delete'(database: QueueDatabase, { queue: name }: ParsedOperation<'queue.delete'>) {
     const { queues } = database;
     const queue = queues.catalog.find(name);
     if (queue === null) return { deleted: false };
-    purge(queues, queue);
+    purgeAll(queues, queue);
     queues.catalog.remove(queue);
     startTask(queues, { kind: 'claims', target: queue.id });
     if (isEnabled(database, 'onceKeyRemoval'))
@@ -33,11 +47,23 @@ export const QUEUE_WRITE_HANDLERS = {
   },
 };
 
+function findOrCreate({ catalog }: QueueStore, name: string): Queue | ErrorReply {
+  const existing = catalog.find(name);
+  if (existing) return existing;
+  return catalog.count >= QUEUES_MAX ? tooManyQueues(name, QUEUES_MAX) : catalog.create(name);
+}
+
+function setPaused(queues: QueueStore, queue: Queue | null, paused: boolean) {
+  if (queue) {
+    queue.paused = paused ? 1 : 0;
+    queues.touch(queue);
+  }
+  return { paused };
+}
+
 function configure({ queues }: QueueDatabase, command: ParsedOperation<'queue.configure'>) {
-  const { catalog } = queues;
-  const existing = catalog.find(command.queue);
-  if (!existing && catalog.count >= QUEUES_MAX) return tooManyQueues(command.queue, QUEUES_MAX);
-  const queue = existing ?? catalog.create(command.queue);
+  const queue = findOrCreate(queues, command.queue);
+  if ('ok' in queue) return queue;
   queue.maxAttempts = command.maxAttempts ?? queue.maxAttempts;
   queue.maxBytes = command.maxBytes ?? queue.maxBytes;
   queue.backoff = command.backoff ?? queue.backoff;
@@ -49,31 +75,21 @@ function configure({ queues }: QueueDatabase, command: ParsedOperation<'queue.co
  * Makes dead letters ready again, with all their attempts. Without `ids` it handles one page, and
  * `next` is the `from` of the next page.
  */
-function retryDead({ queues, now }: QueueDatabase, command: ParsedOperation<'queue.retry'>) {
+function retryDead(database: QueueDatabase, command: ParsedOperation<'queue.retry'>) {
+  const { queues } = database;
   const queue = queues.catalog.find(command.queue);
   if (queue === null) return { retried: 0, next: null };
   const ids =
     command.ids ??
-    queues.lists.listDead(queue, command.from, JOBS_PER_OPERATION_MAX + 1).map(({ job }) => job.id);
+    queues.lists.listDead(queue, command.from, JOBS_PER_OPERATION_MAX + 1).map(({ run }) => run.id);
   let retried = 0;
   for (const id of ids.slice(0, JOBS_PER_OPERATION_MAX)) {
-    const job = queues.lists.removeDead(queue, id);
-    if (job === null) continue;
-    queues.lists.add(queue, 'ready', { ...job, attempts: 0, readyAt: now });
+    const row = queues.lists.find(queue, rowKey('dead', [queue.lists, id]));
+    if (row === null) continue;
+    queues.lists.remove(queue, row);
+    schedule(database, queue, { ...row.run, attempts: 0 }, 0);
     retried += 1;
   }
   queues.touch(queue);
   return { retried, next: ids[JOBS_PER_OPERATION_MAX] ?? null };
-}
-
-/** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
-function purge(queues: QueueStore, queue: Queue): number {
-  const { lists, ready, isolated, delayed, dead } = queue;
-  Object.assign(queue, { ready: 0, isolated: 0, delayed: 0, dead: 0, dueAt: 0, reasonBytes: 0 });
-  queue.lists = queues.catalog.allocateNumber();
-  queue.bytes = queue.runningBytes;
-  queue.readyFrom = queue.oldestAt = null;
-  queues.touch(queue);
-  startTask(queues, { kind: 'lists', target: lists });
-  return ready + isolated + delayed + dead;
 }

@@ -23,11 +23,14 @@ import {
   takesMemberIdOnly,
 } from './operations.ts';
 import {
+  findPublishConflict,
   isQueueName,
+  JOB_STATES,
   JOBS_PER_OPERATION_MAX,
   QUEUE_NAME_BYTES_MAX,
   REASON_BYTES_MAX,
   RELEASE_KINDS,
+  REMOVE_IDS_MAX,
 } from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
 import { type ErrorReply, errorReply, type Request } from './request.ts';
@@ -156,6 +159,10 @@ const ARGUMENT_TYPES: {
   releaseKind: {
     expected: `one of ${RELEASE_KINDS.join(', ')}`,
     read: (span) => RELEASE_KINDS.find((kind) => kind === span.readName()) ?? null,
+  },
+  jobState: {
+    expected: `one of ${JOB_STATES.join(', ')}`,
+    read: (span) => JOB_STATES.find((state) => state === span.readName()) ?? null,
   },
   reason: {
     expected: `a string of at most ${REASON_BYTES_MAX} bytes`,
@@ -359,6 +366,9 @@ export function parseArguments<Table extends ArgumentTable>(
 function findConflict(parsed: Readonly<Record<string, unknown>>, version: number): string | null {
   const { op, ttl, lease, from, to, prefix, all } = parsed;
   if (ttl && lease) return 'a key has either a ttl or a lease; omit one of the two';
+  if (op === 'queue.publish') return findPublishConflict(parsed);
+  if (op === 'queue.remove' && (parsed['ids'] as readonly number[]).length > REMOVE_IDS_MAX)
+    return `ids must have at most ${REMOVE_IDS_MAX} job IDs; send the others in further requests`;
   const mayDelay =
     parsed['as'] === 'retry' || (parsed['as'] === 'unused' && hasFeature(version, 'unusedDelay'));
   if (op === 'queue.release' && parsed['delay'] && !mayDelay)

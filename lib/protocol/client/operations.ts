@@ -5,7 +5,7 @@ import type { Raw } from '../msgpack/raw.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
 import { MACHINE_OPERATIONS } from './machine-operations.ts';
 import { PLAIN_READ, READ, WRITE } from './operation-kinds.ts';
-import { QUEUE_OPERATIONS, type ReleaseKind } from './queue-operations.ts';
+import { type JobState, QUEUE_OPERATIONS, type ReleaseKind } from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
 
 /**
@@ -529,6 +529,7 @@ export type ArgumentValues = {
   readonly values: readonly Raw[];
   readonly ids: readonly number[];
   readonly releaseKind: ReleaseKind;
+  readonly jobState: JobState;
   readonly reason: string;
 };
 

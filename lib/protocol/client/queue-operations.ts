@@ -15,6 +15,11 @@ export const REASON_BYTES_MAX = 1024;
 export const SHORT_REASON_BYTES = 64;
 export const RELEASE_KINDS = ['retry', 'dead', 'unused'] as const;
 export type ReleaseKind = (typeof RELEASE_KINDS)[number];
+export const JOB_STATES = ['ready', 'delayed', 'running', 'dead'] as const;
+export type JobState = (typeof JOB_STATES)[number];
+export const PRIORITY_MAX = 9;
+/** Removing a job can split a row, which costs several times as much as any other change to a job. */
+export const REMOVE_IDS_MAX = 100;
 
 /** A queue name is shown in terminals, logs and metrics, so it has no control characters. */
 export function isQueueName(name: unknown): name is string {
@@ -22,14 +27,22 @@ export function isQueueName(name: unknown): name is string {
   return Buffer.byteLength(name) <= QUEUE_NAME_BYTES_MAX && !/\p{Cc}/u.test(name);
 }
 
-const YEAR_MS = 31_536_000_000;
+/** The longest delay is a year. */
+export const DELAY_MS_MAX = 31_536_000_000;
+/** The latest time in epoch milliseconds, in the year 4199. A row stores it with a margin in 48 bits. */
+export const EPOCH_MS_MAX = 2 ** 46;
+
+/** It covers a schedule for the 29th of February, whose ticks can be eight years apart. */
+export const ONCE_WINDOW_MS_MAX = 10 * DELAY_MS_MAX;
+
 const QUEUE = { type: 'queue' } as const;
 /** The database stores IDs in 48 bits. */
 const ID = { type: 'uint', min: 1, max: 2 ** 48 - 1 } as const;
-const DELAY = { type: 'uint', optional: true, min: 0, max: YEAR_MS } as const;
+const DELAY = { type: 'uint', optional: true, min: 0, max: DELAY_MS_MAX } as const;
 const JOB_IDS = { ...ID, type: 'ids' } as const;
 const FROM_ID = { ...ID, min: 0, optional: true, defaultValue: 0 } as const;
 const LIMIT = { type: 'uint', optional: true, min: 1, max: JOBS_PER_OPERATION_MAX } as const;
+const NEW_OPTION = { optional: true, since: FEATURES.jobControl } as const;
 
 const QUEUE_WRITE = { ...WRITE, touches: 'queues', renewsTtl: false } as const;
 /** These writes record when a job becomes ready, so log time must be current. */
@@ -48,6 +61,11 @@ export const QUEUE_OPERATIONS = {
       values: { type: 'values' },
       delay: DELAY,
       once: { type: 'key', optional: true },
+      window: { ...NEW_OPTION, type: 'uint', min: 1, max: ONCE_WINDOW_MS_MAX },
+      at: { ...NEW_OPTION, type: 'uint', min: 0, max: EPOCH_MS_MAX },
+      priority: { ...NEW_OPTION, type: 'uint', min: 0, max: PRIORITY_MAX, defaultValue: 0 },
+      unique: { ...NEW_OPTION, type: 'key' },
+      replace: { ...NEW_OPTION, type: 'boolean', defaultValue: false },
     },
   },
   'queue.take': {
@@ -108,6 +126,29 @@ export const QUEUE_OPERATIONS = {
     ...QUEUE_WRITE,
     since: FEATURES.queues,
     mayGrow: false,
+    args: { queue: QUEUE, state: { ...NEW_OPTION, type: 'jobState' } },
+    isAudited: true,
+  },
+  'queue.remove': {
+    ...QUEUE_WRITE,
+    since: FEATURES.jobControl,
+    mayGrow: false,
+    args: { queue: QUEUE, ids: JOB_IDS },
+  },
+  'queue.pause': {
+    ...QUEUE_WRITE,
+    since: FEATURES.jobControl,
+    // An operator must be able to stop the workers on a full disk. `QUEUES_MAX` bounds the growth.
+    mayGrow: false,
+    isIdempotent: true,
+    args: { queue: QUEUE },
+    isAudited: true,
+  },
+  'queue.resume': {
+    ...QUEUE_WRITE,
+    since: FEATURES.jobControl,
+    mayGrow: false,
+    isIdempotent: true,
     args: { queue: QUEUE },
     isAudited: true,
   },
@@ -133,4 +174,31 @@ export const QUEUE_OPERATIONS = {
     since: FEATURES.queues,
     args: { queue: QUEUE, from: FROM_ID, limit: { ...LIMIT, defaultValue: 100 }, ...READ_OPTIONS },
   },
+  'queue.get': {
+    ...QUEUE_READ,
+    since: FEATURES.jobControl,
+    args: { queue: QUEUE, job: ID, ...READ_OPTIONS },
+  },
+  'queue.jobs': {
+    ...QUEUE_READ,
+    since: FEATURES.jobControl,
+    args: {
+      queue: QUEUE,
+      state: { type: 'jobState' },
+      after: { type: 'bound', optional: true },
+      limit: { ...LIMIT, defaultValue: 100 },
+      ...READ_OPTIONS,
+    },
+  },
 } as const;
+
+/** Returns the error message for arguments of a publish that exclude each other, or null. */
+export function findPublishConflict(args: Readonly<Record<string, unknown>>): string | null {
+  const { values, delay, at, once, window, unique, replace } = args;
+  if (window !== null && once === null) return 'window is how long a once key is kept; set once';
+  if (delay !== null && at !== null) return 'a job has either a delay or a time; omit delay or at';
+  if (replace && unique === null) return 'replace needs the key of the job to replace; set unique';
+  const { length } = values as readonly unknown[];
+  if (unique === null || length === 1) return null;
+  return `a unique key belongs to one job, but there are ${length} values; publish each in its own step of a txn`;
+}

@@ -71,6 +71,11 @@ export const FEATURES = {
   onceKeyRemoval: 6,
   /** `queue.release` accepts a `delay` for jobs that are `unused`. */
   unusedDelay: 6,
+  /**
+   * Jobs have priorities and unique keys, can be looked up and removed, and follow the wall clock.
+   * Queues can be paused (see lib/kv/queues/store.ts).
+   */
+  jobControl: 6,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

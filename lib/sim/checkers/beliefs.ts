@@ -64,9 +64,16 @@ export class BeliefChecker implements Tracer {
     }
   }
 
-  #apply({ index, ask: request, clockMs, history, version }: CommittedEntry<unknown>): void {
+  #apply({
+    index,
+    ask: request,
+    clockMs,
+    wallMs,
+    history,
+    version,
+  }: CommittedEntry<unknown>): void {
     this.#index = index;
-    if (clockMs !== undefined) this.#model.pass(clockMs);
+    if (clockMs !== undefined) this.#model.pass(clockMs, wallMs);
     if (history !== undefined) this.#model.begin(history);
     if (version !== undefined) this.#model.enable(version);
     if (request !== null) this.#model.apply(request as KvRequest, index);

@@ -3,9 +3,8 @@ import type { Clock } from '../../server/context.ts';
 import type { SimContext } from '../context.ts';
 import type { EventQueue } from '../event-queue.ts';
 import { derivePrng, type Prng } from '../prng.ts';
+import { EPOCH_MS } from './epoch.ts';
 
-/** The wall-clock time at which every run starts. */
-const EPOCH_MS = 1_700_000_000_000;
 /**
  * Blocking the thread for longer than this counts as an outage, during which replies may be late.
  */
@@ -25,6 +24,8 @@ export class SimHost {
   readonly #loopMs: Millis;
   readonly #offset: Millis;
   readonly #rate: number;
+  /** How far the wall clock is set ahead. It does not affect the monotonic clock. */
+  wallErrorMs: Millis = 0;
   #totalJumpMs: Millis = 0;
   readonly #jumps: { readonly at: Millis; readonly ms: Millis }[] = [];
   readonly #timers = new Set<HostTimer>();
@@ -203,7 +204,7 @@ export class SimHost {
    */
   readonly clock: Clock = {
     now: () => this.now(),
-    wall: () => EPOCH_MS + Math.round(this.#eventQueue.now + this.#totalJumpMs),
+    wall: () => EPOCH_MS + Math.round(this.#eventQueue.now + this.#totalJumpMs + this.wallErrorMs),
     defer: (task) => {
       this.after(this.aheadMs + this.#prng.between(0, this.#loopMs), task);
     },

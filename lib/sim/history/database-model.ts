@@ -71,9 +71,10 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
 
   enable(version: number): void {
     if (version >= 4) this.#isVersion4 = true;
+    this.queues.enable(version);
   }
 
-  pass(ms: number): void {
+  pass(ms: number, wallMs?: number): void {
     this.#now += ms;
     this.#entry += 1;
     // IDs are derived from log indexes, so a session and a lease never share one.
@@ -89,6 +90,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       .filter(([, { expiresAt = Number.POSITIVE_INFINITY }]) => expiresAt <= this.#now)
       .sort(([a, x], [b, y]) => Number(x.expiresAt) - Number(y.expiresAt) || byteOrder(a, b));
     for (const [key] of expired) this.#delete(key);
+    if (wallMs !== undefined) this.queues.recordWallClock(wallMs, this.#now);
   }
 
   /** Applies the write at `index`, and returns its reply without the `ok` field. */

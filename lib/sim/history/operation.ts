@@ -70,6 +70,8 @@ export type Operation<A = KvRequest> = {
 export type CommittedEntry<A = KvRequest> = {
   /** For a clock entry, the elapsed time that it records. */
   readonly clockMs?: number;
+  /** For a clock entry, the wall clock of the leader, if it records that. */
+  readonly wallMs?: number;
   /** For a configuration entry, the cluster ID from this entry on. */
   readonly history?: number;
   /** For a configuration entry, the cluster version from this entry on. */
@@ -113,7 +115,7 @@ export interface ReplayModel<A> {
   apply(request: A, index: number): ReplyFields;
 
   /** Advances log time, for a clock entry. */
-  pass?(ms: number): unknown;
+  pass?(ms: number, wallMs?: number): unknown;
 
   /** Sets the cluster ID from this entry on. */
   begin?(history: number): void;

@@ -1,6 +1,17 @@
+import type { JobState } from '../../protocol/client/queue-operations.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
+import {
+  countBytes,
+  createQueue,
+  listInState,
+  listJobs,
+  type ModelJob,
+  type ModelQueue,
+  stateOf,
+} from './queue-state.ts';
 
 /** The arguments of the queue operations that simulated clients send. */
 export type QueueRequest = {
@@ -8,7 +19,14 @@ export type QueueRequest = {
   readonly queue?: string;
   readonly values?: readonly unknown[];
   readonly delay?: number;
+  readonly at?: number;
+  readonly priority?: number;
   readonly once?: string;
+  readonly window?: number;
+  readonly unique?: string;
+  readonly replace?: boolean;
+  readonly job?: number;
+  readonly state?: JobState;
   readonly lease?: number | 'keep';
   readonly limit?: number;
   readonly serial?: number;
@@ -26,32 +44,11 @@ export type QueueRequest = {
 
 export type TakenJob = { readonly id: number; readonly attempt: number; readonly value: unknown };
 
-export type ModelJob = {
-  readonly id: number;
-  readonly value: unknown;
-  readonly bytes: number;
-  attempts: number;
-  readyAt: number;
-  /** True if the job is delivered one per lease, because a lease has expired while it held it. */
-  isIsolated: boolean;
-  /** Null unless the job is a dead letter. */
-  reason: string | null;
-  holder: { readonly lease: number; readonly claim: number } | null;
-};
-
-export type ModelQueue = {
-  /** In the order of their IDs. */
-  readonly jobs: Map<number, ModelJob>;
-  readonly onceKeys: Map<string, { readonly ids: readonly number[]; readonly expiresAt: number }>;
-  options: { readonly maxAttempts: number; readonly maxBytes: number; readonly backoff: number };
-  published: number;
-  acknowledged: number;
-};
-
-/** These repeat the figures of docs/queues.md, so that a wrong constant in lib/kv is detected. */
-const DEFAULT_OPTIONS = { maxAttempts: 5, maxBytes: 256 << 20, backoff: 1000 };
+/** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
 const ONCE_WINDOW_MS = 86_400_000;
 const BACKOFF_MS_MAX = 3_600_000;
+const WALL_MARGIN_MS = CLOCK_STEP_MS + 1000;
+const CREATING_OPS: readonly string[] = ['queue.configure', 'queue.pause'];
 
 /**
  * A reference model of the writes to work queues in docs/protocol.md. It has no size limit but
@@ -64,9 +61,27 @@ export class QueueModel {
   /** By lease, the last take with a serial that delivered jobs. */
   readonly #lastTakes = new Map<number, { readonly serial: number; readonly claim: number }>();
   #lastJobId = 0;
+  #lastPlace = 0;
+  #hasJobControl = false;
+  /** The last recorded wall clock minus the log time of that record, or null. */
+  #wallOffsetMs: number | null = null;
 
   get byName(): ReadonlyMap<string, ModelQueue> {
     return this.#queues;
+  }
+
+  enable(version: number): void {
+    this.#hasJobControl ||= hasFeature(version, 'jobControl');
+  }
+
+  /** Ends the delays that the leader's wall clock has passed. */
+  recordWallClock(wallMs: number, now: number): void {
+    if (!this.#hasJobControl) return;
+    this.#wallOffsetMs = wallMs - now;
+    const due = this.#allJobs()
+      .filter((job) => stateOf(job, now) === 'delayed' && job.wallAt > 0 && job.wallAt <= wallMs)
+      .sort((a, b) => a.wallAt - b.wallAt || a.id - b.id);
+    for (const job of due) this.#schedule(job, now, 0);
   }
 
   /**
@@ -78,7 +93,7 @@ export class QueueModel {
   write(request: QueueRequest, now: number, claim: number): ReplyFields {
     const { op, queue: name = '' } = request;
     const queue = this.#queues.get(name) ?? createQueue();
-    if (op === 'queue.publish' || op === 'queue.configure') this.#queues.set(name, queue);
+    if (CREATING_OPS.includes(op)) this.#queues.set(name, queue);
     switch (op) {
       case 'queue.publish':
         return this.#publish(queue, request, now);
@@ -86,13 +101,19 @@ export class QueueModel {
         return this.#take(queue, request, now, claim);
       case 'queue.ack':
       case 'queue.release':
-        return settle(queue, request, now);
+        return this.#settle(queue, request, now);
       case 'queue.configure':
         return configure(queue, request);
       case 'queue.retry':
-        return retryDead(queue, request, now);
+        return this.#retryDead(queue, request, now);
+      case 'queue.remove':
+        return { removed: [...new Set(request.ids)].filter((id) => queue.jobs.delete(id)).length };
       case 'queue.purge':
-        return purge(queue);
+        return purge(queue, request, now);
+      case 'queue.pause':
+      case 'queue.resume':
+        queue.paused = op === 'queue.pause';
+        return { paused: queue.paused };
       case 'queue.delete':
         return { deleted: this.#queues.delete(name) };
       default:
@@ -116,34 +137,55 @@ export class QueueModel {
   endLease(lease: number, end: 'expired' | 'revoked' | 'unused'): void {
     const cause = end === 'expired' ? 'expired' : 'was revoked';
     for (const queue of this.#queues.values()) {
+      const { maxAttempts } = queue.options;
       for (const job of listJobs(queue).filter(({ holder }) => holder?.lease === lease)) {
         job.holder = null;
+        if (end === 'expired' && this.#hasJobControl) recordExpiry(job, maxAttempts);
+        else job.isIsolated ||= end === 'expired';
         if (end === 'unused') job.attempts -= 1;
-        else if (job.attempts >= queue.options.maxAttempts)
-          job.reason = `the lease of the worker ${cause} during the last attempt`;
-        job.isIsolated = job.reason === null && (job.isIsolated || end === 'expired');
+        else if (job.attempts >= maxAttempts)
+          makeDead(job, `the lease of the worker ${cause} during the last attempt`);
       }
     }
   }
 
+  #allJobs(): ModelJob[] {
+    return [...this.#queues.values()].flatMap(listJobs);
+  }
+
+  /** Without a delay, the job goes behind all others, which a new one does by its ID. */
+  #schedule(job: ModelJob, now: number, delay: number, isNew = false): ModelJob {
+    const offset = this.#wallOffsetMs;
+    const goesLast = delay === 0 && !isNew && this.#hasJobControl;
+    job.readyAt = timeAfter(now, delay);
+    job.wallAt = delay === 0 || offset === null ? 0 : now + offset + delay + WALL_MARGIN_MS;
+    job.place = goesLast ? [this.#lastJobId, ++this.#lastPlace] : [];
+    return job;
+  }
+
   #publish(queue: ModelQueue, request: QueueRequest, now: number): ReplyFields {
-    const { values = [], delay = 0, once } = request;
+    const { queue: name = '', at, once, window = ONCE_WINDOW_MS, unique, replace } = request;
+    const toResult = (ids: readonly number[], added: boolean): ReplyFields =>
+      this.#hasJobControl ? { ids, added } : { ids };
     const earlier = once === undefined ? undefined : queue.onceKeys.get(once);
-    if (earlier && earlier.expiresAt > now) return { ids: earlier.ids };
-    const state = { attempts: 0, isIsolated: false, reason: null, holder: null };
-    const jobs = values.map((value, i): ModelJob => {
-      const id = this.#lastJobId + 1 + i;
-      return { id, value, bytes: pack(value).length, readyAt: timeAfter(now, delay), ...state };
-    });
-    if (countBytes([...listJobs(queue), ...jobs]) > queue.options.maxBytes)
+    if (earlier && earlier.expiresAt > now) return toResult(earlier.ids, false);
+    if (at !== undefined && this.#wallOffsetMs === null) return { ok: false, code: 'NOT_READY' };
+    const untilAt = at === undefined ? 0 : Math.max(0, at - now - Number(this.#wallOffsetMs));
+    const waiting = listJobs(queue).find((job) => job.unique === unique);
+    const jobs = waiting && !replace ? [] : createJobs(request, waiting?.id ?? this.#lastJobId + 1);
+    const growth = countBytes(jobs) - (waiting && replace ? waiting.bytes : 0);
+    if (growth > 0 && countBytes(listJobs(queue)) + growth > queue.options.maxBytes)
       return { ok: false, code: 'QUEUE_FULL' };
-    for (const job of jobs) queue.jobs.set(job.id, job);
-    this.#lastJobId += jobs.length;
-    queue.published += jobs.length;
-    const ids = jobs.map(({ id }) => id);
-    if (once !== undefined)
-      queue.onceKeys.set(once, { ids, expiresAt: timeAfter(now, ONCE_WINDOW_MS) });
-    return { ids };
+    this.#queues.set(name, queue);
+    for (const job of jobs)
+      queue.jobs.set(job.id, this.#schedule(job, now, request.delay ?? untilAt, !waiting));
+    if (!waiting) {
+      this.#lastJobId += jobs.length;
+      queue.published += jobs.length;
+    }
+    const ids = waiting ? [waiting.id] : jobs.map(({ id }) => id);
+    if (once !== undefined) queue.onceKeys.set(once, { ids, expiresAt: timeAfter(now, window) });
+    return toResult(ids, !waiting);
   }
 
   #take(queue: ModelQueue, request: QueueRequest, now: number, claim: number): ReplyFields {
@@ -152,59 +194,98 @@ export class QueueModel {
     const last = this.#lastTakes.get(lease);
     if (last && serial !== undefined && serial <= last.serial)
       return serial < last.serial ? { ok: false, code: 'BAD_REQUEST' } : { claim: last.claim };
-    const ready = listJobs(queue)
-      .filter((job) => stateOf(job, now) === 'ready')
-      .sort((a, b) => a.readyAt - b.readyAt);
-    const holdsIsolated = [...this.#queues.values()]
-      .flatMap(listJobs)
-      .some(({ isIsolated, holder }) => isIsolated && holder?.lease === lease);
-    const isolated = ready.filter(({ isIsolated }) => isIsolated).slice(0, holdsIsolated ? 0 : 1);
-    const jobs = [...isolated, ...ready.filter(({ isIsolated }) => !isIsolated)].slice(0, limit);
+    const jobs = this.#findEligible(queue, lease, now).slice(0, limit);
     if (jobs.length === 0) return { claim: null };
     for (const job of jobs) {
       job.attempts += 1;
-      job.holder = { lease, claim };
+      Object.assign(job, { holder: { lease, claim }, unique: null, place: [], wallAt: 0 });
     }
     const taken = jobs.map(({ id, attempts, value }) => ({ id, attempt: attempts, value }));
     this.claims.set(claim, taken);
     if (serial !== undefined) this.#lastTakes.set(lease, { serial, claim });
     return { claim };
   }
-}
 
-export function createQueue(): ModelQueue {
-  const totals = { published: 0, acknowledged: 0 };
-  return { jobs: new Map(), onceKeys: new Map(), options: DEFAULT_OPTIONS, ...totals };
-}
+  #findEligible(queue: ModelQueue, lease: number, now: number): readonly ModelJob[] {
+    const ready = listInState(queue, 'ready', now);
+    const held = this.#allJobs().filter(({ holder }) => holder?.lease === lease);
+    const holdsIsolated = held.some(({ isIsolated }) => isIsolated);
+    const isolated = ready.filter(({ isIsolated }) => isIsolated).slice(0, 1);
+    const ordinary = ready.filter(({ isIsolated }) => !isIsolated);
+    if (!this.#hasJobControl) return holdsIsolated ? ordinary : [...isolated, ...ordinary];
+    if (queue.paused || holdsIsolated) return [];
+    if (isolated.length === 0) return ordinary;
+    return held.length === 0 ? isolated : [];
+  }
 
-function settle(queue: ModelQueue, request: QueueRequest, now: number): ReplyFields {
-  const lost: number[] = [];
-  for (const id of new Set(request.ids)) {
-    const job = queue.jobs.get(id);
-    if (!job?.holder || job.holder.claim !== request.claim) lost.push(id);
-    else if (request.op === 'queue.release') release(queue, job, request, now);
-    else {
-      queue.jobs.delete(id);
-      queue.acknowledged += 1;
+  /** The jobs are settled in the order in which their claim delivered them. */
+  #settle(queue: ModelQueue, request: QueueRequest, now: number): ReplyFields {
+    const lost = new Set(request.ids);
+    for (const { id } of this.claims.get(Number(request.claim)) ?? []) {
+      const job = queue.jobs.get(id);
+      if (!job?.holder || job.holder.claim !== request.claim || !lost.delete(id)) continue;
+      if (request.op === 'queue.release') this.#release(queue, job, request, now);
+      else {
+        queue.jobs.delete(id);
+        queue.acknowledged += 1;
+      }
     }
+    return { lost: [...lost] };
   }
-  return { lost };
+
+  #release({ options }: ModelQueue, job: ModelJob, request: QueueRequest, now: number): void {
+    const { as, delay, reason } = request;
+    const { maxAttempts, backoff } = options;
+    job.holder = null;
+    if (as === 'unused') job.attempts -= 1;
+    if (as === 'unused' && !delay) return;
+    job.isIsolated = false;
+    if (as === 'dead') return makeDead(job, reason ?? 'the worker failed the job');
+    if (as === 'retry' && job.attempts >= maxAttempts)
+      return makeDead(job, reason ?? 'the job has no attempts left');
+    if (as === 'retry' && this.#hasJobControl) job.reason = reason || null;
+    const backoffMs = Math.min(
+      backoff * 2 ** (job.attempts - 1),
+      Math.max(backoff, BACKOFF_MS_MAX),
+    );
+    this.#schedule(job, now, delay ?? backoffMs);
+  }
+
+  #retryDead(queue: ModelQueue, { ids, from = 0 }: QueueRequest, now: number): ReplyFields {
+    let retried = 0;
+    for (const id of ids ?? [...queue.jobs.keys()].filter((it) => it >= Number(from))) {
+      const job = queue.jobs.get(id);
+      if (!job?.isDead) continue;
+      this.#schedule(Object.assign(job, { isDead: false, reason: null, attempts: 0 }), now, 0);
+      retried += 1;
+    }
+    return { retried, next: null };
+  }
 }
 
-function release({ options }: ModelQueue, job: ModelJob, request: QueueRequest, now: number): void {
-  const { as, delay, reason } = request;
-  const { maxAttempts, backoff } = options;
-  job.holder = null;
-  if (as === 'unused') {
-    job.attempts -= 1;
-    if (delay) Object.assign(job, { isIsolated: false, readyAt: timeAfter(now, delay) });
-    return;
-  }
-  job.isIsolated = false;
-  if (as === 'dead') job.reason = reason ?? 'the worker failed the job';
-  else if (job.attempts >= maxAttempts) job.reason = reason ?? 'the job has no attempts left';
-  const backoffMs = Math.min(backoff * 2 ** (job.attempts - 1), Math.max(backoff, BACKOFF_MS_MAX));
-  job.readyAt = timeAfter(now, delay ?? backoffMs);
+function createJobs(
+  { values = [], priority = 0, unique }: QueueRequest,
+  firstId: number,
+): ModelJob[] {
+  const state = { attempts: 0, isIsolated: false, isDead: false, reason: null, holder: null };
+  const common = { priority, unique: unique ?? null, readyAt: 0, wallAt: 0, place: [], ...state };
+  return values.map((value, i) => ({
+    id: firstId + i,
+    value,
+    bytes: pack(value).length,
+    ...common,
+  }));
+}
+
+/** Only a job that ran alone uses its last attempt, and a job runs alone from its second expiry on. */
+function recordExpiry(job: ModelJob, maxAttempts: number): void {
+  if (!job.isIsolated && maxAttempts > 1) job.attempts = Math.min(job.attempts, maxAttempts - 1);
+  job.isIsolated ||= job.attempts >= 2 || job.attempts >= maxAttempts - 1;
+  job.reason = 'the lease of the worker expired';
+}
+
+function makeDead(job: ModelJob, reason: string): void {
+  Object.assign(job, { isDead: true, isIsolated: false, reason });
 }
 
 function configure(queue: ModelQueue, request: QueueRequest): ReplyFields {
@@ -213,32 +294,12 @@ function configure(queue: ModelQueue, request: QueueRequest): ReplyFields {
   return queue.options;
 }
 
-function retryDead(queue: ModelQueue, { ids, from = 0 }: QueueRequest, now: number): ReplyFields {
-  const dead = listJobs(queue).filter(
-    ({ id, reason }) => reason !== null && (ids?.includes(id) ?? id >= Number(from)),
+function purge(queue: ModelQueue, { state }: QueueRequest, now: number): ReplyFields {
+  const purged = listJobs(queue).filter((job) =>
+    state ? stateOf(job, now) === state : !job.holder,
   );
-  for (const job of dead) Object.assign(job, { reason: null, attempts: 0, readyAt: now });
-  return { retried: dead.length, next: null };
-}
-
-function purge(queue: ModelQueue): ReplyFields {
-  const purged = listJobs(queue).filter(({ holder }) => holder === null);
   for (const { id } of purged) queue.jobs.delete(id);
-  return { purged: purged.length };
-}
-
-export function listJobs({ jobs }: ModelQueue): ModelJob[] {
-  return [...jobs.values()];
-}
-
-export function stateOf(job: ModelJob, now: number): 'ready' | 'running' | 'delayed' | 'dead' {
-  if (job.reason !== null) return 'dead';
-  if (job.holder) return 'running';
-  return job.readyAt > now ? 'delayed' : 'ready';
-}
-
-export function countBytes(jobs: readonly ModelJob[]): number {
-  return jobs.reduce((sum, { bytes }) => sum + bytes, 0);
+  return { purged: purged.length, ...(state && { remaining: 0 }) };
 }
 
 function timeAfter(now: number, delayMs: number): number {

@@ -1,17 +1,24 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import type { ReplyFields } from './operation.ts';
+import type { QueueModel, QueueRequest } from './queue-model.ts';
 import {
   countBytes,
   createQueue,
+  listInState,
   listJobs,
+  type ModelJob,
   type ModelQueue,
-  type QueueModel,
-  type QueueRequest,
   stateOf,
-} from './queue-model.ts';
+} from './queue-state.ts';
 
-export const QUEUE_READS: readonly string[] = ['queue.info', 'queue.list', 'queue.dead'];
+export const QUEUE_READS: readonly string[] = [
+  'queue.info',
+  'queue.list',
+  'queue.dead',
+  'queue.get',
+  'queue.jobs',
+];
 
 const PAGE_ITEMS = 100;
 
@@ -40,10 +47,34 @@ export function matchesQueueRead(
     const actual = reply['queues'] as readonly QueueSummary[];
     return reply['more'] === names.length > limit && matchSummaries(actual, expected);
   }
-  const dead = listJobs(byName.get(name) ?? createQueue())
-    .filter(({ id, reason }) => reason !== null && id >= Number(from ?? 0))
+  const queue = byName.get(name) ?? createQueue();
+  if (op === 'queue.get') {
+    const job = queue.jobs.get(Number(request.job));
+    return isDeepStrictEqual(reply, { job: job ? toRecord(job, now) : null });
+  }
+  if (op === 'queue.jobs') {
+    const jobs = listInState(queue, request.state ?? 'ready', now).map((job) => toRecord(job, now));
+    const hasMore = jobs.length > limit;
+    return (
+      isDeepStrictEqual(reply['jobs'], jobs.slice(0, limit)) && hasMore === (reply['next'] !== null)
+    );
+  }
+  const dead = listJobs(queue)
+    .filter(({ id, isDead }) => isDead && id >= Number(from ?? 0))
     .map(({ id, value, attempts, reason }) => ({ id, value, attempts, reason }));
   return isDeepStrictEqual(reply, { jobs: dead.slice(0, limit), more: dead.length > limit });
+}
+
+export function toRecord(job: ModelJob, now: number): object {
+  const { id, value, attempts, priority, reason } = job;
+  return {
+    id,
+    state: stateOf(job, now),
+    value,
+    attempts,
+    priority,
+    ...(reason !== null && { reason }),
+  };
 }
 
 function summarize(name: string, queue: ModelQueue, now: number): QueueSummary {
@@ -55,9 +86,9 @@ function summarize(name: string, queue: ModelQueue, now: number): QueueSummary {
     counts[state] += 1;
     if (state === 'ready') age = Math.max(age, now - job.readyAt);
   }
-  const { published, acknowledged, options } = queue;
+  const { published, acknowledged, options, paused } = queue;
   const bytes = countBytes(jobs);
-  return { queue: name, ...counts, bytes, age, published, acknowledged, ...options };
+  return { queue: name, ...counts, bytes, age, published, acknowledged, ...options, paused };
 }
 
 /**

@@ -29,12 +29,12 @@ export function checkQueueResults({ operations, committed }: History): string | 
   const callTimes = new Map(operations.map(({ id, calledAt }) => [id, calledAt]));
   const model = new DatabaseModel();
   const replies = new Map<number | null, ReplyFields[]>(takes.map(({ id }) => [id, []]));
-  for (const { index, id, ask: request, clockMs, history, version } of committed) {
+  for (const { index, id, ask: request, clockMs, wallMs, history, version } of committed) {
     // A read cannot have seen a write that was called after its return.
     const calledAt = callTimes.get(id ?? 0) ?? 0;
     const missed = unmatched.find(({ read }) => Number(read.returnedAt) < calledAt);
     if (missed) return describeRead(missed, `to entry ${index - 1}`);
-    if (clockMs !== undefined) model.pass(clockMs);
+    if (clockMs !== undefined) model.pass(clockMs, wallMs);
     if (history !== undefined) model.begin(history);
     if (version !== undefined) model.enable(version);
     const result = request && model.apply(request, index);

@@ -158,10 +158,10 @@ class Witness<A> {
   }
 
   #apply(
-    { index, id, ask: request, clockMs, history, version }: CommittedEntry<A>,
+    { index, id, ask: request, clockMs, wallMs, history, version }: CommittedEntry<A>,
     byId: ReadonlyMap<number, Operation<A>>,
   ): void {
-    if (clockMs !== undefined) this.#replay.pass?.(clockMs);
+    if (clockMs !== undefined) this.#replay.pass?.(clockMs, wallMs);
     if (history !== undefined) this.#replay.begin?.(history);
     if (version !== undefined) this.#replay.enable?.(version);
     if (id === null || request === null) return;

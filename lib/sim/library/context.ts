@@ -1,6 +1,7 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { BeliefChecker } from '../checkers/beliefs.ts';
 import type { SimContext } from '../context.ts';
+import type { SimHost } from '../env/host.ts';
 import type { SimNetwork } from '../env/network.ts';
 import type { SimClients } from '../workloads/clients.ts';
 import type { Subscriptions } from './subscriptions.ts';
@@ -11,6 +12,7 @@ export type LibraryContext = SimContext & {
   readonly clients: SimClients;
   readonly subscriptions: Subscriptions;
   readonly beliefs: BeliefChecker;
+  readonly nodes: readonly { readonly host: SimHost }[];
   node(id: NodeId): { readonly isUp: boolean } | undefined;
   waitFor(ms: Millis, condition: () => boolean, describeFailure: () => string): Promise<void>;
 };

@@ -37,13 +37,17 @@ export class SimNodeSocket implements NodeSocket {
   readonly #listener: NodeSocketListener;
   readonly #link: ClientLink;
   readonly #unanswered = new Map<unknown, SentRequest>();
+  #hasTaken = false;
   #route: { readonly epoch: number; readonly id: Buffer } | null = null;
 
   constructor(owner: SocketOwner, name: string, node: NodeId, listener: NodeSocketListener) {
     this.#owner = owner;
     this.#node = node;
     this.#listener = listener;
-    this.#link = new ClientLink(owner, name, node, listener.onStateChange);
+    this.#link = new ClientLink(owner, name, node, (up) => {
+      if (this.#route?.epoch !== this.#link.epoch) this.#reportDisconnect();
+      listener.onStateChange(up);
+    });
   }
 
   get up(): boolean {
@@ -54,8 +58,10 @@ export class SimNodeSocket implements NodeSocket {
     const { epoch } = this.#link;
     if (epoch === null || !this.#owner.host.isAlive) throw new Error('the connection is down');
     const { network } = this.#owner.sim;
-    if (this.#route?.epoch !== epoch)
+    if (this.#route?.epoch !== epoch) {
+      this.#reportDisconnect();
       this.#route = { epoch, id: network.addRoute((replies) => this.#onReplies(epoch, replies)) };
+    }
     const requests: KvRequest[] = [];
     const message = {
       client: { route: this.#route.id, envelope: [] },
@@ -77,6 +83,7 @@ export class SimNodeSocket implements NodeSocket {
     const attempt = sim.clients.recordAttempt(host.id, this.#node, request);
     this.#unanswered.set(attempt.id, { clientId, request, attempt, sentAt: sim.eventQueue.now });
     requests.push(request);
+    this.#hasTaken ||= request.op === 'queue.take';
     return withFields(frame, { id: attempt.id, ...extra });
   }
 
@@ -111,7 +118,20 @@ export class SimNodeSocket implements NodeSocket {
   checkAddress(): void {}
 
   async close(): Promise<void> {
+    this.#reportDisconnect();
     this.#link.close();
+  }
+
+  /** Gives the node the empty message that ZeroMQ would. It matters only to a parked take. */
+  #reportDisconnect(): void {
+    const [route, { network, eventQueue, plan }] = [this.#route, this.#owner.sim];
+    if (route === null || !this.#hasTaken) return;
+    this.#route = null;
+    const message = { client: { route: route.id, envelope: [] }, frames: [Buffer.alloc(0)] };
+    const deliver = (onRead = () => {}): void =>
+      network.deliverRequest(this.#node, message, onRead);
+    if (this.#link.epoch === route.epoch) this.#link.sendToNode(deliver);
+    else eventQueue.after(plan.network.delayMs, () => deliver());
   }
 }
 

@@ -91,6 +91,7 @@ export class LibraryProcess implements SocketOwner {
           ? { reason: '{at} does not reply', isCertain: false }
           : { reason: 'nothing is listening at {at}', isCertain: true },
       warn: (message) => sim.trace('onClient', host.id, 1, () => `warns: ${message}`),
+      printError: (text) => sim.trace('onClient', host.id, 1, () => `prints: ${text}`),
       onError: (reason) => sim.fail(reason),
     };
   }

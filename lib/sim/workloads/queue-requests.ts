@@ -1,3 +1,5 @@
+import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
+import { EPOCH_MS } from '../env/epoch.ts';
 import type { KvRequest, OperationResult, ReplyFields } from '../history/operation.ts';
 import type { QueueRequest, TakenJob } from '../history/queue-model.ts';
 import type { Plan } from '../plan.ts';
@@ -6,6 +8,7 @@ import type { Prng } from '../prng.ts';
 /** The queues of this workload. Most requests name the first, so that its jobs get somewhere. */
 export const RAW_QUEUES: readonly string[] = ['q1', 'q1', 'q1', 'q2', 'q3'];
 const ONCE_KEYS = 4;
+const UNIQUE_KEYS = 2;
 /** The number of leases, claims and dead letters that are remembered for later requests. */
 const RECENT_ITEMS = 4;
 
@@ -18,7 +21,7 @@ type Claim = { readonly queue: string; readonly claim: number; readonly ids: rea
 type Generate = (prng: Prng, queue: string, id: number) => Request;
 
 /**
- * Generates every operation of work queues, with every argument but `wait`, as a client of the wire
+ * Generates every operation of work queues, with every argument but `wait` and `after`, as a client of the wire
  * protocol may send it. Unlike the client library, it also settles jobs twice, repeats old serials,
  * and purges or deletes queues whose jobs are running. The history check judges the replies.
  */
@@ -30,12 +33,16 @@ export class QueueRequests {
   #claims: Claim[] = [];
   /** The jobs that were recently released as dead letters, newest first. */
   #dead: Claim[] = [];
+  /** The jobs that were recently published, newest first. */
+  #published: Claim[] = [];
+  readonly #troubleMs: number;
   readonly #generators: readonly Generate[];
 
-  constructor({ clients }: Plan) {
+  constructor({ clients, troubleMs }: Pick<Plan, 'troubleMs'> & { clients: { ttlMs: number } }) {
+    this.#troubleMs = troubleMs;
     this.#ttlMs = clients.ttlMs;
     const weights: readonly (readonly [number, Generate])[] = [
-      [10, (prng, queue, id) => this.#publish(prng, queue, `${id}`)],
+      [13, (prng, queue, id) => this.#publish(prng, queue, `${id}`)],
       [12, (prng, queue) => this.#take(prng, queue)],
       [3, (prng, queue) => ({ op: 'queue.ack', ...this.#pickJobs(prng, queue) })],
       [8, (prng, queue, id) => this.#release(prng, queue, id)],
@@ -43,6 +50,11 @@ export class QueueRequests {
       [2, (prng, queue) => this.#configure(prng, queue)],
       [3, (prng, queue) => this.#retry(prng, queue)],
       [1, (_, queue) => ({ op: 'queue.purge', queue })],
+      [2, (prng, queue) => ({ op: 'queue.purge', queue, state: prng.pick(JOB_STATES) })],
+      [3, (prng, queue) => ({ op: 'queue.remove', ...this.#pickAnyJobs(prng, queue) })],
+      [1, (_, queue) => ({ op: 'queue.pause', queue })],
+      [4, (_, queue) => ({ op: 'queue.resume', queue })],
+      [8, (prng, queue) => this.#readJobs(prng, queue)],
       [1, (prng) => ({ op: 'queue.delete', queue: prng.pick([...new Set(RAW_QUEUES)]) })],
       [2, (prng) => this.#replaceLease(prng)],
       [10, (prng, queue) => this.#read(prng, queue)],
@@ -68,6 +80,11 @@ export class QueueRequests {
     const { op, queue = '', serial = 0, ids = [] } = request;
     if (op === 'lease.grant')
       this.#leases = prepend({ lease: Number(reply['lease']), serial: 0 }, this.#leases);
+    if (op === 'queue.publish')
+      this.#published = prepend(
+        { queue, claim: 0, ids: reply['ids'] as number[] },
+        this.#published,
+      );
     if (request.as === 'dead') this.#dead = prepend({ queue, claim: 0, ids }, this.#dead);
     const jobs = op === 'queue.take' ? (reply['jobs'] as readonly TakenJob[]) : [];
     if (jobs.length === 0) return;
@@ -83,12 +100,19 @@ export class QueueRequests {
   }
 
   #publish(prng: Prng, queue: string, prefix: string): Request {
+    const unique = prng.happens(0.3) && { unique: `unique${prng.integer(1, UNIQUE_KEYS)}` };
+    const once = prng.happens(0.25) && { once: `once${prng.integer(1, ONCE_KEYS)}` };
+    const at = EPOCH_MS + prng.integer(0, Math.ceil(this.#troubleMs));
     return {
       op: 'queue.publish',
       queue,
-      values: Array.from({ length: prng.integer(1, 5) }, (_, i) => `${prefix}.${i}`),
-      ...(prng.happens(0.25) && { delay: this.#delay(prng) }),
-      ...(prng.happens(0.25) && { once: `once${prng.integer(1, ONCE_KEYS)}` }),
+      values: Array.from({ length: unique ? 1 : prng.integer(1, 5) }, (_, i) => `${prefix}.${i}`),
+      ...(prng.happens(0.35) && (prng.happens(0.7) ? { delay: this.#delay(prng) } : { at })),
+      ...(prng.happens(0.25) && { priority: prng.pick([0, 1, 1, 9]) }),
+      ...once,
+      ...(once && prng.happens(0.5) && { window: 1 + this.#delay(prng) }),
+      ...unique,
+      ...(unique && prng.happens(0.5) && { replace: true }),
     };
   }
 
@@ -112,13 +136,28 @@ export class QueueRequests {
     return { ...claim, ids: [prng.pick(claim.ids), ...prng.some(claim.ids, 1)] };
   }
 
+  /** Picks jobs that may be in any state, or gone. */
+  #pickAnyJobs(prng: Prng, queue: string): Omit<Claim, 'claim'> {
+    const recent = [...this.#published, ...this.#claims, ...this.#dead];
+    const { queue: own, ids } = recent.length > 0 ? prng.pick(recent) : { queue, ids: [1] };
+    return { queue: prng.happens(0.9) ? own : queue, ids: [prng.pick(ids), ...prng.some(ids, 1)] };
+  }
+
+  #readJobs(prng: Prng, queue: string): Request {
+    const limit = prng.happens(0.3) && { limit: prng.integer(1, 3) };
+    if (prng.happens(0.5))
+      return { op: 'queue.jobs', queue, state: prng.pick(JOB_STATES), ...limit };
+    const { queue: own, ids } = this.#pickAnyJobs(prng, queue);
+    return { op: 'queue.get', queue: own, job: prng.pick(ids) };
+  }
+
   #release(prng: Prng, queue: string, id: number): Request {
     const as = prng.pick(['retry', 'retry', 'dead', 'dead', 'unused'] as const);
     return {
       op: 'queue.release',
       ...this.#pickJobs(prng, queue),
       as,
-      ...(as === 'retry' && prng.happens(0.4) && { delay: prng.pick([0, this.#delay(prng)]) }),
+      ...(as !== 'dead' && prng.happens(0.4) && { delay: prng.pick([0, this.#delay(prng)]) }),
       ...(prng.happens(0.5) && { reason: `reason ${id}` }),
     };
   }

@@ -1,6 +1,7 @@
 import { findOperation } from '../../protocol/client/operations.ts';
 import { FEATURES, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { KvRequest } from '../history/operation.ts';
+import type { QueueRequest } from '../history/queue-model.ts';
 import type { Prng } from '../prng.ts';
 
 /** What the key-value workload contributes to a generated request. */
@@ -64,8 +65,13 @@ function requiredVersion(request: KvRequest): number {
     since > OLDEST_VERSION ? since : 0,
     ...Object.keys(request).map((name) => args[name]?.since ?? 0),
     request.lease === 'keep' ? 4 : 0,
+    isSnooze(request as QueueRequest) ? FEATURES.unusedDelay : 0,
     request.expect?.created === undefined ? 0 : FEATURES.createdCondition,
   );
+}
+
+function isSnooze({ as, delay = 0 }: QueueRequest): boolean {
+  return as === 'unused' && delay > 0;
 }
 
 function generateWrite(prng: Prng, { key, value, ttlMs, rev }: RequestParts): KvRequest {

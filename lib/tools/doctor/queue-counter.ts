@@ -1,5 +1,6 @@
 import type { ByteSlice } from '../../kv/engine/byte-slice.ts';
-import { decodeFields, NEW_QUEUE } from '../../kv/queues/catalog.ts';
+import { decodeFields } from '../../kv/queues/catalog.ts';
+import { NEW_QUEUE } from '../../kv/queues/queue.ts';
 import { ROW_KINDS } from '../../kv/queues/rows.ts';
 import { plural } from '../../util/plural.ts';
 

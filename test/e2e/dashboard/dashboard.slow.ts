@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import test, { type ExecutionContext } from 'ava';
@@ -93,6 +94,49 @@ browserTest('the dashboard shows the queues while there are any, with names as t
   await page.waitForSelector('#queues', { ...WAIT, state: 'hidden' });
   t.deepEqual(errors, []);
 });
+
+browserTest(
+  'the page of a queue shows its jobs and reasons as text, and safe commands',
+  async (t) => {
+    const { page, errors } = await open(t);
+    const queue = cluster.client().queue(`it's.${MARKUP}`);
+    const { id } = await queue.publish(MARKUP, { priority: 9 });
+    await Promise.all(Array.from({ length: 30 }, (_, i) => queue.publish(i)));
+    for await (const job of queue.jobs({ onError: () => {} })) {
+      await queue.pause();
+      await job.fail(new Error(MARKUP, { cause: 'refused\u202e' }));
+      break;
+    }
+    await page.getByRole('link', { name: queue.name }).click(WAIT);
+    await page.getByRole('link', { name: 'Next page' }).click(WAIT);
+    await page.getByRole('link', { name: 'First page' }).waitFor(WAIT);
+    t.deepEqual(await page.locator('#queue-page pre').allTextContents(), [
+      '25',
+      '26',
+      '27',
+      '28',
+      '29',
+    ]);
+    await page.getByRole('link', { name: 'Dead 1' }).click(WAIT);
+    await page.waitForSelector('.reason', WAIT);
+    const cells = await page.locator('#queue-page tbody tr > *').allTextContents();
+    t.deepEqual(cells.slice(0, 3), [`${id}`, '9', '1 of 5']);
+    t.true((await page.textContent('.reason'))?.startsWith(`${MARKUP}\ncaused by: refused\\u202e`));
+    t.is(await page.locator('img').count(), 0);
+    const command = await page.textContent('#queue-page dd');
+    const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' });
+    t.is(words, `raftmq\nqueues\n${queue.name}\n--resume\n`);
+    await page.evaluate(readFileSync(AXE, 'utf8'));
+    const { violations } = await page.evaluate<AxeResults>('axe.run()');
+    t.deepEqual(
+      violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`),
+      [],
+    );
+    await queue.delete();
+    await page.getByText('This queue does not exist').waitFor(WAIT);
+    t.deepEqual(errors, []);
+  },
+);
 
 browserTest(
   'the dashboard logs in behind a proxy with a password and a path prefix without a trailing slash',

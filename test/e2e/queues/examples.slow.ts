@@ -17,6 +17,7 @@ test('the queue examples finish their jobs and exit', async (t) => {
   const library = await run('queue');
   t.like(library, { code: 0, stderr: '' });
   t.deepEqual(library.lines.toSorted(), [
+    'grace@example.com: the SMTP server is busy',
     'sent to ada@example.com on attempt 1',
     'sent to edsger@example.com on attempt 1',
     'sent to grace@example.com on attempt 2',

@@ -57,7 +57,7 @@ test.serial(
     const client = restored.client();
     const copy = client.queue('q');
     t.like(await copy.info(), before);
-    t.deepEqual(await copy.publish('repeat', { once: 'key' }), ready);
+    t.deepEqual(await copy.publish('repeat', { once: 'key' }), { id: ready.id, added: false });
     const letter = { id: dead.id, value: 'dead', attempts: 1, reason: 'why' };
     t.deepEqual((await copy.deadLetters().next()).value, letter);
     await client.request('lease.revoke', { lease });

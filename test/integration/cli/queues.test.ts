@@ -216,3 +216,46 @@ test.serial('the queue commands reject invalid usage', async (t) => {
     t.regex(stderr, problem);
   }
 });
+
+test.serial('publish keeps large integers, and text that only looks like a number', async (t) => {
+  await run('publish exact', '1790123456789012480\n1.10\n4521e999\n  \n1.5\n{"a":1.10}\ntrue \n');
+  t.deepEqual(await takeValues('exact'), [
+    1790123456789012480n,
+    '1.10',
+    '4521e999',
+    1.5,
+    { a: 1.1 },
+    'true ',
+  ]);
+});
+
+test.serial('queues lists, shows, removes and pauses jobs that publish gave options', async (t) => {
+  const output = async (line: string) => (await run(line)).stdout.trim();
+  const low = await output('publish control low --unique k');
+  const high = await output('publish control high --priority 9');
+  await run('publish control later --at 2999-01-01T00:00Z');
+  t.is(
+    await output('publish control new --unique k --replace --json'),
+    `{"id":${low},"added":false}`,
+  );
+  t.deepEqual((await output('queues control --state ready')).split('\n'), [
+    `job ${high}, ready, priority 9, 0 attempts: "high"`,
+    `job ${low}, ready, priority 0, 0 attempts: "new"`,
+  ]);
+  t.regex(await output(`queues control --get ${low}`), /^value: "new"$/m);
+  t.is(await output(`queues control --remove ${low},${high}`), 'removed 2 jobs');
+  for (const flag of ['get', 'remove'])
+    t.is((await run(`queues control --${flag} ${low}`)).code, 1);
+  await run('queues control --pause');
+  t.regex(await output('queues control'), /^control \(paused\) +0 +0 +1 /m);
+  await run('queues control --resume');
+  t.is(await output('queues control --purge --state dead'), 'purged 0 jobs');
+  t.like(await client.queue('control').info(), { paused: false, delayed: 1 });
+  for (const mistake of [
+    '1 --at 1900000000',
+    '1 --at 2030-02-30T00:00Z',
+    '1 --replace',
+    '--unique k',
+  ])
+    t.is((await run(`publish control ${mistake}`)).code, 2, mistake);
+});

@@ -152,3 +152,33 @@ test.serial('publish fails if its reader leaves before all lines are published',
   await waitForStderr('published line 1, but not line 2');
   t.is((await finish()).code, 1);
 });
+
+test.serial(
+  'work lets a command open /dev/stdin and snooze, and stops it after --wait',
+  async (t) => {
+    const { queue, work, directory } = await setUp(t, 'value');
+    const script =
+      'if mkdir "$0/seen"; then exit 75; fi; echo "$(cat /dev/stdin) $RAFTMQ_JOB_ATTEMPT"; sleep 600';
+    const worker = work('--snooze', '1', '--wait', '50', '--', 'sh', '-c', script, directory);
+    await worker.waitForStdout('value 1');
+    worker.signal('SIGTERM');
+    t.is((await worker.finish()).code, 0);
+    t.like(await queue.info(), { ready: 1, running: 0 });
+  },
+);
+
+test.serial('work ends without using an attempt when nothing reads its output', async (t) => {
+  const { queue, ids, work } = await setUp(t, 'value');
+  const worker = work('--', 'cat');
+  worker.child.stdout.destroy();
+  const { code, stderr } = await worker.finish();
+  t.is(code, 1);
+  t.regex(stderr, /output of the commands has been closed/);
+  t.like(await queue.get(Number(ids[0])), { state: 'ready', attempts: 0 });
+});
+
+test.serial('work names the #! line of a script that has Windows line endings', async (t) => {
+  const { work, directory } = await setUp(t, 'value');
+  writeFileSync(join(directory, 'script'), '#!/bin/sh\r\ntrue\r\n', { mode: 0o755 });
+  t.regex((await work('--', join(directory, 'script')).finish()).stderr, /carriage return/);
+});

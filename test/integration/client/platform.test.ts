@@ -100,7 +100,7 @@ test('one timeout covers all pages of queues and retryDead', async (t) => {
   ]);
   t.is(listed?.code, 'TIMEOUT');
   t.like(retried, { code: 'TIMEOUT', outcome: 'unknown' });
-  t.regex(String(retried?.message), /\d+ dead letters were retried before that/);
+  t.regex(String(retried?.message), /it had retried \d+ jobs before that/);
 });
 
 /** Returns a job whose settlement gets no reply until after its timeout, and then gets `reply`. */

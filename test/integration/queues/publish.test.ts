@@ -155,7 +155,14 @@ test('configure changes only the given settings, and delete resets them', async 
   const queue = client.queue('settings');
   const defaults = { maxAttempts: 5, maxBytes: 256 << 20, backoffMs: 1000 };
   const counts = { ready: 0, running: 0, delayed: 0, dead: 0, bytes: 0, ageMs: 0 };
-  const empty = { name: 'settings', ...counts, published: 0, acknowledged: 0, ...defaults };
+  const empty = {
+    name: 'settings',
+    ...counts,
+    published: 0,
+    acknowledged: 0,
+    paused: false,
+    ...defaults,
+  };
   t.deepEqual(await queue.info(), empty);
   await queue.configure({ backoffMs: 0 });
   t.deepEqual(await queue.configure({ maxAttempts: 2, maxBytes: undefined }), {
@@ -208,7 +215,7 @@ test('invalid names and options are rejected with BAD_REQUEST', async (t) => {
   }
   const queue = client.queue('invalid');
   const publishOptions = [
-    ...[{ delayMs: -1 }, { delayMs: 1.5 }, { delayMs: '1' }, { delay: 1 }, { once: '' }],
+    ...[{ delayMs: -1 }, { delayMs: Number.NaN }, { delayMs: '1' }, { delay: 1 }, { once: '' }],
     ...[{ once: 7 }, { once: 'x'.repeat(1025) }, { timeoutMs: 0 }, { signal: {} }, null, 5],
   ];
   for (const options of publishOptions) {

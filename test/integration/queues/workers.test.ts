@@ -94,7 +94,7 @@ test('whatever a handler throws becomes the reason of the dead letter', async (t
     [new Error('no such user'), /^no such user$/],
     ['text', /^text$/],
     [undefined, /^undefined$/],
-    [new Error('€'.repeat(2000)), /^€{341}$/],
+    [new Error('€'.repeat(2000)), /^€{288}$/],
     [new Error('half \ud83d'), /^half \ufffd$/],
     [new RangeError(), /RangeError/],
     [new AggregateError([new Error('connection refused')]), /connection refused/],

@@ -88,7 +88,8 @@ export class MemoryCluster {
       watch: (options) => ({ batches: () => this.#watch(options) }),
     };
     const { clock } = this;
-    const stalls = new StallReporter({ clock, warn: (message) => this.warnings.push(message) });
+    const warn = (message: string) => this.warnings.push(message);
+    const stalls = new StallReporter({ clock, warn, printError: warn });
     const contenders = new Contenders({ client, clock, stalls });
     return {
       locks: (name = 'a') => new WaitQueue(contenders, 'locks', name),

@@ -7,7 +7,8 @@ import { MemoryCluster } from './recipes-fixture.ts';
 test('a thousand failing tasks share one warning per minute, and a brief failure has none', (t) => {
   const clock = manualClock();
   const warnings: string[] = [];
-  const reporter = new StallReporter({ clock, warn: (message) => warnings.push(message) });
+  const warn = (message: string) => warnings.push(message);
+  const reporter = new StallReporter({ clock, warn, printError: warn });
   const stalls = Array.from({ length: 1000 }, (_, i) => reporter.track('work', `worker ${i}`));
   const failFor = (seconds: number) => {
     for (let i = 0; i < seconds; i += 1) {

@@ -84,6 +84,7 @@ const EXAMPLES: readonly (readonly [fields: TestRequest, reply: object])[] = [
 const QUEUE_SETTINGS = { maxAttempts: 5, maxBytes: 9, backoff: 1000 };
 const QUEUE_COUNTS = { ready: 0, running: 0, delayed: 0, dead: 1, bytes: 1, age: 0 };
 const QUEUE_SUMMARY = {
+  paused: false,
   queue: 'q',
   ...QUEUE_COUNTS,
   published: 2,
@@ -161,11 +162,37 @@ const LATER_EXAMPLES: typeof EXAMPLES = [
   ],
 ];
 
+const JOB = { id: 3, state: 'ready', value: 9, attempts: 0, priority: 2 };
+const VERSION_6_EXAMPLES: typeof EXAMPLES = [
+  [
+    { op: 'queue.publish', queue: 'q', values: [9], priority: 2 },
+    { ids: [3], added: true, index: 27 },
+  ],
+  [{ op: 'queue.get', queue: 'q', job: 3 }, { job: JOB }],
+  [
+    { op: 'queue.jobs', queue: 'q', state: 'ready' },
+    { jobs: [JOB], next: null },
+  ],
+  [
+    { op: 'queue.pause', queue: 'q' },
+    { paused: true, index: 28 },
+  ],
+  [
+    { op: 'queue.resume', queue: 'q' },
+    { paused: false, index: 29 },
+  ],
+  [
+    { op: 'queue.remove', queue: 'q', ids: [3, 4] },
+    { removed: 1, index: 30 },
+  ],
+];
+
 test('every operation returns the reply in its example', (t) => {
   const machine = createMemoryStateMachine();
-  const examples = [...EXAMPLES, ...LATER_EXAMPLES];
+  const examples = [...EXAMPLES, ...LATER_EXAMPLES, ...VERSION_6_EXAMPLES];
   for (const [i, [fields, reply]] of examples.entries()) {
     if (i === EXAMPLES.length) enableVersion(machine, 5);
+    if (fields === VERSION_6_EXAMPLES[0]?.[0]) enableVersion(machine, 6);
     const actual =
       machine.route(fields.op) === 'read' ? read(machine, fields) : apply(machine, fields)[0];
     t.deepEqual(actual, { ok: true, ...reply }, fields.op);

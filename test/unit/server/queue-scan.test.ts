@@ -9,6 +9,7 @@ import { manualClock } from '../../support/manual-clock.ts';
 const IDLE = {
   ...{ ready: 0, running: 0, delayed: 0, dead: 0, bytes: 0, age: 0 },
   ...{ published: 0, acknowledged: 0, maxAttempts: 5, maxBytes: 1000, backoff: 1000 },
+  paused: false,
 };
 
 /** Creates the queues q00000, q00001 and so on, which are idle apart from `changes`. */
@@ -41,7 +42,7 @@ test('the metrics of 10,000 queues are bounded and reveal a backlog in any of th
   });
   const overview = await scanQueues(() => queues);
   const lines = (await formatMetrics(collectQueueMetrics(overview))).split('\n');
-  t.is(lines.filter((line) => line.startsWith('raftmq_')).length, 100 * 9 + 4);
+  t.is(lines.filter((line) => line.startsWith('raftmq_')).length, 100 * 10 + 4);
   for (const line of [
     'raftmq_queues 10000',
     'raftmq_queue_oldest_age_seconds{queue="q00099"} 9000',

@@ -48,7 +48,7 @@ test('a full disk accepts a limited number of releases, and none with a long rea
   leader.lead();
   leader.setWritable(0);
   t.is(offer({ ...last, reason: LONG_REASON }), 'NO_SPACE');
-  t.deepEqual(releases.map(offer), ['ok', 'ok', 'ok', 'ok', 'NO_SPACE']);
+  t.deepEqual(releases.map(offer), ['ok', 'ok', 'NO_SPACE', 'NO_SPACE', 'NO_SPACE']);
   t.is(offer({ ...last, as: 'unused', delay: 1000 }), 'NO_SPACE');
   t.is(offer({ ...last, as: 'unused' }), 'ok');
   leader.applyPending();

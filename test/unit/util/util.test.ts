@@ -308,7 +308,13 @@ test('readJson reports the position of a syntax error and suggests a fix', (t) =
 });
 
 test('readJson parses large integers exactly', (t) => {
-  const value = [9007199254740992, 9007199254740993n, -9007199254740993n, 18446744073709551615n];
+  const value = [
+    9007199254740991,
+    9007199254740992n,
+    9007199254740993n,
+    -9007199254740993n,
+    18446744073709551615n,
+  ];
   t.deepEqual(readJson(`[${value.join()}]`), { value });
   t.deepEqual(readJson('9007199254740993'), { value: 9007199254740993n });
   t.deepEqual(readJson('100000000000000000000'), { value: 1e20 });

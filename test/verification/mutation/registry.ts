@@ -1,6 +1,7 @@
 import type { Mutation } from './inject.ts';
 import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
 import { HEALTH } from './mutants/health.ts';
+import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
 import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
 import { MEMORY } from './mutants/memory.ts';
 import {
@@ -55,6 +56,8 @@ const GROUPS: readonly (readonly [
   ['turns', 'locks turns sim', { ...RECIPES, ...LOCK_LIFE_CYCLE }],
   ['queues', 'workers queues', QUEUES],
   ['queue-operations', 'queue-requests sim', QUEUE_OPERATIONS],
+  ['job-control', 'queue-requests sim', JOB_CONTROL],
+  ['job-delivery', 'workers queues', JOB_DELIVERY],
   ['stored-bytes', 'stored-bytes', STORED_BYTES],
   ['admission', 'admission', ADMISSION],
   ['spared-attempts', 'full-workers', SPARED_ATTEMPTS],

@@ -1,6 +1,7 @@
 import type { Row } from '../../../lib/kv/engine/store.ts';
 import { ROW_KINDS } from '../../../lib/kv/queues/rows.ts';
 import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
+import { JOB_STATES } from '../../../lib/protocol/client/queue-operations.ts';
 import { type AnyReply, QueueDriver } from '../../unit/kv/queues-fixture.ts';
 
 /** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
@@ -23,18 +24,22 @@ export function recount(machine: KvStateMachine): number {
 function countQueues(machine: KvStateMachine): number {
   const driver = new QueueDriver(machine);
   const index = machine.context.tables.open('queues');
-  const onceKeys = [...index.keys(Buffer.of(ROW_KINDS.once), Buffer.of(ROW_KINDS.once + 1))];
+  const keysOf = (kind: number) => [...index.keys(Buffer.of(kind), Buffer.of(kind + 1))];
+  const [onceKeys, uniqueKeys] = [keysOf(ROW_KINDS.once), keysOf(ROW_KINDS.unique)];
   return sum<AnyReply>(driver.send({ op: 'queue.list' }).queues, (info) => {
     const { queue, ready, running, delayed, dead, bytes } = info;
-    const id = machine.context.database.queues.catalog.find(queue)?.id;
-    const letters = driver.run('dead', { queue, limit: 1000 }).jobs;
+    const { id, lists } = machine.context.database.queues.catalog.find(queue) ?? {};
+    const jobs = JOB_STATES.flatMap(
+      (state) => driver.run('jobs', { queue, state, limit: 1000 }).jobs,
+    );
     return (
       queue.length +
       QUEUE_BYTES +
       bytes +
       (ready + running + delayed + dead) * JOB_BYTES +
       sum(onceKeys, (key) => (key.readUIntBE(1, 6) === id ? key.length - 7 : 0)) +
-      sum<AnyReply>(letters, ({ reason }) => Math.max(0, reason.length - SHORT_REASON_BYTES))
+      sum(uniqueKeys, (key) => (key.readUIntBE(1, 6) === lists ? key.length - 7 : 0)) +
+      sum<AnyReply>(jobs, ({ reason = '' }) => Math.max(0, reason.length - SHORT_REASON_BYTES))
     );
   });
 }

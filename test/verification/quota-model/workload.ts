@@ -1,4 +1,5 @@
 import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
+import { JOB_STATES } from '../../../lib/protocol/client/queue-operations.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import {
   grantLease,
@@ -74,14 +75,33 @@ export class Workload {
     }
     const configure = { op: 'queue.configure', maxAttempts: random.pick([1, 5]) };
     const others = ['retry', 'retry', 'purge', 'delete'].map((verb) => ({ op: `queue.${verb}` }));
-    return { ...random.pick([configure, ...others]), queue };
+    const { lastJob } = machine.context.database.queues.catalog.counters;
+    const remove = {
+      op: 'queue.remove',
+      ids: [1, 2, 5].map((back) => Math.max(1, lastJob + 1 - back)),
+    };
+    const purge = { op: 'queue.purge', state: random.pick(JOB_STATES) };
+    return { ...random.pick([configure, remove, purge, ...others]), queue };
   }
 
   #publish(): TestRequest {
     const random = this.#random;
     const values = random.happens(0.3) ? Array(12).fill(1) : [this.#text(), this.#text()];
     const once = random.happens(0.5) && { once: `${random.pick(KEYS)}${this.#text()}` };
-    return { op: 'queue.publish', queue: random.pick(QUEUES), values, ...once };
+    const unique = random.happens(0.3) && {
+      values: [this.#text()],
+      unique: random.pick(['u', 'v'.repeat(200)]),
+      replace: random.happens(0.5),
+    };
+    const priority = random.pick([0, 0, 3]);
+    return {
+      op: 'queue.publish',
+      queue: random.pick(QUEUES),
+      values,
+      priority,
+      ...once,
+      ...unique,
+    };
   }
 
   #pickJobs(machine: KvStateMachine): object {

@@ -1,4 +1,4 @@
-import { type Client, type ClientOptions, connect } from '../../../client/client.ts';
+import type { Client } from '../../../client/client.ts';
 import { RaftmqError } from '../../../client/error.ts';
 import type {
   KeyDetails,
@@ -34,8 +34,8 @@ export class KeyReader {
     { readonly versions: readonly KeyVersion[]; readonly upTo: number }
   >();
 
-  constructor(options: ClientOptions) {
-    this.#client = connect({ ...options, follow: false, session: false });
+  constructor(client: Client) {
+    this.#client = client;
   }
 
   async query({ prefix, key }: KeyQuery): Promise<KeyListing> {
@@ -101,9 +101,5 @@ export class KeyReader {
       if (oldest === undefined) throw error;
       return await this.#client.changes(oldest, { ...LOCAL_READ, prefix: key });
     }
-  }
-
-  async close(): Promise<void> {
-    await this.#client.close();
   }
 }

@@ -28,9 +28,11 @@ export class QueueFeed {
     this.#isReading = false;
     if (overview === null || (overview.count === 0 && this.#wasEmpty)) return;
     this.#wasEmpty = overview.count === 0;
-    const rows = overview.busiest.map(({ queue, ready, running, delayed, dead, bytes, age }) => {
-      return { queue, ready, running, delayed, dead, bytes, age };
-    });
+    const rows = overview.busiest.map(
+      ({ queue, ready, running, delayed, dead, bytes, age, paused }) => {
+        return { queue, ready, running, delayed, dead, bytes, age, paused };
+      },
+    );
     this.#onListing({ count: overview.count, rows });
   }
 }

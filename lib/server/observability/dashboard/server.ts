@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import type { Config } from '../../../../config/schema.ts';
 import { createTicketRedeemer } from '../../../auth/dashboard-token.ts';
-import type { ClientOptions } from '../../../client/client.ts';
+import { type Client, type ClientOptions, connect } from '../../../client/client.ts';
 import { ClientAuth } from '../../../client/cluster/auth.ts';
 import type {
   DashboardMessage,
@@ -19,6 +19,7 @@ import type { KeyringWatcher } from '../../startup/keyring-watcher.ts';
 import { sendJson } from '../http/server.ts';
 import { type AccessLevel, readToken, resolveAccessLevel } from './auth.ts';
 import { ReportCollector } from './collector.ts';
+import { readJobs } from './job-reader.ts';
 import { KeyReader } from './key-reader.ts';
 import { QueueFeed } from './queue-feed.ts';
 import type { Reporter } from './reporter.ts';
@@ -39,7 +40,7 @@ const MAX_BUFFERED_BYTES = 8 << 20;
  * other nodes only while at least one browser is connected.
  *
  *     Reporter of each node ──PUB page.*──► ReportCollector ──server-sent events──► browsers
- *     client port of this node ───────────► KeyReader ────────replies─────────────► browsers
+ *     client port of this node ───────────► KeyReader, readJobs ──replies─────────► browsers
  *     database of this node ──────────────► QueueFeed ────────server-sent events──► browsers
  */
 export class DashboardServer {
@@ -59,6 +60,7 @@ export class DashboardServer {
   /** The resources that exist only while a browser is connected. */
   #active: {
     readonly collector: ReportCollector;
+    readonly client: Client;
     readonly reader: KeyReader;
     readonly timer: NodeJS.Timeout;
   } | null = null;
@@ -86,11 +88,11 @@ export class DashboardServer {
   }
 
   /**
-   * Handles `GET /live` (the event stream), `POST /look` (a key query) and `POST /session` (login).
+   * Handles `GET /live` (the event stream), `POST /look` (keys or jobs) and `POST /session` (login).
    */
   handle(request: IncomingMessage, response: ServerResponse): void | Promise<void> {
     if (request.url?.startsWith('/live')) return this.#openStream(request, response);
-    if (request.url?.startsWith('/look')) return this.#queryKeys(request, response);
+    if (request.url?.startsWith('/look')) return this.#query(request, response);
     const session = this.#redeemTicket(readToken(request.headers));
     if (session !== null) return sendJson(response, 200, { session });
     const error = `this login link was already used or has expired; create a new one with \`raftmq page\``;
@@ -148,11 +150,16 @@ export class DashboardServer {
     this.#browsers.set(response, level);
   }
 
-  async #queryKeys(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #query(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!this.#active || this.#accessLevel(request) !== 'keys') {
       return sendJson(response, 403, { error: 'not authorized to read keys' });
     }
     const params = new URL(request.url ?? '', 'http://node').searchParams;
+    const queue = params.get('queue');
+    if (queue !== null) {
+      const jobQuery = { queue, state: params.get('state') ?? 'ready', after: params.get('after') };
+      return sendJson(response, 200, await readJobs(this.#active.client, jobQuery));
+    }
     const query = { prefix: params.get('prefix') ?? '', key: params.get('key') };
     sendJson(response, 200, await this.#active.reader.query(query));
   }
@@ -164,7 +171,8 @@ export class DashboardServer {
       this.#broadcast(event),
     );
     const timer = setInterval(() => this.#onTimer(), CHECK_INTERVAL_MS).unref();
-    this.#active = { collector, reader: new KeyReader(this.#clientOptions), timer };
+    const client = connect({ ...this.#clientOptions, follow: false, session: false });
+    this.#active = { collector, client, reader: new KeyReader(client), timer };
     this.#updateMembers(collector);
   }
 
@@ -181,7 +189,7 @@ export class DashboardServer {
     this.#active = null;
     clearInterval(active.timer);
     active.collector.setMembers([]);
-    await active.reader.close();
+    await active.client.close();
   }
 
   #broadcast({ topic, event }: DecodedEvent): void {

@@ -11,6 +11,7 @@ import { isNil, readUint, scanMap } from '../../../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX } from '../../../protocol/msgpack/walk.ts';
 import type { ForwardedItem } from '../../../protocol/peer/forwarded-batch.ts';
 import type { Index, NodeId } from '../../../raft/types.ts';
+import type { ClientRoute } from '../../../transport/network.ts';
 import type { Admission } from '../requests/admission.ts';
 import { isBuiltIn } from '../requests/built-in.ts';
 import { notLeader } from '../requests/errors.ts';
@@ -23,6 +24,11 @@ const NO_JOBS: Reply = { ok: true, claim: null, jobs: [] };
 const TOO_MANY_WAITING = errorReply(
   'BUSY',
   'too many takes are waiting on this node; retry with backoff, or on another node',
+);
+/** Only a client that has sent an empty message by mistake can still receive this. */
+const CANCELLED = errorReply(
+  'SHUTTING_DOWN',
+  'the connection seems to have closed; retry the take',
 );
 const INSTALLING = errorReply(
   'NOT_READY',
@@ -132,6 +138,20 @@ export class ParkedTakes {
     if (claim && index) this.#onResult(pending, isNil(claim), readUint(index) ?? 0);
   }
 
+  /** Cancels the takes of closed connections, whose jobs would wait for their leases to expire. */
+  onDisconnected(clients: readonly ClientRoute[]): void {
+    if (clients.length === 0) return;
+    const routes = new Set(clients.map(toRouteKey));
+    for (const line of this.#lines.values()) {
+      for (const take of line.woken.values()) if (routes.has(take.route)) take.until = 0;
+      for (const take of line.parked) {
+        if (routes.has(take.route))
+          this.#context.responder.reply(this.#unpark(line, take), CANCELLED);
+      }
+      this.#dropIfEmpty(line);
+    }
+  }
+
   onLeaderLost(): void {
     this.#rejectAll(notLeader(null, null));
   }
@@ -164,7 +184,8 @@ export class ParkedTakes {
     // The copy keeps a parked take from retaining the whole message that it came in.
     const copy = decodeRequest(Buffer.from((request as Request).frame), undefined, true) as Request;
     const until = receivedAt + command.wait;
-    return { requester, request: copy, command, until, share: 0, cancelTimer: null };
+    const route = toRouteKey(requester.client);
+    return { requester, route, request: copy, command, until, share: 0, cancelTimer: null };
   }
 
   #needsToWait(command: WaitingTake['command']): boolean {
@@ -184,7 +205,7 @@ export class ParkedTakes {
       if (request.op !== 'queue.publish') continue;
       const line = this.#lines.get(queueOf(request));
       const [values, delay] = [request.args.get('values'), request.args.get('delay')];
-      if (!line || !values || (delay && readUint(delay))) continue;
+      if (!line || !values || (delay && readUint(delay)) || request.args.has('at')) continue;
       incoming.set(line, (incoming.get(line) ?? 0) + readHeader(values.bytes, 0).length);
     }
     return incoming;
@@ -248,7 +269,8 @@ export class ParkedTakes {
       woken.push(pending);
     }
     // The jobs of a rejected take go to the next takes when the line is examined again.
-    if (line.woken.size > 0 || selected.length > 0 || !isCurrent) this.#unsettled.add(line);
+    const mayChange = line.woken.size > 0 || selected.length > 0 || line.isBlocked;
+    if (mayChange || !isCurrent) this.#unsettled.add(line);
     else this.#unsettled.delete(line);
     this.#dropIfEmpty(line);
     return woken;
@@ -298,6 +320,10 @@ export class ParkedTakes {
       this.#dropIfEmpty(line);
     }
   }
+}
+
+function toRouteKey({ route }: ClientRoute): string {
+  return route.toString('latin1');
 }
 
 function isTakeOrPublish({ request: { op } }: PendingRequest): boolean {

@@ -8,10 +8,12 @@ import type { Requester } from '../requests/reply-buffer.ts';
 /** A `queue.take` that may wait for a job. */
 export type WaitingTake = {
   readonly requester: Requester;
+  /** Identifies the connection of the requester. */
+  readonly route: string;
   readonly request: Request;
   readonly command: ParsedOperation<'queue.take'>;
   /** The end of the wait. */
-  readonly until: Millis;
+  until: Millis;
   /** The number of ready jobs that the take is expected to get, once it is woken. */
   share: number;
   cancelTimer: (() => void) | null;
@@ -28,6 +30,11 @@ export class WaitingLine {
   readonly woken = new Map<PendingRequest, WaitingTake>();
   /** The log index of the last take that was woken. The local counts are too high before it. */
   settledAt: Index = 0;
+  /**
+   * Whether a take cannot have a ready job because of the jobs that its lease holds. Those may belong to
+   * another queue, so it can become eligible without any change to this one.
+   */
+  isBlocked = false;
 
   constructor(queue: string) {
     this.queue = queue;
@@ -46,22 +53,28 @@ export class WaitingLine {
     isolated = Math.max(0, Math.min(isolated, ready));
     let ordinary = Math.max(0, ready - isolated);
     let expected = incoming;
+    let hasSkipped = false;
     for (const take of this.parked) {
       const hasJobs = ordinary + isolated + expected > 0;
       if (!hasJobs && leases.size === 0) break;
       if (!hasJobs && !leases.has(take.command.lease)) continue;
       const preview = queues.previewTake(take.command);
-      const limit = preview === 'decided' ? 0 : take.command.limit;
-      const ownIsolated = preview === 'any' ? Math.min(1, isolated) : 0;
-      const ownOrdinary = Math.min(limit - ownIsolated, ordinary);
-      const ownExpected = Math.min(limit - ownIsolated - ownOrdinary, expected);
+      const ownIsolated = preview === 'any' || preview === 'isolated' ? Math.min(1, isolated) : 0;
+      const isOpen = preview === 'any' || preview === 'ordinary';
+      const room = isOpen ? take.command.limit - ownIsolated : 0;
+      const ownOrdinary = Math.min(room, ordinary);
+      const ownExpected = Math.min(room - ownOrdinary, expected);
       take.share = ownIsolated + ownOrdinary;
-      if (take.share + ownExpected === 0 && preview !== 'decided') continue;
+      if (take.share + ownExpected === 0 && preview !== 'decided') {
+        hasSkipped = true;
+        continue;
+      }
       isolated -= ownIsolated;
       ordinary -= ownOrdinary;
       expected -= ownExpected;
       selected.push(take);
     }
+    this.isBlocked = hasSkipped && ordinary + isolated > 0;
     return selected;
   }
 }

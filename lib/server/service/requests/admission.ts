@@ -84,6 +84,12 @@ export class Admission {
     return this.#context.spaceManager?.guard.admit(request) ?? null;
   }
 
+  /** This usually replies to a connection that has closed, so the metrics do not count it. */
+  rejectEmptyMessage(client: ClientRoute): void {
+    const { refusal } = decodeRequest(Buffer.alloc(0)) as { readonly refusal: ErrorReply };
+    this.#context.replies.reply(createRequester(client, 1, false), null, refusal);
+  }
+
   /** Rejects a message with little work, because such messages arrive faster than any others. */
   reject({ client, frames }: ClientMessage): void {
     const ids = readIds(frames, REJECTED_IDS_MAX) ?? [null];

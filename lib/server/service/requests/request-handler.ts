@@ -4,7 +4,7 @@ import type { RejectedRequests } from '../../../raft/output.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { NodeId } from '../../../raft/types.ts';
 import type { Applied } from '../../../storage/state-machine.ts';
-import type { ClientMessage, LinkEvent } from '../../../transport/network.ts';
+import { type ClientMessage, isDisconnect, type LinkEvent } from '../../../transport/network.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { OutputSummary } from '../../output-summary.ts';
 import { isSameLeadership } from '../../status-change.ts';
@@ -116,12 +116,22 @@ export class RequestHandler {
 
   /** The requests of all `messages` share one proposal, read index or forwarded message. */
   onClientMessages(messages: readonly ClientMessage[]): void {
-    this.#dispatch(this.#takes.intercept(this.#admission.fromClients(messages)));
+    if (!messages.some(isDisconnect)) {
+      this.#dispatch(this.#takes.intercept(this.#admission.fromClients(messages)));
+      return;
+    }
+    const closed = messages.filter(isDisconnect).map(({ client }) => client);
+    for (const client of closed) this.#admission.rejectEmptyMessage(client);
+    // The other messages can wake a take of a closed connection, or contain one.
+    this.#takes.onDisconnected(closed);
+    this.onClientMessages(messages.filter((message) => !isDisconnect(message)));
+    this.#takes.onDisconnected(closed);
   }
 
   /** Replies `BUSY` to the requests of messages for which the intake queue has no room. */
   rejectClientMessages(messages: readonly ClientMessage[]): void {
     for (const message of messages) this.#admission.reject(message);
+    this.#takes.onDisconnected(messages.filter(isDisconnect).map(({ client }) => client));
   }
 
   /** Handles messages from other nodes' request handlers, and ignores all other peer messages. */

@@ -1,6 +1,7 @@
 import { type Queue, RaftmqError } from '../../../client/client.ts';
+import { WALL_TOLERANCE_MS } from '../../../kv/queues/wall-clock.ts';
 import { ignoreRequestError, type LibraryProcess } from '../../library/process.ts';
-import { QUEUE, type QueueContext } from './context.ts';
+import { QUEUE, type QueueContext, TICKS_QUEUE } from './context.ts';
 
 /** Few keys, so that the producers repeat their own and each other's. */
 const ONCE_KEYS = 5;
@@ -9,7 +10,9 @@ const ONCE_KEYS = 5;
 export async function runProducer(context: QueueContext, process: LibraryProcess): Promise<void> {
   const { sim, options, ttlMs } = context;
   const { prng } = process;
-  const queue = process.connect().queue(QUEUE);
+  const client = process.connect();
+  const queue = client.queue(QUEUE);
+  await using _ = client.queue(TICKS_QUEUE).schedule('second', { cron: '* * * * * *', value: 0 });
   await process.insist(() => queue.configure(options));
   for (;;) {
     await process.sleep(sim.plan.settings.electionMsMax / ttlMs);
@@ -26,15 +29,22 @@ export async function runProducer(context: QueueContext, process: LibraryProcess
 
 async function publish(
   { checker, ttlMs }: QueueContext,
-  { prng }: LibraryProcess,
+  { prng, host }: LibraryProcess,
   queue: Queue,
 ): Promise<void> {
   const delayMs = prng.happens(0.25) ? prng.integer(1, ttlMs) : undefined;
   const once = prng.happens(0.2) ? `once${prng.integer(1, ONCE_KEYS)}` : undefined;
-  const value = checker.createValue(delayMs ?? 0);
+  const unique = !once && prng.happens(0.1) ? 'unique' : undefined;
+  const priority = prng.happens(0.15) ? prng.integer(1, 9) : undefined;
+  const hasTime = delayMs !== undefined && prng.happens(0.3);
+  const time = hasTime ? { at: host.clock.wall() + delayMs } : { delayMs };
+  // A time is only as exact as the cluster's estimate of the wall clock.
+  const value = checker.createValue(
+    Math.max(0, (delayMs ?? 0) - (hasTime ? WALL_TOLERANCE_MS : 0)),
+  );
   try {
-    const { id } = await queue.publish(value, { delayMs, once });
-    checker.onPublished({ id, value }, once);
+    const { id, added } = await queue.publish(value, { ...time, once, priority, unique });
+    if (added || !unique) checker.onPublished({ id, value }, once);
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     if (reason.outcome === 'rejected') checker.onRejected(value);

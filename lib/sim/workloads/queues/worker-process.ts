@@ -1,5 +1,6 @@
 import { type Job, type Queue, RaftmqError, type TxnOp } from '../../../client/client.ts';
 import { hasCode } from '../../../client/error-policy.ts';
+import { withoutStack } from '../../../client/queues/reason.ts';
 import type { KvRequest, ReplyFields } from '../../history/operation.ts';
 import type { TakenJob } from '../../history/queue-model.ts';
 import type { LibraryProcess } from '../../library/process.ts';
@@ -7,7 +8,7 @@ import { invariant } from '../../violation.ts';
 import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE } from './context.ts';
 
 /** A worker or a stream of jobs. */
-type Consumer = { close(): Promise<void> | void };
+type Consumer = { close(options: { readonly waitMs?: number }): Promise<void> | void };
 
 const STALE_ACK_PROBABILITY = 0.1;
 /** The probability of a job that takes several TTLs, and so depends on the renewals of its lease. */
@@ -52,7 +53,7 @@ export class WorkerProcess {
     const roll = process.prng.between(0, 1);
     if (roll < 0.2) await client.close();
     else if (roll < 0.6) {
-      await consumer.close();
+      await consumer.close(roll < 0.3 ? { waitMs: this.#context.ttlMs / 8 } : {});
       await process.sleep(1 / 2);
     }
     process.kill();
@@ -67,7 +68,7 @@ export class WorkerProcess {
     const timeoutMs = this.#varies() ? Math.ceil(ttlMs / 8) : undefined;
     const handler = async (job: Job): Promise<void> => {
       await this.#work(job).catch((reason: unknown) => sim.fail(reason));
-      if (this.#varies()) throw new Error('the handler failed');
+      if (this.#varies()) throw withoutStack(new Error('the handler failed'));
       if (!this.#varies()) await this.#settle(job);
     };
     const worker = queue.work(handler, { ...this.#options, timeoutMs });
@@ -134,6 +135,8 @@ export class WorkerProcess {
       if (roll < 0.05) await job.fail('the job is invalid');
       else if (roll < 0.1) await job.retry();
       else if (roll < 0.2) await job.retry({ delayMs: prng.pick([0, Math.ceil(ttlMs / 4)]) });
+      // Below cluster version 6, a snooze is rejected.
+      else if (roll < 0.25) await job.snooze(ttlMs / 4).catch(() => job.retry());
       else await this.#acknowledge(job, roll < 0.6);
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) sim.fail(reason);

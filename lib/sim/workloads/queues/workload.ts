@@ -3,13 +3,14 @@ import { sleep } from '../../../client/clock.ts';
 import { OPERATIONS } from '../../../protocol/client/operations.ts';
 import { enabledVersion } from '../../../raft/membership/cluster-version.ts';
 import type { Millis } from '../../../raft/types.ts';
+import { hasAccurateClocks } from '../../checkers/beliefs.ts';
 import { JobChecker } from '../../checkers/jobs.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../../library/context.ts';
 import { finishWithin } from '../../library/finish.ts';
 import { LibraryProcess } from '../../library/process.ts';
 import { derivePrng } from '../../prng.ts';
 import { invariant } from '../../violation.ts';
-import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE } from './context.ts';
+import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE, TICKS_QUEUE } from './context.ts';
 import { runProducer } from './producer.ts';
 import { WorkerProcess } from './worker-process.ts';
 
@@ -23,6 +24,8 @@ const DEADLINE_ELECTION_TIMEOUTS = 60;
 const DEADLINE_TTLS = 20;
 /** Far beyond that deadline, so that only a wake-up can end the wait in time. */
 const ENDLESS_MS = 600_000;
+/** How far the wall clock of a node may be wrong. */
+const WALL_ERRORS_MS = [0, 0, 0, -86_400_000, -3000, 3000, 86_400_000];
 
 /**
  * A workload in which producers publish jobs and the client library's workers run them. `JobChecker`
@@ -56,11 +59,24 @@ export class QueueWorkload implements QueueContext {
       runProducer(this, this.#startProcess()).catch(fail),
     );
     for (let i = 0; i < WORKERS; i += 1) this.#superviseWorker().catch(fail);
+    if (!hasAccurateClocks(this.sim.plan)) this.#setWrongClocks().catch(fail);
+  }
+
+  /** The queue must drain in time afterwards, so a wrong clock cannot have done lasting harm. */
+  async #setWrongClocks(): Promise<void> {
+    const process = this.#startProcess();
+    const { prng } = process;
+    while (!this.isDraining) {
+      const { host } = prng.pick(this.sim.nodes);
+      host.wallErrorMs = prng.pick(WALL_ERRORS_MS);
+      await process.sleep(1 / 2);
+    }
   }
 
   /** Checks that the queue drains and that parked takes are woken. Then stops all processes. */
   async checkLiveness(): Promise<void> {
     this.isDraining = true;
+    for (const { host } of this.sim.nodes) host.wallErrorMs = 0;
     const { configuration } = this.sim.checker.oracle.log.latestConfiguration;
     if (enabledVersion(configuration) >= OPERATIONS['queue.take'].since) {
       await this.#finish(this.#drain(), 'the queue was not drained');
@@ -109,6 +125,19 @@ export class QueueWorkload implements QueueContext {
     this.checker.checkDrained(info, dead);
     const { value = 0 } = await process.insist(() => client.get<number>(COUNTER_KEY));
     this.checker.checkSteps(value, (await describe(RECEIPTS_QUEUE)).ready);
+    const [{ published }, seconds] = [await describe(TICKS_QUEUE), this.sim.eventQueue.now / 1000];
+    invariant(published <= seconds + 1, `a schedule made ${published} jobs in ${seconds} seconds`);
+  }
+
+  /** Parks a take whose process then exits. It would keep a job for as long as its lease lasts. */
+  async #parkAndExit(queue: string): Promise<void> {
+    const process = this.#startProcess();
+    const taker = process.connect({ session: false });
+    const { lease } = await process.insist(() => taker.grantLease(ENDLESS_MS));
+    const args = { queue, lease, wait: ENDLESS_MS };
+    taker.request('queue.take', args, { builtIn: true }).catch(() => {});
+    await sleep(process.host.clock, this.sim.plan.settings.electionMsMax);
+    process.kill();
   }
 
   /** Workers renew their takes, which would hide a missed wake-up. This take does not. */
@@ -117,6 +146,7 @@ export class QueueWorkload implements QueueContext {
     // A take in a session may return early without a job.
     const [taker, publisher] = [process.connect({ session: false }), process.connect()];
     const queue = `parked${delayMs}`;
+    await this.#parkAndExit(queue);
     const { lease } = await process.insist(() => taker.grantLease(ENDLESS_MS));
     const publish = async (): Promise<void> => {
       await sleep(process.host.clock, this.sim.plan.settings.electionMsMax);

@@ -11,6 +11,9 @@ export class JobCounts {
   results = 0;
   lateAcks = 0;
   deadLetters = 0;
+  /** The completed rounds of job-control.ts, and the jobs that its schedule has made. */
+  controlRounds = 0;
+  ticks = 0;
   /** The workers that ended, by cause. */
   closedWorkers = 0;
   closedClients = 0;

@@ -13,10 +13,10 @@ import { settleAll } from '../load.ts';
 /** A publish that has a `once` key is repeated until its outcome is known. */
 export type PublishPlan = JobPlan & { readonly hasOnce?: boolean };
 
-/** A build of an older cluster version has no queues. */
-export async function hasQueues({ kv }: Soak): Promise<boolean> {
+/** A build of an older cluster version has no queues, or lacks the features of `version`. */
+export async function hasQueues({ kv }: Soak, version = 5): Promise<boolean> {
   const { clusterVersion } = await retryUntilDone(() => kv.cluster.client.status());
-  return Number(clusterVersion) >= 5;
+  return Number(clusterVersion) >= version;
 }
 
 /** Publishes and acknowledges the jobs of one queue, and reports each step to a `JobTracker`. */

@@ -27,6 +27,9 @@ const TEMPORARY = { concurrency: 2, ttlMs: 1000 } as const;
 const LIFETIME_MS = 700;
 const STALL_MS = 1.6 * TEMPORARY.ttlMs;
 
+/** The workloads fail jobs and lose leases on purpose, and the trackers judge the results. */
+export function ignore(): void {}
+
 /** Blocking the event loop would stall the whole harness, so only the renewals of a worker are dropped. */
 function createEnvironment(client: Client, isStalled: () => boolean): RecipeEnvironment {
   return {
@@ -79,7 +82,7 @@ export class Workers {
       });
     };
     void this.#soak.report.attempt(`queue ${queue.name}`, async () => {
-      for await (const delivery of queue.open(client).jobs(LASTING)) {
+      for await (const delivery of queue.open(client).jobs({ ...LASTING, onError: ignore })) {
         onJob();
         void this.#soak.report.attempt(`queue ${queue.name}`, () => run(delivery));
       }
@@ -118,7 +121,7 @@ export class Workers {
     const held = new Map<Job<JobValue>, TrackedJob | null>();
     let isStalled = false;
     const environment = createEnvironment(client, () => isStalled);
-    const spec = { queue: queue.name, ...TEMPORARY };
+    const spec = { queue: queue.name, ...TEMPORARY, onError: ignore };
     const stream = new JobStream(environment, spec, AbortSignal.timeout(LIFETIME_MS));
     for await (const job of stream as AsyncIterable<Job<JobValue>>) held.set(job, queue.start(job));
     if (held.size === 0) return;
@@ -130,21 +133,24 @@ export class Workers {
 
   #work(client: Client, options: WorkOptions, perform: () => Promise<unknown>): Worker {
     const queue = this.#queue;
-    return queue.open(client).work(async (delivery) => {
-      const job = queue.start(delivery);
-      await perform();
-      if (job === null) return;
-      const fails = job.failsOnce && delivery.attempt === 1;
-      if (!fails && job.hasResult) {
-        // If the acknowledgement fails, returning must not acknowledge the job without its result.
-        return await queue.acknowledge(job, delivery).catch((error: unknown) => {
-          queue.fail(`the acknowledgement of job ${job.number} failed: ${error}`);
-          throw error;
-        });
-      }
-      queue.tracker.stop(job, delivery, !fails);
-      if (fails) throw new Error('the first attempt fails');
-    }, options);
+    return queue.open(client).work(
+      async (delivery) => {
+        const job = queue.start(delivery);
+        await perform();
+        if (job === null) return;
+        const fails = job.failsOnce && delivery.attempt === 1;
+        if (!fails && job.hasResult) {
+          // If the acknowledgement fails, returning must not acknowledge the job without its result.
+          return await queue.acknowledge(job, delivery).catch((error: unknown) => {
+            queue.fail(`the acknowledgement of job ${job.number} failed: ${error}`);
+            throw error;
+          });
+        }
+        queue.tracker.stop(job, delivery, !fails);
+        if (fails) throw new Error('the first attempt fails');
+      },
+      { ...options, onError: ignore },
+    );
   }
 
   /** Most jobs finish at once. The others overlap the start of a fault more often. */

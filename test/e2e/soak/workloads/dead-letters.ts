@@ -6,7 +6,7 @@ import { checkDeadLetters } from '../checks/jobs.ts';
 import type { Workload } from '../context.ts';
 import { settleAll } from '../load.ts';
 import { hasQueues } from '../queues/tracked-queue.ts';
-import { WORKER_TTL_MS } from '../queues/workers.ts';
+import { ignore, WORKER_TTL_MS } from '../queues/workers.ts';
 
 const PREFIX = 'failing/';
 const INTERVAL_MS = 5000;
@@ -35,7 +35,8 @@ async function runRound(queue: Queue<string>): Promise<void> {
       return { id, value, attempts: SETTINGS.maxAttempts, reason: `${value} fails` };
     }),
   );
-  const worker = queue.work(({ value }) => Promise.reject(new Error(`${value} fails`)), {
+  const worker = queue.work(({ value }) => Promise.reject(`${value} fails`), {
+    onError: ignore,
     concurrency: VALUES.length,
     ttlMs: WORKER_TTL_MS,
   });

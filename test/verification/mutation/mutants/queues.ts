@@ -1,8 +1,7 @@
 import type { Table } from '../../../../lib/kv/engine/store.ts';
-import type { Queue } from '../../../../lib/kv/queues/catalog.ts';
-import type { Job } from '../../../../lib/kv/queues/job.ts';
-import type { TimedList } from '../../../../lib/kv/queues/job-lists.ts';
+import type { ListRow } from '../../../../lib/kv/queues/list-rows.ts';
 import type { IdRange } from '../../../../lib/kv/queues/once-keys.ts';
+import type { Queue } from '../../../../lib/kv/queues/queue.ts';
 import { ROW_KINDS } from '../../../../lib/kv/queues/rows.ts';
 import type { Bookkeeping } from '../../../../lib/machine/replicated.ts';
 import { patch, replace } from '../inject.ts';
@@ -93,7 +92,7 @@ export const QUEUE_OPERATIONS = {
     QUEUE_WRITE_HANDLERS: (handlers) =>
       patch(handlers, {
         'queue.delete': (database, { queue }) => {
-          handlers['queue.purge'](database, { op: 'queue.purge', queue });
+          handlers['queue.purge'](database, { op: 'queue.purge', queue, state: null });
           return { deleted: database.queues.catalog.find(queue) !== null };
         },
       }),
@@ -146,9 +145,9 @@ export const QUEUE_OPERATIONS = {
     {
       JobLists: (JobLists) =>
         class extends JobLists {
-          override shift(queue: Queue, list: TimedList, run: Job, count?: number): void {
+          override shift(queue: Queue, row: ListRow, count: number): void {
             const { oldestAt } = queue;
-            super.shift(queue, list, run, count);
+            super.shift(queue, row, count);
             queue.oldestAt = oldestAt;
           }
         },

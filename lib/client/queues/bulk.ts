@@ -1,0 +1,77 @@
+/** The changes to a queue that can take several requests. */
+import {
+  JOBS_PER_OPERATION_MAX,
+  type JobState,
+  QUEUE_OPERATIONS,
+  REMOVE_IDS_MAX,
+} from '../../protocol/client/queue-operations.ts';
+import { plural } from '../../util/plural.ts';
+import { checkArgument } from '../calls/validate.ts';
+import { RaftmqError } from '../error.ts';
+import type { Arguments, RequestOptions, Result } from '../request.ts';
+import type { Queues } from './queues.ts';
+
+/** The field of each reply that counts the changed jobs. */
+const COUNT_FIELDS = {
+  'queue.retry': 'retried',
+  'queue.remove': 'removed',
+  'queue.purge': 'purged',
+} as const;
+
+type BulkOperation = keyof typeof COUNT_FIELDS;
+type Plan = (send: (args: Arguments) => Promise<Result>) => Promise<void>;
+
+/** Sends the requests of `plan` within one deadline, and returns the number of changed jobs. */
+export async function runInPages(
+  queues: Queues,
+  op: BulkOperation,
+  queue: string,
+  options: RequestOptions,
+  plan: Plan,
+): Promise<number> {
+  const deadline = queues.deadline(op, options);
+  let count = 0;
+  try {
+    await plan(async (args) => {
+      const result = await queues.call(op, { queue, ...args }, deadline.requestOptions());
+      count += Number(result[COUNT_FIELDS[op]]);
+      return result;
+    });
+  } catch (reason) {
+    if (count === 0 || !(reason instanceof RaftmqError)) throw reason;
+    // The outcome `rejected` would claim that the call had no effect.
+    const message = `${reason.reply.message}; it had ${COUNT_FIELDS[op]} ${plural(count, 'job')} before that`;
+    throw new RaftmqError(reason.op, { ...reason.reply, message, outcome: 'unknown' });
+  }
+  return count;
+}
+
+/** Checks all IDs before the first request is sent. */
+export function byIds(op: BulkOperation, ids: readonly number[]): Plan {
+  const argument = QUEUE_OPERATIONS['queue.remove'].args.ids;
+  if (!Array.isArray(ids)) checkArgument(op, 'ids', ids, argument);
+  const size = op === 'queue.remove' ? REMOVE_IDS_MAX : JOBS_PER_OPERATION_MAX;
+  const pages: (readonly number[])[] = [];
+  for (let at = 0; at < ids.length; at += size) {
+    pages.push(ids.slice(at, at + size));
+    checkArgument(op, 'ids', pages.at(-1), argument);
+  }
+  return async (send) => {
+    for (const page of pages) await send({ ids: page });
+  };
+}
+
+export const ALL_DEAD_LETTERS: Plan = async (send) => {
+  for (let from: unknown = 0; from !== null; ) from = (await send({ from }))['next'];
+};
+
+/** It stops after as many jobs as there were at first, so that fast producers cannot keep it going. */
+export function byState(state: JobState): Plan {
+  return async (send) => {
+    let left = Number((await send({ state }))['remaining']);
+    while (left > 0) {
+      const { purged, remaining } = await send({ state });
+      left = Math.min(left - Number(purged), Number(remaining));
+    }
+  };
+}

@@ -1,0 +1,65 @@
+import type { JobListing, JobQuery } from '../protocol/dashboard-events.ts';
+
+/** The rates are averages over this time. */
+const RATE_WINDOW_MS = 10_000;
+
+type Sample = { readonly atMs: number; readonly published: number; readonly acknowledged: number };
+
+/** Returns the address of the page of a queue, relative to the dashboard. */
+export function linkToQueue(queue: string, state?: string, after?: string): string {
+  return `?${new URLSearchParams({ queue, ...(state && { state }), ...(after && { after }) })}`;
+}
+
+/** The state of the page of one queue. Its address selects the queue, so that it can be shared. */
+export class QueuePage {
+  readonly query: JobQuery;
+  listing: JobListing | null = null;
+  #samples: readonly Sample[] = [];
+  #isPending = false;
+
+  /** Returns null unless the query string names a queue. */
+  static parse(search: string): QueuePage | null {
+    const params = new URLSearchParams(search);
+    const queue = params.get('queue');
+    if (queue === null) return null;
+    return new QueuePage({
+      queue,
+      state: params.get('state') ?? 'ready',
+      after: params.get('after'),
+    });
+  }
+
+  constructor(query: JobQuery) {
+    this.query = query;
+  }
+
+  /** Reads the queue again, unless the last read is still pending. A failed read changes nothing. */
+  async refresh(read: (query: JobQuery) => Promise<JobListing | null>): Promise<void> {
+    if (this.#isPending) return;
+    this.#isPending = true;
+    const listing = await read(this.query);
+    this.#isPending = false;
+    if (listing !== null) this.update(listing, performance.now());
+  }
+
+  update(listing: JobListing, atMs: number): void {
+    this.listing = listing;
+    if ('problem' in listing) return;
+    const { published, acknowledged } = listing.info;
+    // The totals start again when a queue is deleted and created.
+    const kept = this.#samples.filter(
+      (it) =>
+        it.atMs >= atMs - RATE_WINDOW_MS &&
+        it.published <= published &&
+        it.acknowledged <= acknowledged,
+    );
+    this.#samples = [...kept, { atMs, published, acknowledged }];
+  }
+
+  /** Returns jobs per second, or null until there are two samples. */
+  rate(total: 'published' | 'acknowledged'): number | null {
+    const [first, last] = [this.#samples[0], this.#samples.at(-1)];
+    if (!first || !last || last.atMs === first.atMs) return null;
+    return ((last[total] - first[total]) * 1000) / (last.atMs - first.atMs);
+  }
+}

@@ -1,0 +1,87 @@
+import { U48_BYTES } from '../engine/u48.ts';
+import { JOB_BYTES } from './job.ts';
+
+/** The stored fields of a queue, in the order of its row, with the values of a new queue. */
+export const NEW_QUEUE = {
+  /** Identifies the queue in claims and deduplication keys. It is never reused. */
+  id: 0,
+  /** Identifies the lists of jobs. A purge replaces it, and the old lists are removed later. */
+  lists: 0,
+  maxAttempts: 5,
+  maxBytes: 256 << 20,
+  backoff: 1000,
+  /** The lengths of the lists (job-lists.ts), and the number of jobs in claims. */
+  ready: 0,
+  isolated: 0,
+  delayed: 0,
+  dead: 0,
+  running: 0,
+  /** The size of the values of all jobs, and of the running ones. */
+  bytes: 0,
+  runningBytes: 0,
+  /** No delayed job is due before this log time. */
+  dueAt: 0,
+  published: 0,
+  acknowledged: 0,
+  // The rest is 0 until cluster version 6.
+  /** 1 or 0. */
+  paused: 0,
+  uniqueBytes: 0,
+  /** The size of the reasons in failure-reasons.ts, for all jobs and for the running ones. */
+  retryReasonBytes: 0,
+  runningReasonBytes: 0,
+  /** The number of jobs in `ready` that have a priority above 0, and that have each such priority. */
+  prioritized: 0,
+  priority1: 0,
+  priority2: 0,
+  priority3: 0,
+  priority4: 0,
+  priority5: 0,
+  priority6: 0,
+  priority7: 0,
+  priority8: 0,
+  priority9: 0,
+} as const;
+
+/** The number of fields that every row of a queue has. */
+export const QUEUE_FIELDS_MIN = 15;
+
+export type Queue = Record<keyof typeof NEW_QUEUE, number> & {
+  readonly name: string;
+  /**
+   * For each priority, a lower bound of the keys of the ready jobs. A scan starts there, so that it
+   * does not pass the tombstones of earlier takes. It is not stored, and does not affect any result.
+   */
+  readyFrom: readonly (Buffer | undefined)[];
+  /** Caches the `readyAt` of the oldest ready job. */
+  oldestAt: number | null;
+  /**
+   * The sizes of the deduplication keys and of the long reasons of dead letters. They are not
+   * stored, so they include older rows only after `QueueStore.count`.
+   */
+  onceBytes: number;
+  reasonBytes: number;
+};
+
+/** The initial values of the fields of a queue that are not stored. */
+export const UNSTORED_FIELDS = { readyFrom: [], oldestAt: null, onceBytes: 0, reasonBytes: 0 };
+
+/** The field that counts the ready jobs of each priority. The first one counts all the others. */
+export const PRIORITY_FIELDS = Object.keys(NEW_QUEUE).filter((name) =>
+  name.startsWith('priorit'),
+) as readonly Extract<keyof Queue, `priorit${string}`>[];
+
+export function countJobs({ ready, isolated, delayed, dead, running }: Queue): number {
+  return ready + isolated + delayed + dead + running;
+}
+
+/**
+ * Returns the size of a queue that counts against the quota. The record of a job counts in every
+ * state, so that taking or returning a job adds nothing.
+ */
+export function countStoredBytes(queue: Queue): number {
+  const { name, bytes, onceBytes, uniqueBytes, reasonBytes, retryReasonBytes } = queue;
+  const ownBytes = Buffer.byteLength(name) + QUEUE_FIELDS_MIN * U48_BYTES;
+  const jobBytes = bytes + countJobs(queue) * JOB_BYTES;
+  return ownBytes + jobBytes + onceBytes + uniqueBytes + reasonBytes + retryReasonBytes;
+}

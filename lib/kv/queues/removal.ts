@@ -1,0 +1,82 @@
+import type { ParsedOperation } from '../../protocol/client/operations.ts';
+import { JOBS_PER_OPERATION_MAX, type JobState } from '../../protocol/client/queue-operations.ts';
+import type { ErrorReply } from '../../protocol/client/request.ts';
+import type { Claim } from './claims.ts';
+import { startTask } from './cleanup.ts';
+import { LANES } from './list-rows.ts';
+import { findUpgradeError } from './location-upgrade.ts';
+import { findJob } from './lookup.ts';
+import { PRIORITY_FIELDS, type Queue } from './queue.ts';
+import { detachJobs } from './settle.ts';
+import type { QueueDatabase, QueueStore } from './store.ts';
+
+/** Removes jobs in any state. An ID that the queue does not have is skipped. */
+export function removeJobs(
+  { queues }: QueueDatabase,
+  { op, queue: name, ids }: ParsedOperation<'queue.remove'>,
+): { readonly removed: number } | ErrorReply {
+  const error = findUpgradeError(queues, op);
+  if (error) return error;
+  const queue = queues.catalog.find(name);
+  if (queue === null) return { removed: 0 };
+  const pending = new Set(ids);
+  let removed = 0;
+  for (const id of pending) {
+    const found = findJob(queues, queue, id);
+    // All the named jobs of a claim go at once, so that its row is rewritten only once.
+    if (found?.claim) removed += removeRunning(queues, queue, found.claim, pending);
+    else if (found) {
+      queues.lists.removeJob(queue, found.row, id);
+      queues.discard(queue, [found.job]);
+      removed += 1;
+    }
+  }
+  queues.touch(queue);
+  return { removed };
+}
+
+/** Removes the jobs of a claim that are in `ids`, also from that set, and returns their number. */
+function removeRunning(queues: QueueStore, queue: Queue, claim: Claim, ids: Set<number>): number {
+  const jobs = detachJobs(queues, queue, claim, ids);
+  queues.discard(queue, jobs);
+  return jobs.length;
+}
+
+/**
+ * Removes one page of the jobs in a state. Unlike `purgeAll`, it cannot leave the rows to a later
+ * task, because the size of a single state is known only by reading them.
+ */
+export function purgeState(
+  queues: QueueStore,
+  queue: Queue,
+  state: JobState,
+): { readonly purged: number; readonly remaining: number } {
+  let purged = 0;
+  if (state === 'running') {
+    for (const claim of queues.claims.firstOfQueue(queue.id, JOBS_PER_OPERATION_MAX))
+      purged += removeRunning(queues, queue, claim, new Set(claim.jobs.map(({ id }) => id)));
+  }
+  for (const lane of state === 'running' ? [] : LANES[state]) {
+    for (const row of queues.lists.first(queue, lane, JOBS_PER_OPERATION_MAX - purged)) {
+      queues.lists.shift(queue, row, row.run.count);
+      queues.discard(queue, [row.run]);
+      purged += row.run.count;
+    }
+  }
+  queues.touch(queue);
+  return { purged, remaining: queue[state] + (state === 'ready' ? queue.isolated : 0) };
+}
+
+/** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
+export function purgeAll(queues: QueueStore, queue: Queue): number {
+  const { lists, ready, isolated, delayed, dead } = queue;
+  Object.assign(queue, { ready: 0, isolated: 0, delayed: 0, dead: 0, dueAt: 0 });
+  Object.assign(queue, { reasonBytes: 0, uniqueBytes: 0, readyFrom: [], oldestAt: null });
+  for (const field of PRIORITY_FIELDS) queue[field] = 0;
+  queue.lists = queues.catalog.allocateNumber();
+  queue.bytes = queue.runningBytes;
+  queue.retryReasonBytes = queue.runningReasonBytes;
+  queues.touch(queue);
+  startTask(queues, { kind: 'lists', target: lists });
+  return ready + isolated + delayed + dead;
+}

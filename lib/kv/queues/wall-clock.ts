@@ -1,0 +1,93 @@
+import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
+import { readU48BE, u48 } from '../engine/u48.ts';
+import type { Counters } from './catalog.ts';
+import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
+
+/** Before a write to a queue, the leader logs its wall clock if the estimate is off by more than this. */
+export const WALL_TOLERANCE_MS = 1000;
+
+export type WallDeadline = {
+  readonly wallAt: number;
+  readonly lastId: number;
+  readonly queueId: number;
+};
+
+/**
+ * Makes downtime count toward delays. Log time stands still while the cluster is down, so from
+ * cluster version 6 a delayed job also has a deadline on the wall clock, and the earlier one releases it.
+ *
+ *     wallDeadline    u48 epoch ms    u48 ID of the last job of the run    ─►  u48 queue ID
+ *
+ * Nodes agree because the wall clock is the leader's, as recorded in clock entries. Each record replaces
+ * the one before, so a wrong one is forgotten. It can release a job early, but it cannot hold one back,
+ * because log time continues.
+ */
+export class WallClock {
+  readonly #table: SummedTable;
+  readonly #counters: Counters;
+
+  constructor(table: SummedTable, counters: Counters) {
+    this.#table = table;
+    this.#counters = counters;
+  }
+
+  get hasDeadlines(): boolean {
+    return this.#counters.wallDeadlines > 0;
+  }
+
+  /** The log time at which the next deadline is expected, or infinity. */
+  get next(): number {
+    const { wallDueAt, wallMs, wallLogTime } = this.#counters;
+    return this.hasDeadlines ? wallDueAt - wallMs + wallLogTime : Number.POSITIVE_INFINITY;
+  }
+
+  record(now: number, wallMs: number): void {
+    this.#counters.wallMs = wallMs;
+    this.#counters.wallLogTime = now;
+  }
+
+  /** Estimates the wall clock at a log time. Returns null if none was ever recorded. */
+  estimate(now: number): number | null {
+    const { wallMs, wallLogTime } = this.#counters;
+    return wallMs === 0 ? null : wallMs + now - wallLogTime;
+  }
+
+  /** Returns the wall clock time at which a delay has certainly passed, or 0 if it is unknown. */
+  timeAfter(now: number, delayMs: number): number {
+    const wallMs = this.estimate(now);
+    if (wallMs === null || delayMs === 0) return 0;
+    return wallMs + delayMs + CLOCK_STEP_MS + WALL_TOLERANCE_MS;
+  }
+
+  add({ wallAt, lastId, queueId }: WallDeadline): void {
+    const counters = this.#counters;
+    this.#table.put(rowKey('wallDeadline', [wallAt, lastId]), u48(queueId));
+    counters.wallDueAt = this.hasDeadlines ? Math.min(counters.wallDueAt, wallAt) : wallAt;
+    counters.wallDeadlines += 1;
+  }
+
+  /** The deadline may be gone already, if it passed while its job was waiting to be purged. */
+  remove(wallAt: number, lastId: number): void {
+    const key = rowKey('wallDeadline', [wallAt, lastId]);
+    if (this.#table.get(key) === null) return;
+    this.#table.remove(key);
+    this.#counters.wallDeadlines -= 1;
+  }
+
+  /** Removes and returns up to `limit` deadlines that the recorded wall clock has reached. */
+  removeDue(limit: number): readonly WallDeadline[] {
+    const counters = this.#counters;
+    if (!this.hasDeadlines || counters.wallDueAt > counters.wallMs) return [];
+    const from = rowKey('wallDeadline', [counters.wallDueAt]);
+    const rows = this.#table.firstRows([from, rowRange('wallDeadline')[1]], limit + 1);
+    const deadlines = rows.map(({ key, value }) => ({
+      wallAt: readU48BE(key, fieldOffset(0)),
+      lastId: readU48BE(key, fieldOffset(1)),
+      queueId: readU48BE(value, 0),
+    }));
+    const due = deadlines.slice(0, limit).filter(({ wallAt }) => wallAt <= counters.wallMs);
+    for (const { wallAt, lastId } of due) this.remove(wallAt, lastId);
+    counters.wallDueAt = deadlines[due.length]?.wallAt ?? 0;
+    return due;
+  }
+}

@@ -1,0 +1,105 @@
+import { patch, replace } from '../inject.ts';
+
+const publishModule = () => import('../../../../lib/kv/queues/publish.ts');
+const writesModule = () => import('../../../../lib/kv/queues/writes.ts');
+const recordsModule = () => import('../../../../lib/kv/queues/job-records.ts');
+const removalModule = () => import('../../../../lib/kv/queues/removal.ts');
+
+/** Bugs in priorities, keys, times, lookup, removal and pausing, which the model of queues finds. */
+export const JOB_CONTROL = {
+  'publish-ignores-its-priority': replace(publishModule, {
+    publish: (publish, database, command) => publish(database, patch(command, { priority: 0 })),
+  }),
+  'publish-ignores-its-time': replace(publishModule, {
+    publish: (publish, database, command) => publish(database, patch(command, { at: null })),
+  }),
+  'publish-ignores-its-unique-key': replace(publishModule, {
+    publish: (publish, database, command) => publish(database, patch(command, { unique: null })),
+  }),
+  'publish-never-replaces': replace(publishModule, {
+    publish: (publish, database, command) => publish(database, patch(command, { replace: false })),
+  }),
+  'once-key-ignores-its-window': replace(publishModule, {
+    publish: (publish, database, command) => publish(database, patch(command, { window: null })),
+  }),
+  'retried-job-keeps-its-place': replace(() => import('../../../../lib/kv/queues/scheduling.ts'), {
+    schedule: (schedule, database, queue, run, delayMs, _, unique) =>
+      schedule(database, queue, run, delayMs, true, unique),
+  }),
+  'snooze-uses-an-attempt': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+    release: (release, database, command) =>
+      release(
+        database,
+        command.as === 'unused' && command.delay ? patch(command, { as: 'retry' }) : command,
+      ),
+  }),
+  'remove-handles-only-its-first-id': replace(removalModule, {
+    removeJobs: (removeJobs, database, command) =>
+      removeJobs(database, patch(command, { ids: command.ids.slice(0, 1) })),
+  }),
+  'purge-of-dead-letters-removes-ready-jobs': replace(removalModule, {
+    purgeState: (purgeState, queues, queue, state) =>
+      purgeState(queues, queue, state === 'dead' ? 'ready' : state),
+  }),
+  'pause-has-no-effect': replace(writesModule, {
+    QUEUE_WRITE_HANDLERS: (handlers) =>
+      patch(handlers, {
+        'queue.pause': (database, command) => {
+          const result = handlers['queue.pause'](database, command);
+          handlers['queue.resume'](database, { op: 'queue.resume', queue: command.queue });
+          return result;
+        },
+      }),
+  }),
+  'resume-has-no-effect': replace(writesModule, {
+    QUEUE_WRITE_HANDLERS: (handlers) =>
+      patch(handlers, { 'queue.resume': () => ({ paused: false }) }),
+  }),
+  'get-misses-running-jobs': replace(recordsModule, {
+    getJob: (getJob, database, command) => {
+      const result = getJob(database, command);
+      return 'job' in result && result.job?.state === 'running' ? { job: null } : result;
+    },
+  }),
+  'jobs-are-listed-by-id': replace(recordsModule, {
+    listJobs: (listJobs, database, command) => {
+      const page = listJobs(database, command);
+      return 'jobs' in page ? { ...page, jobs: page.jobs.toSorted((a, b) => a.id - b.id) } : page;
+    },
+  }),
+  'delays-ignore-the-wall-clock': replace(() => import('../../../../lib/kv/queues/cleanup.ts'), {
+    advanceWallClock: (_, { queues, now }, wallMs) => queues.wallClock.record(now, wallMs),
+  }),
+};
+
+/** Bugs that need the workers and producers of the client library to show. */
+export const JOB_DELIVERY = {
+  'expired-jobs-are-never-isolated': replace(() => import('../../../../lib/kv/queues/settle.ts'), {
+    returnClaim: (returnClaim, queues, claim, end) =>
+      returnClaim(queues, claim, end === 'expired' ? 'revoked' : end),
+  }),
+  'closed-connection-keeps-its-take': replace(
+    () => import('../../../../lib/server/service/queues/parked-takes.ts'),
+    {
+      ParkedTakes: (ParkedTakes) =>
+        class extends ParkedTakes {
+          override onDisconnected(): void {}
+        },
+    },
+  ),
+  'each-process-publishes-each-tick': replace(
+    () => import('../../../../lib/client/queues/schedule.ts'),
+    {
+      Schedule: (Schedule) => {
+        let count = 0;
+        return class extends Schedule {
+          constructor(
+            ...[environment, queue, name, options]: ConstructorParameters<typeof Schedule>
+          ) {
+            super(environment, queue, `${name}${count++}`, options);
+          }
+        };
+      },
+    },
+  ),
+};

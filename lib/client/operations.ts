@@ -330,7 +330,7 @@ export type Status = {
     readonly enabled: number;
     /** The members that run an older version than another member, or are not connected. */
     readonly heldBackBy: readonly number[];
-    /** Why `upgrade` failed on a copy of the state. Only the leader reports it. */
+    /** Why `upgrade` failed on a copy of the state. The leader also reports the failures of other members. */
     readonly upgradeError?: string;
   };
   /** The writes of a custom state machine whose names clients would take for reads. */

@@ -1,4 +1,3 @@
-import { Readable } from 'node:stream';
 import {
   type ErrorReply,
   errorReply,
@@ -16,39 +15,35 @@ import type {
   SnapshotPoint,
   StateMachine,
 } from '../storage/state-machine.ts';
-import type { StateDigest, StateMachineSizes } from '../storage/state-machine-hooks.ts';
+import type { StateMachineSizes } from '../storage/state-machine-hooks.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { UnsupportedValueError } from '../util/errors.ts';
-import type { Logger } from '../util/logger.ts';
-import { ExactEncoder } from './codec/encoder.ts';
 import { decodeExact } from './codec/values.ts';
 import type { AnyMachine } from './definition.ts';
 import { MachineDeployment } from './deployment.ts';
-import { type MachineDigest, MachineDigests } from './digests.ts';
-import { Executor, runHandler, runUpgrade } from './executor.ts';
+import type { MachineDigests } from './digests.ts';
+import { Executor, runHandler } from './executor.ts';
 import { encodeInitialState, type InitialArguments } from './initial-state.ts';
-import { type LocalFiles, replayError } from './local-files.ts';
 import { decodeInput, toReply } from './messages.ts';
 import { type Bookkeeping, createBookkeeping } from './replicated.ts';
 import { decodeSnapshot, encodeSnapshot } from './snapshot.ts';
+import { type StateCheckOptions, StateChecks } from './state-checks.ts';
 import { StepRunner } from './step-runner.ts';
+import { UpgradeTrial } from './upgrade-trial.ts';
 import { validateRequest } from './validate.ts';
 
-export type AdapterOptions = {
-  readonly logger: Logger;
+export type AdapterOptions = StateCheckOptions & {
   readonly sessionsMax: number;
   /** Returns the highest version that every member is known to run. */
   readonly commonVersion: () => number;
   /** If omitted, every peer counts as a member. */
   readonly isMember?: (node: NodeId) => boolean;
+  /** The data directory, if the node was started as a cluster of its own, as in development. */
+  readonly soleDirectory?: string | undefined;
   /** Lets the event loop run during long work. If omitted, such work is done in one go. */
   readonly pause?: () => Promise<void>;
   /** Called after entries have been applied or a snapshot has been installed. */
   readonly onChange?: () => void;
-  /** Called if the node must stop for a reason that `apply` could not throw. */
-  readonly onFailure?: (error: Error) => void;
-  /** If given, a small state is digested after every entry, and this receives each digest. */
-  readonly onDigest?: ((digest: StateDigest) => void) | undefined;
 };
 
 const WRITES: ReadonlySet<string> = new Set([
@@ -59,19 +54,20 @@ const WRITES: ReadonlySet<string> = new Set([
   'session.close',
 ]);
 const NO_CHANGES = [] as const;
-const SMALL_STATE_TOKENS = 2048;
 
 /** Implements the low-level `StateMachine` interface for a machine from `defineMachine`. */
 export class MachineAdapter implements StateMachine {
   readonly machineName: string;
   readonly machineVersion: number;
   readonly hasSessions = true;
+  /** Whether the node compares its state with its peers before it is ready (start-check.ts). */
+  readonly comparesAtStart: boolean = true;
   readonly digests: MachineDigests;
   readonly deployment: MachineDeployment;
   /** The result of `initial`, encoded. The first leader puts it in the log. */
   readonly initialArguments: InitialArguments;
-  /** A real node sets these before the first entry. */
-  files: LocalFiles | null = null;
+  readonly checks: StateChecks;
+  readonly trial: UpgradeTrial;
   readonly #machine: AnyMachine;
   readonly #options: AdapterOptions;
   readonly #steps: StepRunner;
@@ -79,7 +75,6 @@ export class MachineAdapter implements StateMachine {
   #clockEntries = 0;
   #lagMs = (): number => 0;
   #isInstalling = false;
-  #failure: Error | null = null;
 
   /** @throws {UnsupportedValueError} if the initial state cannot be restored exactly. */
   constructor(machine: AnyMachine, options: AdapterOptions) {
@@ -87,15 +82,30 @@ export class MachineAdapter implements StateMachine {
     this.#options = options;
     this.machineName = machine.name;
     this.machineVersion = machine.version ?? 1;
-    this.digests = new MachineDigests(options.onDigest && SMALL_STATE_TOKENS);
-    this.deployment = new MachineDeployment(machine, options.logger, () => this.needsSnapshot());
-    this.#steps = new StepRunner(options);
+    const { logger, pause = async () => {} } = options;
+    const steps = new StepRunner(options);
+    this.#steps = steps;
+    this.checks = new StateChecks(steps, options);
+    this.digests = this.checks.digests;
+    const createInitialState = (): unknown => decodeExact(state, memories);
+    const getExecutor = (): Executor => this.#executor;
+    this.trial = new UpgradeTrial({
+      machine,
+      steps,
+      logger,
+      pause,
+      getExecutor,
+      createInitialState,
+    });
+    this.deployment = new MachineDeployment(machine, logger, {
+      trial: this.trial,
+      reportState: () => this.checks.report(this.applied),
+      needsSnapshot: () => this.needsSnapshot(),
+      isAhead: () => this.enabledMachineVersion < this.machineVersion,
+    });
     this.initialArguments = encodeInitialState(machine.initial());
     const { state, memories } = this.initialArguments;
-    this.#executor = this.#createExecutor(
-      createBookkeeping(machine.name),
-      decodeExact(state, memories),
-    );
+    this.#executor = this.#createExecutor(createBookkeeping(machine.name), createInitialState());
   }
 
   /** Handlers change the state in place, so no entry is applied while it is being encoded. */
@@ -151,9 +161,10 @@ export class MachineAdapter implements StateMachine {
   check(request: Request): ErrorReply | null {
     const { sessionsMax, commonVersion, isMember = () => true } = this.#options;
     const findMemberWithout = (name: string) => this.deployment.findMemberWithout(name, isMember);
+    const findUnprepared = (version: number) => this.deployment.findUnprepared(version);
     const { machine, bookkeeping } = this.#executor;
     return validateRequest(
-      { machine, bookkeeping, sessionsMax, commonVersion, findMemberWithout },
+      { machine, bookkeeping, sessionsMax, commonVersion, findMemberWithout, findUnprepared },
       request,
     );
   }
@@ -170,8 +181,8 @@ export class MachineAdapter implements StateMachine {
         if (this.applyPausedUntil !== null || budget?.isTimeUp()) break;
       }
     } finally {
-      this.files?.crashMarker.clear();
-      this.files?.replayCheck.flush();
+      this.checks.files?.crashMarker.clear();
+      this.checks.files?.replayCheck.flush();
     }
     this.#options.onChange?.();
     return results;
@@ -183,7 +194,7 @@ export class MachineAdapter implements StateMachine {
     const name = (nameArg && readString(nameArg)) ?? '';
     // Only clock entries advance log time, so add the time since the last one.
     // The next command sees at least this time.
-    const lagMs = this.files ? Math.max(0, Math.floor(this.#lagMs()) - CLOCK_STEP_MS) : 0;
+    const lagMs = this.checks.files ? Math.max(0, Math.floor(this.#lagMs()) - CLOCK_STEP_MS) : 0;
     const context = { now: this.bookkeeping.now + lagMs, version: this.bookkeeping.version };
     try {
       const outcome = runHandler(() => queries[name]?.(this.state, decodeInput(args), context));
@@ -224,52 +235,19 @@ export class MachineAdapter implements StateMachine {
     onChange?.();
   }
 
-  /** A snapshot in the middle of a replay would keep a state that has not been checked yet. */
   needsSnapshot(): boolean {
-    const isReplaying = this.files?.replayCheck.isReplaying(this.applied) ?? false;
-    const isUnchecked =
-      isReplaying ||
-      (this.applied === this.files?.replayCheck.lastStateIndex && this.applyPausedUntil !== null);
-    return !isUnchecked && !this.#isInstalling && this.#failure === null;
-  }
-
-  /**
-   * Returns a copy of the state as `upgrade` would convert it to `version`. Returns null if the state
-   * cannot be copied, because it holds an unsupported value. The upgrade may be what removes it.
-   *
-   * @throws any exception of `upgrade`, and an `UnsupportedValueError` if its result cannot be stored.
-   */
-  async previewUpgrade(version: number): Promise<{ readonly state: unknown } | null> {
-    const { pause = async () => {} } = this.#options;
-    const parts = await this.#steps.run(encodeSnapshot(this.#executor)).catch((error: unknown) => {
-      if (error instanceof UnsupportedValueError) return null;
-      throw error;
-    });
-    if (parts === null) return null;
-    const copy = await decodeSnapshot(this.machineName, Readable.from(parts), pause);
-    let { state } = copy;
-    for (let to = copy.bookkeeping.version + 1; to <= version; to += 1) {
-      state = runUpgrade(this.#machine, state, to);
-    }
-    const encoder = new ExactEncoder(state, 'state', { isState: true });
-    for (; !encoder.isDone; await pause()) encoder.nextTokens();
-    return { state };
+    return !this.#isInstalling && this.checks.isChecked(this.applied);
   }
 
   /** Digests the current state, unless that has been done. A mismatch goes to `onFailure`. */
   digestCurrentState(): void {
-    const { index, version } = this.bookkeeping;
-    if (version === 0 || this.#isInstalling || this.digests.recent.at(-1)?.index === index) return;
-    const { logger, onDigest } = this.#options;
-    this.#steps.run(this.#digest()).then(onDigest, (error: unknown) => {
-      logger.error('state.unsupported', { index, reason: describeException(error).reason });
-    });
+    if (!this.#isInstalling) this.checks.digest(this.#executor);
   }
 
   async close(): Promise<void> {
     await this.applyPausedUntil;
-    this.files?.replayCheck.close();
-    this.files?.crashMarker.close();
+    this.checks.files?.replayCheck.close();
+    this.checks.files?.crashMarker.close();
   }
 
   readonly #setLagSource = (lagMs: () => number): void => {
@@ -278,30 +256,20 @@ export class MachineAdapter implements StateMachine {
 
   #createExecutor(bookkeeping: Bookkeeping, state: unknown): Executor {
     const beforeHandler = (handler: string, index: Index) =>
-      this.files?.crashMarker.set(handler, index);
+      this.checks.files?.crashMarker.set(handler, index);
     const options = {
       machine: this.#machine,
       logger: this.#options.logger,
+      soleDirectory: this.#options.soleDirectory,
       observer: { beforeHandler },
     };
     return new Executor(options, bookkeeping, state);
   }
 
   #applyEntry(entry: Entry): Reply | ErrorReply | null {
-    const { index } = entry;
-    const { files } = this;
-    const executor = this.#executor;
-    const reply = executor.apply(entry);
+    const reply = this.#executor.apply(entry);
     if (entry.kind === 'clock') this.#clockEntries += 1;
-    if (files && !files.replayCheck.checkResults(index, executor.entrySum)) {
-      const difference = `the result of ${executor.lastHandler ?? 'onTimer'} at entry ${index}`;
-      throw replayError(files, this.machineName, difference);
-    }
-    if (this.digests.isDue(index) || index === files?.replayCheck.lastStateIndex) {
-      files?.crashMarker.clear();
-      this.digestCurrentState();
-    }
-    if (this.#failure) throw this.#failure;
+    this.checks.afterEntry(this.#executor);
     return reply;
   }
 
@@ -309,19 +277,8 @@ export class MachineAdapter implements StateMachine {
     const executor = this.#executor;
     yield* executor.deduplication.purge();
     const parts = yield* encodeSnapshot(executor);
-    this.files?.replayCheck.rotate(executor.bookkeeping.index);
+    this.checks.files?.replayCheck.rotate(executor.bookkeeping.index);
     return parts;
-  }
-
-  *#digest(): Generator<undefined, MachineDigest> {
-    const digest = yield* this.digests.record(this.state, this.bookkeeping);
-    const { files } = this;
-    if (files && !files.replayCheck.checkState(digest.index, digest.stateSum)) {
-      this.#failure = replayError(files, this.machineName, `the state after entry ${digest.index}`);
-      this.#options.onFailure?.(this.#failure);
-    }
-    files?.replayCheck.flush();
-    return digest;
   }
 }
 

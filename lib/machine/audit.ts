@@ -200,6 +200,8 @@ function compare(
 /** An adapter that reports its entries and queries to an audit. */
 export class AuditedAdapter extends MachineAdapter {
   readonly #machine: AnyMachine;
+  /** A barrier would restart the checksum of the results, which the audit compares with a replay. */
+  override readonly comparesAtStart = false;
   readonly #audit: Audit;
 
   constructor(machine: AnyMachine, options: AdapterOptions, audit: Audit) {

@@ -1,35 +1,79 @@
 import type { NodeId } from '../raft/types.ts';
-import type { Deployment } from '../storage/state-machine-hooks.ts';
+import type { Deployment, PeerChannel } from '../storage/state-machine-hooks.ts';
 import { checksum } from '../util/checksum.ts';
 import type { Logger } from '../util/logger.ts';
 import { type AnyMachine, sinceOf } from './definition.ts';
+import { PeerReports } from './peer-reports.ts';
+import type { MachineReport, StateReport } from './reports.ts';
+import type { UpgradeTrial } from './upgrade-trial.ts';
 
 const HASH_BYTES = 4;
 /** A machine with more commands does not report them, so that the handshake stays small. */
 const REPORTED_COMMANDS_MAX = 4096;
 
-/** Compares the commands of this node with those of its peers, and holds what operators must know. */
+type Parts = {
+  readonly trial: UpgradeTrial;
+  readonly reportState: () => StateReport;
+  readonly needsSnapshot: () => boolean;
+  /** Whether this code has a higher version than the one in effect. */
+  readonly isAhead: () => boolean;
+};
+
+/** Compares the code of this node with that of its peers, and holds what operators must know. */
 export class MachineDeployment implements Deployment {
   readonly commands: Uint8Array | undefined;
   readonly needsSnapshot: () => boolean;
+  readonly peers = new PeerReports();
   snapshotProblem: string | null = null;
-  upgradeProblem: string | null = null;
   readonly #machine: AnyMachine;
   readonly #logger: Logger;
+  readonly #parts: Parts;
   /** The commands that each peer lacks. A peer that is down is assumed to return with its code. */
   readonly #missing = new Map<NodeId, readonly string[]>();
 
-  constructor(machine: AnyMachine, logger: Logger, needsSnapshot: () => boolean) {
+  constructor(machine: AnyMachine, logger: Logger, parts: Parts) {
     this.#machine = machine;
     this.#logger = logger;
-    this.needsSnapshot = needsSnapshot;
+    this.#parts = parts;
+    this.needsSnapshot = parts.needsSnapshot;
     const names = Object.keys(machine.commands);
     const hashes = Buffer.alloc(HASH_BYTES * names.length);
     for (const [i, name] of names.entries()) hashes.writeUInt32BE(hashName(name), HASH_BYTES * i);
     this.commands = names.length <= REPORTED_COMMANDS_MAX ? hashes : undefined;
   }
 
+  get upgradeProblem(): string | null {
+    if (!this.#parts.isAhead()) return null;
+    const failing = [...this.peers.list()].filter(([, report]) => report?.upgradeError);
+    const others = failing.map(([peer, report]) => `on node ${peer}: ${report?.upgradeError}`);
+    return [this.#parts.trial.problem ?? [], others].flat().join('; ') || null;
+  }
+
+  connect(channel: PeerChannel): void {
+    this.peers.channel = channel;
+  }
+
+  report(wantsTrial: boolean): MachineReport {
+    const { trial, reportState } = this.#parts;
+    const canApply = wantsTrial ? trial.request(this.peers.channel.now) : 0;
+    return { ...reportState(), canApply, upgradeError: trial.problem };
+  }
+
+  onPeerReport(peer: NodeId, report: unknown): void {
+    this.peers.add(peer, report);
+  }
+
+  /** Names the members whose trial of `version` has not passed, and asks all of them for one. */
+  findUnprepared(version: number): readonly string[] {
+    const { channel } = this.peers;
+    channel.requestReports(true);
+    const peers = [...this.peers.list()].filter(([, report]) => (report?.canApply ?? 0) < version);
+    const own = this.#parts.trial.request(channel.now) < version ? ['this node'] : [];
+    return [...own, ...peers.map(([peer]) => `node ${peer}`)];
+  }
+
   onPeerCommands(peer: NodeId, version: number, commands: Uint8Array | undefined): void {
+    this.peers.forget(peer);
     const missing = commands ? this.#findMissing(Buffer.from(commands)) : [];
     const isKnown = String(this.#missing.get(peer)) === String(missing);
     if (missing.length > 0) this.#missing.set(peer, missing);

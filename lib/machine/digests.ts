@@ -14,6 +14,9 @@ const OVERHEAD_TOKENS = 128;
 /** A digest is kept for this many times the largest power of two that divides its index. */
 const RETAINED_INTERVALS = 8;
 
+/** Commands wait for a digest, so a larger state is digested only on its regular schedule. */
+export const FREQUENT_TOKENS_MAX = 200_000;
+
 /** `sum` covers the state and the outcomes after `sumStart`, and `stateSum` only the state. */
 export type MachineDigest = StateDigest & { readonly sumStart: Index; readonly stateSum: number };
 

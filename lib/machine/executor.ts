@@ -1,4 +1,3 @@
-import { types } from 'node:util';
 import {
   decodeRequest,
   type ErrorReply,
@@ -31,8 +30,10 @@ import {
   toReply,
 } from './messages.ts';
 import { Rejection } from './rejection.ts';
-import { advanceTo, type Bookkeeping, type StoredOutcome } from './replicated.ts';
+import { advanceTo, type Bookkeeping, restartSum, type StoredOutcome } from './replicated.ts';
+import { requireSynchronous } from './synchronous.ts';
 import { TimerQueue } from './timers.ts';
+import { runUpgrade } from './upgrade.ts';
 
 /**
  * The number of timers that one clock entry fires, which keeps the event loop responsive. If more
@@ -54,6 +55,7 @@ type ExecutorOptions = {
   readonly machine: AnyMachine;
   readonly logger: Logger;
   readonly observer: HandlerObserver;
+  readonly soleDirectory?: string | undefined;
 };
 
 /** Applies log entries to the application's state. It is a deterministic function of the log. */
@@ -66,21 +68,28 @@ export class Executor {
   entrySum = 0;
   /** The last handler that the last entry ran, if any. */
   lastHandler: string | null = null;
+  /** Whether the last entry was a barrier, which a node logs when it starts (start-check.ts). */
+  isAtBarrier = false;
   readonly #logger: Logger;
   readonly #observer: HandlerObserver;
   readonly #timers: TimerQueue;
+  /** Ends an error about code that does not fit the stored data. */
+  readonly #resetAdvice: string;
   /** The commands whose large results have been reported. */
   readonly #wasteful = new Set<string>();
 
   /** @throws {IdentityError} if the state needs a newer version of the machine. */
   constructor(
-    { machine, logger, observer }: ExecutorOptions,
+    { machine, logger, observer, soleDirectory }: ExecutorOptions,
     bookkeeping: Bookkeeping,
     state: unknown,
   ) {
     this.machine = machine;
     this.#logger = logger;
     this.#observer = observer;
+    this.#resetAdvice = soleDirectory
+      ? `. To discard the data instead, as in development, delete ${soleDirectory} and start it again`
+      : '';
     this.bookkeeping = bookkeeping;
     this.state = state;
     this.deduplication = new Deduplication(bookkeeping);
@@ -107,6 +116,7 @@ export class Executor {
     advanceTo(this.bookkeeping, entry);
     this.entrySum = 0;
     this.lastHandler = null;
+    this.isAtBarrier = false;
     if (entry.kind === 'clock') this.#advanceTime(decodeClock(payloadOf(entry)));
     if (entry.kind === 'config') this.#applyConfiguration(payloadOf(entry));
     if (entry.kind !== 'command') return null;
@@ -137,7 +147,8 @@ export class Executor {
     const { once, term } = fields;
     const name = String(fields['name']);
     const handler = Object.hasOwn(commands, name) ? commands[name] : undefined;
-    if (!handler) throw missingCommand(this.machine, name, this.bookkeeping.index);
+    if (!handler)
+      throw missingCommand(this.machine, name, this.bookkeeping.index, this.#resetAdvice);
     const run = (): StoredOutcome =>
       this.#run(`command ${name}`, false, (context) => {
         if (term && term !== this.bookkeeping.term)
@@ -222,6 +233,9 @@ export class Executor {
     const versionArg = args.get('version');
     const version = (versionArg && readUint(versionArg)) ?? 0;
     this.#requireVersion(version);
+    this.isAtBarrier = version <= bookkeeping.version && !args.has('state');
+    // A start may bring new code. Results that differed under the old one must not count against it.
+    if (this.isAtBarrier) restartSum(bookkeeping);
     if (bookkeeping.version === 0 && args.has('state')) {
       this.state = decodeInitialState(args);
       bookkeeping.version = version;
@@ -240,7 +254,7 @@ export class Executor {
     if (version <= supported) return;
     throw new IdentityError(
       `the cluster uses version ${version} of the machine ${name}, but this node runs version ` +
-        `${supported}; start it with the newer code`,
+        `${supported}; start it with the newer code${this.#resetAdvice}`,
     );
   }
 }
@@ -252,11 +266,6 @@ function toNumber(value: unknown): number | null {
 /** The text of an exception may differ between releases of Node.js, so it is not compared. */
 const FAILURE_SUM = 2;
 
-/** Returns the state of version `to`. An upgrade that changes the state in place may return nothing. */
-export function runUpgrade(machine: AnyMachine, state: unknown, to: number): unknown {
-  return requireSynchronous(machine.upgrade?.(state, to)) ?? state;
-}
-
 /** Encodes the result or the rejection of a handler. Other exceptions pass through. */
 export function runHandler(handler: () => unknown): SummedOutcome {
   try {
@@ -267,16 +276,15 @@ export function runHandler(handler: () => unknown): SummedOutcome {
   }
 }
 
-export function requireSynchronous<T>(result: T): T {
-  if (typeof result !== 'object' || !types.isPromise(result)) return result;
-  result.catch(() => {}); // The call already fails, and an unhandled rejection would end the process.
-  throw new TypeError('the handler returned a promise, but it must be synchronous');
-}
-
-function missingCommand({ name: machine }: AnyMachine, name: string, index: number): IdentityError {
+function missingCommand(
+  { name: machine }: AnyMachine,
+  name: string,
+  index: number,
+  advice: string,
+): IdentityError {
   return new IdentityError(
     `log entry ${index} calls the command ${name}, which the machine ${machine} on this node lacks; ` +
       'start the node with code that has it. To add a command node by node, raise `version` and ' +
-      'list the command in `since`',
+      `list the command in \`since\`${advice}`,
   );
 }

@@ -1,14 +1,18 @@
+import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Index } from '../raft/types.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { IdentityError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';
 import { CrashMarker } from './crash-marker.ts';
-import { ReplayCheck } from './replay-check.ts';
+import { CHECKSUMS_FILE, ReplayCheck } from './replay-check.ts';
 
 /** What a node keeps on its own disk about the entries that its handlers have run. */
 export type LocalFiles = {
   readonly directory: string;
+  /** Whether the checksums were missing, because the node is new or an operator accepts its results. */
+  readonly isNew: boolean;
   readonly replayCheck: ReplayCheck;
   readonly crashMarker: CrashMarker;
 };
@@ -21,11 +25,12 @@ export async function openLocalFiles(
 ): Promise<LocalFiles> {
   const onError = (error: unknown): void =>
     logger.warn('replay.unchecked', { path: directory, reason: describeException(error).reason });
+  const isNew = !existsSync(join(directory, CHECKSUMS_FILE));
   await mkdir(directory, { recursive: true, mode: 0o700 }).catch(onError);
   const replayCheck = await ReplayCheck.open({ directory, logLast, onError });
   const crashMarker = new CrashMarker(directory);
   if (crashMarker.interrupted) logger.warn('handler.interrupted', crashMarker.interrupted);
-  return { directory, replayCheck, crashMarker };
+  return { directory, isNew, replayCheck, crashMarker };
 }
 
 /** @param difference what the replay has changed, such as `the state after entry 7`. */
@@ -36,8 +41,8 @@ export function replayError(
 ): IdentityError {
   return new IdentityError(
     `replaying the log of the machine ${machine} changes ${difference}, so either the code has ` +
-      'changed or a handler is not deterministic. Start the previous code and stop it with stop(), ' +
-      'which takes a snapshot, or raise `version` and keep the old behavior for older versions. To ' +
-      `accept the new results instead, delete ${directory} and start the node again`,
+      `changed or a handler is not deterministic. To accept the new results, as in development, delete ${directory} ` +
+      'and start the node again. To keep the results that callers have seen, start the previous code instead, ' +
+      'and make the change under a new `version`',
   );
 }

@@ -42,6 +42,8 @@ export class ReplayCheck {
   #offset = 0;
   #lastKey = 0;
   #file: number | null = null;
+  /** The size of the part of the file that was written before the start. */
+  #olderBytes = 0;
 
   static async open(options: Options): Promise<ReplayCheck> {
     const path = join(options.directory, CHECKSUMS_FILE);
@@ -109,12 +111,20 @@ export class ReplayCheck {
     this.#openFile(0);
   }
 
+  /** Removes the records since the start, or since the last snapshot, and writes no further ones. */
+  discardNewRecords(): void {
+    this.close();
+    this.#openFile(this.#olderBytes);
+    this.close();
+  }
+
   close(): void {
     if (this.#file !== null) closeSync(this.#file);
     this.#file = null;
   }
 
   #openFile(length: number): void {
+    this.#olderBytes = length;
     try {
       this.#file = openSync(this.#path, 'a', 0o600);
       ftruncateSync(this.#file, length);

@@ -66,7 +66,7 @@ export function advanceTo(bookkeeping: Bookkeeping, { index, term }: EntryId): v
   bookkeeping.term = term;
 }
 
-function restartSum(bookkeeping: Bookkeeping): void {
+export function restartSum(bookkeeping: Bookkeeping): void {
   bookkeeping.outcomeSum = 0;
   bookkeeping.sumStart = bookkeeping.sumEnd = bookkeeping.index;
 }

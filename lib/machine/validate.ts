@@ -6,11 +6,11 @@ import { isNil, readString, readUint } from '../protocol/msgpack/scan.ts';
 import { quote } from '../protocol/quote.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { type AnyMachine, sinceOf } from './definition.ts';
-import { requireSynchronous } from './executor.ts';
 import { decodeInitialState } from './initial-state.ts';
 import { decodeInput, encodeRejection } from './messages.ts';
 import { Rejection } from './rejection.ts';
 import type { Bookkeeping } from './replicated.ts';
+import { requireSynchronous } from './synchronous.ts';
 
 const ONCE_LENGTH_MAX = 1024;
 
@@ -21,6 +21,8 @@ export type ValidationContext = {
   /** Returns the highest version that every member is known to run. */
   readonly commonVersion: () => number;
   readonly findMemberWithout: (command: string) => number | null;
+  /** Returns the members that are not known to be able to apply a version, and asks them again. */
+  readonly findUnprepared: (version: number) => readonly string[];
 };
 
 /** Validates a request before it is logged or served. Returns null if it is valid. */
@@ -113,11 +115,16 @@ function validateEnable(context: ValidationContext, args: Request['args']): Erro
   if (args.has('state')) decodeInitialState(args);
   // A majority can create the cluster, so the first version does not wait for every member.
   const highest = bookkeeping.version === 0 ? (machine.version ?? 1) : context.commonVersion();
-  if (version >= 1 && version <= Math.max(highest, bookkeeping.version)) return null;
-  return errorReply(
-    'BAD_REQUEST',
-    `cannot enable version ${version}: the members run version ${highest}`,
-  );
+  const reject = (cause: string) =>
+    errorReply('BAD_REQUEST', `cannot enable version ${version}: ${cause}`);
+  if (version < 1 || version > Math.max(highest, bookkeeping.version))
+    return reject(`the members run version ${highest}`);
+  if (version <= bookkeeping.version || (bookkeeping.version === 0 && args.has('state')))
+    return null;
+  const unprepared = context.findUnprepared(version);
+  return unprepared.length === 0
+    ? null
+    : reject(`upgrade has not passed its trial on ${unprepared.join(', ')}`);
 }
 
 function validateSessionRequest(

@@ -1,9 +1,10 @@
-import { checkDefinition, defineMachine } from '../machine/definition.ts';
+import { type AnyMachine, checkDefinition, defineMachine } from '../machine/definition.ts';
 import { decodeResult, encodeInput } from '../machine/messages.ts';
 import { type Expiring, type ExpiringSystem, HOUR_MS } from './checkers/long-expiry.ts';
 import { kvSystem, queueSystem } from './kv-system.ts';
 import { createMachineSystem, type GeneratedCall } from './machine-system.ts';
 import type { Prng } from './prng.ts';
+import { createRollout } from './rollout.ts';
 import { getSeedRole } from './seed-cycle.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 import { EXPIRING_SESSION } from './workloads/expiring-items.ts';
@@ -88,7 +89,22 @@ const EXPIRING_IDEMPOTENCY_KEY: Expiring = {
   },
 };
 
+function createVersion2(upgrade: (state: Seats) => unknown): AnyMachine {
+  return checkDefinition({ ...seats, version: 2, upgrade });
+}
+
+const corrected = createVersion2(({ free, held }) => ({ free: free.toReversed(), held }));
+const faulty = [
+  createVersion2(({ free }) => free.reverse()),
+  createVersion2(({ free }) => free.push(SEATS)),
+  createVersion2(() => JSON.parse('')),
+];
+
 export const machineSystem: ExpiringSystem<unknown> = {
-  ...createMachineSystem(checkDefinition(seats), { generate, invariant: hasEachSeatOnce }),
+  ...createMachineSystem(
+    corrected,
+    { generate, invariant: hasEachSeatOnce },
+    createRollout(checkDefinition(seats), faulty, corrected),
+  ),
   expiring: [EXPIRING_SESSION, EXPIRING_TIMER, EXPIRING_IDEMPOTENCY_KEY],
 };

@@ -41,17 +41,32 @@ export type MachineSystem = SystemUnderTest<MachineRequest> & {
   explain(violation: string): string;
 };
 
+/** The code that nodes run before they get `machine`, and the order in which they get it. */
+export type Rollout = {
+  /** The code that creates the cluster. */
+  readonly first: AnyMachine;
+  /** Returns the code with which a node starts. */
+  select(plan: Plan, node: number): AnyMachine;
+};
+
+const UPGRADE_PROBABILITY = 0.05;
+
 /** Makes a machine a system under test. A replay of the committed log is its model. */
-export function createMachineSystem(machine: AnyMachine, checks: MachineChecks): MachineSystem {
+export function createMachineSystem(
+  machine: AnyMachine,
+  checks: MachineChecks,
+  rollout?: Rollout,
+): MachineSystem {
   const audits = new WeakMap<Plan, Audit>();
   let audit = new Audit();
   return {
-    openMachine: (_, plan) => {
+    openMachine: (_, plan, node = 0) => {
       audit = audits.get(plan) ?? new Audit();
       audits.set(plan, audit);
-      return new AuditedAdapter(machine, createOptions(machine, SILENT), audit);
+      const code = rollout?.select(plan, node) ?? machine;
+      return new AuditedAdapter(code, createOptions(code, SILENT), audit);
     },
-    asking: () => createWorkload(machine, checks),
+    asking: () => createWorkload(rollout?.first ?? machine, checks, machine.version ?? 1),
     checkHistory: (history, plan) =>
       checkRealTime(history.operations) ??
       checkReplay(machine, checks, history, audits.get(plan) ?? new Audit()),
@@ -79,6 +94,7 @@ function createOptions({ version = 1 }: AnyMachine, logger: Logger) {
 function createWorkload(
   machine: AnyMachine,
   { generate }: MachineChecks,
+  newestVersion: number,
 ): Workload<MachineRequest> {
   const { name: machineName, version = 1, commands, queries = {} } = machine;
   const enable = {
@@ -92,6 +108,9 @@ function createWorkload(
   return {
     draw: (prng) => {
       if (!isEnabled) return enable;
+      // Once the newest version is in effect, this request is a barrier.
+      if (newestVersion > version && prng.happens(UPGRADE_PROBABILITY))
+        return { op: enable.op, machine: machineName, version: newestVersion };
       const { name, input } = generate(prng) ?? {};
       const isCommand = Object.hasOwn(commands, name);
       if (!isCommand && !Object.hasOwn(queries, name)) {

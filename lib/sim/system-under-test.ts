@@ -8,7 +8,7 @@ import type { Prng } from './prng.ts';
 /** The system to simulate: a state machine, a workload, and checks for the results. */
 export type SystemUnderTest<A> = {
   /** Creates a node's state machine. `tables` persists across restarts of that node. */
-  openMachine(tables: MemoryTables, plan: Plan): StateMachine;
+  openMachine(tables: MemoryTables, plan: Plan, node?: number): StateMachine;
   /** Creates the workload for one run. */
   asking(plan: Plan): Workload<A>;
   /** Checks the clients' operations against the committed log. Returns the violation, or null. */

@@ -27,6 +27,12 @@ export abstract class DigestComparer implements DigestTracker {
     return { index: common.index, isSame };
   }
 
+  /** Forgets the nodes that have left the cluster, which can never be compared again. */
+  retainMembers(members: readonly NodeId[]): void {
+    for (const node of this.differingNodes)
+      if (!members.includes(node)) this.differingNodes.delete(node);
+  }
+
   protected isSame(ours: StateDigest, theirs: StateDigest): boolean {
     return ours.sum === theirs.sum;
   }

@@ -59,13 +59,24 @@ export interface Deployment {
   readonly commands: Uint8Array | undefined;
   /** Why the last snapshot could not be encoded, or null. */
   readonly snapshotProblem: string | null;
-  /** Why the last trial of `upgrade` failed, or null. */
+  /** Why the trial of `upgrade` fails on this node or on others, or null. */
   readonly upgradeProblem: string | null;
   /** Receives the machine version of a peer, and its commands if it reports them. */
   onPeerCommands(peer: NodeId, version: number, commands: Uint8Array | undefined): void;
   /** Returns whether a node that stops gracefully should take a snapshot first. */
   needsSnapshot(): boolean;
+  connect(channel: PeerChannel): void;
+  /** Describes this node's code and state to a peer, which passes the result to `onPeerReport`. */
+  report(wantsTrial: boolean): object;
+  onPeerReport(peer: NodeId, report: unknown): void;
 }
+
+/** Lets a machine ask the other members of the latest configuration for their reports. */
+export type PeerChannel = {
+  readonly now: () => number;
+  readonly listPeers: () => readonly NodeId[];
+  readonly requestReports: (wantsTrial: boolean) => void;
+};
 
 /** A read that yields between its steps and returns its reply. It is closed if it times out. */
 export type ReadSteps = Inlined<Generator<undefined, Reply | ErrorReply | undefined>>;

@@ -1,11 +1,10 @@
 import { debounceTime, filter, type Observable, skip, switchMap, takeUntil, timer } from 'rxjs';
 import type { MachineAdapter } from '../../lib/machine/adapter.ts';
+import { FREQUENT_TOKENS_MAX } from '../../lib/machine/digests.ts';
 
 const IDLE_MS = 100;
 /** A larger state waits longer, so that idle digests take about a hundredth of the time. */
 const IDLE_MS_PER_TOKEN = 0.05;
-/** Commands wait for a digest, so a larger state is digested only on its regular schedule. */
-const IDLE_TOKENS_MAX = 200_000;
 
 /**
  * Emits when the state should be digested because commands have paused. Regular digests are rare, so
@@ -16,7 +15,7 @@ const IDLE_TOKENS_MAX = 200_000;
 export function whenIdle(adapter: MachineAdapter, changed$: Observable<void>): Observable<unknown> {
   return changed$.pipe(
     debounceTime(IDLE_MS),
-    filter(() => adapter.digests.tokens <= IDLE_TOKENS_MAX),
+    filter(() => adapter.digests.tokens <= FREQUENT_TOKENS_MAX),
     switchMap(() =>
       timer(adapter.digests.tokens * IDLE_MS_PER_TOKEN).pipe(takeUntil(changed$.pipe(skip(1)))),
     ),

@@ -103,7 +103,7 @@ function observeUpgraded(
     );
   return defer(() => {
     last = { index: adapter.applied, startedAt: performance.now() };
-    return adapter.previewUpgrade(version);
+    return adapter.trial.preview();
   }).pipe(
     filter((copy) => copy !== null),
     map(({ state }) => state),

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import {
   asapScheduler,
@@ -17,6 +18,7 @@ import type { AnyMachine } from '../../lib/machine/definition.ts';
 import { type EmbeddedNode, embedNode } from '../../lib/server/embed/embedded-node.ts';
 import { createOpener } from '../../lib/server/embed/open-machine.ts';
 import type { EmbeddedOptions } from '../../lib/server/embed/options.ts';
+import { verifyState } from '../../lib/server/embed/verify-state.ts';
 import { enableVersions, findCommonVersion } from '../../lib/server/embed/versions.ts';
 import type { MemberOptions } from '../../lib/server/peers/join.ts';
 import { rateLimited } from '../../lib/util/logger.ts';
@@ -46,6 +48,8 @@ export async function startReplica(
     logger,
     sessionsMax: config.client.sessions,
     commonVersion,
+    soleDirectory:
+      config.nodes.length === 1 && !options.join ? join(config.data, `${id}`) : undefined,
     isMember: (peer) => node?.status()?.configuration.members.some((it) => it.id === peer) ?? true,
     onChange,
     onFailure: (error) => {
@@ -62,13 +66,17 @@ export async function startReplica(
   const stopping$ = new ReplaySubject<void>(1);
   const embedded = await embedNode(options, controlNode(id, node), {
     onStopping: () => stopping$.next(),
-    afterSync: () => untilInitialized(adapter, changed$.pipe(takeUntil(stopping$))),
+    afterSync: async (client) => {
+      await untilInitialized(adapter, changed$.pipe(takeUntil(stopping$)));
+      const isConnected = (peer: number): boolean => node?.machineVersions().has(peer) ?? false;
+      if (adapter.comparesAtStart) await verifyState({ client, adapter, isConnected });
+    },
     onStopped: () => {
       if (failure) throw failure;
     },
   });
   const replica = assemble(embedded, { node, adapter, changed$, stopping$, logger });
-  const versionContext = { client: replica.client, adapter, logger, commonVersion };
+  const versionContext = { client: replica.client, adapter, commonVersion };
   replica.whileLeader(({ signal }) => enableVersions(versionContext, signal));
   whenIdle(adapter, changed$)
     .pipe(takeUntil(stopping$))

@@ -40,7 +40,7 @@ type Hooks = {
   /** Called when the node begins to stop, or has stopped by itself. */
   readonly onStopping?: () => void;
   /** Awaited after the node has caught up, before it counts as ready. */
-  readonly afterSync?: () => Promise<unknown>;
+  readonly afterSync?: (client: Client) => Promise<unknown>;
   /** Called after the node has stopped without an error. It may throw one. */
   readonly onStopped?: () => void;
 };
@@ -59,7 +59,7 @@ export async function embedNode(
     return client.close();
   });
   const ready = catchUp(client, logger)
-    .then(afterSync)
+    .then(() => afterSync?.(client))
     .then(
       () => {},
       // If the node has failed, its error is the cause.

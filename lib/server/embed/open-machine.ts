@@ -18,7 +18,7 @@ export function createOpener(
     const problem =
       logLast === 0 && !options.join ? checkInitialState(machine, adapter, options) : null;
     if (problem !== null) throw new ConfigError([`machine ${machine.name}: ${problem}`]);
-    adapter.files = await openLocalFiles(directory, logLast, options.logger);
+    adapter.checks.files = await openLocalFiles(directory, logLast, options.logger);
     return adapter;
   };
 }

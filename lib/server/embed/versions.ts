@@ -4,15 +4,11 @@ import { RaftmqError } from '../../client/error.ts';
 import type { MachineAdapter } from '../../machine/adapter.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
-import { describeException } from '../../util/describe-exception.ts';
-import type { Logger } from '../../util/logger.ts';
 
 /** The interval at which the leader checks whether every member runs a newer version. */
 const VERSION_CHECK_MS = 200;
-/** A failed upgrade is tried again after this time, since a command may have repaired the state. */
-const TRIAL_RETRY_MS = 10_000;
-/** A trial pauses the commands, so trials take at most a tenth of the time. */
-const TRIAL_COOLDOWN_FACTOR = 9;
+/** While a trial fails, the members repeat it only every ten seconds. */
+const FAILING_CHECK_MS = 2000;
 
 type LocalNode = { status(): RaftStatus | null; machineVersions(): ReadonlyMap<NodeId, number> };
 
@@ -26,11 +22,10 @@ export function findCommonVersion(node: LocalNode, id: number, ownVersion: numbe
 type VersionContext = {
   readonly client: Client;
   readonly adapter: MachineAdapter;
-  readonly logger: Logger;
   readonly commonVersion: () => number;
 };
 
-/** Logs the initial state of a new cluster, and later each version that all members run. */
+/** Logs the initial state of a new cluster, and later each version that all members can apply. */
 export async function enableVersions(context: VersionContext, signal: AbortSignal): Promise<void> {
   const { client, adapter, commonVersion } = context;
   const { machineName: machine, machineVersion, initialArguments } = adapter;
@@ -39,38 +34,13 @@ export async function enableVersions(context: VersionContext, signal: AbortSigna
     const args = isNew
       ? { machine, version: machineVersion, ...initialArguments }
       : { machine, version: commonVersion() };
-    const isDue = args.version > adapter.enabledMachineVersion;
-    if (isDue && (isNew || (await tryUpgrade(context, args.version, signal)))) {
+    if (args.version > adapter.enabledMachineVersion) {
       await client.request('machine.enable', args, { signal }).catch((error: unknown) => {
-        // Other errors mean that the leader or the members have changed, so the next check decides.
+        // The request is rejected until every member has passed its trial, so the next check decides.
         if (!(error instanceof RaftmqError) || error.code === 'TOO_LARGE') throw error;
       });
     }
-    await sleep(VERSION_CHECK_MS, undefined, { signal });
-  }
-}
-
-/** Once a version is logged, an `upgrade` that throws stops every node, and the old code cannot run. */
-async function tryUpgrade(
-  { adapter, logger }: VersionContext,
-  version: number,
-  signal: AbortSignal,
-): Promise<boolean> {
-  const startedAt = performance.now();
-  try {
-    if (adapter.needsUpgrade) await adapter.previewUpgrade(version);
-    adapter.deployment.upgradeProblem = null;
-    return true;
-  } catch (error) {
-    const details = describeException(error);
-    logger.error('upgrade.failed', { version, ...details });
-    adapter.deployment.upgradeProblem = details.reason;
-  }
-  try {
-    const cooldownMs = TRIAL_COOLDOWN_FACTOR * (performance.now() - startedAt);
-    await sleep(Math.max(TRIAL_RETRY_MS, cooldownMs), undefined, { signal });
-    return false;
-  } finally {
-    if (signal.aborted) adapter.deployment.upgradeProblem = null;
+    const isFailing = adapter.deployment.upgradeProblem !== null;
+    await sleep(isFailing ? FAILING_CHECK_MS : VERSION_CHECK_MS, undefined, { signal });
   }
 }

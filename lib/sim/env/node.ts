@@ -227,7 +227,7 @@ export class SimNode {
 
   #openStateMachine(): StateMachine {
     const { plan, system } = this.#sim;
-    const stateMachine = system.openMachine(this.storage.openTables(), plan);
+    const stateMachine = system.openMachine(this.storage.openTables(), plan, this.id);
     return instrumentStateMachine(this.#sim, this, stateMachine);
   }
 

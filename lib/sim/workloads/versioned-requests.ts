@@ -49,6 +49,8 @@ export function generateVersionedRequest(prng: Prng, parts: RequestParts): KvReq
  */
 export function expectedErrors(request: unknown, version: number): readonly string[] {
   const fields = (request ?? {}) as KvRequest;
+  // A member may lack the code, or may not have passed its trial yet.
+  if (fields.op === 'machine.enable') return ['BAD_REQUEST'];
   const parts = Array.isArray(fields.then) ? fields.then : [fields];
   if (parts.some((part) => version < requiredVersion(part))) return ['NOT_READY', 'BAD_REQUEST'];
   const queueErrors = parts.flatMap(({ op }) => QUEUE_ERRORS[op] ?? []);

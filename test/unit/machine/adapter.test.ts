@@ -17,6 +17,7 @@ import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
 import { replyToCheck } from '../../../lib/server/service/requests/consistency-check.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
+import { eventually } from '../../support/wait.ts';
 import { bank } from './bank.ts';
 
 /** An adapter with a log of its own. */
@@ -158,7 +159,7 @@ test('timers fire once and in order, unless they are moved or cancelled', (t) =>
   t.like(node.call('remind', { key: 'e', ms: -1 }), { code: 'FAILED' });
 });
 
-test('new code replays the old initial state, and upgrades once every member runs it', (t) => {
+test('new code replays the old initial state, and upgrades once every member runs it', async (t) => {
   const v1 = {
     name: 'n',
     initial: () => ({ n: 1 }),
@@ -177,7 +178,8 @@ test('new code replays the old initial state, and upgrades once every member run
   const [early, late] = [setUp(v2, 1), setUp(v2, 2)];
   for (const { adapter } of [early, late]) adapter.apply(old.log);
   t.like(early.call('reset'), { code: 'UNKNOWN_OP' });
-  late.send('machine.enable', { version: 2 });
+  t.regex(`${late.send('machine.enable', { version: 2 })['message']}`, /has not passed its trial/);
+  await eventually(() => late.send('machine.enable', { version: 2 })['ok'] === true);
   t.like(late.call('add'), { result: 21 });
   t.throws(() => old.adapter.apply(late.log), { message: /uses version 2 of the machine n/ });
   t.like(started(v2).call('add'), { result: 101 });

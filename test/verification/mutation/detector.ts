@@ -15,6 +15,7 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   turns: async () => (await import('./detectors.ts')).detectWithRecipes,
   workers: async () => (await import('./detectors.ts')).detectWithWorkers,
   queues: async () => (await import('./detectors.ts')).detectWithQueues,
+  deployments: async () => (await import('./detectors.ts')).detectWithDeployments,
   'queue-requests': async () => (await import('./detectors.ts')).detectWithQueueRequests,
   expiry: async () => (await import('./detectors.ts')).detectWithLongExpiry,
   failover: async () => (await import('./detectors.ts')).detectWithFailover,

@@ -105,6 +105,12 @@ export const detectWithLongExpiry = createSeedDetector(async (seed) => {
   return (await runPlan(plan, seed % 2 === 0 ? machineSystem : queueSystem)).violation;
 });
 
+/** Runs a machine on three nodes that get new code as they restart. */
+export const detectWithDeployments = createSeedDetector(async (seed) => {
+  const plan = quietPlan(3, { seed, troubleMs: 1500, clients: { perConnection: 2 } });
+  return (await runPlan(plan, machineSystem)).violation;
+});
+
 /** Runs three nodes whose only fault is a partition at commit, which makes many leader changes cheap to simulate. */
 export const detectWithFailover = createSeedDetector(async (seed) => {
   const plan = generatePlan(seed, { size: 3, connections: 2, without: FAULT_NAMES });

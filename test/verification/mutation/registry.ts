@@ -1,5 +1,6 @@
 import type { Mutation } from './inject.ts';
 import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
+import { DEPLOYMENTS } from './mutants/deployments.ts';
 import { HEALTH } from './mutants/health.ts';
 import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
 import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
@@ -56,6 +57,7 @@ const GROUPS: readonly (readonly [
   ['turns', 'locks turns sim', { ...RECIPES, ...LOCK_LIFE_CYCLE }],
   ['queues', 'workers queues', QUEUES],
   ['queue-operations', 'queue-requests sim', QUEUE_OPERATIONS],
+  ['deployments', 'deployments sim', DEPLOYMENTS],
   ['job-control', 'queue-requests sim', JOB_CONTROL],
   ['job-delivery', 'workers queues', JOB_DELIVERY],
   ['stored-bytes', 'stored-bytes', STORED_BYTES],

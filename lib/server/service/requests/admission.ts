@@ -21,6 +21,7 @@ import { UNREAD_REPLIES } from './errors.ts';
 import { handleLocalQuery } from './local-queries.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
+import { replyWithReport } from './report-exchange.ts';
 import type { RequestContext } from './responder.ts';
 import {
   type FramePart,
@@ -212,7 +213,9 @@ export class Admission {
       checkReservedName(request, stateMachine) ??
       handleLocalQuery(request.op, this.#context, status, principal);
     if (reply?.ok && request.op === 'digest' && requester.kind === 'node' && stateMachine.digests) {
-      return replyToCheck(stateMachine.digests);
+      return (
+        replyWithReport(request, stateMachine.deployment) ?? replyToCheck(stateMachine.digests)
+      );
     }
     if (reply) return reply;
     if (this.#isShuttingDownFor(requester)) {

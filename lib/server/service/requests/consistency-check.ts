@@ -1,11 +1,11 @@
 import { MachineDigests } from '../../../machine/digests.ts';
+import { isDigest } from '../../../machine/reports.ts';
 import { decodeReply, encodeRequest, type Reply } from '../../../protocol/client/request.ts';
-import { isUint } from '../../../protocol/codec.ts';
-import { isObject } from '../../../protocol/msgpack/decode.ts';
 import { encodeForward, type ForwardReply } from '../../../protocol/peer/envelope.ts';
 import { committedClusterId } from '../../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../../raft/types.ts';
+import { DigestComparer } from '../../../storage/digest-comparer.ts';
 import type { DigestTracker, StateDigest } from '../../../storage/state-machine-hooks.ts';
 import { Timer } from '../../timer.ts';
 import type { RequestContext } from './responder.ts';
@@ -19,7 +19,8 @@ const CHECK_INTERVAL_MS = 10_000;
  *
  * After computing a new digest, a node requests other nodes' digests with the `digest` operation. A
  * follower asks the leader and the leader asks all followers, so both sides notice a mismatch. An
- * idle cluster computes no new digests, so it sends nothing.
+ * idle cluster computes no new digests, so it sends nothing. A node that differs is asked again until it
+ * matches or has left, so that the alarm ends with its cause.
  */
 export class ConsistencyCheck {
   readonly #context: RequestContext;
@@ -28,6 +29,8 @@ export class ConsistencyCheck {
   #requestedAt: Millis = Number.NEGATIVE_INFINITY;
   /** The index of this node's newest digest at the time of the last check. */
   #checkedIndex: Index = 0;
+  /** Whether any node differed at the last check. */
+  #isAlarmed = false;
   /** The nodes that have not yet replied to the last check, by internal request ID. */
   readonly #outstanding = new Map<number, NodeId>();
 
@@ -43,8 +46,9 @@ export class ConsistencyCheck {
   /** Starts a check if there is a new digest and the interval has passed. */
   onApplied(): void {
     const status = this.#context.getStatus();
-    const newestIndex = this.#context.stateMachine.digests?.recent.at(-1)?.index ?? 0;
-    if (newestIndex === this.#checkedIndex || !status?.leader) return;
+    const { digests } = this.#context.stateMachine;
+    const newestIndex = digests?.recent.at(-1)?.index ?? 0;
+    if ((newestIndex === this.#checkedIndex && !this.#isAlarmed) || !status?.leader) return;
     const now = this.#context.clock.now();
     const clusterId = committedClusterId(status);
     if (clusterId === null) return;
@@ -60,7 +64,12 @@ export class ConsistencyCheck {
     this.#outstanding.clear();
     const { network, identity } = this.#context;
     const frame = encodeRequest(1, 'digest', { history: clusterId });
-    for (const node of selectPeers(status, identity.node)) {
+    const members = status.configuration.members.map(({ id }) => id);
+    if (digests instanceof DigestComparer) digests.retainMembers(members);
+    const differing = digests?.differing ?? [];
+    this.#isAlarmed = differing.length > 0;
+    if (this.#isAlarmed) this.#timer.start(CHECK_INTERVAL_MS);
+    for (const node of new Set([...selectPeers(status, identity.node), ...differing])) {
       const internalId = this.#context.pending.allocateIds();
       this.#outstanding.set(internalId, node);
       // An unreachable node is covered by a later check.
@@ -88,6 +97,8 @@ export class ConsistencyCheck {
     const comparison = stateMachine.digests?.compare(node, digests);
     if (comparison?.isSame === false && !wasAlreadyDiffering) {
       const { index } = comparison;
+      this.#isAlarmed = true;
+      if (!this.#timer.isPending) this.#timer.start(CHECK_INTERVAL_MS);
       if (stateMachine.machineName === undefined) logger.error('database.differs', { node, index });
       else logger.error('machine.nondeterministic', { peer: node, index });
     }
@@ -106,8 +117,4 @@ export function replyToCheck(digests: DigestTracker): Reply {
 function selectPeers({ leader, configuration }: RaftStatus, self: NodeId): readonly NodeId[] {
   if (leader !== null && leader !== self) return [leader];
   return configuration.members.map(({ id }) => id).filter((id) => id !== self);
-}
-
-function isDigest(value: unknown): value is StateDigest {
-  return isObject(value) && isUint(value['index']) && isUint(value['sum']);
 }

@@ -20,6 +20,7 @@ import { type PendingRequest, PendingTable } from './pending.ts';
 import { ReadQueue } from './read-queue.ts';
 import { ReadCoordinator } from './reads.ts';
 import { ReplyBuffer } from './reply-buffer.ts';
+import { ReportExchange } from './report-exchange.ts';
 import { RequestExceptions } from './request-exceptions.ts';
 import { type RequestContext, Responder } from './responder.ts';
 import { SnapshotRequests } from './snapshot-requests.ts';
@@ -62,6 +63,7 @@ export class RequestHandler {
   readonly #snapshots: SnapshotRequests;
   readonly #consistencyCheck: ConsistencyCheck;
   readonly #takes: ParkedTakes;
+  readonly #reports: ReportExchange;
   #status: RaftStatus | null = null;
 
   constructor(
@@ -96,6 +98,7 @@ export class RequestHandler {
     this.#admin = new AdminRequests(context);
     this.#admission = new Admission(context, this.#admin);
     this.#consistencyCheck = new ConsistencyCheck(context);
+    this.#reports = new ReportExchange(context);
     this.#takes = new ParkedTakes(context, this.#admission, (woken) => this.#dispatch(woken));
   }
 
@@ -143,6 +146,7 @@ export class RequestHandler {
       for (const item of message.items) this.#takes.onForwardReply(message.from, item);
       this.#context.responder.onForwardReply(message.from, message);
       this.#consistencyCheck.onReply(message.from, message);
+      this.#reports.onReply(message.from, message);
     }
     if (message.kind === 'ReadIndex') this.#reads.onReadIndex(message.from, message);
     if (message.kind === 'ReadIndexReply') {

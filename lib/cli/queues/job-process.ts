@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { type FileHandle, open, unlink, writeFile } from 'node:fs/promises';
@@ -29,15 +29,16 @@ export class JobProcess {
   static async start({ program, argv, variables, input }: ProcessSpec): Promise<JobProcess> {
     const env = { ...process.env, ...variables };
     const file = await openInput(input);
-    const child = spawn(program, argv, {
-      stdio: [file?.fd ?? 'pipe', 'inherit', 'inherit'],
-      env,
-      detached: true,
-    });
-    await once(child, 'spawn').finally(() => void file?.close().catch(() => {}));
-    // A command need not read its input. Only its exit code decides the outcome.
-    child.stdin?.on('error', () => {}).end(input);
-    return new JobProcess(child);
+    try {
+      const stdio: StdioOptions = [file?.fd ?? 'pipe', 'inherit', 'inherit'];
+      const child = spawn(program, argv, { stdio, env, detached: true });
+      await once(child, 'spawn');
+      // A command need not read its input. Only its exit code decides the outcome.
+      child.stdin?.on('error', () => {}).end(input);
+      return new JobProcess(child);
+    } finally {
+      file?.close().catch(() => {});
+    }
   }
 
   private constructor(child: ChildProcess) {

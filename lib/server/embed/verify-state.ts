@@ -20,28 +20,37 @@ type Context = {
  * Compares the state of a node that has caught up with those of its peers (lib/machine/start-check.ts).
  * @throws {IdentityError} if it is wrong, after which the node stops.
  */
-export async function verifyState({ client, adapter, isConnected }: Context): Promise<void> {
+export async function verifyState(context: Context): Promise<void> {
+  const { client, adapter } = context;
   const { checks, deployment, machineName } = adapter;
-  const { peers } = deployment;
-  const barrier = peers.list().size > 0 ? await logBarrier(client, adapter) : null;
+  const barrier = deployment.peers.list().size > 0 ? await logBarrier(client, adapter) : null;
   // A new node has no earlier code to return to. The regular comparison reports it if it differs.
   const files = checks.files?.isNew ? null : checks.files;
-  for (
-    const endMs = performance.now() + WAIT_MS_MAX;
-    barrier !== null && files;
-    await sleep(POLL_MS)
-  ) {
-    const reports = new Map([...peers.list()].filter(([peer]) => isConnected(peer)));
-    const { contradicting, isFinal } = judgeState(barrier, checks.report(adapter.applied), reports);
-    if (isFinal || performance.now() >= endMs) {
-      if (contradicting.length === 0) break;
+  if (barrier !== null && files) {
+    const contradicting = await findContradictingPeers(context, barrier);
+    if (contradicting.length > 0) {
       const error = stateDiffersError(machineName, barrier, contradicting, files.directory);
       checks.reject(error);
       throw error;
     }
-    peers.channel.requestReports(false);
   }
   checks.trust = TRUST.serving;
+}
+
+/** Asks the peers for their reports until the verdict is final or the time is up. */
+async function findContradictingPeers(
+  { adapter, isConnected }: Context,
+  barrier: Index,
+): Promise<readonly NodeId[]> {
+  const { peers } = adapter.deployment;
+  const endMs = performance.now() + WAIT_MS_MAX;
+  for (;;) {
+    const reports = new Map([...peers.list()].filter(([peer]) => isConnected(peer)));
+    const verdict = judgeState(barrier, adapter.checks.report(adapter.applied), reports);
+    if (verdict.isFinal || performance.now() >= endMs) return verdict.contradicting;
+    peers.channel.requestReports(false);
+    await sleep(POLL_MS);
+  }
 }
 
 /** Returns null if the cluster takes no writes, as on full disks, which must not prevent reads. */

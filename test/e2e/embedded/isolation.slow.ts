@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '../../../lib/client/client.ts';
 import { toEndpoints } from '../../../lib/server/embed/addresses.ts';
@@ -7,7 +7,7 @@ import { resolveOptions } from '../../../lib/server/embed/options.ts';
 import { type ReplicateOptions, StorageError, startNode } from '../../../streams/index.ts';
 import { PATIENT, planCluster } from '../../integration/machine/embedding.ts';
 import { testIf } from '../../support/prerequisite.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, until } from '../../support/wait.ts';
 import { isRunning, listChildren, runApplication } from './application.ts';
 
@@ -144,7 +144,7 @@ test('a crash and a lost directory arrive through closed, and the node can start
     paths.some((path) => path.startsWith(common.data)),
     'no file can leak to a child process',
   );
-  rmSync(join(common.data, '1'), { recursive: true });
+  removeDirectory(join(common.data, '1'));
   await t.throwsAsync(node.closed, { instanceOf: StorageError });
   t.deepEqual(listChildren(process.pid), []);
   t.is(process.exitCode, undefined);

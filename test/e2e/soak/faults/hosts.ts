@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { rm } from 'node:fs/promises';
+import { removeDirectory } from '../../../support/temporary.ts';
 import { untilChanged, untilPinned } from '../../members.ts';
 import type { LogEntry } from '../checks/logs.ts';
 import { type Fault, pickNode } from '../context.ts';
@@ -74,7 +74,7 @@ export const faults: readonly Fault[] = [
     // The cluster can recognize an empty directory only after it has recorded the previous one.
     await untilPinned(cluster.client, id);
     await cluster.nodes.kill(id);
-    await rm(cluster.nodes.dataOf(id), { recursive: true, force: true, maxRetries: 10 });
+    removeDirectory(cluster.nodes.dataOf(id));
     cluster.start(id);
     const { error, reason } = await nextEvent(hosts, id, 'host.failed');
     assert.ok(error === 'IdentityError', `host ${id} failed with ${error}: ${reason}`);

@@ -18,7 +18,7 @@ import { INITIAL_MEMBERS, Phases } from './phases.ts';
 import { readProcess } from './process-usage.ts';
 import { JobCounts } from './queues/job-counts.ts';
 import { Requests } from './requests.ts';
-import type { SupervisedCluster } from './supervised-cluster.ts';
+import { RECOVERY_TIMEOUT_MS, type SupervisedCluster } from './supervised-cluster.ts';
 import type { Target } from './target.ts';
 
 const THIS_BUILD = fileURLToPath(new URL('../../../..', import.meta.url));
@@ -36,6 +36,9 @@ const flags = parseFlags({
 const minutes = parsePositive('--minutes', flags.minutes);
 const binary = findBinary('--build', flags.build);
 const checksTiming = !flags['ignore-timing'];
+// A new member replays up to 64 MiB of log while the load continues. On a busy computer, it gets a
+// fraction of a core for that.
+const recoveryTimeoutMs = (checksTiming ? 1 : 3) * RECOVERY_TIMEOUT_MS;
 const seed = Number(flags.seed);
 if (!/^\d{1,9}$/.test(flags.seed)) {
   exitWithUsage(`--seed must be an integer from 0 to 999999999, but it is "${flags.seed}"`);
@@ -72,7 +75,12 @@ async function startHosts(harness: Harness): Promise<Hosts | null> {
 async function startClusters(harness: Harness): Promise<Soak> {
   const { report } = harness;
   // An empty `wal` restores the default segment size, which `TestCluster` reduces.
-  const shape = { nodes: INITIAL_MEMBERS.length, reserve: 1, settings: { wal: {} } };
+  const shape = {
+    nodes: INITIAL_MEMBERS.length,
+    reserve: 1,
+    settings: { wal: {} },
+    recoveryTimeoutMs,
+  };
   process.env['SOAK_BINARY'] = binary;
   const kv = await harness.createCluster({ name: 'kv', binary, proxyHost: PROXY_HOST, ...shape });
   const machine = await harness.createCluster({ name: 'machine', binary: LEDGER_NODE, ...shape });

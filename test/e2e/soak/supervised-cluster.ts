@@ -12,13 +12,15 @@ const RESTART_DELAY_MS = 1000;
 /** A removed node that is cut off cannot learn of its removal, so it is killed after this time. */
 const REMOVAL_EXIT_MS = 3000;
 /** A restart or a new member may need a large snapshot, which other faults can interrupt. */
-const RECOVERY_TIMEOUT_MS = 120_000;
+export const RECOVERY_TIMEOUT_MS = 120_000;
 const PROMOTE_INTERVAL_MS = 10_000;
 const STATUS_TIMEOUT_MS = 1000;
 
 export type SupervisedOptions = Omit<ClusterOptions, 'observer' | 'deferStart'> & {
   /** The name of the cluster in findings and log files. */
   readonly name: string;
+  /** The time that a node has to restart, or to join and catch up. */
+  readonly recoveryTimeoutMs?: number;
 };
 
 /**
@@ -29,6 +31,7 @@ export class SupervisedCluster {
   readonly name: string;
   readonly nodes: TestCluster;
   readonly client: Client;
+  readonly recoveryTimeoutMs: number;
   /** The nodes that should be members. A node is listed from just before it joins. */
   readonly members: number[];
   /** Emits `entry` with the node's ID and each entry that it logs. */
@@ -51,6 +54,7 @@ export class SupervisedCluster {
   private constructor(report: Report, nodes: TestCluster, options: SupervisedOptions) {
     this.name = options.name;
     this.nodes = nodes;
+    this.recoveryTimeoutMs = options.recoveryTimeoutMs ?? RECOVERY_TIMEOUT_MS;
     this.client = nodes.client();
     this.members = nodes.ids.slice(0, options.nodes);
     this.#report = report;
@@ -111,7 +115,7 @@ export class SupervisedCluster {
       `a leader that all members of ${this.name} follow`,
       () => Promise.all(this.members.map(async (id) => (await this.status(id))?.leader ?? null)),
       (leaders) => leaders.every((leader) => leader !== null && leader === leaders[0]),
-      RECOVERY_TIMEOUT_MS,
+      this.recoveryTimeoutMs,
     );
   }
 
@@ -122,7 +126,7 @@ export class SupervisedCluster {
     this.start(id);
     const isBack = async (): Promise<boolean> =>
       !this.members.includes(id) || (await this.status(id)) !== null;
-    await until(`the restart of ${this.name} node ${id}`, isBack, Boolean, RECOVERY_TIMEOUT_MS);
+    await until(`the restart of ${this.name} node ${id}`, isBack, Boolean, this.recoveryTimeoutMs);
   }
 
   /** Starts a new member with an empty data directory. */
@@ -160,7 +164,7 @@ export class SupervisedCluster {
       () => this.client.members({ timeoutMs: STATUS_TIMEOUT_MS }),
       // A node that replays its log passes through older configurations, maybe with the same voters.
       (reply) => reply.index >= this.#membersIndex && hasVoters(reply, this.members),
-      RECOVERY_TIMEOUT_MS,
+      this.recoveryTimeoutMs,
     );
     this.#membersIndex = index;
   }

@@ -14,7 +14,6 @@ import { MEMBERSHIP_WARNINGS } from './members.ts';
 /** A silent leader is replaced after up to one maximum election timeout, or two after a split vote. */
 const FAILOVER_MS = 2 * 600;
 const WRITE_INTERVAL_MS = 10;
-const RECOVERY_TIMEOUT_MS = 120_000;
 /** Long enough for the load to use up the reserve and the preallocated log of a full node. */
 const FULL_MS = 15_000;
 const AMPLE_BYTES = 4 * 2 ** 30;
@@ -42,12 +41,13 @@ async function measurePause({ kv, checksTiming }: Soak, task: () => Promise<void
   return outcome;
 }
 
-async function untilReady({ nodes }: SupervisedCluster, id: number): Promise<void> {
+async function untilReady(cluster: SupervisedCluster, id: number): Promise<void> {
+  const { nodes, recoveryTimeoutMs } = cluster;
   const probe = async (): Promise<string> => {
     const response = await fetch(`${nodes.address(id).http}/readyz`).catch(() => null);
     return (await response?.text()) ?? 'no response';
   };
-  await until(`node ${id} to be ready`, probe, (text) => text === 'ok', RECOVERY_TIMEOUT_MS);
+  await until(`node ${id} to be ready`, probe, (text) => text === 'ok', recoveryTimeoutMs);
 }
 
 /** Runs `task` with the spare node's data on a file system of its own, and then removes that node. */
@@ -110,7 +110,7 @@ function joinWithoutRoom(soak: Soak): Promise<string> {
     const expectReport = async (start: () => unknown): Promise<void> => {
       const reported = cluster.nextEntry(
         (node, { event }) => node === id && SPACE_ERRORS.has(event),
-        RECOVERY_TIMEOUT_MS,
+        cluster.recoveryTimeoutMs,
       );
       await start();
       assert.ok(await reported, `node ${id} did not report its lack of space`);

@@ -209,7 +209,10 @@ function describeJoinState({ members, catchingUp, joint }: MembersResult, id: nu
   const progress = catchingUp.find((entry) => entry.id === id);
   if (!progress) return [`node ${id} is a learner`];
   const { match, target, round } = progress;
+  // `match` is the index at the start of the round, so it is 0 whether or not a new node is running.
   return match === 0
-    ? [`node ${id} is a learner and has not replied yet (press Ctrl-C to stop waiting)`]
+    ? [
+        `node ${id} is a learner; waiting for it to start and catch up (press Ctrl-C to stop waiting)`,
+      ]
     : [`node ${id} is catching up: ${match} of ${target} entries (round ${round})`];
 }

@@ -202,9 +202,11 @@ export async function becomeMember(context: JoinContext, node: JoiningNode): Pro
   const { id, client, logger } = context;
   const rejectionLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: ['reason'] });
   const progressLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: [] });
+  // The log may hold older configurations in which a previous node with this ID was a voter.
+  let addedAt = 0;
   const isLocalVoter = (): boolean => {
     const status = node.status();
-    return status !== null && isVoter(status.configuration, id);
+    return status !== null && status.last >= addedAt && isVoter(status.configuration, id);
   };
   const stopped = new AbortController();
   const { signal } = stopped;
@@ -216,10 +218,11 @@ export async function becomeMember(context: JoinContext, node: JoiningNode): Pro
   if (!isMember) logger.info('join.asking', { id });
   while (!signal.aborted && !(isMember && isLocalVoter())) {
     try {
-      if (!isMember) await addToCluster(context, node);
+      if (!isMember) addedAt = await addToCluster(context, node);
       isMember = true;
       const status = node.status();
-      const isLearner = status?.configuration.learners.includes(id) ?? false;
+      const isLearner =
+        status !== null && status.last >= addedAt && status.configuration.learners.includes(id);
       const isPermanent = !status?.configuration.promoting.includes(id);
       if (isLearner && !wasAdded) logger.info('join.added', { isPermanent });
       wasAdded ||= isLearner;
@@ -242,24 +245,29 @@ export async function becomeMember(context: JoinContext, node: JoiningNode): Pro
 /**
  * Adds the node to the cluster. If it is already a member under a wrong address, this corrects the
  * address. The handshake cannot do that, since no peer can reach the node and it knows no peers.
+ *
+ * @returns the log index of a configuration that includes the node.
  */
 async function addToCluster(
   { client, config, id, logger }: JoinContext,
   { endpoints, incarnation }: JoiningNode,
-) {
-  const { members } = await client.members(REQUEST_OPTIONS);
+): Promise<number> {
+  const { members, index } = await client.members(REQUEST_OPTIONS);
   const member = members.find((node) => node.id === id);
   const self = { id, ...endpoints, incarnation };
   if (member === undefined) {
     const { clusterVersion = OLDEST_VERSION } = await client.status(REQUEST_OPTIONS);
     // Nodes of cluster version 1 reject unknown fields.
     const acceptsVersion = hasFeature(clusterVersion, 'joinVersion');
-    await client.addMember(acceptsVersion ? { ...self, version: config.clusterVersion } : self);
-  } else if (!isSameEndpoints(member, endpoints)) {
+    const node = acceptsVersion ? { ...self, version: config.clusterVersion } : self;
+    return (await client.addMember(node)).index;
+  }
+  if (!isSameEndpoints(member, endpoints)) {
     await client.updateMember(self);
     const [was, is] = [member, endpoints].map(
       (node) => `${node.peer} ${node.client} ${node.events}`,
     );
     logger.warn('join.moved', { was, is });
   }
+  return index;
 }

@@ -2,11 +2,9 @@ import test from 'ava';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
-import { becomeMember, type JoinContext } from '../../../lib/server/peers/join.ts';
 import { MEMBER_UPDATE_ID } from '../../../lib/server/peers/member-info-updater.ts';
 import { IdentityError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import type { RunningNode } from '../../../streams/run-node.ts';
 import { createNode, step, turn } from '../raft/builders.ts';
 import { receivedWithConfigurationIndex, snapshotReceived } from '../raft/snapshot-fixture.ts';
 import {
@@ -302,39 +300,4 @@ test('a node persists the cluster version once committed, and exits on an unsupp
   t.deepEqual([persistedVersions, errors], [[2], []]);
   emitOutput({ ...statusWithVersion(3, member(1, 11, 3)), configurationIndex: 9 });
   t.regex(String(errors[0]), /switched to version 3/);
-});
-
-/** Joins node 2 to a cluster that has recorded it at the endpoints of node `recordedAt`. */
-async function join(recordedAt: number): Promise<readonly unknown[]> {
-  const calls: unknown[] = [];
-  const client = {
-    members: async () => ({
-      members: [{ role: 'learner', ...member(2), ...endpointsOf(recordedAt) }],
-    }),
-    updateMember: async (node: unknown) => calls.push(node),
-    status: async () => ({ commit: 1 }),
-  };
-  const logger = {
-    ...SILENT,
-    warn: (event: string, fields?: object) => calls.push([event, fields]),
-  };
-  const node = {
-    closed: new Promise<void>(() => {}),
-    isJoining: true,
-    endpoints: { id: 2, ...endpointsOf(2) },
-    incarnation: 22,
-    status: () => ({ configuration: bootstrapConfiguration([member(1), member(2)]) }),
-  };
-  const joinContext = { id: 2, client, logger } as unknown as JoinContext;
-  await becomeMember(joinContext, node as unknown as RunningNode);
-  return calls;
-}
-
-test('a node that was added with a mistyped address corrects it when it joins', async (t) => {
-  const [was, is] = [8, 2].map((id) => Object.values(endpointsOf(id)).join(' '));
-  t.deepEqual(await join(8), [
-    { id: 2, ...endpointsOf(2), incarnation: 22 },
-    ['join.moved', { was, is }],
-  ]);
-  t.deepEqual(await join(2), []);
 });

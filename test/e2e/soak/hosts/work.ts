@@ -63,9 +63,11 @@ async function useLock(client: Client, random: Prng, signal: AbortSignal): Promi
 
 /** Runs jobs and takes turns at a lock until `signal` aborts, and then finishes what it has begun. */
 export async function work(client: Client, random: Prng, signal: AbortSignal): Promise<void> {
+  // `attempt` logs each failed job for the harness, and a lost lease shows as a second delivery.
+  const options = { ttlMs: WORKER_TTL_MS, onError: (): void => {} };
   const worker = client
     .queue<number>(QUEUE)
-    .work((job) => attempt('job', () => runJob(job, random)), { ttlMs: WORKER_TTL_MS });
+    .work((job) => attempt('job', () => runJob(job, random)), options);
   while (!signal.aborted) {
     await attempt('lock', () => useLock(client, random, signal)).catch(() => {}); // It was logged.
     await pause(LOCK_REST_MS, signal);

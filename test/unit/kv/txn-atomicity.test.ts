@@ -5,6 +5,7 @@ import { TXN_OPERATIONS } from '../../../lib/protocol/client/arguments.ts';
 import type { Argument, ArgumentTable } from '../../../lib/protocol/client/operations.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import fc from '../../support/fast-check.ts';
+import { runLength } from '../../support/run-length.ts';
 import {
   apply,
   createMemoryStateMachine,
@@ -19,6 +20,8 @@ import {
 type Fields = Readonly<Record<string, unknown>>;
 
 const INT64_MAX = 2n ** 63n - 1n;
+/** The number of transactions for each pair of operations. */
+const SAMPLES = runLength(12, 60);
 
 const write = (machine: KvStateMachine, fields: TestRequest): Fields =>
   apply(machine, fields)[0] as Fields;
@@ -101,7 +104,7 @@ for (const [op, first] of STEPS) {
     // Every other kind of step follows directly, and so depends on the prediction of the first.
     for (const second of STEPS.values()) {
       const rest = fc.array(fc.oneof(...STEPS.values()), { maxLength: 2 });
-      for (const [a, b, others] of fc.sample(fc.tuple(first, second, rest), 60)) {
+      for (const [a, b, others] of fc.sample(fc.tuple(first, second, rest), SAMPLES)) {
         const steps = [a, b, ...others];
         const { ok, problem } = runTransaction(steps);
         if (problem !== null) return t.fail(`this transaction ${problem}: ${fc.stringify(steps)}`);

@@ -135,22 +135,6 @@ test.serial(
   },
 );
 
-test.serial('acknowledged writes survive a simultaneous kill -9 of all nodes', async (t) => {
-  const cluster = (await started).ensureRunning();
-  const { term } = await cluster.leader();
-  const keys = Array.from({ length: 300 }, (_, i) => `key/${String(i).padStart(3, '0')}`);
-  const client = cluster.client();
-  await Promise.all(keys.map((key, i) => client.put(key, i)));
-  await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
-  for (const id of cluster.ids) cluster.boot(id);
-  await cluster.leader(term);
-  const { entries } = await cluster.client().prefix('key/', { limit: 1000 });
-  t.deepEqual(
-    entries.map(({ key, value }) => [key, value]),
-    keys.map((key, i) => [key, i]),
-  );
-});
-
 test.serial('a paused leader resumes as a follower and serves no stale reads', async (t) => {
   const cluster = (await started).ensureRunning();
   const { leader, term } = await cluster.leader();

@@ -2,7 +2,7 @@ import test from 'ava';
 import { runSeed } from '../../../lib/sim/run-seed.ts';
 
 /** A sample of cheap seeds. campaign.slow.ts runs enough of them to cover most kinds of fault. */
-const SEEDS = [5033, 5034, 5037];
+const SEEDS = [5033, 5034];
 
 for (const seed of SEEDS) {
   test.serial(`seed ${seed} runs without a violation`, async (t) => {

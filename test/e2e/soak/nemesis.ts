@@ -5,8 +5,13 @@ import type { Fault, Soak } from './context.ts';
 /** The range of the pause between two faults of a lane, which lets the cluster make progress. */
 const REST_MS = [1000, 7000] as const;
 const POLL_INTERVAL_MS = 50;
-/** The time for which a fault is retried at the end, while others may still claim its nodes. */
-const RETRY_MS = 300_000;
+/**
+ * The attempts of a fault that has not taken effect by the end. They are counted instead of timed,
+ * because on a busy computer a fault can wait minutes for its turn.
+ */
+const FINAL_ATTEMPTS = 20;
+/** The later ones of those attempts run alone, so that no other fault can claim their nodes. */
+const OVERLAPPING_ATTEMPTS = 2;
 
 /**
  * No fault starts while another has lasted this long. A snapshot transfer starts again with each new
@@ -78,13 +83,13 @@ export class Nemesis {
   }
 
   async #ensureInjected(fault: Fault): Promise<void> {
-    const deadline = performance.now() + RETRY_MS;
     for (let attempt = 0; this.counts.get(fault.name) === 0; attempt++) {
-      if (performance.now() > deadline) {
+      if (attempt === FINAL_ATTEMPTS) {
         return this.#soak.report.fail('harness', `the fault "${fault.name}" never took effect`);
       }
       await sleep(attempt === 0 ? 0 : REST_MS[0]);
-      await this.#inject(fault, Number.POSITIVE_INFINITY);
+      const isExclusive = fault.isExclusive || attempt >= OVERLAPPING_ATTEMPTS;
+      await this.#inject({ ...fault, isExclusive }, Number.POSITIVE_INFINITY);
     }
   }
 

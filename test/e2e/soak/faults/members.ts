@@ -52,10 +52,12 @@ export const faults: readonly Fault[] = [
       const { cluster } = kv;
       const { spare } = cluster;
       return withNodes(kv, [spare], async () => {
-        // The leader appends the configuration, so it is the first to log it.
-        const joint = cluster.nextEntry((_, { event, outgoing }) => {
-          return event === 'members' && Array.isArray(outgoing) && outgoing.length > 0;
-        }, 60_000);
+        // The leader appends the configuration, so it is the first to log it. The new node also logs
+        // the older configurations that it replays, and may need its whole time limit to catch up.
+        const joint = cluster.nextEntry((id, { event, outgoing }) => {
+          const isJoint = event === 'members' && Array.isArray(outgoing) && outgoing.length > 0;
+          return isJoint && id !== spare;
+        }, cluster.recoveryTimeoutMs);
         const killLeader = async (): Promise<string | null> => {
           const id = Number((await joint)?.['node'] ?? spare);
           return withNodes(kv, [id], async () => {

@@ -3,18 +3,16 @@
  * this build with the one in DIR. On a busy host, CPU time per operation is more stable than
  * throughput.
  */
-import { join, resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { join } from 'node:path';
 import { matching } from '../config/values.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { compareInterleaved, type Side } from '../lib/cli/bench/interleaved.ts';
 import type { BenchWorkload } from '../lib/cli/bench/workload.ts';
 import { BENCH } from '../lib/cli/options.ts';
-import { spawnFrom } from './other-build.ts';
+import { findLibrary, spawnFrom } from './other-build.ts';
 import { runStandalone } from './standalone.ts';
 
 const THIS_CHECKOUT = join(import.meta.dirname, '../..');
-const LIBRARY_PATH = 'dist/lib/client/client.js';
 
 await runStandalone(
   {
@@ -63,6 +61,6 @@ async function startSide(
   useLibrary: boolean,
 ): Promise<Side> {
   const cluster = await harness.startCluster(name, { spawn: spawnFrom(checkout) });
-  const library = useLibrary ? pathToFileURL(resolve(checkout, LIBRARY_PATH)).href : undefined;
+  const library = useLibrary ? findLibrary(checkout) : undefined;
   return { name, cluster, library };
 }

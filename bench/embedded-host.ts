@@ -1,6 +1,6 @@
 /** An application with an embedded node, which runs the loads that `bench:embedded` sends it. */
 import type * as Raftmq from '../streams/index.ts';
-import { openRaftmqQueue, runQueueLoad } from './queue-loads.ts';
+import { openQueueLoad, openRaftmqQueue } from './queue-loads.ts';
 
 export type HostLoad = { readonly name: string; readonly load: string; readonly seconds: number };
 
@@ -10,13 +10,11 @@ const { startNode }: typeof Raftmq = await import(library);
 const node = await startNode(JSON.parse(options));
 await node.ready;
 
-const system = {
-  system: 'raftmq',
-  pids: [],
-  open: async (name: string) => openRaftmqQueue(node.client, `${name}/${node.id}`),
-};
 process.on('message', async ({ name, load, seconds }: HostLoad) => {
-  const sample = await runQueueLoad(system, await system.open(name), load, seconds);
+  const open = async () => openRaftmqQueue(node.client, `${name}/${node.id}`);
+  const queueLoad = await openQueueLoad({ system: 'raftmq', pids: [], open }, load);
+  const sample = await queueLoad.runSlice(seconds);
+  await queueLoad.close();
   process.send?.(sample.ops_per_s);
 });
 process.send?.(0);

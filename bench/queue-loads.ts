@@ -1,7 +1,7 @@
+import { createHistogram } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
-import { round3 } from '../lib/cli/bench/stats.ts';
 import type { Client, PublishOptions } from '../lib/client/client.ts';
+import { type Contender, measureSlice, type Slice } from './slices.ts';
 
 export const JOB_VALUE = Buffer.alloc(100, 'm');
 
@@ -20,8 +20,6 @@ export type QueueSystem = {
   readonly pids: readonly (number | undefined)[];
   open(name: string): Promise<BenchQueue>;
 };
-
-export type QueueSample = Record<'ops_per_s' | 'p50_ms' | 'p99_ms' | 'server_us', number>;
 
 const DRAIN_POLL_MS = 10;
 
@@ -54,48 +52,38 @@ export function openRaftmqQueue(client: Client, name: string): BenchQueue {
 /**
  * Keeps a number of jobs outstanding. With `publish:N` a job ends when it is confirmed, and with
  * `jobs:N` when it has been run and acknowledged. `mixed:N` is the latter with priorities and
- * unique keys, which only raftmq uses. A third of `seconds` is added as a warm-up.
+ * unique keys, which only raftmq uses.
  */
-export async function runQueueLoad(
-  { pids }: QueueSystem,
-  queue: BenchQueue,
+export async function openQueueLoad(
+  { system, pids, open }: QueueSystem,
   load: string,
-  seconds: number,
-): Promise<QueueSample> {
+): Promise<Contender & Pick<BenchQueue, 'close'>> {
   const [kind, outstanding] = [load.split(':')[0], Number(load.split(':')[1])];
+  const queue = await open(load);
   const failure = new AbortController();
   const onError = (reason: unknown): void => failure.abort(reason);
   // Jobs end in about the order in which they started.
   const startedAt: number[] = [];
-  let latencies: number[] = [];
-  let isRunning = true;
+  const latencies = createHistogram();
+  let isRunning = false;
   const start = (): void => {
     startedAt.push(performance.now());
     queue.publish(kind === 'mixed').then(kind === 'publish' ? onDone : undefined, onError);
   };
   const onDone = (): void => {
-    latencies.push(performance.now() - (startedAt.shift() as number));
+    const elapsedMs = performance.now() - (startedAt.shift() as number);
+    latencies.record(Math.max(1, Math.round(elapsedMs * 1000)));
     if (isRunning) start();
   };
-  const readCpu = (): number => pids.reduce((sum: number, pid) => sum + readCpuMicros(pid), 0);
   if (kind !== 'publish') await queue.consume(outstanding, onDone, onError);
-  for (let i = 0; i < outstanding; i += 1) start();
-  await sleep((seconds * 1000) / 3);
-  latencies = [];
-  const before = { at: performance.now(), cpu: readCpu() };
-  await sleep(seconds * 1000);
-  const [elapsedMs, cpu] = [performance.now() - before.at, readCpu() - before.cpu];
-  const sorted = Float64Array.from(latencies).sort();
-  isRunning = false;
-  while (startedAt.length > 0 && !failure.signal.aborted) await sleep(DRAIN_POLL_MS);
-  failure.signal.throwIfAborted();
-  await queue.close();
-  const percentile = (share: number): number =>
-    round3(sorted[Math.floor(sorted.length * share)] ?? Number.NaN);
-  return {
-    ops_per_s: Math.round((sorted.length * 1000) / elapsedMs),
-    p50_ms: percentile(0.5),
-    p99_ms: percentile(0.99),
-    server_us: Math.round(cpu / sorted.length),
+  const runSlice = async (seconds: number): Promise<Slice> => {
+    isRunning = true;
+    for (let i = 0; i < outstanding; i += 1) start();
+    const slice = await measureSlice(latencies, pids, seconds);
+    isRunning = false;
+    while (startedAt.length > 0 && !failure.signal.aborted) await sleep(DRAIN_POLL_MS);
+    failure.signal.throwIfAborted();
+    return slice;
   };
+  return { system, runSlice, close: () => queue.close() };
 }

@@ -1,26 +1,21 @@
 /**
  * `npm run bench:queues`: compares the work queues of raftmq and RabbitMQ, each through its Node.js
- * client. Both clusters keep running and take turns, so that background load affects them equally.
+ * client. See slices.ts for the method.
  */
 import { matching } from '../config/values.ts';
+import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
-import { median, round3 } from '../lib/cli/bench/stats.ts';
-import { createTable } from '../lib/cli/bench/table.ts';
-import { BENCH } from '../lib/cli/options.ts';
-import { connect } from '../lib/client/client.ts';
+import { type Client, connect } from '../lib/client/client.ts';
+import { findLibrary, startOtherBuilds } from './other-build.ts';
 import { QUEUE_COSTS } from './queue-costs.ts';
-import {
-  openRaftmqQueue,
-  type QueueSample,
-  type QueueSystem,
-  runQueueLoad,
-} from './queue-loads.ts';
+import { openQueueLoad, openRaftmqQueue, type QueueSystem } from './queue-loads.ts';
 import { findRabbitMq, startRabbitMq } from './rabbitmq-cluster.ts';
+import { compareInSlices, SLICE_DEFAULTS, SLICE_OPTIONS } from './slices.ts';
 import { runStandalone } from './standalone.ts';
 
-const LOADS = 'jobs:256,publish:256,mixed:256,latency,backlog,idle';
+const LOADS =
+  'jobs:256,jobs:16,jobs:1,mixed:256,publish:1,publish:16,publish:256,latency,backlog,idle';
 const LOAD_PATTERN = `(?:(?:publish|jobs|mixed):[1-9]\\d{0,3}|${Object.keys(QUEUE_COSTS).join('|')})`;
-const TABLE = createTable('system', 'ops_per_s', 'p50_ms', 'p99_ms', 'server_us', 'ratio');
 
 await runStandalone(
   {
@@ -31,22 +26,19 @@ await runStandalone(
         `each is publish:N, jobs:N, mixed:N, latency, backlog, idle or memory (default: ${LOADS})`,
         matching(`a list such as ${LOADS}`, new RegExp(`^${LOAD_PATTERN}(?:,${LOAD_PATTERN})*$`)),
       ],
-      rounds: ['N', 'number of samples of each system and load (default: 3)', BENCH.rounds[2]],
-      seconds: BENCH.seconds,
-      data: BENCH.data,
-      json: BENCH.json,
+      ...SLICE_OPTIONS,
     },
-    defaults: { rounds: 3 },
+    defaults: SLICE_DEFAULTS,
     clientMode: () => 'library',
   },
-  async (harness, { loads = LOADS }) => {
+  async (harness, { loads = LOADS, other }) => {
     const cluster = await harness.startCluster('raftmq');
-    await cluster.waitUntilWritable();
-    const client = harness.use(connect({ endpoints: cluster.addresses.map((it) => it.client) }));
-    const pids = cluster.addresses.map(({ id }) => cluster.pid(id));
-    const systems: QueueSystem[] = [
-      { system: 'raftmq', pids, open: async (name) => openRaftmqQueue(client, name) },
-    ];
+    const { client, ...raftmq } = await connectTo(harness, cluster, { connect });
+    const systems: QueueSystem[] = [raftmq];
+    for (const build of await startOtherBuilds(harness, other)) {
+      const library = await import(findLibrary(build.checkout));
+      systems.push(await connectTo(harness, build, library));
+    }
     const rabbitMq = loads.includes(':') && findRabbitMq();
     if (rabbitMq) systems.push(await startRabbitMq(harness, rabbitMq));
     for (const load of loads.split(',')) {
@@ -62,38 +54,25 @@ await runStandalone(
   },
 );
 
-/** Prints the medians of each system. `ratio` is raftmq's throughput divided by its own. */
+/** Connects to a raftmq cluster with the client library of its own build. */
+async function connectTo(
+  harness: Harness,
+  cluster: RaftmqCluster,
+  library: { readonly connect: typeof connect },
+): Promise<QueueSystem & { readonly client: Client }> {
+  await cluster.waitUntilWritable();
+  const { system, addresses } = cluster;
+  const client = harness.use(library.connect({ endpoints: addresses.map((it) => it.client) }));
+  const pids = addresses.map(({ id }) => cluster.pid(id));
+  return { system, client, pids, open: async (name) => openRaftmqQueue(client, name) };
+}
+
 async function compareLoad(
   harness: Harness,
   systems: readonly QueueSystem[],
   load: string,
 ): Promise<void> {
-  const { rounds, seconds } = harness.options;
-  harness.printInfo(`\n${load}\n${TABLE.header}`);
-  const samples = systems.map((): QueueSample[] => []);
-  // Round 0 is a warm-up, because each load runs code that has not been optimized yet.
-  for (let round = 0; round <= rounds; round += 1) {
-    for (const [i, system] of systems.entries()) {
-      const sample = await runQueueLoad(
-        system,
-        await system.open(`${load}/${round}`),
-        load,
-        seconds,
-      );
-      if (round > 0) samples[i]?.push(sample);
-    }
-  }
-  const medianOf = (i: number, column: keyof QueueSample): number =>
-    round3(median((samples[i] ?? []).map((sample) => sample[column])));
-  for (const [i, { system }] of systems.entries()) {
-    const row = {
-      system,
-      ops_per_s: medianOf(i, 'ops_per_s'),
-      p50_ms: medianOf(i, 'p50_ms'),
-      p99_ms: medianOf(i, 'p99_ms'),
-      server_us: medianOf(i, 'server_us'),
-      ratio: round3(medianOf(0, 'ops_per_s') / medianOf(i, 'ops_per_s')),
-    };
-    harness.printResult({ load, ...row, samples: samples[i] }, TABLE.row(row));
-  }
+  const contenders = await Promise.all(systems.map((system) => openQueueLoad(system, load)));
+  await compareInSlices(harness, load, contenders);
+  for (const contender of contenders) await contender.close();
 }

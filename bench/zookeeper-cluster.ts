@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { freePorts } from '../lib/util/free-ports.ts';
 import { ExternalCluster } from './external-cluster.ts';
+import { SESSION_TIMEOUT_MS } from './zookeeper-target.ts';
 
 /** The default is the path in Debian's libzookeeper-java package. */
 const JAR = process.env['ZOOKEEPER_JAR'] ?? '/usr/share/java/zookeeper.jar';
@@ -27,7 +28,7 @@ export async function startZooKeeper(count: number, directory: string): Promise<
     const settings = [
       ...['tickTime=1000', 'initLimit=20', 'syncLimit=10', 'maxClientCnxns=0'],
       ...['admin.enableServer=false', 'clientPortAddress=127.0.0.1', `clientPort=${port}`],
-      ...[`dataDir=${home}`, ...servers],
+      ...[`maxSessionTimeout=${SESSION_TIMEOUT_MS}`, `dataDir=${home}`, ...servers],
     ];
     mkdirSync(home, { recursive: true });
     writeFileSync(join(home, 'myid'), `${id}`);

@@ -7,7 +7,8 @@ import { groupByConnection, openConnection, openInSequence } from './connections
 const OPCODE = { create: 1, setData: 5, check: 13, multi: 14, end: -1 } as const;
 const ERROR_NO_NODE = -101;
 const ANY_VERSION = encodeInt(-1);
-const SESSION_TIMEOUT_MS = 20_000;
+/** A session is idle while the other systems are measured. */
+export const SESSION_TIMEOUT_MS = 3_600_000;
 const ALL_PERMISSIONS = 31;
 /** An access control list that allows everything, followed by the flags of a persistent node. */
 const CREATE_OPTIONS = Buffer.concat([

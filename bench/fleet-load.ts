@@ -1,0 +1,52 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ClosedLoop } from '../lib/cli/bench/closed-loop.ts';
+import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
+import { BenchError } from '../lib/cli/bench/errors.ts';
+import type { Harness } from '../lib/cli/bench/harness.ts';
+import { DRAIN_TIMEOUT_MS } from '../lib/cli/bench/job.ts';
+import { formatFailures } from '../lib/cli/bench/table.ts';
+import type { OpenTarget } from '../lib/cli/bench/target.ts';
+import { type BenchOperation, randomOperations } from '../lib/cli/bench/workload.ts';
+import type { ExternalCluster } from './external-cluster.ts';
+import { type Contender, measureSlice } from './slices.ts';
+
+export type FleetCluster = (RaftmqCluster | ExternalCluster) & { readonly targetModule: string };
+
+/**
+ * Connects to the leader for a load such as `put:16`. The load runs in this process and keeps its
+ * connections, so a slice measures neither a cold load generator nor new sessions.
+ */
+export async function openFleetLoad(
+  { options }: Harness,
+  cluster: FleetCluster,
+  load: string,
+): Promise<Contender & { close(): void }> {
+  const [op, shape = ''] = load.split(':') as [BenchOperation['op'], string];
+  const [connections = 1, outstanding = 1] = shape.split('x').map(Number);
+  const workload = { op, connections, keys: options.keys, size: options.size };
+  const nextOperation = randomOperations(workload);
+  const { openTarget } = (await import(cluster.targetModule)) as { openTarget: OpenTarget };
+  let loop: ClosedLoop;
+  const target = await openTarget(await cluster.leaderEndpoint(), workload, (id, failure) =>
+    loop.onComplete(id, failure),
+  );
+  const pids = cluster.addresses.map(({ id }) => cluster.pid(id));
+  return {
+    system: cluster.system,
+    close: () => target.close(),
+    async runSlice(seconds) {
+      let isStopped = false;
+      loop = new ClosedLoop(connections * outstanding, () => (isStopped ? null : nextOperation()));
+      loop.isMeasuring = true;
+      loop.start(target);
+      const slice = await measureSlice(loop.latencies, pids, seconds);
+      isStopped = true;
+      // A cluster that has lost a node replicates less and looks faster, so a crash voids the result.
+      await Promise.race([cluster.crashed, loop.drained, sleep(DRAIN_TIMEOUT_MS)]);
+      loop.failInFlight();
+      const failed = formatFailures(Object.fromEntries(loop.failures));
+      if (failed === '') return slice;
+      throw new BenchError(`${cluster.system}, ${load}: requests failed: ${failed}`);
+    },
+  };
+}

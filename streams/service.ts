@@ -8,6 +8,7 @@ import {
   type ApplyContext,
   type SnapshotInstaller,
 } from '../lib/server/service/applier.ts';
+import { ApplyDemand } from '../lib/server/service/apply-demand.ts';
 import { ExpiryScheduler } from '../lib/server/service/expiry-scheduler.ts';
 import { requestClockEntry } from '../lib/server/service/queues/wall-clock-reports.ts';
 import { SpaceManager } from '../lib/server/service/space/manager.ts';
@@ -39,10 +40,14 @@ export type ServiceSnapshots = Omit<SnapshotStage, 'run'>;
 /** Creates a client service that runs in the calling thread. */
 export function createLocalService(context: ServiceContext): ClientService {
   return (peerMessage$, link$, output$, snapshotter) => {
-    const applied$ = applyCommitted(context, output$, snapshotter?.install).pipe(share());
+    const demand = new ApplyDemand(context);
+    const applied$ = applyCommitted({ ...context, demand }, output$, snapshotter?.install).pipe(
+      share(),
+    );
     const sources = { peerMessage$, link$, output$, applied$, ...deriveStatusChanges(output$) };
     const { spaceManager, space$ } = manageSpace(context, sources, snapshotter);
-    const request$ = serveRequests(context, sources, { snapshotter, spaceManager }).pipe(share());
+    const managers = { snapshotter, spaceManager };
+    const request$ = serveRequests(context, sources, managers, demand).pipe(share());
     const background$ = merge(scheduleExpiry(context, sources), space$);
     const serviceInput$ = merge(request$, background$.pipe(untilComplete(request$)));
     return { applied$, serviceInput$: serviceInput$.pipe(share()) };
@@ -64,7 +69,10 @@ export function applyCommitted(
 ): Observable<readonly Applied[]> {
   return stage((out) => {
     const applier = new Applier(context, out, install);
-    return output$.pipe(effect((output) => applier.onOutput(output)));
+    return output$.pipe(
+      effect((output) => applier.onOutput(output)),
+      finalize(() => applier.stop()),
+    );
   });
 }
 

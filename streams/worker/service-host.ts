@@ -144,6 +144,7 @@ export class ServiceHost {
       stateMachine,
       snapshots: { transfers: this.#transfers },
       peerStatus: this.#peerStatus,
+      isWatched: () => this.#isWatched,
       startedAt,
       shutdown: this.#shutdown,
     };

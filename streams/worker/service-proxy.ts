@@ -1,5 +1,4 @@
 import { merge, Subject, share } from 'rxjs';
-import { BATCH_TOPIC_PREFIX, KEY_TOPIC_PREFIX } from '../../lib/protocol/events.ts';
 import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Input } from '../../lib/raft/input.ts';
 import type { RaftContext } from '../../lib/server/context.ts';
@@ -10,6 +9,7 @@ import {
   summarizeOutput,
   withoutEntries,
 } from '../../lib/server/output-summary.ts';
+import { hasWatchers } from '../../lib/server/service/events/publisher.ts';
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
   type ApplyProgress,
@@ -178,15 +178,12 @@ export class ServiceProxy implements RecoverableStateMachine {
 
   #createMessage(summary: OutputSummary): RpcMessage<ServiceMethods> {
     const { network, snapshots } = this.#context;
-    const isWatched =
-      network.hasSubscriberUnder(KEY_TOPIC_PREFIX) ||
-      network.hasSubscriberUnder(BATCH_TOPIC_PREFIX);
     const { transfers = null } = snapshots ?? {};
     const hasTransfers = transfers?.incoming || transfers?.outgoing.size;
     const payload = {
       ...serializeOutput(summary),
       configurationsId: this.#identifyConfigurations(summary.status),
-      isWatched,
+      isWatched: hasWatchers(network),
       transfers: hasTransfers ? transfers : null,
     };
     return { name: 'output', payload };

@@ -20,9 +20,25 @@ const LONG_TIMEOUT_MS = 10 * ELECTION_MS_MAX;
 /** Enough random messages to include every kind of invalid one. */
 const INVALID_MESSAGES = 60;
 const ATTEMPTS = 10;
+/** After this long without a client, a follower applies entries in batches. */
+const QUIET_MS = 2100;
 
 function stallDisks(cluster: ScriptedCluster, ids: readonly NodeId[], ms: number): void {
   for (const id of ids) cluster.node(id).storage.injectFaults({ stalledUntil: cluster.now + ms });
+}
+
+/** Commits a write, and returns whether the follower applies it as soon as it learns of that. */
+async function appliesAtOnce(
+  cluster: ScriptedCluster,
+  leader: NodeId,
+  follower: NodeId,
+): Promise<boolean> {
+  const id = cluster.send(leader, { op: 'put', key: 'k1', value: `at ${cluster.now}` });
+  await cluster.waitForResult(id);
+  const [index, node] = [cluster.indexOf(id) as number, cluster.node(follower)];
+  await cluster.waitFor(() => (node.state?.commit ?? 0) >= index, 'the follower commits');
+  await cluster.run(5);
+  return (node.stateMachine?.applied ?? 0) >= index;
 }
 
 /** Requests that are in flight during a fault, and input that a node must reject. */
@@ -56,6 +72,31 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
     expect(counts.held > ATTEMPTS / 2, 'writes wait for the batch in flight');
     expect(counts.released === ATTEMPTS, 'every write is appended before that batch commits');
     checkHistory(cluster);
+  },
+
+  async 'a follower delays applying only while no client could notice'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed);
+    const [follower] = followers as [NodeId];
+    await cluster.run(QUIET_MS);
+    expect(!(await appliesAtOnce(cluster, leader, follower)), 'a quiet follower collects entries');
+    const read = await cluster.request(follower, { op: 'get', key: 'k1', read: 'stale' });
+    const rev = cluster.node(leader).stateMachine?.rev;
+    expect(read.kind === 'ok' && read.reply['rev'] === rev, 'a stale read sees those entries');
+    expect(
+      await appliesAtOnce(cluster, leader, follower),
+      'a follower with a client does not wait',
+    );
+    await cluster.checkConverged(...cluster.ids);
+    checkHistory(cluster);
+  },
+
+  async 'a watched follower applies each entry at once'(seed) {
+    const { cluster, leader, followers } = await startCluster(3, seed, {
+      clients: { isWatched: true },
+    });
+    await cluster.run(QUIET_MS);
+    for (const id of followers)
+      expect(await appliesAtOnce(cluster, leader, id), `n${id} does not wait`);
   },
 
   async 'a write that the next leader commits is not reported as rejected'(seed) {

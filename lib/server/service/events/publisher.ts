@@ -223,6 +223,13 @@ export class EventPublisher {
   }
 }
 
+/** Returns whether anyone subscribes to the changes of any key. */
+export function hasWatchers(network: RaftContext['network']): boolean {
+  return (
+    network.hasSubscriberUnder(KEY_TOPIC_PREFIX) || network.hasSubscriberUnder(BATCH_TOPIC_PREFIX)
+  );
+}
+
 function toKeyChange({ rev, key, value }: Change, continues: boolean): KeyChange {
   const change: KeyChange =
     value === null ? { rev, key, deleted: true } : { rev, key, value: new Raw(value) };

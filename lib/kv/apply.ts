@@ -1,6 +1,6 @@
 import { isWrite, parseCommand } from '../protocol/client/command.ts';
 import {
-  decodeRequest,
+  decodeInPlace,
   type ErrorReply,
   errorReply,
   isInvalid,
@@ -95,7 +95,7 @@ function applyConfiguration(database: KvDatabase, entry: Entry): void {
 }
 
 function applyCommand(database: KvDatabase, entry: Entry): Reply | ErrorReply {
-  const request = decodeRequest(payloadOf(entry));
+  const request = decodeInPlace(payloadOf(entry));
   return isInvalid(request) ? request.refusal : applyDecoded(database, request, entry.index);
 }
 

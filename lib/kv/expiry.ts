@@ -1,9 +1,7 @@
-import { TXN_OPERATIONS } from '../protocol/client/arguments.ts';
-import { parseCommand } from '../protocol/client/command.ts';
+import { outlineSteps } from '../protocol/client/command.ts';
 import { findOperation } from '../protocol/client/operations.ts';
 import type { Request } from '../protocol/client/request.ts';
 import { readString } from '../protocol/msgpack/scan.ts';
-import { asBuffer } from '../protocol/msgpack/walk.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime } from '../storage/state-machine.ts';
 import type { Digests } from './digests.ts';
@@ -51,25 +49,14 @@ export function remainingMs({ now, lagMs }: KvDatabase, expiresAt: number): numb
   return Math.max(0, Math.floor(expiresAt - CLOCK_STEP_MS - now - lagMs()));
 }
 
-const TIMED_STEPS: readonly string[] = [...TXN_OPERATIONS.values()]
-  .filter(({ renewsTtl }) => renewsTtl)
-  .map(({ op }) => op);
-/** A txn with a timed step contains one of these names. */
-const TIMED_NAMES: readonly Buffer[] = ['ttl', ...TIMED_STEPS].map((name) => Buffer.from(name));
-
 /** Returns whether a write starts or renews a TTL, so that log time must be current before it. */
 export function isTimed(request: Request): boolean {
-  const { op, session, args, frame } = request;
-  if (session !== null || findOperation(op, true)?.renewsTtl || args.has('ttl')) return true;
-  // Searching the bytes first spares most transactions a second parse.
-  const bytes = asBuffer(frame);
-  if (op !== 'txn' || !TIMED_NAMES.some((name) => bytes.includes(name))) return false;
-  const command = parseCommand(request);
-  if ('ok' in command || command.op !== 'txn') return false;
-  const steps = [...(command.then ?? []), ...(command.else ?? [])];
-  return steps.some(
-    (step) => TIMED_STEPS.includes(step.op) || ('ttl' in step && step.ttl !== null),
-  );
+  if (request.session !== null || renewsTtl(request) || request.args.has('ttl')) return true;
+  return outlineSteps(request).some((step) => step.hasTtl || renewsTtl(step));
+}
+
+function renewsTtl({ op }: { readonly op: string }): boolean {
+  return findOperation(op, true)?.renewsTtl ?? false;
 }
 
 /** Returns whether a read reports `remaining`, as any read of leases does, and may wait for the leader. */

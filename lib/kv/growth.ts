@@ -1,4 +1,4 @@
-import { parseCommand } from '../protocol/client/command.ts';
+import { outlineSteps } from '../protocol/client/command.ts';
 import { findOperation } from '../protocol/client/operations.ts';
 import type { Request } from '../protocol/client/request.ts';
 import type { QueueStore } from './queues/store.ts';
@@ -9,10 +9,7 @@ const RUNNING_JOBS_MAX = 10_000;
 
 /** Returns whether a write may need more disk space. */
 export function mayGrow(request: Request): boolean {
-  if (request.op !== 'txn') return isGrowing(request);
-  const command = parseCommand(request);
-  if ('ok' in command || command.op !== 'txn') return false;
-  return [...(command.then ?? []), ...(command.else ?? [])].some(isGrowing);
+  return request.op === 'txn' ? outlineSteps(request).some(isGrowing) : isGrowing(request);
 }
 
 function isGrowing({ op }: { readonly op: string }): boolean {

@@ -3,6 +3,7 @@ import {
   type Command,
   classifyOperation,
   isWrite,
+  outlineSteps,
   parseCommand,
 } from '../protocol/client/command.ts';
 import type { ParsedOperation } from '../protocol/client/operations.ts';
@@ -204,6 +205,8 @@ export class KvStateMachine implements NodeStateMachine {
   check(request: Request, version?: number): ErrorReply | null {
     const command = parseCommand(request, this.context.limits, version);
     if ('ok' in command) return command;
+    // The later checks of a txn use the remembered outline.
+    outlineSteps(request, command);
     return (
       checkStoredNumbers(request, command) ??
       this.#checkCapacity(command) ??

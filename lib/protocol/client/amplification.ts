@@ -1,26 +1,16 @@
 import { unpackMap } from '../msgpack/decode.ts';
 import { isNil, readString } from '../msgpack/scan.ts';
 import { asBuffer } from '../msgpack/walk.ts';
-import { parseCommand } from './command.ts';
-import { findOperation, OPERATIONS, type OperationSpec } from './operations.ts';
+import { outlineSteps } from './command.ts';
+import { findOperation, type OperationSpec } from './operations.ts';
 import type { Request } from './request.ts';
 
 type Level = NonNullable<OperationSpec['amplification']>;
 
-const STEP_NAMES: Readonly<Record<Level, readonly Buffer[]>> = {
-  low: listStepNames('low'),
-  high: listStepNames('high'),
-};
-
 /** Returns whether a write to the database, or one of its steps, amplifies by `level` or more. */
 export function amplifies(request: Request, level: Level): boolean {
   if (request.op !== 'txn') return reaches(request.op, level) && !undoesTake(request);
-  // Searching the bytes first spares most transactions a second parse.
-  const bytes = asBuffer(request.frame);
-  if (!STEP_NAMES[level].some((name) => bytes.includes(name))) return false;
-  const command = parseCommand(request);
-  if ('ok' in command || command.op !== 'txn') return false;
-  return [...(command.then ?? []), ...(command.else ?? [])].some(({ op }) => reaches(op, level));
+  return outlineSteps(request).some(({ op }) => reaches(op, level));
 }
 
 const RELEASE = Buffer.from('queue.release');
@@ -48,10 +38,4 @@ function undoesTake({ op, args }: Request): boolean {
 function reaches(op: string, level: Level): boolean {
   const amplification = findOperation(op, true)?.amplification;
   return amplification === 'high' || amplification === level;
-}
-
-function listStepNames(level: Level): readonly Buffer[] {
-  return Object.entries<OperationSpec>(OPERATIONS)
-    .filter(([op, { isStep }]) => isStep && reaches(op, level))
-    .map(([op]) => Buffer.from(op));
 }

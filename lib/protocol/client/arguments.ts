@@ -351,29 +351,41 @@ export function parseArguments<Table extends ArgumentTable>(
   op?: string,
 ): ParsedArguments<Table> {
   const definitions = compileTable(table);
+  const parsed: Record<string, unknown> = {};
+  if (op !== undefined) parsed['op'] = op;
   let knownCount = 0;
-  for (const { name } of definitions) if (findField(input, name)) knownCount += 1;
-  // Unknown names are reported first, because a misspelled argument would also be missing.
-  if (knownCount < input.length) rejectUnknownArguments(input, Object.keys(table));
-  const parsed: Record<string, unknown> = op === undefined ? {} : { op };
-  for (const definition of definitions)
-    parsed[definition.name] = parseArgument(context, definition, findField(input, definition.name));
-  const conflict = findConflict(parsed, context.version);
+  try {
+    for (const definition of definitions) {
+      const span = findField(input, definition.name);
+      if (span) knownCount += 1;
+      parsed[definition.name] = parseArgument(context, definition, span);
+    }
+  } finally {
+    // An unknown name replaces any other error, because a misspelled argument is also missing.
+    if (knownCount < input.length) rejectUnknownArguments(input, Object.keys(table));
+  }
+  const conflict = op === undefined ? null : findConflict(op, parsed, context.version);
   return conflict === null ? (parsed as ParsedArguments<Table>) : throwInvalid(conflict);
 }
 
 /** Returns the error message for arguments that are each valid, but not in this combination. */
-function findConflict(parsed: Readonly<Record<string, unknown>>, version: number): string | null {
-  const { op, ttl, lease, from, to, prefix, all } = parsed;
-  if (ttl && lease) return 'a key has either a ttl or a lease; omit one of the two';
+function findConflict(
+  op: string,
+  parsed: Readonly<Record<string, unknown>>,
+  version: number,
+): string | null {
+  if (parsed['ttl'] && parsed['lease'])
+    return 'a key has either a ttl or a lease; omit one of the two';
   if (op === 'queue.publish') return findPublishConflict(parsed);
   if (op === 'queue.remove' && (parsed['ids'] as readonly number[]).length > REMOVE_IDS_MAX)
     return `ids must have at most ${REMOVE_IDS_MAX} job IDs; send the others in further requests`;
-  const mayDelay =
-    parsed['as'] === 'retry' || (parsed['as'] === 'unused' && hasFeature(version, 'unusedDelay'));
-  if (op === 'queue.release' && parsed['delay'] && !mayDelay)
+  if (op === 'queue.release' && parsed['delay']) {
+    const { as } = parsed;
+    if (as === 'retry' || (as === 'unused' && hasFeature(version, 'unusedDelay'))) return null;
     return 'delay applies only to a retry; omit it, or set as to "retry"';
-  if (op !== 'delete.range' || all) return null;
+  }
+  if (op !== 'delete.range' || parsed['all']) return null;
+  const { from, to, prefix } = parsed;
   // An unset variable in a script must not delete the whole database.
   if (prefix === '') return 'an empty prefix matches every key; set all: true if that is intended';
   if (from || to || prefix) return null;

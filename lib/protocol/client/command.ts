@@ -14,6 +14,7 @@ import {
   takesSessionSeq,
 } from './operations.ts';
 import { type ErrorReply, errorReply, type Request, type RequestLimits } from './request.ts';
+import { RequestArguments, type StepOutline } from './request-arguments.ts';
 
 /** A parsed database command. The same parser validates a request and applies its log entry. */
 export type Command = WriteCommand | ReadCommand;
@@ -46,6 +47,26 @@ export function parseCommand(
   return errorReply('UNKNOWN_OP', `the database has no operation ${quote(request.op)}`);
 }
 
+/**
+ * Returns the steps in both branches of a `txn`, and none for any other or an invalid request. The
+ * request remembers them, so the leader's checks parse it only once.
+ *
+ * @param command The parsed request, if the caller has it.
+ */
+export function outlineSteps(request: ParsableRequest, command?: Command): readonly StepOutline[] {
+  const { op, args } = request;
+  if (op !== 'txn') return [];
+  if (args instanceof RequestArguments && args.steps) return args.steps;
+  const parsed = command ?? parseCommand(request);
+  if ('ok' in parsed || parsed.op !== 'txn') return [];
+  const steps = [...(parsed.then ?? []), ...(parsed.else ?? [])].map((step) => ({
+    op: step.op,
+    hasTtl: 'ttl' in step && step.ttl !== null,
+  }));
+  if (args instanceof RequestArguments) args.steps = steps;
+  return steps;
+}
+
 /** Parses the arguments of any operation in OPERATIONS, under the same rules as `parseCommand`. */
 export function parseOperation<Name extends OperationName>(
   request: ParsableRequest,
@@ -71,12 +92,12 @@ export function parseOperation<Name extends OperationName>(
 
 /** Drops `history`, which `decodeRequest` leaves in place if the operation could be a custom one. */
 function ownArguments({ op, args }: ParsableRequest): readonly Field[] {
-  const fields: Field[] = [];
-  for (const [name, { bytes }] of args) {
-    if (name === 'history' && findOperation(op) === undefined) continue;
-    fields.push({ name, value: Span.of(bytes) });
-  }
-  return fields;
+  const fields =
+    args instanceof RequestArguments
+      ? args.fields
+      : Array.from(args, ([name, { bytes }]) => ({ name, value: Span.of(bytes) }));
+  const hasClusterId = args.has('history') && findOperation(op) === undefined;
+  return hasClusterId ? fields.filter(({ name }) => name !== 'history') : fields;
 }
 
 function validateSessionFields(

@@ -9,6 +9,7 @@ import { asBuffer, MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
 import { quote } from '../quote.ts';
 import { FastPutReply, readFastPutReply } from './fast-reply.ts';
 import { findOperation } from './operations.ts';
+import { RequestArguments } from './request-arguments.ts';
 
 /** A client request, with the fields that all operations share decoded (docs/protocol.md). */
 export type Request = {
@@ -140,6 +141,18 @@ export function decodeRequest(
   limits?: RequestLimits,
   isBuiltIn = false,
 ): Request | InvalidRequest {
+  const request = decodeInPlace(frame, limits, isBuiltIn);
+  return isBuiltIn || isInvalid(request)
+    ? request
+    : { ...request, args: (request.args as RequestArguments).toMap() };
+}
+
+/** Like `decodeRequest`, but `args` is never a real `Map`, so only the database may use the result. */
+export function decodeInPlace(
+  frame: Uint8Array,
+  limits?: RequestLimits,
+  isBuiltIn = false,
+): Request | InvalidRequest {
   const fields = scanFields(Span.of(frame));
   if (typeof fields === 'string') {
     return { id: null, refusal: badRequest(`not a request: ${fields}; send msgpack maps`) };
@@ -187,14 +200,15 @@ function collectArguments(
   hasClusterId: boolean,
   hasSession: boolean,
 ): Request['args'] {
-  const args = new Map<string, Raw>();
-  for (const { name, value } of fields) {
+  const args: Field[] = [];
+  for (const field of fields) {
+    const { name } = field;
     if (name === 'id' || name === 'op' || name === 'timeout') continue;
     if (hasClusterId && name === 'history') continue;
     if (hasSession && (name === 'session' || name === 'seq' || name === 'acked')) continue;
-    args.set(name, value.toRaw());
+    args.push(field);
   }
-  return args;
+  return new RequestArguments(args);
 }
 
 /** Returns only the ID of a request, or null if it has no valid one. */

@@ -115,15 +115,18 @@ function isAscii(source: Buffer, start: number, end: number): boolean {
   return true;
 }
 
+/** With fewer slots, names of one request, such as `seq` and `key`, would evict each other. */
+const NAME_SLOTS = 2048;
 /** Caches short ASCII strings by hash, because the same field names occur in every message. */
-const NAME_CACHE: (string | undefined)[] = new Array(256).fill(undefined);
+const NAME_CACHE: (string | undefined)[] = new Array(NAME_SLOTS).fill(undefined);
 const CACHED_NAME_BYTES_MAX = 64;
 
 /** Like `decodeUtf8`, but caches the result. Use it for short strings that repeat. */
 export function decodeName(source: Buffer, start: number, end: number): string | null {
   if (end - start > CACHED_NAME_BYTES_MAX) return decodeUtf8(source, start, end);
   let slot = end - start;
-  for (let at = start; at < end; at++) slot = (slot * 31 + (source[at] as number)) & 0xff;
+  for (let at = start; at < end; at++)
+    slot = (slot * 31 + (source[at] as number)) & (NAME_SLOTS - 1);
   const cached = NAME_CACHE[slot];
   if (cached !== undefined && cached.length === end - start && isNameAt(cached, source, start)) {
     return cached;

@@ -3,6 +3,7 @@ import test from 'ava';
 import { CHANGES_MAX } from '../../../lib/protocol/client/arguments.ts';
 import {
   type Command,
+  outlineSteps,
   parseCommand,
   parseMembershipChanges,
 } from '../../../lib/protocol/client/command.ts';
@@ -14,6 +15,7 @@ import {
   type ErrorCode,
   type ErrorReply,
   encodeRequest,
+  type Request,
 } from '../../../lib/protocol/client/request.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
@@ -477,4 +479,25 @@ test('only the original operations have version 1, so replicas do not diverge du
   const expectedNames =
     'put get delete cas range txn changes lease session status members member transfer snapshot';
   t.is([...new Set(version1Operations)].join(' '), expectedNames);
+});
+
+test('arguments that are decoded in place equal the Map that a custom machine gets', (t) => {
+  const frame = encodeRequest(1, 'put', { key: 'a', value: [1] }, 100, { session: 2, seq: 3 });
+  const { args: map } = decodeRequest(frame) as Request;
+  const { args } = decodeRequest(frame, limits, true) as Request;
+  t.deepEqual(map, new Map(Object.entries({ key: raw('a'), value: raw([1]) })));
+  t.deepEqual(new Map(args), map);
+  t.deepEqual([args.size, args.get('value'), args.has('seq')], [2, raw([1]), false]);
+});
+
+test('outlineSteps lists both branches once, whatever the values contain', (t) => {
+  const then = [{ op: 'put', key: 'ttl', value: 'queue.publish' }];
+  const args = { then, else: [{ op: 'expire', key: 'a', ttl: 5000 }] };
+  const request = decodeRequest(encodeRequest(1, 'txn', args), limits, true) as Request;
+  const steps = outlineSteps(request);
+  t.deepEqual(steps, [
+    { op: 'put', hasTtl: false },
+    { op: 'expire', hasTtl: true },
+  ]);
+  t.is(outlineSteps(request), steps);
 });

@@ -1,15 +1,14 @@
 /** Decides when the leader records its wall clock in the log (lib/kv/queues/wall-clock.ts). */
+
+import { outlineSteps } from '../../../protocol/client/command.ts';
 import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
 import { findOperation } from '../../../protocol/client/operations.ts';
 import { EPOCH_MS_MAX } from '../../../protocol/client/queue-operations.ts';
-import { asBuffer } from '../../../protocol/msgpack/walk.ts';
 import type { Input } from '../../../raft/input.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 
 type Context = Pick<ServiceContext, 'clock' | 'stateMachine'>;
-
-const PUBLISH = Buffer.from('queue.publish');
 
 /** Returns the request for a clock entry, with the wall clock while any job waits for it. */
 export function requestClockEntry(context: Context): Input {
@@ -28,8 +27,11 @@ export function reportBeforeWrites(
 
 function usesWallClock({ request }: PendingRequest): boolean {
   if (request instanceof FastPathBatch) return false;
-  if (request.op === 'txn') return asBuffer(request.frame).includes(PUBLISH);
-  const operation = findOperation(request.op, true);
+  return mayDelayJobs(request) || outlineSteps(request).some(mayDelayJobs);
+}
+
+function mayDelayJobs({ op }: { readonly op: string }): boolean {
+  const operation = findOperation(op, true);
   return operation?.touches === 'queues' && operation.renewsTtl;
 }
 

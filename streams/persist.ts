@@ -1,10 +1,11 @@
-import { mergeMap, type Observable, type OperatorFunction } from 'rxjs';
+import type { Observable, OperatorFunction } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
 import { recordBytes } from '../lib/raft/log/entry.ts';
 import type { LogWrite, Output } from '../lib/raft/output.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import type { LogStore } from '../lib/storage/log-store.ts';
 import { batchMap } from './operators/batch-map.ts';
+import { effect, stage } from './operators/effect.ts';
 
 declare const durable: unique symbol;
 
@@ -64,8 +65,12 @@ function writeBytes({ write }: Output): number {
 export function acknowledgeWrites(
   durable$: Observable<readonly Durable<Output>[]>,
 ): Observable<Input> {
-  return durable$.pipe(
-    mergeMap((outputs) => writesOf(outputs).map(({ onPersisted }) => onPersisted)),
+  return stage((out) =>
+    durable$.pipe(
+      effect((outputs) => {
+        for (const { write } of outputs) if (write) out.next(write.onPersisted);
+      }),
+    ),
   );
 }
 

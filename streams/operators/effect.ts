@@ -1,12 +1,4 @@
-import {
-  ignoreElements,
-  type MonoTypeOperatorFunction,
-  Observable,
-  type OperatorFunction,
-  pipe,
-  type Subscriber,
-  tap,
-} from 'rxjs';
+import { type MonoTypeOperatorFunction, Observable, type OperatorFunction, Subscriber } from 'rxjs';
 
 /**
  * Calls `action` with each value and emits nothing; use it where a pipeline ends.
@@ -15,7 +7,27 @@ import {
  * error would only be reported.
  */
 export function effect<T>(action: (value: T) => void): OperatorFunction<T, never> {
-  return pipe(tap(action), ignoreElements());
+  return (source) => new Observable((out) => source.subscribe(new EffectSubscriber(out, action)));
+}
+
+/** Does the work of `tap` and `ignoreElements` in one call instead of six. A write passes dozens of effects. */
+class EffectSubscriber<T> extends Subscriber<T> {
+  readonly #action: (value: T) => void;
+
+  constructor(destination: Subscriber<never>, action: (value: T) => void) {
+    super(destination);
+    this.#action = action;
+  }
+
+  override next(value: T): void {
+    if (this.isStopped) return;
+    const { destination } = this;
+    try {
+      this.#action(value);
+    } catch (reason) {
+      destination.error(reason);
+    }
+  }
 }
 
 /**

@@ -28,6 +28,8 @@ const CONVERSION_STEP = { rows: 1024, bytes: 256 << 10 };
 /** Receives a write. `value` is null for a removal. The buffers are valid only during the call. */
 export type WriteObserver = (table: string, key: Uint8Array, value: Uint8Array | null) => void;
 
+type FileSize = { readonly fileBytes: number; readonly usedBytes: number };
+
 export type CopyOptions = {
   /** If set, the copy has the format that older releases read. */
   readonly olderFormat?: OlderFormat | null;
@@ -52,6 +54,8 @@ export class LmdbStore implements Tables {
   readonly #corruptionError: (reason: string) => StorageError;
   #isWriting = false;
   #isClosing = false;
+  /** Reading it takes about a millisecond, and a light load changes the file only every few seconds. */
+  #size: FileSize | null = null;
   #copying: Promise<void> = Promise.resolve();
   observer: WriteObserver | null = null;
 
@@ -100,6 +104,7 @@ export class LmdbStore implements Tables {
         },
       });
     this.#tables.set(name, table);
+    this.#size = null;
     return table;
   }
 
@@ -139,7 +144,12 @@ export class LmdbStore implements Tables {
   }
 
   /** Returns the size of the file, and of the pages that the open tables use. */
-  measure(): { readonly fileBytes: number; readonly usedBytes: number } {
+  measure(): FileSize {
+    this.#size ??= this.#readSize();
+    return this.#size;
+  }
+
+  #readSize(): FileSize {
     try {
       const { root, lastPageNumber } = this.#env.getStats() as Stats;
       let pages = 0;
@@ -174,6 +184,7 @@ export class LmdbStore implements Tables {
     }
     for (const { table, databases } of opened) table.databases = databases;
     [this.#env, other.#env] = [other.#env, this.#env];
+    [this.#size, other.#size] = [null, null];
   }
 
   /** @param work In rare cases it is rolled back and run again (see `isSpuriousBadTxn`). */
@@ -198,6 +209,7 @@ export class LmdbStore implements Tables {
       throw this.#translateError(error);
     } finally {
       this.#isWriting = false;
+      this.#size = null;
     }
   }
 

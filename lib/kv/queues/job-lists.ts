@@ -67,8 +67,12 @@ export class JobLists {
   first(queue: Queue, lane: Lane, jobs: number, from?: Buffer): readonly ListRow[] {
     const limit = Math.min(jobs, countLane(queue, lane));
     if (limit <= 0) return [];
+    const bound = from ?? findLowerBound(queue, lane);
+    // While workers keep up, the bound is the key of a row in memory, and a scan costs far more.
+    const head = !from && bound && lane.list === 'ready' ? this.find(queue, bound) : null;
+    if (head && head.run.count >= limit) return [head];
     const [start, end] = laneRange(queue, lane);
-    const range = [from ?? findLowerBound(queue, lane) ?? start, end] as const;
+    const range = [bound ?? start, end] as const;
     return this.#table.firstRows(range, limit, countJobs).map(decodeListRow);
   }
 

@@ -1,12 +1,13 @@
 /**
- * The writer of the client's put/get fast path. It appends strings and binary values to a prepared
- * request in about half the time that validation and msgpackr take, and writes the same bytes.
+ * The writer of the client's put/get fast path and of peer headers. It takes about half the time of
+ * validation and msgpackr, and writes the same bytes.
  */
 
 const CHUNK_BYTES = 16 * 1024;
 /** Larger requests go to msgpackr, where the fixed cost of a call no longer matters. */
 const REQUEST_BYTES_MAX = CHUNK_BYTES / 2;
 const HEADER_BYTES_MAX = 3;
+const UINT_BYTES_MAX = 9;
 
 /** Requests are appended to a chunk, and no part of a chunk is returned twice. */
 let chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
@@ -20,11 +21,7 @@ export function appendFast(head: Uint8Array, items: readonly unknown[]): Buffer 
     else if (item instanceof Uint8Array) bytesMax += HEADER_BYTES_MAX + item.length;
     else return null;
   }
-  if (bytesMax > REQUEST_BYTES_MAX) return null;
-  if (usedBytes + bytesMax > chunk.length) {
-    chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
-    usedBytes = 0;
-  }
+  if (!reserve(bytesMax)) return null;
   const start = usedBytes;
   chunk.set(head, start);
   let at = start + head.length;
@@ -34,6 +31,52 @@ export function appendFast(head: Uint8Array, items: readonly unknown[]): Buffer 
   }
   usedBytes = at;
   return chunk.subarray(start, at);
+}
+
+/**
+ * Returns an array followed by `spareBytes` uninitialized bytes, or null unless it has up to 15
+ * booleans, unsigned safe integers and small valid strings.
+ */
+export function packScalars(items: readonly unknown[], spareBytes: number): Buffer | null {
+  let bytesMax = 1 + items.length * UINT_BYTES_MAX + spareBytes;
+  for (const item of items) if (typeof item === 'string') bytesMax += 3 * item.length;
+  if (items.length > 15 || !reserve(bytesMax)) return null;
+  const start = usedBytes;
+  chunk[start] = 0x90 | items.length;
+  let at = start + 1;
+  for (const item of items) {
+    if (typeof item === 'boolean') chunk[at++] = item ? 0xc3 : 0xc2;
+    else if (typeof item === 'string') at = writeString(item, at);
+    else at = typeof item === 'number' ? writeUint(item, at) : -1;
+    if (at < 0) return null;
+  }
+  usedBytes = at + spareBytes;
+  return chunk.subarray(start, usedBytes);
+}
+
+/** Makes room in the chunk, or returns false if the message is too large for this writer. */
+function reserve(bytes: number): boolean {
+  if (bytes > REQUEST_BYTES_MAX) return false;
+  if (usedBytes + bytes > chunk.length) {
+    chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+    usedBytes = 0;
+  }
+  return true;
+}
+
+/** Returns the end of the number, or -1 if it is not an unsigned safe integer. */
+function writeUint(value: number, at: number): number {
+  if (!Number.isSafeInteger(value) || value < 0 || Object.is(value, -0)) return -1;
+  if (value < 0x80) {
+    chunk[at] = value;
+    return at + 1;
+  }
+  const log2Bytes = value < 0x100 ? 0 : value < 0x1_0000 ? 1 : value < 2 ** 32 ? 2 : 3;
+  const end = at + 1 + (1 << log2Bytes);
+  chunk[at] = 0xcc + log2Bytes;
+  for (let i = end - 1, rest = value; i > at; i--, rest = Math.floor(rest / 0x100))
+    chunk[i] = rest & 0xff;
+  return end;
 }
 
 /** Returns the end of the string, or -1 if it has a lone surrogate. */

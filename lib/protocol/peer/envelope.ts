@@ -8,6 +8,7 @@ import { readU32, writeU32 } from '../../util/little-endian.ts';
 import * as is from '../codec.ts';
 import { unpackAt } from '../msgpack/decode.ts';
 import { pack } from '../msgpack/encode.ts';
+import { packScalars } from '../msgpack/fast-write.ts';
 import { asBuffer } from '../msgpack/walk.ts';
 import { quote } from '../quote.ts';
 import {
@@ -187,7 +188,8 @@ export function encodePeerMessage<Name extends Kind>(
   const opcode = OPCODES[kind];
   const fields: unknown[] = [version, cluster, node, to, incarnation, opcode];
   CODECS[kind].encode(fields, value as never);
-  const header = Buffer.concat([pack(fields), EMPTY_CHECKSUM]);
+  const header =
+    packScalars(fields, CHECKSUM_BYTES) ?? Buffer.concat([pack(fields), EMPTY_CHECKSUM]);
   writeU32(header, header.length - CHECKSUM_BYTES, computeChecksum(header, opcode, body));
   return body ? [header, body] : [header];
 }

@@ -287,6 +287,23 @@ const VALUES: readonly string[] = [
   ...[`c600011170${zeros(70_000)}`, `${'91'.repeat(20)}c0`],
 ];
 
+test('the measured size of an LMDB file follows writes, deletes and a switch', async (t) => {
+  const directory = temporaryDirectory(t);
+  const open = (name: string) => new LmdbStore(join(directory, name), () => {});
+  const [store, other] = [open('db'), open('other')];
+  const [table, key] = [store.open('keys'), Buffer.from('key')];
+  t.is(store.measure().usedBytes, 0);
+  store.transaction(() => void table.put(key, Buffer.alloc(1 << 20)));
+  t.true(store.measure().usedBytes > 1 << 20);
+  store.transaction(() => void table.remove(key));
+  t.is(store.measure().usedBytes, 0);
+  t.true(store.measure().fileBytes > 1 << 20);
+  store.switchTo(other);
+  t.true(store.measure().fileBytes < 1 << 20);
+  await other.close();
+  await store.close();
+});
+
 for (const [storeName, make] of [
   ['memory', () => new MemoryTables()],
   ['LMDB', (directory: string) => new LmdbStore(join(directory, 'db'), () => {})],

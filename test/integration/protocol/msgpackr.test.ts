@@ -4,6 +4,7 @@ import test from 'ava';
 import { isDecodableByMsgpackr } from '../../../lib/protocol/msgpack/decodable.ts';
 import { decodeWithoutMsgpackr, unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack, packAfter, packPortable } from '../../../lib/protocol/msgpack/encode.ts';
+import { packScalars } from '../../../lib/protocol/msgpack/fast-write.ts';
 import { valueEnd } from '../../../lib/protocol/msgpack/walk.ts';
 import fc from '../../support/fast-check.ts';
 import { anyValue } from '../../unit/protocol/values.ts';
@@ -35,6 +36,27 @@ test('pack and packPortable write the bytes that nodes of every version write', 
     t.deepEqual(pack(value), bytesOf(hex), hex);
     t.deepEqual(packPortable(value), bytesOf(asReply), asReply);
   }
+});
+
+test('packScalars writes the same bytes as pack, and declines other values', (t) => {
+  const limits = [7, 8, 16, 31, 32, 48].flatMap((bits) => [2 ** bits - 1, 2 ** bits]);
+  const text = fc.string({ unit: 'grapheme', maxLength: 40 });
+  const scalar = fc.oneof(
+    fc.constantFrom(...limits),
+    fc.maxSafeNat(),
+    fc.nat(300),
+    fc.boolean(),
+    text,
+  );
+  fc.assert(
+    fc.property(fc.array(scalar, { maxLength: 15 }), (items) => {
+      deepStrictEqual(packScalars(items, 4)?.subarray(0, -4), pack(items));
+    }),
+  );
+  for (const item of [-1, -0, 0.5, 2 ** 53, null, '\ud800', 'x'.repeat(9000), Buffer.alloc(1)]) {
+    t.is(packScalars([item], 4), null);
+  }
+  t.is(packScalars(Array(16).fill(0), 4), null);
 });
 
 test('packAfter writes the same bytes as pack, on the fast path and off it', (t) => {

@@ -20,7 +20,7 @@ import type { NodeContext, RaftContext } from '../lib/server/context.ts';
 import { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { createActivityFilter } from '../lib/server/output-summary.ts';
 import { AddressBook } from '../lib/server/peers/address-book.ts';
-import { EventPublisher, hasWatchers } from '../lib/server/service/events/publisher.ts';
+import { EventPublisher, hasObservers } from '../lib/server/service/events/publisher.ts';
 import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { withRecorder } from '../lib/server/turn-recorder.ts';
 import { deriveChanges } from './changes.ts';
@@ -137,8 +137,6 @@ export function raftNode(initialState: RaftState, context: NodeContext): Observa
   const quorumId = context.stateMachine.isKeyValueDatabase
     ? context.identity.incarnation
     : undefined;
-  const { network } = context;
-  // The event `raft.commit` reports the applied index and the revision.
-  const isWatched = (): boolean => hasWatchers(network) || network.hasSubscriber('raft.commit');
+  const isWatched = (): boolean => hasObservers(context.network);
   return raftLoop(initialState, context, createLocalService({ ...context, quorumId, isWatched }));
 }

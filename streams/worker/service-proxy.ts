@@ -9,7 +9,7 @@ import {
   summarizeOutput,
   withoutEntries,
 } from '../../lib/server/output-summary.ts';
-import { hasWatchers } from '../../lib/server/service/events/publisher.ts';
+import { hasObservers, hasWatchers } from '../../lib/server/service/events/publisher.ts';
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
   type ApplyProgress,
@@ -184,6 +184,7 @@ export class ServiceProxy implements RecoverableStateMachine {
       ...serializeOutput(summary),
       configurationsId: this.#identifyConfigurations(summary.status),
       isWatched: hasWatchers(network),
+      isObserved: hasObservers(network),
       transfers: hasTransfers ? transfers : null,
     };
     return { name: 'output', payload };

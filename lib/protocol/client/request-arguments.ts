@@ -12,7 +12,7 @@ export class RequestArguments implements ReadonlyMap<string, Raw> {
   readonly fields: readonly Field[];
   /**
    * The steps of a `txn` that has been validated. The parsed command is not kept, because it can
-   * take a hundred times the memory of the request.
+   * take far more memory than the request.
    */
   steps: readonly StepOutline[] | null = null;
 

@@ -1,5 +1,5 @@
 /**
- * The writer of the client's put/get fast path and of peer headers. It takes about half the time of
+ * The writer of the client's put/get fast path and of peer headers. It avoids the fixed cost of
  * validation and msgpackr, and writes the same bytes.
  */
 

@@ -92,7 +92,7 @@ export class Applier {
     this.#batchMs = Math.min(BATCH_MS_MAX, context.limits?.applyMs ?? BATCH_MS_MAX);
     this.#targetIndex = context.stateMachine.applied;
     this.#collectTimer = new Timer(context.clock, this.#advance);
-    if (context.demand) context.demand.catchUp = () => this.#endCollecting();
+    if (context.demand) context.demand.catchUp = this.#endCollecting;
   }
 
   /** Cancels the timer, once the node has stopped. */
@@ -133,11 +133,11 @@ export class Applier {
     return areInMemory && count < COLLECT_MAX.entries && this.#queuedBytes < COLLECT_MAX.bytes;
   }
 
-  #endCollecting(): void {
+  readonly #endCollecting = (): void => {
     if (!this.#collectTimer.isPending) return;
     this.#collectTimer.stop();
     this.#advance();
-  }
+  };
 
   /** Passes an error downstream, where it stops the node. */
   readonly fail = (reason: unknown): void => this.#listener.error(reason);
@@ -148,12 +148,14 @@ export class Applier {
    */
   #start({ role }: RaftStatus): void {
     const { log, clock } = this.#context;
-    this.#collectTimer.stop();
+    // Collecting continues during the write, so that a client can still end it at once.
+    const isCollecting = this.#collectTimer.isPending;
+    const advance = isCollecting ? this.#endCollecting : this.#advance;
     const pendingWrite = role === 'leader' ? null : log.pendingCommit;
-    if (!pendingWrite) return this.#advance();
-    this.#isBusy = true;
+    if (!pendingWrite) return advance();
+    this.#isBusy = !isCollecting;
     // If the write fails, the persist stage reports the error.
-    const resume = (): void => clock.defer(this.#advance);
+    const resume = (): void => clock.defer(advance);
     pendingWrite.then(resume, resume);
   }
 

@@ -10,8 +10,8 @@ type DemandContext = Pick<ServiceContext, 'clock' | 'identity' | 'stateMachine' 
 
 /**
  * Tracks whether anything observes this node's database. While nothing does, a follower collects
- * committed entries and applies them together. A lone entry costs several times as much as one in a
- * batch, because the code that applies it has left the CPU caches since the last one.
+ * committed entries and applies them together. A lone entry costs more than one in a batch, because
+ * the code that applies it has left the CPU caches since the last one.
  */
 export class ApplyDemand {
   /** Applies the collected entries. The applier sets it. */

@@ -22,7 +22,7 @@ export function tuneProcess(): void {
 
 /**
  * Most of a node's functions are short and run once per turn. The V8 of Node.js 20 optimizes a function
- * by the amount of bytecode that it has run, which takes minutes with few clients. Later versions count
+ * by the amount of bytecode that it has run, which grows slowly with few clients. Later versions count
  * calls instead, and do not have this flag.
  */
 function optimizeSooner(): void {

@@ -368,6 +368,24 @@ test('a quiet follower collects entries for at most 25 ms, 64 entries or 32 KiB'
   t.is(clock.firedCount(), 1);
 });
 
+for (const hasClient of [false, true]) {
+  const ending = hasClient ? 'unless a client arrives' : 'and is then applied';
+  test(`a full batch of collected entries waits for the log write, ${ending}`, async (t) => {
+    const { stateMachine, clock, context, demand, turn } = setUpQuietFollower();
+    turn(entry(1));
+    Object.assign(context.log, { pendingCommit: Promise.resolve() });
+    turn(...noops(2, 64));
+    if (hasClient) demand.onClientMessages();
+    t.is(stateMachine.applied, hasClient ? 64 : 0);
+    await nextTick();
+    clock.runDeferred();
+    t.deepEqual(
+      stateMachine.batches.map(({ length }) => length),
+      [64],
+    );
+  });
+}
+
 const DEMANDS: Record<string, (follower: ReturnType<typeof setUpQuietFollower>) => unknown> = {
   'has a client': ({ demand }) => demand.onClientMessages(),
   'has a waiting request': ({ demand }) =>

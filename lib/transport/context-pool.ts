@@ -1,4 +1,5 @@
 import type { Context } from 'zeromq';
+import { scheduleInBatches } from './io-scheduling.ts';
 import { CopyingContext } from './sockets.ts';
 
 /**
@@ -8,7 +9,13 @@ import { CopyingContext } from './sockets.ts';
 const idle: Context[] = [];
 
 export function takeContext(): Context {
-  return idle.pop() ?? new CopyingContext();
+  return idle.pop() ?? createContext();
+}
+
+function createContext(): Context {
+  const context = new CopyingContext();
+  scheduleInBatches(context);
+  return context;
 }
 
 /** Call it once every socket of the context has been released. */

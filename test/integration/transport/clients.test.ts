@@ -1,6 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { Dealer, Request } from 'zeromq';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
+import { scheduleInBatches } from '../../../lib/transport/io-scheduling.ts';
 import type { ClientMessage } from '../../../lib/transport/network.ts';
 import { CopyingContext } from '../../../lib/transport/sockets.ts';
 import { type Logger, SILENT } from '../../../lib/util/logger.ts';
@@ -225,4 +226,17 @@ test('a reply sent just before close is delivered', async (t) => {
   network.toClient(route, [Buffer.alloc(16 << 20), Buffer.from('bye')]);
   await network.close();
   t.is((await receiveReply(client))[1], 'bye');
+});
+
+test('the I/O thread gets the batch policy only where the kernel is known to accept it', (t) => {
+  const policyFor = (...lines: string[]) => {
+    const context: { threadSchedulingPolicy?: number } = {};
+    scheduleInBatches(context as never, lines.join('\n'));
+    return context.threadSchedulingPolicy;
+  };
+  const slice = 'se.slice   :   1400000';
+  t.is(policyFor('policy   :   0', 'prio   :   120', slice), 3);
+  t.is(policyFor('policy   :   0', 'prio   :   120'), undefined);
+  for (const policy of [1, 2, 5]) t.is(policyFor(`policy   :   ${policy}`, slice), undefined);
+  t.is(policyFor(), undefined);
 });

@@ -18,6 +18,8 @@ export type BenchQueue = {
 export type QueueSystem = {
   readonly system: string;
   readonly pids: readonly (number | undefined)[];
+  /** Set for an older build of raftmq that rejects the options of `mixed:N`. */
+  readonly rejectsMixed?: boolean;
   open(name: string): Promise<BenchQueue>;
 };
 

@@ -64,14 +64,23 @@ async function connectTo(
   const { system, addresses } = cluster;
   const client = harness.use(library.connect({ endpoints: addresses.map((it) => it.client) }));
   const pids = addresses.map(({ id }) => cluster.pid(id));
-  return { system, client, pids, open: async (name) => openRaftmqQueue(client, name) };
+  // Priorities and unique keys came in the same release as `pause`.
+  const rejectsMixed = !('pause' in client.queue('mixed'));
+  return {
+    system,
+    client,
+    pids,
+    rejectsMixed,
+    open: async (name) => openRaftmqQueue(client, name),
+  };
 }
 
 async function compareLoad(
   harness: Harness,
-  systems: readonly QueueSystem[],
+  all: readonly QueueSystem[],
   load: string,
 ): Promise<void> {
+  const systems = all.filter(({ rejectsMixed }) => !(rejectsMixed && load.startsWith('mixed')));
   const contenders = await Promise.all(systems.map((system) => openQueueLoad(system, load)));
   await compareInSlices(harness, load, contenders);
   for (const contender of contenders) await contender.close();

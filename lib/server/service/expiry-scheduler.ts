@@ -20,6 +20,9 @@ const BURST_GROWTH = 4;
 const SHORT_BURST_MS = 50;
 const LONG_BURST_MS = 200;
 
+/** As the time of the last clock entry, this keeps the next one due until it has been requested. */
+const LONG_AGO: Millis = Number.NEGATIVE_INFINITY;
+
 const NO_LOG_TIME: LogTime = { now: 0, entries: 0, next: null, isTimed: () => false };
 
 type ExpiryContext = Pick<ServiceContext, 'clock' | 'stateMachine'>;
@@ -38,6 +41,8 @@ export class ExpiryScheduler {
   #leaderTerm: Term | null = null;
   /** The number of clock entries applied so far. */
   #clockEntryCount: number;
+  /** The log time after those entries. */
+  #logTimeMs: Millis = 0;
   /** The time from which the next clock entry is scheduled. */
   #lastEntryAt: Millis;
   /** The time at which the latest clock entry was applied. */
@@ -69,7 +74,7 @@ export class ExpiryScheduler {
     this.#leaderTerm = leaderTerm;
     // Only the core knows how much time has passed since the last clock entry, so a new leader
     // requests one immediately.
-    this.#lastEntryAt = Number.NEGATIVE_INFINITY;
+    this.#lastEntryAt = LONG_AGO;
     this.#isRequested = false;
     this.#reschedule();
   }
@@ -81,12 +86,7 @@ export class ExpiryScheduler {
     logTime.setLagSource?.(this.#lagMs);
     if (entries !== this.#clockEntryCount) {
       this.#clockEntryCount = entries;
-      const now = this.#context.clock.now();
-      // An entry lacks the time that it took to commit, which is long after a pause or a disk stall.
-      const isOutdated = this.#isRequested && now - this.#burst.startedAt > MIN_INTERVAL_MS;
-      this.#lastEntryAt = isOutdated ? this.#burst.startedAt : now;
-      this.#advancedAt = now;
-      this.#isRequested = false;
+      this.#onClockEntries(logTime.now);
     }
     this.#reschedule();
   }
@@ -98,6 +98,22 @@ export class ExpiryScheduler {
   /** Not cached, because restoring a snapshot replaces the object. */
   get #logTime(): LogTime {
     return this.#context.stateMachine.logTime ?? NO_LOG_TIME;
+  }
+
+  /**
+   * A clock entry lacks the time that has passed since it was written. That can be long after a
+   * pause or a disk stall, or if an earlier leader wrote it, so another entry is then due at once.
+   */
+  #onClockEntries(logTimeMs: Millis): void {
+    const now = this.#context.clock.now();
+    // An entry holds the time since the previous one, which dates those that came with a write.
+    const writtenAt = this.#isRequested
+      ? this.#burst.startedAt
+      : this.#lastEntryAt + (logTimeMs - this.#logTimeMs);
+    this.#lastEntryAt = now - writtenAt > MIN_INTERVAL_MS ? LONG_AGO : now;
+    this.#logTimeMs = logTimeMs;
+    this.#advancedAt = now;
+    this.#isRequested = false;
   }
 
   #nextBurstSize(): number {

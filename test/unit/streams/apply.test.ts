@@ -349,6 +349,47 @@ test('a clock entry that took long to commit is followed by another at once', (t
   t.is(requestCount(), 2);
 });
 
+for (const [when, next] of [
+  ['before', 300_000],
+  ['only after', null],
+] as const) {
+  test(`a clock entry of an earlier term does not postpone the first request if a TTL is known ${when} it`, (t) => {
+    const { clock, setLeaderTerm, applyClockEntry, requestCount } = setUpExpiry(next);
+    setLeaderTerm(2);
+    applyClockEntry(12, 300_000);
+    clock.advance(0);
+    t.is(requestCount(), 1);
+  });
+}
+
+test('a slow clock entry is followed by another although one of an earlier term preceded it', (t) => {
+  const { clock, setLeaderTerm, applyClockEntry, requestCount } = setUpExpiry(300_000);
+  setLeaderTerm(2);
+  clock.advance(0);
+  applyClockEntry(12, 300_000);
+  clock.advance(30_000);
+  applyClockEntry(500, 300_000);
+  clock.advance(0);
+  t.is(requestCount(), 2);
+});
+
+for (const [commitMs, expected] of [
+  [5, 0],
+  [30_000, 1],
+] as const) {
+  test(`a write's clock entry that commits in ${commitMs} ms is followed by ${expected} more`, (t) => {
+    const { clock, becomeLeader, applyClockEntry, requestCount } = setUpExpiry(DAY_MS);
+    becomeLeader();
+    clock.advance(10_000 + commitMs);
+    applyClockEntry(10_000, DAY_MS);
+    clock.advance(0);
+    t.is(requestCount(), expected);
+    if (expected > 0) applyClockEntry(commitMs, DAY_MS);
+    clock.advance(59_999);
+    t.is(requestCount(), expected, 'the usual interval applies afterwards');
+  });
+}
+
 test('a quiet follower collects entries for at most 25 ms, 64 entries or 32 KiB', (t) => {
   const { stateMachine, clock, subscription, turn } = setUpQuietFollower();
   turn(entry(1));

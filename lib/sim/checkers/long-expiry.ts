@@ -70,6 +70,8 @@ export async function checkLongExpiry(cluster: HealedCluster): Promise<void> {
   const { sim } = cluster;
   const { expiring } = sim.system as Partial<ExpiringSystem<unknown>>;
   if (!expiring) return;
+  // A leader whose wall clock is ahead of its predecessor's is allowed to end delays early.
+  for (const { host } of sim.nodes) host.wallErrorMs = 0;
   const prng = derivePrng(sim.plan.seed, 'long expiry');
   const { state } = cluster.leader;
   const version = state ? committedVersion(state.status) : 0;
@@ -182,5 +184,8 @@ async function jumpClocks(cluster: HealedCluster, ms: Millis, prng: Prng): Promi
   // The jump ends every election timeout, so an election may still be in progress.
   await cluster.run(cluster.electionTimeouts(1));
   await cluster.waitUntilReady();
-  if (!hasFollowed()) await jumpClocks(cluster, ms, prng);
+  if (hasFollowed()) return;
+  // Only log time has lost the jump. The wall clocks must not make it twice.
+  for (const { host } of sim.nodes) host.wallErrorMs -= ms;
+  await jumpClocks(cluster, ms, prng);
 }

@@ -24,7 +24,7 @@ export class SimHost {
   readonly #loopMs: Millis;
   readonly #offset: Millis;
   readonly #rate: number;
-  /** How far the wall clock is set ahead. It does not affect the monotonic clock. */
+  /** How far the wall clock is ahead of simulated time. It does not affect the monotonic clock. */
   wallErrorMs: Millis = 0;
   #totalJumpMs: Millis = 0;
   readonly #jumps: { readonly at: Millis; readonly ms: Millis }[] = [];
@@ -128,6 +128,7 @@ export class SimHost {
   /** Moves the clocks of this host forward by `ms`. Its timers fire that much sooner. */
   jump(ms: Millis): void {
     this.#totalJumpMs += ms;
+    this.wallErrorMs += ms;
     this.#jumps.push({ at: this.#eventQueue.now, ms });
     for (const timer of [...this.#timers].sort((a, b) => a.at - b.at)) {
       timer.cancel();
@@ -204,7 +205,7 @@ export class SimHost {
    */
   readonly clock: Clock = {
     now: () => this.now(),
-    wall: () => EPOCH_MS + Math.round(this.#eventQueue.now + this.#totalJumpMs + this.wallErrorMs),
+    wall: () => EPOCH_MS + Math.round(this.#eventQueue.now + this.wallErrorMs),
     defer: (task) => {
       this.after(this.aheadMs + this.#prng.between(0, this.#loopMs), task);
     },

@@ -139,10 +139,17 @@ export class ExitPolicy {
     const agrees = (other: ClusterInfo): boolean =>
       other.details?.machine === report.details?.machine;
     const isWrong =
-      mismatch.kind === 'selfOutdated' ||
-      (isTrusted && isNewcomer) ||
-      this.#isOutnumbered(report, agrees);
+      mismatch.kind === 'selfOutdated'
+        ? this.#speaksForCluster(report, isTrusted)
+        : (isTrusted && isNewcomer) || this.#isOutnumbered(report, agrees);
     if (isWrong) throw new IdentityError(describeMachineMismatch(identity.node, mismatch));
+  }
+
+  /** Until this node has a cluster ID, a peer with the data of an earlier cluster can go undetected. */
+  #speaksForCluster(report: ClusterInfo, isTrusted: boolean): boolean {
+    const { addressBook, clusterIds } = this.#context;
+    if (addressBook.hasOwnLeader) return report.from === addressBook.status.leader;
+    return report.hasLeader || (isTrusted && !clusterIds.expectsOtherIncarnation(report));
   }
 
   /** True if this node has long had no leader, and a quorum of members agrees with the sender. */

@@ -285,6 +285,26 @@ test('a joining node exits if the cluster runs another machine or a newer versio
   }
 });
 
+const STALE = { hasLeader: false, receiverIncarnation: 99 };
+for (const [sender, leader, id, report, exits] of [
+  ['its leader', 2, 2, {}, true],
+  ['a stale member', 2, 3, STALE, false],
+  ['a member that may follow another leader', 2, 3, {}, false],
+  ['a stray node', 2, 9, {}, false],
+  ['a stale member', null, 3, STALE, false],
+  ['a stray node', null, 9, { hasLeader: false }, false],
+  ['a member that knows it', null, 3, { hasLeader: false, receiverIncarnation: 11 }, true],
+  ['a running cluster that knows its lost disk', null, 3, { receiverIncarnation: 99 }, true],
+] as const) {
+  const node = `a node ${leader ? 'with' : 'without'} a leader ${exits ? 'exits' : 'keeps running'}`;
+  test(`${node} if ${sender} has enabled a newer machine version`, (t) => {
+    const fixture = withMachine({ version: 4, initialStatus: { leader } }, { machineVersion: 1 });
+    const newer = details({ machineVersion: 2, enabledMachineVersion: 2 });
+    t.false(greet(fixture, id, { ...report, ...newer }));
+    t.regex(fixture.errors.join(), exits ? /unsupported machine version/ : /^$/);
+  });
+}
+
 test('a node knows the machine versions of its connected peers, and rejects outdated ones', (t) => {
   const fixture = withMachine({ version: 4 }, { machineVersion: 3, enabledMachineVersion: 2 });
   t.true(greet(fixture, 2, details({ machineVersion: 4 })));

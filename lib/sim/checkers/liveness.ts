@@ -57,6 +57,7 @@ export async function runLivenessPhase(
   await sim.queues?.checkLiveness();
   await sim.calls?.checkLiveness();
   for (const workload of sim.recipes) await workload.checkLiveness();
+  await sim.queues?.checkParkedTakes();
   const ms = cluster.electionTimeouts(CONVERGED_ELECTION_TIMEOUTS) + sim.plan.clients.timeoutMs;
   const membershipMs = sim.plan.spares.length > 0 ? MEMBERSHIP_MS : 0;
   await cluster.waitUntilResolved(

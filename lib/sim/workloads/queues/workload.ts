@@ -73,17 +73,32 @@ export class QueueWorkload implements QueueContext {
     }
   }
 
-  /** Checks that the queue drains and that parked takes are woken. Then stops all processes. */
+  /** Checks that the queue drains. Then stops all processes. */
   async checkLiveness(): Promise<void> {
     this.isDraining = true;
     for (const { host } of this.sim.nodes) host.wallErrorMs = 0;
+    if (this.#isEnabled) await this.#finish(this.#drain(), 'the queue was not drained');
+    this.#stopProcesses();
+  }
+
+  /**
+   * Checks that parked takes are woken. The other workloads must have stopped, because they can
+   * overload a slow cluster until every request of this check times out.
+   */
+  async checkParkedTakes(): Promise<void> {
+    if (!this.#isEnabled) return;
+    // A leader wakes its own takes when it proposes a publish, and for a delayed job only later.
+    for (const delay of [0, this.ttlMs])
+      await this.#finish(this.#wakeParkedTake(delay), 'a parked take did not get a job');
+    this.#stopProcesses();
+  }
+
+  get #isEnabled(): boolean {
     const { configuration } = this.sim.checker.oracle.log.latestConfiguration;
-    if (enabledVersion(configuration) >= OPERATIONS['queue.take'].since) {
-      await this.#finish(this.#drain(), 'the queue was not drained');
-      // A leader wakes its own takes when it proposes a publish, and for a delayed job only later.
-      for (const delay of [0, this.ttlMs])
-        await this.#finish(this.#wakeParkedTake(delay), 'a parked take did not get a job');
-    }
+    return enabledVersion(configuration) >= OPERATIONS['queue.take'].since;
+  }
+
+  #stopProcesses(): void {
     for (const process of this.#processes) process.kill();
   }
 

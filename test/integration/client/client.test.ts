@@ -51,12 +51,12 @@ test('the method types accept the optional arguments of the protocol', async (t)
 test('operation options are sent as arguments, and omitted ones are not sent', async (t) => {
   const { nodes, client } = await start(t, 1);
 
-  await client.get('a', { read: 'stale', timeoutMs: 1234 });
+  await client.get('a', { read: 'stale', timeoutMs: 12_345 });
   await client.range('a', null, { limit: 5 });
 
   const [get, range] = nodes[0]?.requests ?? [];
   t.deepEqual(Object.keys(get ?? {}).sort(), ['id', 'key', 'op', 'read', 'timeout']);
-  t.like(get, { read: 'stale', timeout: 1234 });
+  t.like(get, { read: 'stale', timeout: 12_345 });
   t.deepEqual(Object.keys(range ?? {}).sort(), ['from', 'id', 'limit', 'op']);
 });
 
@@ -202,7 +202,7 @@ test('a method rejects an unknown option and suggests the closest one', async (t
     ],
   ] as const;
   for (const [call, message] of cases) await t.throwsAsync(async () => await call(), { message });
-  t.like(await client.get('a', { read: 'stale', timeoutMs: 1000 }), { found: false });
+  t.like(await client.get('a', { read: 'stale', timeoutMs: 30_000 }), { found: false });
 });
 
 test('put with ttlMs attaches the key to a new lease', async (t) => {

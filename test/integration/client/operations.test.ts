@@ -87,11 +87,16 @@ test.serial(
   async (t) => {
     const client = await connectClient();
     const controller = new AbortController();
-    const never = (): Promise<never> => new Promise(() => {});
+    let onCalled = () => {};
+    const called = new Promise<void>((resolve) => {
+      onCalled = resolve;
+    });
+    const never = (): Promise<never> => new Promise(() => onCalled());
     const running = expectError(t, client.update('stuck', never, { signal: controller.signal }));
     const waiting = expectError(t, client.update('stuck', never, { timeoutMs: 50 }));
     const last = client.update('stuck', () => 'last');
     t.like(await waiting, { code: 'TIMEOUT', outcome: 'rejected' });
+    await called;
     controller.abort();
     t.like(await running, { code: 'ABORTED', outcome: 'rejected' });
     t.is(await last, 'last');

@@ -62,6 +62,8 @@ export class Simulation implements SimContext {
   readonly unrecoverable = new Map<NodeId, string>();
   /** The nodes that must not be restarted: they are damaged, removed, or have not joined yet. */
   readonly offline: Set<NodeId>;
+  /** While this is true, the nodes ignore the plan's limit on pending requests. */
+  isPendingLimitLifted = false;
   violation: Violation | null = null;
   readonly #checkLifetimes: LifetimeChecker<unknown> | undefined;
   /** The index of the last entry that was passed to the lifetime checker. */

@@ -54,10 +54,7 @@ export async function runLivenessPhase(
     return length === 1 ? null : `there are ${length} leaders`;
   });
   sim.clients.stop();
-  await sim.queues?.checkLiveness();
-  await sim.calls?.checkLiveness();
-  for (const workload of sim.recipes) await workload.checkLiveness();
-  await sim.queues?.checkParkedTakes();
+  await checkLibraryWorkloads(sim);
   const ms = cluster.electionTimeouts(CONVERGED_ELECTION_TIMEOUTS) + sim.plan.clients.timeoutMs;
   const membershipMs = sim.plan.spares.length > 0 ? MEMBERSHIP_MS : 0;
   await cluster.waitUntilResolved(
@@ -73,6 +70,16 @@ export async function runLivenessPhase(
       healthy.filter(({ id }) => !isSpare(id) || isMember(configuration, id)),
     ),
   );
+}
+
+async function checkLibraryWorkloads(sim: Simulation): Promise<void> {
+  // Admission is not fair. Lease renewals alone can fill a tiny limit, and starve any other request.
+  sim.isPendingLimitLifted = true;
+  await sim.queues?.checkLiveness();
+  await sim.calls?.checkLiveness();
+  for (const workload of sim.recipes) await workload.checkLiveness();
+  await sim.queues?.checkParkedTakes();
+  sim.isPendingLimitLifted = false;
 }
 
 async function checkHealedCluster(cluster: HealedCluster): Promise<void> {

@@ -165,15 +165,29 @@ async function restartNodes(cluster: HealedCluster, prng: Prng): Promise<void> {
  * Moves all clocks forward, and checks that log time follows although no client writes. The leader
  * may crash at that moment, so that its successor has to account for the time.
  */
-async function jumpClocks(cluster: HealedCluster, ms: Millis, prng: Prng): Promise<void> {
-  const { sim, healthy, leader } = cluster;
+async function jumpClocks(
+  cluster: HealedCluster,
+  ms: Millis,
+  prng: Prng,
+  isRepeat = false,
+): Promise<void> {
+  const { sim, healthy } = cluster;
+  // A successor does not count the time that a clock entry spent in transit (lib/raft/log-clock.ts).
+  const areLogsEqual = (): boolean =>
+    new Set(healthy.map(({ state }) => state?.status.last)).size === 1;
+  await cluster.run(cluster.leaderDeadlineMs, areLogsEqual);
+  const { leader } = cluster;
   const getLogTime = (): Millis =>
     Math.max(...healthy.map(({ stateMachine }) => stateMachine?.logTime?.now ?? 0));
   const [startMs, { elections }] = [getLogTime(), sim.counters];
   const hasFollowed = (): boolean => getLogTime() >= startMs + ms;
   if (cluster.isQuorum(cluster.without(leader)) && prng.happens(0.3)) leader.kill();
   sim.trace('onNote', leader.id, `sees all clocks jump by ${Math.round(ms / 60_000)} minutes`);
-  for (const { host } of sim.nodes) host.jump(ms);
+  for (const { host } of sim.nodes) {
+    host.jump(ms);
+    // Only log time has lost the first jump. The wall clocks must not make it twice.
+    if (isRepeat) host.wallErrorMs -= ms;
+  }
   await cluster.run(cluster.leaderDeadlineMs, hasFollowed);
   // A leader that is replaced before its first clock entry commits takes the time with it.
   if (!hasFollowed() && sim.counters.elections <= elections + 1) {
@@ -184,8 +198,5 @@ async function jumpClocks(cluster: HealedCluster, ms: Millis, prng: Prng): Promi
   // The jump ends every election timeout, so an election may still be in progress.
   await cluster.run(cluster.electionTimeouts(1));
   await cluster.waitUntilReady();
-  if (hasFollowed()) return;
-  // Only log time has lost the jump. The wall clocks must not make it twice.
-  for (const { host } of sim.nodes) host.wallErrorMs -= ms;
-  await jumpClocks(cluster, ms, prng);
+  if (!hasFollowed()) await jumpClocks(cluster, ms, prng, true);
 }

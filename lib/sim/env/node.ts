@@ -47,6 +47,7 @@ type SimNodeContext = InstrumentationContext & {
   readonly nodes: readonly SimNode[];
   readonly unrecoverable: ReadonlyMap<NodeId, string>;
   readonly offline: Set<NodeId>;
+  readonly isPendingLimitLifted: boolean;
   checkLifetimes(): void;
   onProcessExit(node: SimNode, reason: unknown): void;
 };
@@ -290,12 +291,7 @@ export class SimNode {
         this.#directory.switchedTo = version ?? this.#directory.switchedTo;
         this.#directory.history = history ?? this.#directory.history;
       },
-      limits: {
-        recordBytes: 1 << 20,
-        valueBytes: 1 << 16,
-        pendingRequests: plan.clients.pendingRequests,
-        pendingBytes: 1 << 20,
-      },
+      limits: createLimits(this.#sim),
       version: 'simulated',
       firstInternalId: 1 + generation * REQUEST_IDS_PER_PROCESS,
       startedAt: clock.now(),
@@ -431,4 +427,15 @@ export class SimNode {
     this.storage.onProcessExit();
     this.#sim.observe(() => this.#sim.trace('onStop', this.id));
   }
+}
+
+function createLimits(sim: SimNodeContext): NodeContext['limits'] {
+  return {
+    recordBytes: 1 << 20,
+    valueBytes: 1 << 16,
+    get pendingRequests(): number {
+      return sim.isPendingLimitLifted ? Number.POSITIVE_INFINITY : sim.plan.clients.pendingRequests;
+    },
+    pendingBytes: 1 << 20,
+  };
 }

@@ -241,8 +241,10 @@ export class NodePool {
     if (sameId?.endpoint === endpoint) return;
     const sameEndpoint = this.#byEndpoint(endpoint);
     if (sameId?.isSeed) {
-      // Do not open a second connection to a seed that is listed under a different address.
-      if (sameId.up && (!sameEndpoint || isIdentified(sameId))) return;
+      // Do not open a second connection to a seed that is listed under a different address, unless
+      // that address has just changed: the seed is then about to move.
+      const isMoving = (sameId.advertisedEndpoint ?? endpoint) !== endpoint;
+      if (sameId.up && !isMoving && (!sameEndpoint || isIdentified(sameId))) return;
       // The node has probably moved. If it is only down, its next status will restore the ID.
       sameId.id = null;
     }
@@ -290,9 +292,13 @@ export class NodePool {
 
   /** Returns the voters, or all known nodes until the membership is known. */
   voters(): readonly Connection[] {
-    const all = [...this.#connections];
-    const voters = all.filter(({ isVoter }) => isVoter);
-    return voters.length > 0 ? voters : all;
+    // A seed that has moved has two connections, but only one vote.
+    const voters = new Map<number | null, Connection>();
+    for (const node of this.#connections) {
+      const earlier = voters.get(node.id);
+      if (node.isVoter && !(earlier && isAvailable(earlier))) voters.set(node.id, node);
+    }
+    return [...(voters.size > 0 ? voters.values() : this.#connections)];
   }
 
   /** Describes the failure to reach any node, including the cause if it is known. */

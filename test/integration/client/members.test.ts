@@ -6,8 +6,13 @@ import { FakeNode, fakeCluster, fakeErrorReply, unusedEndpoint } from './fake-no
 type Behaviour = FakeNode['behaviour'];
 
 /** Returns a behavior that reports `members` as the configuration at `index`. */
-function reportMembers(node: FakeNode, members: readonly FakeNode[], index: number): Behaviour {
-  const list = members.map(({ id, endpoint: client }) => ({ id, client }));
+function reportMembers(
+  node: FakeNode,
+  members: readonly FakeNode[],
+  index: number,
+  role?: string,
+): Behaviour {
+  const list = members.map(({ id, endpoint: client }) => ({ id, client, ...(role && { role }) }));
   return ({ op }) => {
     if (op === 'members') return { ok: true, members: list, joint: false, index, committed: true };
     if (op !== 'status') return undefined;
@@ -98,6 +103,42 @@ test('a client follows a seed node to its new endpoint', async (t) => {
   await moved.nextRequest('status');
   two.close();
   t.like(await client.get('a'), { found: false });
+});
+
+test('a client follows a seed node that announces its new endpoint before it moves', async (t) => {
+  const { nodes, client } = await start(t, 1, { silenceMs: 500 });
+  const [one] = nodes as [FakeNode];
+  one.behaviour = reportMembers(one, nodes, 5);
+  await one.nextRequest('members');
+  const moved = await new FakeNode(1, one.store).open();
+  t.teardown(() => moved.close());
+  await client.get('a');
+  for (const node of [one, moved]) node.behaviour = reportMembers(node, [moved], 6);
+  await one.nextRequest('members');
+  await client.get('a');
+  one.close();
+  t.like(await client.get('a'), { found: false });
+});
+
+test('a seed node that has moved counts as one voter', async (t) => {
+  const { nodes, client } = await start(t, 2, { silenceMs: 500 });
+  const [one, two] = nodes as [FakeNode, FakeNode];
+  const report = (members: readonly FakeNode[], index: number): void => {
+    for (const node of [one, ...members])
+      node.behaviour = reportMembers(node, members, index, 'voter');
+  };
+  report(nodes, 5);
+  await Promise.race(nodes.map((node) => node.nextRequest('members')));
+  await one.nextRequest('status');
+  const moved = await new FakeNode(1, one.store).open();
+  t.teardown(() => moved.close());
+  report([moved, two], 6);
+  await moved.nextRequest('status');
+  for (let i = 0; i < 2; i += 1) await one.nextRequest('status');
+  for (const node of [one, two, moved]) node.close();
+  const error = await expectError(t, client.get('a'));
+  t.is(error?.message.match(/tcp:/g)?.length, 2);
+  t.true(error?.message.includes(moved.endpoint));
 });
 
 test('advertised addresses that lead to another cluster do not fail requests', async (t) => {

@@ -145,7 +145,10 @@ export class ExitPolicy {
     if (isWrong) throw new IdentityError(describeMachineMismatch(identity.node, mismatch));
   }
 
-  /** Until this node has a cluster ID, a peer with the data of an earlier cluster can go undetected. */
+  /**
+   * True if the sender's machine version can be taken for the cluster's. Until this node has a
+   * cluster ID, the handshake does not reject a peer that has the data of an earlier cluster.
+   */
   #speaksForCluster(report: ClusterInfo, isTrusted: boolean): boolean {
     const { addressBook, clusterIds } = this.#context;
     if (addressBook.hasOwnLeader) return report.from === addressBook.status.leader;

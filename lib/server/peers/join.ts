@@ -2,7 +2,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { Client } from '../../client/client.ts';
-import { RaftmqError } from '../../client/error.ts';
+import { clientErrorReply, RaftmqError } from '../../client/error.ts';
+import type { Status } from '../../client/operations.ts';
 import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
@@ -226,9 +227,10 @@ export async function becomeMember(context: JoinContext, node: JoiningNode): Pro
       const isPermanent = !status?.configuration.promoting.includes(id);
       if (isLearner && !wasAdded) logger.info('join.added', { isPermanent });
       wasAdded ||= isLearner;
-      const { commit } = await client.status(REQUEST_OPTIONS);
-      if (status && status.last < commit) {
-        progressLogger.info('join.behind', { last: status.last, commit });
+      const remote = await client.status(REQUEST_OPTIONS);
+      if (status && isAdditionDiscarded(id, status, remote)) isMember = false;
+      else if (status && status.last < remote.commit) {
+        progressLogger.info('join.behind', { last: status.last, commit: remote.commit });
       }
     } catch (error) {
       const { code, reply } = expectRequestError(error);
@@ -243,17 +245,33 @@ export async function becomeMember(context: JoinContext, node: JoiningNode): Pro
 }
 
 /**
+ * True if the node's log has an entry that added it, but a later leader does not. That leader never
+ * contacts the node, so the entry stays there. After a removal, the leader's configuration is newer.
+ */
+function isAdditionDiscarded(id: NodeId, own: RaftStatus, remote: Status): boolean {
+  if (remote.role !== 'leader' || remote.term < own.term) return false;
+  if (remote.history !== own.configuration.history) return false;
+  return !remote.members.includes(id) && (remote.membersIndex ?? Infinity) < own.configurationIndex;
+}
+
+/**
  * Adds the node to the cluster. If it is already a member under a wrong address, this corrects the
  * address. The handshake cannot do that, since no peer can reach the node and it knows no peers.
  *
- * @returns the log index of a configuration that includes the node.
+ * @returns the log index of a committed configuration that includes the node.
+ * @throws {RaftmqError} if a request fails, or if the membership that lists the node may not last.
  */
 async function addToCluster(
   { client, config, id, logger }: JoinContext,
-  { endpoints, incarnation }: JoiningNode,
+  joiner: JoiningNode,
 ): Promise<number> {
-  const { members, index } = await client.members(REQUEST_OPTIONS);
-  const member = members.find((node) => node.id === id);
+  const { endpoints, incarnation } = joiner;
+  const ownIndex = joiner.status()?.configurationIndex ?? 0;
+  const { members, index, committed } = await client.members(REQUEST_OPTIONS);
+  // A lagging member may still list a previous node with this ID, so the leader must decide.
+  const member = members.find(
+    (node) => node.id === id && (node.incarnation ?? incarnation) === incarnation,
+  );
   const self = { id, ...endpoints, incarnation };
   if (member === undefined) {
     const { clusterVersion = OLDEST_VERSION } = await client.status(REQUEST_OPTIONS);
@@ -261,6 +279,12 @@ async function addToCluster(
     const acceptsVersion = hasFeature(clusterVersion, 'joinVersion');
     const node = acceptsVersion ? { ...self, version: config.clusterVersion } : self;
     return (await client.addMember(node)).index;
+  }
+  // The next leader may discard an uncommitted entry, and an old one may predate a removal.
+  if (!committed || index < ownIndex) {
+    const state = committed ? `older than this node's at entry ${ownIndex}` : 'not committed';
+    const message = `the membership at entry ${index} lists node ${id}, but is ${state}`;
+    throw new RaftmqError('members', clientErrorReply('BUSY', message));
   }
   if (!isSameEndpoints(member, endpoints)) {
     await client.updateMember(self);

@@ -37,6 +37,7 @@ async function join(recordedAt: number): Promise<readonly unknown[]> {
     members: async () => ({
       members: [{ role: 'learner', ...member(2), ...endpointsOf(recordedAt) }],
       index: 1,
+      committed: true,
     }),
     updateMember: async (node: unknown) => calls.push(node),
     status: async () => ({ commit: 1 }),
@@ -64,4 +65,86 @@ test('a node that was added with a mistyped address corrects it when it joins', 
     ['join.moved', { was, is }],
   ]);
   t.deepEqual(await join(2), []);
+});
+
+/** Joins node 2, whose own configuration is at entry 50, to a cluster that sends `replies` in turn. */
+async function joinWithReplies(replies: object[]) {
+  const calls: string[] = [];
+  const client = {
+    members: async () => replies.shift(),
+    addMember: async () => {
+      calls.push('member.add');
+      return { index: ADDED_AT };
+    },
+    status: async () => ({ commit: 0 }),
+  };
+  const node = {
+    closed: new Promise(() => {}),
+    isJoining: true,
+    endpoints: endpointsOf(2),
+    incarnation: 22,
+    status: () => ({ ...statusAt(95, 'voter'), configurationIndex: 50 }),
+  };
+  const logger = { ...SILENT, warn: (event: string) => calls.push(event) };
+  await becomeMember({ id: 2, client, logger, config: {} } as never, node as never);
+  return calls;
+}
+
+const LISTED = { members: [member(1), member(2)], index: 60, committed: true };
+const UNLISTED = { members: [member(1)], index: 50, committed: true };
+
+test('a joiner asks again if the entry that added it is rolled back', async (t) => {
+  const calls = await joinWithReplies([{ ...LISTED, committed: false }, UNLISTED]);
+  t.deepEqual(calls, ['join.refused', 'member.add']);
+});
+
+test('a joiner does not repeat a pending change, which may add a permanent learner', async (t) => {
+  t.deepEqual(await joinWithReplies([{ ...LISTED, committed: false }, LISTED]), ['join.refused']);
+});
+
+test('a removed node ignores a membership that predates its removal', async (t) => {
+  const calls = await joinWithReplies([{ ...LISTED, index: 40 }, UNLISTED]);
+  t.deepEqual(calls, ['join.refused', 'member.add']);
+});
+
+test('a joiner does not mistake a previous node with its ID for itself', async (t) => {
+  const listedAs = (incarnation: number | null) => ({
+    ...LISTED,
+    members: [{ ...member(2), incarnation }],
+  });
+  t.deepEqual(await joinWithReplies([listedAs(21)]), ['member.add']);
+  t.deepEqual(await joinWithReplies([listedAs(null)]), []);
+});
+
+/** Restarts node 2, which entry 50 of its log made a learner. Returns true if it asks to be added. */
+async function asksAfterRestart(differences: object): Promise<boolean> {
+  const leader = { role: 'leader', term: 4, members: [1], membersIndex: 40, commit: 45 };
+  let hasAsked = false;
+  let status = statusAt(50, 'learner');
+  const client = {
+    members: async () => UNLISTED,
+    addMember: async () => {
+      hasAsked = true;
+      return { index: ADDED_AT };
+    },
+    status: async () => {
+      status = statusAt(95, 'voter');
+      return hasAsked ? { ...leader, members: [1, 2] } : { ...leader, ...differences };
+    },
+  };
+  const node = {
+    closed: new Promise(() => {}),
+    isJoining: false,
+    status: () => ({ ...status, term: 3, configurationIndex: 50 }),
+  };
+  await becomeMember({ id: 2, client, logger: SILENT, config: {} } as never, node as never);
+  return hasAsked;
+}
+
+test('a restarted joiner asks again only if the leader lacks the entry that added it', async (t) => {
+  t.true(await asksAfterRestart({}));
+  t.false(await asksAfterRestart({ membersIndex: 60 }), 'the node was removed');
+  t.false(await asksAfterRestart({ role: 'follower' }), 'a follower may lag');
+  t.false(await asksAfterRestart({ term: 2 }), 'the leader was deposed');
+  t.false(await asksAfterRestart({ history: 7 }), 'the leader is in another cluster');
 });

@@ -132,6 +132,8 @@ test('a job queue keeps each job exactly once through a crash, a join, an upgrad
     const { members } = await queue.call<{ members: { role: string }[] }>(4, '/members');
     equal(members.filter(({ role }) => role === 'voter').length, 4);
   });
+  // The restarted program handles SIGTERM only once it serves requests.
+  await eventually(() => queue.call(killed, '/list'));
 
   await upgrade(t, queue);
   await load.progress();

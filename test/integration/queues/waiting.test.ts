@@ -30,6 +30,11 @@ for (const Type of [Request, Dealer]) {
     const { send, receive, call } = openSocket(t, Type, follower);
     const queue = Type.name;
     const take = { id: 1, op: 'queue.take', queue, lease };
+    // A follower cannot park the take before it knows the leader and the lease.
+    const { commit } = await client.status();
+    await eventually(
+      async () => Number((await call({ id: 0, op: 'status' }))['applied']) >= commit,
+    );
     t.like(await call({ ...take, wait: 250, timeout: 1 }), { ok: true, claim: null, jobs: [] });
     await send({ ...take, wait: 60_000 });
     const { id } = await client.queue(queue).publish({ n: 1 });

@@ -13,7 +13,7 @@ import { ConfigError, IdentityError, UnsupportedVersionError } from '../../util/
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { Endpoints } from '../context.ts';
 import type { OpenStateMachine } from '../startup/open-state-machine.ts';
-import { isSameEndpoints } from './address-book.ts';
+import { isSameEndpoints, matchesIncarnation } from './address-book.ts';
 import { describeUnsupportedVersion } from './exit-messages.ts';
 import { INITIAL_MEMBER, type JoinOptions, unknownNodeError } from './join-options.ts';
 
@@ -269,9 +269,7 @@ async function addToCluster(
   const ownIndex = joiner.status()?.configurationIndex ?? 0;
   const { members, index, committed } = await client.members(REQUEST_OPTIONS);
   // A lagging member may still list a previous node with this ID, so the leader must decide.
-  const member = members.find(
-    (node) => node.id === id && (node.incarnation ?? incarnation) === incarnation,
-  );
+  const member = members.find((node) => node.id === id && matchesIncarnation(node, incarnation));
   const self = { id, ...endpoints, incarnation };
   if (member === undefined) {
     const { clusterVersion = OLDEST_VERSION } = await client.status(REQUEST_OPTIONS);

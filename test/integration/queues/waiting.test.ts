@@ -30,11 +30,8 @@ for (const Type of [Request, Dealer]) {
     const { send, receive, call } = openSocket(t, Type, follower);
     const queue = Type.name;
     const take = { id: 1, op: 'queue.take', queue, lease };
-    // A follower cannot park the take before it knows the leader and the lease.
-    const { commit } = await client.status();
-    await eventually(
-      async () => Number((await call({ id: 0, op: 'status' }))['applied']) >= commit,
-    );
+    // A follower parks the take only if it has applied the lease, which a linearizable read ensures.
+    await eventually(async () => (await call({ id: 0, op: 'get', key: 'mark' }))['ok'] === true);
     t.like(await call({ ...take, wait: 250, timeout: 1 }), { ok: true, claim: null, jobs: [] });
     await send({ ...take, wait: 60_000 });
     const { id } = await client.queue(queue).publish({ n: 1 });

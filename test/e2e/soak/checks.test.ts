@@ -9,9 +9,11 @@ import { checkElection, checkExit, checkLogEntry, parseLogLine } from './checks/
 import { checkRegisters } from './checks/registers.ts';
 import { findDifference } from './checks/replicas.ts';
 import { Sequence } from './checks/sequence.ts';
+import { parseCpuTicks, subtractTicks } from './cpu-ticks.ts';
 import { Load, settleAll } from './load.ts';
 import { Requests } from './requests.ts';
 import { findLongestDelay, parseDelays, type Sample } from './sampler.ts';
+import { formatRow } from './table.ts';
 
 const TIMED = { checksTiming: true };
 const STEADY: Sample = {
@@ -217,4 +219,15 @@ test('the longest event loop delay counts only the delays since the previous rea
     );
   t.is(findLongestDelay(read(5, 5, 6), read(9, 9, 10)), 10);
   t.is(findLongestDelay(read(5, 5, 6), read(9, 10, 11)), 250);
+});
+
+test('a row shows the idle time and the steal time of its own interval', (t) => {
+  const format = (before: string, after: string): string => {
+    const ticks = subtractTicks(parseCpuTicks(after), parseCpuTicks(before));
+    return formatRow({ ...STEADY, endMs: 0, phase: 'calm', ticks });
+  };
+  const before = 'cpu  100 0 10 900 5 0 1 2 0 0\ncpu0 50 0 5 450 3 0 1 1 0 0\n';
+  const after = 'cpu  200 0 25 914 11 0 6 62 40 0\ncpu0 99 0 9 460 6 0 3 9 20 0\n';
+  t.regex(format(before, after), /idle % 10, steal % 30$/);
+  t.regex(format('', ''), /idle % -, steal % -$/);
 });

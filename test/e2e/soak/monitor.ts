@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { readCpuTicks, subtractTicks } from './cpu-ticks.ts';
 import type { Report } from './report.ts';
 import { type Sample, Sampler } from './sampler.ts';
 import { formatRow, formatTable, mergeSamples, type Row } from './table.ts';
@@ -15,6 +16,7 @@ export class Monitor {
   readonly #rows: Row[] = [];
   #phase = '';
   #unmerged: Sample[] = [];
+  #ticksAtRowStart = readCpuTicks();
 
   constructor(report: Report, target: Target, rowMs: number) {
     this.target = target;
@@ -28,6 +30,7 @@ export class Monitor {
     await this.#sampler.sample();
     this.#sampler.takeP99Ms();
     this.#phase = phase;
+    this.#ticksAtRowStart = readCpuTicks();
     const samples: Sample[] = [];
     const finished = work.then(() => true);
     for (let isOver = false; !isOver; ) {
@@ -49,7 +52,10 @@ export class Monitor {
 
   #endRow(): void {
     const merged = mergeSamples(this.#unmerged, this.#sampler.takeP99Ms());
-    const row = { ...merged, endMs: this.#report.elapsedMs, phase: this.#phase };
+    const before = this.#ticksAtRowStart;
+    this.#ticksAtRowStart = readCpuTicks();
+    const ticks = subtractTicks(this.#ticksAtRowStart, before);
+    const row = { ...merged, ticks, endMs: this.#report.elapsedMs, phase: this.#phase };
     this.#unmerged = [];
     this.#rows.push(row);
     this.#report.progress(`${this.target.cluster.name}: ${formatRow(row)}`);

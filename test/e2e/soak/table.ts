@@ -1,8 +1,13 @@
+import type { CpuTicks } from './cpu-ticks.ts';
 import { formatTime } from './report.ts';
 import type { Sample } from './sampler.ts';
 
 /** One line of the table, which merges consecutive samples of one phase. */
-export type Row = Sample & { readonly endMs: number; readonly phase: string };
+export type Row = Sample & {
+  readonly endMs: number;
+  readonly phase: string;
+  readonly ticks: CpuTicks;
+};
 
 const COLUMNS: readonly (readonly [heading: string, format: (row: Row) => string | number])[] = [
   ['time', ({ endMs }) => formatTime(endMs)],
@@ -20,7 +25,13 @@ const COLUMNS: readonly (readonly [heading: string, format: (row: Row) => string
   ['files', ({ files }) => files],
   ['threads', ({ threads }) => threads],
   ['disk MiB', ({ diskMib }) => diskMib],
+  ['idle %', ({ ticks }) => formatPercent(ticks.idle, ticks.total)],
+  ['steal %', ({ ticks }) => formatPercent(ticks.steal, ticks.total)],
 ];
+
+function formatPercent(part: number, total: number): string {
+  return total > 0 ? `${Math.round((part * 100) / total)}` : '-';
+}
 
 export function mergeSamples(samples: readonly Sample[], p99Ms: number): Sample {
   const sum = (name: keyof Sample): number => samples.reduce((total, s) => total + s[name], 0);

@@ -1,6 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
-
-const PROC_STAT = '/proc/stat';
+import { readFileSync } from 'node:fs';
 
 /** The CPU time of all cores of the computer, in ticks. */
 export type CpuTicks = {
@@ -17,9 +15,8 @@ export function parseCpuTicks(stat: string): CpuTicks {
   return { total: ticks.reduce((sum, n) => sum + n, 0), idle: idle + ioWait, steal };
 }
 
-/** Returns zeros on a system without /proc. */
 export function readCpuTicks(): CpuTicks {
-  return parseCpuTicks(existsSync(PROC_STAT) ? readFileSync(PROC_STAT, 'utf8') : '');
+  return parseCpuTicks(readFileSync('/proc/stat', 'utf8'));
 }
 
 export function subtractTicks(after: CpuTicks, before: CpuTicks): CpuTicks {

@@ -1,17 +1,10 @@
 import { isDate } from 'node:util/types';
 import { OPERATIONS } from '../../protocol/client/operations.ts';
 import { describeValue } from '../../util/describe-value.ts';
-import {
-  checkArgument,
-  checkCloseOptions,
-  checkOptions,
-  REQUEST_OPTIONS,
-} from '../calls/validate.ts';
-import { TIMER_MS_MAX } from '../clock.ts';
+import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.ts';
 import { clientError, isTimeout, TIMEOUT_RANGE } from '../request.ts';
-import type { ConsumerSpec } from './consumer.ts';
 import { resolveDelay } from './delay.ts';
-import type { JobsOptions, PublishOptions, WorkOptions } from './types.ts';
+import type { PublishOptions } from './types.ts';
 
 /** The arguments of `queue.publish` that the options of a job set. Defaults are left undefined. */
 export type JobArguments = {
@@ -26,11 +19,6 @@ export type JobArguments = {
 const PUBLISH = OPERATIONS['queue.publish'].args;
 const JOB_OPTIONS = ['delayMs', 'once', 'at', 'priority', 'unique', 'replace'];
 const PUBLISH_OPTIONS = [...JOB_OPTIONS, ...REQUEST_OPTIONS];
-const TTL_MS_DEFAULT = 30_000;
-/** A shorter lease would run out during an ordinary write. */
-const TTL = { ...OPERATIONS['lease.grant'].args.ttl, min: 100 } as const;
-const CONCURRENCY = { type: 'uint', min: 1, max: 100_000 } as const;
-const JOB_TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
 
 /** @throws {RaftmqError} With code `BAD_REQUEST`, as do the other functions of this file. */
 export function resolvePublishOptions(options: PublishOptions): JobArguments {
@@ -63,39 +51,6 @@ function resolveTime(at: unknown): number {
   const found = isDate(at) ? String(at) : describeValue(at);
   const message = `at must be a Date or epoch milliseconds up to ${PUBLISH.at.max}, found ${found}`;
   throw clientError('queue.publish', 'BAD_REQUEST', message);
-}
-
-/** Returns the deadline of `Worker.close`, or null if it has none. */
-export function resolveCloseWait(options: { readonly waitMs?: number | undefined }): number | null {
-  // As a listener, `close` gets the name of a signal or an event, which is not a mistake.
-  if (typeof options === 'string' || options === null || options instanceof Event) return null;
-  const waitMs = Math.max(0, checkCloseOptions(options));
-  return options.waitMs == null || waitMs > TIMER_MS_MAX ? null : waitMs;
-}
-
-/** @param ownOption The one further option of the method. */
-export function resolveConsumerOptions(
-  method: string,
-  queue: string,
-  options: WorkOptions | JobsOptions,
-  ownOption: string,
-): ConsumerSpec {
-  checkOptions(method, options, ['concurrency', 'ttlMs', 'onError', ownOption]);
-  const onError = options.onError ?? null;
-  if (onError !== null && typeof onError !== 'function') {
-    const message = `onError must be a function, found ${describeValue(onError)}`;
-    throw clientError(method, 'BAD_REQUEST', message);
-  }
-  const [concurrency, ttlMs] = [options.concurrency ?? 1, options.ttlMs ?? TTL_MS_DEFAULT];
-  checkArgument(method, 'concurrency', concurrency, CONCURRENCY);
-  checkArgument(method, 'ttlMs', ttlMs, TTL);
-  return { queue, concurrency: Number(concurrency), ttlMs: Number(ttlMs), onError };
-}
-
-export function resolveJobTimeout({ timeoutMs }: WorkOptions): number | null {
-  if (timeoutMs == null) return null;
-  checkArgument('work', 'timeoutMs', timeoutMs, JOB_TIMEOUT);
-  return Number(timeoutMs);
 }
 
 /** Other libraries take settings with the name of a queue. Ignoring them could make a job run twice. */

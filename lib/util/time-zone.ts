@@ -1,0 +1,32 @@
+/** Returns the milliseconds by which the clocks of a time zone are ahead of UTC at a time. */
+export type OffsetReader = (timeMs: number) => number;
+
+/** The IANA database has about 600 names. Newer runtimes also accept thousands of fixed offsets. */
+const CACHED_ZONES_MAX = 1000;
+const OFFSET = /([+\u2212-])(\d+):(\d+)(?::(\d+))?$/;
+
+const readers = new Map<string, OffsetReader>();
+
+/** Returns the offsets of a time zone, or `null` if this runtime does not know its name. */
+export function findTimeZone(timeZone: string): OffsetReader | null {
+  if (timeZone === 'UTC') return () => 0;
+  const cached = readers.get(timeZone);
+  if (cached !== undefined) return cached;
+  let format: Intl.DateTimeFormat;
+  try {
+    format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
+  } catch {
+    return null;
+  }
+  const read = (timeMs: number): number => parseOffset(format.format(timeMs));
+  if (readers.size === CACHED_ZONES_MAX) readers.clear();
+  readers.set(timeZone, read);
+  return read;
+}
+
+/** Parses the end of a text such as `GMT+05:45`. A plain `GMT` is an offset of zero. */
+function parseOffset(text: string): number {
+  const [, sign = '+', hours = 0, minutes = 0, seconds = 0] = OFFSET.exec(text) ?? [];
+  const ms = ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1000;
+  return sign === '+' ? ms : -ms;
+}

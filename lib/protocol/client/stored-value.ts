@@ -1,3 +1,4 @@
+import { blankFields } from '../msgpack/blank.ts';
 import { isObject, unpack } from '../msgpack/decode.ts';
 import { readHeader } from '../msgpack/header.ts';
 import { Raw } from '../msgpack/raw.ts';
@@ -14,7 +15,7 @@ const LIST_FIELDS: readonly unknown[] = ['entries', 'changes', 'results', 'jobs'
 
 /** Decodes a frame like `decodeReplies`, but returns the values of keys as `StoredValue`. */
 export function decodeRepliesWithRawValues(frame: Buffer): readonly (DecodedReply | string)[] {
-  const replies = decodeReplies(frame);
+  const replies = decodeReplies(blankFields(frame, { fields: VALUE_FIELDS, lists: LIST_FIELDS }));
   let at = 0;
   for (const decoded of replies) {
     const end = valueEnd(frame, at, MESSAGE_DEPTH_MAX);

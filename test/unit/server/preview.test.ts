@@ -1,4 +1,11 @@
 import test from 'ava';
+import {
+  decodeRepliesWithRawValues,
+  StoredValue,
+} from '../../../lib/protocol/client/stored-value.ts';
+import { blankFields } from '../../../lib/protocol/msgpack/blank.ts';
+import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { toText } from '../../../lib/protocol/msgpack/to-text.ts';
 import { formatPreview } from '../../../lib/server/observability/dashboard/preview.ts';
 import fc from '../../support/fast-check.ts';
@@ -29,4 +36,52 @@ test('a preview reads only the start of a large value', (t) => {
   t.is(formatPreview(Array(100_000).fill(item), 10), '[{"id":1},…');
   t.true(reads < 1000, `${reads} items were read`);
   t.is(formatPreview('x'.repeat(300), 3), '"xx… (302 characters)');
+});
+
+test('a stored value has the same preview as the decoded one', (t) => {
+  const part = fc.oneof(
+    fc.jsonValue({ maxDepth: 2 }),
+    fc.uint8Array(),
+    fc.date({ noInvalidDate: true }),
+  );
+  fc.assert(
+    fc.property(part, fc.integer({ min: 1, max: 2500 }), (item, count) => {
+      const list = Array(count).fill(item);
+      const fields = Object.fromEntries(list.map((it, i) => [`f${i}`, it]));
+      for (const value of [item, list, { list, last: 1 }, fields, new Map([[list, 1]])]) {
+        const bytes = pack(value);
+        const decoded = (unpack(bytes) as { readonly value: unknown }).value;
+        t.is(formatPreview(new StoredValue(bytes), 400), formatPreview(decoded, 400));
+      }
+    }),
+    { seed: 1, numRuns: 20 },
+  );
+});
+
+test('a preview decodes only the start of a large stored value', (t) => {
+  // Decoding the last item would throw, because its number is cut off.
+  const bytes = Buffer.from(pack([...Array(100_000).fill({}), 0.1])).subarray(0, -4);
+  t.is(formatPreview(new StoredValue(bytes), 7), '[{},{},…');
+});
+
+test('the values of a reply are skipped when the rest of it is decoded', (t) => {
+  const other = new Map<unknown, unknown>([
+    ['value', 1],
+    [2, 3],
+  ]);
+  const reply = (value: unknown) => ({
+    id: 1,
+    ok: true,
+    jobs: [{ value, id: 7 }, other, 5],
+    value,
+  });
+  const frame = Buffer.concat([pack(reply([{}, {}])), pack(reply('b'))]);
+  const selection = { fields: ['value'], lists: ['jobs'] };
+  t.deepEqual(blankFields(frame, selection), Buffer.concat([pack(reply(null)), pack(reply(null))]));
+  const truncated = Buffer.from(pack(reply('b'))).subarray(0, -1);
+  t.deepEqual(blankFields(truncated, selection), truncated);
+  const value = new StoredValue(Buffer.from(pack('b')));
+  t.like(decodeRepliesWithRawValues(frame)[1], {
+    reply: { value, jobs: [{ value, id: 7 }, other, 5] },
+  });
 });

@@ -171,7 +171,9 @@ export class DashboardServer {
       this.#broadcast(event),
     );
     const timer = setInterval(() => this.#onTimer(), CHECK_INTERVAL_MS).unref();
-    const client = connect({ ...this.#clientOptions, follow: false, session: false });
+    // This may be Raft's thread, so values stay encoded, and only their previews are decoded.
+    const options = { follow: false, session: false, rawValues: true };
+    const client = connect({ ...this.#clientOptions, ...options });
     this.#active = { collector, client, reader: new KeyReader(client), timer };
     this.#updateMembers(collector);
   }

@@ -8,11 +8,21 @@ import { throwConfigError } from '../lib/util/config-errors.ts';
 
 /** Returns a function that starts the nodes of the checkout that `--other` names. */
 export function spawnFrom(checkout: string): typeof spawnNode {
-  const main = resolve(checkout, 'dist/lib/cli/main.js');
-  if (!existsSync(main)) {
-    throwConfigError(`--other ${checkout}: ${main} not found; build that checkout first`);
-  }
+  const main = findBuiltFile(checkout, 'dist/lib/cli/main.js');
   return (id, argv, onLine) => spawnNode(id, argv, onLine, main);
+}
+
+/** Returns the module URL of a checkout's `raftmq/node`. */
+export function findNodeLibrary(checkout: string): string {
+  return pathToFileURL(findBuiltFile(checkout, 'dist/streams/index.js')).href;
+}
+
+function findBuiltFile(checkout: string, file: string): string {
+  const path = resolve(checkout, file);
+  if (!existsSync(path)) {
+    throwConfigError(`--other ${checkout}: ${path} not found; build that checkout first`);
+  }
+  return path;
 }
 
 /** Returns the module URL of a checkout's client library. */

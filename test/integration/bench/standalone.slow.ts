@@ -45,6 +45,22 @@ test('bench:queues measures a load of jobs', (t) => {
   t.like(JSON.parse(stdout.split('\n')[0] ?? ''), { load: 'jobs:4', system: 'raftmq' });
 });
 
+test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) => {
+  const argv = ['--loads', 'jobs:1,drain:100', '--rounds', '1', '--seconds', '0.2', '--json'];
+  const data = temporaryDirectory(t);
+  const { status, stdout, stderr } = runBenchScript('bullmq', ...argv, '--data', data);
+  t.is(status, 0, stderr);
+  const rows = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  const measured = rows.filter(({ system, ops_per_s }) => system === 'raftmq' && ops_per_s > 0);
+  t.deepEqual(
+    measured.map(({ load }) => load),
+    ['jobs:1', 'drain:100'],
+  );
+});
+
 test('bench:cost lists its options with --help', (t) => {
   const { status, stdout } = runBenchScript('cost', '--help');
   t.regex(stdout, /--other DIR/);

@@ -13,7 +13,7 @@ import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied, ApplyBudget } from '../storage/state-machine.ts';
-import { applyClusterVersion, parsingVersion } from './applied-version.ts';
+import { applyClusterVersion, hasApplied, parsingVersion } from './applied-version.ts';
 import { AppliedPuts, applyFastPut, READ_AHEAD_ENTRIES, readAhead } from './apply-fast-put.ts';
 import { advanceLogTime, type KvDatabase, renewSession } from './expiry.ts';
 import { advanceWallClock, onConfiguration } from './queues/cleanup.ts';
@@ -80,8 +80,11 @@ function applyEntry(database: KvDatabase, entry: Entry): Applied {
 }
 
 function applyClock(database: KvDatabase, payload: Uint8Array): void {
-  advanceLogTime(database, decodeClock(payload));
-  const wallMs = decodeWallClock(payload);
+  const [ms, wallMs] = [decodeClock(payload), decodeWallClock(payload)];
+  // The jobs of the leases that this entry expires must not be dated by the clock before a downtime.
+  if (wallMs !== null && hasApplied(database, 'jobTimes'))
+    database.queues.wallClock.record(database.now + ms, wallMs);
+  advanceLogTime(database, ms);
   if (wallMs !== null) advanceWallClock(database, wallMs);
 }
 

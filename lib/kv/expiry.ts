@@ -113,7 +113,8 @@ function expireSession(sessions: SessionTable, id: number, now: number): void {
 }
 
 /** Expires a lease unless it was renewed, and returns the number of deleted keys. */
-function expireLease({ state, queues, now }: KvDatabase, id: number): number {
+function expireLease(database: KvDatabase, id: number): number {
+  const { state, now } = database;
   const lease = state.leases.find(id);
   if (!lease) return 0;
   if (lease.expiresAt > now) {
@@ -121,6 +122,6 @@ function expireLease({ state, queues, now }: KvDatabase, id: number): number {
     return 0;
   }
   state.revokeLease(lease);
-  onLeaseEnded(queues, id, 'expired');
+  onLeaseEnded(database, id, 'expired');
   return lease.keys;
 }

@@ -34,6 +34,7 @@ import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
 import { isTimed, type KvDatabase, nextExpiry, readsClock } from './expiry.ts';
 import type { KeyRange } from './key-range.ts';
+import { checkCron } from './queues/check-cron.ts';
 import { createQueueHooks } from './queues/hooks.ts';
 import { findUpgradeError } from './queues/location-upgrade.ts';
 import { isEnabled, QueueStore } from './queues/store.ts';
@@ -210,7 +211,8 @@ export class KvStateMachine implements NodeStateMachine {
     return (
       checkStoredNumbers(request, command) ??
       this.#checkCapacity(command) ??
-      findUpgradeError(this.#database.queues, command.op)
+      findUpgradeError(this.#database.queues, command.op) ??
+      checkCron(command)
     );
   }
 
@@ -223,8 +225,9 @@ export class KvStateMachine implements NodeStateMachine {
       last = entry;
     }
     let results: readonly Applied[] = [];
-    const { activity } = this.#database.queues;
+    const { activity, crashes } = this.#database.queues;
     if (activity.size > 0) activity.clear();
+    if (crashes.length > 0) crashes.length = 0;
     this.context.tables.transaction(() => {
       results = applyEntries(this.#database, entries, budget);
       const count = results.reduce((sum, result) => sum + (result.count ?? 1), 0);

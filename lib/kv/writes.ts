@@ -48,9 +48,9 @@ const WRITE_HANDLERS: WriteHandlers = {
   'lease.keep': withLease((lease, { state, now }) => {
     state.leases.renew(lease, expiryTime(now, lease.ttlMs));
   }),
-  'lease.revoke': withLease((lease, { state, queues }, { unused }) => {
-    state.revokeLease(lease);
-    onLeaseEnded(queues, lease.id, unused ? 'unused' : 'revoked');
+  'lease.revoke': withLease((lease, database, { unused }) => {
+    database.state.revokeLease(lease);
+    onLeaseEnded(database, lease.id, unused ? 'unused' : 'revoked');
   }),
   ...QUEUE_WRITE_HANDLERS,
 };
@@ -109,7 +109,7 @@ function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultField
   if (isReplyTooLarge(state, steps)) return txnReplyTooLarge(TXN_REPLY_BYTES);
   const error =
     checkLeases(state, steps) ??
-    findQueueStepError(database.queues, steps) ??
+    findQueueStepError(database, steps) ??
     findStepError(database, steps);
   if (error) return error;
   return { succeeded, results: steps.map((step) => dispatch(database, step, 0)), rev: state.rev };

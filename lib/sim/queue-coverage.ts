@@ -41,7 +41,8 @@ export const QUEUE_COVERAGE_POINTS = {
   acknowledgedInTxn: 'a transaction acknowledges jobs',
   jobLostInTxn: 'a transaction is rejected because its claim has lost a job',
   revokedAsUnused: 'a lease is revoked with `unused`',
-} as const satisfies Record<keyof typeof QUEUE_OPERATIONS, string> & Record<string, string>;
+} as const satisfies Record<Exclude<keyof typeof QUEUE_OPERATIONS, 'queue.plan'>, string> &
+  Record<string, string>;
 
 type Point = keyof typeof QUEUE_COVERAGE_POINTS;
 

@@ -8,9 +8,13 @@ export interface QueueHooks {
    * leases whose outlook it changed.
    */
   readonly activity: ReadonlyMap<string, ReadonlySet<number>>;
+  /** The jobs that the last call of `apply` made suspects or dead letters because of a crash. */
+  readonly crashes: readonly CrashReport[];
   /** The number of queues. */
   readonly count: number;
-  /** Whether any delayed job waits for a time on the wall clock. */
+  /** Whether there are queues, and they record the wall clock. */
+  readonly usesWallClock: boolean;
+  /** Whether a delayed job or a dead letter waits for a time on the wall clock. */
   readonly hasWallDeadlines: boolean;
   /** Returns whether the database uses the wall clock, and its estimate is too far from `wallMs`. */
   isWallClockStale(wallMs: number): boolean;
@@ -20,6 +24,13 @@ export interface QueueHooks {
   previewTake(take: ParsedOperation<'queue.take'>): TakePreview;
   /** Returns the jobs that a claim still holds, with their values. */
   readClaim(queue: string, claim: number): readonly DeliveredJob[];
+  /** Returns the setting of a queue for the reply to a take, or null below cluster version 7. */
+  findMaxAttempts(queue: string): number | null;
+  /** The number of repeating jobs that wait for the leader to compute their next tick. */
+  readonly unplannedCount: number;
+  isUnplanned(serial: number): boolean;
+  /** Returns up to `limit` of those jobs in the order of their serials, starting at `from`. */
+  listUnplanned(from: number, limit: number): readonly UnplannedTick[];
   /** Returns up to `limit` queues in the order of their names, starting at `from`. */
   list(from: string, limit: number): readonly QueueSummary[];
 }
@@ -28,12 +39,38 @@ export interface QueueHooks {
  * - `decided`: the result does not depend on the ready jobs, as for a repeat or an expired lease;
  * - `any`: the lease may get one isolated job, and ordinary jobs besides;
  * - `ordinary`: the lease may get only jobs that are not isolated;
- * - `isolated`: the lease gets one isolated job, and nothing besides;
- * - `none`: the lease gets no job until it has settled those that it holds.
+ * - `isolated`: the lease gets one isolated job, and nothing besides, as at cluster version 6;
+ * - `none`: the queue is paused, or at version 6 the lease must first settle the jobs that it holds.
  */
 export type TakePreview = 'decided' | 'any' | 'ordinary' | 'isolated' | 'none';
 
-export type DeliveredJob = { readonly id: number; readonly attempt: number; readonly value: Raw };
+export type DeliveredJob = {
+  readonly id: number;
+  readonly attempt: number;
+  readonly value: Raw;
+  readonly publishedAt?: number;
+  readonly key?: string;
+  /** Set only if the job has a limit of its own. */
+  readonly maxAttempts?: number;
+  readonly crashes?: number;
+};
+
+export type CrashReport = {
+  readonly queue: string;
+  readonly id: number;
+  readonly crashes: number;
+  readonly isDead: boolean;
+};
+
+/** A repeating job that needs the first tick of its expression after `afterMs`. */
+export type UnplannedTick = {
+  readonly serial: number;
+  readonly queue: string;
+  readonly key: string;
+  readonly cron: string;
+  readonly timeZone: string;
+  readonly afterMs: number;
+};
 
 /** The state of a queue, as `queue.info` reports it (docs/protocol.md). */
 export type QueueSummary = {
@@ -52,4 +89,8 @@ export type QueueSummary = {
   readonly maxBytes: number;
   readonly backoff: number;
   readonly paused: boolean;
+  /** These exist from cluster version 7, and the last one only while it is set. */
+  readonly suspects?: number;
+  readonly crashed?: number;
+  readonly keepDead?: { readonly count?: number; readonly age?: number };
 };

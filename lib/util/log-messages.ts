@@ -290,6 +290,15 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   // Connections and requests
   'peer.up': 'link to node {peer} is up',
   'peer.down': 'link to node {peer} is down',
+  'queue.crash': {
+    by: 'outcome',
+    dead: 'jobs of the queue {queue} are dead letters, because their workers crashed while running them: {jobs}; fix the cause, then retry them',
+    otherwise:
+      'jobs of the queue {queue} are suspects, because their workers crashed {crashes} times while running them: {jobs}',
+  },
+  'queue.unplanned':
+    'cannot plan the next run of the repeating job {key} of the queue {queue}: {reason}; ' +
+    'update Node.js on this node, transfer leadership, or replace the job',
   'request.failed':
     'rejected a request because of an internal error: {reason}. This is a bug in raftmq or in a custom state machine: please report it with the stack',
   'reply.invalid':

@@ -90,12 +90,9 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
     expected: 'an endpoint such as tcp://10.0.0.1:7101',
     accepts: (endpoint) => typeof endpoint === 'string' && validateEndpoint(endpoint) === null,
   },
-  node: {
-    expected: 'an object { id, peer, client, events }',
-    accepts: isOptionsObject,
-    inspect: (name, node: Arguments, { fields = {} }) =>
-      locate(name, findFieldProblem(node, fields)),
-  },
+  node: objectRule('an object { id, peer, client, events }'),
+  repeat: objectRule('an object { cron, timeZone } or { everyMs }'),
+  keepDead: objectRule('an object { count, ageMs }'),
   conditions: listRule(0, TXN_ITEMS_MAX, (item) => findFieldProblem(item, CONDITION)),
   steps: listRule(0, TXN_ITEMS_MAX, (step) => findItemProblem(step, TXN_OPERATIONS)),
   changes: listRule(1, CHANGES_MAX, (change) => findItemProblem(change, CHANGE_OPERATIONS)),
@@ -118,6 +115,15 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
     accepts: (reason) => isString(reason, REASON_BYTES_MAX),
   },
 };
+
+function objectRule(expected: string): Rule {
+  return {
+    expected,
+    accepts: isOptionsObject,
+    inspect: (name, object: Arguments, { fields = {} }) =>
+      locate(name, findFieldProblem(object, fields)),
+  };
+}
 
 function jobListRule(items: string, acceptsItem: Rule['accepts']): Rule {
   return {

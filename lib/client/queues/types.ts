@@ -19,16 +19,38 @@ export type PublishOptions = RequestOptions & {
   readonly priority?: number | undefined;
   /** While a ready or delayed job has this key, the publish adds no job, and returns that job's ID. */
   readonly unique?: string | undefined;
-  /** Gives the job that has the `unique` key the new value, time and priority instead. */
+  /**
+   * While a ready, delayed or running job has this key, the publish adds no job, and returns that job's
+   * ID. It excludes `unique`.
+   */
+  readonly key?: string | undefined;
+  /**
+   * Gives the job that has the `key` or the `unique` key the new value and options instead. A running job
+   * finishes first, and then runs once more.
+   */
   readonly replace?: boolean | undefined;
   /** A publish with the same key within 24 hours adds no job, and returns the first one's ID. */
   readonly once?: string | undefined;
+  /** Keeps the job, and runs it at each tick until it is removed. It needs a `key`. */
+  readonly repeat?: RepeatOptions | undefined;
+  /** Overrides the queue's setting for this job. */
+  readonly maxAttempts?: number | undefined;
 };
+
+/** When a job repeats: at the ticks of a cron expression, or at an interval that starts with the publish. */
+export type RepeatOptions =
+  | {
+      /** As for `Queue.schedule`. */
+      readonly cron: string;
+      readonly timeZone?: string | undefined;
+      readonly everyMs?: undefined;
+    }
+  | { readonly everyMs: number; readonly cron?: undefined; readonly timeZone?: undefined };
 
 /** The result of `Queue.publish`. */
 export type PublishResult = {
   readonly id: number;
-  /** False if `once` or `unique` has found an earlier job. */
+  /** False if `key`, `unique` or `once` has found an earlier job. */
   readonly added: boolean;
 };
 

@@ -31,6 +31,14 @@ const NEW_COUNTERS = {
   /** The number of deadlines on the wall clock. None of them is before `wallDueAt`. */
   wallDeadlines: 0,
   wallDueAt: 0,
+  // The rest is 0 until cluster version 7.
+  /** The number of jobs that have ever become suspects (crashes.ts). */
+  suspects: 0,
+  /** Orders the dead letters that have the same time. */
+  lastDeath: 0,
+  /** The number of jobs that wait for the leader to plan a tick, and the last serial (job-keys.ts). */
+  unplanned: 0,
+  lastPlan: 0,
 };
 const COUNTER_FIELDS_MIN = 5;
 

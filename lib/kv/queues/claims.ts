@@ -1,5 +1,5 @@
 import { readU48BE, U48_BYTES, u48, u48s, writeU48BE } from '../engine/u48.ts';
-import { decodeJob, encodeJobs, JOB_BYTES, type Job } from './job.ts';
+import { decodeJob, encodeJobs, type Job, readRecordBytes } from './job.ts';
 import type { Locations } from './locations.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
 
@@ -17,14 +17,21 @@ export type Worker = {
   readonly serial: number;
   readonly claim: number;
   readonly holdsIsolatedJob: boolean;
+  /** The `worker` of its takes, which names its process, or an empty string. */
+  readonly name: string;
 };
+
+export const NEW_WORKER: Worker = { serial: 0, claim: 0, holdsIsolatedJob: false, name: '' };
+const NAME_AT = 3 * U48_BYTES;
+const PRESENT = Buffer.from([1]);
 
 /**
  * The running jobs, and the leases that hold them:
  *
  *     claim           u48 queue ID    u48 claim    ─►  u48 lease, followed by the jobs (job.ts)
- *     claimOfLease    u48 lease       u48 claim    ─►  u48 queue ID
- *     worker          u48 lease                    ─►  the fields of `Worker` as u48
+ *     claimOfLease    u48 lease       u48 claim    ─►  u48 queue ID    [u48 epoch ms of the take]
+ *     worker          u48 lease                    ─►  the fields of `Worker` as u48, and its name
+ *     suspectHolder   name    u8 0    u48 lease
  */
 export class Claims {
   readonly #table: SummedTable;
@@ -40,17 +47,19 @@ export class Claims {
     return row && decodeClaim(queueId, id, row);
   }
 
-  add(claim: Claim, serial: number | null): void {
-    const { id, queueId, lease, jobs } = claim;
+  /** @param startedAt The time on the wall clock, or 0 if it is not recorded. */
+  add({ id, queueId, lease, jobs }: Claim, startedAt: number): void {
     const key = rowKey('claim', [queueId, id]);
     this.#write(key, lease, jobs);
     this.#locations.updateClaim(key, [], jobs);
-    this.#table.put(rowKey('claimOfLease', [lease, id]), u48(queueId));
-    const worker = this.findWorker(lease) ?? { serial: 0, claim: 0, holdsIsolatedJob: false };
-    this.#writeWorker(lease, {
-      ...(serial === null ? worker : { serial, claim: id }),
-      holdsIsolatedJob: worker.holdsIsolatedJob || jobs.some(isIsolated),
-    });
+    const row = startedAt > 0 ? u48s([queueId, startedAt]) : u48(queueId);
+    this.#table.put(rowKey('claimOfLease', [lease, id]), row);
+  }
+
+  /** Returns the time of a claim's take on the wall clock, or 0 if it is unknown. */
+  findStart({ id, lease }: Claim): number {
+    const row = this.#table.require(rowKey('claimOfLease', [lease, id]));
+    return row.length > U48_BYTES ? readU48BE(row, U48_BYTES) : 0;
   }
 
   /** Keeps only `jobs` in a claim, and removes the claim if there are none. */
@@ -65,7 +74,7 @@ export class Claims {
     }
     if (!claim.jobs.some(isIsolated) || jobs.some(isIsolated)) return;
     const worker = this.findWorker(lease);
-    if (worker) this.#writeWorker(lease, { ...worker, holdsIsolatedJob: false });
+    if (worker) this.updateWorker(lease, worker, { ...worker, holdsIsolatedJob: false });
   }
 
   /**
@@ -76,7 +85,7 @@ export class Claims {
   firstOfQueue(queueId: number, jobs: number, from = 0): readonly Claim[] {
     const range = [rowKey('claim', [queueId, from]), rowKey('claim', [queueId + 1])] as const;
     return this.#table
-      .firstRows(range, jobs, ({ value }) => countJobs(value.length))
+      .firstRows(range, jobs, ({ value }) => countJobs(value))
       .map(({ key, value }) => decodeClaim(queueId, readU48BE(key, fieldOffset(1)), value));
   }
 
@@ -100,15 +109,26 @@ export class Claims {
     const row = this.#table.get(rowKey('worker', [lease]));
     if (row === null) return null;
     const at = (i: number): number => readU48BE(row, i * U48_BYTES);
-    return { serial: at(0), claim: at(1), holdsIsolatedJob: at(2) === 1 };
+    const name = row.toString('utf8', NAME_AT);
+    return { serial: at(0), claim: at(1), holdsIsolatedJob: at(2) === 1, name };
   }
 
-  removeWorker(lease: number): void {
-    this.#table.remove(rowKey('worker', [lease]));
+  /** Returns whether any lease of the process with this name holds a suspect. */
+  runsSuspect(name: string): boolean {
+    const range = [suspectHolderKey(name, 0), suspectHolderKey(name, 2 ** 48 - 1)] as const;
+    return this.#table.firstRows(range, 1).length > 0;
   }
 
-  #writeWorker(lease: number, { serial, claim, holdsIsolatedJob }: Worker): void {
-    this.#table.put(rowKey('worker', [lease]), u48s([serial, claim, holdsIsolatedJob ? 1 : 0]));
+  /** @param after Null if the lease has ended. */
+  updateWorker(lease: number, before: Worker, after: Worker | null): void {
+    if (before.holdsIsolatedJob && before.name)
+      this.#table.remove(suspectHolderKey(before.name, lease));
+    if (after === null) return this.#table.remove(rowKey('worker', [lease]));
+    const { serial, claim, holdsIsolatedJob, name } = after;
+    if (holdsIsolatedJob && name) this.#table.put(suspectHolderKey(name, lease), PRESENT);
+    const row = u48s([serial, claim, holdsIsolatedJob ? 1 : 0], Buffer.byteLength(name));
+    row.write(name, NAME_AT);
+    this.#table.put(rowKey('worker', [lease]), row);
   }
 
   #write(key: Buffer, lease: number, jobs: readonly Job[]): void {
@@ -122,8 +142,15 @@ function isIsolated(job: Job): boolean {
   return job.isIsolated;
 }
 
-function countJobs(rowBytes: number): number {
-  return (rowBytes - U48_BYTES) / JOB_BYTES;
+/** A name cannot contain the separator. */
+function suspectHolderKey(name: string, lease: number): Buffer {
+  return rowKey('suspectHolder', [], Buffer.concat([Buffer.from(`${name}\0`), u48(lease)]));
+}
+
+function countJobs(row: Buffer): number {
+  let count = 0;
+  for (let at = U48_BYTES; at < row.length; at += readRecordBytes(row, at)) count += 1;
+  return count;
 }
 
 function decodeClaim(queueId: number, id: number, row: Buffer): Claim {
@@ -132,6 +159,7 @@ function decodeClaim(queueId: number, id: number, row: Buffer): Claim {
 
 export function decodeClaimJobs(row: Buffer): readonly Job[] {
   const jobs: Job[] = [];
-  for (let at = U48_BYTES; at < row.length; at += JOB_BYTES) jobs.push(decodeJob(row, at));
+  for (let at = U48_BYTES; at < row.length; at += readRecordBytes(row, at))
+    jobs.push(decodeJob(row, at));
   return jobs;
 }

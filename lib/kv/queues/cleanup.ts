@@ -1,5 +1,6 @@
 import type { CleanupTask, LeaseEnd } from './cleanup-tasks.ts';
 import { indexOlderJobs } from './location-upgrade.ts';
+import { trimDeadLetters } from './retention.ts';
 import { returnClaim } from './settle.ts';
 import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 
@@ -10,11 +11,12 @@ import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 const ROWS_PER_ENTRY = 1024;
 
 /** Does the work that is due after a clock entry. */
-export function advanceQueues({ queues, now }: QueueDatabase): void {
+export function advanceQueues(database: QueueDatabase): void {
+  const { queues, now } = database;
   if (!queues.catalog.isUsed) return;
   let budget = ROWS_PER_ENTRY;
   for (const task of queues.tasks.first(budget)) {
-    budget -= runTask(queues, task, budget);
+    budget -= runTask(database, task, budget);
     if (budget <= 0) break;
   }
   if (queues.catalog.counters.isUpgrading === 1) indexOlderJobs(queues, ROWS_PER_ENTRY);
@@ -35,12 +37,21 @@ function promoteDueJobs(queues: QueueStore, now: number): void {
 }
 
 /** Records the leader's wall clock, and makes the jobs ready whose time it has reached. */
-export function advanceWallClock({ queues, now }: QueueDatabase, wallMs: number): void {
+export function advanceWallClock(database: QueueDatabase, wallMs: number): void {
+  const { queues, now } = database;
   if (!queues.hasJobControl) return;
   const { wallClock, catalog, locations, lists } = queues;
   wallClock.record(now, wallMs);
+  let trimBudget = ROWS_PER_ENTRY;
   for (const { lastId, queueId } of wallClock.removeDue(ROWS_PER_ENTRY)) {
-    const [queue, key] = [catalog.findById(queueId), locations.find(lastId)];
+    const queue = catalog.findById(queueId);
+    if (queue && lastId === 0) {
+      queue.trimAt = 0;
+      trimBudget -= trimDeadLetters(database, queue, trimBudget);
+      queues.touch(queue);
+      continue;
+    }
+    const key = locations.findByLastId(lastId);
     const row = queue && key && lists.find(queue, key);
     // The job has been purged, and its rows are about to be removed.
     if (!queue || !row) continue;
@@ -65,24 +76,26 @@ export function onConfiguration(database: QueueDatabase, isRestored: boolean): v
 }
 
 /** Returns the jobs of a lease that has ended. */
-export function onLeaseEnded(queues: QueueStore, lease: number, end: LeaseEnd): void {
-  if (!queues.catalog.isUsed || queues.claims.findWorker(lease) === null) return;
-  queues.claims.removeWorker(lease);
+export function onLeaseEnded(database: QueueDatabase, lease: number, end: LeaseEnd): void {
+  const { queues } = database;
+  const worker = queues.catalog.isUsed ? queues.claims.findWorker(lease) : null;
+  if (worker === null) return;
+  queues.claims.updateWorker(lease, worker, null);
   const task = { kind: end, target: lease };
   // One clock entry can expire many leases, so they share the budget of `advanceQueues`.
   if (end === 'expired') queues.tasks.add(task);
-  else startTask(queues, task);
+  else startTask(database, task);
 }
 
 /** Does the first part of a task, and leaves the rest to clock entries. */
-export function startTask(queues: QueueStore, task: CleanupTask): void {
-  queues.tasks.add(task);
-  runTask(queues, task, ROWS_PER_ENTRY);
+export function startTask(database: QueueDatabase, task: CleanupTask): void {
+  database.queues.tasks.add(task);
+  runTask(database, task, ROWS_PER_ENTRY);
 }
 
 /** Works on a task, removes it if it is complete, and returns the part of `budget` that it used. */
-function runTask(queues: QueueStore, task: CleanupTask, budget: number): number {
-  const { kind, target } = task;
+function runTask(database: QueueDatabase, task: CleanupTask, budget: number): number {
+  const [{ queues }, { kind, target }] = [database, task];
   let used = 0;
   if (kind === 'lists') {
     const runs = queues.lists.removeAbandoned(target, budget);
@@ -97,7 +110,7 @@ function runTask(queues: QueueStore, task: CleanupTask, budget: number): number 
       : queues.claims.firstOfLease(target, budget);
     for (const claim of claims) {
       // The jobs of a deleted queue are discarded, however their claim ends.
-      returnClaim(queues, claim, isOfQueue ? 'revoked' : kind);
+      returnClaim(database, claim, isOfQueue ? 'revoked' : kind);
       used += claim.jobs.length;
     }
   }

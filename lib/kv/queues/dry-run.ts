@@ -1,75 +1,105 @@
 import type { OperationsWith, Step, TxnStep } from '../../protocol/client/operations.ts';
+import { TXN_REMOVALS_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { QUEUES_MAX } from './catalog.ts';
-import { jobLost, queueFull, tooManyJobs, tooManyQueues, wallClockUnknown } from './errors.ts';
+import {
+  jobLost,
+  queueFull,
+  tooManyJobs,
+  tooManyQueues,
+  tooManyRemovals,
+  wallClockUnknown,
+} from './errors.ts';
 import { findUniqueJob } from './lookup.ts';
-import { findGrowth, measureJob } from './publish.ts';
+import { findGrowth, lacksWallClock, measureReplaced, publish } from './publish.ts';
 import { NEW_QUEUE, type Queue } from './queue.ts';
-import type { QueueStore } from './store.ts';
+import { removeJobs } from './removal.ts';
+import { acknowledge } from './settle.ts';
+import type { QueueDatabase, QueueStore } from './store.ts';
 
 /** Limits the work of one entry, and the size of its reply. */
 const TXN_JOBS_MAX = 10_000;
 
 export type QueueStepName = OperationsWith<{ isStep: true; touches: 'queues' }>;
+type QueueStep = Step<QueueStepName>;
 
-/** Describes one kind of step on a queue. Its handler is in writes.ts. */
-type QueueStep<Args = TxnStep> = {
-  /** Repeats the effect of the step on the dry run, and returns the error that it would produce. */
-  readonly predict: (dryRun: QueueDryRun, step: Args) => ErrorReply | null;
-  /** The number of jobs that count against the limit of a txn. */
-  readonly countJobs: (step: Args) => number;
+/** The number of jobs that each step publishes or acknowledges, and that it removes. */
+const JOB_COUNTS: {
+  readonly [Name in QueueStepName]: (step: Step<Name>) => readonly [number, number];
+} = {
+  'queue.publish': ({ values }) => [values.length, 0],
+  'queue.ack': ({ ids }) => [ids.length, 0],
+  'queue.remove': ({ ids }) => [0, ids?.length ?? 1],
 };
 
-const QUEUE_STEPS: { readonly [Name in QueueStepName]: QueueStep<Step<Name>> } = {
-  'queue.publish': {
-    predict: (dryRun, step) => dryRun.publish(step),
-    countJobs: ({ values }) => values.length,
-  },
-  'queue.ack': {
-    predict: (dryRun, step) => dryRun.acknowledge(step),
-    countJobs: ({ ids }) => ids.length,
-  },
-};
-
-const QUEUE_STEPS_BY_NAME = new Map(Object.entries(QUEUE_STEPS)) as ReadonlyMap<string, QueueStep>;
-
-/** Returns undefined for a step on keys. Pass the result only steps that have the same `op`. */
-function findQueueStep({ op }: TxnStep): QueueStep | undefined {
-  return QUEUE_STEPS_BY_NAME.get(op);
+function isQueueStep(step: TxnStep): step is QueueStep {
+  return Object.hasOwn(JOB_COUNTS, step.op);
 }
 
 /** Returns the error that a queue step of a txn would produce, or null. */
 export function findQueueStepError(
-  queues: QueueStore,
-  steps: readonly TxnStep[],
+  database: QueueDatabase,
+  allSteps: readonly TxnStep[],
 ): ErrorReply | null {
-  if (canAllBePublished(queues, steps)) return null;
-  let dryRun: QueueDryRun | undefined;
-  let jobs = 0;
+  const { queues } = database;
+  if (canAllBePublished(queues, allSteps)) return null;
+  const steps = allSteps.filter(isQueueStep);
+  if (steps.length === 0) return null;
+  const dryRun = needsFork(queues, steps) ? new ForkedDryRun(database) : new QueueDryRun(queues);
+  let [jobs, removals] = [0, 0];
   for (const step of steps) {
-    const queueStep = findQueueStep(step);
-    if (queueStep === undefined) continue;
-    jobs += queueStep.countJobs(step);
+    const counts = JOB_COUNTS[step.op](step as never);
+    jobs += counts[0];
+    removals += counts[1];
     if (jobs > TXN_JOBS_MAX) return tooManyJobs(TXN_JOBS_MAX);
-    dryRun ??= new QueueDryRun(queues);
-    const error = queueStep.predict(dryRun, step);
+    if (removals > TXN_REMOVALS_MAX) return tooManyRemovals(TXN_REMOVALS_MAX);
+    const error = dryRun.predict(step);
     if (error) return error;
   }
   return null;
+}
+
+/** Returns whether keys or removals may affect the steps, which `QueueDryRun` does not follow. */
+function needsFork({ catalog }: QueueStore, steps: readonly QueueStep[]): boolean {
+  const publishes = steps.some(({ op }) => op === 'queue.publish');
+  return steps.some((step) => {
+    if (step.op === 'queue.ack') return publishes && Number(catalog.find(step.queue)?.keyBytes) > 0;
+    return step.op === 'queue.remove' || step.key !== null;
+  });
+}
+
+/** Runs the steps on a fork of the queues. That is exact for any step, but doubles their cost. */
+class ForkedDryRun {
+  readonly #database: QueueDatabase;
+
+  constructor({ queues, now, lagMs, appliedVersion, state }: QueueDatabase) {
+    this.#database = { queues: queues.fork(), now, lagMs, appliedVersion, state };
+  }
+
+  predict(step: QueueStep): ErrorReply | null {
+    const database = this.#database;
+    if (step.op === 'queue.ack') {
+      const [lost] = acknowledge(database, step).lost;
+      return lost === undefined ? null : jobLost(step.queue, lost);
+    }
+    const result =
+      step.op === 'queue.publish' ? publish(database, step) : removeJobs(database, step);
+    return 'ok' in result ? result : null;
+  }
 }
 
 /**
  * Recognizes the batches of the client library: publishes to one queue that has room even if no key finds
  * an earlier job. They need no dry run, which would look up every key a second time.
  */
-function canAllBePublished({ catalog }: QueueStore, steps: readonly TxnStep[]): boolean {
+function canAllBePublished(queues: QueueStore, steps: readonly TxnStep[]): boolean {
   const [first] = steps;
-  const queue = first?.op === 'queue.publish' ? catalog.find(first.queue) : null;
+  const queue = first?.op === 'queue.publish' ? queues.catalog.find(first.queue) : null;
   if (queue === null) return false;
   let [jobs, bytes] = [0, queue.bytes];
   for (const step of steps) {
     if (step.op !== 'queue.publish' || step.queue !== queue.name) return false;
-    if (step.at !== null && catalog.counters.wallMs === 0) return false;
+    if (lacksWallClock(queues, step)) return false;
     jobs += step.values.length;
     bytes += findGrowth(step, null);
   }
@@ -92,7 +122,12 @@ class QueueDryRun {
     this.#queues = queues;
   }
 
-  publish(step: Step<'queue.publish'>): ErrorReply | null {
+  predict(step: QueueStep): ErrorReply | null {
+    if (step.op === 'queue.publish') return this.#publish(step);
+    return step.op === 'queue.ack' ? this.#acknowledge(step) : null;
+  }
+
+  #publish(step: Step<'queue.publish'>): ErrorReply | null {
     const { queue: name, once } = step;
     const { catalog, onceKeys } = this.#queues;
     const queue = catalog.find(name);
@@ -106,7 +141,7 @@ class QueueDryRun {
       this.#createdCount += 1;
       if (catalog.count + this.#createdCount > QUEUES_MAX) return tooManyQueues(name, QUEUES_MAX);
     }
-    if (step.at !== null && catalog.counters.wallMs === 0) return wallClockUnknown();
+    if (lacksWallClock(this.#queues, step)) return wallClockUnknown();
     const { bytes, maxBytes } = queue ?? NEW_QUEUE;
     const [growth, added] = [this.#growth.get(name) ?? 0, this.#addValues(queue, step)];
     this.#growth.set(name, growth + added);
@@ -119,13 +154,13 @@ class QueueDryRun {
     if (step.unique === null) return findGrowth(step, null);
     const key = `${step.queue}\0${step.unique.text}`;
     const stored = queue && findUniqueJob(this.#queues, queue, step.unique.bytes);
-    const before = this.#uniqueJobs.get(key) ?? (stored && measureJob(this.#queues, stored));
+    const before = this.#uniqueJobs.get(key) ?? (stored && measureReplaced(this.#queues, stored));
     const growth = findGrowth(step, before);
     this.#uniqueJobs.set(key, (before ?? 0) + growth);
     return growth;
   }
 
-  acknowledge({ queue: name, claim, ids }: Step<'queue.ack'>): ErrorReply | null {
+  #acknowledge({ queue: name, claim, ids }: Step<'queue.ack'>): ErrorReply | null {
     const key = `${name}\0${claim}`;
     const held = this.#held.get(key) ?? this.#readClaim(name, claim);
     this.#held.set(key, held);

@@ -26,6 +26,11 @@ export function tooManyJobs(max: number): ErrorReply {
   return errorReply('TOO_LARGE', message);
 }
 
+export function tooManyRemovals(max: number): ErrorReply {
+  const message = `one txn can remove at most ${max} jobs, so this one had no effect; split it into smaller ones`;
+  return errorReply('TOO_LARGE', message);
+}
+
 export function outdatedSerial(serial: number, latest: number): ErrorReply {
   const message = `this lease has already taken jobs with serial ${latest}, so the take with serial ${serial} had no effect; use a higher serial`;
   return errorReply('BAD_REQUEST', message);

@@ -8,6 +8,7 @@ import {
   type Details,
   decodeListRow,
   encodeListRow,
+  findReadyList,
   LANES,
   type Lane,
   type List,
@@ -26,9 +27,10 @@ const ALL_KINDS = ['ready', 'isolated', 'delayed', 'dead', 'prioritized'] as con
 
 /**
  * The jobs that are not running (list-rows.ts). These methods also update the counts of the queue, and
- * the indexes that lead to a row: its location, its wall clock deadline and its unique key.
+ * the indexes that lead to a row: its location, its wall clock deadline, its unique key and its time of death.
  *
- *     unique    u48 lists    key    ─►  u48 job ID
+ *     unique        u48 lists    key                              ─►  u48 job ID
+ *     deadByTime    u48 lists    u48 failedAt    u48 deathNumber  ─►  u48 job ID
  */
 export class JobLists {
   readonly #table: SummedTable;
@@ -44,15 +46,23 @@ export class JobLists {
   }
 
   /** Adds a run at the position that its time and its IDs give it. */
-  add(queue: Queue, list: List, run: Job, details = NO_DETAILS): void {
-    this.#insert(queue, { list, key: listKey(queue, list, run, []), run, details });
+  add(queue: Queue, list: List, run: Job, details = NO_DETAILS): ListRow {
+    return this.#insert(queue, { list, key: listKey(queue, list, run, []), run, details });
   }
 
   /** Adds a run whose `readyAt` is the current time behind all ready jobs of its priority. */
-  addLast(queue: Queue, run: Job, details = NO_DETAILS): void {
+  addLast(queue: Queue, run: Job, details = NO_DETAILS): ListRow {
     this.#counters.lastRequeue += 1;
     const place = [this.#counters.lastJob, this.#counters.lastRequeue];
-    this.#insert(queue, { list: 'ready', key: listKey(queue, 'ready', run, place), run, details });
+    const list = findReadyList(run);
+    return this.#insert(queue, { list, key: listKey(queue, list, run, place), run, details });
+  }
+
+  /** Gives `run` the time and the place of a row that was just removed, which had the same job. */
+  addInPlaceOf(queue: Queue, row: ListRow, run: Job): ListRow {
+    run.readyAt = row.run.readyAt;
+    if (run.priority !== row.run.priority) return this.add(queue, row.list, run, row.details);
+    return this.#insert(queue, { ...row, run });
   }
 
   addDead(queue: Queue, job: Job, reason: string): void {
@@ -126,7 +136,7 @@ export class JobLists {
     const due = this.#table.firstRows([from, rowKey('delayed', [queue.lists, now + 1])], limit);
     for (const row of due.map(decodeListRow)) {
       this.remove(queue, row);
-      this.add(queue, 'ready', row.run, { ...row.details, wallAt: 0 });
+      this.add(queue, findReadyList(row.run), row.run, { ...row.details, wallAt: 0 });
     }
     const rest = [due.at(-1)?.key ?? from, rowKey('delayed', [queue.lists + 1])] as const;
     const [next] = this.#table.firstRows(rest, Math.min(1, queue.delayed));
@@ -148,6 +158,18 @@ export class JobLists {
     return this.first(queue, LANES.dead[0] as Lane, limit, rowKey('dead', [queue.lists, from]));
   }
 
+  /** Returns up to `limit` dead letters that have a time, the oldest first. */
+  listOldestDead(queue: Queue, limit: number): readonly ListRow[] {
+    const [start, end] = rowRange('deadByTime', queue.lists);
+    const range = [queue.deadFrom ?? start, end] as const;
+    const entries = this.#table.firstRows(range, Math.min(limit, queue.datedDead));
+    queue.deadFrom = entries[0]?.key ?? queue.deadFrom;
+    return entries.map(({ value }) => {
+      const key = rowKey('dead', [queue.lists, readU48BE(value, 0)]);
+      return decodeListRow({ key, value: Buffer.from(this.#table.require(key)) });
+    });
+  }
+
   /** Removes and returns up to `limit` runs from lists that no queue uses any more. */
   removeAbandoned(lists: number, limit: number): readonly Job[] {
     const runs: Job[] = [];
@@ -161,7 +183,7 @@ export class JobLists {
     return runs;
   }
 
-  #insert(queue: Queue, row: ListRow): void {
+  #insert(queue: Queue, row: ListRow): ListRow {
     const { list, key, run, details } = row;
     const [{ wallAt, unique }, lastId] = [details, lastIdOf(run)];
     this.#table.put(key, encodeListRow(row));
@@ -174,21 +196,34 @@ export class JobLists {
       const isFirst = countLane(queue, { list, priority: run.priority }) === 0;
       if (isFirst || queue.readyFrom[run.priority]?.compare(key) === 1)
         setLowerBound(queue, run, key);
+    } else if (run.extras.deathNumber > 0) {
+      const timeKey = deadByTimeKey(queue.lists, run);
+      this.#table.put(timeKey, u48(run.id));
+      if (queue.datedDead === 0 || queue.deadFrom?.compare(timeKey) === 1) queue.deadFrom = timeKey;
     }
     addToCounts(queue, row, run.count);
     addToSizes(queue, details, 1);
+    return row;
   }
 
   #erase(lists: number, { key, run, details: { wallAt, unique } }: ListRow): void {
     this.#table.remove(key);
     this.#locations.remove(lastIdOf(run));
-    if (wallAt > 0) this.#wallClock.remove(wallAt, lastIdOf(run));
+    if (wallAt > 0) this.#wallClock.remove({ wallAt, lastId: lastIdOf(run), queueId: 0 });
     if (unique) this.#table.remove(rowKey('unique', [lists], unique));
+    if (run.extras.deathNumber > 0) this.#table.remove(deadByTimeKey(lists, run));
   }
+}
+
+function deadByTimeKey(lists: number, { extras }: Job): Buffer {
+  return rowKey('deadByTime', [lists, extras.failedAt, extras.deathNumber]);
 }
 
 function addToCounts(queue: Queue, { list, run }: ListRow, count: number): void {
   queue[list] += count;
+  if (list === 'delayed' && run.isIsolated) queue.delayedSuspects += count;
+  if (list === 'dead' && run.extras.deathNumber > 0) queue.datedDead += count;
+  if (list === 'dead' && run.extras.crashes > 0) queue.crashed += count;
   if (list === 'delayed' || list === 'dead') return;
   if (count < 0) queue.oldestAt = null;
   else if (queue.oldestAt !== null) queue.oldestAt = Math.min(queue.oldestAt, run.readyAt);

@@ -5,17 +5,18 @@ import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { quote } from '../../protocol/quote.ts';
 import { readU48BE } from '../engine/u48.ts';
-import { type Job, sliceRun } from './job.ts';
-import { LANES, type Lane, type ListRow, laneRange } from './list-rows.ts';
+import { sliceRun } from './job.ts';
+import { describeJob, type JobDetails } from './job-details.ts';
+import { LANES, type Lane, laneRange } from './list-rows.ts';
 import { findUpgradeError } from './location-upgrade.ts';
 import { readOwner } from './locations.ts';
-import { findJob } from './lookup.ts';
+import { type FoundJob, findJob, findKeyHolder } from './lookup.ts';
 import type { Queue } from './queue.ts';
 import { fieldOffset, ROW_KINDS, rowKey, withLastField } from './rows.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 import { CLAIM_BYTES_MAX } from './take.ts';
 
-type JobRecord = {
+type JobRecord = JobDetails & {
   readonly id: number;
   readonly state: JobState;
   readonly value: Raw;
@@ -28,27 +29,30 @@ type JobRecord = {
  * A job in a listing. Its position is the key of its row, ending with its own ID. That orders the
  * jobs, and it stays valid as a cursor when the job is gone.
  */
-type Listed = { readonly job: Job; readonly row: ListRow | null; readonly position: Buffer };
+type Listed = FoundJob & { readonly position: Buffer };
 
 /** A kind, and at least two fields, in hexadecimal. */
 const CURSOR = /^[0-9a-f]{2}(?:[0-9a-f]{12}){2,6}$/;
 
 export function getJob(
-  { queues }: QueueDatabase,
-  { op, queue: name, job: id }: ParsedOperation<'queue.get'>,
+  database: QueueDatabase,
+  { op, queue: name, job: id, key }: ParsedOperation<'queue.get'>,
 ): { readonly job: JobRecord | null } | ErrorReply {
+  const { queues } = database;
   const error = findUpgradeError(queues, op);
   if (error) return error;
   const queue = queues.catalog.find(name);
-  const found = queue && findJob(queues, queue, id);
-  return { job: found && toRecord(queues, found.job, found.row) };
+  if (queue === null) return { job: null };
+  const found = key ? findKeyHolder(queues, queue, key.text) : findJob(queues, queue, Number(id));
+  return { job: found && toRecord(database, queue, found) };
 }
 
 /** Returns one page of the jobs in a state. `next` is the `after` of the next page, or null. */
 export function listJobs(
-  { queues }: QueueDatabase,
+  database: QueueDatabase,
   { queue: name, state, after, limit }: ParsedOperation<'queue.jobs'>,
 ): { readonly jobs: readonly JobRecord[]; readonly next: string | null } | ErrorReply {
+  const { queues } = database;
   if (after !== null && !CURSOR.test(after)) {
     const message = `queue.jobs: after must be the field next of the previous page, not ${quote(after)}`;
     return errorReply('BAD_REQUEST', message);
@@ -62,9 +66,9 @@ export function listJobs(
       : findWaiting(queues, queue, LANES[state], cursor, limit + 1);
   const jobs: JobRecord[] = [];
   let bytes = 0;
-  for (const { job, row } of found.slice(0, limit)) {
-    const record = toRecord(queues, job, row);
-    bytes += record.value.bytes.length + (record.reason?.length ?? 0);
+  for (const listed of found.slice(0, limit)) {
+    const record = toRecord(database, queue, listed);
+    bytes += record.value.bytes.length + (record.reason?.length ?? 0) + (record.key?.length ?? 0);
     if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
     jobs.push(record);
   }
@@ -91,7 +95,7 @@ function findWaiting(
       for (let i = 0; i < row.run.count; i += 1) {
         const job = sliceRun(row.run, i, 1);
         const position = withLastField(row.key, job.id);
-        if (!after || position.compare(after) > 0) found.push({ job, row, position });
+        if (!after || position.compare(after) > 0) found.push({ job, row, claim: null, position });
       }
     }
   }
@@ -110,10 +114,15 @@ function findRunning(
   const wanted = limit + (claims.find(queue.id, from)?.jobs.length ?? 0);
   return claims
     .firstOfQueue(queue.id, wanted, from)
-    .flatMap(({ id, jobs }) =>
-      jobs
+    .flatMap((claim) =>
+      claim.jobs
         .toSorted((a, b) => a.id - b.id)
-        .map((job) => ({ job, row: null, position: rowKey('claim', [queue.id, id, job.id]) })),
+        .map((job) => ({
+          job,
+          row: null,
+          claim,
+          position: rowKey('claim', [queue.id, claim.id, job.id]),
+        })),
     )
     .filter(({ position }) => !after || position.compare(after) > 0);
 }
@@ -122,11 +131,12 @@ function isInRange(key: Buffer, [from, to]: readonly [Buffer, Buffer]): boolean 
   return key.compare(from) >= 0 && key.compare(to) < 0;
 }
 
-function toRecord({ values, reasons }: QueueStore, job: Job, row: ListRow | null): JobRecord {
+function toRecord(database: QueueDatabase, queue: Queue, found: FoundJob): JobRecord {
+  const [{ values, reasons }, { job, row }] = [database.queues, found];
   const { id, attempts, priority } = job;
   const list = row?.list ?? 'running';
   const state = list === 'isolated' ? 'ready' : list;
   const record = { id, state, value: values.read([job])[0] as Raw, attempts, priority } as const;
   const reason = row?.details.reason?.toString() ?? reasons.find(job);
-  return reason === null ? record : { ...record, reason };
+  return { ...record, ...(reason !== null && { reason }), ...describeJob(database, queue, found) };
 }

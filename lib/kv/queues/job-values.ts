@@ -1,6 +1,6 @@
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { U48_BYTES, writeU48BE } from '../engine/u48.ts';
-import { decodeJob, JOB_BYTES, type Job } from './job.ts';
+import { type Job, sliceRun } from './job.ts';
 import type { SummedTable } from './rows.ts';
 
 /** A shared row fits in one page of LMDB, so any free page can be reused for it. */
@@ -8,11 +8,10 @@ const SHARED_ROW_BYTES_MAX = 4000;
 const SHARED_ROW_JOBS_MAX = 255;
 const OFFSET_BYTES = 2;
 
-const NEW_JOB: Job = decodeJob(Buffer.alloc(JOB_BYTES));
-
 const SINGLE = 0;
 const SHARED = 1;
 const REMAINING = 2;
+const SUCCESSOR = 3;
 
 /**
  * The table `jobs`, which holds the values. A key is a u48 job ID and one of these bytes:
@@ -21,6 +20,7 @@ const REMAINING = 2;
  * - `SHARED`: the row holds consecutive jobs from that ID on: the u16 end offset of each value,
  *   followed by the values.
  * - `REMAINING`: the u8 number of jobs that still need the shared row, once some have finished.
+ * - `SUCCESSOR`: the value that replaces that of a running job when its run ends (job-keys.ts).
  */
 export class JobValues {
   readonly #table: SummedTable;
@@ -31,14 +31,21 @@ export class JobValues {
     this.#table = table;
   }
 
-  /** Stores new jobs with consecutive IDs, and returns one run for each row. */
-  add(firstId: number, values: readonly Raw[], priority: number): readonly Job[] {
+  /**
+   * Stores new jobs with consecutive IDs, and returns one run for each row.
+   *
+   * @param model The first job, whose other fields all of them get.
+   */
+  add(model: Job, values: readonly Raw[]): readonly Job[] {
     const runs: Job[] = [];
     for (let first = 0; first < values.length; ) {
-      const [id, count] = [firstId + first, countForRow(values, first)];
+      const [id, count] = [model.id + first, countForRow(values, first)];
       if (count === 1) this.#table.put(valueKey(id, SINGLE), (values[first] as Raw).bytes);
       else this.#table.put(valueKey(id, SHARED), encodeRow(values.slice(first, first + count)));
-      runs.push({ ...NEW_JOB, id, count, rowJobs: count, priority });
+      const run = sliceRun(model, first, count);
+      run.slot = 0;
+      run.rowJobs = count;
+      runs.push(run);
       first += count;
     }
     return runs;
@@ -99,6 +106,19 @@ export class JobValues {
       job.slot = 0;
       job.rowJobs = 1;
     }
+  }
+
+  setSuccessor(id: number, { bytes }: Raw): void {
+    this.#table.put(valueKey(id, SUCCESSOR), bytes);
+  }
+
+  readSuccessor(id: number): Raw {
+    return new Raw(Buffer.from(this.#table.require(valueKey(id, SUCCESSOR))));
+  }
+
+  removeSuccessor(id: number): void {
+    this.hasDeletes = true;
+    this.#table.remove(valueKey(id, SUCCESSOR));
   }
 
   #leaveRow(rowId: number, rowJobs: number, count: number): void {

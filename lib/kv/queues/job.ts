@@ -1,4 +1,4 @@
-import { readU48BE, writeU48BE } from '../engine/u48.ts';
+import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
 
 /**
  * A job without its value, or a run of jobs with consecutive IDs that have never been delivered and
@@ -6,6 +6,10 @@ import { readU48BE, writeU48BE } from '../engine/u48.ts';
  *
  *     offset  0  u48 id    6  u48 readyAt    12  u32 bytes    16  u16 attempts
  *            18  u8 count    19  u8 slot    20  u8 rowJobs    21  u8 flags, with the priority in bits 4 to 7
+ *
+ * From cluster version 7, a flag can announce an extension. Most jobs need only its first two fields:
+ *
+ *     offset 22  u8 length of the extension    23  u48 publishedAt    29  the fields of `Extras`
  */
 export type Job = {
   /** The ID of the first job of the run. */
@@ -15,32 +19,78 @@ export type Job = {
   readyAt: number;
   /** The size of the value. It is 0 until the first delivery. */
   bytes: number;
-  /** The number of deliveries so far. */
+  /** The number of attempts that the job has used, including one that is running. */
   attempts: number;
   /** The position of the value in its row, and the number of values in that row. */
   slot: number;
   rowJobs: number;
   priority: number;
-  /** Set if the job may have killed its last worker, so that it must not share a lease (take.ts). */
+  /** Set for a suspect, which is a job that may kill its workers (crashes.ts). */
   isIsolated: boolean;
   /** Set if the reason of a failed attempt is stored (failure-reasons.ts). */
   hasReason: boolean;
-  /** Set if the last attempt failed because its lease expired. */
+  /** Set if the last run ended because its lease expired. */
   hasExpired: boolean;
+  /** The time on the wall clock, or 0 if it is unknown. */
+  publishedAt: number;
+  extras: Extras;
 };
 
+/** The fields that few jobs use, in their stored order. */
+export type Extras = {
+  /** A u16. It is 0 if the queue's setting applies. */
+  readonly maxAttempts: number;
+  /** Set if the job has an entry in job-keys.ts. */
+  readonly hasKey: boolean;
+  /** Two u8 and a u16 (crashes.ts). */
+  readonly crashes: number;
+  readonly strikes: number;
+  readonly suspectsSeen: number;
+  /** Two u48 that order the dead letters. Both are 0 for one from before cluster version 7. */
+  readonly failedAt: number;
+  readonly deathNumber: number;
+};
+
+export const NO_EXTRAS: Extras = {
+  maxAttempts: 0,
+  hasKey: false,
+  crashes: 0,
+  strikes: 0,
+  suspectsSeen: 0,
+  failedAt: 0,
+  deathNumber: 0,
+};
+
+/** The size without the extension. It is also what a job counts against the quota. */
 export const JOB_BYTES = 22;
+const EXTRAS_AT = JOB_BYTES + 1 + U48_BYTES;
+const EXTRAS_BYTES = 19;
 
 const IS_ISOLATED = 1;
 const HAS_REASON = 2;
 const HAS_EXPIRED = 4;
+const IS_EXTENDED = 8;
 const PRIORITY_SHIFT = 4;
+
+/** Replaces the object, which other jobs of a run may share. */
+export function setExtras(job: Job, changes: Partial<Extras>): void {
+  const extras = { ...job.extras, ...changes };
+  // The size of a row must not depend on whether its job was decoded or has stayed in memory.
+  job.extras = Object.values(extras).some(Boolean) ? extras : NO_EXTRAS;
+}
+
+export function measureRecord({ publishedAt, extras }: Job): number {
+  if (extras !== NO_EXTRAS) return EXTRAS_AT + EXTRAS_BYTES;
+  return publishedAt > 0 ? EXTRAS_AT : JOB_BYTES;
+}
 
 /** Encodes jobs after `headerBytes` uninitialized bytes. */
 export function encodeJobs(jobs: readonly Job[], headerBytes = 0): Buffer {
-  const row = Buffer.allocUnsafe(headerBytes + jobs.length * JOB_BYTES);
-  let at = headerBytes;
+  let [at, length] = [headerBytes, headerBytes];
+  for (const job of jobs) length += measureRecord(job);
+  const row = Buffer.allocUnsafe(length);
   for (const job of jobs) {
+    const recordBytes = measureRecord(job);
     writeU48BE(row, job.id, at);
     writeU48BE(row, job.readyAt, at + 6);
     row.writeUInt32BE(job.bytes, at + 12);
@@ -52,14 +102,36 @@ export function encodeJobs(jobs: readonly Job[], headerBytes = 0): Buffer {
       (job.priority << PRIORITY_SHIFT) |
       (job.isIsolated ? IS_ISOLATED : 0) |
       (job.hasReason ? HAS_REASON : 0) |
-      (job.hasExpired ? HAS_EXPIRED : 0);
-    at += JOB_BYTES;
+      (job.hasExpired ? HAS_EXPIRED : 0) |
+      (recordBytes > JOB_BYTES ? IS_EXTENDED : 0);
+    if (recordBytes > JOB_BYTES) {
+      row[at + JOB_BYTES] = recordBytes - JOB_BYTES;
+      writeU48BE(row, job.publishedAt, at + JOB_BYTES + 1);
+      if (recordBytes > EXTRAS_AT) encodeExtras(job.extras, row, at + EXTRAS_AT);
+    }
+    at += recordBytes;
   }
   return row;
 }
 
+function encodeExtras(extras: Extras, row: Buffer, at: number): void {
+  row.writeUInt16BE(extras.maxAttempts, at);
+  row[at + 2] = extras.hasKey ? 1 : 0;
+  row[at + 3] = extras.crashes;
+  row[at + 4] = extras.strikes;
+  row.writeUInt16BE(extras.suspectsSeen, at + 5);
+  writeU48BE(row, extras.failedAt, at + 7);
+  writeU48BE(row, extras.deathNumber, at + 13);
+}
+
+/** Returns the size of the job that is stored at `at`. */
+export function readRecordBytes(row: Buffer, at = 0): number {
+  const isExtended = ((row[at + 21] as number) & IS_EXTENDED) !== 0;
+  return isExtended ? JOB_BYTES + (row[at + JOB_BYTES] as number) : JOB_BYTES;
+}
+
 export function decodeJob(row: Buffer, at = 0): Job {
-  const flags = row[at + 21] as number;
+  const [flags, recordBytes] = [row[at + 21] as number, readRecordBytes(row, at)];
   return {
     id: readU48BE(row, at),
     count: row[at + 18] as number,
@@ -72,6 +144,20 @@ export function decodeJob(row: Buffer, at = 0): Job {
     isIsolated: (flags & IS_ISOLATED) !== 0,
     hasReason: (flags & HAS_REASON) !== 0,
     hasExpired: (flags & HAS_EXPIRED) !== 0,
+    publishedAt: recordBytes > JOB_BYTES ? readU48BE(row, at + JOB_BYTES + 1) : 0,
+    extras: recordBytes > EXTRAS_AT ? decodeExtras(row, at + EXTRAS_AT) : NO_EXTRAS,
+  };
+}
+
+function decodeExtras(row: Buffer, at: number): Extras {
+  return {
+    maxAttempts: row.readUInt16BE(at),
+    hasKey: row[at + 2] === 1,
+    crashes: row[at + 3] as number,
+    strikes: row[at + 4] as number,
+    suspectsSeen: row.readUInt16BE(at + 5),
+    failedAt: readU48BE(row, at + 7),
+    deathNumber: readU48BE(row, at + 13),
   };
 }
 
@@ -89,6 +175,8 @@ export function sliceRun(run: Job, first: number, count: number): Job {
     isIsolated: run.isIsolated,
     hasReason: run.hasReason,
     hasExpired: run.hasExpired,
+    publishedAt: run.publishedAt,
+    extras: run.extras,
   };
 }
 

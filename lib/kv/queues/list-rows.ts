@@ -19,7 +19,7 @@ import {
 } from '../../protocol/client/queue-operations.ts';
 import type { Row } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, u48 } from '../engine/u48.ts';
-import { decodeJob, encodeJobs, JOB_BYTES, type Job, lastIdOf } from './job.ts';
+import { decodeJob, encodeJobs, type Job, lastIdOf, readRecordBytes } from './job.ts';
 import { PRIORITY_FIELDS, type Queue } from './queue.ts';
 import { ROW_KINDS, rowKey, rowRange } from './rows.ts';
 
@@ -81,6 +81,11 @@ export function laneRange({ lists }: Queue, lane: Lane): readonly [from: Buffer,
   return [rowKey('prioritized', [lists, priority]), rowKey('prioritized', [lists, priority + 1])];
 }
 
+/** Returns the list in which a job waits for a worker. */
+export function findReadyList({ isIsolated }: Job): List {
+  return isIsolated ? 'isolated' : 'ready';
+}
+
 export function listKey(queue: Queue, list: List, run: Job, place: readonly number[]): Buffer {
   if (list === 'dead') return rowKey(list, [queue.lists, run.id]);
   if (list !== 'ready' || run.priority === 0)
@@ -110,11 +115,12 @@ export function decodeListRow({ key, value }: Row): ListRow {
 }
 
 function decodeDetails(list: List, row: Buffer): Details {
-  if (list === 'dead') return { ...NO_DETAILS, reason: row.subarray(JOB_BYTES) };
-  if (row.length === JOB_BYTES) return NO_DETAILS;
-  const uniqueAt = JOB_BYTES + U48_BYTES;
+  const at = readRecordBytes(row);
+  if (list === 'dead') return { ...NO_DETAILS, reason: row.subarray(at) };
+  if (row.length === at) return NO_DETAILS;
+  const uniqueAt = at + U48_BYTES;
   const unique = row.length > uniqueAt ? row.subarray(uniqueAt) : null;
-  return { wallAt: readU48BE(row, JOB_BYTES), unique, reason: null };
+  return { wallAt: readU48BE(row, at), unique, reason: null };
 }
 
 /** Returns the part of a dead letter's reason that counts against the quota. */

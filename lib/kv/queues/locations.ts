@@ -27,6 +27,12 @@ export class Locations {
     return row?.value ?? null;
   }
 
+  /** Like `find`, without a scan, for a job that is known to be the last of its range. */
+  findByLastId(lastId: number): Buffer | null {
+    const key = this.#table.get(rowKey('location', [lastId]));
+    return key && Buffer.from(key);
+  }
+
   add(lastId: number, key: Buffer): void {
     if (this.isEnabled) this.#table.put(rowKey('location', [lastId]), key);
   }

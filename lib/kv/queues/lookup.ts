@@ -27,8 +27,15 @@ export function findJob(queues: QueueStore, queue: Queue, id: number): FoundJob 
   return claim && job ? { job, claim, row: null } : null;
 }
 
-/** Returns the row of the ready or delayed job that has this unique key, or null. */
-export function findUniqueJob(queues: QueueStore, queue: Queue, key: Uint8Array): ListRow | null {
+/** Returns the ready, delayed or running job that has this key, or null. */
+export function findKeyHolder(queues: QueueStore, queue: Queue, key: string): FoundJob | null {
+  const id = queues.keys.findId(queue.id, key);
+  const found = id === null ? null : findJob(queues, queue, id);
+  return found?.row?.list === 'dead' ? null : found;
+}
+
+/** Returns the ready or delayed job that has this unique key, or null. */
+export function findUniqueJob(queues: QueueStore, queue: Queue, key: Uint8Array): FoundJob | null {
   const id = queues.lists.findUnique(queue, key);
-  return id === null ? null : (findJob(queues, queue, id)?.row ?? null);
+  return id === null ? null : findJob(queues, queue, id);
 }

@@ -1,14 +1,18 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
+import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { QUEUES_MAX } from './catalog.ts';
 import { queueFull, tooManyQueues, wallClockUnknown } from './errors.ts';
+import { type Job, NO_EXTRAS } from './job.ts';
 import { allocateJobIds } from './job-ids.ts';
-import type { ListRow } from './list-rows.ts';
-import { findUniqueJob } from './lookup.ts';
+import type { JobOptions } from './job-keys.ts';
+import { type FoundJob, findKeyHolder, findUniqueJob } from './lookup.ts';
 import { type IdRange, ONCE_WINDOW_MS } from './once-keys.ts';
 import { NEW_QUEUE, type Queue } from './queue.ts';
-import { schedule, timeAfter } from './scheduling.ts';
-import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
+import { scheduleTick } from './repetition.ts';
+import { replaceWaiting, setSuccessor } from './replacement.ts';
+import { dueAfter, schedule, timeAfter } from './scheduling.ts';
+import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
 type Publish = ParsedOperation<'queue.publish'>;
 type Published = { readonly ids: readonly number[]; readonly added?: boolean };
@@ -16,70 +20,102 @@ type Published = { readonly ids: readonly number[]; readonly added?: boolean };
 /** Adds all the jobs or none. */
 export function publish(database: QueueDatabase, command: Publish): Published | ErrorReply {
   const { queues, now } = database;
-  const { queue: name, once, unique } = command;
+  const { queue: name, once, values } = command;
   const { catalog, onceKeys } = queues;
   const existing = catalog.find(name);
   const earlier = existing && once && onceKeys.find(existing.id, once.bytes);
   if (earlier) return toResult(queues, earlier, false);
   if (existing === null && catalog.count >= QUEUES_MAX) return tooManyQueues(name, QUEUES_MAX);
-  const delayMs = findDelay(database, command);
-  if (delayMs === null) return wallClockUnknown();
-  const waiting = existing && unique && findUniqueJob(queues, existing, unique.bytes);
+  if (lacksWallClock(queues, command)) return wallClockUnknown();
+  const holder = existing && findHolder(queues, existing, command);
   const { bytes, maxBytes } = existing ?? NEW_QUEUE;
-  const growth = findGrowth(command, waiting ? measureJob(queues, waiting) : null);
+  const growth = findGrowth(command, holder && measureReplaced(queues, holder));
   if (growth > 0 && bytes + growth > maxBytes) return queueFull(name, bytes, growth, maxBytes);
 
   const queue = existing ?? catalog.create(name);
-  const count = command.values.length;
-  const ids = { first: waiting?.run.id ?? allocateJobIds(database, count), count };
-  if (waiting && command.replace) {
-    queues.lists.remove(queue, waiting);
-    queues.discard(queue, [waiting.run]);
+  const count = values.length;
+  const ids = { first: holder?.job.id ?? allocateJobIds(database, count), count };
+  if (holder === null) addJobs(database, queue, command, ids.first);
+  else if (command.replace) {
+    const [value, options] = [values[0] as Raw, resolveOptions(database, command)];
+    if (holder.row) replaceWaiting(database, queue, holder.row, value, options);
+    else setSuccessor(queues, queue, ids.first, value, options);
   }
-  if (!waiting || command.replace) addJobs(database, queue, command, ids.first, delayMs, !waiting);
   if (once) {
     const isRemovable = isEnabled(database, 'onceKeyRemoval');
     const expiresAt = timeAfter(now, command.window ?? ONCE_WINDOW_MS);
     onceKeys.add(queue.id, once.bytes, ids, expiresAt, isRemovable);
   }
-  if (!waiting) queue.published += count;
   queues.touch(queue);
-  return toResult(queues, ids, !waiting);
+  return toResult(queues, ids, holder === null);
 }
 
-function addJobs(
-  database: QueueDatabase,
-  queue: Queue,
-  command: Publish,
-  firstId: number,
-  delayMs: number,
-  isNew: boolean,
-): void {
-  const { values, priority, unique } = command;
-  for (const run of database.queues.values.add(firstId, values, priority))
-    schedule(database, queue, run, delayMs, isNew, unique?.bytes);
+/** Returns the job that has the `key` or the `unique` key of a publish, or null. */
+function findHolder(queues: QueueStore, queue: Queue, { key, unique }: Publish): FoundJob | null {
+  if (key) return findKeyHolder(queues, queue, key.text);
+  return unique && findUniqueJob(queues, queue, unique.bytes);
+}
+
+function addJobs(database: QueueDatabase, queue: Queue, command: Publish, id: number): void {
+  const [{ queues }, { values, unique, key }] = [database, command];
+  const options = resolveOptions(database, command);
+  const { repeat, publishedAt } = options;
+  const entry = key && queues.keys.add(queue, id, key.text, true);
+  for (const run of queues.values.add(createJob(id, options, key !== null), values)) {
+    if (entry && repeat) {
+      const repeating = queues.keys.update(queue, id, entry, { repeat, tick: publishedAt });
+      scheduleTick(database, queue, run, repeating, publishedAt);
+    } else schedule(database, queue, run, options, true, unique?.bytes);
+  }
   queue.bytes += countBytes(command);
+  queue.published += values.length;
 }
 
-/** Returns null if the publish names a time, but no clock entry has recorded the wall clock yet. */
-function findDelay({ queues, now }: QueueDatabase, { delay, at }: Publish): number | null {
-  if (at === null) return delay ?? 0;
-  const wallMs = queues.wallClock.estimate(now);
-  return wallMs === null ? null : Math.max(0, at - wallMs);
+function createJob(id: number, options: JobOptions, hasKey: boolean): Job {
+  const { priority, publishedAt, maxAttempts } = options;
+  return {
+    id,
+    count: 1,
+    readyAt: 0,
+    bytes: 0,
+    attempts: 0,
+    slot: 0,
+    rowJobs: 1,
+    priority,
+    isIsolated: false,
+    hasReason: false,
+    hasExpired: false,
+    publishedAt,
+    extras: hasKey || maxAttempts > 0 ? { ...NO_EXTRAS, maxAttempts, hasKey } : NO_EXTRAS,
+  };
+}
+
+function resolveOptions(database: QueueDatabase, command: Publish): JobOptions {
+  const [{ queues, now }, { delay, at, priority, maxAttempts, repeat }] = [database, command];
+  const untilAt = at === null ? 0 : Math.max(0, at - Number(queues.wallClock.estimate(now)));
+  const { readyAt, wallAt } = dueAfter(database, delay ?? untilAt);
+  const publishedAt = readWallTime(database);
+  return { priority, maxAttempts: maxAttempts ?? 0, repeat, publishedAt, readyAt, wallAt };
+}
+
+/** Returns whether a publish names a time, but no clock entry has recorded the wall clock yet. */
+export function lacksWallClock({ catalog }: QueueStore, { at, repeat }: Publish): boolean {
+  return (at !== null || repeat !== null) && catalog.counters.wallMs === 0;
 }
 
 /**
  * Returns the change in the size of the queue, as it counts against `maxBytes`.
  *
- * @param waitingBytes The size of the job that has the unique key, or null if there is none.
+ * @param replacedBytes The result of `measureReplaced`, or null if no job has the key.
  */
-export function findGrowth(command: Publish, waitingBytes: number | null): number {
-  if (waitingBytes === null) return countBytes(command);
-  return command.replace ? countBytes(command) - waitingBytes : 0;
+export function findGrowth(command: Publish, replacedBytes: number | null): number {
+  if (replacedBytes === null) return countBytes(command);
+  return command.replace ? countBytes(command) - replacedBytes : 0;
 }
 
-export function measureJob({ values }: QueueStore, { run }: ListRow): number {
-  return values.measure(run)[0] as number;
+/** Returns the size of the value that replacing a job frees. A running job keeps its own. */
+export function measureReplaced({ values, keys }: QueueStore, { job, row }: FoundJob): number {
+  return row ? (values.measure(job)[0] as number) : (keys.read(job.id).successor?.bytes ?? 0);
 }
 
 function countBytes({ values }: Publish): number {

@@ -1,5 +1,5 @@
 import { U48_BYTES } from '../engine/u48.ts';
-import { JOB_BYTES } from './job.ts';
+import { JOB_BYTES, type Job } from './job.ts';
 
 /** The stored fields of a queue, in the order of its row, with the values of a new queue. */
 export const NEW_QUEUE = {
@@ -41,6 +41,23 @@ export const NEW_QUEUE = {
   priority7: 0,
   priority8: 0,
   priority9: 0,
+  // The rest is 0 until cluster version 7.
+  /** The suspects that are not in `isolated`, and the dead letters that crashes have made (crashes.ts). */
+  delayedSuspects: 0,
+  runningSuspects: 0,
+  crashed: 0,
+  /** The size of the entries in job-keys.ts, for all jobs and for the running ones. */
+  keyBytes: 0,
+  runningKeyBytes: 0,
+  /** The number of dead letters that have a time. None of the others has an ID below `undatedFrom`. */
+  datedDead: 0,
+  undatedFrom: 0,
+  /** The limits of `keepDead` plus 1, or 0 without a limit, and since when the age is limited (retention.ts). */
+  keepCount: 0,
+  keepAge: 0,
+  keepAgeSince: 0,
+  /** The deadline on the wall clock at which dead letters must be removed, or 0. */
+  trimAt: 0,
 } as const;
 
 /** The number of fields that every row of a queue has. */
@@ -53,6 +70,8 @@ export type Queue = Record<keyof typeof NEW_QUEUE, number> & {
    * does not pass the tombstones of earlier takes. It is not stored, and does not affect any result.
    */
   readyFrom: readonly (Buffer | undefined)[];
+  /** The same for the index of the dead letters by time. */
+  deadFrom: Buffer | null;
   /** Caches the `readyAt` of the oldest ready job. */
   oldestAt: number | null;
   /**
@@ -64,12 +83,22 @@ export type Queue = Record<keyof typeof NEW_QUEUE, number> & {
 };
 
 /** The initial values of the fields of a queue that are not stored. */
-export const UNSTORED_FIELDS = { readyFrom: [], oldestAt: null, onceBytes: 0, reasonBytes: 0 };
+export const UNSTORED_FIELDS = {
+  readyFrom: [],
+  deadFrom: null,
+  oldestAt: null,
+  onceBytes: 0,
+  reasonBytes: 0,
+};
 
 /** The field that counts the ready jobs of each priority. The first one counts all the others. */
 export const PRIORITY_FIELDS = Object.keys(NEW_QUEUE).filter((name) =>
   name.startsWith('priorit'),
 ) as readonly Extract<keyof Queue, `priorit${string}`>[];
+
+export function findMaxAttempts(queue: Queue, { extras }: Job): number {
+  return extras.maxAttempts || queue.maxAttempts;
+}
 
 export function countJobs({ ready, isolated, delayed, dead, running }: Queue): number {
   return ready + isolated + delayed + dead + running;
@@ -80,8 +109,8 @@ export function countJobs({ ready, isolated, delayed, dead, running }: Queue): n
  * state, so that taking or returning a job adds nothing.
  */
 export function countStoredBytes(queue: Queue): number {
-  const { name, bytes, onceBytes, uniqueBytes, reasonBytes, retryReasonBytes } = queue;
+  const { name, bytes, onceBytes, uniqueBytes, keyBytes, reasonBytes, retryReasonBytes } = queue;
   const ownBytes = Buffer.byteLength(name) + QUEUE_FIELDS_MIN * U48_BYTES;
   const jobBytes = bytes + countJobs(queue) * JOB_BYTES;
-  return ownBytes + jobBytes + onceBytes + uniqueBytes + reasonBytes + retryReasonBytes;
+  return ownBytes + jobBytes + onceBytes + uniqueBytes + keyBytes + reasonBytes + retryReasonBytes;
 }

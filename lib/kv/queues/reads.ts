@@ -1,8 +1,10 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { QueueSummary } from '../../storage/queue-hooks.ts';
+import { describeJob } from './job-details.ts';
 import { getJob, listJobs } from './job-records.ts';
 import { NEW_QUEUE, type Queue, UNSTORED_FIELDS } from './queue.ts';
-import type { QueueDatabase } from './store.ts';
+import { describeKeepDead } from './retention.ts';
+import { isEnabled, type QueueDatabase } from './store.ts';
 import { CLAIM_BYTES_MAX } from './take.ts';
 
 /** The implementation of each read of a queue. A queue that does not exist reads as an empty one. */
@@ -22,29 +24,37 @@ export const QUEUE_READ_HANDLERS = {
   'queue.jobs': listJobs,
 };
 
-export function summarizeQueue({ queues, now, lagMs }: QueueDatabase, queue: Queue): QueueSummary {
+export function summarizeQueue(database: QueueDatabase, queue: Queue): QueueSummary {
+  const { queues, now, lagMs } = database;
   const { running, delayed, dead, bytes, published, acknowledged } = queue;
   const { maxAttempts, maxBytes, backoff } = queue;
   const oldestAt = queues.lists.findOldest(queue);
   const age = oldestAt === null ? 0 : Math.max(0, Math.floor(now + lagMs() - oldestAt));
   const counts = { ready: queue.ready + queue.isolated, running, delayed, dead, bytes };
   const options = { maxAttempts, maxBytes, backoff, paused: queue.paused === 1 };
-  return { queue: queue.name, ...counts, age, published, acknowledged, ...options };
+  const summary = { queue: queue.name, ...counts, age, published, acknowledged, ...options };
+  if (!isEnabled(database, 'crashCount')) return summary;
+  const suspects = queue.isolated + queue.delayedSuspects + queue.runningSuspects;
+  return { ...summary, suspects, crashed: queue.crashed, ...describeKeepDead(queue) };
 }
 
 function listDeadLetters(
-  { queues }: QueueDatabase,
+  database: QueueDatabase,
   { queue: name, from, limit }: ParsedOperation<'queue.dead'>,
 ) {
+  const { queues } = database;
   const queue = queues.catalog.find(name);
-  const found = queue ? queues.lists.listDead(queue, from, limit + 1) : [];
+  if (queue === null) return { jobs: [], more: false };
+  const found = queues.lists.listDead(queue, from, limit + 1);
   const jobs: object[] = [];
   let bytes = 0;
-  for (const { run: job, details } of found.slice(0, limit)) {
-    const reason = String(details.reason);
-    bytes += job.bytes + reason.length;
+  for (const row of found.slice(0, limit)) {
+    const [job, reason] = [row.run, String(row.details.reason)];
+    const details = describeJob(database, queue, { job, row, claim: null });
+    bytes += job.bytes + reason.length + (details.key?.length ?? 0);
     if (jobs.length > 0 && bytes > CLAIM_BYTES_MAX) break;
-    jobs.push({ id: job.id, value: queues.values.read([job])[0], attempts: job.attempts, reason });
+    const [value] = queues.values.read([job]);
+    jobs.push({ id: job.id, value, attempts: job.attempts, reason, ...details });
   }
   return { jobs, more: jobs.length < found.length };
 }

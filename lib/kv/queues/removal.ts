@@ -5,21 +5,23 @@ import type { Claim } from './claims.ts';
 import { startTask } from './cleanup.ts';
 import { LANES } from './list-rows.ts';
 import { findUpgradeError } from './location-upgrade.ts';
-import { findJob } from './lookup.ts';
+import { findJob, findKeyHolder } from './lookup.ts';
 import { PRIORITY_FIELDS, type Queue } from './queue.ts';
+import { setDeadline } from './retention.ts';
 import { detachJobs } from './settle.ts';
 import type { QueueDatabase, QueueStore } from './store.ts';
 
-/** Removes jobs in any state. An ID that the queue does not have is skipped. */
+/** Removes jobs in any state. An ID or a key that the queue does not have is skipped. */
 export function removeJobs(
   { queues }: QueueDatabase,
-  { op, queue: name, ids }: ParsedOperation<'queue.remove'>,
+  { op, queue: name, ids, key }: ParsedOperation<'queue.remove'>,
 ): { readonly removed: number } | ErrorReply {
   const error = findUpgradeError(queues, op);
   if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { removed: 0 };
-  const pending = new Set(ids);
+  const holder = key && findKeyHolder(queues, queue, key.text);
+  const pending = new Set(holder ? [holder.job.id] : ids);
   let removed = 0;
   for (const id of pending) {
     const found = findJob(queues, queue, id);
@@ -68,15 +70,19 @@ export function purgeState(
 }
 
 /** Gives a queue new, empty lists, and returns the number of jobs in the old ones. */
-export function purgeAll(queues: QueueStore, queue: Queue): number {
+export function purgeAll(database: QueueDatabase, queue: Queue): number {
+  const { queues } = database;
   const { lists, ready, isolated, delayed, dead } = queue;
   Object.assign(queue, { ready: 0, isolated: 0, delayed: 0, dead: 0, dueAt: 0 });
   Object.assign(queue, { reasonBytes: 0, uniqueBytes: 0, readyFrom: [], oldestAt: null });
+  Object.assign(queue, { delayedSuspects: 0, crashed: 0, datedDead: 0, deadFrom: null });
   for (const field of PRIORITY_FIELDS) queue[field] = 0;
   queue.lists = queues.catalog.allocateNumber();
   queue.bytes = queue.runningBytes;
   queue.retryReasonBytes = queue.runningReasonBytes;
+  queue.keyBytes = queue.runningKeyBytes;
+  setDeadline(queues, queue, 0);
   queues.touch(queue);
-  startTask(queues, { kind: 'lists', target: lists });
+  startTask(database, { kind: 'lists', target: lists });
   return ready + isolated + delayed + dead;
 }

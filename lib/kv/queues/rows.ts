@@ -33,6 +33,14 @@ export const ROW_KINDS = {
   reason: 16,
   /** wall-clock.ts */
   wallDeadline: 17,
+  /** job-keys.ts */
+  key: 18,
+  keyEntry: 19,
+  unplanned: 20,
+  /** job-lists.ts */
+  deadByTime: 21,
+  /** claims.ts */
+  suspectHolder: 22,
 } as const;
 
 const PAGE_ROWS = 1024;

@@ -1,11 +1,15 @@
 import { type Feature, hasFeature } from '../../raft/membership/cluster-version.ts';
+import type { CrashReport } from '../../storage/queue-hooks.ts';
+import { ScratchTables } from '../engine/scratch-tables.ts';
 import type { Row, Tables } from '../engine/store.ts';
 import { readU48BE } from '../engine/u48.ts';
 import { QueueCatalog } from './catalog.ts';
+import { CatalogFork } from './catalog-fork.ts';
 import { Claims } from './claims.ts';
 import { CleanupTasks } from './cleanup-tasks.ts';
 import { FailureReasons } from './failure-reasons.ts';
 import type { Job } from './job.ts';
+import { JobKeys } from './job-keys.ts';
 import { JobLists } from './job-lists.ts';
 import { JobValues } from './job-values.ts';
 import { countReasonBytes, decodeListRow } from './list-rows.ts';
@@ -41,15 +45,23 @@ export function isEnabled(
   return appliedVersion !== null && hasFeature(appliedVersion, feature);
 }
 
+/** Returns the time to record for a job. It is 0 below cluster version 7, or if it is unknown. */
+export function readWallTime(database: QueueDatabase): number {
+  if (!isEnabled(database, 'jobTimes')) return 0;
+  return database.queues.wallClock.estimate(database.now) ?? 0;
+}
+
 /**
  * The work queues of a database (docs/queues.md). A value is written once, to the table `jobs`.
  * Only a small record of the job moves between the lists and claims in the table `queues`:
  *
  *     publish ─► delayed ─► ready ──── take ───► claim ─── ack ───► removed
  *                   ▲         ▲                    │
- *                   └─ retry ─┴── unused, revoked ─┤
- *                          isolated ◄── expired ───┤
+ *                   │         └── the lease ends ──┤
+ *                   └── retry, repeat, suspect ────┤
  *                            dead ◄── failed ──────┘
+ *
+ * A suspect waits in the list `isolated` instead of `ready`.
  *
  * Jobs are not keys: they have no revision, and do not enter the change history.
  */
@@ -58,6 +70,7 @@ export class QueueStore {
   readonly values: JobValues;
   readonly lists: JobLists;
   readonly claims: Claims;
+  readonly keys: JobKeys;
   readonly onceKeys: OnceKeys;
   readonly tasks: CleanupTasks;
   readonly locations: Locations;
@@ -67,6 +80,9 @@ export class QueueStore {
   readonly index: SummedTable;
   /** See `QueueHooks.activity`. It is cleared before each batch of entries. */
   readonly activity = new Map<string, Set<number>>();
+  /** See `QueueHooks.crashes`. It is cleared at the same time. */
+  readonly crashes: CrashReport[] = [];
+  readonly #source: Pick<Tables, 'open'>;
   readonly #tables: readonly [index: SummedTable, values: SummedTable];
 
   /** @param fork For a dry run, the state that is otherwise read from the tables. */
@@ -76,10 +92,13 @@ export class QueueStore {
     fork?: { readonly catalog: QueueCatalog; readonly nextOnceExpiry: number | null },
   ) {
     const table = tables.open(QUEUE_TABLES.index);
+    const valueTable = tables.open(QUEUE_TABLES.values);
     this.catalog = fork?.catalog ?? new QueueCatalog(table);
     const { counters } = this.catalog;
     const index = new SummedTable(table, counters);
-    const values = new SummedTable(tables.open(QUEUE_TABLES.values), counters);
+    const values = new SummedTable(valueTable, counters);
+    // A fork is made inside a transaction, where no table can be opened.
+    this.#source = { open: (name) => (name === QUEUE_TABLES.index ? table : valueTable) };
     this.#tables = [index, values];
     this.values = new JobValues(values);
     this.index = index;
@@ -88,6 +107,7 @@ export class QueueStore {
     this.wallClock = new WallClock(index, counters);
     this.lists = new JobLists(index, counters, this.locations, this.wallClock);
     this.claims = new Claims(index, this.locations);
+    this.keys = new JobKeys(index, counters);
     this.onceKeys = new OnceKeys(index, this.catalog, fork?.nextOnceExpiry);
     this.tasks = new CleanupTasks(index, counters);
   }
@@ -95,6 +115,12 @@ export class QueueStore {
   /** Whether the feature `jobControl` is enabled. Until then, every row is as older releases write it. */
   get hasJobControl(): boolean {
     return this.locations.isEnabled;
+  }
+
+  /** Returns a copy-on-write view, on which writes can be tried. */
+  fork(): QueueStore {
+    const state = { catalog: new CatalogFork(this.catalog), nextOnceExpiry: this.onceKeys.next };
+    return new QueueStore(new ScratchTables(this.#source), this.hasJobControl, state);
   }
 
   /**
@@ -106,8 +132,16 @@ export class QueueStore {
     for (const run of runs) {
       if (queue) queue.bytes -= run.bytes || this.values.measure(run).reduce((a, b) => a + b);
       this.reasons.clear(queue, run);
+      if (run.extras.hasKey) this.#discardKey(queue, run.id);
     }
     this.values.remove(runs);
+  }
+
+  #discardKey(queue: Queue | null, id: number): void {
+    const { successor } = this.keys.remove(queue, id);
+    if (successor === null) return;
+    this.values.removeSuccessor(id);
+    if (queue) queue.bytes -= successor.bytes;
   }
 
   /** Records that a queue has changed, and that the jobs of `lease` have if one is given. */

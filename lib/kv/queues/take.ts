@@ -1,16 +1,21 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
+import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { TakePreview } from '../../storage/queue-hooks.ts';
 import { leaseExpired } from '../stored-errors.ts';
-import type { Worker } from './claims.ts';
+import { NEW_WORKER, type Worker } from './claims.ts';
 import { outdatedSerial } from './errors.ts';
 import { type Job, sliceRun } from './job.ts';
 import { findPriorityLanes, ISOLATED_LANE, type Lane } from './list-rows.ts';
-import type { Queue } from './queue.ts';
-import type { QueueDatabase, QueueStore } from './store.ts';
+import { findMaxAttempts, type Queue } from './queue.ts';
+import { countRunning } from './running.ts';
+import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
 
 /** The values of one claim stay within this size, unless the first one alone exceeds it. */
 export const CLAIM_BYTES_MAX = 1 << 20;
+const ONE_JOB = { limit: 1, prefetch: 0 };
+
+type Take = ParsedOperation<'queue.take'>;
 
 /**
  * Moves ready jobs into a new claim. The result names only the claim, because a session caches it.
@@ -19,10 +24,11 @@ export const CLAIM_BYTES_MAX = 1 << 20;
  * @param id The ID for the claim.
  */
 export function take(
-  { queues, state }: QueueDatabase,
-  { queue: name, lease, limit, serial }: ParsedOperation<'queue.take'>,
+  database: QueueDatabase,
+  command: Take,
   id: number,
 ): { readonly claim: number | null } | ErrorReply {
+  const [{ queues, state }, { queue: name, lease, serial }] = [database, command];
   if (!state.leases.find(lease)) return leaseExpired(lease);
   const worker = queues.claims.findWorker(lease);
   if (worker && serial !== null && serial <= worker.serial) {
@@ -32,57 +38,67 @@ export function take(
   if (queue === null) return { claim: null };
 
   const delivery: Delivery = { jobs: [], bytes: 0, isFull: false };
-  const eligible = findEligibleJobs(queues, queue, lease, worker);
+  const eligible = findEligibleJobs(database, queue, command, worker);
   if (eligible === 'any' || eligible === 'isolated')
-    deliver(queues, queue, ISOLATED_LANE, 1, delivery);
+    deliver(queues, queue, ISOLATED_LANE, ONE_JOB, delivery);
   if (eligible === 'any' || eligible === 'ordinary') {
-    for (const lane of findPriorityLanes(queue)) deliver(queues, queue, lane, limit, delivery);
+    for (const lane of findPriorityLanes(queue)) deliver(queues, queue, lane, command, delivery);
   }
-  const { jobs, bytes } = delivery;
+  const { jobs } = delivery;
   if (jobs.length === 0) return { claim: null };
-  queues.claims.add({ id, queueId: queue.id, lease, jobs }, serial);
-  queue.running += jobs.length;
-  queue.runningBytes += bytes;
-  for (const job of jobs) queue.runningReasonBytes += queues.reasons.measure(job);
-  queues.touch(queue, lease);
+  queues.claims.add({ id, queueId: queue.id, lease, jobs }, readWallTime(database));
+  const before = worker ?? NEW_WORKER;
+  queues.claims.updateWorker(lease, before, {
+    serial: serial ?? before.serial,
+    claim: serial === null ? before.claim : id,
+    holdsIsolatedJob: before.holdsIsolatedJob || (jobs[0] as Job).isIsolated,
+    name: command.worker ?? before.name,
+  });
+  countRunning(queues, queue, lease, jobs, 1);
   return { claim: id };
 }
 
-/**
- * Returns which jobs a lease may get. An isolated job runs alone on its lease, so that the next crash is
- * certainly its fault. While one waits, a busy lease gets nothing, or no lease might ever become idle.
- * Before cluster version 6, an isolated job only never shares a lease with another one.
- */
+/** Returns which jobs a take may get. A process runs one suspect at a time (crashes.ts). */
 export function findEligibleJobs(
-  queues: QueueStore,
+  database: QueueDatabase,
   queue: Queue | null,
-  lease: number,
+  command: Take,
   worker: Worker | null,
 ): Exclude<TakePreview, 'decided'> {
-  if (!queues.hasJobControl) return worker?.holdsIsolatedJob ? 'ordinary' : 'any';
-  if (queue?.paused || worker?.holdsIsolatedJob) return 'none';
-  if (!queue?.isolated) return 'ordinary';
-  return queues.claims.holdsJobs(lease) ? 'none' : 'isolated';
+  const { claims, hasJobControl } = database.queues;
+  if (queue?.paused) return 'none';
+  // At cluster version 6, an isolated job runs alone on its lease, and busy leases get nothing meanwhile.
+  if (hasJobControl && !isEnabled(database, 'crashCount')) {
+    if (worker?.holdsIsolatedJob) return 'none';
+    if (!queue?.isolated) return 'ordinary';
+    return claims.holdsJobs(command.lease) ? 'none' : 'isolated';
+  }
+  if (!queue?.isolated || worker?.holdsIsolatedJob) return 'ordinary';
+  const name = command.worker ?? worker?.name;
+  return name && claims.runsSuspect(name) ? 'ordinary' : 'any';
 }
 
 type Delivery = { readonly jobs: Job[]; bytes: number; isFull: boolean };
 
-/** Moves jobs from the front of a lane to `delivery`, until that has `limit` jobs or is full. */
+/** Moves jobs from the front of a lane to `delivery`, until that has as many as wanted or is full. */
 function deliver(
   { lists, values }: QueueStore,
   queue: Queue,
   lane: Lane,
-  limit: number,
+  { limit, prefetch }: Pick<Take, 'limit' | 'prefetch'>,
   delivery: Delivery,
 ): void {
   const { jobs } = delivery;
   // A small job of a lower priority must not overtake a large one that did not fit.
   if (delivery.isFull) return;
-  for (const row of lists.first(queue, lane, limit - jobs.length)) {
+  const total = Math.min(limit + prefetch, JOBS_PER_OPERATION_MAX);
+  for (const row of lists.first(queue, lane, total - jobs.length)) {
+    const countMax = mayPrefetch(queue, row.run) ? total : limit;
     let count = 0;
     for (const bytes of values.measure(row.run)) {
-      delivery.isFull = jobs.length > 0 && delivery.bytes + bytes > CLAIM_BYTES_MAX;
-      if (delivery.isFull || jobs.length === limit) break;
+      const isTooLarge = jobs.length > 0 && delivery.bytes + bytes > CLAIM_BYTES_MAX;
+      delivery.isFull = isTooLarge || jobs.length >= countMax;
+      if (delivery.isFull) break;
       const job = sliceRun(row.run, count, 1);
       job.bytes = bytes;
       job.attempts += 1;
@@ -93,4 +109,9 @@ function deliver(
     if (count > 0) lists.shift(queue, row, count);
     if (count < row.run.count) return;
   }
+}
+
+/** The cluster cannot tell whether a prefetched job has started, so a crash must be harmless to it. */
+function mayPrefetch(queue: Queue, job: Job): boolean {
+  return job.extras.crashes === 0 && findMaxAttempts(queue, job) > 1;
 }

@@ -3,11 +3,15 @@ import { readU48BE, u48 } from '../engine/u48.ts';
 import type { Counters } from './catalog.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
 
-/** Before a write to a queue, the leader logs its wall clock if the estimate is off by more than this. */
+/** The leader logs its wall clock at once if the estimate is off by more than this. */
 export const WALL_TOLERANCE_MS = 1000;
+
+/** A deadline on the wall clock is this much later than its time, so that log time usually comes first. */
+export const WALL_MARGIN_MS = CLOCK_STEP_MS + WALL_TOLERANCE_MS;
 
 export type WallDeadline = {
   readonly wallAt: number;
+  /** It is 0 for the deadline at which a queue removes dead letters (retention.ts). */
   readonly lastId: number;
   readonly queueId: number;
 };
@@ -17,6 +21,7 @@ export type WallDeadline = {
  * cluster version 6 a delayed job also has a deadline on the wall clock, and the earlier one releases it.
  *
  *     wallDeadline    u48 epoch ms    u48 ID of the last job of the run    ─►  u48 queue ID
+ *     wallDeadline    u48 epoch ms    u48 0    u48 queue ID                ─►  u48 queue ID
  *
  * Nodes agree because the wall clock is the leader's, as recorded in clock entries. Each record replaces
  * the one before, so a wrong one is forgotten. It can release a job early, but it cannot hold one back,
@@ -56,19 +61,19 @@ export class WallClock {
   timeAfter(now: number, delayMs: number): number {
     const wallMs = this.estimate(now);
     if (wallMs === null || delayMs === 0) return 0;
-    return wallMs + delayMs + CLOCK_STEP_MS + WALL_TOLERANCE_MS;
+    return wallMs + delayMs + WALL_MARGIN_MS;
   }
 
-  add({ wallAt, lastId, queueId }: WallDeadline): void {
-    const counters = this.#counters;
-    this.#table.put(rowKey('wallDeadline', [wallAt, lastId]), u48(queueId));
+  add(deadline: WallDeadline): void {
+    const [counters, { wallAt, queueId }] = [this.#counters, deadline];
+    this.#table.put(deadlineKey(deadline), u48(queueId));
     counters.wallDueAt = this.hasDeadlines ? Math.min(counters.wallDueAt, wallAt) : wallAt;
     counters.wallDeadlines += 1;
   }
 
   /** The deadline may be gone already, if it passed while its job was waiting to be purged. */
-  remove(wallAt: number, lastId: number): void {
-    const key = rowKey('wallDeadline', [wallAt, lastId]);
+  remove(deadline: WallDeadline): void {
+    const key = deadlineKey(deadline);
     if (this.#table.get(key) === null) return;
     this.#table.remove(key);
     this.#counters.wallDeadlines -= 1;
@@ -86,8 +91,12 @@ export class WallClock {
       queueId: readU48BE(value, 0),
     }));
     const due = deadlines.slice(0, limit).filter(({ wallAt }) => wallAt <= counters.wallMs);
-    for (const { wallAt, lastId } of due) this.remove(wallAt, lastId);
+    for (const deadline of due) this.remove(deadline);
     counters.wallDueAt = deadlines[due.length]?.wallAt ?? 0;
     return due;
   }
+}
+
+function deadlineKey({ wallAt, lastId, queueId }: WallDeadline): Buffer {
+  return rowKey('wallDeadline', lastId > 0 ? [wallAt, lastId] : [wallAt, 0, queueId]);
 }

@@ -7,8 +7,9 @@ import { tooManyQueues } from './errors.ts';
 import { publish } from './publish.ts';
 import type { Queue } from './queue.ts';
 import { purgeAll, purgeState, removeJobs } from './removal.ts';
-import { rowKey } from './rows.ts';
-import { schedule } from './scheduling.ts';
+import { planTicks } from './repetition.ts';
+import { describeKeepDead, setKeepDead, trimDeadLetters } from './retention.ts';
+import { retryDead } from './retry-dead.ts';
 import { acknowledge, release } from './settle.ts';
 import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 import { take } from './take.ts';
@@ -22,9 +23,11 @@ export const QUEUE_WRITE_HANDLERS = {
   'queue.configure': configure,
   'queue.retry': retryDead,
   'queue.remove': removeJobs,
-  'queue.purge'({ queues }: QueueDatabase, { queue: name, state }: ParsedOperation<'queue.purge'>) {
+  'queue.plan': planTicks,
+  'queue.purge'(database: QueueDatabase, { queue: name, state }: ParsedOperation<'queue.purge'>) {
+    const { queues } = database;
     const queue = queues.catalog.find(name);
-    if (state === null) return { purged: queue ? purgeAll(queues, queue) : 0 };
+    if (state === null) return { purged: queue ? purgeAll(database, queue) : 0 };
     return queue ? purgeState(queues, queue, state) : { purged: 0, remaining: 0 };
   },
   'queue.pause'({ queues }: QueueDatabase, { queue: name }: ParsedOperation<'queue.pause'>) {
@@ -38,11 +41,11 @@ export const QUEUE_WRITE_HANDLERS = {
     const { queues } = database;
     const queue = queues.catalog.find(name);
     if (queue === null) return { deleted: false };
-    purgeAll(queues, queue);
+    purgeAll(database, queue);
     queues.catalog.remove(queue);
-    startTask(queues, { kind: 'claims', target: queue.id });
+    startTask(database, { kind: 'claims', target: queue.id });
     if (isEnabled(database, 'onceKeyRemoval'))
-      startTask(queues, { kind: 'onceKeys', target: queue.id });
+      startTask(database, { kind: 'onceKeys', target: queue.id });
     return { deleted: true };
   },
 };
@@ -61,35 +64,17 @@ function setPaused(queues: QueueStore, queue: Queue | null, paused: boolean) {
   return { paused };
 }
 
-function configure({ queues }: QueueDatabase, command: ParsedOperation<'queue.configure'>) {
-  const queue = findOrCreate(queues, command.queue);
+function configure(database: QueueDatabase, command: ParsedOperation<'queue.configure'>) {
+  const queue = findOrCreate(database.queues, command.queue);
   if ('ok' in queue) return queue;
   queue.maxAttempts = command.maxAttempts ?? queue.maxAttempts;
   queue.maxBytes = command.maxBytes ?? queue.maxBytes;
   queue.backoff = command.backoff ?? queue.backoff;
-  queues.touch(queue);
-  return { maxAttempts: queue.maxAttempts, maxBytes: queue.maxBytes, backoff: queue.backoff };
-}
-
-/**
- * Makes dead letters ready again, with all their attempts. Without `ids` it handles one page, and
- * `next` is the `from` of the next page.
- */
-function retryDead(database: QueueDatabase, command: ParsedOperation<'queue.retry'>) {
-  const { queues } = database;
-  const queue = queues.catalog.find(command.queue);
-  if (queue === null) return { retried: 0, next: null };
-  const ids =
-    command.ids ??
-    queues.lists.listDead(queue, command.from, JOBS_PER_OPERATION_MAX + 1).map(({ run }) => run.id);
-  let retried = 0;
-  for (const id of ids.slice(0, JOBS_PER_OPERATION_MAX)) {
-    const row = queues.lists.find(queue, rowKey('dead', [queue.lists, id]));
-    if (row === null) continue;
-    queues.lists.remove(queue, row);
-    schedule(database, queue, { ...row.run, attempts: 0 }, 0);
-    retried += 1;
+  if (command.keepDead) {
+    setKeepDead(database, queue, command.keepDead);
+    trimDeadLetters(database, queue, JOBS_PER_OPERATION_MAX);
   }
-  queues.touch(queue);
-  return { retried, next: ids[JOBS_PER_OPERATION_MAX] ?? null };
+  database.queues.touch(queue);
+  const { maxAttempts, maxBytes, backoff } = queue;
+  return { maxAttempts, maxBytes, backoff, ...describeKeepDead(queue) };
 }

@@ -1,4 +1,4 @@
-import { FEATURES, hasFeature } from '../../raft/membership/cluster-version.ts';
+import { FEATURES } from '../../raft/membership/cluster-version.ts';
 import type { Member } from '../../raft/types.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { Raw } from '../msgpack/raw.ts';
@@ -22,15 +22,16 @@ import {
   type TxnStep,
   takesMemberIdOnly,
 } from './operations.ts';
+import { findQueueConflict, findRepeatConflict } from './queue-conflicts.ts';
 import {
-  findPublishConflict,
   isQueueName,
   JOB_STATES,
   JOBS_PER_OPERATION_MAX,
+  KEEP_DEAD_FIELDS,
   QUEUE_NAME_BYTES_MAX,
   REASON_BYTES_MAX,
   RELEASE_KINDS,
-  REMOVE_IDS_MAX,
+  REPEAT_FIELDS,
 } from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
 import { type ErrorReply, errorReply, type Request } from './request.ts';
@@ -168,7 +169,34 @@ const ARGUMENT_TYPES: {
     expected: `a string of at most ${REASON_BYTES_MAX} bytes`,
     read: (span) => readShortString(span, REASON_BYTES_MAX),
   },
+  repeat: mapType('a map {cron, timeZone} or {every}', (fields, context) => {
+    const parsed = parseArguments(context, fields, REPEAT_FIELDS);
+    const conflict = findRepeatConflict(parsed);
+    if (conflict !== null) throwInvalid(conflict);
+    const { cron, timeZone, every } = parsed;
+    return cron ? { cron: cron.text, timeZone: timeZone?.text ?? 'UTC' } : { every: Number(every) };
+  }),
+  keepDead: mapType('a map {count, age}', (fields, context) =>
+    parseArguments(context, fields, KEEP_DEAD_FIELDS),
+  ),
 };
+
+function mapType<Value>(
+  expected: string,
+  read: (fields: readonly Field[], context: ParseContext) => Value,
+): ArgumentType<Value> {
+  return {
+    expected,
+    read(span, context, name) {
+      const fields = scanFields(span);
+      try {
+        return typeof fields === 'string' ? null : read(fields, context);
+      } catch (error) {
+        throw addLocation(name, error);
+      }
+    },
+  };
+}
 
 function readShortString(span: Span, bytesMax: number): string | null {
   return span.end - span.contentStart > bytesMax ? null : span.readString();
@@ -300,7 +328,7 @@ function readListItem(
     const found = name === null ? '' : `, not ${quote(name)}`;
     return throwInvalid(`op must be one of ${[...allowed.keys()].join(', ')}${found}`);
   }
-  requireVersion(context, definition.since, `op ${name}`);
+  requireVersion(context, definition.stepSince ?? definition.since, `op ${name}`);
   const args = item.filter((field) => field.name !== 'op');
   return parseArguments(context, args, definition.args, definition.op);
 }
@@ -376,15 +404,8 @@ function findConflict(
 ): string | null {
   if (parsed['ttl'] && parsed['lease'])
     return 'a key has either a ttl or a lease; omit one of the two';
-  if (op === 'queue.publish') return findPublishConflict(parsed);
-  if (op === 'queue.remove' && (parsed['ids'] as readonly number[]).length > REMOVE_IDS_MAX)
-    return `ids must have at most ${REMOVE_IDS_MAX} job IDs; send the others in further requests`;
-  if (op === 'queue.release' && parsed['delay']) {
-    const { as } = parsed;
-    if (as === 'retry' || (as === 'unused' && hasFeature(version, 'unusedDelay'))) return null;
-    return 'delay applies only to a retry; omit it, or set as to "retry"';
-  }
-  if (op !== 'delete.range' || parsed['all']) return null;
+  if (op !== 'delete.range') return findQueueConflict(op, parsed, version);
+  if (parsed['all']) return null;
   const { from, to, prefix } = parsed;
   // An unset variable in a script must not delete the whole database.
   if (prefix === '') return 'an empty prefix matches every key; set all: true if that is intended';

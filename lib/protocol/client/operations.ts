@@ -5,7 +5,13 @@ import type { Raw } from '../msgpack/raw.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
 import { MACHINE_OPERATIONS } from './machine-operations.ts';
 import { PLAIN_READ, READ, WRITE } from './operation-kinds.ts';
-import { type JobState, QUEUE_OPERATIONS, type ReleaseKind } from './queue-operations.ts';
+import {
+  type JobState,
+  type KeepDead,
+  QUEUE_OPERATIONS,
+  type ReleaseKind,
+  type Repeat,
+} from './queue-operations.ts';
 import { READ_OPTIONS } from './read-options.ts';
 
 /**
@@ -90,6 +96,8 @@ export type OperationSpec = {
   readonly sharesName?: true;
   /** Set if the operation may be a step of a `txn`. */
   readonly isStep?: true;
+  /** The cluster version from which it may be a step, if that is later than `since`. */
+  readonly stepSince?: number;
   /** Set if the operation is administrative or destroys data in bulk, so that nodes log it. */
   readonly isAudited?: true;
   readonly args: ArgumentTable;
@@ -120,7 +128,7 @@ export type Argument = {
   readonly inStep?: Argument;
   /** Set if a `txn` step cannot have this argument, because its result differs between nodes. */
   readonly notInStep?: true;
-  /** The nested arguments of an argument of type `node`. */
+  /** The nested arguments of an argument that is a map, such as a `node`. */
   readonly fields?: ArgumentTable;
 };
 
@@ -531,6 +539,8 @@ export type ArgumentValues = {
   readonly releaseKind: ReleaseKind;
   readonly jobState: JobState;
   readonly reason: string;
+  readonly repeat: Repeat;
+  readonly keepDead: KeepDead;
 };
 
 /** A key as a string, and as the UTF-8 bytes that determine its order (a view of the frame). */

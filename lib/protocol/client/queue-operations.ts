@@ -21,6 +21,17 @@ export const PRIORITY_MAX = 9;
 /** Removing a job can split a row, which costs several times as much as any other change to a job. */
 export const REMOVE_IDS_MAX = 100;
 
+/** The most jobs that the steps of one `txn` remove. */
+export const TXN_REMOVALS_MAX = 128;
+
+/** When a job repeats: at the ticks of a cron expression, or at an interval in ms. */
+export type Repeat =
+  | { readonly cron: string; readonly timeZone: string }
+  | { readonly every: number };
+
+/** The limits on the dead letters of a queue. Null means no limit. */
+export type KeepDead = { readonly count: number | null; readonly age: number | null };
+
 /** A queue name is shown in terminals, logs and metrics, so it has no control characters. */
 export function isQueueName(name: unknown): name is string {
   if (typeof name !== 'string' || name === '') return false;
@@ -43,6 +54,20 @@ const JOB_IDS = { ...ID, type: 'ids' } as const;
 const FROM_ID = { ...ID, min: 0, optional: true, defaultValue: 0 } as const;
 const LIMIT = { type: 'uint', optional: true, min: 1, max: JOBS_PER_OPERATION_MAX } as const;
 const NEW_OPTION = { optional: true, since: FEATURES.jobControl } as const;
+const KEY_OPTION = { optional: true, since: FEATURES.jobKeys } as const;
+const JOB_KEY = { ...KEY_OPTION, type: 'key' } as const;
+const MAX_ATTEMPTS = { type: 'uint', optional: true, min: 1, max: 10_000 } as const;
+const TAKE_OPTION = { optional: true, since: FEATURES.crashCount } as const;
+
+export const REPEAT_FIELDS = {
+  cron: { type: 'key', optional: true },
+  timeZone: { type: 'key', optional: true },
+  every: { ...DELAY, min: 1 },
+} as const;
+export const KEEP_DEAD_FIELDS = {
+  count: { type: 'uint', optional: true, min: 0, max: 2 ** 32 },
+  age: { ...DELAY, max: 10 * DELAY_MS_MAX },
+} as const;
 
 const QUEUE_WRITE = { ...WRITE, touches: 'queues', renewsTtl: false } as const;
 /** These writes record when a job becomes ready, so log time must be current. */
@@ -66,6 +91,9 @@ export const QUEUE_OPERATIONS = {
       priority: { ...NEW_OPTION, type: 'uint', min: 0, max: PRIORITY_MAX, defaultValue: 0 },
       unique: { ...NEW_OPTION, type: 'key' },
       replace: { ...NEW_OPTION, type: 'boolean', defaultValue: false },
+      key: JOB_KEY,
+      repeat: { ...KEY_OPTION, type: 'repeat', fields: REPEAT_FIELDS },
+      maxAttempts: { ...MAX_ATTEMPTS, since: FEATURES.jobTimes },
     },
   },
   'queue.take': {
@@ -80,6 +108,9 @@ export const QUEUE_OPERATIONS = {
       limit: { ...LIMIT, defaultValue: 1 },
       wait: { type: 'uint', optional: true, min: 0, max: 600_000, defaultValue: 0 },
       serial: { ...ID, optional: true },
+      // The name of a worker is shown in the same places as that of a queue.
+      worker: { ...TAKE_OPTION, type: 'queue' },
+      prefetch: { ...LIMIT, ...TAKE_OPTION, min: 0, defaultValue: 0 },
     },
   },
   'queue.ack': {
@@ -111,9 +142,15 @@ export const QUEUE_OPERATIONS = {
     isIdempotent: true,
     args: {
       queue: QUEUE,
-      maxAttempts: { type: 'uint', optional: true, min: 1, max: 10_000 },
+      maxAttempts: MAX_ATTEMPTS,
       maxBytes: { type: 'uint', optional: true, min: 1, max: 2 ** 30 },
       backoff: DELAY,
+      keepDead: {
+        type: 'keepDead',
+        optional: true,
+        since: FEATURES.jobTimes,
+        fields: KEEP_DEAD_FIELDS,
+      },
     },
   },
   'queue.retry': {
@@ -133,7 +170,18 @@ export const QUEUE_OPERATIONS = {
     ...QUEUE_WRITE,
     since: FEATURES.jobControl,
     mayGrow: false,
-    args: { queue: QUEUE, ids: JOB_IDS },
+    isStep: true,
+    stepSince: FEATURES.jobKeys,
+    args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, key: JOB_KEY },
+  },
+  /** The leader logs the ticks that it has computed for repeating jobs (lib/kv/queues/repetition.ts). */
+  'queue.plan': {
+    ...QUEUE_WRITE,
+    since: FEATURES.jobKeys,
+    role: 'admin',
+    mayGrow: false,
+    isIdempotent: true,
+    args: { serials: JOB_IDS, times: { ...JOB_IDS, max: EPOCH_MS_MAX } },
   },
   'queue.pause': {
     ...QUEUE_WRITE,
@@ -177,7 +225,7 @@ export const QUEUE_OPERATIONS = {
   'queue.get': {
     ...QUEUE_READ,
     since: FEATURES.jobControl,
-    args: { queue: QUEUE, job: ID, ...READ_OPTIONS },
+    args: { queue: QUEUE, job: { ...ID, optional: true }, key: JOB_KEY, ...READ_OPTIONS },
   },
   'queue.jobs': {
     ...QUEUE_READ,
@@ -191,14 +239,3 @@ export const QUEUE_OPERATIONS = {
     },
   },
 } as const;
-
-/** Returns the error message for arguments of a publish that exclude each other, or null. */
-export function findPublishConflict(args: Readonly<Record<string, unknown>>): string | null {
-  const { values, delay, at, once, window, unique, replace } = args;
-  if (window !== null && once === null) return 'window is how long a once key is kept; set once';
-  if (delay !== null && at !== null) return 'a job has either a delay or a time; omit delay or at';
-  if (replace && unique === null) return 'replace needs the key of the job to replace; set unique';
-  const { length } = values as readonly unknown[];
-  if (unique === null || length === 1) return null;
-  return `a unique key belongs to one job, but there are ${length} values; publish each in its own step of a txn`;
-}

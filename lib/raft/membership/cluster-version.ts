@@ -14,7 +14,7 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 /** The version assumed for a member or configuration that does not specify one. */
 export const OLDEST_VERSION = 1;
 /** The highest cluster version that this release supports. */
-export const NEWEST_VERSION = 6;
+export const NEWEST_VERSION = 7;
 
 /**
  * The cluster version that introduced each feature. Entries are never removed. Code asks for a
@@ -76,6 +76,12 @@ export const FEATURES = {
    * Queues can be paused (see lib/kv/queues/store.ts).
    */
   jobControl: 6,
+  /** Jobs can have keys, which lets them be replaced and repeat (see lib/kv/queues/job-keys.ts). */
+  jobKeys: 7,
+  /** Jobs record their times and can have their own limit of attempts. Dead letters can expire. */
+  jobTimes: 7,
+  /** Crashes are counted apart from attempts, and workers can prefetch (see lib/kv/queues/crashes.ts). */
+  crashCount: 7,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -17,7 +17,7 @@ import {
 const { cluster, close } = await startSharedCluster(1);
 const client = cluster.client();
 await client.put('ready', true);
-await eventually(async () => (await client.status()).clusterVersion === 6);
+await eventually(async () => (await client.status()).clusterVersion === 7);
 test.after.always(close);
 const HOUR_MS = 3_600_000;
 
@@ -57,7 +57,7 @@ test('a unique key finds or replaces a waiting job, and is free once that job st
     [first, ...others],
     [true, false, false].map((added) => ({ id, added })),
   );
-  t.deepEqual(await queue.get(id), { id, state: 'ready', value: 'c', attempts: 0, priority: 2 });
+  t.like(await queue.get(id), { id, state: 'ready', value: 'c', attempts: 0, priority: 2 });
   await takeAll(client, queue.name);
   t.true((await queue.publish('d', { unique: 'k' })).added);
 });

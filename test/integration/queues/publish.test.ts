@@ -197,7 +197,12 @@ test('deadLetters and retryDead cover more jobs than fit in a page', async (t) =
   await untilCounts(queue, { dead: 1100 });
   await worker.close();
   t.deepEqual(
-    await collect(queue.deadLetters()),
+    (await collect(queue.deadLetters())).map(({ id, value, attempts, reason }) => ({
+      id,
+      value,
+      attempts,
+      reason,
+    })),
     published.map(({ id }, value) => ({ id, value, attempts: 1, reason: 'no' })),
   );
   const id = published[7]?.id ?? 0;

@@ -52,7 +52,8 @@ export async function takeAll<Value>(client: Client, queue: string): Promise<Tak
     const { lease } = await client.grantLease(600_000);
     const { jobs } = await client.request('queue.take', { queue, lease, limit: 1000 });
     if ((jobs as unknown[]).length === 0) return all;
-    all.push(...(jobs as TakenJob<Value>[]));
+    for (const { id, attempt, value } of jobs as TakenJob<Value>[])
+      all.push({ id, attempt, value });
   }
 }
 

@@ -25,10 +25,10 @@ test('jobs that release 0.4.0 stored in every state survive the upgrade', async 
   await t.throwsAsync(kept.get(1), { message: /cluster version 6/ });
   await cluster.stop(1);
   await cluster.boot(1);
-  await eventually(async () => (await library.status()).clusterVersion === 6);
+  await eventually(async () => (await library.status()).clusterVersion === 7);
 
   const record = (id: number, state: string, attempts: number) => {
-    return { id, state, value: 'abcdefgh'[id - 1], attempts, priority: 0 };
+    return { id, state, value: 'abcdefgh'[id - 1], attempts, priority: 0, maxAttempts: 5 };
   };
   t.deepEqual(await Promise.all(range(8).map((i) => kept.get(i + 1))), [
     record(1, 'running', 1),

@@ -215,7 +215,7 @@ test('closing the client aborts a running job, which returns at once', async (t)
   await owner.close();
   await worker.close();
   t.is(started[0]?.signal.reason.code, 'CLOSED');
-  t.deepEqual(await takeAttempts('client-close'), [[0, 2]]);
+  t.deepEqual(await takeAttempts('client-close'), [[0, 1]]);
 });
 
 test('jobs yields nothing while concurrency jobs are unsettled', async (t) => {

@@ -187,12 +187,20 @@ const VERSION_6_EXAMPLES: typeof EXAMPLES = [
   ],
 ];
 
+const VERSION_7_EXAMPLES: typeof EXAMPLES = [
+  [
+    { op: 'queue.plan', serials: [1], times: [1] },
+    { planned: 0, index: 32 },
+  ],
+];
+
 test('every operation returns the reply in its example', (t) => {
   const machine = createMemoryStateMachine();
-  const examples = [...EXAMPLES, ...LATER_EXAMPLES, ...VERSION_6_EXAMPLES];
+  const examples = [...EXAMPLES, ...LATER_EXAMPLES, ...VERSION_6_EXAMPLES, ...VERSION_7_EXAMPLES];
   for (const [i, [fields, reply]] of examples.entries()) {
     if (i === EXAMPLES.length) enableVersion(machine, 5);
     if (fields === VERSION_6_EXAMPLES[0]?.[0]) enableVersion(machine, 6);
+    if (fields === VERSION_7_EXAMPLES[0]?.[0]) enableVersion(machine, 7);
     const actual =
       machine.route(fields.op) === 'read' ? read(machine, fields) : apply(machine, fields)[0];
     t.deepEqual(actual, { ok: true, ...reply }, fields.op);

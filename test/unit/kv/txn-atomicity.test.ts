@@ -56,6 +56,7 @@ const VALUES: Partial<Record<Argument['type'], fc.Arbitrary<unknown>>> = {
   uint: fc.constantFrom(CLAIM, CLAIM, CLAIM, 1),
   int64: fc.constantFrom(-1, 1),
   boolean: fc.boolean(),
+  repeat: fc.constant({ every: 1000 }),
   queue: fc.constantFrom('q', 'q', 'other'),
   values: fc.array(fc.constantFrom(1, 'text'), { minLength: 1, maxLength: 2 }),
   ids: fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1, maxLength: 2 }),

@@ -384,7 +384,7 @@ const VOTE_FIELDS: Fields = [2, 1, true];
 testRejections({
   'a newer version': [
     [NEWEST_VERSION + 1, 'local', 1, 2, 7, ...VOTE_FIELDS],
-    /unsupported message version 7: this node/,
+    new RegExp(`unsupported message version ${NEWEST_VERSION + 1}: this node`),
   ],
   'no version': [[0, 'local', 1, 2, 7, ...VOTE_FIELDS], /unsupported message version 0/],
   'another cluster': [

@@ -284,10 +284,10 @@ test('a node rejected for its version exits only if it really lacks that version
   const { peerMessage$, errors } = setUp();
   peerMessage$.next(rejection('VersionUnsupported', { version: 2 }));
   t.deepEqual(errors, [], 'the node supports version 2, so its advertisement must have been lost');
-  peerMessage$.next(rejection('VersionUnsupported', { version: 7 }));
+  peerMessage$.next(rejection('VersionUnsupported', { version: 99 }));
   t.regex(
     String(errors[0]),
-    /switched to version 7, but this node supports at most version 2; upgrade raftmq .* version 7/,
+    /switched to version 99, but this node supports at most version 2; upgrade raftmq .* version 99/,
   );
 });
 

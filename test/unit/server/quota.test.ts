@@ -48,8 +48,9 @@ test('a full disk accepts a limited number of releases, and none with a long rea
   leader.lead();
   leader.setWritable(0);
   t.is(offer({ ...last, reason: LONG_REASON }), 'NO_SPACE');
-  t.deepEqual(releases.map(offer), ['ok', 'ok', 'NO_SPACE', 'NO_SPACE', 'NO_SPACE']);
-  t.is(offer({ ...last, as: 'unused', delay: 1000 }), 'NO_SPACE');
+  t.deepEqual(releases.map(offer), ['ok', 'NO_SPACE', 'NO_SPACE', 'NO_SPACE', 'NO_SPACE']);
+  const snoozes = releases.slice(1, 3).map((it) => ({ ...it, as: 'unused', delay: 1000 }));
+  t.deepEqual(snoozes.map(offer), ['ok', 'NO_SPACE'], 'a delayed job needs fewer rows');
   t.is(offer({ ...last, as: 'unused' }), 'ok');
   leader.applyPending();
   leader.setWritable(1 << 20);

@@ -42,9 +42,11 @@ export class TakeReplies {
     // The take has timed out, or has failed because a snapshot is replacing the database.
     if (pending.remaining === 0 || !stateMachine.queues) return;
     try {
-      const jobs = stateMachine.queues.readClaim(queueOf(pending.request as Request), claim);
+      const queue = queueOf(pending.request as Request);
+      const jobs = stateMachine.queues.readClaim(queue, claim);
+      const maxAttempts = stateMachine.queues.findMaxAttempts(queue);
       for (const { value } of jobs) this.#jobBytes += value.bytes.length;
-      responder.reply(pending, { ...reply, jobs });
+      responder.reply(pending, maxAttempts ? { ...reply, jobs, maxAttempts } : { ...reply, jobs });
     } catch (error) {
       // Reading the jobs can find a damaged database, which must stop the node.
       if (error instanceof StorageError) throw error;

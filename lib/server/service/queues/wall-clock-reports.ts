@@ -5,34 +5,70 @@ import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
 import { findOperation } from '../../../protocol/client/operations.ts';
 import { EPOCH_MS_MAX } from '../../../protocol/client/queue-operations.ts';
 import type { Input } from '../../../raft/input.ts';
+import { CLOCK_STEP_MS } from '../../../raft/log-clock.ts';
+import { hasFeature } from '../../../raft/membership/cluster-version.ts';
+import { committedVersion } from '../../../raft/state/configurations.ts';
+import type { Millis } from '../../../raft/types.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { PendingRequest } from '../requests/pending.ts';
+import type { RequestContext } from '../requests/responder.ts';
 
 type Context = Pick<ServiceContext, 'clock' | 'stateMachine'>;
 
-/** Returns the request for a clock entry, with the wall clock while any job waits for it. */
+/** Returns the request for a clock entry. It has the wall clock if it may release or date a job. */
 export function requestClockEntry(context: Context): Input {
-  return context.stateMachine.queues?.hasWallDeadlines ? report(context) : { kind: 'ExpiryDue' };
-}
-
-/** Returns the clock entry that must precede these writes, or null if they need none. */
-export function reportBeforeWrites(
-  context: Context,
-  writes: readonly PendingRequest[],
-): Input | null {
   const { queues } = context.stateMachine;
-  if (!queues || !(queues.hasWallDeadlines || writes.some(usesWallClock))) return null;
-  return queues.isWallClockStale(readWallClock(context)) ? report(context) : null;
+  return queues?.usesWallClock || queues?.hasWallDeadlines
+    ? report(context)
+    : { kind: 'ExpiryDue' };
 }
 
-function usesWallClock({ request }: PendingRequest): boolean {
+/**
+ * Logs the wall clock before the writes to queues. Only the core knows how much log time the next clock
+ * entry adds, so the leader cannot tell whether the estimate will still be right. It reports anyway,
+ * with the clock entry that such writes need every `CLOCK_STEP_MS`.
+ */
+export class WallClockReports {
+  readonly #context: Context & Pick<RequestContext, 'submit' | 'getStatus'>;
+  #reportedAt: Millis = Number.NEGATIVE_INFINITY;
+
+  constructor(context: Context & Pick<RequestContext, 'submit' | 'getStatus'>) {
+    this.#context = context;
+  }
+
+  onLeadershipChange(): void {
+    this.#reportedAt = Number.NEGATIVE_INFINITY;
+  }
+
+  beforeWrites(writes: readonly PendingRequest[]): void {
+    const context = this.#context;
+    const { queues } = context.stateMachine;
+    if (!queues) return;
+    const { usesWallClock } = queues;
+    if (writes.some(({ request }) => changesJobs(request, usesWallClock))) this.beforeJobsChange();
+    // After the clock has been set forward, any write releases the jobs that are due.
+    else if (queues.hasWallDeadlines && queues.isWallClockStale(readWallClock(context)))
+      context.submit(report(context));
+  }
+
+  beforeJobsChange(): void {
+    const context = this.#context;
+    const [now, status] = [context.clock.now(), context.getStatus()];
+    if (now - this.#reportedAt < CLOCK_STEP_MS) return;
+    if (!status || !hasFeature(committedVersion(status), 'jobControl')) return;
+    this.#reportedAt = now;
+    context.submit(report(context));
+  }
+}
+
+function changesJobs(request: PendingRequest['request'], hasQueues: boolean): boolean {
   if (request instanceof FastPathBatch) return false;
-  return mayDelayJobs(request) || outlineSteps(request).some(mayDelayJobs);
+  if (request.op === 'lease.revoke') return hasQueues;
+  return touchesQueues(request) || outlineSteps(request).some(touchesQueues);
 }
 
-function mayDelayJobs({ op }: { readonly op: string }): boolean {
-  const operation = findOperation(op, true);
-  return operation?.touches === 'queues' && operation.renewsTtl;
+function touchesQueues({ op }: { readonly op: string }): boolean {
+  return findOperation(op, true)?.touches === 'queues';
 }
 
 function report(context: Context): Input {

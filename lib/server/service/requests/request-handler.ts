@@ -8,7 +8,10 @@ import { type ClientMessage, isDisconnect, type LinkEvent } from '../../../trans
 import type { ServiceContext } from '../../context.ts';
 import type { OutputSummary } from '../../output-summary.ts';
 import { isSameLeadership } from '../../status-change.ts';
+import { logCrashes } from '../queues/crash-log.ts';
 import { ParkedTakes } from '../queues/parked-takes.ts';
+import { TickPlanner } from '../queues/tick-planner.ts';
+import { WallClockReports } from '../queues/wall-clock-reports.ts';
 import { DEFRAG_UNSUPPORTED } from '../space/manager.ts';
 import { AdminRequests } from './admin.ts';
 import { Admission } from './admission.ts';
@@ -63,6 +66,8 @@ export class RequestHandler {
   readonly #snapshots: SnapshotRequests;
   readonly #consistencyCheck: ConsistencyCheck;
   readonly #takes: ParkedTakes;
+  readonly #wallClock: WallClockReports;
+  readonly #planner: TickPlanner;
   readonly #reports: ReportExchange;
   #status: RaftStatus | null = null;
 
@@ -100,6 +105,8 @@ export class RequestHandler {
     this.#consistencyCheck = new ConsistencyCheck(context);
     this.#reports = new ReportExchange(context);
     this.#takes = new ParkedTakes(context, this.#admission, (woken) => this.#dispatch(woken));
+    this.#wallClock = new WallClockReports(context);
+    this.#planner = new TickPlanner(context, this.#wallClock);
   }
 
   /** True if no request is pending and no leadership transfer for a shutdown is in progress. */
@@ -174,7 +181,10 @@ export class RequestHandler {
       else if (pending.kind === 'write') writes.push(pending);
       else this.#admin.submit(pending);
     }
-    if (writes.length > 0) propose(this.#context, writes);
+    if (writes.length > 0) {
+      this.#wallClock.beforeWrites(writes);
+      propose(this.#context, writes);
+    }
     if (toForward.length > 0) forward(this.#context, toForward);
     if (reads.length > 0) this.#reads.add(reads);
     this.#readQueue.serve();
@@ -207,6 +217,8 @@ export class RequestHandler {
   }
 
   #onLeadershipChange(previous: RaftStatus | null, { leader }: RaftStatus): void {
+    this.#wallClock.onLeadershipChange();
+    this.#planner.onLeadershipChange();
     if (previous?.role === 'leader') {
       failUncommittedWrites(this.#context, previous.commit, LEADERSHIP_LOST);
       this.#admin.failSubmitted(LEADERSHIP_LOST);
@@ -220,6 +232,7 @@ export class RequestHandler {
   #onRejected(rejection: RejectedRequests): void {
     const error = toErrorReply(rejection, this.#status);
     for (const requestId of rejection.requestIds) {
+      this.#planner.onRejected(requestId);
       if (this.#admin.deferIfBlocked(requestId, rejection)) continue;
       const pending = this.#context.pending.find(requestId);
       if (pending) this.#context.responder.reply(pending, error);
@@ -231,6 +244,10 @@ export class RequestHandler {
   onApplied(batch: readonly Applied[]): void {
     replyToWrites(this.#context, batch, this.#takes);
     this.#takes.onApplied(batch.length === 0);
+    this.#planner.onApplied();
+    const { logger, stateMachine } = this.#context;
+    const crashes = stateMachine.queues?.crashes;
+    if (crashes?.length && this.#status?.role === 'leader') logCrashes(logger, crashes);
     this.#consistencyCheck.onApplied();
     this.#snapshots.onApplied();
     this.#readQueue.serve();
@@ -274,6 +291,7 @@ export class RequestHandler {
     this.#admission.stop();
     this.#consistencyCheck.stop();
     this.#takes.stop();
+    this.#planner.stop();
   }
 
   /** Fails all pending requests. Reads are rejected; other requests may still take effect. */

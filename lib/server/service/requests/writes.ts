@@ -6,7 +6,6 @@ import type { Index } from '../../../raft/types.ts';
 import { type Applied, replyForIndex } from '../../../storage/state-machine.ts';
 import { StorageError } from '../../../util/errors.ts';
 import type { ParkedTakes } from '../queues/parked-takes.ts';
-import { reportBeforeWrites } from '../queues/wall-clock-reports.ts';
 import { toSendableReply } from './check-reply.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
@@ -29,8 +28,6 @@ export function propose(context: RequestContext, writes: readonly PendingRequest
   }
   context.spaceManager?.guard.onProposed(writes.at(-1)?.internalId ?? 0);
   if (proposals.length === 0) return;
-  const report = reportBeforeWrites(context, writes);
-  if (report) context.submit(report);
   context.submit({ kind: 'Proposed', proposals });
 }
 

@@ -35,7 +35,7 @@ export const JOB_CONTROL = {
   }),
   'remove-handles-only-its-first-id': replace(removalModule, {
     removeJobs: (removeJobs, database, command) =>
-      removeJobs(database, patch(command, { ids: command.ids.slice(0, 1) })),
+      removeJobs(database, patch(command, { ids: command.ids?.slice(0, 1) ?? null })),
   }),
   'purge-of-dead-letters-removes-ready-jobs': replace(removalModule, {
     purgeState: (purgeState, queues, queue, state) =>

@@ -79,6 +79,9 @@ const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => 
   member: (random) => random.integer(1, 3),
   endpoint: (random) => `tcp://node.invalid:${random.integer(0, 66_000)}`,
   node: (random, { fields = {} }) => argumentsFor(fields, random),
+  repeat: (random, { fields = {} }) =>
+    random.pick([{ cron: '* * * * *' }, { every: 1000 }, argumentsFor(fields, random)]),
+  keepDead: (random, { fields = {} }) => argumentsFor(fields, random),
   conditions: (random) => listOf(random, () => argumentsFor(CONDITION, random)),
   steps: (random) => listOf(random, () => step(random)),
   changes: (random) => listOf(random, () => memberChange(random)),

@@ -52,7 +52,7 @@ function parseGeneral(frame: Uint8Array, limits?: typeof PORT_LIMITS): Record<st
   const { id, op, timeoutMs, history, session, seq, acked } = request;
   return {
     ...{ length: frame.length, id, op, timeoutMs, history, session: [session, seq, acked] },
-    key: 'key' in command ? command.key.text : null,
+    key: 'key' in command ? command.key?.text : null,
     value: 'value' in command ? command.value.bytes : null,
   };
 }

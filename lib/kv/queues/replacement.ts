@@ -1,0 +1,83 @@
+/** Gives a job the value and the options of a later publish with the same key. */
+import type { Repeat } from '../../protocol/client/queue-operations.ts';
+import type { Raw } from '../../protocol/msgpack/raw.ts';
+import { type Job, setExtras } from './job.ts';
+import { type JobOptions, measureEntry } from './job-keys.ts';
+import type { ListRow } from './list-rows.ts';
+import type { Queue } from './queue.ts';
+import { scheduleTick } from './repetition.ts';
+import { hasPassed, schedule } from './scheduling.ts';
+import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
+
+/**
+ * Replaces a ready or delayed job. It keeps its crashes, because an application that publishes a job at
+ * every start would otherwise be killed by it forever.
+ */
+export function replaceWaiting(
+  database: QueueDatabase,
+  queue: Queue,
+  row: ListRow,
+  value: Raw,
+  options: JobOptions,
+): void {
+  const { lists, values, keys, reasons } = database.queues;
+  const { priority, maxAttempts, repeat, publishedAt } = options;
+  lists.remove(queue, row);
+  queue.bytes += value.bytes.length - (values.measure(row.run)[0] as number);
+  const model = { ...row.run, bytes: 0, priority };
+  setExtras(model, { maxAttempts });
+  let entry = model.extras.hasKey ? keys.read(model.id) : null;
+  // Declaring a schedule again must neither shift nor drop a tick.
+  const keepsTick = repeat !== null && isSameRepeat(repeat, entry?.repeat ?? null);
+  if (!keepsTick) {
+    reasons.clear(queue, model);
+    Object.assign(model, { attempts: 0, publishedAt });
+    entry &&= keys.update(queue, model.id, entry, { repeat, tick: publishedAt, plan: 0 });
+  }
+  values.remove([row.run]);
+  const [job] = values.add(model, [value]) as [Job];
+  // Otherwise a job that is replaced often enough would never reach the front.
+  const staysReady = !repeat && row.list !== 'delayed' && hasPassed(database, options);
+  if (keepsTick || (staysReady && isEnabled(database, 'jobKeys')))
+    lists.addInPlaceOf(queue, row, job);
+  else if (entry?.repeat) scheduleTick(database, queue, job, entry, publishedAt);
+  else schedule(database, queue, job, options, false, row.details.unique);
+}
+
+/** Stores the replacement of a running job, instead of any earlier one. */
+export function setSuccessor(
+  { keys, values }: QueueStore,
+  queue: Queue,
+  id: number,
+  value: Raw,
+  options: JobOptions,
+): void {
+  const { priority, maxAttempts, repeat, publishedAt, readyAt, wallAt } = options;
+  const bytes = value.bytes.length;
+  const successor = { priority, maxAttempts, repeat, publishedAt, readyAt, wallAt, bytes };
+  const before = keys.read(id);
+  const after = keys.update(queue, id, before, { successor });
+  values.setSuccessor(id, value);
+  const growth = bytes - (before.successor?.bytes ?? 0);
+  queue.bytes += growth;
+  queue.runningBytes += growth;
+  queue.runningKeyBytes += measureEntry(after) - measureEntry(before);
+}
+
+/** Replaces a job that has just stopped running with its successor, if it has one. */
+export function applySuccessor(database: QueueDatabase, queue: Queue, row: ListRow): void {
+  const [{ keys, values }, { id, extras }] = [database.queues, row.run];
+  const entry = extras.hasKey ? keys.read(id) : null;
+  if (!entry?.successor) return;
+  const value = values.readSuccessor(id);
+  values.removeSuccessor(id);
+  keys.update(queue, id, entry, { successor: null });
+  queue.bytes -= entry.successor.bytes;
+  replaceWaiting(database, queue, row, value, entry.successor);
+}
+
+function isSameRepeat(a: Repeat, b: Repeat | null): boolean {
+  if (b === null) return false;
+  if ('every' in a) return 'every' in b && a.every === b.every;
+  return 'cron' in b && a.cron === b.cron && a.timeZone === b.timeZone;
+}

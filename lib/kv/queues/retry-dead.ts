@@ -1,0 +1,60 @@
+import type { ParsedOperation } from '../../protocol/client/operations.ts';
+import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
+import { acquit } from './crashes.ts';
+import { setExtras } from './job.ts';
+import type { ListRow } from './list-rows.ts';
+import { findKeyHolder } from './lookup.ts';
+import type { Queue } from './queue.ts';
+import { runEarly } from './repetition.ts';
+import { rowKey } from './rows.ts';
+import { dueAfter, schedule } from './scheduling.ts';
+import type { QueueDatabase } from './store.ts';
+
+/**
+ * Makes dead letters ready again, with all their attempts. Without `ids` it handles one page, and
+ * `next` is the `from` of the next page.
+ */
+export function retryDead(
+  database: QueueDatabase,
+  command: ParsedOperation<'queue.retry'>,
+): { readonly retried: number; readonly next: number | null; readonly superseded?: number } {
+  const { queues } = database;
+  const queue = queues.catalog.find(command.queue);
+  if (queue === null) return { retried: 0, next: null };
+  const ids =
+    command.ids ??
+    queues.lists.listDead(queue, command.from, JOBS_PER_OPERATION_MAX + 1).map(({ run }) => run.id);
+  let [retried, superseded] = [0, 0];
+  for (const id of new Set(ids.slice(0, JOBS_PER_OPERATION_MAX))) {
+    const row = queues.lists.find(queue, rowKey('dead', [queue.lists, id]));
+    if (row === null) continue;
+    if (retry(database, queue, row)) retried += 1;
+    else superseded += 1;
+  }
+  queues.touch(queue);
+  const next = ids[JOBS_PER_OPERATION_MAX] ?? null;
+  return superseded > 0 ? { retried, next, superseded } : { retried, next };
+}
+
+/** Returns false if a later job has had the key, because an older value must not run after a newer one. */
+function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
+  const { queues } = database;
+  const { id, extras } = row.run;
+  const key = extras.hasKey ? queues.keys.read(id).key : null;
+  if (key === null || queues.keys.findId(queue.id, key) === id) {
+    queues.lists.remove(queue, row);
+    const job = { ...row.run, attempts: 0 };
+    acquit(job);
+    setExtras(job, { failedAt: 0, deathNumber: 0 });
+    schedule(database, queue, job, dueAfter(database, 0));
+    return true;
+  }
+  // A repeating job makes up for its failed run itself.
+  const waiting = findKeyHolder(queues, queue, key)?.row;
+  const entry = waiting && queues.keys.read(waiting.run.id);
+  if (!waiting || !entry?.repeat) return false;
+  queues.lists.remove(queue, row);
+  queues.discard(queue, [row.run]);
+  runEarly(database, queue, waiting, entry);
+  return true;
+}

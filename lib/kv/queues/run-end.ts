@@ -1,0 +1,81 @@
+/** Ends the run of a job that has left its claim. A job that repeats or has a successor continues. */
+import { acquit } from './crashes.ts';
+import { type Job, setExtras, sliceRun } from './job.ts';
+import { allocateJobIds } from './job-ids.ts';
+import type { KeyEntry } from './job-keys.ts';
+import type { Queue } from './queue.ts';
+import { scheduleNextRun } from './repetition.ts';
+import { applySuccessor } from './replacement.ts';
+import { dueAfter, schedule } from './scheduling.ts';
+import { isEnabled, type QueueDatabase, type QueueStore, readWallTime } from './store.ts';
+
+/** Jobs that have stopped running together. */
+export type Run = {
+  readonly database: QueueDatabase;
+  readonly queue: Queue;
+  /** The time of their take on the wall clock. It is known only if one of them has a key. */
+  readonly startedAt: number;
+};
+
+export function succeed(run: Run, jobs: readonly Job[]): void {
+  const { queues } = run.database;
+  const ended: Job[] = [];
+  for (const job of jobs) {
+    const entry = findContinuation(queues, job);
+    if (entry === null) ended.push(job);
+    else {
+      queues.reasons.clear(run.queue, job);
+      startAgain(run, job, entry);
+      // Each run counts as published, so that the totals stay in balance.
+      run.queue.published += 1;
+    }
+  }
+  queues.discard(run.queue, ended);
+  run.queue.acknowledged += jobs.length;
+}
+
+/** Makes a job a dead letter, or a copy of it if it continues. Its value must have a row of its own. */
+export function failForGood(run: Run, job: Job, reason: string): void {
+  const { database, queue } = run;
+  const { queues } = database;
+  queues.reasons.clear(queue, job);
+  const entry = findContinuation(queues, job);
+  if (entry === null) return addDeadLetter(run, job, reason);
+  // The copy takes the space of a value that a successor replaces.
+  if (entry.successor || queue.bytes + job.bytes <= queue.maxBytes) {
+    const model = sliceRun(job, 0, 1);
+    model.id = allocateJobIds(database, 1);
+    const [copy] = queues.values.add(model, queues.values.read([job])) as [Job];
+    queues.keys.add(queue, copy.id, entry.key, false);
+    queue.bytes += copy.bytes;
+    queue.published += 1;
+    addDeadLetter(run, copy, reason);
+  }
+  queues.reasons.set(queue, job, reason);
+  startAgain(run, job, entry);
+}
+
+function findContinuation({ keys }: QueueStore, { id, extras }: Job): KeyEntry | null {
+  const entry = extras.hasKey ? keys.read(id) : null;
+  return entry?.repeat || entry?.successor ? entry : null;
+}
+
+function startAgain(run: Run, job: Job, entry: KeyEntry): void {
+  const { database, queue, startedAt } = run;
+  acquit(job);
+  job.attempts = 0;
+  const row = entry.repeat
+    ? scheduleNextRun(database, queue, job, entry, startedAt)
+    : schedule(database, queue, job, dueAfter(database, 0));
+  applySuccessor(database, queue, row);
+}
+
+function addDeadLetter({ database, queue }: Run, job: Job, reason: string): void {
+  const { lists, catalog } = database.queues;
+  job.isIsolated = false;
+  if (isEnabled(database, 'jobTimes')) {
+    catalog.counters.lastDeath += 1;
+    setExtras(job, { failedAt: readWallTime(database), deathNumber: catalog.counters.lastDeath });
+  }
+  lists.addDead(queue, job, reason);
+}

@@ -1,0 +1,63 @@
+/** Finds the arguments of queue operations that are each valid, but not in their combination. */
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import { REMOVE_IDS_MAX } from './queue-operations.ts';
+
+/** Parsed arguments, of which the omitted ones are null. */
+type Parsed = Readonly<Record<string, unknown>>;
+
+/** Returns the error message, or null. */
+export function findQueueConflict(op: string, args: Parsed, version: number): string | null {
+  switch (op) {
+    case 'queue.publish':
+      return findPublishConflict(args);
+    case 'queue.release':
+      return findReleaseConflict(args, version);
+    case 'queue.get':
+      return findSelectorConflict('job', args);
+    case 'queue.remove':
+      if (lengthOf(args['ids']) <= REMOVE_IDS_MAX) return findSelectorConflict('ids', args);
+      return `ids must have at most ${REMOVE_IDS_MAX} job IDs; send the others in further requests`;
+    case 'queue.plan':
+      if (lengthOf(args['serials']) === lengthOf(args['times'])) return null;
+      return 'serials and times must have the same length';
+    default:
+      return null;
+  }
+}
+
+function findPublishConflict(args: Parsed): string | null {
+  const { values, delay, at, once, window, unique, replace, key, repeat } = args;
+  if (window !== null && once === null) return 'window is how long a once key is kept; set once';
+  if (delay !== null && at !== null) return 'a job has either a delay or a time; omit delay or at';
+  if (key !== null && unique !== null) return 'a job has either key or unique; omit one of the two';
+  if (replace && unique === null && key === null)
+    return 'replace needs the key of the job to replace; set key or unique';
+  if (repeat !== null && key === null)
+    return 'a repeating job needs a key, by which it is found and removed; set key';
+  if (repeat !== null && (delay || at !== null))
+    return 'a repeating job runs at its ticks; omit delay and at';
+  const count = lengthOf(values);
+  if (count === 1 || (unique === null && key === null)) return null;
+  return `a ${key === null ? 'unique key' : 'key'} belongs to one job, but there are ${count} values; publish each in its own step of a txn`;
+}
+
+function findReleaseConflict({ as, delay }: Parsed, version: number): string | null {
+  if (!delay || as === 'retry') return null;
+  if (as === 'unused' && hasFeature(version, 'unusedDelay')) return null;
+  return 'delay applies only to a retry; omit it, or set as to "retry"';
+}
+
+function findSelectorConflict(name: string, args: Parsed): string | null {
+  if (args[name] === null) return args['key'] ? null : `argument ${name} is missing; set it or key`;
+  return args['key'] ? `set either ${name} or key, not both` : null;
+}
+
+/** Returns the error message for the fields of `repeat`, or null. */
+export function findRepeatConflict({ cron, timeZone, every }: Parsed): string | null {
+  if ((cron === null) === (every === null)) return 'set either cron or every';
+  return every !== null && timeZone !== null ? 'timeZone applies only to cron; omit it' : null;
+}
+
+function lengthOf(list: unknown): number {
+  return (list as readonly unknown[] | null)?.length ?? 0;
+}

@@ -1,0 +1,141 @@
+/** Finds out from the results of random logs which operations and outcomes they have reached. */
+import { OPERATIONS, type OperationSpec } from '../../../lib/protocol/client/operations.ts';
+import { READ_OPTIONS } from '../../../lib/protocol/client/read-options.ts';
+import type { Observation } from './random-log.ts';
+import type { Fields } from './replica.ts';
+
+const STEPS = 'put get delete cas increment expire range delete.range queue.publish queue.ack';
+const ERRORS = 'QUEUE_FULL JOB_LOST LEASE_EXPIRED SESSION_EXPIRED TIMEOUT BAD_REQUEST';
+
+/** Recognizes an outcome by a request and its successful reply. It exists from the given version. */
+type Outcome = readonly [
+  since: number,
+  op: string,
+  test: (request: Fields, reply: Fields) => unknown,
+];
+
+const hasDeadLetter =
+  (reason: RegExp, attemptsMin = 1): Outcome[2] =>
+  (_, { jobs }) =>
+    jobs.some((job: Fields) => reason.test(job['reason']) && job['attempts'] >= attemptsMin);
+const isReleased =
+  (kind: string, isDelayed: boolean): Outcome[2] =>
+  ({ as, delay, ids }, { lost }) =>
+    as === kind && delay > 0 === isDelayed && lost.length < ids.length;
+
+const OUTCOMES: Readonly<Record<string, Outcome>> = {
+  'a txn that succeeds': [5, 'txn', (request, { succeeded }) => request['if'] && succeeded],
+  'a txn that takes its else branch': [5, 'txn', (_, { succeeded }) => !succeeded],
+  'an empty take': [5, 'queue.take', (_, { claim }) => claim === null],
+  'an acknowledged job': [5, 'queue.ack', (_, { lost }) => lost.length === 0],
+  'a late acknowledgement': [5, 'queue.ack', (_, { lost }) => lost.length > 0],
+  'a retry with backoff': [5, 'queue.release', isReleased('retry', false)],
+  'a retry with a delay': [5, 'queue.release', isReleased('retry', true)],
+  'an unused job': [5, 'queue.release', isReleased('unused', false)],
+  'a snoozed job': [6, 'queue.release', isReleased('unused', true)],
+  'a job that its worker failed': [5, 'queue.dead', hasDeadLetter(/the worker failed/)],
+  'a job without attempts': [5, 'queue.dead', hasDeadLetter(/no attempts left/)],
+  'a last attempt that was revoked': [5, 'queue.dead', hasDeadLetter(/was revoked/)],
+  // From version 6, only an isolated job can lose a later attempt in this way.
+  'a later last attempt that expired': [5, 'queue.dead', hasDeadLetter(/expired/, 2)],
+  'a retried dead letter': [5, 'queue.retry', (_, { retried }) => retried > 0],
+  'a purged queue': [5, 'queue.purge', ({ state }, { purged }) => !state && purged > 0],
+  'a purged state': [6, 'queue.purge', ({ state }, { purged }) => state && purged > 0],
+  'a deleted queue': [5, 'queue.delete', (_, { deleted }) => deleted],
+  'a removed job': [6, 'queue.remove', (_, { removed }) => removed > 0],
+  'a repeated once key': [6, 'queue.publish', ({ unique }, { added }) => !unique && !added],
+  'a held unique key': [
+    6,
+    'queue.publish',
+    (it, { added }) => !(it['once'] || it['replace'] || added),
+  ],
+  'a replaced job': [6, 'queue.publish', (it, { added }) => it['replace'] && !it['once'] && !added],
+  'a record with a reason': [6, 'queue.get', (_, { job }) => job?.reason && job.state !== 'dead'],
+  'a second page of jobs': [6, 'queue.jobs', ({ after }, { jobs }) => after && jobs.length > 0],
+};
+
+/** The outcomes that take several observations to recognize, with their first versions. */
+const SEQUENCES = {
+  'a key that expires': 5,
+  'a lease that expires with running jobs': 5,
+  'a delay that ends by log time': 5,
+  'a delay that ends by the wall clock': 6,
+  'a redelivered job': 5,
+  'a reply from the cache of a session': 5,
+  'a deleted queue with once keys': 5,
+  'an exchanged digest': 5,
+} as const;
+
+export const UNFINISHED_UPGRADE = 'the error NOT_READY from queue.get';
+
+/** Returns everything that the logs of a cluster version must reach. */
+export function listRequired(version: number): readonly string[] {
+  const operations = Object.entries<OperationSpec>(OPERATIONS)
+    .filter(([, { kind, since }]) => (kind === 'write' || kind === 'read') && since <= version)
+    .flatMap(([op, { args }]) =>
+      Object.entries(args)
+        .filter(([name, { since = 0 }]) => since <= version && !(name in READ_OPTIONS))
+        .map(([name]) => `${op} with ${name}`),
+    );
+  return [
+    ...operations,
+    ...STEPS.split(' ').map((op) => `the step ${op}`),
+    ...ERRORS.split(' ').map((code) => `the error ${code}`),
+    ...Object.entries(OUTCOMES).flatMap(([name, [since]]) => (since <= version ? [name] : [])),
+    ...Object.entries(SEQUENCES).flatMap(([name, since]) => (since <= version ? [name] : [])),
+  ];
+}
+
+function* describeReply(request: Fields, reply: Fields): Iterable<string> {
+  const { op } = request;
+  if (!reply['ok']) {
+    yield* [`the error ${reply['code']}`, `the error ${reply['code']} from ${op}`];
+    return;
+  }
+  for (const name of Object.keys(request)) yield `${op} with ${name}`;
+  const steps = op === 'txn' ? request[reply['succeeded'] ? 'then' : 'else'] : [];
+  for (const step of steps) yield `the step ${step.op}`;
+  for (const [name, [, outcomeOp, test]] of Object.entries(OUTCOMES))
+    if (outcomeOp === op && test(request, reply)) yield name;
+}
+
+function countJobs({ queues }: Fields, state: string): number {
+  return queues.reduce((sum: number, queue: Fields) => sum + queue[state], 0);
+}
+
+/** Compares the queues before and after each batch that consists of one clock entry. */
+function* describeClocks(log: readonly Observation[]): Iterable<keyof typeof SEQUENCES> {
+  for (const [i, { input, output }] of log.entries()) {
+    if (input.kind !== 'clock') continue;
+    if (output['changed'].length > 0) yield 'a key that expires';
+    const [before, after] = [log[i - 2]?.output, log[i + 1]?.output];
+    if (log[i - 1]?.input.kind !== 'read' || !before?.['queues'] || !after?.['queues']) continue;
+    const hasFewer = (state: string): boolean => countJobs(after, state) < countJobs(before, state);
+    if (hasFewer('running')) yield 'a lease that expires with running jobs';
+    if (!hasFewer('delayed')) continue;
+    if (input.wallMs === undefined) yield 'a delay that ends by log time';
+    else if (input.ms === 0) yield 'a delay that ends by the wall clock';
+  }
+}
+
+function* describeSequences(log: readonly Observation[]): Iterable<keyof typeof SEQUENCES> {
+  const [indexes, queuesWithOnce] = [new Set<number>(), new Set<string>()];
+  for (const { input, output } of log) {
+    if (output['exchanged']) yield 'an exchanged digest';
+    if (input.kind === 'claim' && output['jobs'][0]?.attempt > 1) yield 'a redelivered job';
+    if (input.kind !== 'command' || !output['ok']) continue;
+    if (indexes.has(output['index'])) yield 'a reply from the cache of a session';
+    indexes.add(output['index']);
+    const { queue, once } = input.request;
+    if (once) queuesWithOnce.add(queue);
+    if (output['deleted'] && queuesWithOnce.delete(queue)) yield 'a deleted queue with once keys';
+  }
+  yield* describeClocks(log);
+}
+
+export function* listReached(log: readonly Observation[]): Iterable<string> {
+  for (const { input, output } of log)
+    if (input.kind === 'command' || input.kind === 'read')
+      yield* describeReply(input.request, output);
+  yield* describeSequences(log);
+}

@@ -124,7 +124,8 @@ export class Client {
     this.#coordinator = new Coordinator(platform, settings);
     this.#calls = new Calls(this.#coordinator, platform);
     const { clock, stalls } = this.#coordinator;
-    const context = { client: new UpkeepClient(this.#coordinator), clock, stalls };
+    const { processName } = platform;
+    const context = { client: new UpkeepClient(this.#coordinator), clock, stalls, processName };
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
     this.#queues = new Queues(this.#calls, context, settings);

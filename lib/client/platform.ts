@@ -8,6 +8,8 @@ import type { MechanismProbe, UnreachableReason } from './cluster/probe.ts';
  */
 export type Platform = {
   readonly clock: ClientClock;
+  /** Names this process to the cluster, which gives it one suspect job at a time. */
+  readonly processName: string;
   /** Returns a number in [0, 1). */
   readonly random: () => number;
   readonly dialNode: (strategy: ClientDialStrategy, listener: NodeSocketListener) => NodeSocket;

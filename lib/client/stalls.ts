@@ -1,3 +1,4 @@
+import { printable } from '../util/characters.ts';
 import { RaftmqError } from './error.ts';
 import type { Platform } from './platform.ts';
 
@@ -24,9 +25,9 @@ export class StallReporter {
     this.#platform = platform;
   }
 
-  /** Reports a task that has stopped, or waits for an operator. */
+  /** Reports a task that has stopped, or waits for an operator. Names in it must not control the terminal. */
   warn(message: string): void {
-    this.#platform.warn(message);
+    this.#platform.warn(printable(message));
   }
 
   /** Prints a failure that the application has no handler for. The caller limits the rate. */
@@ -55,8 +56,6 @@ export class StallReporter {
     if (now - sinceMs < REPORT_AFTER_MS || now - warnedAtMs < REPEAT_MS) return;
     this.#warnedAtMs.set(key, now);
     const seconds = Math.round((now - sinceMs) / 1000);
-    this.#platform.warn(
-      `${subject} has been failing for ${seconds} s, and keeps trying: ${message}`,
-    );
+    this.warn(`${subject} has been failing for ${seconds} s, and keeps trying: ${message}`);
   }
 }

@@ -1,3 +1,5 @@
+import { hostname } from 'node:os';
+import { printable } from '../util/characters.ts';
 import { SYSTEM_CLOCK } from './clock.ts';
 import { dialNode } from './cluster/dial.ts';
 import { diagnoseEndpoint, probeMechanism } from './cluster/probe.ts';
@@ -5,9 +7,13 @@ import type { Platform } from './platform.ts';
 import { emitWarning, warn } from './warning.ts';
 import { EventSource } from './watch/event-source.ts';
 
+/** This many characters and a process ID fit in the 255 bytes of a worker's name. */
+const HOST_LENGTH_MAX = 80;
+
 /** The platform of a real process: the timers of Node.js, and ZeroMQ. */
 export const SYSTEM_PLATFORM: Platform = {
   clock: SYSTEM_CLOCK,
+  processName: `${printable(hostname()).slice(0, HOST_LENGTH_MAX)}:${process.pid}`,
   random: Math.random,
   dialNode,
   subscribe: (options) => new EventSource(options),

@@ -2,7 +2,7 @@ import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortable } from '../../client/abort.ts';
 import type { Client, Job, Worker } from '../../client/client.ts';
-import { retryFor, returnUnused } from '../../client/queues/delivery.ts';
+import { retryFor, returnUnused } from '../../client/queues/delivered-job.ts';
 import { clientError } from '../../client/request.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';

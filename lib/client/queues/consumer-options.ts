@@ -1,4 +1,5 @@
 import { OPERATIONS } from '../../protocol/client/operations.ts';
+import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import { checkArgument, checkCloseOptions, checkOptions } from '../calls/validate.ts';
 import { TIMER_MS_MAX } from '../clock.ts';
@@ -10,6 +11,7 @@ const TTL_MS_DEFAULT = 30_000;
 /** A shorter lease would run out during an ordinary write. */
 const TTL = { ...OPERATIONS['lease.grant'].args.ttl, min: 100 } as const;
 const CONCURRENCY = { type: 'uint', min: 1, max: 100_000 } as const;
+const PREFETCH = { type: 'uint', min: 0, max: JOBS_PER_OPERATION_MAX } as const;
 const JOB_TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
 
 /** Returns the deadline of `Worker.close`, or null if it has none. */
@@ -20,14 +22,16 @@ export function resolveCloseWait(options: { readonly waitMs?: number | undefined
   return options.waitMs == null || waitMs > TIMER_MS_MAX ? null : waitMs;
 }
 
-/** @param ownOption The one further option of the method. */
+/** @param ownOption The option that the caller resolves itself. */
 export function resolveConsumerOptions(
   method: string,
   queue: string,
   options: WorkOptions | JobsOptions,
   ownOption: string,
 ): ConsumerSpec {
-  checkOptions(method, options, ['concurrency', 'ttlMs', 'onError', ownOption]);
+  // A stream waits for each settlement to be confirmed, so it would gain nothing from prefetching.
+  const names = ['concurrency', ...(method === 'work' ? ['prefetch'] : []), 'ttlMs', 'onError'];
+  checkOptions(method, options, [...names, ownOption]);
   const onError = options.onError ?? null;
   if (onError !== null && typeof onError !== 'function') {
     const message = `onError must be a function, found ${describeValue(onError)}`;
@@ -36,7 +40,15 @@ export function resolveConsumerOptions(
   const [concurrency, ttlMs] = [options.concurrency ?? 1, options.ttlMs ?? TTL_MS_DEFAULT];
   checkArgument(method, 'concurrency', concurrency, CONCURRENCY);
   checkArgument(method, 'ttlMs', ttlMs, TTL);
-  return { queue, concurrency: Number(concurrency), ttlMs: Number(ttlMs), onError };
+  const prefetch = (options as WorkOptions).prefetch ?? 0;
+  checkArgument(method, 'prefetch', prefetch, PREFETCH);
+  return {
+    queue,
+    concurrency: Number(concurrency),
+    prefetch: Number(prefetch),
+    ttlMs: Number(ttlMs),
+    onError,
+  };
 }
 
 export function resolveJobTimeout({ timeoutMs }: WorkOptions): number | null {

@@ -1,5 +1,4 @@
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
-import { FEATURES } from '../../raft/membership/cluster-version.ts';
 import { onAbort } from '../abort.ts';
 import { waitAtMost } from '../clock.ts';
 import type { RaftmqError } from '../error.ts';
@@ -9,8 +8,11 @@ import { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
 import { clientError } from '../request.ts';
 import { retry } from '../retry.ts';
 import type { Stall } from '../stalls.ts';
-import { Delivery, type DeliveryListener, type TakenJob } from './delivery.ts';
+import type { TakenJob } from './delivered-job.ts';
+import { Delivery, type DeliveryListener } from './delivery.ts';
 import { type ErrorHandler, ErrorReporter } from './error-reporter.ts';
+import { OldClusters } from './old-clusters.ts';
+import { withoutStack } from './reason.ts';
 import { Settler } from './settler.ts';
 import { StartPacer } from './start-pacer.ts';
 import { WorkerLease } from './worker-lease.ts';
@@ -18,6 +20,8 @@ import { WorkerLease } from './worker-lease.ts';
 export type ConsumerSpec = {
   readonly queue: string;
   readonly concurrency: number;
+  /** The most jobs that wait for a slot in this process. The default is 0. */
+  readonly prefetch?: number;
   readonly ttlMs: number;
   readonly onError: ErrorHandler | null;
 };
@@ -25,18 +29,21 @@ export type ConsumerSpec = {
 export type ConsumerListener = DeliveryListener & {
   /** Receives a job, which uses a slot until it is passed to `freeSlot`. */
   onDelivery(delivery: Delivery): void;
-  /** If present, the consumer outlasts a cluster version without queues, and reports each failure. */
-  onUnsupported?(error: RaftmqError): void;
+  /** Whether the consumer outlasts a cluster version without queues. */
+  readonly awaitsQueues?: true;
 };
 
 /** A node cannot notice every worker that has died, such as one behind a proxy, so takes are renewed. */
 const WAIT_MS = { min: 1000, max: 10_000 };
 const WAITS_PER_TTL = 3;
-/** After its deadline, a worker that is closing waits this long for each of its two last requests. */
-const ABORT_WAIT_MS = 400;
-const TAKE_VERSION = FEATURES.queues;
+/** The time for aborted handlers to clean up and settle their jobs, before the lease is revoked. */
+const CLEANUP_MS = 600;
 
-type TakeResult = { readonly claim: number | null; readonly jobs: readonly TakenJob[] };
+type TakeResult = {
+  readonly claim: number | null;
+  readonly jobs: readonly TakenJob[];
+  readonly maxAttempts?: number;
+};
 
 /**
  * Takes jobs for the free slots of a worker, with one take in flight. It outlasts outages, and
@@ -49,12 +56,15 @@ export class Consumer {
   readonly #environment: RecipeEnvironment;
   readonly #spec: ConsumerSpec;
   readonly #listener: ConsumerListener;
+  readonly #oldClusters: OldClusters;
   readonly #settler: Settler;
   readonly #pacer: StartPacer;
   readonly #stall: Stall;
   readonly #stopped = new AbortController();
   readonly #leases = new Set<WorkerLease>();
   readonly #occupied = new Set<Delivery>();
+  /** The jobs of the last take that have no slot yet. */
+  #buffer: Delivery[] = [];
   #onSlotFreed: (() => void) | null = null;
 
   constructor(environment: RecipeEnvironment, spec: ConsumerSpec, listener: ConsumerListener) {
@@ -62,8 +72,12 @@ export class Consumer {
     this.#spec = spec;
     this.#listener = listener;
     this.reporter = new ErrorReporter(environment, spec.queue, spec.onError);
-    this.#settler = new Settler(environment, spec.queue, this.reporter);
-    this.#pacer = new StartPacer(environment.clock);
+    this.#oldClusters = new OldClusters(environment, spec.queue, spec.prefetch ?? 0);
+    this.#settler = new Settler(environment, spec.queue, this.reporter, this.#oldClusters);
+    this.#pacer = new StartPacer(environment, {
+      canStart: () => this.#buffer.length > 0 && this.#occupied.size < spec.concurrency,
+      startNext: () => this.#startNext(),
+    });
     this.#stall = this.reporter.track('work', `the worker of the queue ${spec.queue}`);
     this.ended = this.#run();
   }
@@ -74,38 +88,38 @@ export class Consumer {
   }
 
   freeSlot(delivery: Delivery): void {
-    if (this.#occupied.delete(delivery)) this.#wake();
+    if (!this.#occupied.delete(delivery)) return;
+    // Fast jobs follow each other before the settler sends its batch, so they share one request.
+    const continues = this.#buffer.length > 0 && !this.#settler.shortage.isPauseDue;
+    if (continues && this.#pacer.hasTime) this.#startNext();
+    if (this.#occupied.size < this.#spec.concurrency) this.#wake();
   }
 
   /** Takes no more jobs. Those that are running can still be settled. */
   stop(reason: unknown = clientError('queue.take', 'CLOSED', 'the worker was closed')): void {
+    this.#returnBuffered();
     this.#stopped.abort(reason);
     for (const lease of this.#leases) lease.retire();
     this.#wake();
   }
 
-  /** Stops without waiting for running jobs, which are aborted and return to the queue. */
-  async abort(): Promise<void> {
-    this.stop(clientError('queue.take', 'CLOSED', 'the client was closed'));
-    for (const lease of this.#leases) lease.returnJobsLackingSpace();
-    await this.#settler.drain();
+  /** Stops, and aborts the running jobs. Those that give up return when the last one has ended. */
+  interrupt(reason: unknown): void {
+    this.stop(reason);
+    const held = [...this.#leases].flatMap(({ jobs }) => [...jobs]);
+    // A handler that has settled its job still has a slot.
+    for (const delivery of new Set([...held, ...this.#occupied]))
+      delivery.abort('shutdown', reason);
+  }
+
+  /** Like `interrupt`, but waits only briefly for the jobs. It resolves when the leases have ended. */
+  async abort(
+    reason: unknown = withoutStack(clientError('queue.take', 'CLOSED', 'the client was closed')),
+  ): Promise<void> {
+    this.interrupt(reason);
+    await waitAtMost(this.#environment.clock, CLEANUP_MS, this.ended);
     for (const lease of this.#leases) lease.revoke();
     await this.ended;
-  }
-
-  /** Like `abort`, but aborts the jobs first, and resolves soon even if the cluster does not reply. */
-  async abortNow(reason: unknown): Promise<void> {
-    const { clock } = this.#environment;
-    for (const lease of this.#leases) lease.returnJobsLackingSpace();
-    for (const delivery of [...this.#occupied]) delivery.abort(reason);
-    await waitAtMost(clock, ABORT_WAIT_MS, this.#settler.drain());
-    for (const lease of this.#leases) lease.revoke();
-    await waitAtMost(clock, ABORT_WAIT_MS, this.ended);
-  }
-
-  /** Returns a job that has not started. If that fails, the job returns when its lease ends. */
-  returnUnused(delivery: Delivery): void {
-    delivery.settle({ as: 'unused' }).catch(() => {});
   }
 
   async #run(): Promise<void> {
@@ -128,6 +142,7 @@ export class Consumer {
     const lease = new WorkerLease(this.#environment, kept, this.#spec.ttlMs);
     onAbort(lease.signal, () => {
       const { reason } = kept.signal;
+      this.#returnBuffered();
       if (hasCode(reason, 'LEASE_EXPIRED')) this.reporter.onLeaseLost(reason);
     });
     this.#leases.add(lease);
@@ -137,25 +152,23 @@ export class Consumer {
 
   /** Takes jobs, and rejects when the consumer stops or the lease is lost. */
   async #takeWhileHeld(lease: WorkerLease, onTaken: () => void): Promise<void> {
-    const { client, clock } = this.#environment;
-    let versionAtTake = 0;
+    const oldClusters = this.#oldClusters;
     const retries = (reason: unknown): boolean => {
       if (hasCode(reason, 'LEASE_EXPIRED')) lease.abandon(reason);
-      if (lease.signal.aborted && canPass(reason)) return false;
-      const { onUnsupported } = this.#listener;
-      if (!isUnsupported(reason, versionAtTake) || !onUnsupported)
-        return canPass(reason) || isFromLaggingNode(reason, versionAtTake);
-      onUnsupported(reason);
-      return true;
+      if (canPass(reason)) return !lease.signal.aborted;
+      if (oldClusters.isTakeEarly(reason)) return true;
+      return this.#listener.awaitsQueues === true && oldClusters.awaitsQueues(reason);
     };
     const options = { stall: this.#stall, signal: this.signal, retries };
-    await retry(clock, options, async (onProgress) => {
+    await retry(this.#environment.clock, options, async (onProgress) => {
+      await oldClusters.refreshVersion(this.signal);
       for (;;) {
         await this.#waitForSlot();
         this.signal.throwIfAborted();
         if (lease.signal.aborted) throw leaseLost(lease.signal.reason);
-        versionAtTake = client.clusterVersion ?? 0;
-        await this.#take(lease);
+        if (this.#buffer.length > 0) await this.#pacer.yield();
+        else await this.#take(lease);
+        await this.#pacer.run();
         onProgress();
         onTaken();
       }
@@ -183,38 +196,31 @@ export class Consumer {
     const { queue, concurrency, ttlMs } = this.#spec;
     const limit = Math.min(concurrency - this.#occupied.size, JOBS_PER_OPERATION_MAX);
     const wait = Math.min(Math.max(Math.floor(ttlMs / WAITS_PER_TTL), WAIT_MS.min), WAIT_MS.max);
-    const args = { queue, lease: lease.id, limit, wait, serial: lease.serial };
+    const newer = this.#oldClusters.prepareTake();
+    const args = { queue, lease: lease.id, limit, wait, serial: lease.serial, ...newer };
+    lease.isTaking = true;
     const options = { signal: lease.signal };
     const result = await this.#environment.client.request('queue.take', args, options);
-    const { claim: id, jobs } = result as TakeResult;
+    lease.isTaking = false;
+    const { claim: id, jobs, maxAttempts } = result as TakeResult;
     if (id === null || lease.signal.aborted) return;
     lease.serial += 1;
-    const claim = { id, lease };
+    const claim = { id, lease, maxAttempts };
     // All jobs are held before the first one runs, because its handler may close the worker.
-    const deliveries = jobs.map((job) => new Delivery(job, claim, this.#settler, this.#listener));
-    if (deliveries.length > 0) await this.#pacer.run(deliveries, this.#start);
+    this.#buffer = jobs.map((job) => new Delivery(job, claim, this.#settler, this.#listener));
+    if (this.signal.aborted) this.#returnBuffered();
   }
 
-  readonly #start = (delivery: Delivery): void => {
-    if (this.signal.aborted || delivery.isAborted) return this.returnUnused(delivery);
+  #startNext(): void {
+    const delivery = this.#buffer.shift() as Delivery;
+    if (delivery.isAborted) return delivery.returnUnused();
     this.#occupied.add(delivery);
     this.#listener.onDelivery(delivery);
-  };
-}
+  }
 
-/** An older release does not know the operation, and a newer one rejects it as invalid. */
-function isUnsupported(reason: unknown, clusterVersion: number): reason is RaftmqError {
-  if (clusterVersion >= TAKE_VERSION) return false;
-  return hasCode(reason, 'UNKNOWN_OP') || hasCode(reason, 'BAD_REQUEST');
-}
-
-/** A node that has not received the upgrade of the cluster yet rejects a take until it catches up. */
-function isFromLaggingNode(reason: unknown, clusterVersion: number): boolean {
-  if (clusterVersion < TAKE_VERSION || !hasCode(reason, 'BAD_REQUEST')) return false;
-  const { reply, message } = reason as RaftmqError;
-  if (reply.requiresVersion !== undefined) return reply.requiresVersion === TAKE_VERSION;
-  // Nodes up to release 0.4.0 name the version only in the message.
-  return message.includes(`requires cluster version ${TAKE_VERSION}`);
+  #returnBuffered(): void {
+    for (const delivery of this.#buffer.splice(0)) delivery.returnUnused();
+  }
 }
 
 /** An outage, a full disk and a limit on leases can all pass. */

@@ -1,203 +1,233 @@
-import { renameStepTimes } from '../calls/ttl.ts';
-import { checkCall, checkOptions, encodeValue } from '../calls/validate.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
-import type { TxnOp } from '../operations.ts';
-import { clientError, NO_OPTIONS } from '../request.ts';
-import { resolveDelay } from './delay.ts';
-import { describeReason, withoutStack } from './reason.ts';
-import type { Claim, Release, Settled, Settler } from './settler.ts';
+import { clientError } from '../request.ts';
+import { DeliveredJob, type TakenJob } from './delivered-job.ts';
+import {
+  type Abort,
+  decideSettlement,
+  type Failure,
+  type Outcome,
+  type Release,
+  type Settlement,
+} from './outcome.ts';
+import { withoutStack } from './reason.ts';
+import type { Claim, Settled, Settler } from './settler.ts';
 import { findSpaceError } from './shortage.ts';
 import type { Job } from './types.ts';
-
-/** A job as `queue.take` returns it. */
-export type TakenJob = { readonly id: number; readonly attempt: number; readonly value: unknown };
 
 /** Notifies the consumer of a job when it stops needing the worker's capacity. */
 export type DeliveryListener = {
   /** Called when the job is being settled or has been aborted. It may be called again. */
-  onStopped(delivery: Delivery): void;
+  onStopped?(delivery: Delivery): void;
   /** Called once, when the job has been settled or can no longer be. */
-  onEnded(delivery: Delivery): void;
+  onEnded?(delivery: Delivery): void;
 };
 
-/** The state of a job that this process holds. The application sees only `job`. */
+/**
+ *     buffered ──> running ──> settling ──> ended
+ *        │            │          ↓  ↑         ↑
+ *        │            │        rejected ──────┤
+ *        │            └───────────────────────┤   (left to the end of the lease)
+ *        └──> returning ──────────────────────┘
+ */
+type State =
+  | { readonly name: 'buffered' | 'returning' | 'running' }
+  | { readonly name: 'settling'; readonly request: Promise<void> }
+  /** The cluster has rejected a settlement, so the job must be settled again. */
+  | ({ readonly name: 'rejected' } & Failure)
+  /** `failure` is set if the job was lost before its settlement took effect. */
+  | { readonly name: 'ended'; readonly failure?: Failure };
+
+const BUFFERED: State = { name: 'buffered' };
+const RUNNING: State = { name: 'running' };
+const ENDED: State = { name: 'ended' };
+/** The cluster treats a job as a suspect from this many crashes. */
+const SUSPECT_CRASHES = 2;
+
+/** A job that this process holds. The application sees only `job`. */
 export class Delivery {
   readonly job: Job;
-  /** The request that is settling the job, or has settled it. It is null again if that fails. */
-  settlement: Promise<void> | null = null;
-  /** Set if the job has failed for lack of space, so that a retry must not use an attempt. */
-  spaceError: Error | null = null;
-  /** The error of the last attempt to settle the job, unless another one has started since. */
-  failedSettlement: { readonly reason: unknown } | null = null;
+  readonly #crashes: number;
   readonly #claim: Claim;
   readonly #settler: Settler;
   readonly #listener: DeliveryListener;
-  /** Most handlers never read the signal, and a controller costs more than the rest of a job. */
-  #controller: AbortController | null = null;
-  #aborted: { readonly reason: unknown } | null = null;
-  #isReported = false;
+  readonly #signal = new LazySignal();
+  #state: State = BUFFERED;
 
   constructor(taken: TakenJob, claim: Claim, settler: Settler, listener: DeliveryListener) {
+    this.#crashes = taken.crashes ?? 0;
     this.#claim = claim;
     this.#settler = settler;
     this.#listener = listener;
-    this.job = new DeliveredJob(taken, this);
+    this.job = new DeliveredJob(taken, claim.maxAttempts, this);
     claim.lease.hold(this);
+  }
+
+  /** Whether the application has seen the job, and the job has not ended. */
+  get isActive(): boolean {
+    return this.isOpen || this.#state.name === 'settling';
+  }
+
+  /** Whether the application can settle the job. */
+  get isOpen(): boolean {
+    return this.#state.name === 'running' || this.#state.name === 'rejected';
   }
 
   /** Whether the job may go to another worker. Reading this checks the clock. */
   get isAborted(): boolean {
-    return this.#claim.lease.signal.aborted || this.#aborted !== null;
+    return this.#claim.lease.signal.aborted || this.#signal.abort !== null;
   }
 
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    if (this.isAborted && this.#aborted) this.#controller.abort(this.#aborted.reason);
-    return this.#controller.signal;
+    // The check of the clock aborts the job if its lease has run out.
+    void this.isAborted;
+    return this.#signal.read();
   }
 
-  /** Whether the job was aborted and its handler has read the signal, so it may have given up. */
-  get isInterrupted(): boolean {
-    return this.#controller !== null && this.isAborted;
+  /** Must be called just before the application gets the job. */
+  start(): void {
+    this.#state = RUNNING;
+    if (this.#crashes >= SUSPECT_CRASHES) this.#settler.reporter.onSuspect(this.job, this.#crashes);
   }
 
-  abort(reason: unknown): void {
-    this.#aborted ??= { reason };
-    this.#controller?.abort(reason);
-    this.#listener.onStopped(this);
+  /** Returns the job if it has not started. If that fails, the job returns when its lease ends. */
+  returnUnused(): void {
+    if (this.#state.name !== 'buffered') return;
+    this.#state = { name: 'returning' };
+    const end = (): void => this.#end(ENDED, true);
+    this.#settler.settle(this.#claim, this.job.id, { as: 'unused' }).then(end, end);
+    this.#listener.onStopped?.(this);
+  }
+
+  abort(cause: Abort['cause'], reason: unknown): void {
+    this.#signal.trigger({ cause, reason });
+    this.#listener.onStopped?.(this);
+    // The application may have abandoned a job that lacks space, and nothing else would spare it.
+    const state = this.#state;
+    if (cause === 'shutdown' && state.name === 'rejected' && findSpaceError(state.reason))
+      this.finish({ kind: 'threw', reason: state.reason });
   }
 
   /** Acknowledges the job, or releases it if `release` is given. */
   settle(release: Release | null, steps: readonly unknown[] = []): Promise<void> {
     const op = release === null ? 'queue.ack' : 'queue.release';
     const { id } = this.job;
-    if (this.settlement !== null) {
+    if (!this.isOpen) {
       const message = `job ${id} was already settled, or has timed out; settle each job once`;
       return Promise.reject(clientError(op, 'JOB_LOST', message));
     }
-    this.failedSettlement = null;
-    const request =
+    const sent =
       steps.length > 0
         ? this.#settler.acknowledgeWith(this.#claim, id, steps)
-        : this.#settler.settle(this.#claim, id, this.#spareAttempt(release));
-    this.settlement = request.then(
+        : this.#settler.settle(this.#claim, id, release);
+    const request = sent.then(
       (settled) => this.#onReply(op, settled),
       (reason: unknown) => this.#onError(reason),
     );
+    this.#state = { name: 'settling', request };
     this.#claim.lease.renewIfOverdue();
-    this.#listener.onStopped(this);
-    return this.settlement;
+    this.#listener.onStopped?.(this);
+    return request;
+  }
+
+  /** Settles the job as the application's call of `retry` asks. */
+  retry(delay: number | undefined, reason?: string): Promise<void> {
+    return this.#execute(this.#decide({ kind: 'retried', delay, reason }));
+  }
+
+  /** Settles the job after its handler has ended, unless the handler has done so, and reports a failure. */
+  finish(outcome: Outcome): void {
+    const state = this.#state;
+    if (this.isOpen) {
+      // A job that cannot be settled was removed, or is delivered again because its lease has ended.
+      this.#execute(this.#decide(outcome)).catch((reason: unknown) => this.#onFailure(reason));
+      return;
+    }
+    if (outcome.kind === 'threw') this.#onFailure(outcome.reason);
+    if (state.name === 'ended' && state.failure) this.#onFailure(state.failure.reason);
+    // The handler's own settlement may still fail.
+    if (state.name === 'settling')
+      state.request.catch((reason: unknown) => this.finish({ kind: 'threw', reason }));
   }
 
   /** Reports that this attempt has failed. Only the first call has an effect. */
   report(reason: unknown): void {
-    if (this.#isReported) return;
-    this.#isReported = true;
     this.#settler.reporter.onAttemptFailed(reason, this.job);
   }
 
-  /** If the request fails, the job returns when its lease ends. */
-  returnIfLackingSpace(): void {
-    if (this.spaceError && this.settlement === null) this.settle({ as: 'unused' }).catch(() => {});
+  /** An error that follows a shutdown is not the fault of the job. */
+  #onFailure(reason: unknown): void {
+    if (this.#signal.abort?.cause !== 'shutdown') this.report(reason);
   }
 
-  #spareAttempt(release: Release | null): Release | null {
-    if (release?.as !== 'retry' || this.spaceError === null) return release;
+  #decide(outcome: Outcome): Settlement {
+    const hasReadSignal = this.#signal.isRead;
+    if (hasReadSignal) void this.isAborted;
+    const rejection = this.#state.name === 'rejected' ? this.#state : null;
+    const [{ abort }, runsOnce] = [this.#signal, this.job.maxAttempts === 1];
+    return decideSettlement(outcome, { abort, hasReadSignal, rejection, runsOnce });
+  }
+
+  #execute({ action, failure, spaceError }: Settlement): Promise<void> {
+    if (failure) this.report(failure.reason);
+    if (action === 'ack') return this.settle(null);
+    if (action === 'leave') {
+      // `onError` may have settled the job.
+      if (this.isOpen) this.#end(ENDED, false);
+      return Promise.resolve();
+    }
+    if (!spaceError) return this.settle(action);
     const { shortage } = this.#settler;
-    shortage.onError(this.spaceError);
+    shortage.onError(spaceError);
     // The delay lets the jobs behind this one run, which may free the space that it needs.
-    const delay = shortage.canDelay ? (release.delay ?? shortage.delayMs) : undefined;
-    return { as: 'unused', delay };
+    return this.settle({ ...action, delay: action.delay ?? shortage.delayMs });
   }
 
   #onReply(op: string, { lost, isInDoubt }: Settled): void {
     const { id } = this.job;
-    this.#end(true);
-    if (!lost.includes(id)) return;
+    if (!lost.includes(id)) return this.#end(ENDED, true);
     const message = isInDoubt
       ? `job ${id} is no longer held by this worker. An earlier attempt, whose reply was lost, may have settled it; or its lease ended, it was removed, or its queue was deleted`
       : `job ${id} is no longer held by this worker, so nothing was changed: its lease ended, it was removed, or its queue was deleted`;
     const outcome = isInDoubt ? 'unknown' : 'rejected';
-    const error = withoutStack(new RaftmqError(op, clientErrorReply('JOB_LOST', message, outcome)));
-    this.abort(error);
-    throw error;
-  }
-
-  #onError(reason: unknown): never {
-    this.spaceError = findSpaceError(reason);
-    this.failedSettlement = { reason };
-    if (this.#claim.lease.signal.aborted) this.#end(false);
-    else this.settlement = null;
+    const reason = withoutStack(
+      new RaftmqError(op, clientErrorReply('JOB_LOST', message, outcome)),
+    );
+    this.#end({ name: 'ended', failure: { reason } }, true);
+    this.abort('lost', reason);
     throw reason;
   }
 
-  #end(isSettled: boolean): void {
+  #onError(reason: unknown): never {
+    if (this.#claim.lease.signal.aborted) this.#end({ name: 'ended', failure: { reason } }, false);
+    else this.#state = { name: 'rejected', reason };
+    throw reason;
+  }
+
+  #end(state: State, isSettled: boolean): void {
+    this.#state = state;
     this.#claim.lease.forget(this, isSettled);
-    this.#listener.onEnded(this);
+    this.#listener.onEnded?.(this);
   }
 }
 
-/** Its methods are bound, so that a handler can destructure its argument. */
-class DeliveredJob implements Job {
-  readonly id: number;
-  readonly value: unknown;
-  readonly attempt: number;
-  readonly #delivery: Delivery;
+/** Most handlers never read their signal, and a controller costs more than the rest of a job. */
+class LazySignal {
+  /** The first abort, which is the one that the signal shows. */
+  abort: Abort | null = null;
+  #controller: AbortController | null = null;
 
-  constructor({ id, value, attempt }: TakenJob, delivery: Delivery) {
-    this.id = id;
-    this.value = value;
-    this.attempt = attempt;
-    this.#delivery = delivery;
+  get isRead(): boolean {
+    return this.#controller !== null;
   }
 
-  static returnUnused(job: Job): Promise<void> {
-    return (job as DeliveredJob).#delivery.settle({ as: 'unused' });
+  read(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.abort) this.#controller.abort(this.abort.reason);
+    return this.#controller.signal;
   }
 
-  static retryFor(job: Job, reason: string): Promise<void> {
-    return (job as DeliveredJob).#delivery.settle({ as: 'retry', reason: describeReason(reason) });
-  }
-
-  get signal(): AbortSignal {
-    return this.#delivery.signal;
-  }
-
-  readonly ack: Job['ack'] = (options) => {
-    return options === undefined ? this.#delivery.settle(null) : this.#ackWith(options);
-  };
-
-  readonly retry: Job['retry'] = async (options = {}) => {
-    checkOptions('queue.release', options, ['delayMs']);
-    const delay =
-      options.delayMs == null ? undefined : resolveDelay('queue.release', options.delayMs);
-    await this.#delivery.settle({ as: 'retry', delay });
-  };
-
-  readonly snooze: Job['snooze'] = async (delayMs) => {
-    // Without a delay, an unused job would return to the front of the queue.
-    const delay = Math.max(1, resolveDelay('snooze', delayMs));
-    await this.#delivery.settle({ as: 'unused', delay, isSnooze: true });
-  };
-
-  readonly fail: Job['fail'] = (reason) => {
-    const text = reason === undefined ? undefined : describeReason(reason);
-    const delivery = this.#delivery;
-    if (delivery.settlement === null) delivery.report(reason ?? 'the worker failed the job');
-    return delivery.settle({ as: 'dead', reason: text });
-  };
-
-  async #ackWith(options: { readonly then?: readonly TxnOp[] | undefined }): Promise<void> {
-    checkOptions('queue.ack', options, ['then']);
-    checkCall('txn', options, NO_OPTIONS);
-    const steps = (renameStepTimes(options)['then'] ?? []) as readonly unknown[];
-    // The request may be sent again, when the caller may have changed the values.
-    await this.#delivery.settle(
-      null,
-      steps.map((step) => encodeValue('queue.ack', step)),
-    );
+  trigger(abort: Abort): void {
+    this.abort ??= abort;
+    this.#controller?.abort(this.abort.reason);
   }
 }
-
-/** `raftmq work` returns a job whose command cannot start, and reports failed attempts itself. */
-export const { returnUnused, retryFor } = DeliveredJob;

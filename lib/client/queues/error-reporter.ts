@@ -21,6 +21,7 @@ export class ErrorReporter {
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
   readonly #onError: ErrorHandler | null;
+  readonly #failedJobs = new WeakSet<Job>();
   /** The number of errors in the current interval. */
   #count = 0;
   #outageReportedAtMs = Number.NEGATIVE_INFINITY;
@@ -31,7 +32,10 @@ export class ErrorReporter {
     this.#onError = onError;
   }
 
+  /** Reports only the first failure of each delivery. */
   onAttemptFailed(reason: unknown, job: Job): void {
+    if (this.#failedJobs.has(job)) return;
+    this.#failedJobs.add(job);
     if (this.#onError) return this.#call(reason, job);
     // A job that lacks space uses no attempt, and `Shortage` warns about it.
     if (findSpaceError(reason)) return;
@@ -39,6 +43,13 @@ export class ErrorReporter {
       `job ${job.id} of the queue ${this.#queue} failed on attempt ${job.attempt}`,
       reason,
     );
+  }
+
+  /** Reports a job that may kill this process. No rate applies, because any one may be the last. */
+  onSuspect(job: Job, crashes: number): void {
+    const message = `starting job ${job.id} of the queue ${this.#queue}, whose worker has crashed ${crashes} times while holding it; if this process dies now, that job is the likely cause`;
+    if (this.#onError) this.#call(withoutStack(new Error(message)), job);
+    else this.#environment.stalls.print(printable(`raftmq: ${message}`));
   }
 
   onLeaseLost(reason: unknown): void {
@@ -92,7 +103,7 @@ export class ErrorReporter {
     this.#count = 0;
     if (hidden <= 0) return;
     this.#environment.stalls.print(
-      `raftmq: the worker of the queue ${this.#queue} had ${plural(hidden, 'more error')} in ${PRINT_INTERVAL_MS / 1000} s; pass onError to see all of them`,
+      `raftmq: the worker of the queue ${printable(this.#queue)} had ${plural(hidden, 'more error')} in ${PRINT_INTERVAL_MS / 1000} s; pass onError to see all of them`,
     );
   }
 }

@@ -56,6 +56,7 @@ export class JobStream extends PullStream<Job> {
       if (delivery.isAborted) continue;
       this.#buffered.delete(delivery);
       this.#unsettled.add(delivery);
+      delivery.start();
       return { done: false, value: delivery.job };
     }
     return null;
@@ -64,14 +65,13 @@ export class JobStream extends PullStream<Job> {
   /** The next take does not wait for an acknowledgement to be confirmed, so both share a commit. */
   #onStopped(delivery: Delivery): void {
     this.consumer.freeSlot(delivery);
-    if (delivery.settlement !== null) return;
     if (this.#buffered.has(delivery)) this.#returnUnused(delivery);
-    else this.#forget(delivery);
+    else if (delivery.isOpen) this.#forget(delivery);
   }
 
   #returnUnused(delivery: Delivery): void {
     this.#buffered.delete(delivery);
-    this.consumer.returnUnused(delivery);
+    delivery.returnUnused();
   }
 
   #forget(delivery: Delivery): void {

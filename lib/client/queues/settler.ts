@@ -1,23 +1,24 @@
-import { type ReleaseKind, SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
+import { SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
+import { sleep } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
 import { hasCode, isFatal, isTransient } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { Arguments } from '../request.ts';
-import { backoffMs, retry } from '../retry.ts';
+import { backoffMs } from '../retry.ts';
+import type { Stall } from '../stalls.ts';
 import type { ErrorReporter } from './error-reporter.ts';
+import type { OldClusters } from './old-clusters.ts';
+import type { Release } from './outcome.ts';
 import { describeReason } from './reason.ts';
 import { Shortage } from './shortage.ts';
 import type { WorkerLease } from './worker-lease.ts';
 
 /** The jobs of one take. */
-export type Claim = { readonly id: number; readonly lease: WorkerLease };
-
-export type Release = {
-  readonly as: ReleaseKind;
-  readonly delay?: number | undefined;
-  readonly reason?: string | undefined;
-  /** Set if the application has asked for the delay of an unused job, so that it must not be dropped. */
-  readonly isSnooze?: true;
+export type Claim = {
+  readonly id: number;
+  readonly lease: WorkerLease;
+  /** The setting of the queue at the time of the take. */
+  readonly maxAttempts: number | undefined;
 };
 
 /** The result of a request that settles jobs. */
@@ -31,6 +32,15 @@ export type Settled = {
 /** A request with this many IDs is accepted however low `client.valueBytes` is. */
 const BATCH_IDS_MAX = 256;
 
+type Request = {
+  readonly op: 'queue.ack' | 'queue.release' | 'txn';
+  /** The arguments, apart from those of the release. */
+  readonly args: Arguments;
+  readonly release: Release | null;
+  readonly ids: readonly number[];
+  readonly lease: WorkerLease;
+};
+
 type Batch = { readonly ids: number[]; readonly settled: Promise<Settled> };
 
 /** Acknowledges and releases the jobs of one worker. Those that are settled together share a request. */
@@ -40,19 +50,19 @@ export class Settler {
   readonly #environment: RecipeEnvironment;
   readonly #queue: string;
   readonly #batches = new Map<number | string, Batch>();
-  readonly #inFlight = new Set<Promise<unknown>>();
+  readonly #oldClusters: OldClusters;
 
-  constructor(environment: RecipeEnvironment, queue: string, reporter: ErrorReporter) {
+  constructor(
+    environment: RecipeEnvironment,
+    queue: string,
+    reporter: ErrorReporter,
+    oldClusters: OldClusters,
+  ) {
     this.reporter = reporter;
     this.#environment = environment;
     this.#queue = queue;
+    this.#oldClusters = oldClusters;
     this.shortage = new Shortage(environment, queue);
-  }
-
-  /** Resolves when the requests so far have ended. */
-  async drain(): Promise<void> {
-    // A waiting take may get a job that was just released, which is then released again.
-    while (this.#inFlight.size > 0) await Promise.allSettled(this.#inFlight);
   }
 
   /** Acknowledges a job, or releases it if `release` is given. */
@@ -67,7 +77,7 @@ export class Settler {
   acknowledgeWith(claim: Claim, id: number, steps: readonly unknown[]): Promise<Settled> {
     const ack = { op: 'queue.ack', queue: this.#queue, claim: claim.id, ids: [id] };
     const then = [ack, ...steps];
-    return this.#track(this.#send(claim.lease, 'txn', { then }, [id]));
+    return this.#send({ op: 'txn', args: { then }, release: null, ids: [id], lease: claim.lease });
   }
 
   #startBatch(key: number | string, claim: Claim, release: Release | null): Batch {
@@ -75,69 +85,72 @@ export class Settler {
     const settled = new Promise<Settled>((resolve) => {
       this.#environment.clock.next(() => {
         this.#batches.delete(key);
-        const args = { queue: this.#queue, claim: claim.id, ids, ...release };
-        resolve(this.#send(claim.lease, release ? 'queue.release' : 'queue.ack', args, ids));
+        const op = release ? 'queue.release' : 'queue.ack';
+        const args = { queue: this.#queue, claim: claim.id, ids };
+        resolve(this.#send({ op, args, release, ids, lease: claim.lease }));
       });
     });
-    const batch = { ids, settled: this.#track(settled) };
+    const batch = { ids, settled };
     this.#batches.set(key, batch);
     return batch;
   }
 
-  #track(request: Promise<Settled>): Promise<Settled> {
-    const forget = (): boolean => this.#inFlight.delete(request);
-    this.#inFlight.add(request);
-    request.then(forget, forget);
-    return request;
-  }
-
   /** Keeps trying while the lease lasts, since the jobs would otherwise stay with it forever. */
-  async #send(lease: WorkerLease, op: string, args: Arguments, ids: number[]): Promise<Settled> {
-    const { clock } = this.#environment;
-    const subject = `the settlement of a job of the queue ${this.#queue}`;
-    const stall = this.reporter.track('settle', subject);
+  async #send(request: Request): Promise<Settled> {
+    const { lease, release } = request;
     /** The first error after which the request may have taken effect. */
     let doubt: RaftmqError | null = null;
-    let lacksSpace = false;
-    const retries = (reason: unknown): boolean => {
-      if (!(reason instanceof RaftmqError)) throw reason;
-      if (reason.outcome === 'unknown') doubt ??= reason;
-      // The other errors of a transaction are due to the caller's steps.
-      const isTooNew = args['isSnooze'] === true && reason.code === 'BAD_REQUEST';
-      const isFinal = op === 'txn' ? !isTransient(reason) : isFatal(reason);
-      if (isTooNew && this.shortage.canDelay && !lease.signal.aborted) return true;
-      if (isFinal && op !== 'txn' && !isTooNew) lease.abandon(reason);
-      if (isFinal || lease.signal.aborted) throw doubt ?? reason;
-      lacksSpace = reason.code === 'NO_SPACE';
-      if (lacksSpace) this.shortage.onError(reason);
-      return true;
-    };
-    const delayMs = (failures: number): number =>
-      lacksSpace ? this.shortage.delayMs : backoffMs(failures, 1);
-    const lost = await retry(clock, { stall, retries, delayMs }, async () => {
+    let stall: Stall | undefined;
+    for (let failures = 1; ; failures += 1) {
       try {
-        const result = await this.#request(lease, op, args);
-        return (result['lost'] as number[] | undefined) ?? [];
+        const result = await this.#request(
+          request,
+          release && this.#oldClusters.adaptRelease(release),
+        );
+        if (release === null) this.shortage.onAcknowledged();
+        return { lost: (result['lost'] as number[] | undefined) ?? [], isInDoubt: doubt !== null };
       } catch (reason) {
-        if (hasCode(reason, 'JOB_LOST')) return ids;
-        throw reason;
+        if (!(reason instanceof RaftmqError)) throw reason;
+        if (reason.code === 'JOB_LOST') return { lost: request.ids, isInDoubt: doubt !== null };
+        if (reason.outcome === 'unknown') doubt ??= reason;
+        const recovery = this.#findRecovery(request, reason);
+        if (recovery === 'abandon') lease.abandon(reason);
+        if (recovery !== 'retry' || lease.signal.aborted) throw doubt ?? reason;
+        stall ??= this.reporter.track(
+          'settle',
+          `the settlement of a job of the queue ${this.#queue}`,
+        );
+        stall.onFailure(reason);
+        await sleep(this.#environment.clock, this.#findDelayMs(reason, failures));
       }
-    });
-    if (op !== 'queue.release') this.shortage.onAcknowledged();
-    return { lost, isInDoubt: doubt !== null };
+    }
+  }
+
+  /** After `reject`, the application can settle the job again. After `abandon`, only the lease's end can. */
+  #findRecovery({ op, release }: Request, error: RaftmqError): 'retry' | 'reject' | 'abandon' {
+    // The other errors of a transaction are due to the caller's steps.
+    if (op === 'txn') return isTransient(error) ? 'retry' : 'reject';
+    const tooOld = this.#oldClusters.findTooOld(release, error);
+    if (tooOld !== null) return tooOld === 'node' ? 'retry' : 'reject';
+    return isFatal(error) ? 'abandon' : 'retry';
+  }
+
+  #findDelayMs(error: RaftmqError, failures: number): number {
+    if (error.code !== 'NO_SPACE') return backoffMs(failures, 1);
+    this.shortage.onError(error);
+    return this.shortage.delayMs;
   }
 
   /** Sends a request. If there is no space for a release, it tries one that needs less. */
-  #request(lease: WorkerLease, op: string, args: Arguments): Promise<Arguments> {
-    const sent = args['isSnooze'] ? { ...args, isSnooze: undefined } : args;
-    const result = this.#environment.client.request(op, sent, { resendUntil: lease.signal });
-    if (op !== 'queue.release' || sent !== args) return result;
-    return result.catch((reason: unknown) => {
-      // A node that has not received cluster version 6 yet rejects a delay for an unused job.
-      const isTooNew = args['as'] === 'unused' && hasCode(reason, 'BAD_REQUEST');
-      const smaller = (isTooNew || hasCode(reason, 'NO_SPACE')) && reduceRelease(args as Release);
+  #request(request: Request, release: Release | null): Promise<Arguments> {
+    const { op, args, lease } = request;
+    const [{ client }, options] = [this.#environment, { resendUntil: lease.signal }];
+    if (release === null) return client.request(op, args, options);
+    const { isSnooze, ...fields } = release;
+    return client.request(op, { ...args, ...fields }, options).catch((reason: unknown) => {
+      const smaller = !isSnooze && hasCode(reason, 'NO_SPACE') && reduceRelease(release);
       if (!smaller) throw reason;
-      return this.#request(lease, op, smaller);
+      return this.#request(request, smaller);
     });
   }
 }

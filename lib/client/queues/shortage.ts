@@ -1,4 +1,3 @@
-import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { sleep } from '../clock.ts';
 import type { RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
@@ -13,7 +12,8 @@ const CAUSES_MAX = 32;
 
 /**
  * Returns the error about a full disk, quota or queue that a handler has thrown or wrapped, or null.
- * It checks the code, because the error may come from another copy of this package.
+ * It checks the name, because the error may come from another copy of this package, and other libraries
+ * use the same codes.
  */
 export function findSpaceError(thrown: unknown): Error | null {
   const candidates = [thrown];
@@ -21,7 +21,7 @@ export function findSpaceError(thrown: unknown): Error | null {
     for (let i = 0; i < Math.min(candidates.length, CAUSES_MAX); i += 1) {
       const error = candidates[i] as (RaftmqError & { readonly errors?: unknown }) | null;
       if (typeof error !== 'object' || error === null) continue;
-      if (policyOf(error.code).isFull) return error;
+      if (error.name === 'RaftmqError' && policyOf(error.code).isFull) return error;
       candidates.push(error.cause, ...(Array.isArray(error.errors) ? error.errors : []));
     }
   } catch {
@@ -43,11 +43,6 @@ export class Shortage {
   constructor(environment: RecipeEnvironment, queue: string) {
     this.#environment = environment;
     this.#queue = queue;
-  }
-
-  /** Whether the cluster can delay a job without using an attempt. */
-  get canDelay(): boolean {
-    return hasFeature(this.#environment.client.clusterVersion ?? 0, 'unusedDelay');
   }
 
   /** The time to wait before trying again. */

@@ -71,8 +71,9 @@ export type ScheduleOptions<Value = unknown> = {
 
 type ConsumerOptions<Value> = {
   /**
-   * Called for each failed attempt, and without a job when the worker cannot reach the cluster or loses
-   * its lease. By default, errors are written to standard error at a bounded rate.
+   * Called for each failed attempt, and before a job starts whose worker has crashed at least twice. It is
+   * called without a job when the worker cannot reach the cluster or loses its lease. By default, errors
+   * are written to standard error at a bounded rate.
    */
   readonly onError?: ((error: Error, job?: Job<Value>) => unknown) | undefined;
   /**
@@ -92,6 +93,12 @@ type ConsumerOptions<Value> = {
 export type WorkOptions<Value = unknown> = ConsumerOptions<Value> & {
   /** A job that runs for longer has its signal aborted and is retried. By default there is no limit. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * The most jobs that the worker holds beyond `concurrency`, up to 1,000. It makes short jobs much
+   * faster, but no other worker can start those jobs meanwhile. It needs cluster version 7.
+   * @default 0
+   */
+  readonly prefetch?: number | undefined;
 };
 
 /** The options of `Queue.jobs`. */
@@ -107,8 +114,14 @@ export type JobsOptions<Value = unknown> = ConsumerOptions<Value> & {
 export type Job<Value = unknown> = {
   readonly id: number;
   readonly value: Value;
-  /** The number of this delivery, from 1. */
+  /** The number of this attempt, from 1. A delivery that ends in a shutdown or a crash does not count. */
   readonly attempt: number;
+  /** The `key` with which the job was published, if any. */
+  readonly key?: string | undefined;
+  /** The limit on the attempts of this job. It is undefined below cluster version 7. */
+  readonly maxAttempts?: number | undefined;
+  /** The time of the publish in epoch milliseconds, unless that was below cluster version 7. */
+  readonly publishedAt?: number | undefined;
   /** Aborts before the job can go to another worker. */
   readonly signal: AbortSignal;
   /**

@@ -5,7 +5,11 @@ import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { KeepAliveLease } from '../recipes/keep-alive-lease.ts';
 import { clientError } from '../request.ts';
 
-type HeldJob = { abort(reason: unknown): void; returnIfLackingSpace(): void };
+export type HeldJob = {
+  /** Whether the job has started, and has not ended. */
+  readonly isActive: boolean;
+  abort(cause: 'lost' | 'shutdown', reason: unknown): void;
+};
 
 /** A lease of a worker, and the jobs that it holds. It is revoked once it is retired and has none. */
 export class WorkerLease {
@@ -14,6 +18,8 @@ export class WorkerLease {
    * same claim, so no job is left with a worker that has never seen it.
    */
   serial = 1;
+  /** Whether a take is in flight, whose jobs the lease may hold without knowing them. */
+  isTaking = false;
   /** Resolves when the lease has been revoked, or left to expire. */
   readonly ended: Promise<void>;
   readonly #environment: RecipeEnvironment;
@@ -22,7 +28,7 @@ export class WorkerLease {
   #onEnded!: () => void;
   #isRetired = false;
   #isRevoked = false;
-  /** Whether a job has started and was not settled, so that it must lose its attempt. */
+  /** Whether a job has started and was not settled, so that it must not return as unused. */
   #hasUnsettledJobs = false;
   #cancelTimer: (() => void) | undefined;
 
@@ -34,7 +40,7 @@ export class WorkerLease {
     });
     const { signal } = lease;
     onAbort(signal, () => {
-      for (const job of [...this.#jobs]) job.abort(signal.reason);
+      for (const job of [...this.#jobs]) job.abort('lost', signal.reason);
       if (this.#isRevoked) return;
       // The application may never settle an aborted job, which would keep this object for good.
       this.#cancelTimer = environment.clock.after(Math.min(ttlMs, TIMER_MS_MAX), () =>
@@ -50,6 +56,10 @@ export class WorkerLease {
   /** Aborts as soon as the lease may have expired. Reading it checks the clock. */
   get signal(): AbortSignal {
     return this.#lease.signal;
+  }
+
+  get jobs(): ReadonlySet<HeldJob> {
+    return this.#jobs;
   }
 
   /** Stops renewing the lease, and aborts its jobs. */
@@ -70,18 +80,24 @@ export class WorkerLease {
   forget(job: HeldJob, isSettled: boolean): void {
     this.#jobs.delete(job);
     this.#hasUnsettledJobs ||= !isSettled;
-    if (this.#isRetired && this.#jobs.size === 0) this.revoke();
-  }
-
-  /** Returns the jobs that lack space, because revoking the lease would use their attempts. */
-  returnJobsLackingSpace(): void {
-    for (const job of this.#jobs) job.returnIfLackingSpace();
+    this.#revokeIfDone();
   }
 
   /** Declares that the lease takes no more jobs. */
   retire(): void {
     this.#isRetired = true;
-    if (this.#jobs.size === 0) this.revoke();
+    this.#revokeIfDone();
+  }
+
+  #revokeIfDone(): void {
+    if (!this.#isRetired || this.#jobs.size > 0) return;
+    if (!this.#hasUnsettledJobs || !this.isTaking || this.signal.aborted) return this.revoke();
+    // The revocation would count the jobs of the take as started. A renewal follows the take in the
+    // log, so those jobs arrive before its reply, and can be returned first.
+    this.isTaking = false;
+    const { client, clock } = this.#environment;
+    const retry = (): void => clock.next(() => this.#revokeIfDone());
+    client.renewLease(this.id, { signal: this.signal }).then(retry, retry);
   }
 
   /** Ends the lease now. `unused` covers the jobs of a take whose reply has not arrived. */
@@ -89,7 +105,7 @@ export class WorkerLease {
     if (this.#isRevoked) return;
     this.#isRevoked = true;
     this.#cancelTimer?.();
-    const unused = this.#jobs.size === 0 && !this.#hasUnsettledJobs;
+    const unused = !this.#hasUnsettledJobs && ![...this.#jobs].some((job) => job.isActive);
     this.abandon(clientError('queue.take', 'CLOSED', 'the worker was closed'));
     const args = { lease: this.id, unused };
     this.#environment.client

@@ -7,9 +7,8 @@ import { clientError } from '../request.ts';
 import { Consumer, type ConsumerSpec } from './consumer.ts';
 import { resolveCloseWait } from './consumer-options.ts';
 import type { Delivery } from './delivery.ts';
-import { describeReason, withoutStack } from './reason.ts';
-import type { Release } from './settler.ts';
-import { findSpaceError } from './shortage.ts';
+import type { Outcome } from './outcome.ts';
+import { withoutStack } from './reason.ts';
 import type { Job } from './types.ts';
 
 export type WorkerSpec = ConsumerSpec & {
@@ -19,6 +18,9 @@ export type WorkerSpec = ConsumerSpec & {
 
 /** A `close` without a deadline says what it is waiting for after this time. */
 const SLOW_CLOSE_MS = 10_000;
+/** `close` resolves within a second after its deadline, even if the cluster does not reply. */
+const ABORT_WAIT_MS = 900;
+const RETURNED: Outcome = { kind: 'returned' };
 
 /**
  * Runs a handler for the jobs of a queue, until it or its client is closed.
@@ -32,8 +34,8 @@ export class Worker {
   readonly consumer: Consumer;
   readonly #environment: RecipeEnvironment;
   readonly #spec: WorkerSpec;
-  readonly #running = new Set<Promise<void>>();
-  #hasReportedUnsupported = false;
+  #runningCount = 0;
+  #onIdle = (): void => {};
   #closed: Promise<void> | null = null;
   #isClosed = false;
   #onClosed = (): void => {};
@@ -43,13 +45,8 @@ export class Worker {
     this.#environment = environment;
     this.#spec = spec;
     this.consumer = new Consumer(environment, spec, {
-      onDelivery: (delivery) => {
-        const running = this.#processJob(delivery).then(() => void this.#running.delete(running));
-        this.#running.add(running);
-      },
-      onStopped: () => {},
-      onEnded: () => {},
-      onUnsupported: (error) => this.#onUnsupported(error),
+      onDelivery: (delivery) => void this.#processJob(delivery),
+      awaitsQueues: true,
     });
     onAbort(this.signal, () => {
       const { reason } = this.signal;
@@ -70,7 +67,7 @@ export class Worker {
    * return to the queue, and lose no attempt. It is safe to call more than once. A handler must not
    * await it, because it waits for that handler.
    * @param options With `waitMs`, it aborts the jobs that are still running after that time, and resolves
-   * within another second.
+   * within another second. Their handlers have 600 ms to clean up, and the jobs lose no attempt.
    * @example
    * const worker = client.queue('emails').work((job) => console.log(job.value));
    * await worker.close({ waitMs: 10_000 });
@@ -79,10 +76,12 @@ export class Worker {
     const waitMs = resolveCloseWait(options);
     this.#closed ??= this.#startClosing(waitMs === null);
     if (waitMs === null) return await this.#closed;
-    await waitAtMost(this.#environment.clock, waitMs, this.#closed);
+    const { clock } = this.#environment;
+    await waitAtMost(clock, waitMs, this.#closed);
     if (this.#isClosed) return;
     const message = `the worker was closed, and the job did not finish within ${waitMs} ms`;
-    await this.consumer.abortNow(withoutStack(clientError('work', 'CLOSED', message)));
+    const reason = withoutStack(clientError('work', 'CLOSED', message));
+    await waitAtMost(clock, ABORT_WAIT_MS, this.consumer.abort(reason));
     // Other calls, such as that of `await using`, must not wait for a handler that ignores its signal.
     this.#onClosed();
   }
@@ -95,7 +94,10 @@ export class Worker {
     this.consumer.stop();
     return new Promise<void>((resolve, reject) => {
       this.#onClosed = resolve;
-      this.consumer.ended.then(() => Promise.all(this.#running)).then(() => resolve(), reject);
+      this.consumer.ended.then(() => {
+        if (this.#runningCount === 0) resolve();
+        else this.#onIdle = resolve;
+      }, reject);
     }).finally(() => {
       this.#isClosed = true;
       cancelTimer?.();
@@ -103,7 +105,7 @@ export class Worker {
   }
 
   #warnOfSlowClose(): void {
-    const awaited = this.#running.size > 0 ? plural(this.#running.size, 'job') : 'the cluster';
+    const awaited = this.#runningCount > 0 ? plural(this.#runningCount, 'job') : 'the cluster';
     this.#environment.stalls.warn(
       `closing the worker of the queue ${this.#spec.queue} has been waiting for ${awaited} for ${SLOW_CLOSE_MS / 1000} s; pass waitMs to set a deadline, and do not await close() in a handler`,
     );
@@ -114,43 +116,22 @@ export class Worker {
     await this.close();
   }
 
-  /** During a rolling upgrade, an application starts its workers before the cluster has queues. */
-  #onUnsupported({ message }: Error): void {
-    if (this.#hasReportedUnsupported) return;
-    this.#hasReportedUnsupported = true;
-    const warning = `the worker of the queue ${this.#spec.queue} is waiting for an upgrade: ${message}`;
-    this.#environment.stalls.warn(warning);
-  }
-
   async #processJob(delivery: Delivery): Promise<void> {
-    let release: Release | null = null;
+    this.#runningCount += 1;
+    delivery.start();
+    let outcome = RETURNED;
     try {
       await this.#callHandler(delivery);
-      // The cluster may still accept an acknowledgement, which would lose an unfinished job.
-      if (delivery.isInterrupted && delivery.settlement === null) throw delivery.signal.reason;
-      // A plain acknowledgement would drop the steps of one whose error the handler has caught.
-      if (delivery.failedSettlement) throw delivery.failedSettlement.reason;
     } catch (reason) {
-      delivery.spaceError ??= findSpaceError(reason);
-      delivery.report(reason);
-      release = { as: 'retry', reason: describeReason(reason) };
+      outcome = { kind: 'threw', reason };
+      // A handler that throws at once must not start the next job from within this call.
+      await undefined;
     }
-    const { settlement } = delivery;
     // The request comes first, so that the job's acknowledgement precedes the next take.
-    const settled = settlement ? this.#finish(delivery, settlement) : delivery.settle(release);
+    delivery.finish(outcome);
     this.consumer.freeSlot(delivery);
-    // A job that cannot be settled was removed, or is delivered again because its lease has ended.
-    await settled.catch((reason: unknown) => delivery.report(reason));
-  }
-
-  /** Retries a job if the handler's own `ack` fails after the handler has returned. */
-  async #finish(delivery: Delivery, settlement: Promise<void>): Promise<void> {
-    try {
-      await settlement;
-    } catch (reason) {
-      delivery.report(reason);
-      await delivery.settle({ as: 'retry', reason: describeReason(reason) });
-    }
+    this.#runningCount -= 1;
+    if (this.#runningCount === 0) this.#onIdle();
   }
 
   #callHandler(delivery: Delivery): unknown {
@@ -161,7 +142,7 @@ export class Worker {
         const message = `job ${delivery.job.id} timed out after ${timeoutMs} ms`;
         const error = withoutStack(clientError('work', 'TIMEOUT', message));
         reject(error);
-        delivery.abort(error);
+        delivery.abort('timeout', error);
       });
       const call = async (): Promise<unknown> => handler(delivery.job);
       call().then(resolve, reject).finally(cancelTimer);

@@ -21,4 +21,6 @@ export type RecipeEnvironment = {
   readonly client: RecipeRequests;
   readonly clock: ClientClock;
   readonly stalls: StallReporter;
+  /** See `Platform`. Without it, the cluster treats each lease of a worker as a process. */
+  readonly processName?: string;
 };

@@ -25,6 +25,20 @@ test('a worker reports an outage, and closes by its deadline without a cluster',
   t.deepEqual(new Set(jobs), new Set([undefined]));
 });
 
+test('the acknowledgement of a prefetched job does not wait for the next one to unblock', async (t) => {
+  const cluster = await startInProcessCluster(t, 1);
+  const queue = cluster.client().queue('q');
+  await Promise.all([0, 200, 600_000].map((ms) => queue.publish(ms)));
+  const program = `
+    import { connect } from '${LIBRARY}';
+    const client = connect({ endpoints: ['${cluster.config.nodes[0]?.client}'] });
+    const cell = new Int32Array(new SharedArrayBuffer(4));
+    client.queue('q').work(({ value }) => Atomics.wait(cell, 0, 0, value), { prefetch: 2 });`;
+  const worker = startProcess(t, process.execPath, ['--input-type=module', '--eval', program]);
+  t.like(await untilCounts(queue, { acknowledged: 2 }), { running: 1 });
+  worker.signal('SIGKILL');
+});
+
 test('downtime counts toward a delay', async (t) => {
   const cluster = await startInProcessCluster(t, 1);
   const queue = cluster.client().queue('q');
@@ -41,6 +55,7 @@ const BLOCKING_WORKERS = {
   'at once': 'queue.work(block, options)',
   'after a promise': 'queue.work(async (job) => { await null; block(job); }, options)',
   'after a timer': 'queue.work(async (job) => { await sleep(20); block(job); }, options)',
+  'after a prefetch': 'queue.work(block, { ...options, concurrency: 1, prefetch: 16 })',
   'in a loop': 'for await (const job of queue.jobs(options)) { block(job); void job.ack(); }',
 };
 

@@ -1,0 +1,153 @@
+import { once } from 'node:events';
+import { hostname } from 'node:os';
+import test, { type ExecutionContext } from 'ava';
+import { Client, type Job } from '../../../lib/client/client.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
+import { freePorts } from '../../../lib/util/free-ports.ts';
+import { createConfig } from '../../../streams/index.ts';
+import { InProcessCluster } from '../../support/in-process-cluster.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { eventually } from '../../support/wait.ts';
+import { collect, createGate, range, startSharedCluster, untilCounts } from './queue-fixture.ts';
+
+/** One node for all tests. Each test uses its own queues. */
+const { cluster, close } = await startSharedCluster(1);
+test.after.always(close);
+const client = cluster.client();
+
+async function fill(name: string, count: number, owner = client) {
+  const queue = owner.queue<number>(name);
+  await Promise.all(range(count).map((n) => queue.publish(n)));
+  return queue;
+}
+
+/** Returns a cluster of one node, which has not started. */
+async function createCluster(t: ExecutionContext): Promise<InProcessCluster> {
+  const [peer, client, events] = (await freePorts(3)).map((port) => `tcp://127.0.0.1:${port}`);
+  const nodes = [{ id: 1, peer, client, events }];
+  const created = new InProcessCluster(createConfig({ data: temporaryDirectory(t), nodes }));
+  t.teardown(() => created.close());
+  return created;
+}
+
+test('a worker holds prefetch jobs beyond its concurrency, and starts them in order', async (t) => {
+  const queue = await fill('order', 30);
+  const [gate, started] = [createGate(), [] as number[]];
+  const handler = ({ value }: Job<number>) => started.push(value) && gate.opened;
+  await using _ = queue.work(handler, { concurrency: 2, prefetch: 5 });
+  await eventually(() => started.length >= 2);
+  t.like(await queue.info(), { ready: 23, running: 7 });
+  t.is(started.length, 2);
+  gate.open();
+  await untilCounts(queue, { acknowledged: 30 });
+  t.deepEqual(started, range(30));
+});
+
+test('a finished job is acknowledged while a later one runs, and close returns the rest', async (t) => {
+  const queue = await fill('long', 6);
+  const [gate, started] = [createGate(), [] as number[]];
+  const worker = queue.work(({ value }) => started.push(value) > 2 && gate.opened, { prefetch: 9 });
+  await untilCounts(queue, { acknowledged: 2, running: 4 });
+  const closed = worker.close();
+  await untilCounts(queue, { ready: 3, running: 1 });
+  gate.open();
+  await closed;
+  t.deepEqual(started, [0, 1, 2]);
+  const ready = await collect(queue.list({ state: 'ready' }));
+  t.deepEqual(
+    ready.map(({ value, attempts }) => `${value}/${attempts}`),
+    ['3/0', '4/0', '5/0'],
+  );
+});
+
+test('a thousand prefetched jobs that throw at once are each retried', async (t) => {
+  const queue = await fill('throwing', 1000);
+  await queue.configure({ backoffMs: 3_600_000 });
+  const fail = () => {
+    throw 'no';
+  };
+  await using _ = queue.work(fail, { prefetch: 1000, onError: () => {} });
+  t.like(await untilCounts(queue, { delayed: 1000 }), { running: 0 });
+});
+
+test('work rejects an invalid prefetch, and jobs has none', (t) => {
+  const queue = client.queue('invalid');
+  for (const prefetch of [-1, 1001, 0.5, '1' as never])
+    t.throws(() => queue.work(() => {}, { prefetch }), {
+      code: 'BAD_REQUEST',
+      message: /prefetch/,
+    });
+  t.throws(() => queue.jobs({ prefetch: 1 } as never), { code: 'BAD_REQUEST' });
+});
+
+test('a job has its key, its limit of attempts and the time of its publish', async (t) => {
+  const queue = client.queue('fields');
+  await queue.configure({ maxAttempts: 4 });
+  await client.request('queue.publish', { queue: 'fields', values: [1], key: 'k', maxAttempts: 2 });
+  await queue.publish(2);
+  const jobs: Job[] = [];
+  await using _ = queue.work((job) => jobs.push(job), { prefetch: 1 });
+  await untilCounts(queue, { acknowledged: 2 });
+  t.like(jobs, [
+    { key: 'k', maxAttempts: 2 },
+    { key: undefined, maxAttempts: 4 },
+  ]);
+  for (const { publishedAt } of jobs) t.true(Math.abs(Number(publishedAt) - Date.now()) < 120_000);
+});
+
+test('prefetched jobs do not start after their lease is lost, and lose no attempt', async (t) => {
+  const endpoints = [`${cluster.config.nodes[0]?.client}`];
+  // The wall clock jumps, so the worker believes that its lease has run out.
+  let jumpMs = 0;
+  const clock = { ...SYSTEM_PLATFORM.clock, wall: () => Date.now() + jumpMs };
+  await using owner = new Client({ endpoints }, { ...SYSTEM_PLATFORM, clock });
+  const queue = await fill('lost', 3, owner);
+  const runs: string[] = [];
+  const handler = ({ value, attempt, signal }: Job<number>) => {
+    jumpMs = 60_000;
+    runs.push(`${value}/${attempt}${signal.aborted ? ' aborted' : ''}`);
+  };
+  await using _ = queue.work(handler, { prefetch: 2, onError: () => {} });
+  await untilCounts(queue, { acknowledged: 3 });
+  t.deepEqual(runs.sort(), ['0/1', '0/1', '1/1', '2/1']);
+});
+
+test('the first take of a worker that starts before its cluster carries its name', async (t) => {
+  const fresh = await createCluster(t);
+  const queue = fresh.client({ timeoutMs: 60_000 }).queue('q');
+  const [jobs, published] = [queue.jobs(), queue.publish(1)];
+  await Promise.all([fresh.boot(1), published]);
+  const { value: job } = await jobs.next();
+  t.like(await queue.get(Number(job?.id)), { worker: `${hostname()}:${process.pid}` });
+  await job?.ack();
+});
+
+test('a worker with prefetch warns once on older clusters, and follows their upgrades', async (t) => {
+  const old = await createCluster(t);
+  await old.boot(1, { clusterVersion: 5 });
+  const endpoints = [`${old.config.nodes[0]?.client}`];
+  const warnings: string[] = [];
+  const platform = {
+    ...SYSTEM_PLATFORM,
+    processName: 'host:1',
+    warn: warnings.push.bind(warnings),
+  };
+  await using owner = new Client({ endpoints, timeoutMs: 60_000 }, platform);
+  const queue = await fill('q', 2, owner);
+  const handler = ({ value, signal }: Job<number>) => value < 0 && once(signal, 'abort');
+  const worker = queue.work(handler, { prefetch: 4, ttlMs: 600_000, onError: () => {} });
+  await untilCounts(queue, { acknowledged: 2 });
+  for (const clusterVersion of [6, 7]) {
+    await old.stop(1);
+    await old.boot(1, { clusterVersion });
+    await eventually(async () => (await owner.status()).clusterVersion === clusterVersion);
+    await queue.publish(0);
+    await untilCounts(queue, { acknowledged: clusterVersion - 3 });
+  }
+  await owner.request('queue.publish', { queue: 'q', values: [-1, -1, -1] });
+  await untilCounts(queue, { running: 3 });
+  t.like(await collect(queue.list({ state: 'running' })), [{ worker: 'host:1' }]);
+  await worker.close({ waitMs: 0 });
+  t.is(warnings.length, 1);
+  t.regex(`${warnings[0]}`, /runs without prefetch until the cluster is upgraded/);
+});

@@ -1,0 +1,98 @@
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import test from 'ava';
+import type { Client, Job, Worker } from '../../../lib/client/client.ts';
+import { eventually } from '../../support/wait.ts';
+import { collect, outcomeOf, range, startSharedCluster, untilCounts } from './queue-fixture.ts';
+
+/** One node for all tests. Each test uses its own queues. */
+const { cluster, close } = await startSharedCluster(1);
+test.after.always(close);
+const client = cluster.client();
+const HOUR_MS = 3_600_000;
+
+const SHUTDOWNS: Record<string, (worker: Worker, owner: Client) => Promise<void>> = {
+  'closing a worker': (worker) => worker.close({ waitMs: 0 }),
+  'closing a client': (_, owner) => owner.close(),
+};
+
+const INTERRUPTED: readonly ((job: Job) => unknown)[] = [
+  ({ signal }) => sleep(HOUR_MS, null, { signal }),
+  ({ signal }) => once(signal, 'abort'),
+  () => new Promise(() => {}),
+];
+
+for (const [name, shutDown] of Object.entries(SHUTDOWNS)) {
+  /** Runs one job for each handler, and shuts the worker down. Returns the reported errors. */
+  const interrupt = async (queue: string, handlers: typeof INTERRUPTED): Promise<Error[]> => {
+    const [owner, errors] = [cluster.client(), [] as Error[]];
+    let started = 0;
+    const handler = (job: Job<number>) => {
+      started += 1;
+      return handlers[job.value]?.(job);
+    };
+    const options = {
+      concurrency: 9,
+      ttlMs: HOUR_MS,
+      onError: (error: Error) => errors.push(error),
+    };
+    await owner.request('queue.publish', { queue, values: range(handlers.length) });
+    const worker = owner.queue<number>(queue).work(handler, options);
+    await eventually(() => started === handlers.length);
+    await shutDown(worker, owner);
+    await untilCounts(client.queue(queue), { running: 0 });
+    return errors;
+  };
+
+  test(`${name} costs no attempt, whether a handler throws, gives up or continues`, async (t) => {
+    const queue = client.queue(`free/${name}`);
+    t.deepEqual(await interrupt(queue.name, INTERRUPTED), []);
+    t.deepEqual(
+      (await collect(queue.list({ state: 'ready' }))).map((job) => [job.attempts, job.reason]),
+      range(3).map(() => [0, undefined]),
+    );
+  });
+
+  test(`${name} never lets a job with one attempt run twice`, async (t) => {
+    const queue = client.queue(`once/${name}`);
+    await queue.configure({ maxAttempts: 1 });
+    await interrupt(queue.name, INTERRUPTED);
+    t.like(await queue.info(), { dead: 3, ready: 0 });
+  });
+
+  test(`${name} lets aborted handlers clean up and settle their jobs`, async (t) => {
+    const queue = client.queue(`settled/${name}`);
+    const outcomes: Promise<string>[] = [];
+    const afterCleanup = (settle: (job: Job) => Promise<void>) => async (job: Job) => {
+      await once(job.signal, 'abort');
+      await sleep(20);
+      outcomes.push(outcomeOf(settle(job)));
+    };
+    const settles: ((job: Job) => Promise<void>)[] = [
+      (job) => job.ack(),
+      (job) => job.snooze(HOUR_MS),
+      (job) => job.retry({ delayMs: 2 * HOUR_MS }),
+    ];
+    t.deepEqual(await interrupt(queue.name, settles.map(afterCleanup)), []);
+    t.deepEqual(await Promise.all(outcomes), ['ok', 'ok', 'ok']);
+    t.like(await queue.info(), { acknowledged: 1, delayed: 2 });
+    t.like(await collect(queue.list({ state: 'delayed' })), [{ attempts: 0 }, { attempts: 1 }]);
+  });
+}
+
+test('a job with one attempt survives a shutdown while its take is in flight', async (t) => {
+  const queue = client.queue<number>('in-flight');
+  await client.request('queue.publish', { queue: queue.name, values: [0, 1] });
+  await client.request('queue.publish', { queue: queue.name, values: [2], maxAttempts: 1 });
+  const started: number[] = [];
+  const handler = ({ value, signal }: Job<number>) => {
+    if (started.push(value) === 1) return once(signal, 'abort');
+    // The worker has sent its next take by then, and cannot have read the reply.
+    return void setImmediate(() => worker.consumer.interrupt(new Error('closed')));
+  };
+  const worker = queue.work(handler, { concurrency: 2, onError: () => {} });
+  await once(worker.signal, 'abort');
+  await worker.close();
+  t.deepEqual(started, [0, 1]);
+  t.like(await queue.info(), { dead: 0, acknowledged: 1, ready: 2 });
+});

@@ -50,6 +50,7 @@ const CLI_VARIABLES: readonly string[] = [
   'RAFTMQ_QUEUE',
   'RAFTMQ_JOB_ID',
   'RAFTMQ_JOB_ATTEMPT',
+  'RAFTMQ_JOB_KEY',
 ];
 
 /** Matches the `NAME=value` pairs that Kubernetes and Docker inject for a service named raftmq. */

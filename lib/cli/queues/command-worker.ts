@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { abortable } from '../../client/abort.ts';
 import type { Client, Job, Worker } from '../../client/client.ts';
 import { retryFor, returnUnused } from '../../client/queues/delivered-job.ts';
+import { withoutStack } from '../../client/queues/reason.ts';
 import { clientError } from '../../client/request.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
@@ -34,7 +35,6 @@ export class CommandWorker {
   startFailure: unknown = null;
   /** Set if nothing reads the output of the commands any more, after which the worker closes. */
   isOutputClosed = false;
-  readonly #overdue = new AbortController();
   readonly #queue: string;
   readonly #spec: CommandSpec;
   readonly #processes = new Set<JobProcess>();
@@ -44,7 +44,7 @@ export class CommandWorker {
     this.#queue = queue;
     this.#spaceCheck = new SpaceCheck(client);
     this.#spec = spec;
-    const options = { concurrency: spec.concurrency, ttlMs: spec.ttl };
+    const options = { concurrency: spec.concurrency, prefetch: spec.prefetch, ttlMs: spec.ttl };
     this.worker = client.queue(queue).work((job) => this.#handle(job), options);
   }
 
@@ -57,11 +57,17 @@ export class CommandWorker {
     void this.worker.close();
     const { wait } = this.#spec;
     if (wait === undefined) return;
-    const reason = new Error(`stopped ${wait} ms after the worker began to shut down`);
-    setTimeout(() => this.#overdue.abort(reason), wait).unref();
+    setTimeout(() => this.#interrupt(), wait).unref();
+  }
+
+  /** Unlike the deadline of `Worker.close`, this keeps the lease until the commands have ended. */
+  #interrupt(): void {
+    const reason = clientError('work', 'CLOSED', 'the worker stopped the command to shut down');
+    this.worker.consumer.interrupt(withoutStack(reason));
   }
 
   killAll(): void {
+    this.#interrupt();
     for (const running of this.#processes) running.signal('SIGKILL');
   }
 
@@ -77,7 +83,8 @@ export class CommandWorker {
     this.#processes.add(running);
     const failure = await this.#supervise(running, job.signal);
     this.#processes.delete(running);
-    if (failure === null) return;
+    // The library returns the job of a command that was stopped by the signal of that job.
+    if (failure === null || job.signal.aborted) return;
     if (failure === SNOOZE && this.#spec.snooze !== undefined)
       return await job.snooze(this.#spec.snooze);
     if (BROKEN_PIPE.includes(failure) && [1, 2].some(isClosedPipe)) {
@@ -104,12 +111,14 @@ export class CommandWorker {
     await sleep(START_RETRY_MS);
   }
 
-  #start({ id, attempt, value }: Job): Promise<JobProcess> {
+  #start({ id, attempt, key, value }: Job): Promise<JobProcess> {
     const { program, argv } = this.#spec;
     const variables = {
       RAFTMQ_QUEUE: this.#queue,
       RAFTMQ_JOB_ID: `${id}`,
       RAFTMQ_JOB_ATTEMPT: `${attempt}`,
+      // It is always set, so that no key is inherited. An environment cannot hold a NUL character.
+      RAFTMQ_JOB_KEY: (key ?? '').replaceAll('\0', '\\u0000'),
     };
     const input = typeof value === 'string' || value instanceof Uint8Array ? value : toText(value);
     return JobProcess.start({ program, argv, variables, input });
@@ -127,8 +136,7 @@ export class CommandWorker {
       timer = setTimeout(reject, timeoutMs, new Error(`timed out after ${timeoutMs} ms`));
     });
     try {
-      const ended = abortable(Promise.race([running.exited, timedOut]), this.#overdue.signal);
-      const exit = await abortable(ended, signal);
+      const exit = await abortable(Promise.race([running.exited, timedOut]), signal);
       if (exit.code === 0) return null;
       return exit.code === null ? `killed by ${exit.signal}` : `${EXITED} ${exit.code}`;
     } catch (reason) {

@@ -56,6 +56,7 @@ input that is not blank becomes a job, in order. The command prints the ID of ea
 export const WORK_OPTIONS = {
   ...CONNECTION_OPTIONS,
   concurrency: ['N', 'the most commands that run at once (default: 1)', integer(1, 1000)],
+  prefetch: ['N', 'the most jobs to take ahead of those that run (default: 0)', integer(0, 1000)],
   ttl: [
     'MS',
     'how long the running jobs wait if this process dies (default: 30000)',
@@ -85,8 +86,9 @@ export const WORK_OPTIONS = {
 
 export const WORK_MANUAL = `
 The command runs without a shell, once for each job. It reads the value from standard input, and finds
-RAFTMQ_QUEUE, RAFTMQ_JOB_ID and RAFTMQ_JOB_ATTEMPT in its environment. Exit code 0 acknowledges the
-job, and any other retries it. Ctrl-C or SIGTERM waits for the running jobs, and a second one kills them.
+RAFTMQ_QUEUE, RAFTMQ_JOB_ID, RAFTMQ_JOB_ATTEMPT and RAFTMQ_JOB_KEY in its environment. Exit code 0
+acknowledges the job, and any other retries it. Ctrl-C or SIGTERM waits for the running jobs, and a
+second one kills them.
 
   raftmq work thumbnails --concurrency 4 -- ./resize.sh
 `;

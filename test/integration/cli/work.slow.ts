@@ -73,9 +73,9 @@ test.serial('work kills a command that exceeds --timeout, with its children', as
 });
 
 test.serial('work stops a command whose lease has ended, and continues', async (t) => {
-  const { client, queue, work } = await setUp(t, 1);
-  const script = '[ $RAFTMQ_JOB_ATTEMPT = 2 ] || { echo "pid $$"; exec sleep 100; }';
-  const worker = work('--ttl', '4000', 'sh', '-c', script);
+  const { client, queue, work, directory } = await setUp(t, 1);
+  const script = 'if mkdir "$0/seen"; then echo "pid $$"; exec sleep 100; fi';
+  const worker = work('--ttl', '4000', 'sh', '-c', script, directory);
   const line = await worker.waitForStdout('pid');
   const { leases } = await client.request('lease.list');
   await client.request('lease.revoke', { lease: (leases as { lease: number }[])[0]?.lease });
@@ -96,17 +96,60 @@ test.serial('Ctrl-C lets the running commands finish, and starts no other', asyn
   t.like(await queue.info(), { acknowledged: 2, ready: 1, running: 0 });
 });
 
-test.serial('a second signal kills the commands, and returns their jobs', async (t) => {
-  const { queue, work } = await setUp(t, 1);
+test.serial('a second signal kills the commands, whose jobs lose no attempt', async (t) => {
+  const { queue, ids, work } = await setUp(t, 1);
   const worker = work('sh', '-c', 'trap "" TERM; echo "pid $$"; exec sleep 100');
   const line = await worker.waitForStdout('pid');
   worker.signal('SIGTERM');
   await worker.waitForStderr('raftmq: waiting for');
   await sleep(DUPLICATE_SIGNAL_MS + 50);
   worker.signal('SIGTERM');
-  t.is((await worker.finish()).code, 143);
+  const { code, stderr } = await worker.finish();
+  t.is(code, 143);
+  t.notRegex(stderr, /failed/);
   await waitForExit(line);
-  t.like(await waitForCount(queue, 'ready', 1), { acknowledged: 0 });
+  t.like(await queue.get(Number(ids[0])), { state: 'ready', attempts: 0 });
+});
+
+test.serial('after --wait, a job stays with its command until that has cleaned up', async (t) => {
+  const { queue, ids, work, directory } = await setUp(t, 1, 2, 3);
+  const gate = join(directory, 'gate');
+  const cleanUp = 'echo cleaning; until [ -e "$0" ]; do sleep 0.1; done; exit 1';
+  const script = `trap '${cleanUp}' TERM; echo started; sleep 100 & wait`;
+  const worker = work(
+    '--wait',
+    '0',
+    '--kill-after',
+    '60000',
+    '--prefetch',
+    '5',
+    'sh',
+    '-c',
+    script,
+    gate,
+  );
+  await worker.waitForStdout('started');
+  t.like(await queue.info(), { running: 3 });
+  worker.signal('SIGTERM');
+  await worker.waitForStdout('cleaning');
+  await waitForCount(queue, 'ready', 2);
+  await sleep(1200);
+  t.like(await queue.info(), { running: 1 });
+  writeFileSync(gate, '');
+  const { code, stderr } = await worker.finish();
+  t.is(code, 0);
+  t.notRegex(stderr, /failed/);
+  for (const id of ids) t.like(await queue.get(id), { state: 'ready', attempts: 0 });
+});
+
+test.serial('work passes the key of a job to the command', async (t) => {
+  const { client, queue, work } = await setUp(t, 1);
+  for (const key of ['a b', 'nul\0'])
+    await client.request('queue.publish', { queue: 'q', values: [1], key });
+  const worker = work('sh', '-c', 'printf "[%s]\\n" "$RAFTMQ_JOB_KEY"');
+  await waitForCount(queue, 'acknowledged', 3);
+  worker.signal('SIGTERM');
+  t.deepEqual((await worker.finish()).lines, ['[]', '[a b]', '[nul\\u0000]']);
 });
 
 test.serial('a command that cannot start stops the worker, and costs no attempt', async (t) => {

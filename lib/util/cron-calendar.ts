@@ -1,46 +1,38 @@
-import { CronPattern } from 'croner';
+import {
+  type DaysOfMonth,
+  type DaysOfWeek,
+  LAST_OCCURRENCE,
+  FIELD_PARSERS as parse,
+} from './cron-fields.ts';
 
 const DAY_MS = 86_400_000;
 /** February 29 falls on each day of the week within 40 years, and no kind of month is rarer. */
 const SEARCHED_MONTHS = 41 * 12;
-/** For each day of the week, croner sets bits 0 to 4 for its nth occurrence, and this for its last. */
-const LAST_OCCURRENCE = 32;
 const [SUNDAY, SATURDAY] = [0, 6];
 
 /**
- * The local times that a cron expression matches, on a calendar without time zones.
- *
- * croner defines and parses the syntax. This class does the search, because croner keeps 85 KiB for
- * each expression and searches 400 years for one that never matches.
+ * The local times that a cron expression matches, on a calendar without time zones. It replaces the
+ * search of croner, which takes 400 years into account if an expression never matches.
  */
 export class CronCalendar {
   readonly #seconds: readonly number[];
   readonly #minutes: readonly number[];
   readonly #hours: readonly number[];
-  /** The days of the month, counted from 0, as are the months. */
-  readonly #days: readonly number[];
+  readonly #daysOfMonth: DaysOfMonth;
   readonly #months: readonly number[];
-  readonly #nearestWeekdays: readonly number[];
-  readonly #hasLastDay: boolean;
-  readonly #hasLastWeekday: boolean;
-  /** The occurrences of each day of the week, or `null` for a wildcard. */
-  readonly #daysOfWeek: readonly number[] | null;
-  /** In cron, a date needs to match only one of the two fields for days if both are restricted. */
-  readonly #needsBothDays: boolean;
+  readonly #daysOfWeek: DaysOfWeek;
 
-  /** @throws {Error} If the expression is invalid. */
-  constructor(expression: string) {
-    const pattern = new CronPattern(expression);
-    this.#seconds = listIndexes(pattern.second);
-    this.#minutes = listIndexes(pattern.minute);
-    this.#hours = listIndexes(pattern.hour);
-    this.#days = listIndexes(pattern.day);
-    this.#months = listIndexes(pattern.month);
-    this.#nearestWeekdays = listIndexes(pattern.nearestWeekdays);
-    this.#hasLastDay = pattern.lastDayOfMonth;
-    this.#hasLastWeekday = pattern.lastWeekday;
-    this.#daysOfWeek = pattern.starDOW ? null : pattern.dayOfWeek;
-    this.#needsBothDays = pattern.useAndLogic || pattern.starDOM;
+  /**
+   * @param fields The six fields, from the second to the day of the week.
+   * @throws {Error} If a field is invalid.
+   */
+  constructor(fields: readonly string[]) {
+    this.#seconds = parse.seconds(fields);
+    this.#minutes = parse.minutes(fields);
+    this.#hours = parse.hours(fields);
+    this.#daysOfMonth = parse.daysOfMonth(fields);
+    this.#months = parse.months(fields);
+    this.#daysOfWeek = parse.daysOfWeek(fields);
   }
 
   get matchesEveryHour(): boolean {
@@ -85,25 +77,22 @@ export class CronCalendar {
 
   /** Returns a bit for each matching day of a month. Bits beyond its length mean nothing. */
   #matchDays(length: number, firstDayOfWeek: number): number {
-    let byDate = this.#hasLastDay ? 1 << (length - 1) : 0;
-    for (const day of this.#days) byDate |= 1 << day;
-    for (const day of this.#nearestWeekdays)
+    const { days, nearestWeekdays, hasLastDay, hasLastWeekday, isWildcard } = this.#daysOfMonth;
+    const { occurrences, needsDayOfMonth } = this.#daysOfWeek;
+    let byDate = hasLastDay ? 1 << (length - 1) : 0;
+    for (const day of days) byDate |= 1 << day;
+    for (const day of nearestWeekdays)
       if (day < length) byDate |= 1 << findNearestWeekday(day, length, firstDayOfWeek);
-    if (this.#hasLastWeekday) byDate |= 1 << findNearestWeekday(length - 1, length, firstDayOfWeek);
-    if (this.#daysOfWeek === null) return byDate;
+    if (hasLastWeekday) byDate |= 1 << findNearestWeekday(length - 1, length, firstDayOfWeek);
+    if (occurrences === null) return byDate;
     let byWeek = 0;
     for (let day = 0; day < length; day++) {
       const occurrence = (1 << Math.floor(day / 7)) | (day + 7 >= length ? LAST_OCCURRENCE : 0);
-      if ((this.#daysOfWeek[(firstDayOfWeek + day) % 7] ?? 0) & occurrence) byWeek |= 1 << day;
+      if ((occurrences[(firstDayOfWeek + day) % 7] ?? 0) & occurrence) byWeek |= 1 << day;
     }
-    return this.#needsBothDays ? byDate & byWeek : byDate | byWeek;
+    // In cron, a date needs to match only one of the two fields if both are restricted.
+    return needsDayOfMonth || isWildcard ? byDate & byWeek : byDate | byWeek;
   }
-}
-
-function listIndexes(flags: readonly number[]): number[] {
-  const indexes: number[] = [];
-  for (let index = 0; index < flags.length; index++) if (flags[index]) indexes.push(index);
-  return indexes;
 }
 
 /** Returns the day from Monday to Friday that is nearest to a day and in the same month. */

@@ -5,11 +5,18 @@ import { findTimeZone, type OffsetReader } from './time-zone.ts';
 const [SECOND_MS, DAY_MS] = [1000, 86_400_000];
 /** This bounds the time to parse. An expression that lists every value of every field is shorter. */
 const EXPRESSION_LENGTH_MAX = 1000;
-const CACHED_EXPRESSIONS_MAX = 1000;
 /** There are no ticks after the year 9999, so that the search stays within the range of `Date`. */
 const END_MS = Date.UTC(10_000, 0);
 
-const calendars = new Map<string, CronCalendar>();
+const NAMED_EXPRESSIONS: ReadonlyMap<string, string> = new Map([
+  ['@yearly', '0 0 1 1 *'],
+  ['@annually', '0 0 1 1 *'],
+  ['@monthly', '0 0 1 * *'],
+  ['@weekly', '0 0 * * 0'],
+  ['@daily', '0 0 * * *'],
+  ['@midnight', '0 0 * * *'],
+  ['@hourly', '0 * * * *'],
+]);
 
 /** Returns what is wrong with a cron expression or its time zone, or `null`. The default is UTC. */
 export function findCronProblem(cron: unknown, timeZone: unknown = 'UTC'): string | null {
@@ -75,16 +82,12 @@ function parse(cron: unknown): CronCalendar | string {
   if (typeof cron !== 'string') return shapeProblem;
   if (cron.length > EXPRESSION_LENGTH_MAX)
     return `must have at most ${EXPRESSION_LENGTH_MAX} characters`;
-  const cached = calendars.get(cron);
-  if (cached !== undefined) return cached;
   const text = cron.trim();
-  const isName = /^@(yearly|annually|monthly|weekly|daily|midnight|hourly)$/i.test(text);
-  if (!isName && ![5, 6].includes(text.split(/\s+/).length)) return shapeProblem;
+  const fields = (NAMED_EXPRESSIONS.get(text.toLowerCase()) ?? text).split(/\s+/);
+  if (fields.length === 5) fields.unshift('0');
+  if (fields.length !== 6) return shapeProblem;
   try {
-    const calendar = new CronCalendar(text);
-    if (calendars.size === CACHED_EXPRESSIONS_MAX) calendars.clear();
-    calendars.set(cron, calendar);
-    return calendar;
+    return new CronCalendar(fields);
   } catch (reason) {
     return `is invalid: ${(reason as Error).message.replace(/^\w+: |\.$/g, '')}`;
   }

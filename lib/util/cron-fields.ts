@@ -1,0 +1,65 @@
+/**
+ * Parses the fields of a cron expression with croner, which defines the syntax. croner allocates 85 KiB
+ * for each expression, so the fields are parsed and cached separately: even 100,000 distinct
+ * expressions have few distinct fields.
+ */
+import { CronPattern } from 'croner';
+
+const CACHED_TEXTS_MAX = 1000;
+/** For each day of the week, croner sets bits 0 to 4 for its nth occurrence, and this for its last. */
+export const LAST_OCCURRENCE = 32;
+
+/** Days are counted from 0, as are months. */
+export type DaysOfMonth = {
+  readonly days: readonly number[];
+  readonly nearestWeekdays: readonly number[];
+  readonly hasLastDay: boolean;
+  readonly hasLastWeekday: boolean;
+  readonly isWildcard: boolean;
+};
+
+export type DaysOfWeek = {
+  /** The occurrences of each day from Sunday, or `null` for a wildcard. */
+  readonly occurrences: readonly number[] | null;
+  readonly needsDayOfMonth: boolean;
+};
+
+/** Each function takes the six fields of an expression, and throws if its own is invalid. */
+export const FIELD_PARSERS = {
+  seconds: createParser(0, ({ second }) => listIndexes(second)),
+  minutes: createParser(1, ({ minute }) => listIndexes(minute)),
+  hours: createParser(2, ({ hour }) => listIndexes(hour)),
+  daysOfMonth: createParser<DaysOfMonth>(3, (pattern) => ({
+    days: listIndexes(pattern.day),
+    nearestWeekdays: listIndexes(pattern.nearestWeekdays),
+    hasLastDay: pattern.lastDayOfMonth,
+    hasLastWeekday: pattern.lastWeekday,
+    isWildcard: pattern.starDOM,
+  })),
+  months: createParser(4, ({ month }) => listIndexes(month)),
+  daysOfWeek: createParser<DaysOfWeek>(5, (pattern) => ({
+    occurrences: pattern.starDOW ? null : pattern.dayOfWeek,
+    needsDayOfMonth: pattern.useAndLogic,
+  })),
+};
+
+function createParser<Field>(
+  position: number,
+  extract: (pattern: CronPattern) => Field,
+): (fields: readonly string[]) => Field {
+  const cache = new Map<string, Field>();
+  return (fields) => {
+    const text = fields[position] as string;
+    const cached = cache.get(text);
+    if (cached !== undefined) return cached;
+    const alone = fields.map((_, index) => (index === position ? text : '*')).join(' ');
+    const field = extract(new CronPattern(alone));
+    if (cache.size === CACHED_TEXTS_MAX) cache.clear();
+    cache.set(text, field);
+    return field;
+  };
+}
+
+function listIndexes(flags: readonly number[]): readonly number[] {
+  return flags.flatMap((flag, index) => (flag ? index : []));
+}

@@ -39,6 +39,7 @@ import {
   type Result,
 } from './request.ts';
 import { SYSTEM_PLATFORM } from './system-platform.ts';
+import { TestClock } from './test-clock.ts';
 import type { ClusterEvent, EventStream } from './watch/events.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
 import type { Watch } from './watch/watch.ts';
@@ -119,16 +120,19 @@ export class Client {
   constructor(options: ClientOptions);
   /** @internal The simulator supplies its own clock, randomness and connections. */
   constructor(options: ClientOptions, platform: Platform);
-  constructor(options: ClientOptions, platform: Platform = SYSTEM_PLATFORM) {
+  constructor(options: ClientOptions, ownPlatform?: Platform) {
     const settings = resolveClientOptions(options);
+    const testClock = TestClock.find(settings.endpoints);
+    const platform = ownPlatform ?? testClock?.applyTo(SYSTEM_PLATFORM) ?? SYSTEM_PLATFORM;
     this.#coordinator = new Coordinator(platform, settings);
     this.#calls = new Calls(this.#coordinator, platform);
     const { clock, stalls } = this.#coordinator;
-    const { processName } = platform;
-    const context = { client: new UpkeepClient(this.#coordinator), clock, stalls, processName };
+    const client = new UpkeepClient(this.#coordinator, this.#calls.queueTxns);
+    const context = { client, clock, stalls, processName: platform.processName };
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
-    this.#queues = new Queues(this.#calls, context, settings);
+    this.#queues = new Queues(this.#calls, context, settings, options.pendingMax);
+    testClock?.listen(this.#queues, this.#queues.closed);
   }
 
   /**

@@ -200,6 +200,16 @@ export type RangeResult<Value = unknown> = {
  */
 export type AnyOperation = keyof typeof OPERATIONS | (string & Record<never, never>);
 
+/** When a job repeats: at the ticks of a cron expression, or at an interval that starts with the publish. */
+export type RepeatOptions =
+  | {
+      /** As for `Queue.schedule`. */
+      readonly cron: string;
+      readonly timeZone?: string | undefined;
+      readonly everyMs?: undefined;
+    }
+  | { readonly everyMs: number; readonly cron?: undefined; readonly timeZone?: undefined };
+
 /** One operation in a transaction, such as `{ op: 'put', key: 'a', value: 1 }`. */
 export type TxnOp =
   | ({ readonly op: 'put'; readonly key: string; readonly value: unknown } & CasOptions)
@@ -233,13 +243,21 @@ export type TxnOp =
       readonly queue: string;
       readonly values: readonly unknown[];
       readonly delayMs?: number | undefined;
-      /** Epoch milliseconds. */
-      readonly at?: number | undefined;
+      /** A `Date` or epoch milliseconds. */
+      readonly at?: Date | number | undefined;
       readonly priority?: number | undefined;
       readonly once?: string | undefined;
       readonly unique?: string | undefined;
       readonly replace?: boolean | undefined;
+      /** A step with a key has exactly one value. */
+      readonly key?: string | undefined;
+      readonly maxAttempts?: number | undefined;
+      readonly repeat?: RepeatOptions | undefined;
     }
+  | ({ readonly op: 'queue.remove'; readonly queue: string } & (
+      | { readonly ids: readonly number[] }
+      | { readonly key: string }
+    ))
   | {
       readonly op: 'queue.ack';
       readonly queue: string;

@@ -45,7 +45,8 @@ export type ClientOptions = {
   readonly awaitStart?: boolean | undefined;
   /**
    * The maximum number of pending requests. Further requests fail with `TOO_MANY_PENDING`. The requests
-   * that keep locks, leases and watches alive do not count.
+   * that keep locks, leases and watches alive do not count. If it is not set, as many calls of `publish`
+   * may wait as fit in `pendingBytesMax` at 512 bytes each, which is 131,072 by default.
    * @default 16384
    */
   readonly pendingMax?: number | undefined;

@@ -15,6 +15,7 @@ import { checkRawArguments } from './arguments.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { Deadline } from './deadline.ts';
 import { collect, readPages } from './pages.ts';
+import { QueueTxns } from './queue-txns.ts';
 import { readAll } from './read-all.ts';
 import { renameStepTimes, renameTimes, TtlWriter } from './ttl.ts';
 import { type ChangeFunction, createUpdateRequests, Updater } from './update.ts';
@@ -28,6 +29,7 @@ const READ_ALL_OPTIONS = ['prefix', 'read', 'atLeast', ...REQUEST_OPTIONS];
 
 /** Turns the calls of the client's methods into requests. Each call is validated first. */
 export class Calls {
+  readonly queueTxns = new QueueTxns();
   readonly #coordinator: Coordinator;
   readonly #updater: Updater;
   readonly #ttlWriter: TtlWriter;
@@ -50,8 +52,11 @@ export class Calls {
   call(op: OperationName, args: Arguments, options: object & RequestOptions): Promise<Result> {
     try {
       const wireArgs = prepareCall(op, args, options);
-      if (options === NO_OPTIONS) return this.#coordinator.submit(op, wireArgs, BUILT_IN);
-      return this.send(op, wireArgs, options);
+      const request =
+        options === NO_OPTIONS
+          ? this.#coordinator.submit(op, wireArgs, BUILT_IN)
+          : this.send(op, wireArgs, options);
+      return op === 'txn' ? this.queueTxns.track(wireArgs, request) : request;
     } catch (reason) {
       return Promise.reject(reason);
     }

@@ -3,6 +3,7 @@ import { RaftmqError } from '../error.ts';
 import type * as Op from '../operations.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
 import type { Deadline } from './deadline.ts';
+import { toWireRepeat, toWireTime } from './job-options.ts';
 import { DURATION_NAMES, encodeValue } from './validate.ts';
 
 export type TtlContext = {
@@ -94,16 +95,25 @@ export function renameTimes(op: string, fields: Arguments): Arguments {
   return renamed;
 }
 
-/** Renames the durations in the steps of a transaction. */
+/** Gives the durations and times in the valid steps of a transaction their wire form. */
 export function renameStepTimes(txn: Op.Txn): Arguments {
   const hasTime = (step: Arguments | null): boolean =>
-    step?.['ttlMs'] !== undefined || step?.['delayMs'] !== undefined;
+    step?.['ttlMs'] !== undefined ||
+    step?.['delayMs'] !== undefined ||
+    step?.['op'] === 'queue.publish';
   let args: Arguments = txn;
   for (const branch of ['then', 'else'] as const) {
     const steps = txn?.[branch];
     if (!Array.isArray(steps) || !steps.some(hasTime)) continue;
-    const renamed = steps.map((step) => (hasTime(step) ? renameTimes('txn', step) : step));
+    const renamed = steps.map((step) => (hasTime(step) ? convertStep(step) : step));
     args = { ...args, [branch]: renamed };
   }
   return args;
+}
+
+function convertStep(step: Arguments): Arguments {
+  const { at, repeat } = step;
+  const renamed = renameTimes('txn', step);
+  if (at != null) return { ...renamed, at: toWireTime(at) };
+  return repeat == null ? renamed : { ...renamed, repeat: toWireRepeat(repeat as Arguments) };
 }

@@ -5,6 +5,7 @@ import type { WatchOptions } from '../options.ts';
 import type { RecipeRequests, UpkeepOptions } from '../recipes/environment.ts';
 import type { Arguments, RequestOptions, Result } from '../request.ts';
 import type { Watch } from '../watch/watch.ts';
+import type { QueueTxns } from './queue-txns.ts';
 
 /**
  * The client that locks, elections, leases, registrations and workers use. Its requests are exempt from the
@@ -12,8 +13,10 @@ import type { Watch } from '../watch/watch.ts';
  */
 export class UpkeepClient implements RecipeRequests {
   readonly #coordinator: Coordinator;
+  readonly #queueTxns: QueueTxns;
 
-  constructor(coordinator: Coordinator) {
+  constructor(coordinator: Coordinator, queueTxns: QueueTxns) {
+    this.#queueTxns = queueTxns;
     this.#coordinator = coordinator;
   }
 
@@ -26,7 +29,7 @@ export class UpkeepClient implements RecipeRequests {
     // Such a write needs no session, so a full session window cannot delay it. A recipe deletes only
     // a key that is named after its own lease, and a worker numbers its takes.
     const isRepeatable = findOperation(op, true)?.isRepeatable === true;
-    return this.#coordinator.submit(op, args, {
+    const request = this.#coordinator.submit(op, args, {
       timeoutMs,
       signal,
       resendUntil,
@@ -34,6 +37,7 @@ export class UpkeepClient implements RecipeRequests {
       isUpkeep: true,
       isRepeatable,
     });
+    return op === 'txn' ? this.#queueTxns.track(args, request) : request;
   }
 
   async grantLease(ttl: number, options?: RequestOptions): Promise<LeaseResult> {

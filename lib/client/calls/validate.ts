@@ -38,6 +38,13 @@ import { describeValue } from '../../util/describe-value.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import { findUnknownOptions, isAbortSignal, isOptionsObject } from '../options.ts';
 import { type Arguments, clientError, NO_OPTIONS } from '../request.ts';
+import {
+  findHint,
+  findJobProblem,
+  findRepeatProblem,
+  type Hints,
+  JOB_HINTS,
+} from './job-options.ts';
 
 /** A description of what is wrong, or null if nothing is. */
 type Problem = string | null;
@@ -91,7 +98,11 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
     accepts: (endpoint) => typeof endpoint === 'string' && validateEndpoint(endpoint) === null,
   },
   node: objectRule('an object { id, peer, client, events }'),
-  repeat: objectRule('an object { cron, timeZone } or { everyMs }'),
+  repeat: {
+    expected: 'an object { cron, timeZone } or { everyMs }',
+    accepts: isOptionsObject,
+    inspect: (name, repeat: Arguments) => locate(name, findRepeatProblem(repeat)),
+  },
   keepDead: objectRule('an object { count, ageMs }'),
   conditions: listRule(0, TXN_ITEMS_MAX, (item) => findFieldProblem(item, CONDITION)),
   steps: listRule(0, TXN_ITEMS_MAX, (step) => findItemProblem(step, TXN_OPERATIONS)),
@@ -100,8 +111,8 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
     expected: `a string of 1 to ${QUEUE_NAME_BYTES_MAX} bytes without control characters`,
     accepts: (name) => isQueueName(name) && name.isWellFormed(),
   },
-  values: jobListRule('values', isStorable),
-  ids: jobListRule('job IDs', (id, { min, max }) => isInteger(id, min, max)),
+  values: jobListRule('values', 'value'),
+  ids: jobListRule('job IDs', 'uint'),
   releaseKind: {
     expected: `one of ${RELEASE_KINDS.join(', ')}`,
     accepts: (kind) => RELEASE_KINDS.includes(kind as ReleaseKind),
@@ -125,15 +136,16 @@ function objectRule(expected: string): Rule {
   };
 }
 
-function jobListRule(items: string, acceptsItem: Rule['accepts']): Rule {
+function jobListRule(items: string, type: 'value' | 'uint'): Rule {
   return {
     expected: `an array of 1 to ${JOBS_PER_OPERATION_MAX} ${items}`,
-    accepts: (list, argument) =>
-      Array.isArray(list) &&
-      list.length > 0 &&
-      list.length <= JOBS_PER_OPERATION_MAX &&
-      // Unlike `every`, a spread does not skip the holes of a sparse array.
-      [...list].every((item) => acceptsItem(item, argument)),
+    accepts: (list) =>
+      Array.isArray(list) && list.length > 0 && list.length <= JOBS_PER_OPERATION_MAX,
+    inspect(name, list: readonly unknown[], argument) {
+      // Unlike `every`, `findIndex` does not skip the holes of a sparse array.
+      const i = list.findIndex((item) => !RULES[type].accepts(item, argument));
+      return i < 0 ? null : findValueProblem(`${name}[${i}]`, list[i], { ...argument, type });
+    },
   };
 }
 
@@ -237,12 +249,17 @@ function findFieldProblem(
 }
 
 const ITEM_NAMES = ['op'];
+const PUBLISH_STEP_NAMES = ['op', 'at'];
 
 /** Checks a step of a `txn`, or a membership change. */
 function findItemProblem(item: Arguments, allowed: OperationLookup): Problem {
   const operation = allowed.get(item['op'] as string);
   if (operation === undefined)
     return `op must be one of ${[...allowed.keys()].join(', ')}, found ${describeValue(item['op'])}`;
+  if (operation.op === 'queue.publish') {
+    const problem = findFieldProblem(item, operation.args, PUBLISH_STEP_NAMES);
+    return problem === null ? findJobProblem(item) : (findHint(item, JOB_HINTS) ?? problem);
+  }
   return findOmission(operation.op, item) ?? findFieldProblem(item, operation.args, ITEM_NAMES);
 }
 
@@ -321,9 +338,15 @@ function listOptions(op: OperationName): readonly string[] {
 
 /**
  * Checks that `options` is an object, has only these names, and has a real `signal`.
+ * @param hints The advice for names that users of other libraries are likely to try.
  * @throws {RaftmqError} With code `BAD_REQUEST`.
  */
-export function checkOptions(op: string, options: unknown, names: readonly string[]): void {
+export function checkOptions(
+  op: string,
+  options: unknown,
+  names: readonly string[],
+  hints?: Hints,
+): void {
   if (!isOptionsObject(options)) {
     const example = `{ ${names.slice(0, 2).join(', ')} }`;
     throwIf(
@@ -332,7 +355,8 @@ export function checkOptions(op: string, options: unknown, names: readonly strin
     );
     return;
   }
-  throwIf(op, findUnknownOptions(options, names)[0] ?? null);
+  const [unknownOption] = findUnknownOptions(options, names);
+  if (unknownOption) throwIf(op, (hints && findHint(options, hints)) ?? unknownOption);
   const { signal } = options;
   if (signal != null && !isAbortSignal(signal))
     throwIf(op, `signal must be an AbortSignal, found ${describeValue(signal)}`);

@@ -18,6 +18,8 @@ const COUNT_FIELDS = {
   'queue.purge': 'purged',
 } as const;
 
+const JOB_ID = QUEUE_OPERATIONS['queue.get'].args.job;
+
 type BulkOperation = keyof typeof COUNT_FIELDS;
 type Plan = (send: (args: Arguments) => Promise<Result>) => Promise<void>;
 
@@ -51,17 +53,14 @@ export function byIds(op: BulkOperation, ids: readonly number[]): Plan {
   const argument = QUEUE_OPERATIONS['queue.remove'].args.ids;
   if (!Array.isArray(ids)) checkArgument(op, 'ids', ids, argument);
   const size = op === 'queue.remove' ? REMOVE_IDS_MAX : JOBS_PER_OPERATION_MAX;
-  const pages: (readonly number[])[] = [];
-  for (let at = 0; at < ids.length; at += size) {
-    pages.push(ids.slice(at, at + size));
-    checkArgument(op, 'ids', pages.at(-1), argument);
-  }
+  const copy = [...ids];
+  for (const [i, id] of copy.entries()) checkArgument(op, `ids[${i}]`, id, JOB_ID);
   return async (send) => {
-    for (const page of pages) await send({ ids: page });
+    for (let at = 0; at < copy.length; at += size) await send({ ids: copy.slice(at, at + size) });
   };
 }
 
-export const ALL_DEAD_LETTERS: Plan = async (send) => {
+const ALL_DEAD_LETTERS: Plan = async (send) => {
   for (let from: unknown = 0; from !== null; ) from = (await send({ from }))['next'];
 };
 
@@ -74,4 +73,23 @@ export function byState(state: JobState): Plan {
       left = Math.min(left - Number(purged), Number(remaining));
     }
   };
+}
+
+/** Retries the given dead letters, or all of them. */
+export async function retryDeadLetters(
+  queues: Queues,
+  queue: string,
+  ids: readonly number[] | undefined,
+  options: RequestOptions,
+): Promise<{ readonly retried: number; readonly superseded?: number }> {
+  const plan = ids === undefined ? ALL_DEAD_LETTERS : byIds('queue.retry', ids);
+  let superseded = 0;
+  const retried = await runInPages(queues, 'queue.retry', queue, options, (send) =>
+    plan(async (args) => {
+      const result = await send(args);
+      superseded += Number(result['superseded'] ?? 0);
+      return result;
+    }),
+  );
+  return superseded > 0 ? { retried, superseded } : { retried };
 }

@@ -1,5 +1,5 @@
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
-import { onAbort } from '../abort.ts';
+import { abortable, onAbort } from '../abort.ts';
 import { waitAtMost } from '../clock.ts';
 import type { RaftmqError } from '../error.ts';
 import { hasCode, isFatal } from '../error-policy.ts';
@@ -66,6 +66,9 @@ export class Consumer {
   /** The jobs of the last take that have no slot yet. */
   #buffer: Delivery[] = [];
   #onSlotFreed: (() => void) | null = null;
+  #opening: Promise<WorkerLease> | null = null;
+  /** Resolves when the last suspension has ended. */
+  #resumed: Promise<void> | null = null;
 
   constructor(environment: RecipeEnvironment, spec: ConsumerSpec, listener: ConsumerListener) {
     this.#environment = environment;
@@ -122,17 +125,39 @@ export class Consumer {
     await this.ended;
   }
 
+  /** Gives up the lease until `resumed` unless it holds a job, so that a test's skip cannot expire it. */
+  async suspendIfIdle(resumed: Promise<void>): Promise<void> {
+    this.#resumed = resumed;
+    await Promise.allSettled([this.#opening]);
+    const idle = [...this.#leases].filter(({ jobs }) => jobs.size === 0);
+    for (const lease of idle) lease.revoke();
+    await Promise.all(idle.map(({ ended }) => ended));
+  }
+
   async #run(): Promise<void> {
     const options = { stall: this.#stall, signal: this.signal, retries: canPass };
     try {
       await retry(this.#environment.clock, options, async (onProgress) => {
-        const lease = await this.#openLease();
-        await this.#takeWhileHeld(lease, onProgress).finally(() => lease.retire());
+        for (;;) await this.#useLease(onProgress);
       });
     } catch (reason) {
       this.stop(reason);
     }
     await Promise.all([...this.#leases].map(({ ended }) => ended));
+  }
+
+  /** Takes jobs with one lease. It resolves only if a suspension has revoked that lease. */
+  async #useLease(onTaken: () => void): Promise<void> {
+    if (this.#resumed) await abortable(this.#resumed, this.signal);
+    this.#opening = this.#openLease();
+    const lease = await this.#opening;
+    try {
+      await this.#takeWhileHeld(lease, onTaken);
+    } catch (reason) {
+      if (this.signal.aborted || !hasCode(lease.signal.reason, 'CLOSED')) throw reason;
+    } finally {
+      lease.retire();
+    }
   }
 
   async #openLease(): Promise<WorkerLease> {

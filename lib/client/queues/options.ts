@@ -1,8 +1,16 @@
-import { isDate } from 'node:util/types';
 import { OPERATIONS } from '../../protocol/client/operations.ts';
+import { KEEP_DEAD_FIELDS } from '../../protocol/client/queue-operations.ts';
 import { describeValue } from '../../util/describe-value.ts';
+import {
+  findJobProblem,
+  JOB_HINTS,
+  toWireRepeat,
+  toWireTime,
+  type WireRepeat,
+} from '../calls/job-options.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.ts';
-import { clientError, isTimeout, TIMEOUT_RANGE } from '../request.ts';
+import { isOptionsObject } from '../options.ts';
+import { type Arguments, clientError, isTimeout, NO_OPTIONS, TIMEOUT_RANGE } from '../request.ts';
 import { resolveDelay } from './delay.ts';
 import type { PublishOptions } from './types.ts';
 
@@ -12,45 +20,78 @@ export type JobArguments = {
   readonly at?: number | undefined;
   readonly priority?: number | undefined;
   readonly once?: string | undefined;
+  readonly window?: number | undefined;
   readonly unique?: string | undefined;
   readonly replace?: true | undefined;
+  readonly key?: string | undefined;
+  readonly maxAttempts?: number | undefined;
+  readonly repeat?: WireRepeat | undefined;
 };
 
 const PUBLISH = OPERATIONS['queue.publish'].args;
-const JOB_OPTIONS = ['delayMs', 'once', 'at', 'priority', 'unique', 'replace'];
-const PUBLISH_OPTIONS = [...JOB_OPTIONS, ...REQUEST_OPTIONS];
+/** The options whose rules are those of the argument with the same name. */
+const PLAIN_OPTIONS = [
+  'key',
+  'once',
+  'priority',
+  'unique',
+  'replace',
+  'maxAttempts',
+  'repeat',
+] as const;
+const PUBLISH_OPTIONS = ['delayMs', ...PLAIN_OPTIONS, 'at', ...REQUEST_OPTIONS];
+const NO_ARGUMENTS: JobArguments = {};
+const SETTINGS = ['maxAttempts', 'maxBytes', 'backoffMs', 'keepDead'];
+const SETTING_HINTS = new Map([
+  ['attempts', 'use maxAttempts'],
+  ['removeOnFail', 'use keepDead: { count, ageMs }'],
+]);
 
 /** @throws {RaftmqError} With code `BAD_REQUEST`, as do the other functions of this file. */
 export function resolvePublishOptions(options: PublishOptions): JobArguments {
+  if (options === NO_OPTIONS) return NO_ARGUMENTS;
   const op = 'queue.publish';
-  checkOptions(op, options, PUBLISH_OPTIONS);
-  const { delayMs, at, priority, once, unique, replace, timeoutMs } = options;
-  for (const name of ['priority', 'once', 'unique', 'replace'] as const)
+  checkOptions(op, options, PUBLISH_OPTIONS, JOB_HINTS);
+  const { delayMs, at, priority, once, unique, replace, key, maxAttempts, repeat } = options;
+  for (const name of PLAIN_OPTIONS)
     if (options[name] != null) checkArgument(op, name, options[name], PUBLISH[name]);
-  if (timeoutMs != null && !isTimeout(timeoutMs))
+  if (options.timeoutMs != null && !isTimeout(options.timeoutMs))
     throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
-  if (delayMs != null && at != null)
-    throw clientError(op, 'BAD_REQUEST', 'specify either delayMs or at, not both');
-  if (replace && unique == null)
-    throw clientError(op, 'BAD_REQUEST', 'replace needs the key of the job to replace; set unique');
+  const problem = findJobProblem(options);
+  if (problem !== null) throw clientError(op, 'BAD_REQUEST', problem);
   // Older clusters reject the newer arguments even if they have their default values.
   return {
     delay: resolveDelay(op, delayMs ?? 0) || undefined,
-    at: at == null ? undefined : resolveTime(at),
+    at: at == null ? undefined : toWireTime(at),
     priority: Number(priority ?? 0) || undefined,
     once: once ?? undefined,
     unique: unique ?? undefined,
     replace: replace || undefined,
+    key: key ?? undefined,
+    maxAttempts: maxAttempts ?? undefined,
+    repeat: repeat == null ? undefined : toWireRepeat(repeat),
   };
 }
 
-function resolveTime(at: unknown): number {
-  const ms = isDate(at) ? at.getTime() : at;
-  if (typeof ms === 'number' && Number.isFinite(ms) && ms <= PUBLISH.at.max)
-    return Math.max(0, Math.ceil(ms));
-  const found = isDate(at) ? String(at) : describeValue(at);
-  const message = `at must be a Date or epoch milliseconds up to ${PUBLISH.at.max}, found ${found}`;
-  throw clientError('queue.publish', 'BAD_REQUEST', message);
+/** Returns the arguments of `queue.configure`. Unlike for the other settings, null resets `keepDead`. */
+export function resolveSettings(settings: Arguments): Arguments {
+  const op = 'queue.configure';
+  checkOptions(op, settings, SETTINGS, SETTING_HINTS);
+  const keepDead = settings['keepDead'] === null ? {} : settings['keepDead'];
+  // The call rejects a value that is not an object.
+  if (!isOptionsObject(keepDead)) return settings;
+  checkOptions(op, keepDead, ['count', 'ageMs']);
+  const { count, ageMs } = keepDead;
+  if (ageMs != null) checkArgument(op, 'keepDead: ageMs', ageMs, KEEP_DEAD_FIELDS.age);
+  return { ...settings, keepDead: { count: count ?? undefined, age: ageMs ?? undefined } };
+}
+
+/** Returns the key of an argument such as `{ key: 'a' }`. */
+export function resolveKey(op: string, job: object): string {
+  checkOptions(op, job, ['key']);
+  const { key } = job as Arguments;
+  checkArgument(op, 'key', key, PUBLISH.key);
+  return key as string;
 }
 
 /** Other libraries take settings with the name of a queue. Ignoring them could make a job run twice. */

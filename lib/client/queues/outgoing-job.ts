@@ -2,14 +2,14 @@ import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { onAbort } from '../abort.ts';
 import type { ClientClock } from '../clock.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
-import { NO_OPTIONS } from '../request.ts';
+import type { RequestOptions } from '../request.ts';
 import type { PendingLimits } from '../requests/pending-limits.ts';
-import { type JobArguments, resolvePublishOptions } from './options.ts';
-import type { PublishOptions, PublishResult } from './types.ts';
+import type { Turn } from './key-order.ts';
+import type { JobArguments } from './options.ts';
+import type { PublishResult } from './types.ts';
 
 /** The time after its timeout for which a job that was sent still waits for a definite outcome. */
 const SENT_GRACE_MS = 300;
-const NO_ARGUMENTS: JobArguments = {};
 
 /** A call of `publish` that has no result yet. */
 export class OutgoingJob {
@@ -21,6 +21,8 @@ export class OutgoingJob {
   readonly bytes: number;
   readonly createdAtMs: number;
   readonly result: Promise<PublishResult>;
+  /** The job's place among the calls for its `key`. */
+  turn: Turn | null = null;
   isSent = false;
   isSettled = false;
   readonly #limits: PendingLimits;
@@ -29,15 +31,19 @@ export class OutgoingJob {
   #cancelTimer: (() => void) | undefined;
   #stopListening: (() => void) | undefined;
 
-  /** @throws {RaftmqError} With code `BAD_REQUEST` or `TOO_MANY_PENDING`. */
-  constructor(value: Raw, options: PublishOptions, limits: PendingLimits, clock: ClientClock) {
-    this.args = options === NO_OPTIONS ? NO_ARGUMENTS : resolvePublishOptions(options);
-    const [{ timeoutMs, signal }, { once, unique }] = [options, this.args];
+  /** @throws {RaftmqError} With code `TOO_MANY_PENDING`. */
+  constructor(
+    value: Raw,
+    args: JobArguments,
+    { timeoutMs, signal }: RequestOptions,
+    limits: PendingLimits,
+    clock: ClientClock,
+  ) {
+    this.args = args;
     this.value = value;
-    this.hasKey = once !== undefined || unique !== undefined;
+    this.hasKey = args.once !== undefined || args.unique !== undefined || args.key !== undefined;
     this.timeoutMs = timeoutMs ?? undefined;
-    this.bytes =
-      value.bytes.length + (this.hasKey ? Buffer.byteLength(`${once ?? ''}${unique ?? ''}`) : 0);
+    this.bytes = value.bytes.length + (this.hasKey ? measureTexts(args) : 0);
     this.createdAtMs = clock.now();
     this.#limits = limits;
     limits.check('queue.publish', this.bytes);
@@ -55,8 +61,9 @@ export class OutgoingJob {
   /** Returns whether both jobs can be values of one `queue.publish`. */
   canShareStep({ hasKey, args }: OutgoingJob): boolean {
     if (hasKey || this.hasKey) return false;
-    const { delay, at, priority } = this.args;
-    return delay === args.delay && at === args.at && priority === args.priority;
+    const { delay, at, priority, maxAttempts } = this.args;
+    const hasSameTime = delay === args.delay && at === args.at;
+    return hasSameTime && priority === args.priority && maxAttempts === args.maxAttempts;
   }
 
   resolve(id: number, added: boolean): void {
@@ -86,4 +93,9 @@ export class OutgoingJob {
     this.#stopListening?.();
     return true;
   }
+}
+
+function measureTexts({ once = '', unique = '', key = '', repeat }: JobArguments): number {
+  const cron = repeat && 'cron' in repeat ? `${repeat.cron}${repeat.timeZone ?? ''}` : '';
+  return Buffer.byteLength(`${once}${unique}${key}${cron}`);
 }

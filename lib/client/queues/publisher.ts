@@ -4,6 +4,7 @@ import type { ClientClock } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
+import type { KeyOrder } from './key-order.ts';
 import type { OutgoingJob } from './outgoing-job.ts';
 
 export type PublisherContext = {
@@ -11,8 +12,17 @@ export type PublisherContext = {
   readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
   /** The timeout of a request that has none of its own. */
   readonly timeoutMs: number;
+  readonly keyOrder: KeyOrder;
   /** Called when no job is waiting or in flight. */
-  readonly onIdle: () => void;
+  readonly onIdle: (queue: string) => void;
+};
+
+/** The jobs of one request. */
+type Batch = {
+  /** Each list is one `queue.publish`. */
+  readonly steps: readonly (readonly OutgoingJob[])[];
+  /** The jobs in the order of the calls, with those that were cancelled while they waited. */
+  readonly taken: readonly OutgoingJob[];
 };
 
 /** Below cluster version 6, the result does not say whether `once` has found an earlier job. */
@@ -32,6 +42,9 @@ export class Publisher {
   readonly #context: PublisherContext;
   #waiting: OutgoingJob[] = [];
   #isBusy = false;
+  #addedCount = 0;
+  /** The calls of `drain`, each with the number of jobs that were added before it. */
+  readonly #drains: { readonly count: number; readonly resolve: () => void }[] = [];
   /** It is halved to find the job for which a batch was rejected. */
   #batchJobsMax = JOBS_PER_OPERATION_MAX;
 
@@ -41,31 +54,44 @@ export class Publisher {
   }
 
   add(job: OutgoingJob): void {
+    const { key } = job.args;
+    if (key !== undefined)
+      job.turn = this.#context.keyOrder.enter('queue.publish', this.#queue, key);
     this.#waiting.push(job);
+    this.#addedCount += 1;
     if (this.#isBusy) return;
     this.#isBusy = true;
     this.#context.clock.next(this.#flush);
   }
 
+  /** Resolves when the jobs that were added so far are neither waiting nor in flight. */
+  drain(): Promise<void> {
+    return new Promise((resolve) => this.#drains.push({ count: this.#addedCount, resolve }));
+  }
+
   /** Rejects the jobs that have not been sent. */
   close(): void {
     const error = clientError('queue.publish', 'CLOSED', 'the client is closed');
-    for (const job of this.#waiting.splice(0)) job.reject(error);
+    for (const job of this.#waiting) job.reject(error);
   }
 
   readonly #flush = (): void => {
-    const steps = this.#takeBatch();
-    if (steps.length > 0) {
-      // The callers that get their IDs publish again before the next tick, and so share a batch.
-      void this.#send(steps).then(() => this.#context.clock.next(this.#flush));
+    const doneCount = this.#addedCount - this.#waiting.length;
+    while (this.#drains[0] && this.#drains[0].count <= doneCount) this.#drains.shift()?.resolve();
+    if (this.#waiting.length === 0) {
+      this.#isBusy = false;
+      this.#context.onIdle(this.#queue);
       return;
     }
-    this.#isBusy = false;
-    this.#context.onIdle();
+    const batch = this.#takeBatch();
+    // Without a job to take, the first one waits for an earlier `get` or `remove` of its key.
+    const done = batch.taken.length > 0 ? this.#send(batch) : this.#waiting[0]?.turn?.blocked;
+    // The callers that get their IDs publish again before the next tick, and so share a batch.
+    void done?.then(() => this.#context.clock.next(this.#flush));
   };
 
-  /** Removes the next jobs from the waiting ones. Each list of the result is one `queue.publish`. */
-  #takeBatch(): readonly (readonly OutgoingJob[])[] {
+  /** Removes the next jobs from the waiting ones. */
+  #takeBatch(): Batch {
     const steps: OutgoingJob[][] = [];
     // Only jobs of one priority have an order, so the others need not split a step.
     const lastByPriority: OutgoingJob[][] = [];
@@ -73,8 +99,10 @@ export class Publisher {
     for (; taken < this.#waiting.length && count < this.#batchJobsMax; taken += 1) {
       const job = this.#waiting[taken] as OutgoingJob;
       if (job.isSettled) continue;
+      if (job.turn?.blocked) break;
       const { priority = 0 } = job.args;
       const [first, step] = [steps[0]?.[0], lastByPriority[priority]];
+      // Jobs with keys never share a step, so they keep their order whatever their priorities.
       const isSameStep = step?.[0]?.canShareStep(job) === true;
       bytes += isSameStep ? job.bytes : job.bytes + STEP_BYTES;
       if (first && (bytes > BATCH_BYTES_MAX || first.timeoutMs !== job.timeoutMs)) break;
@@ -86,26 +114,34 @@ export class Publisher {
       job.isSent = true;
       count += 1;
     }
-    this.#waiting.splice(0, taken);
-    return steps;
+    return { steps, taken: this.#waiting.splice(0, taken) };
   }
 
-  async #send(steps: readonly (readonly OutgoingJob[])[]): Promise<void> {
+  async #send({ steps, taken }: Batch): Promise<void> {
     const jobs = steps.length === 1 ? (steps[0] as readonly OutgoingJob[]) : steps.flat();
     const waitingCount = this.#waiting.length;
     try {
-      const results = await this.#request(steps);
+      const results = steps.length > 0 ? await this.#request(steps) : [];
       // A key that an earlier publish of several values has used returns all their IDs.
       for (const [i, { ids, added = true }] of results.entries())
         steps[i]?.forEach((job, at) => void job.resolve(ids[at] as number, added));
       this.#batchJobsMax = Math.min(JOBS_PER_OPERATION_MAX, 2 * this.#batchJobsMax);
     } catch (reason) {
-      if (reason instanceof RaftmqError) this.#onError(reason, jobs, waitingCount);
-      else for (const job of jobs) job.reject(reason);
+      if (!(reason instanceof RaftmqError)) for (const job of jobs) job.reject(reason);
+      else if (jobs.length > 1 && mayBeDueToOneJob(reason)) return this.#split(taken, jobs.length);
+      else this.#onError(reason, jobs, waitingCount);
     }
+    // A job that was cancelled in flight keeps its turn until now, because it may still be added.
+    for (const { turn } of taken) if (turn !== null) this.#context.keyOrder.leave(turn);
   }
 
-  async #request(steps: readonly (readonly OutgoingJob[])[]): Promise<readonly Published[]> {
+  #split(taken: readonly OutgoingJob[], sentCount: number): void {
+    for (const job of taken) job.isSent = false;
+    this.#waiting = [...taken, ...this.#waiting];
+    this.#batchJobsMax = Math.floor(sentCount / 2);
+  }
+
+  async #request(steps: Batch['steps']): Promise<readonly Published[]> {
     const { request } = this.#context;
     const options = { timeoutMs: steps[0]?.[0]?.timeoutMs };
     const publishes = steps.map((jobs) => {
@@ -123,12 +159,6 @@ export class Publisher {
   #onError(error: RaftmqError, jobs: readonly OutgoingJob[], waitingCount: number): void {
     const { code, outcome, reply } = error;
     const { splitsBatch, isFull } = policyOf(code);
-    if (jobs.length > 1 && outcome === 'rejected' && splitsBatch) {
-      for (const job of jobs) job.isSent = false;
-      this.#waiting = [...jobs, ...this.#waiting];
-      this.#batchJobsMax = Math.floor(jobs.length / 2);
-      return;
-    }
     const own = error.op === 'txn' ? new RaftmqError('queue.publish', reply) : error;
     for (const job of jobs) job.reject(own);
     if (outcome === 'rejected' && isFull) {
@@ -149,4 +179,8 @@ export class Publisher {
       if (job.timeoutMs === undefined && job.createdAtMs <= cutoff) job.reject(error);
     }
   }
+}
+
+function mayBeDueToOneJob({ code, outcome }: RaftmqError): boolean {
+  return outcome === 'rejected' && policyOf(code).splitsBatch === true;
 }

@@ -6,13 +6,17 @@ import { collect, readPages } from '../calls/pages.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.ts';
 import type { ItemStream } from '../item-stream.ts';
 import type { ReadOptions } from '../operations.ts';
+import { isOptionsObject } from '../options.ts';
 import { clientError, NO_OPTIONS, type RequestOptions } from '../request.ts';
-import { ALL_DEAD_LETTERS, byIds, byState, runInPages } from './bulk.ts';
+import { byIds, byState, retryDeadLetters, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
+import { waitUntilIdle } from './idle.ts';
 import { JobStream } from './job-stream.ts';
+import { resolveKey, resolveSettings } from './options.ts';
 import type { Queues } from './queues.ts';
 import { removeFrames } from './reason.ts';
-import { Schedule } from './schedule.ts';
+import { toJobRecord, toQueueInfo, toQueueSettings, type WireRecord } from './records.ts';
+import type { Schedule } from './schedule.ts';
 import type * as Types from './types.ts';
 import { Worker } from './worker.ts';
 
@@ -32,7 +36,8 @@ export class Queue<Value = unknown> {
 
   /**
    * Adds a job, and resolves once a majority of the nodes has stored it. A client's jobs of one
-   * priority enter the queue in the order of the calls, whether or not each call is awaited.
+   * priority enter the queue in the order of the calls, whether or not each call is awaited. Its calls
+   * of `publish`, `get` and `remove` with the same `key` also take effect in order.
    * @example
    * const { id } = await client.queue('reminders').publish({ to: 'ada' }, { delayMs: 60_000 });
    */
@@ -46,17 +51,15 @@ export class Queue<Value = unknown> {
 
   /**
    * Publishes `value` at each tick of a cron expression, while this client is open. However many
-   * processes declare the same `name`, each tick makes one job.
+   * processes declare the same `name`, each tick makes one job. It replaces this client's earlier
+   * schedule with that name. For a job that must survive restarts, use `publish` with `repeat`.
    * @example
    * const reports = client.queue('reports');
    * const schedule = reports.schedule('daily', { cron: '0 6 * * *', timeZone: 'Europe/Berlin', value: 'sales' });
    * await schedule.close();
    */
   schedule(name: string, options: Types.ScheduleOptions<Value>): Schedule {
-    this.#queues.checkOpen('schedule');
-    const schedule = new Schedule(this.#queues.environment, this.name, name, options);
-    this.#queues.trackSchedule(schedule);
-    return schedule;
+    return this.#queues.schedule(this.name, name, options);
   }
 
   /**
@@ -109,18 +112,23 @@ export class Queue<Value = unknown> {
 
   /**
    * Changes the given settings for all clients, creates the queue if necessary, and returns them all.
+   * `keepDead` replaces both of its limits, so `null` or `{}` keeps all dead letters.
    * @example
    * await client.queue('emails').configure({ maxAttempts: 10, backoffMs: 5000 });
    */
   async configure(
-    settings: { readonly [Name in keyof Types.QueueSettings]?: number | undefined },
+    settings: {
+      readonly maxAttempts?: number | undefined;
+      readonly maxBytes?: number | undefined;
+      readonly backoffMs?: number | undefined;
+      readonly keepDead?: Types.QueueSettings['keepDead'] | null;
+    },
     options: RequestOptions = NO_OPTIONS,
   ): Promise<Types.QueueSettings> {
-    checkOptions('queue.configure', settings, ['maxAttempts', 'maxBytes', 'backoffMs']);
+    const args = resolveSettings(settings);
     checkOptions('queue.configure', options, REQUEST_OPTIONS);
-    const result = await this.#call('queue.configure', { ...settings, ...options });
-    const { maxAttempts, maxBytes, backoff } = result as QueueSummary;
-    return { maxAttempts, maxBytes, backoffMs: backoff };
+    const result = await this.#call('queue.configure', { ...args, ...options });
+    return toQueueSettings(result as QueueSummary);
   }
 
   /**
@@ -133,19 +141,36 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Returns a job, or undefined once it has been acknowledged or removed.
+   * Resolves when no job is ready or running. It ignores delayed jobs, including those that wait for a
+   * retry, and it first waits for the jobs that this client is publishing. By default it has no timeout.
+   * @example
+   * const emails = client.queue('emails');
+   * emails.work((job) => console.log(job.value));
+   * await emails.publish({ to: 'ada' });
+   * await emails.idle({ timeoutMs: 10_000 });
+   */
+  idle(options: RequestOptions = NO_OPTIONS): Promise<void> {
+    return waitUntilIdle(this.#queues, this.name, options);
+  }
+
+  /**
+   * Returns a job by its ID or key, or undefined once it has been acknowledged or removed. A key does
+   * not find a dead letter.
    * @example
    * const emails = client.queue('emails');
    * const { id } = await emails.publish({ to: 'ada' });
    * console.log((await emails.get(id))?.state);
    */
   async get(
-    id: number,
+    id: number | { readonly key: string },
     options: QueueReadOptions = NO_OPTIONS,
   ): Promise<Types.JobRecord<Value> | undefined> {
-    checkArgument('queue.get', 'id', id, QUEUE_OPERATIONS['queue.get'].args.job);
-    const { job } = await this.#queues.call('queue.get', { queue: this.name, job: id }, options);
-    return (job as Types.JobRecord<Value> | null) ?? undefined;
+    const op = 'queue.get';
+    if (!isOptionsObject(id)) checkArgument(op, 'id', id, QUEUE_OPERATIONS[op].args.job);
+    const { job } = await (isOptionsObject(id)
+      ? this.#queues.callByKey(op, this.name, resolveKey(op, id), options)
+      : this.#queues.call(op, { queue: this.name, job: id }, options));
+    return job == null ? undefined : toJobRecord(job as WireRecord<Value>);
   }
 
   /**
@@ -158,7 +183,7 @@ export class Queue<Value = unknown> {
     options: QueueReadOptions & { readonly state: Types.JobState },
   ): AsyncGenerator<Types.JobRecord<Value>, void, undefined> {
     checkOptions('queue.jobs', options, ['state', 'read', ...REQUEST_OPTIONS]);
-    type Page = { readonly jobs: Types.JobRecord<Value>[]; readonly next: string | null };
+    type Page = { readonly jobs: WireRecord<Value>[]; readonly next: string | null };
     const { state, ...others } = options;
     const read = (after: string | undefined) =>
       this.#queues.call('queue.jobs', { queue: this.name, state }, { ...others, after } as object);
@@ -167,7 +192,7 @@ export class Queue<Value = unknown> {
       (after) => read(after) as Promise<Page>,
       ({ next }) => next,
     );
-    for await (const page of pages) yield* page.jobs;
+    for await (const page of pages) yield* page.jobs.map(toJobRecord);
   }
 
   /**
@@ -190,33 +215,41 @@ export class Queue<Value = unknown> {
   }
 
   /**
-   * Makes the given dead letters, or all of them, ready again with all their attempts.
+   * Makes the given dead letters, or all of them, ready again with all their attempts. One whose key a
+   * later job has taken stays dead, and is counted in `superseded`, which is absent if there are none.
    * @example
    * const { retried } = await client.queue('emails').retryDead();
    */
   async retryDead(
     ids?: readonly number[],
     options: RequestOptions = NO_OPTIONS,
-  ): Promise<{ readonly retried: number }> {
+  ): Promise<{ readonly retried: number; readonly superseded?: number }> {
     checkOptions('queue.retry', options, REQUEST_OPTIONS);
-    const plan = ids === undefined ? ALL_DEAD_LETTERS : byIds('queue.retry', ids);
-    return { retried: await runInPages(this.#queues, 'queue.retry', this.name, options, plan) };
+    return await retryDeadLetters(this.#queues, this.name, ids, options);
   }
 
   /**
    * Removes jobs in any state, and skips IDs that the queue does not have. The handler of a running job
-   * continues, but cannot acknowledge it.
+   * continues, but cannot acknowledge it. `{ key }` removes the ready, delayed or running job with that key.
    * @example
    * const emails = client.queue('emails');
    * const { id } = await emails.publish({ to: 'ada' }, { delayMs: 60_000 });
    * const { removed } = await emails.remove([id]);
    */
   async remove(
-    ids: readonly number[] | number,
+    ids: readonly number[] | number | { readonly key: string },
     options: RequestOptions = NO_OPTIONS,
   ): Promise<{ readonly removed: number }> {
     checkOptions('queue.remove', options, REQUEST_OPTIONS);
-    const plan = byIds('queue.remove', typeof ids === 'number' ? [ids] : ids);
+    if (isOptionsObject(ids)) {
+      const key = resolveKey('queue.remove', ids);
+      const { removed } = await this.#queues.callByKey('queue.remove', this.name, key, options);
+      return { removed: removed as number };
+    }
+    const plan = byIds(
+      'queue.remove',
+      typeof ids === 'number' ? [ids] : (ids as readonly number[]),
+    );
     return { removed: await runInPages(this.#queues, 'queue.remove', this.name, options, plan) };
   }
 
@@ -289,13 +322,4 @@ export async function listQueues(
     page.more ? `${page.queues.at(-1)?.queue}\0` : null,
   );
   return await collect(pages, (page) => page.queues.map(toQueueInfo));
-}
-
-function toQueueInfo(summary: QueueSummary): Types.QueueInfo {
-  const { queue: name, ready, running, delayed, dead, bytes, age: ageMs } = summary;
-  const { published, acknowledged, maxAttempts, maxBytes, backoff: backoffMs } = summary;
-  // Nodes up to release 0.4.0 do not report `paused`.
-  const totals = { published, acknowledged, paused: summary.paused === true };
-  const settings = { maxAttempts, maxBytes, backoffMs };
-  return { name, ready, running, delayed, dead, bytes, ageMs, ...totals, ...settings };
 }

@@ -8,33 +8,61 @@ import type { ClientSettings } from '../options.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
 import { PendingLimits } from '../requests/pending-limits.ts';
+import type { SkipListener } from '../test-clock.ts';
 import type { Consumer } from './consumer.ts';
+import { type KeyCall, KeyOrder } from './key-order.ts';
+import { resolvePublishOptions } from './options.ts';
 import { OutgoingJob } from './outgoing-job.ts';
-import { Publisher } from './publisher.ts';
+import { Publishers } from './publishers.ts';
 import type { Schedule } from './schedule.ts';
-import type { PublishOptions } from './types.ts';
+import { ScheduleDeclaration } from './schedule-declaration.ts';
+import { ScheduleSizes } from './schedule-sizes.ts';
+import { Scheduler } from './scheduler.ts';
+import type { PublishOptions, ScheduleOptions } from './types.ts';
+
+/** Roughly the memory that a waiting job needs in addition to its value. */
+const JOB_OVERHEAD_BYTES = 512;
 
 /** Holds the publishers, workers and schedules of one client, which all handles of a queue share. */
-export class Queues {
+export class Queues implements SkipListener {
   readonly environment: RecipeEnvironment;
   readonly #calls: Calls;
-  readonly #timeoutMs: number;
   /** Waiting jobs have limits of their own, because the batch in flight counts as a request too. */
   readonly #limits: PendingLimits;
-  readonly #publishers = new Map<string, Publisher>();
+  readonly #keyOrder = new KeyOrder();
+  readonly #publishers: Publishers;
   readonly #consumers = new Set<Consumer>();
-  readonly #schedules = new Set<Schedule>();
+  readonly #scheduler: Scheduler;
+  readonly #scheduleSizes: ScheduleSizes;
+  readonly #closed = new AbortController();
   #isClosed = false;
 
-  constructor(calls: Calls, environment: RecipeEnvironment, settings: ClientSettings) {
+  /** @param pendingMax The option as the application set it. Its default suits requests, not jobs. */
+  constructor(
+    calls: Calls,
+    environment: RecipeEnvironment,
+    settings: ClientSettings,
+    pendingMax: number | undefined,
+  ) {
+    const { pendingBytesMax, requestBytesMax } = settings;
+    const timeoutMs = settings.timeoutMs ?? TIMEOUT_MS_DEFAULT;
+    const jobsMax = Math.max(settings.pendingMax, Math.floor(pendingBytesMax / JOB_OVERHEAD_BYTES));
     this.environment = environment;
     this.#calls = calls;
-    this.#timeoutMs = settings.timeoutMs ?? TIMEOUT_MS_DEFAULT;
-    this.#limits = new PendingLimits(settings);
+    this.#limits = new PendingLimits({ pendingMax: pendingMax ?? jobsMax, pendingBytesMax });
+    const context = { clock: environment.clock, request: calls.send, timeoutMs };
+    this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder });
+    this.#scheduler = new Scheduler(environment, timeoutMs);
+    this.#scheduleSizes = new ScheduleSizes(environment, requestBytesMax);
   }
 
   get isPublishing(): boolean {
-    return this.#publishers.size > 0;
+    return this.#publishers.isBusy;
+  }
+
+  /** Aborts when the client closes. */
+  get closed(): AbortSignal {
+    return this.#closed.signal;
   }
 
   get hasConsumers(): boolean {
@@ -52,25 +80,56 @@ export class Queues {
   /** @throws {RaftmqError} If the value cannot be encoded, or too many jobs are waiting. */
   publish(queue: string, value: unknown, options: PublishOptions): OutgoingJob['result'] {
     this.checkOpen('queue.publish');
-    const job = new OutgoingJob(
-      encodeValue('queue.publish', value),
-      options,
-      this.#limits,
-      this.environment.clock,
-    );
-    (this.#publishers.get(queue) ?? this.#createPublisher(queue)).add(job);
-    return job.result;
+    const [encoded, args] = [encodeValue('queue.publish', value), resolvePublishOptions(options)];
+    const job = new OutgoingJob(encoded, args, options, this.#limits, this.environment.clock);
+    return this.#publishers.add(queue, job);
+  }
+
+  /** Sends a request about a key, after this client's earlier calls for that key have ended. */
+  async callByKey(
+    op: KeyCall,
+    queue: string,
+    key: string,
+    options: RequestOptions,
+  ): Promise<Result> {
+    const deadline = this.deadline(op, options);
+    const turn = this.#keyOrder.enter(op, queue, key);
+    try {
+      if (turn.blocked) await deadline.race(turn.blocked);
+      return await this.call(op, { queue, key }, { ...options, ...deadline.requestOptions() });
+    } finally {
+      this.#keyOrder.leave(turn);
+    }
+  }
+
+  /** Resolves when the requests so far that may add a job to one queue, or to any, have ended. */
+  async drainWrites(queue?: string): Promise<void> {
+    const ticks = this.#scheduler.publishers.drain(queue);
+    await Promise.all([this.#publishers.drain(queue), ticks, this.#calls.queueTxns.drain()]);
+  }
+
+  /** @throws {RaftmqError} If the declaration is invalid, in which case an earlier one continues. */
+  schedule(queue: string, name: string, options: ScheduleOptions): Schedule {
+    this.checkOpen('schedule');
+    const declaration = new ScheduleDeclaration(queue, name, options);
+    this.#scheduleSizes.check(declaration);
+    return this.#scheduler.add(declaration);
+  }
+
+  async prepareForSkip(skipped: Promise<void>): Promise<void> {
+    await Promise.all([...this.#consumers].map((consumer) => consumer.suspendIfIdle(skipped)));
+    await this.drainWrites();
+  }
+
+  async catchUp(): Promise<void> {
+    this.#scheduler.publishDueTicks();
+    await this.#scheduler.publishers.drain();
   }
 
   /** Keeps a consumer until it has ended, so that closing the client can abort it. */
   track(consumer: Consumer): void {
     this.#consumers.add(consumer);
     void consumer.ended.then(() => this.#consumers.delete(consumer));
-  }
-
-  trackSchedule(schedule: Schedule): void {
-    this.#schedules.add(schedule);
-    void schedule.ended.then(() => this.#schedules.delete(schedule));
   }
 
   checkOpen(op: string): void {
@@ -80,20 +139,10 @@ export class Queues {
   /** Returns the jobs of all workers to their queues, and waits a bounded time for that. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const schedule of this.#schedules) void schedule.close();
-    for (const publisher of this.#publishers.values()) publisher.close();
+    this.#closed.abort();
+    this.#scheduler.close();
+    this.#publishers.close();
     const aborted = [...this.#consumers].map((consumer) => consumer.abort());
     await waitForCleanup(this.environment.clock, aborted);
-  }
-
-  #createPublisher(queue: string): Publisher {
-    const publisher = new Publisher(queue, {
-      clock: this.environment.clock,
-      request: this.#calls.send,
-      timeoutMs: this.#timeoutMs,
-      onIdle: () => this.#publishers.delete(queue),
-    });
-    this.#publishers.set(queue, publisher);
-    return publisher;
   }
 }

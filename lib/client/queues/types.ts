@@ -1,7 +1,7 @@
 /** The argument and result types of work queues. See docs/queues.md. */
 
 import type { JobState } from '../../protocol/client/queue-operations.ts';
-import type { TxnOp } from '../operations.ts';
+import type { RepeatOptions, TxnOp } from '../operations.ts';
 import type { RequestOptions } from '../request.ts';
 
 export type { JobState };
@@ -37,16 +37,6 @@ export type PublishOptions = RequestOptions & {
   readonly maxAttempts?: number | undefined;
 };
 
-/** When a job repeats: at the ticks of a cron expression, or at an interval that starts with the publish. */
-export type RepeatOptions =
-  | {
-      /** As for `Queue.schedule`. */
-      readonly cron: string;
-      readonly timeZone?: string | undefined;
-      readonly everyMs?: undefined;
-    }
-  | { readonly everyMs: number; readonly cron?: undefined; readonly timeZone?: undefined };
-
 /** The result of `Queue.publish`. */
 export type PublishResult = {
   readonly id: number;
@@ -56,7 +46,7 @@ export type PublishResult = {
 
 /** The options of `Queue.schedule`. */
 export type ScheduleOptions<Value = unknown> = {
-  /** A cron expression with five fields, or with six of which the first is the second. */
+  /** A cron expression with five fields, or six of which the first is the second, or a name such as `@daily`. */
   readonly cron: string;
   /**
    * An IANA time zone, such as `Europe/Berlin`.
@@ -157,6 +147,8 @@ export type QueueSettings = {
    * @default 1000
    */
   readonly backoffMs: number;
+  /** The oldest dead letters beyond either limit are removed. It is absent if all are kept. */
+  readonly keepDead?: { readonly count?: number | undefined; readonly ageMs?: number | undefined };
 };
 
 /** The settings of a queue, and the number of its jobs in each state. */
@@ -170,6 +162,10 @@ export type QueueInfo = QueueSettings & {
   readonly delayed: number;
   /** The number of dead letters. */
   readonly dead: number;
+  /** The number of ready, delayed and running jobs whose worker has crashed at least twice. */
+  readonly suspects: number;
+  /** The number of dead letters that crashes have caused. */
+  readonly crashed: number;
   /** The size that counts against `maxBytes`. */
   readonly bytes: number;
   /** How long the oldest ready job has been ready, or 0 if there is none. */
@@ -181,7 +177,10 @@ export type QueueInfo = QueueSettings & {
   readonly paused: boolean;
 };
 
-/** A job as `Queue.get` and `Queue.list` show it. */
+/**
+ * A job as `Queue.get` and `Queue.list` show it. Its times are epoch milliseconds on the leader's clock.
+ * The optional fields other than `reason` need cluster version 7, and older jobs may lack them.
+ */
 export type JobRecord<Value = unknown> = {
   readonly id: number;
   readonly state: JobState;
@@ -191,10 +190,28 @@ export type JobRecord<Value = unknown> = {
   readonly priority: number;
   /** Describes the last failed attempt, if there was one. */
   readonly reason?: string;
+  readonly key?: string;
+  /** The job's own limit, or else that of its queue. */
+  readonly maxAttempts?: number;
+  readonly repeat?: RepeatOptions;
+  /** How often a worker has crashed while running the job, if it has. */
+  readonly crashes?: number;
+  readonly publishedAt?: number;
+  /** When a delayed job becomes ready. */
+  readonly readyAt?: number;
+  /** When a running job was delivered. */
+  readonly startedAt?: number;
+  /** The process that runs the job, as `HOST:PID`. */
+  readonly worker?: string;
+  /** When the job became a dead letter. */
+  readonly failedAt?: number;
 };
 
 /** A job that has used all its attempts or was failed. `reason` describes its last failure. */
-export type DeadLetter<Value = unknown> = {
+export type DeadLetter<Value = unknown> = Pick<
+  JobRecord,
+  'key' | 'maxAttempts' | 'crashes' | 'publishedAt' | 'failedAt'
+> & {
   readonly id: number;
   readonly value: Value;
   readonly attempts: number;

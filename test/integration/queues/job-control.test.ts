@@ -71,8 +71,8 @@ test('a repeated once key of several jobs does not shift the IDs of its batch', 
 
 test('a job waits for its time, and a past time means now', async (t) => {
   const queue = client.queue('times');
-  const at = new Date(Date.now() + 1500);
   await queue.publish('later', { at: Date.now() + HOUR_MS });
+  const at = new Date(Date.now() + 1500);
   await Promise.all([queue.publish('soon', { at }), queue.publish('past', { at: 0 })]);
   const runs: [unknown, boolean][] = [];
   await using _ = queue.work(({ value }) =>

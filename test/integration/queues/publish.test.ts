@@ -160,6 +160,8 @@ test('configure changes only the given settings, and delete resets them', async 
     ...counts,
     published: 0,
     acknowledged: 0,
+    suspects: 0,
+    crashed: 0,
     paused: false,
     ...defaults,
   };

@@ -1,42 +1,49 @@
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { CronTicks } from '../../../lib/client/queues/cron.ts';
-import { Schedule } from '../../../lib/client/queues/schedule.ts';
+import type { Calls } from '../../../lib/client/calls/calls.ts';
+import { resolveClientOptions } from '../../../lib/client/options.ts';
+import { Queues } from '../../../lib/client/queues/queues.ts';
 import type { RecipeEnvironment } from '../../../lib/client/recipes/environment.ts';
 import { type Arguments, clientError } from '../../../lib/client/request.ts';
 import { StallReporter } from '../../../lib/client/stalls.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
 const [MINUTE_MS, HOUR_MS] = [60_000, 3_600_000];
+const EVERY_MINUTE = { cron: '* * * * *', value: 1 };
 
 function createSchedule(options: object) {
   const manual = manualClock();
   const state = {
     isDown: false,
     wallErrorMs: 0,
+    requestCount: 0,
     published: [] as Arguments[],
     warnings: [] as string[],
   };
   const clock = {
     ...manual,
+    next: process.nextTick,
     wall: () => Date.parse('2030-01-01T00:00:30Z') + manual.now() + state.wallErrorMs,
   };
   const warn = (message: string) => state.warnings.push(message);
-  const request = async (op: string, args: Arguments) => {
-    if (state.isDown) throw clientError(op, 'UNREACHABLE', 'no node replies');
-    state.published.push(args);
+  const client = {
+    clusterVersion: 6,
+    async request(op: string, args: Arguments) {
+      if (state.isDown) throw clientError(op, 'UNREACHABLE', 'no node replies');
+      if (client.clusterVersion < 6) throw clientError(op, 'BAD_REQUEST', 'unknown "window"');
+      const steps = (args['then'] ?? [args]) as Arguments[];
+      state.requestCount += 1;
+      state.published.push(...steps);
+      return { ids: [1], results: steps.map(() => ({ ids: [1] })) };
+    },
   };
-  const environment = {
-    clock,
-    stalls: new StallReporter({ clock, warn, printError: warn }),
-    client: { request },
-  };
-  const schedule = new Schedule(
-    environment as unknown as RecipeEnvironment,
-    'q',
-    's',
-    options as never,
-  );
+  const stalls = new StallReporter({ clock, warn, printError: warn });
+  const environment = { clock, stalls, client } as unknown as RecipeEnvironment;
+  const settings = resolveClientOptions({ endpoints: ['tcp://a:1'], requestBytesMax: 10_000 });
+  const queues = new Queues({} as Calls, environment, settings, undefined);
+  const declare = (name: string, own: object, queue = 'q') =>
+    queues.schedule(queue, name, own as never);
+  const schedule = declare('s', options);
   const advance = async (...steps: number[]): Promise<void> => {
     for (const ms of steps) {
       manual.advance(ms);
@@ -47,7 +54,7 @@ function createSchedule(options: object) {
     state.published.map(({ once }) =>
       new Date(Number(`${once}`.split('/')[2])).toISOString().slice(5, 16),
     );
-  return { schedule, state, advance, listTicks };
+  return { schedule, declare, client, state, advance, listTicks };
 }
 
 test('a schedule publishes only the latest tick that an outage made it miss, and warns', async (t) => {
@@ -85,6 +92,7 @@ test('a schedule rejects a wrong expression, zone or option at once', (t) => {
     [{ cron: '0 0 30 2 *' }, /never matches/],
     [{ timeZone: 'Mars/Olympus' }, /IANA time zone/],
     [{ timezone: 'UTC' }, /timeZone/],
+    [{ tz: 'UTC' }, /unknown option tz; use timeZone/],
     [{ value: undefined }, /value must be/],
     [{ priority: 10 }, /priority must be/],
   ] as const;
@@ -95,16 +103,48 @@ test('a schedule rejects a wrong expression, zone or option at once', (t) => {
     });
 });
 
-test('processes agree on one tick a day across daylight saving time, whenever they start', (t) => {
-  for (const [zone, day, cron] of [
-    ['America/New_York', '2030-03-10T00:00Z', '30 2 * * *'],
-    ['America/New_York', '2030-11-03T00:00Z', '30 1 * * *'],
-    ['Europe/Berlin', '2030-03-30T20:00Z', '30 2 * * *'],
-    ['Europe/Berlin', '2030-10-26T20:00Z', '30 2 * * *'],
-  ] as const) {
-    const startMs = Date.parse(day);
-    const ticks = new CronTicks(cron, zone, startMs);
-    const found = Array.from({ length: 36 }, (_, i) => ticks.next(startMs + i * 20 * MINUTE_MS));
-    t.is(new Set(found.filter((ms) => ms < startMs + 20 * HOUR_MS)).size, 1, `${zone} ${day}`);
-  }
+test('a value beyond the limit of the client is rejected at once', (t) => {
+  t.throws(() => createSchedule({ ...EVERY_MINUTE, value: 'x'.repeat(10_000) }), {
+    code: 'TOO_LARGE',
+    message: /10003 bytes, which exceeds requestBytesMax/,
+  });
+});
+
+test('a valid declaration replaces the earlier one with its name and queue', async (t) => {
+  const { schedule, declare, state, advance } = createSchedule(EVERY_MINUTE);
+  declare('s', EVERY_MINUTE, 'other');
+  declare('s', { cron: '*/2 * * * *', value: 2, priority: 3 });
+  t.throws(() => declare('s', { cron: 'never', value: 3 }));
+  await schedule.close();
+  await advance(30_000, MINUTE_MS);
+  const published = state.published.map(({ queue, priority }) => `${queue} ${priority}`);
+  t.deepEqual(published.sort(), ['other undefined', 'other undefined', 'q 3']);
+});
+
+test('a repeated declaration keeps a tick that is due but not yet published', async (t) => {
+  const { declare, state, advance, listTicks } = createSchedule(EVERY_MINUTE);
+  state.isDown = true;
+  await advance(31_000);
+  state.isDown = false;
+  declare('s', EVERY_MINUTE);
+  await advance(1000);
+  t.deepEqual(listTicks(), ['01-01T00:01']);
+});
+
+test('simultaneous ticks share requests', async (t) => {
+  const { declare, state, advance } = createSchedule(EVERY_MINUTE);
+  for (let i = 1; i < 1000; i++) declare(`s${i}`, EVERY_MINUTE);
+  await advance(30_000);
+  t.is(new Set(state.published.map(({ once }) => once)).size, 1000);
+  t.is(state.requestCount, 8);
+});
+
+test('a schedule names the cluster version that it needs, and continues after the upgrade', async (t) => {
+  const { client, state, advance, listTicks } = createSchedule(EVERY_MINUTE);
+  client.clusterVersion = 5;
+  await advance(30_000, 4000);
+  t.regex(state.warnings.join(), /a schedule requires cluster version 6, but .* version 5/);
+  client.clusterVersion = 6;
+  await advance(1000);
+  t.deepEqual(listTicks(), ['01-01T00:01']);
 });

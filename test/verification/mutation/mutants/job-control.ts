@@ -88,15 +88,15 @@ export const JOB_DELIVERY = {
     },
   ),
   'each-process-publishes-each-tick': replace(
-    () => import('../../../../lib/client/queues/schedule.ts'),
+    () => import('../../../../lib/client/queues/schedule-declaration.ts'),
     {
-      Schedule: (Schedule) => {
+      ScheduleDeclaration: (ScheduleDeclaration) => {
         let count = 0;
-        return class extends Schedule {
+        return class extends ScheduleDeclaration {
           constructor(
-            ...[environment, queue, name, options]: ConstructorParameters<typeof Schedule>
+            ...[queue, name, options]: ConstructorParameters<typeof ScheduleDeclaration>
           ) {
-            super(environment, queue, `${name}${count++}`, options);
+            super(queue, `${name}${count++}`, options);
           }
         };
       },

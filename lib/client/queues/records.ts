@@ -1,0 +1,31 @@
+/** Gives the replies about queues and jobs the names that the library uses. */
+import type { QueueSummary } from '../../storage/queue-hooks.ts';
+import type { WireRepeat } from '../calls/job-options.ts';
+import type { JobRecord, QueueInfo, QueueSettings } from './types.ts';
+
+export type WireRecord<Value> = Omit<JobRecord<Value>, 'repeat'> & { readonly repeat?: WireRepeat };
+
+export function toJobRecord<Value>(record: WireRecord<Value>): JobRecord<Value> {
+  const { repeat } = record;
+  const isInterval = repeat !== undefined && 'every' in repeat;
+  return (
+    isInterval ? { ...record, repeat: { everyMs: repeat.every } } : record
+  ) as JobRecord<Value>;
+}
+
+export function toQueueSettings(summary: QueueSummary): QueueSettings {
+  const { maxAttempts, maxBytes, backoff: backoffMs, keepDead } = summary;
+  if (keepDead === undefined) return { maxAttempts, maxBytes, backoffMs };
+  const { count, age: ageMs } = keepDead;
+  const limits = { ...(count != null && { count }), ...(ageMs != null && { ageMs }) };
+  return { maxAttempts, maxBytes, backoffMs, keepDead: limits };
+}
+
+export function toQueueInfo(summary: QueueSummary): QueueInfo {
+  const { queue: name, ready, running, delayed, dead, bytes, age: ageMs } = summary;
+  // Older clusters do not report the last three.
+  const { published, acknowledged, paused = false, suspects = 0, crashed = 0 } = summary;
+  const counts = { ready, running, delayed, dead, suspects, crashed };
+  const totals = { bytes, ageMs, published, acknowledged };
+  return { name, ...counts, ...totals, paused, ...toQueueSettings(summary) };
+}

@@ -1,0 +1,76 @@
+import test from 'ava';
+import { outcomeOf, range, startSharedCluster } from './queue-fixture.ts';
+
+const { cluster, close } = await startSharedCluster(1);
+const client = cluster.client();
+test.after.always(close);
+
+test('idle waits for a burst of publishes that nobody awaits', async (t) => {
+  const queue = client.queue('burst');
+  let count = 0;
+  queue.work(() => count++, { concurrency: 1000 });
+  for (const n of range(20_000)) void queue.publish(n);
+  await queue.idle();
+  t.is(count, 20_000);
+});
+
+test('pendingBytesMax still bounds the publishes that wait', async (t) => {
+  const limited = cluster.client({ pendingBytesMax: 100_000 });
+  const publishAll = (count: number, value: unknown) =>
+    range(count).map(() => outcomeOf(limited.queue('bounded').publish(value)));
+  t.is((await Promise.all(publishAll(3, 'x'.repeat(40_000))))[2], 'TOO_MANY_PENDING rejected');
+  t.is((await Promise.all(publishAll(16_385, 0))).indexOf('TOO_MANY_PENDING rejected'), 16_384);
+});
+
+test('idle sees the jobs that handlers publish without waiting', async (t) => {
+  const queue = client.queue<number>('chain');
+  let last = 0;
+  queue.work(({ value }) => {
+    last = value;
+    // The delayed jobs keep the next one back until this one is acknowledged.
+    for (const n of range(300)) void queue.publish(0, { delayMs: 3_600_000 + n });
+    if (value < 5) void queue.publish(value + 1);
+  });
+  void queue.publish(1);
+  await queue.idle();
+  t.is(last, 5);
+});
+
+test('idle waits for a transaction and an acknowledgement that publish', async (t) => {
+  const [first, second] = [client.queue('first'), client.queue('second')];
+  const seen: unknown[] = [];
+  second.work(({ value }) => seen.push(value));
+  const publish = (value: string) => {
+    const then = [{ op: 'queue.publish', queue: 'second', values: [value] }] as const;
+    return { then };
+  };
+  await first.publish(1);
+  for await (const job of first.jobs()) {
+    void job.ack(publish('ack'));
+    await second.idle();
+    break;
+  }
+  t.deepEqual(seen, ['ack']);
+  void client.txn(publish('txn'));
+  await second.idle();
+  t.deepEqual(seen, ['ack', 'txn']);
+});
+
+test('idle ends with its timeout, its signal or its client', async (t) => {
+  const own = cluster.client();
+  const [queue, controller] = [own.queue('stuck'), new AbortController()];
+  await queue.idle();
+  await queue.publish(1);
+  const [aborted, closed] = [queue.idle({ signal: controller.signal }), queue.idle()].map(
+    outcomeOf,
+  );
+  await t.throwsAsync(queue.idle({ timeoutMs: 2000 }), {
+    code: 'TIMEOUT',
+    message: /stuck was not idle within 2000 ms; it has 1 ready and 0 running jobs/,
+  });
+  controller.abort();
+  t.is(await aborted, 'ABORTED rejected');
+  t.is(await outcomeOf(queue.idle({ signal: controller.signal })), 'ABORTED rejected');
+  await own.close();
+  t.is(await closed, 'CLOSED rejected');
+});

@@ -9,7 +9,7 @@ import type { Output } from '../lib/raft/output.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { Member, NodeId } from '../lib/raft/types.ts';
 import { realClock } from '../lib/server/clock.ts';
-import type { Endpoints, RaftContext } from '../lib/server/context.ts';
+import type { Clock, Endpoints, RaftContext } from '../lib/server/context.ts';
 import { createLazyDashboard } from '../lib/server/observability/dashboard/assets.ts';
 import { createDashboardAuth } from '../lib/server/observability/dashboard/auth.ts';
 import { RecentEvents } from '../lib/server/observability/dashboard/recent-events.ts';
@@ -103,6 +103,7 @@ export async function runNode(
   logger: Logger,
   openStateMachine: OpenStateMachine | URL | null = null,
   joinOptions: Partial<JoinOptions> = {},
+  clock: Clock = realClock,
 ): Promise<RunningNode> {
   if (config.runtime === 'threaded' && typeof openStateMachine === 'function') {
     throw new ConfigError([
@@ -117,6 +118,7 @@ export async function runNode(
     logger,
     customStateMachine: openStateMachine,
     joinOptions: { ...INITIAL_MEMBER, ...joinOptions },
+    clock,
   };
   try {
     return await start(options, cleanup);
@@ -129,6 +131,7 @@ export async function runNode(
 type NodeOptions = Pick<NodeSetup, 'config' | 'logger' | 'customStateMachine'> & {
   readonly id: NodeId;
   readonly joinOptions: JoinOptions;
+  readonly clock: Clock;
 };
 
 async function start(options: NodeOptions, cleanup: CleanupStack): Promise<RunningNode> {
@@ -157,7 +160,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
   const recorder = await startRecorder(setup, cleanup);
   const shutdown = new ShutdownSignal();
   const common = {
-    clock: realClock,
+    clock: options.clock,
     log: recovered.log.store,
     ...createSnapshotOptions(config, recovered),
     logger,

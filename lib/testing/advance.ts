@@ -1,7 +1,9 @@
 import { setTimeout as sleep, setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { internalsOf, type RunningNode } from '../../streams/run-node.ts';
+import type { TestClock } from '../client/test-clock.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime, StateMachine } from '../storage/state-machine.ts';
+import type { BuiltInHooks } from '../storage/state-machine-hooks.ts';
 import { ConfigError } from '../util/errors.ts';
 
 /** A request for a clock entry is repeated after this time, since a transfer drops it. */
@@ -21,24 +23,46 @@ function logTimeOf(node: RunningNode): LogTime {
 }
 
 /**
- * Moves log time forward by `ms`. It stops at each timer on the way, so that a timer that sets the
- * next one fires as often as it would in real time.
+ * Moves log time forward by `ms`. For a machine, it stops at each timer on the way, so that a timer
+ * that sets the next one fires as often as it would in real time.
  *
+ * @param wallClock the clock to move along with log time, or null if the cluster runs a machine.
  * @returns the leader, which has applied everything that became due.
  */
 export async function advanceLogTime(
   findLeader: () => Promise<RunningNode>,
   ms: number,
+  wallClock: TestClock | null,
 ): Promise<RunningNode> {
+  await waitForPlans(await findLeader());
   let leader = await settle(findLeader);
   const target = logTimeOf(leader).now + Math.ceil(ms);
+  let requestedUntil = 0;
   for (;;) {
     const { now, next } = logTimeOf(leader);
     // A timer or TTL that a command has set is late by up to one clock step.
     const isDue = next !== null && next <= target + CLOCK_STEP_MS;
     if (!isDue && now >= target) return leader;
-    const skipMs = Math.max(0, (isDue ? next : target) - now);
+    const stopsAtTimer = isDue && (wallClock === null || now >= target);
+    const skipMs = Math.max(0, (stopsAtTimer ? next : target) - now);
+    // A skip that is requested again must not move the wall clock twice.
+    wallClock?.skip(Math.max(0, now + skipMs - Math.max(now, requestedUntil)));
+    requestedUntil = Math.max(requestedUntil, now + skipMs);
     if (!(await skip(leader, skipMs))) leader = await settle(findLeader);
+  }
+}
+
+/** A repeating job can become due only after the leader has logged its tick. */
+async function waitForPlans(leader: RunningNode): Promise<void> {
+  // With the async runtime, this is the state machine itself.
+  const stateMachine = stateMachineOf(leader) as BuiltInHooks;
+  const countUnplanned = (): number => stateMachine.queues?.unplannedCount ?? 0;
+  for (let count = countUnplanned(); count > 0; count = countUnplanned()) {
+    const deadline = performance.now() + SKIP_TIMEOUT_MS;
+    while (countUnplanned() >= count) {
+      if (performance.now() > deadline) return;
+      await sleep(1);
+    }
   }
 }
 

@@ -10,10 +10,12 @@ import { startReplica } from '../../streams/embed/replica.ts';
 import type { Replica } from '../../streams/index.ts';
 import { type RunningNode, runNode } from '../../streams/run-node.ts';
 import { type Client, connect } from '../client/client.ts';
+import { TestClock } from '../client/test-clock.ts';
 import type { AdapterOptions, MachineAdapter } from '../machine/adapter.ts';
 import { Audit, AuditedAdapter } from '../machine/audit.ts';
 import { type AnyMachine, checkDefinition, type Machine } from '../machine/definition.ts';
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
+import { realClock } from '../server/clock.ts';
 import { createStderrLogger } from '../server/embed/logger.ts';
 import { createConfig } from '../server/startup/create-config.ts';
 import { describeValue } from '../util/describe-value.ts';
@@ -23,6 +25,7 @@ import type { Logger } from '../util/logger.ts';
 import { SerialQueue } from '../util/serial-queue.ts';
 import { advanceLogTime, stateMachineOf } from './advance.ts';
 import { MistakeDetector } from './mistakes.ts';
+import { skipWithClients } from './skip-with-clients.ts';
 
 /** The options of `testCluster`. */
 export type TestClusterOptions = {
@@ -108,12 +111,14 @@ class TestCluster<Node extends TestNode> {
   readonly #mistakes = new MistakeDetector();
   readonly #audit = new Audit();
   readonly #advances = new SerialQueue();
+  readonly #clock: TestClock;
   #closed: Promise<void> | null = null;
 
   constructor(config: Config, machine: AnyMachine | null) {
     this.#config = config;
     this.#machine = machine;
     this.endpoints = config.nodes.map(({ client }) => client);
+    this.#clock = new TestClock(this.endpoints);
     this.client = connect({ endpoints: this.endpoints });
   }
 
@@ -161,15 +166,18 @@ class TestCluster<Node extends TestNode> {
   /**
    * Moves log time forward, and resolves when the timers and TTLs that became due have run on the
    * running nodes. Sessions and leases expire too, as if their clients had paused for that long.
+   *
+   * Without a machine, it also moves the wall clock of the nodes and of their clients in this process,
+   * so schedules and repeating jobs tick (docs/testing-queues.md).
    */
   async advance(ms: number): Promise<void> {
     if (!(typeof ms === 'number' && ms >= 0 && ms <= ADVANCE_MS_MAX)) {
       throw new RangeError(`advance requires 0 to 2^45 ms, but got ${describeValue(ms)}`);
     }
     const findLeader = async () => this.#processes.get((await this.leader()).id) as RunningNode;
-    const { applied } = stateMachineOf(
-      await this.#advances.run(() => advanceLogTime(findLeader, ms)),
-    );
+    const skip = () => advanceLogTime(findLeader, ms, this.#machine ? null : this.#clock);
+    const leader = await this.#advances.run(() => skipWithClients(this.#clock, skip));
+    const { applied } = stateMachineOf(leader);
     const isBehind = ([id, node]: [number, RunningNode]): boolean =>
       this.#running.has(id) && stateMachineOf(node).applied < applied;
     const deadline = performance.now() + FOLLOWER_WAIT_MS;
@@ -194,6 +202,7 @@ class TestCluster<Node extends TestNode> {
   }
 
   async #close(): Promise<void> {
+    this.#clock.close();
     await this.client.close();
     await Promise.allSettled([...this.#running.keys()].map((id) => this.stop(id)));
     await rm(this.#config.data, { recursive: true, force: true });
@@ -217,7 +226,8 @@ class TestCluster<Node extends TestNode> {
   }
 
   async #startDatabase(id: number, logger: Logger): Promise<DatabaseNode> {
-    const node = await runNode(this.#config, id, logger);
+    const clock = { ...realClock, wall: this.#clock.wall };
+    const node = await runNode(this.#config, id, logger, null, {}, clock);
     this.#processes.set(id, node);
     return { ...node, id };
   }

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { createGate, range, untilCounts } from '../../integration/queues/queue-fixture.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -10,15 +10,16 @@ import { eventually } from '../../support/wait.ts';
 import { findCodeBlocks } from './code-blocks.ts';
 
 const PAGE = 'docs/queue-recipes.md';
-const NAMES = ['waitForTurn', 'finishWith', 'waitForResult', 'reportProgress', 'readProgress'];
 
-test('the recipes for queues work as the manual prints them', async (t) => {
+/** Compiles the functions of the page, and binds them to the client of a new cluster. */
+async function loadRecipes(t: ExecutionContext) {
   const blocks = findCodeBlocks(PAGE, readFileSync(PAGE, 'utf8')).map(({ code }) => code);
   const body = blocks.join('\n').replace(/^import .*$/gm, '');
+  const names = [...body.matchAll(/^async function (\w+)/gm)].map(([, name]) => name);
   const directory = temporaryDirectory(t);
   const file = join(directory, 'recipes.mts');
   const head = "import { setTimeout as sleep } from 'node:timers/promises';";
-  writeFileSync(file, `${head}\nexport default (client) => {\n${body}\nreturn { ${NAMES} };\n};`);
+  writeFileSync(file, `${head}\nexport default (client) => {\n${body}\nreturn { ${names} };\n};`);
   execFileSync('node_modules/.bin/tsc', [
     '--ignoreConfig',
     '--noCheck',
@@ -30,7 +31,23 @@ test('the recipes for queues work as the manual prints them', async (t) => {
   const recipes = (await import(pathToFileURL(join(directory, 'recipes.mjs')).href)).default(
     client,
   );
+  return { client, recipes };
+}
 
+test('the recipe for repeating jobs keeps one job per customer, at the latest time', async (t) => {
+  const { client, recipes } = await loadRecipes(t);
+  await recipes.setReportTime('ada', 6, 'UTC');
+  await recipes.setReportTime('grace', 6, 'UTC');
+  await recipes.setReportTime('ada', 10, 'Asia/Tokyo');
+  t.is(new Date(await recipes.findNextReport('ada')).getUTCHours(), 1);
+  await recipes.cancelReports('ada');
+  t.is(await recipes.findNextReport('ada'), undefined);
+  const { ready, delayed } = await client.queue('reports').info();
+  t.is(ready + delayed, 1);
+});
+
+test('the recipes for rate limits, results and progress work as printed', async (t) => {
+  const { client, recipes } = await loadRecipes(t);
   const [limited, startMs] = [client.queue('limited'), performance.now()];
   await Promise.all(range(7).map((n) => limited.publish(n)));
   limited.work(({ signal }) => recipes.waitForTurn('mail', 3, signal), { concurrency: 7 });

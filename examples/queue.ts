@@ -11,7 +11,10 @@ const { RAFTMQ_ENDPOINTS = 'tcp://127.0.0.1:7201,tcp://127.0.0.1:7202' } = proce
 const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 const emails = client.queue<{ to: string }>('example/emails');
 
-for (const name of ['ada', 'grace', 'edsger']) await emails.publish({ to: `${name}@example.com` });
+// Until a job has ended, another publish with its key adds no job, so Ada gets one email.
+for (const name of ['ada', 'grace', 'edsger', 'ada']) {
+  await emails.publish({ to: `${name}@example.com` }, { key: `welcome/${name}` });
+}
 
 const worker = emails.work(
   ({ value, attempt }) => {
@@ -27,6 +30,7 @@ const worker = emails.work(
 );
 
 // A real worker runs until it receives a signal. This one stops when no work is left.
+// It counts the jobs itself, because `idle()` does not wait for a delayed retry.
 while (!worker.signal.aborted) {
   const { ready, running, delayed } = await emails.info();
   if (ready + running + delayed === 0) break;

@@ -26,8 +26,11 @@ const worker = emails.work(async ({ value, attempt, signal }) => {
   console.log(`sent to ${value.to}`);
 });
 
-// Every replica declares the schedule, and each tick makes one job.
-emails.schedule('digest', { cron: '0 8 1 * *', value: { to: 'team@example.com' } });
+// The cluster stores this monthly job. Its key keeps it to one, however many replicas publish it.
+await emails.publish(
+  { to: 'team@example.com' },
+  { key: 'digest', repeat: { cron: '0 8 1 * *' }, replace: true },
+);
 
 // The lock lets only one replica at a time write the report.
 async function writeReport() {
@@ -35,8 +38,8 @@ async function writeReport() {
   if (lock === null) return [409, { error: 'a report is being written' }];
   try {
     await sleep(2000, undefined, { signal: lock.signal }); // This stands for the work.
-    const { published, acknowledged } = await emails.info();
-    return [200, { published, sent: acknowledged }];
+    const { acknowledged } = await emails.info();
+    return [200, { sent: acknowledged }];
   } finally {
     await lock.release();
   }

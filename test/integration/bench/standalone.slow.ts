@@ -46,7 +46,7 @@ test('bench:queues measures a load of jobs', (t) => {
 });
 
 test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) => {
-  const argv = ['--loads', 'jobs:1,drain:100', '--rounds', '1', '--seconds', '0.2', '--json'];
+  const argv = ['--loads', 'jobs:1,prefetch:100', '--rounds', '1', '--seconds', '0.2', '--json'];
   const data = temporaryDirectory(t);
   const { status, stdout, stderr } = runBenchScript('bullmq', ...argv, '--data', data);
   t.is(status, 0, stderr);
@@ -57,7 +57,7 @@ test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) 
   const measured = rows.filter(({ system, ops_per_s }) => system === 'raftmq' && ops_per_s > 0);
   t.deepEqual(
     measured.map(({ load }) => load),
-    ['jobs:1', 'drain:100'],
+    ['jobs:1', 'prefetch:100'],
   );
 });
 

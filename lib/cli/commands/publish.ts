@@ -7,6 +7,7 @@ import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connectio
 import { exitCodeOf } from '../exit-codes.ts';
 import { parseOptionValues } from '../options.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
+import { parseJobOptions } from '../queues/job-options.ts';
 import { LineBatches } from '../queues/line-batches.ts';
 import { LinePublisher, type PublishSpec } from '../queues/line-publisher.ts';
 import { PUBLISH_OPTIONS } from '../queues/options.ts';
@@ -24,27 +25,21 @@ const USAGE = 'publish QUEUE [VALUE]';
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const values = parseOptionValues(args.options, PUBLISH_OPTIONS);
-  const { delay, at, priority, once, unique, replace, bytes = false, json = false } = values;
+  const { bytes = false, json = false } = values;
   const [name, text, extra] = args.positionals;
   const queue = parseQueueName(name, USAGE);
   rejectExtraArgument(extra, USAGE);
   if (bytes && text !== '-') {
     throwConfigError('--bytes requires - as VALUE, to read the value from standard input');
   }
-  if (delay !== undefined && at !== undefined)
-    throwConfigError('--delay and --at cannot be combined; choose one');
-  if (replace && unique === undefined) throwConfigError('--replace requires --unique KEY');
-  if (unique !== undefined && text === undefined)
-    throwConfigError('--unique requires VALUE, because the key belongs to one job');
+  const jobOptions = parseJobOptions(values, text !== undefined);
   const endpoints = resolveEndpoints(args, 'client');
   const options = { endpoints, ...resolveCredentials(args), ...parseTimeout(args) };
   if (text === undefined) {
     await using client = connect(options);
-    return await publishLines(
-      client,
-      { queue, delay, at, priority: priority || undefined, once },
-      json,
-    );
+    const { delay, at, priority, once, 'max-attempts': maxAttempts } = values;
+    const spec = { queue, delay, at, priority: priority || undefined, once, maxAttempts };
+    return await publishLines(client, spec, json);
   }
   const value =
     text === '-'
@@ -52,9 +47,9 @@ export async function run(args: ParsedArgs): Promise<number> {
       : parseJobValue({ text, quote: '', column: 1 });
   await using client = connect({ ...options, awaitStart: false });
   try {
-    const jobOptions = { delayMs: delay, at, priority, once, unique, replace };
     const { id, added } = await client.queue(queue).publish(value, jobOptions);
-    printLine(json ? JSON.stringify({ id, ...(unique !== undefined && { added }) }) : `${id}`);
+    const hasKey = (values.key ?? values.unique) !== undefined;
+    printLine(json ? JSON.stringify({ id, ...(hasKey && { added }) }) : `${id}`);
     return 0;
   } catch (reason) {
     return reportRequestFailure(reason, json);

@@ -1,4 +1,10 @@
-import { type Client, connect, type JobState, type Queue } from '../../client/client.ts';
+import {
+  type Client,
+  connect,
+  type JobState,
+  type Queue,
+  type QueueSettings,
+} from '../../client/client.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
@@ -21,8 +27,18 @@ import { BufferedOutput, printLine, warn } from '../terminal.ts';
 type Options = OptionValues<typeof QUEUES_OPTIONS>;
 
 const USAGE = 'queues [QUEUE]';
-const ACTIONS = ['get', 'remove', 'pause', 'resume', 'retry-dead', 'purge', 'delete'] as const;
-const SETTINGS = ['max-attempts', 'max-bytes', 'backoff'] as const;
+const ACTIONS = [
+  'get',
+  'get-key',
+  'remove',
+  'remove-key',
+  'pause',
+  'resume',
+  'retry-dead',
+  'purge',
+  'delete',
+] as const;
+const SETTINGS = ['max-attempts', 'max-bytes', 'backoff', 'keep-dead', 'keep-dead-age'] as const;
 
 /**
  * `raftmq queues`: lists the queues, or shows or changes one of them.
@@ -41,6 +57,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   rejectExtraArgument(extra, USAGE);
   const usage = action ? `queues QUEUE --${action}` : USAGE;
   const name = word === undefined && !action ? null : parseQueueName(word, usage);
+  const [shown, removedKey] = [options.get ?? options['get-key'], options['remove-key']];
   const endpoints = resolveEndpoints(args, 'client');
   const connection = { ...resolveCredentials(args), ...parseTimeout(args) };
   await using client = connect({ endpoints, ...connection, awaitStart: false });
@@ -50,8 +67,9 @@ export async function run(args: ParsedArgs): Promise<number> {
       const remedy = `to list the queues, run: ${formatInvocation('queues')}`;
       warn(`raftmq: there is no queue ${toJson(name)}; ${remedy}`);
       return 1;
-    } else if (options.get) return await showJob(client.queue(name), options.get, isJson);
+    } else if (shown) return await showJob(client.queue(name), shown, isJson);
     else if (options.remove) return await removeJobs(client.queue(name), options.remove, isJson);
+    else if (removedKey) return await removeByKey(client.queue(name), removedKey, isJson);
     else if (action === 'state')
       await listJobs(client.queue(name), options.state as JobState, isJson);
     else if (action) {
@@ -100,14 +118,27 @@ async function printEach<Item>(
   }
 }
 
-async function showJob(queue: Queue, id: number, isJson: boolean): Promise<number> {
-  const job = await queue.get(id);
+/** @param wanted An ID or a key. */
+async function showJob(queue: Queue, wanted: number | string, isJson: boolean): Promise<number> {
+  const job = await queue.get(typeof wanted === 'number' ? wanted : { key: wanted });
   if (job) printLine(isJson ? toJson(job) : formatJobDetails(job));
-  else
-    warn(
-      `raftmq: the queue ${toJson(queue.name)} has no job ${id}; it may have finished or been removed`,
-    );
+  else warnOfMissingJob(queue, wanted);
   return job ? 0 : 1;
+}
+
+async function removeByKey(queue: Queue, key: string, isJson: boolean): Promise<number> {
+  const result = await queue.remove({ key });
+  printLine(isJson ? toJson(result) : `removed ${plural(result.removed, 'job')}`);
+  if (result.removed === 0) warnOfMissingJob(queue, key);
+  return result.removed === 0 ? 1 : 0;
+}
+
+function warnOfMissingJob(queue: Queue, wanted: number | string): void {
+  const problem =
+    typeof wanted === 'number'
+      ? `job ${wanted}; it may have finished or been removed`
+      : `ready, delayed or running job with the key ${toJson(wanted)}; to list the dead letters, use --state dead`;
+  warn(`raftmq: the queue ${toJson(queue.name)} has no ${problem}`);
 }
 
 async function removeJobs(queue: Queue, ids: readonly number[], isJson: boolean): Promise<number> {
@@ -122,7 +153,7 @@ async function removeJobs(queue: Queue, ids: readonly number[], isJson: boolean)
 async function change(queue: Queue, options: Options): Promise<[result: object, text: string]> {
   if (options['retry-dead']) {
     const result = await queue.retryDead();
-    return [result, `retried ${plural(result.retried, 'dead letter')}`];
+    return [result, describeRetry(result.retried, result.superseded ?? 0)];
   }
   if (options.purge) {
     const result = await queue.purge(options.state ? { state: options.state } : {});
@@ -134,6 +165,22 @@ async function change(queue: Queue, options: Options): Promise<[result: object, 
   }
   if (options.delete) return [await queue.delete(), 'deleted'];
   const { 'max-attempts': maxAttempts, 'max-bytes': maxBytes, backoff: backoffMs } = options;
-  const settings = await queue.configure({ maxAttempts, maxBytes, backoffMs });
+  const keepDead = parseKeepDead(options);
+  const settings = await queue.configure({ maxAttempts, maxBytes, backoffMs, keepDead });
   return [settings, formatSettings(settings)];
+}
+
+function describeRetry(retried: number, superseded: number): string {
+  const done = `retried ${plural(retried, 'dead letter')}`;
+  if (superseded === 0) return done;
+  const why = 'a later job has taken the key, and an older value must not run after a newer one';
+  const remedy = 'to remove the remaining dead letters, use --purge --state dead';
+  return `${done}\nskipped ${plural(superseded, 'superseded dead letter')}: ${why}\n${remedy}`;
+}
+
+/** As in the library, the two limits are one setting, so a limit that is not given is removed. */
+function parseKeepDead(options: Options): QueueSettings['keepDead'] {
+  const { 'keep-dead': count, 'keep-dead-age': ageMs } = options;
+  if (count === undefined && ageMs === undefined) return undefined;
+  return { ...(typeof count === 'number' && { count }), ...(ageMs !== undefined && { ageMs }) };
 }

@@ -7,40 +7,90 @@ import { formatKey } from '../format/reply.ts';
 import { formatTable } from '../terminal.ts';
 
 const HEADER = ['QUEUE', 'READY', 'RUNNING', 'DELAYED', 'DEAD', 'BYTES', 'OLDEST'];
+const CRASH_HEADER = ['SUSPECTS', 'CRASHED'];
 /** Longer values are truncated. */
 const VALUE_LENGTH_MAX = 200;
 
+/** A label and its text. The text is undefined if the job lacks the field. */
+type Fact = readonly [label: string, text: string | undefined];
+
+/** The columns for crashes appear only if a queue has something to show in them. */
 export function formatCounts(queues: readonly QueueInfo[]): readonly string[] {
-  const rows = queues.map(({ name, ready, running, delayed, dead, bytes, ageMs, paused }) => [
-    paused ? `${formatKey(name)} (paused)` : formatKey(name),
+  const hasCrashes = queues.some(({ suspects, crashed }) => suspects || crashed);
+  const rows = queues.map(({ name, ready, running, delayed, dead, bytes, ...info }) => [
+    info.paused ? `${formatKey(name)} (paused)` : formatKey(name),
     ...[ready, running, delayed, dead, bytes].map(String),
-    ready === 0 ? '-' : `${(ageMs / 1000).toFixed(1)} s`,
+    ready === 0 ? '-' : `${(info.ageMs / 1000).toFixed(1)} s`,
+    ...(hasCrashes ? [info.suspects, info.crashed].map((count) => `${count ?? 0}`) : []),
   ]);
-  return formatTable([HEADER, ...rows]);
+  return formatTable([hasCrashes ? [...HEADER, ...CRASH_HEADER] : HEADER, ...rows]);
 }
 
-export function formatSettings({ maxAttempts, maxBytes, backoffMs }: QueueSettings): string {
-  return `max-attempts ${maxAttempts}, max-bytes ${maxBytes}, backoff ${backoffMs} ms`;
+export function formatSettings(settings: QueueSettings): string {
+  const { maxAttempts, maxBytes, backoffMs, keepDead } = settings;
+  return [
+    `max-attempts ${maxAttempts}, max-bytes ${maxBytes}, backoff ${backoffMs} ms`,
+    ...(keepDead?.count === undefined ? [] : [`keep-dead ${keepDead.count}`]),
+    ...(keepDead?.ageMs === undefined ? [] : [`keep-dead-age ${keepDead.ageMs} ms`]),
+  ].join(', ');
 }
 
-export function formatDeadLetter({ id, attempts, reason, value }: DeadLetter): string {
-  return `dead letter ${id} after ${plural(attempts, 'attempt')}${formatCause(reason)}: ${truncate(value)}`;
+export function formatDeadLetter(letter: DeadLetter): string {
+  const { id, attempts } = letter;
+  return formatLine(`dead letter ${id} after ${plural(attempts, 'attempt')}`, letter);
 }
 
 /** Formats a job as one line. */
 export function formatJob(job: JobRecord): string {
-  return `${describeJob(job)}${formatCause(job.reason)}: ${truncate(job.value)}`;
+  return formatLine(describeJob(job), job);
 }
 
 export function formatJobDetails(job: JobRecord): string {
-  const reason = job.reason
-    ? [`reason: ${job.reason.split('\n').map(printable).join('\n  ')}`]
-    : [];
-  return [describeJob(job), `value: ${toText(job.value)}`, ...reason].join('\n');
+  const facts: readonly Fact[] = [
+    ...listFacts(job),
+    ['max-attempts', job.maxAttempts?.toString()],
+    ['value', toText(job.value)],
+    ['reason', job.reason ? job.reason.split('\n').map(printable).join('\n  ') : undefined],
+  ];
+  return [describeJob(job), ...joinFacts(facts, ': ')].join('\n');
+}
+
+function formatLine(head: string, job: Partial<JobRecord>): string {
+  const facts = [head, ...joinFacts(listFacts(job), ' ')].join(', ');
+  return `${facts}${formatCause(job.reason)}: ${truncate(job.value)}`;
 }
 
 function describeJob({ id, state, priority, attempts }: JobRecord): string {
   return `job ${id}, ${state}, priority ${priority}, ${plural(attempts, 'attempt')}`;
+}
+
+function listFacts(job: Partial<JobRecord>): readonly Fact[] {
+  return [
+    ['key', job.key && formatKey(job.key)],
+    ['repeats', job.repeat && formatRepeat(job.repeat)],
+    ['crashes', job.crashes?.toString()],
+    ['published', formatTime(job.publishedAt)],
+    ['due', formatTime(job.readyAt)],
+    ['started', formatTime(job.startedAt)],
+    ['worker', job.worker && formatKey(job.worker)],
+    ['failed', formatTime(job.failedAt)],
+  ];
+}
+
+function joinFacts(facts: readonly Fact[], separator: string): readonly string[] {
+  return facts.flatMap(([label, text]) => (text === undefined ? [] : label + separator + text));
+}
+
+function formatRepeat(repeat: NonNullable<JobRecord['repeat']>): string {
+  if (repeat.cron === undefined) return `every ${repeat.everyMs} ms`;
+  return `${toText(repeat.cron)} in ${formatKey(repeat.timeZone ?? 'UTC')}`;
+}
+
+/** The format is one that `--at` accepts. It omits milliseconds, because the times are less exact. */
+function formatTime(epochMs: number | undefined): string | undefined {
+  if (epochMs === undefined) return undefined;
+  // A cron expression may have no further tick.
+  return new Date(epochMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'never';
 }
 
 /** It omits the stack, which `--get` shows. */

@@ -10,6 +10,7 @@ export type PublishSpec = {
   readonly once: string | undefined;
   readonly at?: number | undefined;
   readonly priority?: number | undefined;
+  readonly maxAttempts?: number | undefined;
 };
 
 export type OnPublished = (lines: readonly Line[], ids: readonly number[]) => Promise<void>;

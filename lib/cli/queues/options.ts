@@ -1,5 +1,10 @@
 import { choice, integer, integerList, type ValueType } from '../../../config/values.ts';
-import { JOB_STATES, QUEUE_OPERATIONS } from '../../protocol/client/queue-operations.ts';
+import {
+  JOB_STATES,
+  KEEP_DEAD_FIELDS,
+  QUEUE_OPERATIONS,
+  REPEAT_FIELDS,
+} from '../../protocol/client/queue-operations.ts';
 import { CONNECTION_OPTIONS, jsonOption, type OptionTable, TIMEOUT } from '../options.ts';
 
 /** The longest delay that a timer supports. */
@@ -24,6 +29,13 @@ const TIME: ValueType<number> = {
   },
 };
 
+const DEAD_COUNT = rangeOf(KEEP_DEAD_FIELDS.count);
+const DEAD_COUNT_OR_ALL: ValueType<number | 'all'> = {
+  expected: `${DEAD_COUNT.expected}, or all`,
+  parse: DEAD_COUNT.parse,
+  validate: (value) => (value === 'all' ? [] : DEAD_COUNT.validate(value)),
+};
+
 function rangeOf({ min, max }: { readonly min: number; readonly max: number }) {
   return integer(min, max);
 }
@@ -37,8 +49,17 @@ export const PUBLISH_OPTIONS = {
   ],
   at: ['TIME', 'let no worker have the jobs before this time, such as 2030-01-31T09:00Z', TIME],
   priority: ['N', 'from 0 to 9; higher goes first (default: 0)', rangeOf(PUBLISH.priority)],
+  'max-attempts': [
+    'N',
+    'the number of deliveries after which a job is a dead letter (default: that of QUEUE)',
+    rangeOf(SETTINGS.maxAttempts),
+  ],
+  key: ['KEY', 'with VALUE, add no job while a ready, delayed or running one has KEY'],
   unique: ['KEY', 'with VALUE, add no job while a ready or delayed one has KEY'],
-  replace: [null, 'with --unique, give that job the new value, time and priority'],
+  replace: [null, 'with --key or --unique, give that job the new value and options'],
+  cron: ['EXPRESSION', "with --key, run the job at each tick, such as '0 6 * * 1-5'"],
+  'time-zone': ['ZONE', 'the time zone of --cron, such as Europe/Berlin (default: UTC)'],
+  every: ['MS', 'with --key, run the job at this interval', rangeOf(REPEAT_FIELDS.every)],
   once: ['KEY', 'add no job if KEY was used in the last 24 hours; line N has the key KEY/N'],
   bytes: [null, 'with - as VALUE, publish standard input as raw bytes'],
   json: jsonOption('each ID'),
@@ -50,6 +71,7 @@ VALUE is JSON or plain text, and - reads it from standard input. Without VALUE, 
 input that is not blank becomes a job, in order. The command prints the ID of each job.
 
   raftmq publish emails '{"to": "ada@example.com"}' --once welcome/ada
+  raftmq publish reports sales --key daily --replace --cron '0 6 * * *'
   find photos -name '*.jpg' | raftmq publish thumbnails
 `;
 
@@ -101,11 +123,13 @@ export const QUEUES_OPTIONS = {
     choice(JOB_STATES),
   ],
   get: ['ID', 'show one job of QUEUE, with its whole value and reason', JOB_ID],
+  'get-key': ['KEY', 'show the ready, delayed or running job of QUEUE that has KEY'],
   remove: [
     'IDS',
     'remove these jobs of QUEUE, in any state',
     integerList<readonly number[]>('job IDs such as 7 or 7,8,12', [1, 100_000], JOB_ID),
   ],
+  'remove-key': ['KEY', 'remove the job of QUEUE that has KEY, which ends a repeating job'],
   pause: [null, 'deliver no jobs of QUEUE, but keep accepting them'],
   resume: [null, 'deliver the jobs of QUEUE again'],
   'retry-dead': [null, 'make all dead letters of QUEUE ready again'],
@@ -125,6 +149,16 @@ export const QUEUES_OPTIONS = {
     'MS',
     'set the delay before the first retry in QUEUE, which doubles with each attempt',
     rangeOf(SETTINGS.backoff),
+  ],
+  'keep-dead': [
+    'N',
+    'keep only the newest N dead letters of QUEUE, or all; without --keep-dead-age, of any age',
+    DEAD_COUNT_OR_ALL,
+  ],
+  'keep-dead-age': [
+    'MS',
+    'keep the dead letters of QUEUE for this time; without --keep-dead, any number of them',
+    rangeOf(KEEP_DEAD_FIELDS.age),
   ],
   json: jsonOption('each queue, job or result'),
   timeout: TIMEOUT,

@@ -28,6 +28,10 @@ function run(commandLine: string, input: string | Buffer = '') {
   return start(commandLine).finish(input);
 }
 
+function omitTimes(text: string): string {
+  return text.replace(/, (?:published|failed) [\dT:-]+Z/g, '');
+}
+
 /** Takes all ready jobs of a queue. */
 async function takeAll(queue: string): Promise<readonly Pick<Job, 'id' | 'value'>[]> {
   const { lease } = await client.grantLease(600_000);
@@ -163,7 +167,10 @@ test.serial(
     const { lines } = await run('queues sms');
     t.regex(`${lines[1]}`, /^sms +0 +0 +0 +1 +\d+ +-$/);
     const reason = '\\u001b[31m\\u000ared';
-    t.is(lines.at(-1), `dead letter ${id} after 1 attempt (${reason}): "\\u001b[2J\\u009b"`);
+    t.is(
+      omitTimes(`${lines.at(-1)}`),
+      `dead letter ${id} after 1 attempt (${reason}): "\\u001b[2J\\u009b"`,
+    );
     t.like(
       (await run('queues sms --json')).lines.map((line) => JSON.parse(line)),
       [
@@ -238,7 +245,7 @@ test.serial('queues lists, shows, removes and pauses jobs that publish gave opti
     await output('publish control new --unique k --replace --json'),
     `{"id":${low},"added":false}`,
   );
-  t.deepEqual((await output('queues control --state ready')).split('\n'), [
+  t.deepEqual(omitTimes(await output('queues control --state ready')).split('\n'), [
     `job ${high}, ready, priority 9, 0 attempts: "high"`,
     `job ${low}, ready, priority 0, 0 attempts: "new"`,
   ]);

@@ -2,6 +2,7 @@ const INTEGER_FORMAT = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 const TWO_DIGIT_FORMAT = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 });
 const TIME_FORMAT = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
 const DAY_FORMAT = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' });
+const DATE_FORMAT = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium' });
 const LIST_FORMAT = new Intl.ListFormat('en');
 
 export function formatInteger(value: number): string {
@@ -31,8 +32,9 @@ export function formatBytes(bytes: number): string {
 
 /** Formats ms since the epoch in the browser's time zone, with the date unless it is today. */
 export function formatTime(at: number, now = Date.now()): string {
-  const isToday = DAY_FORMAT.format(at) === DAY_FORMAT.format(now);
-  return isToday ? TIME_FORMAT.format(at) : `${DAY_FORMAT.format(at)} ${TIME_FORMAT.format(at)}`;
+  if (DATE_FORMAT.format(at) === DATE_FORMAT.format(now)) return TIME_FORMAT.format(at);
+  const isThisYear = new Date(at).getFullYear() === new Date(now).getFullYear();
+  return `${(isThisYear ? DAY_FORMAT : DATE_FORMAT).format(at)} ${TIME_FORMAT.format(at)}`;
 }
 
 export function formatNodes(ids: readonly number[]): string {

@@ -74,8 +74,8 @@ export class LiveConnection {
   }
 
   /** Returns null like `queryKeys`. */
-  queryJobs({ queue, state, after }: JobQuery): Promise<JobListing | null> {
-    return look({ queue, state, ...(after !== null && { after }) });
+  queryJobs({ queue, state, after, job }: JobQuery): Promise<JobListing | null> {
+    return look({ queue, state, ...(after !== null && { after }), ...(job !== null && { job }) });
   }
 
   async #run(): Promise<void> {

@@ -102,9 +102,12 @@ function renderAll(isUserAction = false): void {
   // Time stops while disconnected, so that the last known state stays on screen.
   if (model.isConnected) model.now = performance.now();
   renderCluster();
-  if (queuePage) {
-    const isHidden = model.hello?.seesKeys === false;
-    renderInto('queue-page', isHidden ? renderInlineCode(LOGIN_HINT) : renderQueuePage(queuePage));
+  if (queuePage && model.hello) {
+    const { seesKeys, target } = model.hello;
+    renderInto(
+      'queue-page',
+      seesKeys ? renderQueuePage(queuePage, target) : renderInlineCode(LOGIN_HINT),
+    );
   }
   renderQueueSection();
   renderKeyBrowser();

@@ -1,11 +1,17 @@
+import type { CommandTarget } from '../protocol/dashboard-events.ts';
 import { printable } from '../util/characters.ts';
 
-/** Returns a command line of `raftmq queues` that is safe to paste into a shell, whatever the name. */
-export function formatQueueCommand(queue: string, options: string): string {
+/**
+ * Returns a command line of `raftmq queues` that is safe to paste into a shell, whatever the name. It
+ * names the endpoint, because the default one may belong to another cluster with the same queue.
+ */
+export function formatQueueCommand(queue: string, options: string, target: CommandTarget): string {
   const word = quoteForShell(queue);
+  const keys = target.needsKeys ? ' --keys FILE' : '';
+  const flags = `--endpoints ${quoteForShell(target.endpoint)}${keys} ${options}`;
   return queue.startsWith('-')
-    ? `raftmq queues ${options} -- ${word}`
-    : `raftmq queues ${word} ${options}`;
+    ? `raftmq queues ${flags} -- ${word}`
+    : `raftmq queues ${word} ${flags}`;
 }
 
 function quoteForShell(text: string): string {

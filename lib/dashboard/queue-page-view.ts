@@ -1,17 +1,17 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
-import { repeat } from 'lit-html/directives/repeat.js';
-import type { JobListing, JobQuery, JobRow } from '../protocol/dashboard-events.ts';
+import type { CommandTarget, JobListing, JobQuery } from '../protocol/dashboard-events.ts';
 import { printable, unambiguous } from '../util/characters.ts';
 import { capitalize, formatBytes, formatCount, formatDuration, formatInteger } from './format.ts';
+import { renderJobTable } from './jobs-view.ts';
 import { formatQueueCommand } from './queue-commands.ts';
-import { linkToQueue, type QueuePage } from './queue-page.ts';
+import { linkToJob, linkToQueue, type QueuePage } from './queue-page.ts';
 
 type Listing = Extract<JobListing, { info: unknown }>;
 
 const STATES = ['ready', 'running', 'delayed', 'dead'] as const;
 
 /** Names, values and reasons are untrusted input, and must only be rendered as text. */
-export function renderQueuePage(page: QueuePage): TemplateResult {
+export function renderQueuePage(page: QueuePage, target: CommandTarget): TemplateResult {
   const { query, listing } = page;
   const isPaused = listing !== null && 'info' in listing && listing.info.paused;
   const title = html`<section class="head">
@@ -20,7 +20,7 @@ export function renderQueuePage(page: QueuePage): TemplateResult {
   </section>`;
   if (listing === null) return html`${title}<p class="muted">Loading the queue…</p>`;
   if ('problem' in listing) return html`${title}<p class="muted">${printable(listing.problem)}</p>`;
-  return html`${title}${renderFigures(page, listing)}${renderJobs(query, listing)}${renderCommands(query, listing)}`;
+  return html`${title}${renderFigures(page, listing)}${renderJobs(query, listing)}${renderCommands(query, listing, target)}`;
 }
 
 function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
@@ -35,32 +35,35 @@ function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
     rate('acknowledged'),
     [info.ready > 0 ? formatDuration(info.age) : 'none', 'oldest ready job'],
     [formatBytes(info.bytes), `of ${formatBytes(info.maxBytes)}`],
+    ...(info.suspects
+      ? [[formatInteger(info.suspects), info.suspects === 1 ? 'suspect' : 'suspects']]
+      : []),
+    ...(info.crashed ? [[formatInteger(info.crashed), 'dead after crashes']] : []),
   ];
   return html`<div class="figures">
     ${figures.map(([value, label]) => html`<div class="figure"><b>${value}</b><span>${label}</span></div>`)}
   </div>`;
 }
 
-function renderJobs({ queue, state, after }: JobQuery, listing: Listing): TemplateResult {
+function renderJobs(query: JobQuery, listing: Listing): TemplateResult {
+  const { queue, state, after, job } = query;
   const { info, jobs, next, jobsProblem } = listing;
-  const tabs = STATES.map(
-    (
-      name,
-    ) => html`<a href=${linkToQueue(queue, name)} aria-current=${name === state ? 'page' : 'false'}
-      >${capitalize(name)} <b>${formatInteger(info[name])}</b></a>`,
-  );
-  const table = html`<table>
-    <thead><tr>${['ID', 'Priority', 'Attempts', 'Value and last failure'].map((name) => html`<th scope="col">${name}</th>`)}</tr></thead>
-    <tbody>${repeat(
-      jobs,
-      ({ id }) => id,
-      (job) => renderJob(job, info.maxAttempts),
-    )}</tbody>
-  </table>`;
-  const empty = jobsProblem ?? `There are no ${after === null ? '' : 'more '}${state} jobs.`;
+  const tabs = STATES.map((name) => {
+    const current = name === state && job === null ? 'page' : 'false';
+    return html`<a href=${linkToQueue(queue, name)} aria-current=${current}
+      >${capitalize(name)} <b>${formatInteger(info[name])}</b></a>`;
+  });
+  const content =
+    jobs.length > 0
+      ? renderJobTable({ jobs, maxAttempts: info.maxAttempts, showsState: job !== null })
+      : html`<p class="muted empty">${printable(jobsProblem ?? describeEmptyList(query))}</p>`;
   return html`<section aria-label="Jobs">
-    <nav class="choice" aria-label="State of the jobs">${tabs}</nav>
-    ${jobs.length > 0 ? table : html`<p class="muted empty">${printable(empty)}</p>`}
+    <div class="head">
+      <nav class="choice" aria-label="State of the jobs">${tabs}</nav>
+      ${renderLookup(query)}
+    </div>
+    ${state === 'dead' && job === null ? renderRetention(listing) : nothing}
+    ${content}
     <p class="pages">
       ${after === null ? nothing : html`<a href=${linkToQueue(queue, state)}>First page</a>`}
       ${next === null ? nothing : html`<a href=${linkToQueue(queue, state, next)}>Next page</a>`}
@@ -68,22 +71,39 @@ function renderJobs({ queue, state, after }: JobQuery, listing: Listing): Templa
   </section>`;
 }
 
-function renderJob(
-  { id, priority, attempts, value, reason }: JobRow,
-  maxAttempts: number,
-): TemplateResult {
-  return html`<tr>
-    <th scope="row">${id}</th>
-    <td>${priority}</td>
-    <td>${attempts} of ${maxAttempts}</td>
-    <td>
-      <pre>${printable(value)}</pre>
-      ${reason ? html`<pre class="reason">${reason.split('\n').map(printable).join('\n')}</pre>` : nothing}
-    </td>
-  </tr>`;
+function describeEmptyList({ state, after, job }: JobQuery): string {
+  if (job === null) return `There are no ${after === null ? '' : 'more '}${state} jobs.`;
+  return 'No job has this ID or key. A finished job is gone, and a key does not find a dead letter.';
 }
 
-function renderCommands({ queue, state }: JobQuery, { info, jobs }: Listing): TemplateResult {
+function renderLookup({ queue, job }: JobQuery): TemplateResult {
+  // The content security policy forbids submitting a form, so the handler navigates instead.
+  const onSubmit = (event: SubmitEvent): void => {
+    event.preventDefault();
+    const text = new FormData(event.target as HTMLFormElement).get('job');
+    location.assign(linkToJob(queue, `${text}`));
+  };
+  return html`<form role="search" @submit=${onSubmit}>
+    <input name="job" type="search" value=${job ?? ''} placeholder="Job ID or key"
+      aria-label="Job ID or key" autocomplete="off" spellcheck="false">
+    <button>Find</button>
+  </form>`;
+}
+
+function renderRetention({ info: { keepDead } }: Listing): TemplateResult | typeof nothing {
+  if (keepDead === undefined) return nothing;
+  const { count, age } = keepDead;
+  const letters =
+    count === undefined ? 'dead letters' : `up to ${formatCount(count, 'dead letter')}`;
+  const time = age === undefined ? '' : ` for ${formatDuration(age)}`;
+  return html`<p class="legend">This queue keeps ${letters}${time}.</p>`;
+}
+
+function renderCommands(
+  { queue, state, job }: JobQuery,
+  { info, jobs }: Listing,
+  target: CommandTarget,
+): TemplateResult {
   const shownState = STATES.find((name) => name === state) ?? 'ready';
   const actions: readonly (readonly [description: string, options: string])[] = [
     info.paused ? ['Deliver jobs again', '--resume'] : ['Stop delivering jobs', '--pause'],
@@ -97,12 +117,13 @@ function renderCommands({ queue, state }: JobQuery, { info, jobs }: Listing): Te
     ...(info.dead > 0
       ? ([[`Retry ${formatCount(info.dead, 'dead letter')}`, '--retry-dead']] as const)
       : []),
-    [`Remove all ${shownState} jobs`, `--purge --state ${shownState}`],
+    ...(job === null
+      ? ([[`Remove all ${shownState} jobs`, `--purge --state ${shownState}`]] as const)
+      : []),
     ['Change the settings', `--max-attempts ${info.maxAttempts} --backoff ${info.backoff}`],
-    ['Delete the queue', '--delete'],
   ];
   return html`<section aria-labelledby="commands-title">
     <div class="head"><h2 id="commands-title">Commands</h2><p class="legend">The dashboard is read-only</p></div>
-    <dl>${actions.map(([description, options]) => html`<dt>${description}</dt><dd><code>${formatQueueCommand(queue, options)}</code></dd>`)}</dl>
+    <dl>${actions.map(([description, options]) => html`<dt>${description}</dt><dd><code>${formatQueueCommand(queue, options, target)}</code></dd>`)}</dl>
   </section>`;
 }

@@ -10,6 +10,11 @@ export function linkToQueue(queue: string, state?: string, after?: string): stri
   return `?${new URLSearchParams({ queue, ...(state && { state }), ...(after && { after }) })}`;
 }
 
+/** Returns the address of the page that looks up a job by its ID or key. */
+export function linkToJob(queue: string, job: string): string {
+  return `?${new URLSearchParams({ queue, ...(job && { job }) })}`;
+}
+
 /** The state of the page of one queue. Its address selects the queue, so that it can be shared. */
 export class QueuePage {
   readonly query: JobQuery;
@@ -26,6 +31,7 @@ export class QueuePage {
       queue,
       state: params.get('state') ?? 'ready',
       after: params.get('after'),
+      job: params.get('job') || null,
     });
   }
 

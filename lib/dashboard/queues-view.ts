@@ -28,9 +28,10 @@ function renderRow({
   bytes,
   age,
   paused,
+  suspects,
 }: QueueRow): TemplateResult {
   return html`<tr>
-    <th scope="row"><a href=${linkToQueue(queue)}>${unambiguous(queue)}</a>${paused ? html` <span class="paused">paused</span>` : ''}</th>
+    <th scope="row"><a href=${linkToQueue(queue)}>${unambiguous(queue)}</a>${paused ? html` <span class="paused">paused</span>` : ''}${suspects ? html` <span class="crashes">${formatCount(suspects, 'suspect')}</span>` : ''}</th>
     <td>${formatInteger(ready)}</td>
     <td>${formatInteger(running)}</td>
     <td>${formatInteger(delayed)}</td>

@@ -149,24 +149,42 @@ export type KeyVersion = readonly [rev: number, value: string | null];
 export type QueueListing = { readonly count: number; readonly rows: readonly QueueRow[] };
 
 /** The state of a queue, with the fields of `queue.info` (docs/protocol.md). */
-export type QueueRow = { readonly queue: string; readonly paused: boolean } & Readonly<
-  Record<'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age', number>
->;
+export type QueueRow = {
+  readonly queue: string;
+  readonly paused: boolean;
+  /** Clusters below version 7 omit these counts. */
+  readonly suspects?: number | undefined;
+  readonly crashed?: number | undefined;
+} & Readonly<Record<'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age', number>>;
 
 /** Asks for a page of the jobs in one state. `after` is the `next` of the previous page. */
 export type JobQuery = {
   readonly queue: string;
   readonly state: string;
   readonly after: string | null;
+  /** The ID or key of a job to look up instead. */
+  readonly job: string | null;
 };
 
-/** A job with a preview of its value. */
+/** A record of `queue.jobs` (docs/protocol.md), with a preview of its value. */
 export type JobRow = {
   readonly id: number;
+  readonly state: string;
   readonly value: string;
   readonly attempts: number;
   readonly priority: number;
   readonly reason?: string;
+  readonly key?: string;
+  readonly repeat?:
+    | { readonly cron: string; readonly timeZone?: string }
+    | { readonly every: number };
+  readonly maxAttempts?: number;
+  readonly crashes?: number;
+  readonly publishedAt?: number;
+  readonly readyAt?: number;
+  readonly startedAt?: number;
+  readonly worker?: string;
+  readonly failedAt?: number;
 };
 
 export type JobListing =
@@ -175,7 +193,7 @@ export type JobListing =
       readonly info: QueueRow &
         Readonly<
           Record<'published' | 'acknowledged' | 'maxAttempts' | 'maxBytes' | 'backoff', number>
-        >;
+        > & { readonly keepDead?: { readonly count?: number; readonly age?: number } };
       readonly jobs: readonly JobRow[];
       readonly next: string | null;
       /** Why the jobs are missing, as before the cluster has been upgraded. */
@@ -194,4 +212,8 @@ export type DashboardHello = {
   readonly version: string;
   /** Whether this viewer is allowed to see database keys and queues. */
   readonly seesKeys: boolean;
+  readonly target: CommandTarget;
 };
+
+/** Describes how the `raftmq` command reaches the node that serves the dashboard. */
+export type CommandTarget = { readonly endpoint: string; readonly needsKeys: boolean };

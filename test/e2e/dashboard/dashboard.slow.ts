@@ -98,7 +98,7 @@ browserTest('the dashboard shows the queues while there are any, with names as t
 browserTest(
   'the page of a queue shows its jobs and reasons as text, and safe commands',
   async (t) => {
-    const { page, errors } = await open(t);
+    const { page, own, errors } = await open(t);
     const queue = cluster.client().queue(`it's.${MARKUP}`);
     const { id } = await queue.publish(MARKUP, { priority: 9 });
     await Promise.all(Array.from({ length: 30 }, (_, i) => queue.publish(i)));
@@ -125,7 +125,10 @@ browserTest(
     t.is(await page.locator('img').count(), 0);
     const command = await page.textContent('#queue-page dd');
     const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' });
-    t.is(words, `raftmq\nqueues\n${queue.name}\n--resume\n`);
+    t.is(
+      words,
+      `raftmq\nqueues\n${queue.name}\n--endpoints\n${cluster.address(own).client}\n--resume\n`,
+    );
     await page.evaluate(readFileSync(AXE, 'utf8'));
     const { violations } = await page.evaluate<AxeResults>('axe.run()');
     t.deepEqual(
@@ -137,6 +140,47 @@ browserTest(
     t.deepEqual(errors, []);
   },
 );
+
+browserTest('the page of a queue shows keys, times and workers, and finds a job', async (t) => {
+  const { page, http, errors } = await open(t);
+  const client = cluster.client();
+  const queue = client.queue('reports');
+  const { id } = await queue.publish('first', { key: `${MARKUP}\u202e`, maxAttempts: 2 });
+  await queue.publish('second', { key: `${id}`, repeat: { everyMs: 3 * 3_600_000 } });
+  const { lease } = await client.grantLease(600_000);
+  const { claim } = await client.request('queue.take', { queue: 'reports', lease, worker: MARKUP });
+  const readRows = async (): Promise<readonly string[]> => {
+    await page.waitForSelector('#queue-page tbody tr', WAIT);
+    const rows = await page.locator('#queue-page tbody tr').allInnerTexts();
+    return rows.map((row) => row.replace(/\s+/g, ' '));
+  };
+  const find = async (text: string): Promise<void> => {
+    await page.getByRole('searchbox').fill(text, WAIT);
+    await page.keyboard.press('Enter');
+    await page.waitForURL(({ searchParams }) => searchParams.get('job') === text, WAIT);
+  };
+  await page.goto(`${http}/?queue=reports&state=delayed`);
+  t.regex(
+    `${await readRows()}`,
+    /Due .* \(in 3 h\) Published .* Key \d+, repeats every 3 h "second"/,
+  );
+  await find(`${id}`);
+  const [byId, byKey] = await readRows();
+  t.regex(`${byId}`, /^\d+ running 0 1 of 2 Started .* Worker <img .* Key <img .*\\u202e "first"$/);
+  t.regex(`${byKey}`, /^\d+ delayed .* "second"$/);
+  t.is(await page.locator('img').count(), 0);
+  await find('missing');
+  await page.getByText('No job has this ID or key').waitFor(WAIT);
+
+  const reason = 'x\n'.repeat(500);
+  await client.request('queue.release', { queue: 'reports', claim, ids: [id], as: 'dead', reason });
+  await page.getByRole('link', { name: 'Dead 1' }).click(WAIT);
+  t.regex(`${await readRows()}`, / Failed .* Published /);
+  const box = await page.locator('#queue-page tbody tr').boundingBox();
+  t.true(Number(box?.height) < Number(page.viewportSize()?.height) / 2, `${box?.height} pixels`);
+  await queue.delete();
+  t.deepEqual(errors, []);
+});
 
 browserTest(
   'the dashboard logs in behind a proxy with a password and a path prefix without a trailing slash',

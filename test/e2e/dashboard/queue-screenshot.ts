@@ -20,8 +20,11 @@ try {
   const queue = cluster.client().queue<{ order: number; url: string }>('webhooks');
   await queue.configure({ maxAttempts: 3, backoffMs: 10 });
   queue.work(({ value }) => deliver(value.url), { concurrency: 8, onError: () => {} });
-  await queue.publish({ order: 7012, url: 'https://old.example.com/hook' }, { priority: 5 });
-  await queue.publish({ order: 7044, url: 'https://old.example.com/hook' });
+  await queue.publish(
+    { order: 7012, url: 'https://old.example.com/hook' },
+    { key: 'order/7012', priority: 5 },
+  );
+  await queue.publish({ order: 7044, url: 'https://old.example.com/hook' }, { key: 'order/7044' });
   const page = await browser.newPage({
     viewport: { width: 1280, height: 600 },
     colorScheme: 'light',

@@ -88,6 +88,14 @@ for (const runtime of ['async', 'threaded']) {
     const row = { queue: NAME, ready: 4, running: 3, delayed: 2, dead: 1, bytes: 10 };
     t.like(local.at(-1), { count: 1, rows: [row] });
 
+    const look = (headers = {}) =>
+      fetch(`${http}/look?${new URLSearchParams({ queue: NAME, job: `${ids[3]}` })}`, {
+        method: 'POST',
+        headers,
+      });
+    t.like(await (await look()).json(), { jobs: [{ id: ids[3], state: 'dead', value: '1' }] });
+    t.is((await look({ 'x-forwarded-for': '192.0.2.7' })).status, 403);
+
     await call('delete');
     // A slow scrape repeats the previous values.
     const remaining = await until('the deletion', scrape, (found) => found['raftmq_queues'] === 0);

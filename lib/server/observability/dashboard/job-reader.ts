@@ -1,6 +1,7 @@
-import type { Client, JobRecord } from '../../../client/client.ts';
+import type { Client } from '../../../client/client.ts';
 import { RaftmqError } from '../../../client/error.ts';
-import type { JobListing, JobQuery } from '../../../protocol/dashboard-events.ts';
+import { QUEUE_OPERATIONS } from '../../../protocol/client/queue-operations.ts';
+import type { JobListing, JobQuery, JobRow } from '../../../protocol/dashboard-events.ts';
 import type { QueueSummary } from '../../../storage/queue-hooks.ts';
 import { formatPreview } from './preview.ts';
 
@@ -8,24 +9,28 @@ const MAX_JOBS = 25;
 const MAX_PREVIEW_LENGTH = 400;
 const OPTIONS = { timeoutMs: 2000, builtIn: true } as const;
 
-type Page = { readonly jobs: readonly JobRecord[]; readonly next: string | null };
+type WireJob = Omit<JobRow, 'value'> & { readonly value: unknown };
+type Page = { readonly jobs: readonly WireJob[]; readonly next: string | null };
+type Read = (op: string, args: object) => Promise<unknown>;
 
 /** Reads a queue for its page of the dashboard. The reads are stale, so they need no leader. */
 export async function readJobs(
   client: Client,
-  { queue, state, after }: JobQuery,
+  { queue, state, after, job: wanted }: JobQuery,
 ): Promise<JobListing> {
-  const read = (op: string, args: object): Promise<unknown> =>
-    client.request(op, { queue, read: 'stale', ...args }, OPTIONS);
+  const read: Read = (op, args) => client.request(op, { queue, read: 'stale', ...args }, OPTIONS);
   let info: (QueueSummary & { readonly found: boolean }) | null = null;
   try {
     info = (await read('queue.info', {})) as QueueSummary & { readonly found: boolean };
     if (!info.found) return { problem: 'This queue does not exist. The first publish creates it.' };
-    const page = (await read('queue.jobs', {
-      state,
-      after: after ?? undefined,
-      limit: MAX_JOBS,
-    })) as Page;
+    const page =
+      wanted === null
+        ? ((await read('queue.jobs', {
+            state,
+            after: after ?? undefined,
+            limit: MAX_JOBS,
+          })) as Page)
+        : { jobs: await findJobs(read, wanted), next: null };
     const jobs = page.jobs.map((job) => ({
       ...job,
       value: formatPreview(job.value, MAX_PREVIEW_LENGTH),
@@ -37,4 +42,19 @@ export async function readJobs(
       ? { info, jobs: [], next: null, jobsProblem: error.message }
       : { problem: error.message };
   }
+}
+
+/** A key may consist of digits, so one text can find two jobs. */
+async function findJobs(read: Read, text: string): Promise<readonly WireJob[]> {
+  const get = async (args: object): Promise<WireJob | null> =>
+    ((await read('queue.get', args)) as { readonly job: WireJob | null }).job;
+  const isId =
+    /^[1-9]\d*$/.test(text) && Number(text) <= QUEUE_OPERATIONS['queue.get'].args.job.max;
+  const byId = isId ? await get({ job: Number(text) }) : null;
+  const byKey = await get({ key: text }).catch((error: unknown) => {
+    // A cluster that has not been upgraded has no keys.
+    if (error instanceof RaftmqError && error.reply.requiresVersion !== undefined) return null;
+    throw error;
+  });
+  return [byId, byKey?.id === byId?.id ? null : byKey].filter((job) => job !== null);
 }

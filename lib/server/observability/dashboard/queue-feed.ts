@@ -29,8 +29,8 @@ export class QueueFeed {
     if (overview === null || (overview.count === 0 && this.#wasEmpty)) return;
     this.#wasEmpty = overview.count === 0;
     const rows = overview.busiest.map(
-      ({ queue, ready, running, delayed, dead, bytes, age, paused }) => {
-        return { queue, ready, running, delayed, dead, bytes, age, paused };
+      ({ queue, ready, running, delayed, dead, bytes, age, paused, suspects }) => {
+        return { queue, ready, running, delayed, dead, bytes, age, paused, suspects };
       },
     );
     this.#onListing({ count: overview.count, rows });

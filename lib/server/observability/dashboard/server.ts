@@ -144,9 +144,11 @@ export class DashboardServer {
       this.#browsers.delete(response);
       if (this.#browsers.size === 0) void this.#stop();
     });
-    const { identity, version } = this.#context;
+    const { identity, version, endpoints } = this.#context;
     const { node, cluster } = identity;
-    response.write(formatEvent({ hello: { node, cluster, version, seesKeys: level === 'keys' } }));
+    const target = { endpoint: endpoints.client, needsKeys: 'keys' in this.#clientOptions };
+    const hello = { node, cluster, version, seesKeys: level === 'keys', target };
+    response.write(formatEvent({ hello }));
     this.#browsers.set(response, level);
   }
 
@@ -157,7 +159,12 @@ export class DashboardServer {
     const params = new URL(request.url ?? '', 'http://node').searchParams;
     const queue = params.get('queue');
     if (queue !== null) {
-      const jobQuery = { queue, state: params.get('state') ?? 'ready', after: params.get('after') };
+      const jobQuery = {
+        queue,
+        state: params.get('state') ?? 'ready',
+        after: params.get('after'),
+        job: params.get('job') || null,
+      };
       return sendJson(response, 200, await readJobs(this.#active.client, jobQuery));
     }
     const query = { prefix: params.get('prefix') ?? '', key: params.get('key') };

@@ -1,0 +1,92 @@
+import { html, nothing, type TemplateResult } from 'lit-html';
+import { repeat } from 'lit-html/directives/repeat.js';
+import type { JobRow } from '../protocol/dashboard-events.ts';
+import { printable, unambiguous } from '../util/characters.ts';
+import { formatCount, formatDuration, formatInteger, formatTime } from './format.ts';
+
+const COLUMNS = ['ID', 'Priority', 'Attempts', 'Times', 'Value and last failure'];
+/** A job is a suspect from this crash on (docs/queues.md). */
+const SUSPECT_CRASHES = 2;
+const INTERVAL_UNITS = [
+  [3_600_000, 'h'],
+  [60_000, 'min'],
+  [1000, 's'],
+] as const;
+
+export type JobTable = {
+  readonly jobs: readonly JobRow[];
+  /** The queue's setting, for clusters whose jobs do not report their own. */
+  readonly maxAttempts: number;
+  readonly showsState: boolean;
+};
+
+/** Keys, values, reasons and the names of workers are untrusted input, and must only be rendered as text. */
+export function renderJobTable(table: JobTable): TemplateResult {
+  return html`<table>
+    <thead><tr>${COLUMNS.map((name) => html`<th scope="col">${name}</th>`)}</tr></thead>
+    <tbody>${repeat(
+      table.jobs,
+      ({ id }) => id,
+      (job) => renderJob(job, table),
+    )}</tbody>
+  </table>`;
+}
+
+function renderJob(job: JobRow, { maxAttempts, showsState }: JobTable): TemplateResult {
+  const { id, state, priority, attempts, key, value, reason } = job;
+  return html`<tr>
+    <th scope="row">${id}${showsState ? html`<p class="state">${state}</p>` : nothing}</th>
+    <td data-label="Priority">${priority}</td>
+    <td data-label="Attempts">${attempts} of ${job.maxAttempts ?? maxAttempts}${renderCrashes(job)}</td>
+    <td class="times">${renderTimes(job)}</td>
+    <td>
+      ${key === undefined ? nothing : html`<p class="muted">Key <code>${unambiguous(key)}</code>${renderRepeat(job)}</p>`}
+      <pre>${printable(value)}</pre>
+      ${reason ? html`<pre class="reason" tabindex="0">${reason.split('\n').map(printable).join('\n')}</pre>` : nothing}
+    </td>
+  </tr>`;
+}
+
+function renderCrashes({ state, crashes }: JobRow): TemplateResult | typeof nothing {
+  if (!crashes) return nothing;
+  const isSuspect = state !== 'dead' && crashes >= SUSPECT_CRASHES;
+  const text = `${isSuspect ? 'Suspect, ' : ''}${formatCount(crashes, 'crash', 'crashes')}`;
+  return html`<p class="crashes">${text}</p>`;
+}
+
+function renderTimes({
+  readyAt,
+  startedAt,
+  worker,
+  failedAt,
+  publishedAt,
+}: JobRow): TemplateResult {
+  return html`${renderTime('Due', readyAt)}${renderTime('Started', startedAt)}
+    ${worker === undefined ? nothing : html`<p class="worker">Worker <code>${unambiguous(worker)}</code></p>`}
+    ${renderTime('Failed', failedAt)}${renderTime('Published', publishedAt)}`;
+}
+
+function renderTime(label: string, at: number | undefined): TemplateResult | typeof nothing {
+  if (at === undefined) return nothing;
+  const iso = new Date(at).toJSON();
+  // A cron expression may have no further tick.
+  if (iso === null) return html`<p>${label} never</p>`;
+  return html`<p>${label} <time datetime=${iso} title=${iso}>${formatTime(at)}</time>
+    <span class="muted">(${formatDistance(at - Date.now())})</span></p>`;
+}
+
+function formatDistance(ms: number): string {
+  if (Math.abs(ms) < 1000) return 'now';
+  const duration = formatDuration(Math.round(Math.abs(ms) / 1000) * 1000);
+  return ms > 0 ? `in ${duration}` : `${duration} ago`;
+}
+
+function renderRepeat({ repeat: rule }: JobRow): TemplateResult | typeof nothing {
+  if (rule === undefined) return nothing;
+  if ('cron' in rule) {
+    return html`, repeats at <code>${printable(rule.cron)}</code> in ${printable(rule.timeZone ?? 'UTC')}`;
+  }
+  // An interval is a setting, so it is not rounded.
+  const [unitMs, unit] = INTERVAL_UNITS.find(([ms]) => rule.every % ms === 0) ?? [1, 'ms'];
+  return html`, repeats every ${formatInteger(rule.every / unitMs)} ${unit}`;
+}

@@ -348,7 +348,8 @@ groups:
           runbook: >-
             At the limit, publishes fail with QUEUE_FULL. raftmq queues shows which jobs take up the space. For ready
             jobs, see RaftmqQueueBacklogOld. Dead letters count too, so fix their cause and run raftmq queues QUEUE
-            --retry-dead. If the backlog is expected, raise the queue's maxBytes, up to 1 GiB.
+            --retry-dead, or limit them with --keep-dead. If the backlog is expected, raise the queue's maxBytes, up
+            to 1 GiB.
 
       - alert: RaftmqQueueDeadLetters
         expr: |
@@ -361,9 +362,10 @@ groups:
         annotations:
           summary: 'There are {{ $value }} dead letters in {{ or $labels.queue "the other queues" }} of {{ $labels.job }}'
           runbook: >-
-            These jobs have used all their attempts, and do not run again by themselves. They count toward the
-            queue's size limit. raftmq queues QUEUE --dead lists them with the reason of each failure. Fix the
-            cause, and then run raftmq queues QUEUE --retry-dead.
+            These jobs have failed for good or kept crashing their workers, and do not run again by themselves. They
+            count toward the queue's size limit. raftmq queues QUEUE --state dead lists them with the time and reason
+            of each failure. Fix the cause, and then run raftmq queues QUEUE --retry-dead. Remove those that remain
+            with raftmq queues QUEUE --purge --state dead, or let them expire with --keep-dead-age.
 
       # Maintenance
 

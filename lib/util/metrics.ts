@@ -73,6 +73,8 @@ export const METRICS = {
   raftmq_queue_limit_bytes: 'Size beyond which a queue rejects jobs with QUEUE_FULL, in bytes.',
   raftmq_queue_oldest_age_seconds:
     'Time for which the oldest ready job of a queue has been ready, in seconds, or 0 if there is none.',
+  raftmq_queue_suspect_jobs:
+    'Number of ready, delayed or running jobs of a queue whose worker has crashed at least twice.',
   raftmq_queue_paused: 'Whether a queue is paused (1) or not (0).',
   raftmq_queue_published_total: 'Total number of jobs published to a queue since it was created.',
   raftmq_queue_acknowledged_total:

@@ -36,15 +36,17 @@ test('a queue scan counts each queue once, whatever the page boundaries', async 
 
 test('the metrics of 10,000 queues are bounded and reveal a backlog in any of them', async (t) => {
   const queues = createQueues(10_000, {
-    99: { ready: 1, age: 9_000_000, bytes: 1000 },
+    99: { ready: 1, age: 9_000_000, bytes: 1000, suspects: 1 },
     100: { dead: 3, bytes: 900 },
     9999: { ready: 1, age: 5_000_000 },
   });
   const overview = await scanQueues(() => queues);
   const lines = (await formatMetrics(collectQueueMetrics(overview))).split('\n');
-  t.is(lines.filter((line) => line.startsWith('raftmq_')).length, 100 * 10 + 4);
+  t.is(lines.filter((line) => line.startsWith('raftmq_')).length, 100 * 11 + 4);
   for (const line of [
     'raftmq_queues 10000',
+    'raftmq_queue_suspect_jobs{queue="q00098"} 0',
+    'raftmq_queue_suspect_jobs{queue="q00099"} 1',
     'raftmq_queue_oldest_age_seconds{queue="q00099"} 9000',
     'raftmq_other_queues_oldest_age_seconds 5000',
     'raftmq_other_queues_usage_ratio 0.9',

@@ -18,6 +18,7 @@ export function collectQueueMetrics(overview: QueueOverview | null): MetricValue
     raftmq_queue_bytes: byQueue(({ bytes }) => bytes),
     raftmq_queue_limit_bytes: byQueue(({ maxBytes }) => maxBytes),
     raftmq_queue_oldest_age_seconds: byQueue(({ age }) => age / 1000),
+    raftmq_queue_suspect_jobs: byQueue(({ suspects }) => suspects ?? 0),
     raftmq_queue_paused: byQueue(({ paused }) => Number(paused)),
     raftmq_queue_published_total: byQueue(({ published }) => published),
     raftmq_queue_acknowledged_total: byQueue(({ acknowledged }) => acknowledged),

@@ -5,6 +5,8 @@
 """
 
 import contextlib
+import os
+import socket
 import sys
 import threading
 import time
@@ -16,6 +18,8 @@ RETRY_S = 0.2
 # The client moves to another node after a second of silence, so a take waits for less than that.
 WAIT_MS = 500
 REASON_BYTES_MAX = 1024
+# Clusters below this version reject the name of a worker.
+WORKER_NAME_VERSION = 7
 
 
 def work(client, queue, handler, stop, ttl=30.0):
@@ -35,7 +39,11 @@ def run_jobs(client, queue, handler, stop, lease):
     serial = 1
     while not stop.is_set():
         # A repeated take has the same serial, so it returns the same claim instead of a second one.
-        reply = insist(client, stop, "queue.take", queue=queue, lease=lease, serial=serial, wait=WAIT_MS)
+        take = {"queue": queue, "lease": lease, "serial": serial, "wait": WAIT_MS}
+        if client.cluster_version >= WORKER_NAME_VERSION:
+            # The cluster shows this name with the running job, and gives each name one suspect at a time.
+            take["worker"] = f"{socket.gethostname()}:{os.getpid()}"
+        reply = insist(client, stop, "queue.take", **take)
         if reply["claim"] is None:
             continue
         serial += 1

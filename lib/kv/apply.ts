@@ -72,6 +72,7 @@ function recordDigest(database: KvDatabase, index: Index): void {
 
 function applyEntry(database: KvDatabase, entry: Entry): Applied {
   let reply: Reply | ErrorReply | null = null;
+  database.queues.term = entry.term;
   if (entry.kind === 'command') reply = applyCommand(database, entry);
   else if (entry.kind === 'clock') applyClock(database, payloadOf(entry));
   else if (entry.kind === 'config') applyConfiguration(database, entry);

@@ -56,6 +56,8 @@ export type DeliveredJob = {
 };
 
 export type CrashReport = {
+  /** The term of the log entry. */
+  readonly term: number;
   readonly queue: string;
   readonly id: number;
   readonly crashes: number;

@@ -290,11 +290,12 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   // Connections and requests
   'peer.up': 'link to node {peer} is up',
   'peer.down': 'link to node {peer} is down',
-  'queue.crash': {
-    by: 'outcome',
-    dead: 'jobs of the queue {queue} are dead letters, because their workers crashed while running them: {jobs}; fix the cause, then retry them',
-    otherwise:
-      'jobs of the queue {queue} are suspects, because their workers crashed {crashes} times while running them: {jobs}',
+  'queue.crash': ({ count, outcome }) => {
+    const [jobs, them] = count === 1 ? ['job {jobs}', 'it'] : ['{count} jobs ({jobs})', 'them'];
+    const event = `a worker has crashed while running ${jobs} of the queue {queue} (crash {crashes})`;
+    return outcome === 'dead'
+      ? `${event}; fix the cause, and retry ${them} from the dead letters`
+      : `${event}; each process now runs only one such suspect at a time`;
   },
   'queue.unplanned':
     'cannot plan the next run of the repeating job {key} of the queue {queue}: {reason}; ' +

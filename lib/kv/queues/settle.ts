@@ -72,7 +72,8 @@ function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
       continue;
     }
     const [{ crashes }, isDead] = [job.extras, verdict.kind === 'dead'];
-    if (crashes > 0) queues.crashes.push({ queue: queue.name, id: job.id, crashes, isDead });
+    if (crashes > 0)
+      queues.crashes.push({ term: queues.term, queue: queue.name, id: job.id, crashes, isDead });
     queues.values.separate([job]);
     if (verdict.kind === 'dead') failForGood(run, job, verdict.reason);
     else delayJob(run, job, verdict.delayMs);

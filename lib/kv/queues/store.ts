@@ -82,6 +82,8 @@ export class QueueStore {
   readonly activity = new Map<string, Set<number>>();
   /** See `QueueHooks.crashes`. It is cleared at the same time. */
   readonly crashes: CrashReport[] = [];
+  /** The term of the entry that is being applied, for `crashes`. */
+  term = 0;
   readonly #source: Pick<Tables, 'open'>;
   readonly #tables: readonly [index: SummedTable, values: SummedTable];
 

@@ -1,12 +1,21 @@
+import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { CrashReport } from '../../../storage/queue-hooks.ts';
 import type { Logger } from '../../../util/logger.ts';
 
 const IDS_MAX = 10;
 
-/** Logs the jobs that crashes have made suspects or dead letters, in one line for all that are alike. */
-export function logCrashes(logger: Logger, reports: readonly CrashReport[]): void {
+/**
+ * Logs the jobs that crashes have made suspects or dead letters, in one line for all that are alike. Only
+ * the leader that wrote the entry does so, or every replay of the log would report old crashes again.
+ */
+export function logCrashes(
+  logger: Logger,
+  { role, term }: RaftStatus,
+  reports: readonly CrashReport[],
+): void {
   const groups = new Map<string, CrashReport[]>();
   for (const report of reports) {
+    if (role !== 'leader' || report.term !== term) continue;
     const name = JSON.stringify([report.queue, report.crashes, report.isDead]);
     const group = groups.get(name);
     if (group) group.push(report);

@@ -247,7 +247,7 @@ export class RequestHandler {
     this.#planner.onApplied();
     const { logger, stateMachine } = this.#context;
     const crashes = stateMachine.queues?.crashes;
-    if (crashes?.length && this.#status?.role === 'leader') logCrashes(logger, crashes);
+    if (crashes?.length && this.#status) logCrashes(logger, this.#status, crashes);
     this.#consistencyCheck.onApplied();
     this.#snapshots.onApplied();
     this.#readQueue.serve();

@@ -1,0 +1,24 @@
+import test from 'ava';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
+import { logCrashes } from '../../../lib/server/service/queues/crash-log.ts';
+import { type Logger, SILENT } from '../../../lib/util/logger.ts';
+
+test('only the leader that wrote an entry logs its crashes, in one line for all that are alike', (t) => {
+  const lines: unknown[] = [];
+  const logger: Logger = { ...SILENT, warn: (_, fields) => void lines.push(fields) };
+  const reports = [1, 2, 3].map((id) => ({
+    term: 4,
+    queue: 'q',
+    id,
+    crashes: 2,
+    isDead: id === 3,
+  }));
+  logCrashes(logger, { role: 'follower', term: 4 } as RaftStatus, reports);
+  logCrashes(logger, { role: 'leader', term: 5 } as RaftStatus, reports);
+  t.deepEqual(lines, []);
+  logCrashes(logger, { role: 'leader', term: 4 } as RaftStatus, reports);
+  t.deepEqual(lines, [
+    { queue: 'q', jobs: '1, 2', count: 2, crashes: 2, outcome: 'suspect' },
+    { queue: 'q', jobs: '3', count: 1, crashes: 2, outcome: 'dead' },
+  ]);
+});

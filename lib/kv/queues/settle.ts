@@ -12,6 +12,9 @@ import { countRunning } from './running.ts';
 import { backoffMs, dueAfter, schedule } from './scheduling.ts';
 import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
 
+/** Trimming may examine this many dead letters beyond the new ones, because it has to skip some. */
+const TRIM_SLACK = 64;
+
 type Settled = { readonly lost: readonly number[] };
 
 /** Removes finished jobs. */
@@ -42,7 +45,7 @@ export function release(
       } else if (queues.hasJobControl) queues.reasons.set(queue, job, reason);
       delayJob(run, job, delay ?? backoffMs(queue, job.attempts));
     }
-    trimDeadLetters(database, queue, jobs.length + 1);
+    trimDeadLetters(database, queue, jobs.length + TRIM_SLACK);
   });
 }
 
@@ -55,7 +58,7 @@ export function returnClaim(database: QueueDatabase, claim: Claim, end: LeaseEnd
   if (queue === null) return queues.discard(null, claim.jobs);
   countRunning(queues, queue, claim.lease, claim.jobs, -1);
   returnJobs({ database, queue, startedAt }, claim.jobs, end);
-  trimDeadLetters(database, queue, claim.jobs.length + 1);
+  trimDeadLetters(database, queue, claim.jobs.length + TRIM_SLACK);
 }
 
 /** A job that returns keeps the time at which it became ready, which puts it ahead of newer ones. */

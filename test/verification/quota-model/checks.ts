@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/once-keys.ts';
 import { type KvStateMachine, openKvStateMachine } from '../../../lib/kv/state-machine.ts';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { QueueDriver } from '../../unit/kv/queues-fixture.ts';
 import {
-  advanceTime,
   apply,
   LIMITS,
   measure,
@@ -16,9 +16,10 @@ import {
 } from '../../unit/kv/state-machine-fixture.ts';
 import { Leader } from './leader.ts';
 import { FREE_REPLY_BYTES, recount } from './recount.ts';
-import { KEYS, QUEUES, Workload } from './workload.ts';
+import { KEYS, passTime, QUEUES, Workload } from './workload.ts';
 
-const WRITES = 250;
+const WRITES = 300;
+const UPGRADE_WRITE = 90;
 const QUOTA_BYTES = 3000;
 
 /**
@@ -29,14 +30,17 @@ const QUOTA_BYTES = 3000;
  */
 export async function checkStoredBytes(seed: number): Promise<void> {
   const random = derivePrng(seed, 'stored bytes');
-  const leader = await Leader.open();
+  // Half of the runs start with the jobs of the previous cluster version.
+  const firstVersion = NEWEST_VERSION - (seed % 2);
+  const leader = await Leader.open(firstVersion);
   try {
     const hog = fillReplyAllowance(leader.machine);
-    const workload = new Workload(random, leader.machine);
+    const workload = new Workload(random, leader.machine, firstVersion);
     for (let i = 0; i < WRITES; i += 1) {
       if (i % 100 === 99) await leader.restart();
       const { machine } = leader;
-      if (random.happens(0.05)) advanceTime(machine, random.pick([700, 700, ONCE_WINDOW_MS / 2]));
+      if (i === UPGRADE_WRITE) workload.upgrade(machine);
+      if (random.happens(0.05)) passTime(machine, random.pick([700, 700, ONCE_WINDOW_MS / 2]));
       const write = workload.next(machine);
       const [before, digest] = [leader.storedBytes, i % 10 === 0 && machine.digest()];
       const { growth } = measure(machine, write);
@@ -96,7 +100,7 @@ export async function checkAdmission(seed: number): Promise<AdmissionCounts> {
   const leader = await Leader.open();
   const counts = { acceptedAtQuota: 0, NO_SPACE: 0, BUSY: 0 };
   try {
-    const workload = new Workload(random, leader.machine);
+    const workload = new Workload(random, leader.machine, NEWEST_VERSION);
     // In half of the runs, the quota was lowered below the stored data.
     for (let i = 0; i < (seed % 2) * 40; i += 1)
       apply(leader.machine, workload.next(leader.machine));

@@ -39,9 +39,19 @@ function countQueues(machine: KvStateMachine): number {
       (ready + running + delayed + dead) * JOB_BYTES +
       sum(onceKeys, (key) => (key.readUIntBE(1, 6) === id ? key.length - 7 : 0)) +
       sum(uniqueKeys, (key) => (key.readUIntBE(1, 6) === lists ? key.length - 7 : 0)) +
-      sum<AnyReply>(jobs, ({ reason = '' }) => Math.max(0, reason.length - SHORT_REASON_BYTES))
+      sum<AnyReply>(jobs, ({ reason = '' }) => Math.max(0, reason.length - SHORT_REASON_BYTES)) +
+      sum<AnyReply>(jobs, (job) => countKey(machine, job))
     );
   });
+}
+
+/** A successor counts as a job of its own. No reply shows it, but its value is part of `bytes`. */
+function countKey(machine: KvStateMachine, { id, key, repeat }: AnyReply): number {
+  if (key === undefined) return 0;
+  const measure = (it: AnyReply): number =>
+    key.length + (it?.cron ? (it.cron + it.timeZone).length : 0);
+  const { successor } = machine.context.database.queues.keys.read(id);
+  return measure(repeat) + (successor ? JOB_BYTES + measure(successor.repeat) : 0);
 }
 
 /** See `SessionTable` and `ReplyCache` for the layout. */

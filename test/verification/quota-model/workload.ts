@@ -1,7 +1,12 @@
 import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { JOB_STATES } from '../../../lib/protocol/client/queue-operations.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { encodeClock } from '../../../lib/raft/log-clock.ts';
+import { hasFeature, NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
+import { EPOCH_MS } from '../../../lib/sim/env/epoch.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import {
+  enableVersion,
   grantLease,
   openSession,
   type TestRequest,
@@ -10,7 +15,14 @@ import {
 
 export const KEYS = ['a', 'b', 'c', 'd', 'e'];
 export const QUEUES = ['first', 'second', 'third'];
+const JOB_KEYS = ['k', 'k', 'l'.repeat(200)];
 const YEAR_MS = 31_536_000_000;
+
+/** Applies a clock entry that also has the wall clock, which repeating jobs need. */
+export function passTime(machine: KvStateMachine, ms: number): void {
+  const wallMs = EPOCH_MS + machine.context.database.now + ms;
+  machine.apply([makeEntry(machine.applied + 1, 1, 'clock', encodeClock(ms, wallMs))]);
+}
 
 /** Generates writes of every kind that stores something, on few keys and queues so that they clash. */
 export class Workload {
@@ -18,11 +30,19 @@ export class Workload {
   readonly session: number;
   readonly #random: Prng;
   #seq = 0;
+  #hasKeys: boolean;
 
-  constructor(random: Prng, machine: KvStateMachine) {
+  constructor(random: Prng, machine: KvStateMachine, version: number) {
+    this.#hasKeys = hasFeature(version, 'jobKeys');
     this.#random = random;
     this.lease = grantLease(machine, YEAR_MS);
     this.session = openSession(machine, YEAR_MS);
+    passTime(machine, 0);
+  }
+
+  upgrade(machine: KvStateMachine): void {
+    enableVersion(machine, NEWEST_VERSION);
+    this.#hasKeys = true;
   }
 
   /** @param machine Provides the claims that the write may settle. */
@@ -60,26 +80,52 @@ export class Workload {
       () => this.#publish(),
       () => this.#publish(),
       () => ({ op: 'queue.ack', ...this.#pickJobs(machine) }),
+      ...(this.#hasKeys ? this.#keyedSteps(machine) : []),
     ])();
+  }
+
+  #keyedSteps(machine: KvStateMachine): readonly (() => TestRequest)[] {
+    const random = this.#random;
+    const job = { queue: random.pick(['first', ...QUEUES]), key: random.pick(JOB_KEYS) };
+    const publish = (
+      options: object = random.pick([{}, {}, { delay: 500 }, { maxAttempts: 1 }]),
+    ): TestRequest => ({
+      op: 'queue.publish',
+      ...job,
+      values: [this.#text()],
+      replace: random.happens(0.8),
+      ...options,
+    });
+    const repeat = random.pick([{ every: 100 }, { cron: '* * * * * *', timeZone: 'Asia/Tokyo' }]);
+    const remove = () => ({ op: 'queue.remove', ...random.pick([job, this.#pickRecent(machine)]) });
+    return [publish, publish, publish, () => publish({ repeat }), remove];
+  }
+
+  #pickRecent(machine: KvStateMachine): object {
+    const { lastJob } = machine.context.database.queues.catalog.counters;
+    const ids = [1, 2, 5].map((back) => Math.max(1, lastJob + 1 - back));
+    return { queue: this.#random.pick(QUEUES), ids };
   }
 
   #single(machine: KvStateMachine): TestRequest {
     const random = this.#random;
     if (random.happens(0.5)) return this.#step(machine);
     const queue = random.pick(QUEUES);
-    if (random.happens(0.35)) return { op: 'queue.take', queue, lease: this.lease, limit: 3 };
+    const { unplanned, lastPlan } = machine.context.database.queues.catalog.counters;
+    if (unplanned > 0 && random.happens(0.3))
+      return { op: 'queue.plan', serials: [lastPlan], times: [EPOCH_MS] };
+    const worker = this.#hasKeys && random.happens(0.5) && { worker: 'host:1', prefetch: 1 };
+    if (random.happens(0.4))
+      return { op: 'queue.take', queue, lease: this.lease, limit: 3, ...worker };
     if (random.happens(0.5)) {
       const as = random.pick(['retry', 'dead', 'dead', 'unused']);
       const delay = random.pick([0, 500]);
       return { op: 'queue.release', ...this.#pickJobs(machine), as, delay, reason: this.#text() };
     }
-    const configure = { op: 'queue.configure', maxAttempts: random.pick([1, 5]) };
+    const keepDead = this.#hasKeys && { keepDead: random.pick([{}, { count: 1 }, { age: 1000 }]) };
+    const configure = { op: 'queue.configure', maxAttempts: random.pick([1, 5]), ...keepDead };
     const others = ['retry', 'retry', 'purge', 'delete'].map((verb) => ({ op: `queue.${verb}` }));
-    const { lastJob } = machine.context.database.queues.catalog.counters;
-    const remove = {
-      op: 'queue.remove',
-      ids: [1, 2, 5].map((back) => Math.max(1, lastJob + 1 - back)),
-    };
+    const remove = { op: 'queue.remove', ...this.#pickRecent(machine) };
     const purge = { op: 'queue.purge', state: random.pick(JOB_STATES) };
     return { ...random.pick([configure, remove, purge, ...others]), queue };
   }

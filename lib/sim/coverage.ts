@@ -7,8 +7,10 @@ import { proposedRequestIds } from '../raft/proposals.ts';
 import type { Configuration } from '../raft/types.ts';
 import { EXPIRY_COVERAGE_POINTS } from './expiry-coverage.ts';
 import type { CommittedEntry, KvRequest } from './history/operation.ts';
+import type { QueueRequest } from './history/queue-request.ts';
 import { isSpare } from './identity.ts';
 import { QUEUE_COVERAGE_POINTS } from './queue-coverage.ts';
+import { RAW_QUEUES } from './workloads/queue-requests.ts';
 
 /** Rare situations that a campaign must reach to be meaningful, each with its description. */
 export const COVERAGE_POINTS = {
@@ -74,6 +76,10 @@ export const COVERAGE_POINTS = {
   jobRedelivered: 'a worker starts a job that has been started before',
   jobLost: 'a worker tries to settle a job that it no longer holds',
   deadLetterRetried: 'a dead letter returns to its queue',
+  publishesBatched: 'the client library sends the jobs of several publishes in one request',
+  keyedJobsDrained: 'replaced and repeating jobs run after the faults have ended',
+  workersDeployed: 'long jobs outlive several deployments of their workers',
+  crashedDuringRetries: 'other jobs are delivered after workers have crashed during retries',
   watchGap: 'a watch detects a gap and fetches the missing changes',
   watchReread: 'a watch falls behind compaction and rereads all keys',
 } as const satisfies Record<string, string>;
@@ -214,6 +220,7 @@ export function countLogCoverage(
   for (const { ask } of committed) {
     const { op, session: id, seq } = (ask ?? {}) as Partial<KvRequest>;
     if (op === 'call') counts.machineCalled += 1;
+    if (ask !== null && isLibraryBatch(ask as QueueRequest)) counts.publishesBatched += 1;
     if (id === undefined || seq === undefined) continue;
     const session = sessions.get(id) ?? { newest: 0, seen: new Set() };
     sessions.set(id, session);
@@ -221,6 +228,10 @@ export function countLogCoverage(
     session.newest = Math.max(session.newest, seq);
     session.seen.add(seq);
   }
+}
+
+function isLibraryBatch({ op, queue = '', values = [] }: QueueRequest): boolean {
+  return op === 'queue.publish' && values.length > 1 && !RAW_QUEUES.includes(queue);
 }
 
 function getRequestIds(input: Turn['inputs'][number]): readonly number[] {

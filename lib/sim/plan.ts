@@ -5,7 +5,7 @@ import { FAULT_NAMES, type Fault } from './faults/kinds.ts';
 import { generateSchedule } from './faults/schedule.ts';
 import { isSpare, SPARES } from './identity.ts';
 import { derivePrng, type Prng } from './prng.ts';
-import { getSeedRole } from './seed-cycle.ts';
+import { getOldVersion, getSeedRole } from './seed-cycle.ts';
 
 /**
  * The parameters of one run. Each seed generates its own cluster size, timings and faults, and
@@ -89,7 +89,9 @@ function generateBasePlan(
     /** The maximum relative clock drift, in either direction. */
     drift: prng.pick([0.001, 0.02, 0.1]),
     clients: enableWorkloads(generateClients(prng, electionMsMax), seed),
-    /** The nodes that support only the oldest cluster version until they are upgraded. */
+    /** The highest cluster version that a node supports before an upgrade, or after a downgrade. */
+    oldVersion: getOldVersion(seed),
+    /** The nodes that support only `oldVersion` until they are upgraded. */
     old: actions.flatMap((action): readonly NodeId[] => {
       const isNewer = action.fault === 'upgrade' && action.version === NEWEST_VERSION;
       return isNewer && !isSpare(action.whom.id) ? [action.whom.id] : [];

@@ -1,6 +1,9 @@
 import type { QUEUE_OPERATIONS } from '../protocol/client/queue-operations.ts';
-import type { Operation, ReplyFields } from './history/operation.ts';
-import type { QueueRequest } from './history/queue-model.ts';
+import { createCounters } from './faults/kinds.ts';
+import { DatabaseModel } from './history/database-model.ts';
+import type { CommittedEntry, Operation, ReplyFields } from './history/operation.ts';
+import type { QueueRequest } from './history/queue-request.ts';
+import type { ModelEvent } from './history/queue-state.ts';
 import { RAW_QUEUES } from './workloads/queue-requests.ts';
 
 type Request = QueueRequest & { readonly unused?: boolean; readonly then?: readonly Request[] };
@@ -41,7 +44,26 @@ export const QUEUE_COVERAGE_POINTS = {
   acknowledgedInTxn: 'a transaction acknowledges jobs',
   jobLostInTxn: 'a transaction is rejected because its claim has lost a job',
   revokedAsUnused: 'a lease is revoked with `unused`',
-} as const satisfies Record<Exclude<keyof typeof QUEUE_OPERATIONS, 'queue.plan'>, string> &
+  publishedWithAttempts: 'a publish with attempts of its own succeeds',
+  keyedJobKept: 'a publish finds a job with its key',
+  waitingJobReplaced: 'a publish replaces a waiting job with its key',
+  successorStarted: 'a job takes the value that replaced it during its run',
+  foundByKey: 'a client finds a job by its key',
+  removedByKey: 'a job is removed by its key',
+  keyedInTxn: 'a transaction publishes a job with a key',
+  removedInTxn: 'a transaction removes jobs',
+  retrySuperseded: 'a dead letter stays dead because a later job has taken its key',
+  jobRepeated: 'a repeating job returns after a run',
+  'queue.plan': 'the leader computes the tick of a job with a cron expression',
+  deadCopyMade: 'a job continues after a copy of it has become a dead letter',
+  deadLetterDropped: 'a dead letter is removed because its queue keeps fewer',
+  deadLetterAged: 'a dead letter is removed because of its age',
+  jobPrefetched: 'a take gets jobs beyond its limit',
+  prefetchStopped: 'a take stops prefetching at a job that a crash could harm',
+  jobSuspected: 'a job becomes a suspect',
+  suspectWithheld: 'a take gets no suspect because its process is running one',
+  diedOfCrashes: 'a suspect becomes a dead letter',
+} as const satisfies Record<keyof typeof QUEUE_OPERATIONS | ModelEvent, string> &
   Record<string, string>;
 
 type Point = keyof typeof QUEUE_COVERAGE_POINTS;
@@ -50,13 +72,15 @@ type Point = keyof typeof QUEUE_COVERAGE_POINTS;
 type Detector = (request: Request, reply: ReplyFields) => readonly (Point | false)[];
 
 const DETECTORS: Readonly<Record<string, Detector>> = {
-  'queue.publish': ({ delay = 0, at, priority = 0, once, unique, replace }, { added }) => [
+  'queue.publish': ({ delay = 0, at, priority = 0, once, unique, replace, ...rest }, { added }) => [
     'queue.publish',
     delay > 0 && 'publishedWithDelay',
     once !== undefined && 'publishedWithOnce',
     at !== undefined && 'publishedWithTime',
     priority > 0 && 'publishedWithPriority',
     unique !== undefined && !once && !added && (replace ? 'uniqueJobReplaced' : 'uniqueJobKept'),
+    rest.key !== undefined && !once && !added && !replace && 'keyedJobKept',
+    rest.maxAttempts !== undefined && 'publishedWithAttempts',
   ],
   'queue.take': ({ serial }, { jobs }) =>
     count(jobs) > 0 ? ['queue.take', serial !== undefined && 'takenWithSerial'] : [],
@@ -67,21 +91,29 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
     return [as === 'dead' ? 'releasedAsDead' : 'releasedAsUnused'];
   },
   'queue.configure': () => ['queue.configure'],
-  'queue.retry': ({ ids }, { retried }) => [retried !== 0 && (ids ? 'retriedById' : 'queue.retry')],
+  'queue.retry': ({ ids }, { retried, superseded }) => [
+    retried !== 0 && (ids ? 'retriedById' : 'queue.retry'),
+    superseded !== undefined && 'retrySuperseded',
+  ],
   'queue.purge': ({ state }, { purged }) => [
     purged !== 0 && (state ? 'purgedByState' : 'queue.purge'),
   ],
-  'queue.remove': (_, { removed }) => [removed !== 0 && 'queue.remove'],
+  'queue.remove': ({ ids }, { removed }) => [
+    removed !== 0 && (ids ? 'queue.remove' : 'removedByKey'),
+  ],
   'queue.pause': () => ['queue.pause'],
   'queue.resume': () => ['queue.resume'],
-  'queue.get': (_, { job }) => [job !== null && 'queue.get'],
+  'queue.get': ({ key }, { job }) => [job !== null && (key ? 'foundByKey' : 'queue.get')],
   'queue.jobs': (_, { jobs }) => [count(jobs) > 0 && 'queue.jobs'],
   'queue.delete': (_, { deleted }) => [deleted === true && 'queue.delete'],
   'queue.info': (_, { bytes }) => [bytes !== 0 && 'queue.info'],
   'queue.list': (_, { queues }) => [count(queues) > 1 && 'queue.list'],
   'queue.dead': (_, { jobs }) => [count(jobs) > 0 && 'queue.dead'],
   'lease.revoke': ({ unused }) => [unused === true && 'revokedAsUnused'],
-  txn: ({ then = [] }) => [
+  txn: ({ then = [] }, { results }) => [
+    then.some(({ op, key }) => op === 'queue.publish' && key !== undefined) && 'keyedInTxn',
+    (results as readonly ReplyFields[]).some(({ removed }) => Number(removed) > 0) &&
+      'removedInTxn',
     then.some(({ op }) => op === 'queue.publish') && 'publishedInTxn',
     then.some(({ op }) => op === 'queue.ack') && 'acknowledgedInTxn',
   ],
@@ -94,11 +126,18 @@ const POINT_BY_REJECTION: Readonly<Record<string, Point>> = {
   'txn JOB_LOST': 'jobLostInTxn',
 };
 
-/** Counts the points that the operations of a run have reached, except on other workloads' queues. */
+/**
+ * Counts the points that a run has reached: by the replies to the raw requests, and by what the committed
+ * entries of all workloads do to the model.
+ */
 export function countQueueCoverage(
   counts: Record<Point, number>,
   operations: readonly Operation<unknown>[],
+  committed: readonly CommittedEntry<unknown>[],
 ): void {
+  const model = new DatabaseModel();
+  for (const entry of committed) model.replay(entry as CommittedEntry);
+  for (const [event, times] of model.queues.state.events) counts[event] += times;
   for (const { ask, answer } of operations) {
     const request = ask as Request;
     if (answer.kind === 'unknown' || namesOtherQueue(request)) continue;
@@ -108,6 +147,15 @@ export function countQueueCoverage(
         : [POINT_BY_REJECTION[`${request.op} ${answer.code}`]];
     for (const point of points) if (point) counts[point] += 1;
   }
+}
+
+export function findMissedQueuePoints(
+  operations: readonly Operation<unknown>[],
+  committed: readonly CommittedEntry<unknown>[],
+): readonly Point[] {
+  const counts = createCounters(QUEUE_COVERAGE_POINTS);
+  countQueueCoverage(counts, operations, committed);
+  return (Object.keys(counts) as Point[]).filter((point) => counts[point] === 0);
 }
 
 function namesOtherQueue({ queue, then }: Request): boolean {

@@ -52,7 +52,7 @@ export async function runPlan(
     const { operations } = sim.clients;
     const { committed } = sim;
     countLogCoverage(sim.checker.coverage, committed);
-    if (system.hasQueues) countQueueCoverage(sim.checker.coverage, operations);
+    if (system.hasQueues) countQueueCoverage(sim.checker.coverage, operations, committed);
     const problem = system.checkHistory({ operations, committed }, plan);
     if (problem !== null) throw new Violation('history', problem);
     await checkRebootstrap(sim);

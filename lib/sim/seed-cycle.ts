@@ -1,3 +1,4 @@
+import { OLDEST_VERSION } from '../raft/membership/cluster-version.ts';
 import type { Fault } from './faults/kinds.ts';
 
 /** The client workloads that a plan otherwise enables at random. */
@@ -14,6 +15,8 @@ export type SeedRole = {
   readonly workloads?: readonly OptionalWorkload[];
   /** The faults that would keep the seed's workload from running. */
   readonly without?: readonly Fault[];
+  /** The cluster versions of the nodes that await an upgrade. Successive cycles take them in turn. */
+  readonly oldVersions?: readonly number[];
   /** Whether a second cluster runs on small disks afterwards (see small-disks/run.ts). */
   readonly hasSmallDisks?: true;
 };
@@ -26,14 +29,19 @@ const CYCLE: readonly SeedRole[] = [
   { system: 'database', hasSmallDisks: true },
   { system: 'database', workloads: ['hasSessions', 'isWatched'] },
   { system: 'database' },
-  // A single node of an old version keeps the whole cluster from using queues.
+  // A single node of an old version keeps the whole cluster from using the newest operations.
   { system: 'queues', without: ['upgrade'] },
   { system: 'database', workloads: ['hasPrograms'] },
   { system: 'database', workloads: ['hasTransactions', 'hasLeases'] },
-  { system: 'queues' },
+  { system: 'queues', oldVersions: [6, 5, 6, OLDEST_VERSION] },
   { system: 'machine' },
 ];
 
 export function getSeedRole(seed: number): SeedRole {
   return CYCLE.at(seed % CYCLE.length) as SeedRole;
+}
+
+export function getOldVersion(seed: number): number {
+  const { oldVersions = [] } = getSeedRole(seed);
+  return oldVersions.at(Math.floor(seed / CYCLE.length) % oldVersions.length) ?? OLDEST_VERSION;
 }

@@ -252,5 +252,6 @@ function decodeCommitted(entry: Entry): CommittedEntry<unknown> {
   const fields = unpackMap(payloadOf(entry));
   invariant(typeof fields !== 'string', `cannot decode entry ${index}: ${fields}`);
   const { id, timeout: _, ...ask } = fields;
-  return { index, id: id as number, ask };
+  // Only the leader plans the ticks of repeating jobs.
+  return { index, id: ask['op'] === 'queue.plan' ? null : (id as number), ask };
 }

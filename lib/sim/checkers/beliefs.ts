@@ -1,7 +1,7 @@
 import type { SimContext } from '../context.ts';
 import type { SimHost } from '../env/host.ts';
 import { DatabaseModel } from '../history/database-model.ts';
-import type { CommittedEntry, KvRequest } from '../history/operation.ts';
+import type { CommittedEntry } from '../history/operation.ts';
 import type { Plan } from '../plan.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import { invariant } from '../violation.ts';
@@ -64,19 +64,9 @@ export class BeliefChecker implements Tracer {
     }
   }
 
-  #apply({
-    index,
-    ask: request,
-    clockMs,
-    wallMs,
-    history,
-    version,
-  }: CommittedEntry<unknown>): void {
-    this.#index = index;
-    if (clockMs !== undefined) this.#model.pass(clockMs, wallMs);
-    if (history !== undefined) this.#model.begin(history);
-    if (version !== undefined) this.#model.enable(version);
-    if (request !== null) this.#model.apply(request as KvRequest, index);
+  #apply(entry: CommittedEntry<unknown>): void {
+    this.#index = entry.index;
+    this.#model.replay(entry as CommittedEntry);
   }
 
   #exists(proof: Belief['proof']): boolean {

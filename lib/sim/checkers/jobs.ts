@@ -1,7 +1,7 @@
 import type { Job, QueueInfo } from '../../client/queues/types.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { SimContext } from '../context.ts';
-import type { TakenJob } from '../history/queue-model.ts';
+import type { TakenJob } from '../history/queue-request.ts';
 import { invariant } from '../violation.ts';
 import { DRIFT_MAX, hasAccurateClocks } from './beliefs.ts';
 

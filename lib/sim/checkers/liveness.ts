@@ -1,4 +1,4 @@
-import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { Configuration, NodeId } from '../../raft/types.ts';
@@ -9,6 +9,7 @@ import type { MembershipOperator } from '../faults/membership-changes.ts';
 import { isSpare } from '../identity.ts';
 import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
+import { completeQueueCoverage, sendQueueRequests } from '../workloads/queue-rounds.ts';
 import {
   CONVERGED_ELECTION_TIMEOUTS,
   findConvergenceProblem,
@@ -89,6 +90,8 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
     cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS),
     'in a healthy cluster',
   );
+  // The restart below completes any upgrade, which these jobs must survive.
+  if (sim.queues && sim.plan.old.length > 0) await sendQueueRequests(cluster);
   await checkExpiry(cluster);
   await checkAvailability(cluster);
   if (derivePrng(sim.plan.seed, 'safe to stop').happens(HEALTH_CHECK_PROBABILITY)) {
@@ -105,10 +108,21 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   for (const node of healthy) node.start();
   await cluster.checkDatabasesEqual();
   await cluster.waitUntilReady();
+  await checkQueues(cluster);
   await checkLongExpiry(cluster);
   await checkDuplicateProcess(cluster);
   await cluster.checkDatabasesEqual();
   await checkDiskRollback(cluster);
+}
+
+/** By now the cluster has the newest version, unless a member that stays down holds it back. */
+async function checkQueues(cluster: HealedCluster): Promise<void> {
+  const { sim, leader } = cluster;
+  if (!sim.queues || !leader.state || committedVersion(leader.state) < NEWEST_VERSION) return;
+  sim.isPendingLimitLifted = true;
+  await sim.queues.runDrills();
+  if (sim.plan.clients.perConnection > 0) await completeQueueCoverage(cluster);
+  sim.isPendingLimitLifted = false;
 }
 
 /** An application's timer may be due in days, which would take too long to simulate. */

@@ -102,7 +102,7 @@ export class SimNode {
     this.#prng = derivePrng(plan.seed, 'server', id);
     this.storage = new SimStorage(sim, host);
     this.#directory = createEmptyDirectory(id, initialIncarnation(id, plan.disksBefore));
-    this.version = plan.old.includes(id) ? OLDEST_VERSION : NEWEST_VERSION;
+    this.version = plan.old.includes(id) ? plan.oldVersion : NEWEST_VERSION;
   }
 
   /** True while a process exists, including during recovery. */

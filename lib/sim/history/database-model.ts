@@ -1,7 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import { idForEntry } from '../../kv/session-ids.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
-import type { Freshness, KvCondition, KvRequest, ReplayModel, ReplyFields } from './operation.ts';
+import type {
+  CommittedEntry,
+  Freshness,
+  KvCondition,
+  KvRequest,
+  ReplayModel,
+  ReplyFields,
+} from './operation.ts';
 import { QueueModel } from './queue-model.ts';
 
 /** The lease of a key, or the log time at which its own TTL expires. */
@@ -77,6 +84,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   pass(ms: number, wallMs?: number): void {
     this.#now += ms;
     this.#entry += 1;
+    const expiredLeases: number[] = [];
     // IDs are derived from log indexes, so a session and a lease never share one.
     const due = [...this.#sessions, ...this.#leases].filter(
       ([, item]) => item.checkAt <= this.#now,
@@ -84,13 +92,23 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     for (const [id, item] of due.sort(([, a], [, b]) => a.checkAt - b.checkAt)) {
       item.checkAt = item.expiresAt;
       if (item.expiresAt > this.#now) continue;
-      if (!this.#sessions.delete(id)) this.#revokeLease(id, 'expired');
+      if (this.#sessions.delete(id)) continue;
+      this.#removeLease(id);
+      expiredLeases.push(id);
     }
+    this.queues.pass(this.#now, wallMs, expiredLeases);
     const expired = [...this.keys]
       .filter(([, { expiresAt = Number.POSITIVE_INFINITY }]) => expiresAt <= this.#now)
       .sort(([a, x], [b, y]) => Number(x.expiresAt) - Number(y.expiresAt) || byteOrder(a, b));
     for (const [key] of expired) this.#delete(key);
-    if (wallMs !== undefined) this.queues.recordWallClock(wallMs, this.#now);
+  }
+
+  /** Applies a log entry of any kind. Returns the reply if it is a request, and otherwise null. */
+  replay({ index, ask, clockMs, wallMs, history, version }: CommittedEntry): ReplyFields | null {
+    if (clockMs !== undefined) this.pass(clockMs, wallMs);
+    if (history !== undefined) this.begin(history);
+    if (version !== undefined) this.enable(version);
+    return ask && this.apply(ask, index);
   }
 
   /** Applies the write at `index`, and returns its reply without the `ok` field. */
@@ -125,7 +143,10 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       const lease = Number(request.lease);
       const found = this.#leases.get(lease) as Expiring;
       if (op === 'lease.keep') found.expiresAt = this.#expiryTime(found.ttl);
-      else this.#revokeLease(lease, request.unused ? 'unused' : 'revoked');
+      else {
+        this.queues.endLease(lease, request.unused ? 'unused' : 'revoked');
+        this.#removeLease(lease);
+      }
       return { lease, ttl: found.ttl, rev: this.rev, index };
     }
     const reply = op === 'txn' ? this.#txn(request) : this.#write(request, index);
@@ -152,8 +173,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     return this.#now + ttl + CLOCK_STEP_MS;
   }
 
-  #revokeLease(lease: number, end: 'expired' | 'revoked' | 'unused'): void {
-    this.queues.endLease(lease, end);
+  #removeLease(lease: number): void {
     this.#leases.delete(lease);
     for (const key of this.#keysOf(lease)) this.#delete(key);
   }
@@ -192,7 +212,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   #write(request: KvRequest, index = 0): ReplyFields {
     const { op, key = '', value, by = 1 } = request;
     if (op.startsWith('queue.'))
-      return this.queues.write(request, this.#now, idForEntry(this.#clusterId, index));
+      return this.queues.write(request, idForEntry(this.#clusterId, index));
     const found = this.keys.get(key);
     if (op === 'put') {
       this.#put(key, value, request);

@@ -66,7 +66,7 @@ export type Operation<A = KvRequest> = {
   readonly servedBy?: string;
 };
 
-/** A committed log entry. `id` and `ask` are null if the entry is not a client request. */
+/** A committed log entry. `id` is null unless a client sent it, and `ask` unless it is a request. */
 export type CommittedEntry<A = KvRequest> = {
   /** For a clock entry, the elapsed time that it records. */
   readonly clockMs?: number;

@@ -1,297 +1,221 @@
-import type { JobState } from '../../protocol/client/queue-operations.ts';
-import { pack } from '../../protocol/msgpack/encode.ts';
-import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
+import { retryDead, trimDeadLetters } from './queue-dead-letters.ts';
+import { publish } from './queue-publish.ts';
+import type { QueueRequest, TakenJob } from './queue-request.ts';
+import { acknowledge, interrupt, type LeaseEnd, type Run, release } from './queue-runs.ts';
 import {
-  countBytes,
+  copyState,
+  countEvent,
   createQueue,
+  createState,
+  findByKey,
+  listAllJobs,
   listInState,
   listJobs,
   type ModelJob,
   type ModelQueue,
+  type ModelState,
+  maxAttemptsOf,
   stateOf,
 } from './queue-state.ts';
+import { createTimestamp, endDelays, estimateWallClock, planTicks } from './queue-times.ts';
 
-/** The arguments of the queue operations that simulated clients send. */
-export type QueueRequest = {
-  readonly op: string;
-  readonly queue?: string;
-  readonly values?: readonly unknown[];
-  readonly delay?: number;
-  readonly at?: number;
-  readonly priority?: number;
-  readonly once?: string;
-  readonly window?: number;
-  readonly unique?: string;
-  readonly replace?: boolean;
-  readonly job?: number;
-  readonly state?: JobState;
-  readonly lease?: number | 'keep';
-  readonly limit?: number;
-  readonly serial?: number;
-  readonly wait?: number;
-  readonly claim?: number;
-  readonly ids?: readonly number[];
-  readonly as?: 'retry' | 'dead' | 'unused';
-  readonly reason?: string;
-  /** A queue name for `queue.list`, and otherwise a job ID. */
-  readonly from?: string | number;
-  readonly maxAttempts?: number;
-  readonly maxBytes?: number;
-  readonly backoff?: number;
-};
-
-export type TakenJob = { readonly id: number; readonly attempt: number; readonly value: unknown };
-
-/** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
-const ONCE_WINDOW_MS = 86_400_000;
-const BACKOFF_MS_MAX = 3_600_000;
-const WALL_MARGIN_MS = CLOCK_STEP_MS + 1000;
 const CREATING_OPS: readonly string[] = ['queue.configure', 'queue.pause'];
 
 /**
- * A reference model of the writes to work queues in docs/protocol.md. It has no size limit but
- * `maxBytes`. queue-reads.ts compares the replies to reads with it.
+ * A reference model of the writes to work queues in docs/protocol.md, for every cluster version. It has
+ * no size limit but `maxBytes`. queue-reads.ts compares the replies to reads with it.
  */
 export class QueueModel {
   /** The jobs that each claim started with. */
   readonly claims = new Map<number, readonly TakenJob[]>();
-  #queues = new Map<string, ModelQueue>();
+  #state = createState();
   /** By lease, the last take with a serial that delivered jobs. */
   readonly #lastTakes = new Map<number, { readonly serial: number; readonly claim: number }>();
-  #lastJobId = 0;
-  #lastPlace = 0;
-  #hasJobControl = false;
-  /** The last recorded wall clock minus the log time of that record, or null. */
-  #wallOffsetMs: number | null = null;
 
-  get byName(): ReadonlyMap<string, ModelQueue> {
-    return this.#queues;
+  get state(): Readonly<ModelState> {
+    return this.#state;
   }
 
   enable(version: number): void {
-    this.#hasJobControl ||= hasFeature(version, 'jobControl');
+    this.#state.version = Math.max(this.#state.version, version);
   }
 
-  /** Ends the delays that the leader's wall clock has passed. */
-  recordWallClock(wallMs: number, now: number): void {
-    if (!this.#hasJobControl) return;
-    this.#wallOffsetMs = wallMs - now;
-    const due = this.#allJobs()
-      .filter((job) => stateOf(job, now) === 'delayed' && job.wallAt > 0 && job.wallAt <= wallMs)
-      .sort((a, b) => a.wallAt - b.wallAt || a.id - b.id);
-    for (const job of due) this.#schedule(job, now, 0);
+  /** Applies a clock entry, with the leases that it expires. */
+  pass(now: number, wallMs: number | undefined, expiredLeases: readonly number[]): void {
+    const state = this.#state;
+    state.now = now;
+    const hasWallClock = wallMs !== undefined && hasFeature(state.version, 'jobControl');
+    if (hasWallClock) state.wallOffsetMs = wallMs - now;
+    for (const lease of expiredLeases.toSorted((a, b) => a - b)) this.endLease(lease, 'expired');
+    if (!hasWallClock) return;
+    endDelays(state, wallMs);
+    for (const queue of state.queues.values()) trimDeadLetters(state, queue);
   }
 
   /**
-   * Returns the reply without `index`, and for a take also without `jobs`.
+   * Returns the reply without `index`, and for a take also without `jobs` and `maxAttempts`.
    *
-   * @param now The log time.
    * @param claim The ID for the claim, if the request is a take.
    */
-  write(request: QueueRequest, now: number, claim: number): ReplyFields {
+  write(request: QueueRequest, claim: number): ReplyFields {
     const { op, queue: name = '' } = request;
-    const queue = this.#queues.get(name) ?? createQueue();
-    if (CREATING_OPS.includes(op)) this.#queues.set(name, queue);
+    const state = this.#state;
+    const queue = state.queues.get(name) ?? createQueue();
+    if (CREATING_OPS.includes(op)) state.queues.set(name, queue);
     switch (op) {
       case 'queue.publish':
-        return this.#publish(queue, request, now);
+        return publish(state, queue, request);
       case 'queue.take':
-        return this.#take(queue, request, now, claim);
+        return this.#take(queue, request, claim);
       case 'queue.ack':
       case 'queue.release':
-        return this.#settle(queue, request, now);
+        return this.#settle(queue, request);
       case 'queue.configure':
-        return configure(queue, request);
+        return configure(state, queue, request);
       case 'queue.retry':
-        return this.#retryDead(queue, request, now);
+        return retryDead(state, queue, request);
       case 'queue.remove':
-        return { removed: [...new Set(request.ids)].filter((id) => queue.jobs.delete(id)).length };
+        return remove(queue, request);
       case 'queue.purge':
-        return purge(queue, request, now);
+        return purge(queue, request, state.now);
       case 'queue.pause':
       case 'queue.resume':
         queue.paused = op === 'queue.pause';
         return { paused: queue.paused };
       case 'queue.delete':
-        return { deleted: this.#queues.delete(name) };
+        return { deleted: state.queues.delete(name) };
+      case 'queue.plan':
+        return { planned: planTicks(state, request) };
       default:
         throw new Error(`the model of queues lacks the operation ${op}`);
     }
   }
 
-  /** Returns a function that undoes the publishes and acknowledgements that follow this call. */
+  /** Returns a function that undoes the steps of a transaction that follow this call. */
   checkpoint(): () => void {
-    const lastJobId = this.#lastJobId;
-    const copies = [...this.#queues].map(([name, queue]): [string, ModelQueue] => [
-      name,
-      { ...queue, jobs: new Map(queue.jobs), onceKeys: new Map(queue.onceKeys) },
-    ]);
+    const copy = copyState(this.#state);
     return () => {
-      this.#queues = new Map(copies);
-      this.#lastJobId = lastJobId;
+      this.#state = copy;
     };
   }
 
-  endLease(lease: number, end: 'expired' | 'revoked' | 'unused'): void {
-    const cause = end === 'expired' ? 'expired' : 'was revoked';
-    for (const queue of this.#queues.values()) {
-      const { maxAttempts } = queue.options;
-      for (const job of listJobs(queue).filter(({ holder }) => holder?.lease === lease)) {
-        job.holder = null;
-        if (end === 'expired' && this.#hasJobControl) recordExpiry(job, maxAttempts);
-        else job.isIsolated ||= end === 'expired';
-        if (end === 'unused') job.attempts -= 1;
-        else if (job.attempts >= maxAttempts)
-          makeDead(job, `the lease of the worker ${cause} during the last attempt`);
-      }
+  /** The jobs return by claim, in the order of their delivery. */
+  endLease(lease: number, end: LeaseEnd): void {
+    const state = this.#state;
+    const claims = [...state.queues.values()].flatMap((queue) => {
+      const ids = listJobs(queue).flatMap(({ holder }) =>
+        holder?.lease === lease ? holder.claim : [],
+      );
+      return [...new Set(ids)].map((claim) => ({ queue, claim }));
+    });
+    for (const { queue, claim } of claims.sort((a, b) => a.claim - b.claim)) {
+      for (const run of this.#listRuns(queue, claim)) interrupt(stop(run), end);
+      trimDeadLetters(state, queue);
     }
   }
 
-  #allJobs(): ModelJob[] {
-    return [...this.#queues.values()].flatMap(listJobs);
+  /** Returns the runs that a claim still has, in the order in which it delivered them. */
+  #listRuns(queue: ModelQueue, claim: number): Run[] {
+    return (this.claims.get(claim) ?? []).flatMap(({ id }) => {
+      const job = queue.jobs.get(id);
+      if (job?.holder?.claim !== claim) return [];
+      return [{ state: this.#state, queue, job, holder: job.holder }];
+    });
   }
 
-  /** Without a delay, the job goes behind all others, which a new one does by its ID. */
-  #schedule(job: ModelJob, now: number, delay: number, isNew = false): ModelJob {
-    const offset = this.#wallOffsetMs;
-    const goesLast = delay === 0 && !isNew && this.#hasJobControl;
-    job.readyAt = timeAfter(now, delay);
-    job.wallAt = delay === 0 || offset === null ? 0 : now + offset + delay + WALL_MARGIN_MS;
-    job.place = goesLast ? [this.#lastJobId, ++this.#lastPlace] : [];
-    return job;
-  }
-
-  #publish(queue: ModelQueue, request: QueueRequest, now: number): ReplyFields {
-    const { queue: name = '', at, once, window = ONCE_WINDOW_MS, unique, replace } = request;
-    const toResult = (ids: readonly number[], added: boolean): ReplyFields =>
-      this.#hasJobControl ? { ids, added } : { ids };
-    const earlier = once === undefined ? undefined : queue.onceKeys.get(once);
-    if (earlier && earlier.expiresAt > now) return toResult(earlier.ids, false);
-    if (at !== undefined && this.#wallOffsetMs === null) return { ok: false, code: 'NOT_READY' };
-    const untilAt = at === undefined ? 0 : Math.max(0, at - now - Number(this.#wallOffsetMs));
-    const waiting = listJobs(queue).find((job) => job.unique === unique);
-    const jobs = waiting && !replace ? [] : createJobs(request, waiting?.id ?? this.#lastJobId + 1);
-    const growth = countBytes(jobs) - (waiting && replace ? waiting.bytes : 0);
-    if (growth > 0 && countBytes(listJobs(queue)) + growth > queue.options.maxBytes)
-      return { ok: false, code: 'QUEUE_FULL' };
-    this.#queues.set(name, queue);
-    for (const job of jobs)
-      queue.jobs.set(job.id, this.#schedule(job, now, request.delay ?? untilAt, !waiting));
-    if (!waiting) {
-      this.#lastJobId += jobs.length;
-      queue.published += jobs.length;
-    }
-    const ids = waiting ? [waiting.id] : jobs.map(({ id }) => id);
-    if (once !== undefined) queue.onceKeys.set(once, { ids, expiresAt: timeAfter(now, window) });
-    return toResult(ids, !waiting);
-  }
-
-  #take(queue: ModelQueue, request: QueueRequest, now: number, claim: number): ReplyFields {
-    const { limit = 1, serial } = request;
+  #take(queue: ModelQueue, request: QueueRequest, claim: number): ReplyFields {
+    const { limit = 1, prefetch = 0, serial } = request;
     const lease = Number(request.lease);
+    const worker = request.worker ?? this.#state.workers.get(lease);
     const last = this.#lastTakes.get(lease);
     if (last && serial !== undefined && serial <= last.serial)
       return serial < last.serial ? { ok: false, code: 'BAD_REQUEST' } : { claim: last.claim };
-    const jobs = this.#findEligible(queue, lease, now).slice(0, limit);
+    const eligible = this.#findEligible(queue, lease, worker).slice(0, limit + prefetch);
+    const end = eligible.findIndex(
+      (job, i) => i >= limit && (job.crashes > 0 || maxAttemptsOf(queue, job) === 1),
+    );
+    const jobs = end === -1 ? eligible : eligible.slice(0, end);
     if (jobs.length === 0) return { claim: null };
+    if (jobs.length > limit) countEvent(this.#state, 'jobPrefetched');
+    if (end !== -1) countEvent(this.#state, 'prefetchStopped');
+    const holder = { lease, claim, startedAt: createTimestamp(this.#state) };
     for (const job of jobs) {
       job.attempts += 1;
-      Object.assign(job, { holder: { lease, claim }, unique: null, place: [], wallAt: 0 });
+      Object.assign(job, { holder, unique: null, place: [], wallAt: 0 });
     }
-    const taken = jobs.map(({ id, attempts, value }) => ({ id, attempt: attempts, value }));
-    this.claims.set(claim, taken);
+    if (worker !== undefined) this.#state.workers.set(lease, worker);
+    this.claims.set(claim, jobs.map(toTakenJob));
     if (serial !== undefined) this.#lastTakes.set(lease, { serial, claim });
     return { claim };
   }
 
-  #findEligible(queue: ModelQueue, lease: number, now: number): readonly ModelJob[] {
+  #findEligible(queue: ModelQueue, lease: number, worker?: string): readonly ModelJob[] {
+    const { version, now, workers } = this.#state;
+    if (queue.paused) return [];
     const ready = listInState(queue, 'ready', now);
-    const held = this.#allJobs().filter(({ holder }) => holder?.lease === lease);
-    const holdsIsolated = held.some(({ isIsolated }) => isIsolated);
-    const isolated = ready.filter(({ isIsolated }) => isIsolated).slice(0, 1);
-    const ordinary = ready.filter(({ isIsolated }) => !isIsolated);
-    if (!this.#hasJobControl) return holdsIsolated ? ordinary : [...isolated, ...ordinary];
-    if (queue.paused || holdsIsolated) return [];
-    if (isolated.length === 0) return ordinary;
-    return held.length === 0 ? isolated : [];
+    const held = listAllJobs(this.#state).filter(
+      ({ holder }) =>
+        holder && (holder.lease === lease || (worker && workers.get(holder.lease) === worker)),
+    );
+    const holdsSuspect = held.some(({ isSuspect }) => isSuspect);
+    const suspect = ready.filter(({ isSuspect }) => isSuspect).slice(0, 1);
+    const ordinary = ready.filter(({ isSuspect }) => !isSuspect);
+    if (holdsSuspect && suspect.length > 0) countEvent(this.#state, 'suspectWithheld');
+    const runsAlone = hasFeature(version, 'jobControl') && !hasFeature(version, 'crashCount');
+    if (!runsAlone) return holdsSuspect ? ordinary : [...suspect, ...ordinary];
+    if (holdsSuspect) return [];
+    if (suspect.length === 0) return ordinary;
+    return held.length === 0 ? suspect : [];
   }
 
-  /** The jobs are settled in the order in which their claim delivered them. */
-  #settle(queue: ModelQueue, request: QueueRequest, now: number): ReplyFields {
+  #settle(queue: ModelQueue, request: QueueRequest): ReplyFields {
     const lost = new Set(request.ids);
-    for (const { id } of this.claims.get(Number(request.claim)) ?? []) {
-      const job = queue.jobs.get(id);
-      if (!job?.holder || job.holder.claim !== request.claim || !lost.delete(id)) continue;
-      if (request.op === 'queue.release') this.#release(queue, job, request, now);
-      else {
-        queue.jobs.delete(id);
-        queue.acknowledged += 1;
-      }
+    const runs = this.#listRuns(queue, Number(request.claim)).filter(({ job }) =>
+      lost.delete(job.id),
+    );
+    const isRelease = request.op === 'queue.release';
+    for (const run of runs) {
+      if (isRelease) release(stop(run), request);
+      else acknowledge(stop(run));
     }
+    const isReturned = request.as === 'unused' && !request.delay;
+    if (isRelease && !isReturned && runs.length > 0) trimDeadLetters(this.#state, queue);
     return { lost: [...lost] };
   }
-
-  #release({ options }: ModelQueue, job: ModelJob, request: QueueRequest, now: number): void {
-    const { as, delay, reason } = request;
-    const { maxAttempts, backoff } = options;
-    job.holder = null;
-    if (as === 'unused') job.attempts -= 1;
-    if (as === 'unused' && !delay) return;
-    job.isIsolated = false;
-    if (as === 'dead') return makeDead(job, reason ?? 'the worker failed the job');
-    if (as === 'retry' && job.attempts >= maxAttempts)
-      return makeDead(job, reason ?? 'the job has no attempts left');
-    if (as === 'retry' && this.#hasJobControl) job.reason = reason || null;
-    const backoffMs = Math.min(
-      backoff * 2 ** (job.attempts - 1),
-      Math.max(backoff, BACKOFF_MS_MAX),
-    );
-    this.#schedule(job, now, delay ?? backoffMs);
-  }
-
-  #retryDead(queue: ModelQueue, { ids, from = 0 }: QueueRequest, now: number): ReplyFields {
-    let retried = 0;
-    for (const id of ids ?? [...queue.jobs.keys()].filter((it) => it >= Number(from))) {
-      const job = queue.jobs.get(id);
-      if (!job?.isDead) continue;
-      this.#schedule(Object.assign(job, { isDead: false, reason: null, attempts: 0 }), now, 0);
-      retried += 1;
-    }
-    return { retried, next: null };
-  }
 }
 
-function createJobs(
-  { values = [], priority = 0, unique }: QueueRequest,
-  firstId: number,
-): ModelJob[] {
-  const state = { attempts: 0, isIsolated: false, isDead: false, reason: null, holder: null };
-  const common = { priority, unique: unique ?? null, readyAt: 0, wallAt: 0, place: [], ...state };
-  return values.map((value, i) => ({
-    id: firstId + i,
+function stop(run: Run): Run {
+  run.job.holder = null;
+  return run;
+}
+
+function toTakenJob(job: ModelJob): TakenJob {
+  const { id, attempts, value, publishedAt, key, maxAttempts, crashes } = job;
+  return {
+    id,
+    attempt: attempts,
     value,
-    bytes: pack(value).length,
-    ...common,
-  }));
+    ...(publishedAt !== null && { publishedAt }),
+    ...(key !== null && { key }),
+    ...(maxAttempts !== null && { maxAttempts }),
+    ...(crashes > 0 && { crashes }),
+  };
 }
 
-/** Only a job that ran alone uses its last attempt, and a job runs alone from its second expiry on. */
-function recordExpiry(job: ModelJob, maxAttempts: number): void {
-  if (!job.isIsolated && maxAttempts > 1) job.attempts = Math.min(job.attempts, maxAttempts - 1);
-  job.isIsolated ||= job.attempts >= 2 || job.attempts >= maxAttempts - 1;
-  job.reason = 'the lease of the worker expired';
-}
-
-function makeDead(job: ModelJob, reason: string): void {
-  Object.assign(job, { isDead: true, isIsolated: false, reason });
-}
-
-function configure(queue: ModelQueue, request: QueueRequest): ReplyFields {
-  const { maxAttempts, maxBytes, backoff } = { ...queue.options, ...request };
-  queue.options = { maxAttempts, maxBytes, backoff };
+function configure(state: ModelState, queue: ModelQueue, request: QueueRequest): ReplyFields {
+  if (queue.options.keepDead?.age === undefined) queue.ageLimitedAt = estimateWallClock(state) ?? 0;
+  const { maxAttempts, maxBytes, backoff, keepDead = {} } = { ...queue.options, ...request };
+  const isLimited = keepDead.count !== undefined || keepDead.age !== undefined;
+  queue.options = { maxAttempts, maxBytes, backoff, ...(isLimited && { keepDead }) };
+  if (request.keepDead) trimDeadLetters(state, queue);
   return queue.options;
+}
+
+function remove(queue: ModelQueue, { key, ids }: QueueRequest): ReplyFields {
+  const named = key === undefined ? [...new Set(ids)] : [findByKey(queue, key)?.id ?? 0];
+  return { removed: named.filter((id) => queue.jobs.delete(id)).length };
 }
 
 function purge(queue: ModelQueue, { state }: QueueRequest, now: number): ReplyFields {
@@ -300,8 +224,4 @@ function purge(queue: ModelQueue, { state }: QueueRequest, now: number): ReplyFi
   );
   for (const { id } of purged) queue.jobs.delete(id);
   return { purged: purged.length, ...(state && { remaining: 0 }) };
-}
-
-function timeAfter(now: number, delayMs: number): number {
-  return delayMs === 0 ? now : now + delayMs + CLOCK_STEP_MS;
 }

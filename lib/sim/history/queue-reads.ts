@@ -1,16 +1,20 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { QueueSummary } from '../../storage/queue-hooks.ts';
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { ReplyFields } from './operation.ts';
-import type { QueueModel, QueueRequest } from './queue-model.ts';
+import type { QueueRequest } from './queue-request.ts';
 import {
   countBytes,
   createQueue,
+  findByKey,
   listInState,
   listJobs,
   type ModelJob,
   type ModelQueue,
+  type ModelState,
+  maxAttemptsOf,
   stateOf,
 } from './queue-state.ts';
+import { computeTick, WALL_MARGIN_MS } from './queue-times.ts';
 
 export const QUEUE_READS: readonly string[] = [
   'queue.info',
@@ -22,62 +26,78 @@ export const QUEUE_READS: readonly string[] = [
 
 const PAGE_ITEMS = 100;
 
-/**
- * Returns whether the model's current state explains every field of the reply to a read.
- *
- * @param now The log time.
- */
+type Summary = ReplyFields & { readonly ready: number; readonly age: number };
+
+/** Returns whether the model's current state explains every field of the reply to a read. */
 export function matchesQueueRead(
-  { byName }: QueueModel,
+  state: ModelState,
   request: QueueRequest,
   { ok: _, ...reply }: ReplyFields,
-  now: number,
 ): boolean {
-  const { op, queue: name = '', from, limit = PAGE_ITEMS } = request;
-  const summarizeByName = (it: string): QueueSummary =>
-    summarize(it, byName.get(it) ?? createQueue(), now);
-  if (op === 'queue.info') {
-    const { found, ...summary } = reply;
-    const actual = [summary as QueueSummary];
-    return found === byName.has(name) && matchSummaries(actual, [summarizeByName(name)]);
-  }
-  if (op === 'queue.list') {
-    const names = [...byName.keys()].filter((it) => it >= String(from ?? '')).sort();
-    const expected = names.slice(0, limit).map(summarizeByName);
-    const actual = reply['queues'] as readonly QueueSummary[];
-    return reply['more'] === names.length > limit && matchSummaries(actual, expected);
-  }
-  const queue = byName.get(name) ?? createQueue();
-  if (op === 'queue.get') {
-    const job = queue.jobs.get(Number(request.job));
-    return isDeepStrictEqual(reply, { job: job ? toRecord(job, now) : null });
-  }
-  if (op === 'queue.jobs') {
-    const jobs = listInState(queue, request.state ?? 'ready', now).map((job) => toRecord(job, now));
-    const hasMore = jobs.length > limit;
+  const expected = readQueues(state, request);
+  if (request.op === 'queue.info') return matchSummaries([reply as Summary], [expected as Summary]);
+  if (request.op === 'queue.list')
     return (
-      isDeepStrictEqual(reply['jobs'], jobs.slice(0, limit)) && hasMore === (reply['next'] !== null)
+      reply['more'] === expected['more'] &&
+      matchSummaries(reply['queues'] as Summary[], expected['queues'] as Summary[])
     );
+  if (request.op !== 'queue.jobs') return isDeepStrictEqual(reply, expected);
+  return isDeepStrictEqual({ jobs: reply['jobs'], more: reply['next'] !== null }, expected);
+}
+
+/** Returns the reply to a read. That of `queue.jobs` has `more` instead of its opaque cursor. */
+export function readQueues(state: ModelState, request: QueueRequest): ReplyFields {
+  const { op, queue: name = '', from, key, limit = PAGE_ITEMS } = request;
+  const queue = state.queues.get(name) ?? createQueue();
+  if (op === 'queue.info') return { found: state.queues.has(name), ...summarize(state, name) };
+  if (op === 'queue.list') {
+    const names = [...state.queues.keys()].filter((it) => it >= String(from ?? '')).sort();
+    const queues = names.slice(0, limit).map((it) => summarize(state, it));
+    return { queues, more: names.length > limit };
   }
-  const dead = listJobs(queue)
-    .filter(({ id, isDead }) => isDead && id >= Number(from ?? 0))
-    .map(({ id, value, attempts, reason }) => ({ id, value, attempts, reason }));
-  return isDeepStrictEqual(reply, { jobs: dead.slice(0, limit), more: dead.length > limit });
+  if (op === 'queue.get') {
+    const job = key === undefined ? queue.jobs.get(Number(request.job)) : findByKey(queue, key);
+    return { job: job ? toRecord(state, queue, job) : null };
+  }
+  const isDead = op === 'queue.dead';
+  const jobs = listInState(queue, isDead ? 'dead' : (request.state ?? 'ready'), state.now).filter(
+    ({ id }) => id >= Number(from ?? 0),
+  );
+  const page = jobs.slice(0, limit).map((job) => toRecord(state, queue, job));
+  return { jobs: isDead ? page.map(toDeadLetter) : page, more: jobs.length > limit };
 }
 
-export function toRecord(job: ModelJob, now: number): object {
-  const { id, value, attempts, priority, reason } = job;
-  return {
-    id,
-    state: stateOf(job, now),
-    value,
-    attempts,
-    priority,
-    ...(reason !== null && { reason }),
+function toDeadLetter({ state: _, priority: __, ...fields }: ReplyFields): ReplyFields {
+  return fields;
+}
+
+function toRecord(state: ModelState, queue: ModelQueue, job: ModelJob): ReplyFields {
+  const { id, value, attempts, priority, reason, key, publishedAt, repeat, holder, failedAt } = job;
+  const record = { id, state: stateOf(job, state.now), value, attempts, priority, reason };
+  const details = hasFeature(state.version, 'jobTimes') && {
+    key,
+    maxAttempts: maxAttemptsOf(queue, job),
+    publishedAt,
+    repeat,
+    crashes: job.crashes || null,
+    readyAt: record.state === 'delayed' ? findReadyTime(job) : null,
+    startedAt: holder?.startedAt,
+    worker: holder && state.workers.get(holder.lease),
+    failedAt,
   };
+  const fields = Object.entries({ ...record, ...details });
+  return Object.fromEntries(
+    fields.filter(([name, it]) => name === 'value' || (it ?? null) !== null),
+  );
 }
 
-function summarize(name: string, queue: ModelQueue, now: number): QueueSummary {
+function findReadyTime(job: ModelJob): number | null {
+  if (job.plan !== null) return computeTick(job);
+  return job.wallAt === 0 ? null : job.wallAt - WALL_MARGIN_MS;
+}
+
+function summarize({ queues, now, version }: ModelState, name: string): Summary {
+  const queue = queues.get(name) ?? createQueue();
   const counts = { ready: 0, running: 0, delayed: 0, dead: 0 };
   const jobs = listJobs(queue);
   let age = 0;
@@ -86,19 +106,22 @@ function summarize(name: string, queue: ModelQueue, now: number): QueueSummary {
     counts[state] += 1;
     if (state === 'ready') age = Math.max(age, now - job.readyAt);
   }
+  const crashCounts = hasFeature(version, 'crashCount') && {
+    // A job that was isolated below version 7 counts only while it waits, until its next crash.
+    suspects: jobs.filter(({ isSuspect, holder, crashes }) => isSuspect && (!holder || crashes > 0))
+      .length,
+    crashed: jobs.filter(({ isDead, crashes }) => isDead && crashes > 0).length,
+  };
   const { published, acknowledged, options, paused } = queue;
-  const bytes = countBytes(jobs);
-  return { queue: name, ...counts, bytes, age, published, acknowledged, ...options, paused };
+  const totals = { bytes: countBytes(queue), age, published, acknowledged };
+  return { queue: name, ...counts, ...totals, ...options, paused, ...crashCounts };
 }
 
 /**
  * A node adds the time since its last clock entry to each `age`. The log does not record that lag,
  * but it cannot be negative, and it is the same for all queues of one reply, apart from rounding.
  */
-function matchSummaries(
-  actual: readonly QueueSummary[],
-  expected: readonly QueueSummary[],
-): boolean {
+function matchSummaries(actual: readonly Summary[], expected: readonly Summary[]): boolean {
   const lags: number[] = [];
   const withLag = expected.map((summary, i) => {
     if (summary.ready === 0) return summary;

@@ -1,8 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { DatabaseModel } from './database-model.ts';
 import { formatRequest, type History, type Operation, type ReplyFields } from './operation.ts';
-import type { QueueRequest, TakenJob } from './queue-model.ts';
 import { matchesQueueRead, QUEUE_READS } from './queue-reads.ts';
+import { needsVersion7, type QueueRequest, type TakenJob } from './queue-request.ts';
+import type { ModelState } from './queue-state.ts';
+import { listUnplannedTicks } from './queue-times.ts';
 
 /**
  * `checkWitness` cannot judge the results of these operations. A take that waits may be in the log
@@ -29,19 +32,19 @@ export function checkQueueResults({ operations, committed }: History): string | 
   const callTimes = new Map(operations.map(({ id, calledAt }) => [id, calledAt]));
   const model = new DatabaseModel();
   const replies = new Map<number | null, ReplyFields[]>(takes.map(({ id }) => [id, []]));
-  for (const { index, id, ask: request, clockMs, wallMs, history, version } of committed) {
+  for (const entry of committed) {
+    const { index, id, ask: request } = entry;
     // A read cannot have seen a write that was called after its return.
     const calledAt = callTimes.get(id ?? 0) ?? 0;
     const missed = unmatched.find(({ read }) => Number(read.returnedAt) < calledAt);
     if (missed) return describeRead(missed, `to entry ${index - 1}`);
-    if (clockMs !== undefined) model.pass(clockMs, wallMs);
-    if (history !== undefined) model.begin(history);
-    if (version !== undefined) model.enable(version);
-    const result = request && model.apply(request, index);
+    const problem = request && findEntryProblem(model.queues.state, request);
+    if (problem) return `log: entry ${index}, ${formatRequest(request)}, ${problem}`;
+    const result = model.replay(entry);
     if (result) replies.get(id)?.push(result);
     unmatched = unmatched.filter(
       ({ read, reply, firstIndex }) =>
-        index < firstIndex || !matchesQueueRead(model.queues, read.ask, reply, model.now),
+        index < firstIndex || !matchesQueueRead(model.queues.state, read.ask, reply),
     );
   }
   for (const take of takes) {
@@ -49,6 +52,18 @@ export function checkQueueResults({ operations, committed }: History): string | 
     if (problem) return describe(take, problem);
   }
   return unmatched[0] ? describeRead(unmatched[0], 'on') : null;
+}
+
+/** Checks what only the leader can get wrong: admitting a request too early, and computing a tick. */
+function findEntryProblem(state: ModelState, request: QueueRequest): string | null {
+  if (!hasFeature(state.version, 'jobKeys') && needsVersion7(request))
+    return `was logged at cluster version ${state.version}`;
+  if (request.op !== 'queue.plan') return null;
+  for (const { serial, tick } of listUnplannedTicks(state)) {
+    const planned = request.times?.[Number(request.serials?.indexOf(serial))] ?? tick;
+    if (planned !== tick) return `should have the time ${tick} for serial ${serial}`;
+  }
+  return null;
 }
 
 function describeRead({ read, reply, firstIndex }: Read, end: string): string {

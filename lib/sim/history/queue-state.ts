@@ -1,38 +1,158 @@
 /** The jobs and queues of the reference model (queue-model.ts). */
 import type { JobState } from '../../protocol/client/queue-operations.ts';
+import type { KeepDead, Repeat } from './queue-request.ts';
 
-export type ModelJob = {
-  readonly id: number;
-  readonly value: unknown;
-  readonly bytes: number;
-  readonly priority: number;
-  /** Null once the job has started. */
-  unique: string | null;
-  attempts: number;
+/** What a publish gives a job, and what `replace` exchanges. */
+export type JobContent = {
+  value: unknown;
+  bytes: number;
+  priority: number;
+  /** Null if the setting of the queue applies. */
+  maxAttempts: number | null;
+  repeat: Repeat | null;
+  publishedAt: number | null;
+};
+
+/** When a job becomes ready. */
+export type DueTime = {
+  /** In log time. */
   readyAt: number;
-  /** Orders the jobs with the same `readyAt` before their IDs do. It is set if the job had to go last. */
-  place: readonly number[];
   /** The time on the wall clock that ends a delay, or 0. */
   wallAt: number;
-  /** True if the job may have killed its last worker. */
-  isIsolated: boolean;
-  isDead: boolean;
-  /** Describes the last failed attempt. */
-  reason: string | null;
-  holder: { readonly lease: number; readonly claim: number } | null;
 };
+
+export type Replacement = Readonly<JobContent & DueTime>;
+
+export type Holder = {
+  readonly lease: number;
+  readonly claim: number;
+  readonly startedAt: number | null;
+};
+
+export type ModelJob = JobContent &
+  DueTime & {
+    readonly id: number;
+    /** Null once the job has started. */
+    unique: string | null;
+    readonly key: string | null;
+    /** The replacement that waits for the current run to end. */
+    successor: Replacement | null;
+    /** The tick that a repeating job waits or runs for. While `plan` is set, the tick comes after this. */
+    tick: number;
+    /** The serial under which a job with a cron expression waits for the leader to compute its tick. */
+    plan: number | null;
+    attempts: number;
+    /** Orders the jobs with the same `readyAt` before their IDs do. It is set if the job had to go last. */
+    place: readonly number[];
+    /** True if the job may have killed its last worker. */
+    isSuspect: boolean;
+    crashes: number;
+    /** The crashes of a suspect since any job last became a suspect. */
+    strikes: number;
+    /** `ModelState.suspects` at the job's last crash. */
+    suspectsSeen: number;
+    isDead: boolean;
+    failedAt: number | null;
+    /** Orders the dead letters with the same `failedAt`. It is 0 below version 7. */
+    deathNumber: number;
+    /** True for a dead letter whose key a later job has taken. */
+    isSuperseded: boolean;
+    /** Describes the last failed attempt. */
+    reason: string | null;
+    holder: Holder | null;
+  };
 
 export type ModelQueue = {
   readonly jobs: Map<number, ModelJob>;
   readonly onceKeys: Map<string, { readonly ids: readonly number[]; readonly expiresAt: number }>;
-  options: { readonly maxAttempts: number; readonly maxBytes: number; readonly backoff: number };
+  options: {
+    readonly maxAttempts: number;
+    readonly maxBytes: number;
+    readonly backoff: number;
+    readonly keepDead?: KeepDead;
+  };
+  /** The time from which the age of a dead letter without `failedAt` counts. */
+  ageLimitedAt: number;
   paused: boolean;
   published: number;
   acknowledged: number;
 };
 
+/** What the model counts for the coverage of a run, because replies do not reveal it. */
+export type ModelEvent =
+  | 'waitingJobReplaced'
+  | 'successorStarted'
+  | 'deadCopyMade'
+  | 'jobRepeated'
+  | 'queue.plan'
+  | 'deadLetterDropped'
+  | 'deadLetterAged'
+  | 'jobPrefetched'
+  | 'prefetchStopped'
+  | 'jobSuspected'
+  | 'suspectWithheld'
+  | 'diedOfCrashes';
+
+/** Everything that a transaction must be able to undo. */
+export type ModelState = {
+  readonly queues: Map<string, ModelQueue>;
+  version: number;
+  /** The log time. */
+  now: number;
+  /** The last recorded wall clock minus the log time of that record, or null. */
+  wallOffsetMs: number | null;
+  lastJobId: number;
+  lastPlace: number;
+  lastPlanSerial: number;
+  lastDeath: number;
+  /** By lease, the name in its last take that had one and delivered jobs. */
+  readonly workers: Map<number, string>;
+  /** How many jobs have ever become suspects. */
+  suspects: number;
+  readonly events: Map<ModelEvent, number>;
+};
+
 /** These repeat the figures of docs/queues.md, so that a wrong constant in lib/kv is detected. */
 const DEFAULT_OPTIONS = { maxAttempts: 5, maxBytes: 256 << 20, backoff: 1000 };
+
+/** The state of a job that has not run since it was published, replaced or retried. */
+export const NOT_RUN = {
+  attempts: 0,
+  reason: null,
+  isDead: false,
+  failedAt: null,
+  deathNumber: 0,
+  isSuperseded: false,
+} as const;
+
+export const NO_CRASHES = { isSuspect: false, crashes: 0, strikes: 0, suspectsSeen: 0 } as const;
+
+export function createState(): ModelState {
+  const counters = { lastJobId: 0, lastPlace: 0, lastPlanSerial: 0, lastDeath: 0, suspects: 0 };
+  return {
+    queues: new Map(),
+    events: new Map(),
+    workers: new Map(),
+    version: 0,
+    now: 0,
+    wallOffsetMs: null,
+    ...counters,
+  };
+}
+
+export function copyState(state: ModelState): ModelState {
+  const copyQueue = (queue: ModelQueue): ModelQueue => ({
+    ...queue,
+    jobs: new Map(listJobs(queue).map((job) => [job.id, { ...job }])),
+    onceKeys: new Map(queue.onceKeys),
+  });
+  const queues = new Map([...state.queues].map(([name, queue]) => [name, copyQueue(queue)]));
+  return { ...state, queues, events: new Map(state.events) };
+}
+
+export function countEvent({ events }: ModelState, event: ModelEvent): void {
+  events.set(event, (events.get(event) ?? 0) + 1);
+}
 
 export function createQueue(): ModelQueue {
   const totals = { published: 0, acknowledged: 0 };
@@ -40,14 +160,39 @@ export function createQueue(): ModelQueue {
     jobs: new Map(),
     onceKeys: new Map(),
     options: DEFAULT_OPTIONS,
+    ageLimitedAt: 0,
     paused: false,
     ...totals,
   };
 }
 
+export function createJob(id: number, content: JobContent, key: string | null): ModelJob {
+  const times = { readyAt: 0, wallAt: 0, place: [], tick: 0, plan: null };
+  const unset = { unique: null, successor: null, holder: null };
+  return { id, key, ...toContent(content), ...times, ...unset, ...NOT_RUN, ...NO_CRASHES };
+}
+
+export function toContent(source: Readonly<JobContent>): JobContent {
+  const { value, bytes, priority, maxAttempts, repeat, publishedAt } = source;
+  return { value, bytes, priority, maxAttempts, repeat, publishedAt };
+}
+
 /** Returns the jobs in the order of their IDs. */
 export function listJobs({ jobs }: ModelQueue): ModelJob[] {
   return [...jobs.values()];
+}
+
+export function listAllJobs({ queues }: ModelState): ModelJob[] {
+  return [...queues.values()].flatMap(listJobs);
+}
+
+/** Returns the ready, delayed or running job that has a key. */
+export function findByKey(queue: ModelQueue, key: string): ModelJob | undefined {
+  return listJobs(queue).find((job) => job.key === key && !job.isDead);
+}
+
+export function maxAttemptsOf({ options }: ModelQueue, job: ModelJob): number {
+  return job.maxAttempts ?? options.maxAttempts;
 }
 
 export function stateOf(job: ModelJob, now: number): JobState {
@@ -58,11 +203,11 @@ export function stateOf(job: ModelJob, now: number): JobState {
 
 /** Returns the jobs in a state, in the order of `queue.jobs`. */
 export function listInState(queue: ModelQueue, state: JobState, now: number): ModelJob[] {
-  const sortKey = ({ id, readyAt, place, priority, isIsolated, holder }: ModelJob): number[] => {
+  const sortKey = ({ id, readyAt, place, priority, isSuspect, holder }: ModelJob): number[] => {
     if (state === 'dead') return [id];
     if (state === 'running') return [Number(holder?.claim), id];
     if (state === 'delayed') return [readyAt, id];
-    return [isIsolated ? Number.NEGATIVE_INFINITY : -priority, readyAt, ...place, id];
+    return [isSuspect ? Number.NEGATIVE_INFINITY : -priority, readyAt, ...place, id];
   };
   return listJobs(queue)
     .filter((job) => stateOf(job, now) === state)
@@ -75,6 +220,6 @@ function compare(a: readonly number[], b: readonly number[]): number {
   return Number(a[at]) < Number(b[at]) ? -1 : 1;
 }
 
-export function countBytes(jobs: readonly ModelJob[]): number {
-  return jobs.reduce((sum, { bytes }) => sum + bytes, 0);
+export function countBytes(queue: ModelQueue): number {
+  return listJobs(queue).reduce((sum, job) => sum + job.bytes + (job.successor?.bytes ?? 0), 0);
 }

@@ -164,8 +164,9 @@ class Witness<A> {
     if (clockMs !== undefined) this.#replay.pass?.(clockMs, wallMs);
     if (history !== undefined) this.#replay.begin?.(history);
     if (version !== undefined) this.#replay.enable?.(version);
-    if (id === null || request === null) return;
+    if (request === null) return;
     const reply = this.#replay.apply(request, index);
+    if (id === null) return;
     const operation = byId.get(id);
     if (!operation)
       return this.#report(

@@ -1,4 +1,10 @@
-import { Client, type ClientOptions, RaftmqError } from '../../client/client.ts';
+import {
+  Client,
+  type ClientOptions,
+  type DeadLetter,
+  type Queue,
+  RaftmqError,
+} from '../../client/client.ts';
 import { sleep } from '../../client/clock.ts';
 import type { Platform } from '../../client/platform.ts';
 import { retry } from '../../client/retry.ts';
@@ -129,6 +135,19 @@ export class LibraryProcess implements SocketOwner {
   insist<T>(call: () => Promise<T>): Promise<T> {
     const retries = (reason: unknown): boolean => reason instanceof RaftmqError;
     return retry(this.host.clock, { stall: null, retries }, call);
+  }
+
+  /** Polls several times in each TTL. */
+  async waitUntil(condition: () => boolean): Promise<void> {
+    while (!condition()) await this.sleep(1 / 4);
+  }
+
+  listDeadLetters(queue: Queue): Promise<readonly DeadLetter[]> {
+    return this.insist(async () => {
+      const letters: DeadLetter[] = [];
+      for await (const letter of queue.deadLetters()) letters.push(letter);
+      return letters;
+    });
   }
 
   onRequest({ op }: KvRequest): void {

@@ -1,16 +1,33 @@
 import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
 import { EPOCH_MS } from '../env/epoch.ts';
 import type { KvRequest, OperationResult, ReplyFields } from '../history/operation.ts';
-import type { QueueRequest, TakenJob } from '../history/queue-model.ts';
+import type { QueueRequest, Repeat, TakenJob } from '../history/queue-request.ts';
 import type { Plan } from '../plan.ts';
 import type { Prng } from '../prng.ts';
 
-/** The queues of this workload. Most requests name the first, so that its jobs get somewhere. */
-export const RAW_QUEUES: readonly string[] = ['q1', 'q1', 'q1', 'q2', 'q3'];
+/** The queues of this workload. Most requests name the same one, so that its jobs get somewhere. */
+export const RAW_QUEUES: readonly string[] = ['q1', 'q1', 'q1', 'q2', 'q3', 'q4'];
+/** In the phase of keys, that is a queue with few other jobs. */
+const KEYED_QUEUES: readonly string[] = ['q4', 'q4', 'q4', 'q4', 'q1'];
 const ONCE_KEYS = 4;
 const UNIQUE_KEYS = 2;
+const JOB_KEYS: readonly string[] = ['a', 'a', 'b', 'c'];
+const WORKERS: readonly string[] = ['host:1', 'host:2'];
+const CRONS: readonly Repeat[] = [
+  { cron: '* * * * * *' },
+  { cron: '*/2 * * * * *', timeZone: 'Europe/Berlin' },
+];
 /** The number of leases, claims and dead letters that are remembered for later requests. */
 const RECENT_ITEMS = 4;
+/** A TTL that expires soon in any plan. */
+const SHORT_TTL_MS = 100;
+
+/**
+ * The weights of the requests change with the phase. An even mix would purge or settle a job long
+ * before it has crashed twice, or has been replaced while it runs.
+ */
+const PHASES = ['mixed', 'keys', 'crashes'] as const;
+const PHASE_REQUESTS = 120;
 
 type Request = QueueRequest & {
   readonly ttl?: number;
@@ -19,6 +36,7 @@ type Request = QueueRequest & {
 };
 type Claim = { readonly queue: string; readonly claim: number; readonly ids: readonly number[] };
 type Generate = (prng: Prng, queue: string, id: number) => Request;
+type Weights = readonly [mixed: number, keys: number, crashes: number];
 
 /**
  * Generates every operation of work queues, with every argument but `wait` and `after`, as a client of the wire
@@ -36,37 +54,47 @@ export class QueueRequests {
   /** The jobs that were recently published, newest first. */
   #published: Claim[] = [];
   readonly #troubleMs: number;
-  readonly #generators: readonly Generate[];
+  readonly #generators: readonly (readonly [Weights, Generate])[];
+  #drawn = 0;
 
   constructor({ clients, troubleMs }: Pick<Plan, 'troubleMs'> & { clients: { ttlMs: number } }) {
     this.#troubleMs = troubleMs;
     this.#ttlMs = clients.ttlMs;
-    const weights: readonly (readonly [number, Generate])[] = [
-      [13, (prng, queue, id) => this.#publish(prng, queue, `${id}`)],
-      [12, (prng, queue) => this.#take(prng, queue)],
-      [3, (prng, queue) => ({ op: 'queue.ack', ...this.#pickJobs(prng, queue) })],
-      [8, (prng, queue, id) => this.#release(prng, queue, id)],
-      [4, (prng, queue, id) => this.#txn(prng, queue, id)],
-      [2, (prng, queue) => this.#configure(prng, queue)],
-      [3, (prng, queue) => this.#retry(prng, queue)],
-      [1, (_, queue) => ({ op: 'queue.purge', queue })],
-      [2, (prng, queue) => ({ op: 'queue.purge', queue, state: prng.pick(JOB_STATES) })],
-      [3, (prng, queue) => ({ op: 'queue.remove', ...this.#pickAnyJobs(prng, queue) })],
-      [1, (_, queue) => ({ op: 'queue.pause', queue })],
-      [4, (_, queue) => ({ op: 'queue.resume', queue })],
-      [8, (prng, queue) => this.#readJobs(prng, queue)],
-      [1, (prng) => ({ op: 'queue.delete', queue: prng.pick([...new Set(RAW_QUEUES)]) })],
-      [2, (prng) => this.#replaceLease(prng)],
-      [10, (prng, queue) => this.#read(prng, queue)],
+    this.#generators = [
+      [[13, 0, 1], (prng, queue, id) => this.#publish(prng, queue, `${id}`)],
+      [[3, 16, 1], (prng, queue, id) => this.#publishWithKey(prng, queue, `${id}`)],
+      [[12, 16, 16], (prng, queue) => this.#take(prng, queue)],
+      [[3, 4, 0], (prng, queue) => ({ op: 'queue.ack', ...this.#pickJobs(prng, queue) })],
+      [[8, 10, 1], (prng, queue, id) => this.#release(prng, queue, id)],
+      [[4, 6, 0], (prng, queue, id) => this.#txn(prng, queue, id)],
+      [[3, 2, 0], (prng, queue) => this.#configure(prng, queue)],
+      [[0, 1, 2], (_, queue) => ({ op: 'queue.configure', queue, maxAttempts: 3, backoff: 1 })],
+      [[3, 5, 1], (prng, queue) => this.#retry(prng, queue)],
+      [[1, 0, 0], (_, queue) => ({ op: 'queue.purge', queue })],
+      [[2, 1, 0], (prng, queue) => ({ op: 'queue.purge', queue, state: prng.pick(JOB_STATES) })],
+      [[4, 2, 0], (prng, queue) => this.#remove(prng, queue)],
+      [[1, 0, 0], (_, queue) => ({ op: 'queue.pause', queue })],
+      [[4, 2, 1], (_, queue) => ({ op: 'queue.resume', queue })],
+      [[8, 6, 4], (prng, queue) => this.#readJobs(prng, queue)],
+      [[1, 0, 0], (prng) => ({ op: 'queue.delete', queue: prng.pick([...new Set(RAW_QUEUES)]) })],
+      [[2, 2, 1], (prng) => this.#replaceLease(prng)],
+      [[10, 3, 3], (prng, queue) => this.#read(prng, queue)],
     ];
-    this.#generators = weights.flatMap(([weight, generate]) =>
-      Array<Generate>(weight).fill(generate),
-    );
+  }
+
+  get #phase(): (typeof PHASES)[number] {
+    return PHASES[Math.floor(this.#drawn / PHASE_REQUESTS) % PHASES.length] ?? 'mixed';
   }
 
   /** @param id The ID of the request, which makes its values unique. */
   draw(prng: Prng, id: number): KvRequest {
-    return prng.pick(this.#generators)(prng, prng.pick(RAW_QUEUES), id) as KvRequest;
+    this.#drawn += 1;
+    const column = PHASES.indexOf(this.#phase);
+    const generators = this.#generators.flatMap(([weights, generate]) =>
+      Array<Generate>(weights[column] ?? 0).fill(generate),
+    );
+    const queue = prng.pick(this.#phase === 'keys' ? KEYED_QUEUES : RAW_QUEUES);
+    return prng.pick(generators)(prng, queue, id) as KvRequest;
   }
 
   learn(request: Request, result: OperationResult): void {
@@ -113,11 +141,43 @@ export class QueueRequests {
       ...(once && prng.happens(0.5) && { window: 1 + this.#delay(prng) }),
       ...unique,
       ...(unique && prng.happens(0.5) && { replace: true }),
+      ...(prng.happens(0.15) && { maxAttempts: prng.integer(1, 3) }),
+    };
+  }
+
+  #publishWithKey(prng: Prng, queue: string, prefix: string): Request {
+    const { unique: _, delay, at, once, window, ...request } = this.#publish(prng, queue, prefix);
+    const key = prng.pick(JOB_KEYS);
+    // A repeating job never frees its key, so some keys are spared.
+    const repeat =
+      key !== 'a' && prng.happens(0.6) && prng.pick([{ every: 100 }, { every: 300 }, ...CRONS]);
+    return {
+      ...request,
+      // The sizes differ, so that a replacement changes the size of the queue.
+      values: [prefix.padEnd(prng.pick([0, 20]), '.')],
+      key,
+      replace: prng.happens(0.7),
+      ...(repeat ? { repeat } : delay === undefined ? at && { at } : { delay }),
+      ...(once && prng.happens(0.3) && { once, ...(window && { window }) }),
+    };
+  }
+
+  #remove(prng: Prng, queue: string): Request {
+    const op = 'queue.remove';
+    if (prng.happens(0.4)) return { op, queue, key: prng.pick(JOB_KEYS) };
+    return { op, ...this.#pickAnyJobs(prng, queue) };
+  }
+
+  #grantLease(prng: Prng): Request {
+    const isShort = this.#phase === 'crashes' || prng.happens(0.3);
+    return {
+      op: 'lease.grant',
+      ttl: isShort ? SHORT_TTL_MS : Math.max(this.#ttlMs, 5 * SHORT_TTL_MS),
     };
   }
 
   #take(prng: Prng, queue: string): Request {
-    if (this.#leases.length === 0) return { op: 'lease.grant', ttl: this.#ttlMs };
+    if (this.#leases.length === 0) return this.#grantLease(prng);
     const { lease, serial: last } = prng.pick(this.#leases);
     const serial = Math.max(1, last + prng.pick([1, 1, 1, 0, -1]));
     return {
@@ -126,6 +186,8 @@ export class QueueRequests {
       lease,
       ...(prng.happens(0.7) && { limit: prng.integer(1, 4) }),
       ...(prng.happens(0.5) && { serial }),
+      ...(prng.happens(0.4) && { worker: prng.pick(WORKERS) }),
+      ...(prng.happens(0.25) && { prefetch: prng.integer(0, 3) }),
     };
   }
 
@@ -147,6 +209,7 @@ export class QueueRequests {
     const limit = prng.happens(0.3) && { limit: prng.integer(1, 3) };
     if (prng.happens(0.5))
       return { op: 'queue.jobs', queue, state: prng.pick(JOB_STATES), ...limit };
+    if (prng.happens(0.4)) return { op: 'queue.get', queue, key: prng.pick(JOB_KEYS) };
     const { queue: own, ids } = this.#pickAnyJobs(prng, queue);
     return { op: 'queue.get', queue: own, job: prng.pick(ids) };
   }
@@ -165,21 +228,29 @@ export class QueueRequests {
   /** The `put` shows whether a transaction that a later step rejects has had an effect. */
   #txn(prng: Prng, queue: string, id: number): Request {
     const steps = Array.from({ length: prng.integer(1, 3) }, (_, i) =>
-      prng.happens(0.6)
-        ? this.#publish(prng, queue, `${id}.${i}`)
-        : { op: 'queue.ack', ...this.#pickJobs(prng, queue) },
+      prng.pick<() => Request>([
+        () => this.#publish(prng, queue, `${id}.${i}`),
+        () => this.#publishWithKey(prng, queue, `${id}.${i}`),
+        () => ({ op: 'queue.ack', ...this.#pickJobs(prng, queue) }),
+        () => this.#remove(prng, queue),
+      ])(),
     );
     // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
     return { op: 'txn', then: [{ op: 'put', key: 'k1', value: `${id}:queued` }, ...steps] };
   }
 
   #configure(prng: Prng, queue: string): Request {
+    const keepDead = {
+      ...(prng.happens(0.5) && { count: prng.integer(0, 3) }),
+      ...(prng.happens(0.4) && { age: 1 + this.#delay(prng) }),
+    };
     return {
       op: 'queue.configure',
       queue,
       ...(prng.happens(0.6) && { maxAttempts: prng.integer(1, 4) }),
       ...(prng.happens(0.6) && { maxBytes: prng.pick([60, 200, 1 << 20]) }),
       ...(prng.happens(0.6) && { backoff: this.#delay(prng) }),
+      ...(prng.happens(0.4) && { keepDead }),
     };
   }
 
@@ -192,7 +263,7 @@ export class QueueRequests {
   }
 
   #replaceLease(prng: Prng): Request {
-    if (this.#leases.length < 2) return { op: 'lease.grant', ttl: this.#ttlMs };
+    if (this.#leases.length < 2) return this.#grantLease(prng);
     const { lease } = prng.pick(this.#leases);
     return { op: 'lease.revoke', lease, ...(prng.happens(0.5) && { unused: true }) };
   }

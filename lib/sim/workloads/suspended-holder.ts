@@ -64,9 +64,12 @@ export class SuspendedHolder {
       invariant(fence > lock.fence, `a lock has fence ${fence} after fence ${lock.fence}`);
       const { id, attempt } = this.#holds.job;
       invariant(
-        id === job.id && attempt > job.attempt,
+        id === job.id && attempt === job.attempt,
         `attempt ${attempt} of job ${id} followed attempt ${job.attempt} of job ${job.id}`,
       );
+      // Each suspension counts as a crash, and too many in a row would make the job a dead letter.
+      await this.#holds.job.retry({ delayMs: 0 });
+      this.#holds = { ...this.#holds, job: await this.#takeJob() };
       this.#sim.checker.coverage.holderResumed += 1;
     });
   }
@@ -77,9 +80,13 @@ export class SuspendedHolder {
 
   async #acquire(): Promise<Holds> {
     const lock = await this.#client.lock(NAME, { ttlMs: TTL_MS });
+    return { lock, job: await this.#takeJob() };
+  }
+
+  async #takeJob(): Promise<Job> {
     const next = await this.#jobs.next();
     invariant(!next.done, 'a stream of jobs ended by itself');
-    return { lock, job: next.value };
+    return next.value;
   }
 
   /** Runs the simulation until `task` has finished. */

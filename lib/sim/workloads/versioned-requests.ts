@@ -1,7 +1,7 @@
 import { findOperation } from '../../protocol/client/operations.ts';
 import { FEATURES, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { KvRequest } from '../history/operation.ts';
-import type { QueueRequest } from '../history/queue-model.ts';
+import { needsVersion7, type QueueRequest } from '../history/queue-request.ts';
 import type { Prng } from '../prng.ts';
 
 /** What the key-value workload contributes to a generated request. */
@@ -52,7 +52,10 @@ export function expectedErrors(request: unknown, version: number): readonly stri
   // A member may lack the code, or may not have passed its trial yet.
   if (fields.op === 'machine.enable') return ['BAD_REQUEST'];
   const parts = Array.isArray(fields.then) ? fields.then : [fields];
-  if (parts.some((part) => version < requiredVersion(part))) return ['NOT_READY', 'BAD_REQUEST'];
+  const isTooNew =
+    parts.some((part) => version < requiredVersion(part)) ||
+    (version < FEATURES.jobKeys && needsVersion7(fields));
+  if (isTooNew) return ['NOT_READY', 'BAD_REQUEST'];
   const queueErrors = parts.flatMap(({ op }) => QUEUE_ERRORS[op] ?? []);
   if (queueErrors.length > 0) return queueErrors;
   const mayFindString = parts.some(

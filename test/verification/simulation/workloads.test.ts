@@ -1,10 +1,7 @@
 import test from 'ava';
 import { machineSystem, selectSystem } from '../../../lib/sim/built-in-systems.ts';
-import type { CoveragePoint } from '../../../lib/sim/coverage.ts';
-import { EXPIRY_COVERAGE_POINTS } from '../../../lib/sim/expiry-coverage.ts';
 import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
 import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
-import { QUEUE_COVERAGE_POINTS } from '../../../lib/sim/queue-coverage.ts';
 import { runPlan } from '../../../lib/sim/run-seed.ts';
 import type { SystemUnderTest } from '../../../lib/sim/system-under-test.ts';
 import { quietPlan } from './cluster.ts';
@@ -33,15 +30,8 @@ test('any ten consecutive seeds run every workload', (t) => {
   }
 });
 
-test('every queue operation occurs, and everything with an expiry expires', async (t) => {
-  const clients = { perConnection: 3, thinkMs: 1, ttlMs: 300 };
-  const results = [
-    await runPlan(quietPlan(1, { troubleMs: 2000, clients }), queueSystem),
-    await runPlan(quietPlan(1), machineSystem),
-  ];
-  for (const { violation } of results) t.is(violation, null);
-  const points = Object.keys({ ...QUEUE_COVERAGE_POINTS, ...EXPIRY_COVERAGE_POINTS });
-  const isMissed = (point: string): boolean =>
-    results.every(({ coverage }) => coverage[point as CoveragePoint] === 0);
-  t.deepEqual(points.filter(isMissed), []);
+test('the timers and idempotency keys of a machine expire', async (t) => {
+  const { violation, coverage } = await runPlan(quietPlan(1), machineSystem);
+  t.is(violation, null);
+  t.true(coverage.longTimerFired > 0 && coverage.idempotencyKeyExpired > 0);
 });

@@ -1,6 +1,7 @@
 import type { Millis } from '../../../raft/types.ts';
 import type { JobChecker } from '../../checkers/jobs.ts';
 import type { LibraryContext } from '../../library/context.ts';
+import type { LibraryProcess } from '../../library/process.ts';
 
 /** The queue that the workers take jobs from. */
 export const QUEUE = 'jobs';
@@ -23,4 +24,6 @@ export type QueueContext = {
   };
   /** Once this is true, nothing is published and no worker is disturbed. */
   readonly isDraining: boolean;
+  /** Starts a process that the workload kills at its end. */
+  startProcess(): LibraryProcess;
 };

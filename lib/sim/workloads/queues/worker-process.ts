@@ -2,7 +2,7 @@ import { type Job, type Queue, RaftmqError, type TxnOp } from '../../../client/c
 import { hasCode } from '../../../client/error-policy.ts';
 import { withoutStack } from '../../../client/queues/reason.ts';
 import type { KvRequest, ReplyFields } from '../../history/operation.ts';
-import type { TakenJob } from '../../history/queue-model.ts';
+import type { TakenJob } from '../../history/queue-request.ts';
 import type { LibraryProcess } from '../../library/process.ts';
 import { invariant } from '../../violation.ts';
 import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE } from './context.ts';
@@ -66,12 +66,13 @@ export class WorkerProcess {
   #startWorker(queue: Queue): Consumer {
     const { sim, ttlMs } = this.#context;
     const timeoutMs = this.#varies() ? Math.ceil(ttlMs / 8) : undefined;
+    const prefetch = this.#process.prng.pick([0, 0, 3]);
     const handler = async (job: Job): Promise<void> => {
       await this.#work(job).catch((reason: unknown) => sim.fail(reason));
       if (this.#varies()) throw withoutStack(new Error('the handler failed'));
       if (!this.#varies()) await this.#settle(job);
     };
-    const worker = queue.work(handler, { ...this.#options, timeoutMs });
+    const worker = queue.work(handler, { ...this.#options, timeoutMs, prefetch });
     worker.signal.addEventListener('abort', () => {
       sim.observe(() => this.#checkStopped(worker.signal.reason));
     });

@@ -1,7 +1,5 @@
-import type { DeadLetter } from '../../../client/client.ts';
 import { sleep } from '../../../client/clock.ts';
-import { OPERATIONS } from '../../../protocol/client/operations.ts';
-import { enabledVersion } from '../../../raft/membership/cluster-version.ts';
+import { type Feature, isFeatureEnabled } from '../../../raft/membership/cluster-version.ts';
 import type { Millis } from '../../../raft/types.ts';
 import { hasAccurateClocks } from '../../checkers/beliefs.ts';
 import { JobChecker } from '../../checkers/jobs.ts';
@@ -11,6 +9,8 @@ import { LibraryProcess } from '../../library/process.ts';
 import { derivePrng } from '../../prng.ts';
 import { invariant } from '../../violation.ts';
 import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE, TICKS_QUEUE } from './context.ts';
+import { DRILLS } from './drills.ts';
+import { KeyedJobs } from './keyed-jobs.ts';
 import { runProducer } from './producer.ts';
 import { WorkerProcess } from './worker-process.ts';
 
@@ -38,6 +38,7 @@ export class QueueWorkload implements QueueContext {
   readonly options: QueueContext['options'];
   isDraining = false;
   readonly #processes: LibraryProcess[] = [];
+  readonly #keyedJobs: KeyedJobs;
   #producers: readonly Promise<void>[] = [];
 
   constructor(sim: LibraryContext) {
@@ -51,20 +52,22 @@ export class QueueWorkload implements QueueContext {
       backoffMs: prng.pick([0, settings.heartbeatMs]),
     };
     this.checker = new JobChecker(sim, this.options.maxAttempts);
+    this.#keyedJobs = new KeyedJobs(this);
   }
 
   start(): void {
     const fail = (reason: unknown): void => this.sim.fail(reason);
     this.#producers = Array.from({ length: PRODUCERS }, () =>
-      runProducer(this, this.#startProcess()).catch(fail),
+      runProducer(this, this.startProcess()).catch(fail),
     );
     for (let i = 0; i < WORKERS; i += 1) this.#superviseWorker().catch(fail);
+    this.#keyedJobs.start();
     if (!hasAccurateClocks(this.sim.plan)) this.#setWrongClocks().catch(fail);
   }
 
   /** The queue must drain in time afterwards, so a wrong clock cannot have done lasting harm. */
   async #setWrongClocks(): Promise<void> {
-    const process = this.#startProcess();
+    const process = this.startProcess();
     const { prng } = process;
     while (!this.isDraining) {
       const { host } = prng.pick(this.sim.nodes);
@@ -77,7 +80,17 @@ export class QueueWorkload implements QueueContext {
   async checkLiveness(): Promise<void> {
     this.isDraining = true;
     for (const { host } of this.sim.nodes) host.wallErrorMs = 0;
-    if (this.#isEnabled) await this.#finish(this.#drain(), 'the queue was not drained');
+    if (this.#has('queues')) await this.#finish(this.#drain(), 'the queue was not drained');
+    if (this.#has('jobKeys'))
+      await this.#finish(this.#keyedJobs.drain(), 'keyed and repeating jobs did not run');
+    this.#stopProcesses();
+  }
+
+  /** Runs the drills side by side. The cluster must be healthy, and must count crashes. */
+  async runDrills(): Promise<void> {
+    const drills = Object.entries(DRILLS).map(([name, run]) => [name, run(this)] as const);
+    for (const [, task] of drills) task.catch((reason: unknown) => this.sim.fail(reason));
+    for (const [name, task] of drills) await this.#finish(task, `${name} did not end`);
     this.#stopProcesses();
   }
 
@@ -86,30 +99,30 @@ export class QueueWorkload implements QueueContext {
    * overload a slow cluster until every request of this check times out.
    */
   async checkParkedTakes(): Promise<void> {
-    if (!this.#isEnabled) return;
+    if (!this.#has('queues')) return;
     // A leader wakes its own takes when it proposes a publish, and for a delayed job only later.
     for (const delay of [0, this.ttlMs])
       await this.#finish(this.#wakeParkedTake(delay), 'a parked take did not get a job');
     this.#stopProcesses();
   }
 
-  get #isEnabled(): boolean {
+  #has(feature: Feature): boolean {
     const { configuration } = this.sim.checker.oracle.log.latestConfiguration;
-    return enabledVersion(configuration) >= OPERATIONS['queue.take'].since;
+    return isFeatureEnabled(configuration, feature);
   }
 
   #stopProcesses(): void {
     for (const process of this.#processes) process.kill();
   }
 
-  #startProcess(): LibraryProcess {
+  startProcess(): LibraryProcess {
     const process = new LibraryProcess(this.sim, HOST_ID_BASE + this.#processes.length, this.ttlMs);
     this.#processes.push(process);
     return process;
   }
 
   async #superviseWorker(): Promise<never> {
-    for (;;) await new WorkerProcess(this, this.#startProcess()).run();
+    for (;;) await new WorkerProcess(this, this.startProcess()).run();
   }
 
   /** Runs the simulation until `task` has ended. */
@@ -123,7 +136,7 @@ export class QueueWorkload implements QueueContext {
   }
 
   async #drain(): Promise<void> {
-    const process = this.#startProcess();
+    const process = this.startProcess();
     const client = process.connect();
     const describe = (queue: string) => process.insist(() => client.queue(queue).info());
     await Promise.all(this.#producers);
@@ -132,11 +145,7 @@ export class QueueWorkload implements QueueContext {
       await process.sleep(1 / 2);
       info = await describe(QUEUE);
     }
-    const dead = await process.insist(async () => {
-      const letters: DeadLetter[] = [];
-      for await (const letter of client.queue(QUEUE).deadLetters()) letters.push(letter);
-      return letters;
-    });
+    const dead = await process.listDeadLetters(client.queue(QUEUE));
     this.checker.checkDrained(info, dead);
     const { value = 0 } = await process.insist(() => client.get<number>(COUNTER_KEY));
     this.checker.checkSteps(value, (await describe(RECEIPTS_QUEUE)).ready);
@@ -146,7 +155,7 @@ export class QueueWorkload implements QueueContext {
 
   /** Parks a take whose process then exits. It would keep a job for as long as its lease lasts. */
   async #parkAndExit(queue: string): Promise<void> {
-    const process = this.#startProcess();
+    const process = this.startProcess();
     const taker = process.connect({ session: false });
     const { lease } = await process.insist(() => taker.grantLease(ENDLESS_MS));
     const args = { queue, lease, wait: ENDLESS_MS };
@@ -157,7 +166,7 @@ export class QueueWorkload implements QueueContext {
 
   /** Workers renew their takes, which would hide a missed wake-up. This take does not. */
   async #wakeParkedTake(delayMs: Millis): Promise<void> {
-    const process = this.#startProcess();
+    const process = this.startProcess();
     // A take in a session may return early without a job.
     const [taker, publisher] = [process.connect({ session: false }), process.connect()];
     const queue = `parked${delayMs}`;

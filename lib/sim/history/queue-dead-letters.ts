@@ -1,0 +1,62 @@
+/** Retrying and retention of dead letters in the reference model (queue-model.ts). */
+import type { ReplyFields } from './operation.ts';
+import type { QueueRequest } from './queue-request.ts';
+import {
+  countEvent,
+  findByKey,
+  listJobs,
+  type ModelJob,
+  type ModelQueue,
+  type ModelState,
+  NO_CRASHES,
+  NOT_RUN,
+  stateOf,
+} from './queue-state.ts';
+import { estimateWallClock, runEarly, schedule } from './queue-times.ts';
+
+export function retryDead(
+  state: ModelState,
+  queue: ModelQueue,
+  { ids, from = 0 }: QueueRequest,
+): ReplyFields {
+  let [retried, superseded] = [0, 0];
+  for (const id of new Set(ids ?? [...queue.jobs.keys()].filter((it) => it >= Number(from)))) {
+    const job = queue.jobs.get(id);
+    if (!job?.isDead) continue;
+    if (revive(state, queue, job)) retried += 1;
+    else superseded += 1;
+  }
+  return { retried, next: null, ...(superseded > 0 && { superseded }) };
+}
+
+function revive(state: ModelState, queue: ModelQueue, job: ModelJob): boolean {
+  const holder = job.key === null ? undefined : findByKey(queue, job.key);
+  if (holder?.repeat && !holder.holder) {
+    queue.jobs.delete(job.id);
+    if (stateOf(holder, state.now) === 'delayed') runEarly(state, holder);
+    return true;
+  }
+  if (job.isSuperseded) return false;
+  schedule(state, Object.assign(job, NOT_RUN, NO_CRASHES), 0);
+  return true;
+}
+
+/** Removes the oldest dead letters beyond the limits of `keepDead`. */
+export function trimDeadLetters(state: ModelState, queue: ModelQueue): void {
+  if (!queue.options.keepDead) return;
+  const { count = Number.POSITIVE_INFINITY, age = Number.POSITIVE_INFINITY } =
+    queue.options.keepDead;
+  const dead = listJobs(queue)
+    .filter(({ isDead }) => isDead)
+    .sort(
+      (a, b) =>
+        (a.failedAt ?? 0) - (b.failedAt ?? 0) || a.deathNumber - b.deathNumber || a.id - b.id,
+    );
+  for (const [i, { id, failedAt }] of dead.entries()) {
+    const expiresAt = (failedAt ?? queue.ageLimitedAt) + age;
+    const isSurplus = dead.length - i > count;
+    if (!isSurplus && expiresAt > Number(estimateWallClock(state))) return;
+    queue.jobs.delete(id);
+    countEvent(state, isSurplus ? 'deadLetterDropped' : 'deadLetterAged');
+  }
+}

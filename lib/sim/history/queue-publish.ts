@@ -1,0 +1,123 @@
+/** Publishing and replacement in the reference model (queue-model.ts). */
+import { isDeepStrictEqual } from 'node:util';
+import { pack } from '../../protocol/msgpack/encode.ts';
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import type { ReplyFields } from './operation.ts';
+import type { QueueRequest } from './queue-request.ts';
+import {
+  countBytes,
+  countEvent,
+  createJob,
+  findByKey,
+  type JobContent,
+  listJobs,
+  type ModelJob,
+  type ModelQueue,
+  type ModelState,
+  NOT_RUN,
+  type Replacement,
+  stateOf,
+  toContent,
+} from './queue-state.ts';
+import {
+  createTimestamp,
+  estimateWallClock,
+  findDueTime,
+  hasPassed,
+  schedule,
+  scheduleAt,
+  scheduleNextTick,
+  timeAfter,
+} from './queue-times.ts';
+
+/** This repeats the figure of the manual, so that a wrong constant in lib/kv is detected. */
+const ONCE_WINDOW_MS = 86_400_000;
+
+export function publish(state: ModelState, queue: ModelQueue, request: QueueRequest): ReplyFields {
+  const { queue: name = '', at, once, window = ONCE_WINDOW_MS, repeat, replace } = request;
+  const toResult = (ids: readonly number[], added: boolean): ReplyFields =>
+    hasFeature(state.version, 'jobControl') ? { ids, added } : { ids };
+  const earlier = once === undefined ? undefined : queue.onceKeys.get(once);
+  if (earlier && earlier.expiresAt > state.now) return toResult(earlier.ids, false);
+  const wallMs = estimateWallClock(state);
+  if ((at !== undefined || repeat) && wallMs === null) return { ok: false, code: 'NOT_READY' };
+  const delayMs = request.delay ?? (at === undefined ? 0 : Math.max(0, at - Number(wallMs)));
+  const found = findExisting(queue, request);
+  const contents = found && !replace ? [] : createContents(state, request);
+  const replaced = replace && (found?.holder ? found.successor : found);
+  const growth = contents.reduce((sum, { bytes }) => sum + bytes, replaced ? -replaced.bytes : 0);
+  if (growth > 0 && countBytes(queue) + growth > queue.options.maxBytes)
+    return { ok: false, code: 'QUEUE_FULL' };
+  state.queues.set(name, queue);
+  if (found && contents[0]) replaceJob(state, found, contents[0], delayMs);
+  const ids = found ? [found.id] : contents.map((it) => addJob(state, queue, it, request, delayMs));
+  const expiresAt = timeAfter(state.now, window);
+  if (once !== undefined) queue.onceKeys.set(once, { ids, expiresAt });
+  return toResult(ids, !found);
+}
+
+function findExisting(queue: ModelQueue, { key, unique }: QueueRequest): ModelJob | undefined {
+  if (key !== undefined) return findByKey(queue, key);
+  return listJobs(queue).find((job) => job.unique === unique);
+}
+
+function createContents(state: ModelState, request: QueueRequest): JobContent[] {
+  const { values = [], priority = 0, maxAttempts = null } = request;
+  const repeat = request.repeat?.cron
+    ? { timeZone: 'UTC', ...request.repeat }
+    : (request.repeat ?? null);
+  const options = { priority, maxAttempts, repeat, publishedAt: createTimestamp(state) };
+  return values.map((value) => ({ value, bytes: pack(value).length, ...options }));
+}
+
+function addJob(
+  state: ModelState,
+  queue: ModelQueue,
+  content: JobContent,
+  { key, unique }: QueueRequest,
+  delayMs: number,
+): number {
+  const job = createJob(++state.lastJobId, content, key ?? null);
+  job.unique = unique ?? null;
+  supersedeDeadLetters(queue, job);
+  queue.jobs.set(job.id, job);
+  queue.published += 1;
+  if (job.repeat) startRepeating(state, job);
+  else schedule(state, job, delayMs, true);
+  return job.id;
+}
+
+/** Keeps the dead letters with the key of `job` from running after it. */
+export function supersedeDeadLetters(queue: ModelQueue, job: ModelJob): void {
+  if (job.key === null) return;
+  for (const other of listJobs(queue)) other.isSuperseded ||= other.isDead && other.key === job.key;
+}
+
+function replaceJob(state: ModelState, job: ModelJob, content: JobContent, delayMs: number): void {
+  const replacement = { ...content, ...findDueTime(state, delayMs) };
+  if (job.holder) job.successor = replacement;
+  else replaceWaitingJob(state, job, replacement);
+  if (!job.holder && job.key !== null) countEvent(state, 'waitingJobReplaced');
+}
+
+export function replaceWaitingJob(
+  state: ModelState,
+  job: ModelJob,
+  replacement: Replacement,
+): void {
+  const { value, bytes, priority, maxAttempts, repeat } = replacement;
+  if (priority !== job.priority) job.place = [];
+  if (repeat && isDeepStrictEqual(repeat, job.repeat))
+    return void Object.assign(job, { value, bytes, priority, maxAttempts });
+  const isReady = stateOf(job, state.now) === 'ready';
+  Object.assign(job, toContent(replacement), NOT_RUN);
+  if (repeat) return startRepeating(state, job);
+  const keepsPlace =
+    isReady && hasPassed(state, replacement) && hasFeature(state.version, 'jobKeys');
+  if (!keepsPlace) scheduleAt(state, job, replacement);
+}
+
+function startRepeating(state: ModelState, job: ModelJob): void {
+  job.tick = Number(job.publishedAt);
+  scheduleNextTick(state, job, job.tick);
+}

@@ -1,0 +1,65 @@
+/** The requests and replies of work queues, as simulated clients see them on the wire. */
+import type { JobState } from '../../protocol/client/queue-operations.ts';
+
+export type Repeat = {
+  readonly cron?: string;
+  readonly timeZone?: string;
+  readonly every?: number;
+};
+export type KeepDead = { readonly count?: number; readonly age?: number };
+
+/** The arguments of the queue operations that simulated clients and the leader send. */
+export type QueueRequest = {
+  readonly op: string;
+  readonly queue?: string;
+  readonly values?: readonly unknown[];
+  readonly delay?: number;
+  readonly at?: number;
+  readonly priority?: number;
+  readonly once?: string;
+  readonly window?: number;
+  readonly unique?: string;
+  readonly key?: string;
+  readonly replace?: boolean;
+  readonly repeat?: Repeat;
+  readonly job?: number;
+  readonly state?: JobState;
+  readonly lease?: number | 'keep';
+  readonly worker?: string;
+  readonly limit?: number;
+  readonly prefetch?: number;
+  readonly serial?: number;
+  readonly wait?: number;
+  readonly claim?: number;
+  readonly ids?: readonly number[];
+  readonly as?: 'retry' | 'dead' | 'unused';
+  readonly reason?: string;
+  /** A queue name for `queue.list`, and otherwise a job ID. */
+  readonly from?: string | number;
+  readonly maxAttempts?: number;
+  readonly maxBytes?: number;
+  readonly backoff?: number;
+  readonly keepDead?: KeepDead;
+  readonly serials?: readonly number[];
+  readonly times?: readonly number[];
+};
+
+/** Returns whether a request, or a step of it, must be rejected below cluster version 7. */
+export function needsVersion7(request: QueueRequest, isStep = false): boolean {
+  const { op, key, repeat, maxAttempts, keepDead, worker, prefetch } = request;
+  const { then = [] } = request as { readonly then?: readonly QueueRequest[] };
+  if (!op.startsWith('queue.')) return then.some((step) => needsVersion7(step, true));
+  if (op === 'queue.plan' || (op === 'queue.remove' && isStep)) return true;
+  const ownAttempts = op === 'queue.publish' ? maxAttempts : undefined;
+  return [key, repeat, ownAttempts, keepDead, worker, prefetch].some((it) => it !== undefined);
+}
+
+export type TakenJob = {
+  readonly id: number;
+  readonly attempt: number;
+  readonly value: unknown;
+  readonly publishedAt?: number;
+  readonly key?: string;
+  readonly maxAttempts?: number;
+  readonly crashes?: number;
+};

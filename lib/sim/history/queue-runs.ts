@@ -1,0 +1,145 @@
+/** The ways in which the run of a job ends in the reference model (queue-model.ts). */
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import { replaceWaitingJob } from './queue-publish.ts';
+import type { QueueRequest } from './queue-request.ts';
+import {
+  countBytes,
+  countEvent,
+  createJob,
+  type Holder,
+  type ModelJob,
+  type ModelQueue,
+  type ModelState,
+  maxAttemptsOf,
+  NO_CRASHES,
+} from './queue-state.ts';
+import { createTimestamp, schedule, scheduleNextRun } from './queue-times.ts';
+
+export type LeaseEnd = 'expired' | 'revoked' | 'unused';
+
+/** A running job. */
+export type Run = {
+  readonly state: ModelState;
+  readonly queue: ModelQueue;
+  readonly job: ModelJob;
+  readonly holder: Holder;
+};
+
+/** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
+const BACKOFF_MS_MAX = 3_600_000;
+const SUSPECT_CRASHES = 2;
+const STRIKES_MAX = 3;
+const CRASHES_MAX = 20;
+
+const EXPIRY_REASON = 'the lease of the worker expired';
+
+export function acknowledge(run: Run): void {
+  const { queue, job } = run;
+  queue.acknowledged += 1;
+  job.reason = null;
+  if (!job.successor && !job.repeat) return void queue.jobs.delete(job.id);
+  queue.published += 1;
+  startAgain(run);
+  startSuccessor(run);
+}
+
+export function release(run: Run, { as, delay, reason }: QueueRequest): void {
+  const { state, queue, job } = run;
+  if (as === 'unused') job.attempts -= 1;
+  if (as === 'unused' && !delay) return startSuccessor(run);
+  Object.assign(job, NO_CRASHES);
+  if (as === 'dead') failForGood(run, reason ?? 'the worker failed the job');
+  else if (as === 'retry' && job.attempts >= maxAttemptsOf(queue, job))
+    failForGood(run, reason ?? 'the job has no attempts left');
+  else {
+    if (as === 'retry' && hasFeature(state.version, 'jobControl')) job.reason = reason || null;
+    schedule(state, job, delay ?? findBackoff(queue, job.attempts - 1));
+  }
+  startSuccessor(run);
+}
+
+/** Ends a run whose lease has ended. */
+export function interrupt(run: Run, end: LeaseEnd): void {
+  const { state, queue, job } = run;
+  const countsCrashes = hasFeature(state.version, 'crashCount');
+  const maxAttempts = maxAttemptsOf(queue, job);
+  if (end === 'expired' && !countsCrashes) isolate(run, maxAttempts);
+  const isLastAttempt = countsCrashes ? maxAttempts === 1 : job.attempts >= maxAttempts;
+  if (end !== 'unused' && isLastAttempt) {
+    job.crashes = end === 'expired' && countsCrashes ? job.crashes + 1 : 0;
+    const cause = end === 'expired' ? 'expired' : 'was revoked';
+    failForGood(run, `the lease of the worker ${cause} during the last attempt`);
+  } else {
+    if (end === 'unused' || countsCrashes) job.attempts -= 1;
+    if (end === 'expired' && countsCrashes) recordCrash(run);
+  }
+  startSuccessor(run);
+}
+
+/**
+ * The rule below cluster version 7. In version 6, only a job that ran alone uses its last attempt, and a
+ * job runs alone from its second expiry on.
+ */
+function isolate({ state, job }: Run, maxAttempts: number): void {
+  if (!hasFeature(state.version, 'jobControl')) return void Object.assign(job, { isSuspect: true });
+  if (!job.isSuspect && maxAttempts > 1) job.attempts = Math.min(job.attempts, maxAttempts - 1);
+  job.isSuspect ||= job.attempts >= 2 || job.attempts >= maxAttempts - 1;
+  job.reason = EXPIRY_REASON;
+}
+
+function recordCrash(run: Run): void {
+  const { state, queue, job } = run;
+  // A job that was isolated below version 7 has no count yet.
+  job.crashes = Math.max(job.crashes, job.isSuspect ? SUSPECT_CRASHES : 0) + 1;
+  job.reason = EXPIRY_REASON;
+  if (job.isSuspect) job.strikes = job.suspectsSeen === state.suspects ? job.strikes + 1 : 1;
+  else if (job.crashes >= SUSPECT_CRASHES) {
+    job.isSuspect = true;
+    state.suspects += 1;
+    countEvent(state, 'jobSuspected');
+  }
+  job.suspectsSeen = state.suspects;
+  if (job.strikes >= STRIKES_MAX || job.crashes >= CRASHES_MAX) {
+    countEvent(state, 'diedOfCrashes');
+    failForGood(run, `its worker crashed ${job.crashes} times while running it`);
+  } else if (job.isSuspect) schedule(state, job, findBackoff(queue, job.crashes - SUSPECT_CRASHES));
+}
+
+function findBackoff({ options: { backoff } }: ModelQueue, doublings: number): number {
+  return Math.min(backoff * 2 ** doublings, Math.max(backoff, BACKOFF_MS_MAX));
+}
+
+/** Makes a dead letter of the job, or of a copy if the job continues. */
+function failForGood(run: Run, reason: string): void {
+  const { state, queue, job } = run;
+  const deathNumber = hasFeature(state.version, 'jobTimes') ? ++state.lastDeath : 0;
+  const failedAt = createTimestamp(state);
+  const death = { isDead: true, isSuspect: false, reason, failedAt, deathNumber };
+  if (!job.successor && !job.repeat) return void Object.assign(job, death);
+  // The value that a successor replaces is already counted.
+  if (job.successor || countBytes(queue) + job.bytes <= queue.options.maxBytes) {
+    const { attempts, crashes } = job;
+    const copy = createJob(++state.lastJobId, { ...job, repeat: null }, job.key);
+    queue.jobs.set(copy.id, { ...copy, ...death, attempts, crashes, isSuperseded: true });
+    countEvent(state, 'deadCopyMade');
+    queue.published += 1;
+  }
+  job.reason = reason;
+  startAgain(run);
+}
+
+function startAgain({ state, job, holder }: Run): void {
+  if (job.repeat) countEvent(state, 'jobRepeated');
+  Object.assign(job, { attempts: 0 }, NO_CRASHES);
+  if (job.repeat) scheduleNextRun(state, job, holder.startedAt ?? 0);
+  else schedule(state, job, 0);
+}
+
+/** Applies the replacement that had to wait for the end of the run. Its delay began with its publish. */
+function startSuccessor({ state, job }: Run): void {
+  const { successor } = job;
+  if (successor === null) return;
+  job.successor = null;
+  countEvent(state, 'successorStarted');
+  replaceWaitingJob(state, job, successor);
+}

@@ -1,0 +1,120 @@
+/** Delays and the ticks of repeating jobs in the reference model (queue-model.ts). */
+import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import { findNextTick } from '../../util/cron.ts';
+import type { QueueRequest } from './queue-request.ts';
+import {
+  countEvent,
+  type DueTime,
+  listAllJobs,
+  type ModelJob,
+  type ModelState,
+  stateOf,
+} from './queue-state.ts';
+
+/** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
+export const WALL_MARGIN_MS = CLOCK_STEP_MS + 1000;
+/** A run that starts earlier than this before its tick shows that the wall clock has been set back. */
+const EARLY_MS_MAX = 3_600_000;
+
+export function timeAfter(now: number, delayMs: number): number {
+  return delayMs === 0 ? now : now + delayMs + CLOCK_STEP_MS;
+}
+
+/** Returns null if no clock entry has recorded the wall clock yet. */
+export function estimateWallClock({ now, wallOffsetMs }: ModelState): number | null {
+  return wallOffsetMs === null ? null : now + wallOffsetMs;
+}
+
+/** Returns the time for a field of a job, or null if the cluster stores no times. */
+export function createTimestamp(state: ModelState): number | null {
+  return hasFeature(state.version, 'jobTimes') ? estimateWallClock(state) : null;
+}
+
+export function findDueTime(state: ModelState, delayMs: number): DueTime {
+  const wallMs = estimateWallClock(state);
+  const wallAt = delayMs === 0 || wallMs === null ? 0 : wallMs + delayMs + WALL_MARGIN_MS;
+  return { readyAt: timeAfter(state.now, delayMs), wallAt };
+}
+
+export function hasPassed(state: ModelState, { readyAt, wallAt }: DueTime): boolean {
+  return readyAt <= state.now || (wallAt > 0 && wallAt <= Number(estimateWallClock(state)));
+}
+
+/** Without a delay, the job goes behind all others, which a new one does by its ID. */
+export function schedule(state: ModelState, job: ModelJob, delayMs: number, isNew = false): void {
+  scheduleAt(state, job, findDueTime(state, delayMs), isNew);
+}
+
+export function scheduleAt(state: ModelState, job: ModelJob, due: DueTime, isNew = false): void {
+  const isReady = hasPassed(state, due);
+  const goesLast = isReady && !isNew && hasFeature(state.version, 'jobControl');
+  job.place = goesLast ? [state.lastJobId, ++state.lastPlace] : [];
+  job.readyAt = isReady ? state.now : due.readyAt;
+  job.wallAt = isReady ? 0 : due.wallAt;
+  job.plan = null;
+}
+
+/** Delays a repeating job until its first tick after `afterMs`. */
+export function scheduleNextTick(state: ModelState, job: ModelJob, afterMs: number): void {
+  const every = job.repeat?.every;
+  if (every !== undefined) {
+    const ticks = Math.floor((afterMs - job.tick) / every) + 1;
+    return scheduleTick(state, job, job.tick + ticks * every);
+  }
+  scheduleAt(state, job, { readyAt: Number.MAX_SAFE_INTEGER, wallAt: 0 });
+  job.tick = afterMs;
+  job.plan = ++state.lastPlanSerial;
+}
+
+/** Delays a repeating job whose run has ended. The ticks since its start make one more run. */
+export function scheduleNextRun(state: ModelState, job: ModelJob, startedAt: number): void {
+  const wasSetBack = job.tick - startedAt > EARLY_MS_MAX;
+  scheduleNextTick(state, job, wasSetBack ? startedAt : Math.max(startedAt, job.tick));
+}
+
+/** Makes a delayed repeating job ready. It will still run at the tick that it was waiting for. */
+export function runEarly(state: ModelState, job: ModelJob): void {
+  const [wallMs, every] = [Number(estimateWallClock(state)), job.repeat?.every];
+  if (job.tick > wallMs) job.tick = every === undefined ? wallMs : job.tick - every;
+  schedule(state, job, 0);
+}
+
+function scheduleTick(state: ModelState, job: ModelJob, tick: number): void {
+  job.tick = tick;
+  const readyAt = tick - Number(state.wallOffsetMs);
+  scheduleAt(state, job, { readyAt, wallAt: tick + WALL_MARGIN_MS });
+}
+
+/** Returns the tick that the leader has to log for a job that waits for a plan. */
+export function computeTick({ repeat, tick }: ModelJob): number {
+  return findNextTick(String(repeat?.cron), repeat?.timeZone ?? 'UTC', tick);
+}
+
+export function listUnplannedTicks(state: ModelState): { serial: number; tick: number }[] {
+  return listAllJobs(state).flatMap((job) =>
+    job.plan === null ? [] : { serial: job.plan, tick: computeTick(job) },
+  );
+}
+
+/** Applies the ticks that the leader has computed, and returns how many jobs were still waiting for theirs. */
+export function planTicks(state: ModelState, { serials = [], times = [] }: QueueRequest): number {
+  let planned = 0;
+  for (const [i, serial] of serials.entries()) {
+    const job = listAllJobs(state).find(({ plan }) => plan === serial);
+    if (!job) continue;
+    scheduleTick(state, job, Number(times[i]));
+    countEvent(state, 'queue.plan');
+    planned += 1;
+  }
+  return planned;
+}
+
+/** Ends the delays that the leader's wall clock has passed. */
+export function endDelays(state: ModelState, wallMs: number): void {
+  const due = listAllJobs(state)
+    .filter((job) => stateOf(job, state.now) === 'delayed')
+    .filter(({ wallAt }) => wallAt > 0 && wallAt <= wallMs)
+    .sort((a, b) => a.wallAt - b.wallAt || a.id - b.id);
+  for (const job of due) schedule(state, job, 0);
+}

@@ -25,6 +25,7 @@ import { DATABASE_SCENARIOS } from '../simulation/database-scenarios.ts';
 import { FAILOVER_SCENARIOS } from '../simulation/failover-scenarios.ts';
 import { LINK_SCENARIOS } from '../simulation/link-scenarios.ts';
 import { MEMBERSHIP_SCENARIOS } from '../simulation/membership-scenarios.ts';
+import { QUEUE_SCENARIOS } from '../simulation/queue-scenarios.ts';
 import { RAFT_SCENARIOS } from '../simulation/raft-scenarios.ts';
 import { REQUEST_SCENARIOS } from '../simulation/request-scenarios.ts';
 import type { Scenario } from '../simulation/scenario.ts';
@@ -164,7 +165,10 @@ export const detectWithLinkScenarios = createScenarioDetector(LINK_SCENARIOS);
 export const detectWithFailoverScenarios = createScenarioDetector(FAILOVER_SCENARIOS);
 export const detectWithMembershipScenarios = createScenarioDetector(MEMBERSHIP_SCENARIOS);
 export const detectWithRequestScenarios = createScenarioDetector(REQUEST_SCENARIOS);
-export const detectWithDatabaseScenarios = createScenarioDetector(DATABASE_SCENARIOS);
+export const detectWithDatabaseScenarios = createScenarioDetector({
+  ...DATABASE_SCENARIOS,
+  ...QUEUE_SCENARIOS,
+});
 export const detectWithSpaceScenarios = createScenarioDetector(SPACE_SCENARIOS);
 
 /** Runs only the clusters on small disks. */

@@ -3,6 +3,7 @@ import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
 import { DEPLOYMENTS } from './mutants/deployments.ts';
 import { HEALTH } from './mutants/health.ts';
 import { JOB_CONTROL, JOB_DELIVERY } from './mutants/job-control.ts';
+import { JOB_KEYS, JOB_LIFE_CYCLE, WALL_CLOCK } from './mutants/job-keys.ts';
 import { FAST_FAILOVER, LINKS } from './mutants/links.ts';
 import { MEMORY } from './mutants/memory.ts';
 import {
@@ -56,9 +57,12 @@ const GROUPS: readonly (readonly [
   ['operations', 'database sim', KV_OPERATIONS],
   ['turns', 'locks turns sim', { ...RECIPES, ...LOCK_LIFE_CYCLE }],
   ['queues', 'workers queues', QUEUES],
-  ['queue-operations', 'queue-requests sim', QUEUE_OPERATIONS],
+  ['queue-operations', 'queue-model queue-requests sim', QUEUE_OPERATIONS],
   ['deployments', 'deployments sim', DEPLOYMENTS],
-  ['job-control', 'queue-requests sim', JOB_CONTROL],
+  ['job-control', 'queue-model queue-requests sim', JOB_CONTROL],
+  ['job-keys', 'queue-model queue-requests', JOB_KEYS],
+  ['job-life-cycle', 'workers queues', JOB_LIFE_CYCLE],
+  ['wall-clock', 'database', WALL_CLOCK],
   ['job-delivery', 'workers queues', JOB_DELIVERY],
   ['stored-bytes', 'stored-bytes', STORED_BYTES],
   ['admission', 'admission', ADMISSION],

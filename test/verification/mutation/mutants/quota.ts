@@ -14,6 +14,10 @@ export const STORED_BYTES = {
         }
       },
   }),
+  'successors-are-not-counted-while-running': replace(
+    () => import('../../../../lib/kv/queues/job-keys.ts'),
+    { measureEntry: (measureEntry, entry) => measureEntry(patch(entry, { successor: null })) },
+  ),
   'deleted-queue-keeps-its-once-keys': replace(
     () => import('../../../../lib/kv/queues/once-keys.ts'),
     {

@@ -1,15 +1,17 @@
 import { AssertionError } from 'node:assert';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
+import { checkQueueModel } from '../../integration/kv/queue-model-run.ts';
 import { checkAdmission, checkStoredBytes } from '../quota-model/checks.ts';
 import { checkAttemptsAtQuota } from '../quota-model/workers.ts';
 import type { Detector } from './finding.ts';
 
+export const detectWithQueueModel = createDetector(checkQueueModel);
 export const detectWithRecount = createDetector(checkStoredBytes);
 export const detectWithAdmissionModel = createDetector(checkAdmission);
 /** The scenario has no seed, so it runs once. */
 export const detectWithWorkersAtQuota = createDetector(checkAttemptsAtQuota, 1);
 
-function createDetector(check: (seed: number) => Promise<unknown>, runs = Infinity): Detector {
+function createDetector(check: (seed: number) => unknown, runs = Infinity): Detector {
   return async ({ firstSeed, seconds }) => {
     const endMs = cpuUsedMs() + seconds * 1000;
     for (let seed = firstSeed; seed < firstSeed + runs && cpuUsedMs() < endMs; seed += 1) {

@@ -1,0 +1,143 @@
+import { patch, replace } from '../inject.ts';
+
+const publishModule = () => import('../../../../lib/kv/queues/publish.ts');
+const replacementModule = () => import('../../../../lib/kv/queues/replacement.ts');
+const repetitionModule = () => import('../../../../lib/kv/queues/repetition.ts');
+const crashesModule = () => import('../../../../lib/kv/queues/crashes.ts');
+const takeModule = () => import('../../../../lib/kv/queues/take.ts');
+const retentionModule = () => import('../../../../lib/kv/queues/retention.ts');
+
+/** Bugs in keys, repetition, retention and the rule for crashes, which the model of queues finds. */
+export const JOB_KEYS = {
+  'publish-ignores-its-attempts': replace(publishModule, {
+    publish: (publish, database, command) =>
+      publish(database, patch(command, { maxAttempts: null })),
+  }),
+  'running-job-is-never-replaced': replace(replacementModule, { setSuccessor: () => {} }),
+  'first-successor-wins': replace(replacementModule, {
+    setSuccessor: (setSuccessor, queues, queue, id, value, options) => {
+      if (!queues.keys.read(id).successor) setSuccessor(queues, queue, id, value, options);
+    },
+  }),
+  'successor-loses-its-delay': replace(replacementModule, {
+    setSuccessor: (setSuccessor, queues, queue, id, value, options) =>
+      setSuccessor(queues, queue, id, value, patch(options, { readyAt: 0 })),
+  }),
+  'superseded-dead-letter-runs-again': replace(
+    () => import('../../../../lib/kv/queues/retry-dead.ts'),
+    {
+      retryDead: (retryDead, database, command) => {
+        const { keys } = database.queues;
+        const { read, findId } = keys;
+        let lastRead = 0;
+        keys.read = (id) => {
+          lastRead = id;
+          return read.call(keys, id);
+        };
+        keys.findId = (queueId, key) => findId.call(keys, queueId, key) ?? lastRead;
+        const result = retryDead(database, command);
+        Object.assign(keys, { read, findId });
+        return result;
+      },
+    },
+  ),
+  'tick-runs-again-after-its-run': replace(repetitionModule, {
+    scheduleNextRun: (scheduleNextRun, database, queue, job, entry) =>
+      scheduleNextRun(database, queue, job, patch(entry, { tick: entry.tick - 1 }), entry.tick - 1),
+  }),
+  'missed-ticks-all-run': replace(repetitionModule, {
+    scheduleNextRun: (scheduleNextRun, database, queue, job, entry) =>
+      scheduleNextRun(database, queue, job, entry, entry.tick),
+  }),
+  'retry-does-not-wake-a-repeating-job': replace(repetitionModule, { runEarly: () => {} }),
+  'dead-letters-never-age': replace(retentionModule, {
+    setKeepDead: (setKeepDead, database, queue, keepDead) =>
+      setKeepDead(database, queue, patch(keepDead, { age: keepDead.age && 2 ** 40 })),
+  }),
+  'one-more-dead-letter-is-kept': replace(retentionModule, {
+    trimDeadLetters: (trim, database, queue, budget) =>
+      queue.dead === queue.keepCount ? 0 : trim(database, queue, budget),
+  }),
+  'crash-uses-an-attempt': replace(crashesModule, {
+    judge: (judge, counters, queue, job, end) => {
+      const { attempts } = job;
+      const verdict = judge(counters, queue, job, end);
+      if (end === 'expired') job.attempts = attempts;
+      return verdict;
+    },
+  }),
+  'revocation-counts-as-a-crash': replace(crashesModule, {
+    judge: (judge, counters, queue, job, end) =>
+      judge(counters, queue, job, end === 'revoked' ? 'expired' : end),
+  }),
+  'suspect-is-not-delayed': replace(crashesModule, {
+    judge: (judge, ...args) => {
+      const verdict = judge(...args);
+      return verdict.kind === 'delay' ? { kind: 'return' as const } : verdict;
+    },
+  }),
+  'new-suspect-clears-no-strikes': replace(crashesModule, {
+    judge: (judge, counters, ...rest) => judge(patch(counters, { suspects: 0 }), ...rest),
+  }),
+  'survived-run-keeps-its-crashes': replace(crashesModule, { acquit: () => {} }),
+  'take-ignores-its-worker': replace(takeModule, {
+    take: (take, database, command, id) => take(database, patch(command, { worker: null }), id),
+  }),
+  'any-job-is-prefetched': replace(takeModule, {
+    take: (take, database, command, id) =>
+      take(database, patch(command, { limit: command.limit + command.prefetch, prefetch: 0 }), id),
+  }),
+  'txn-ignores-the-size-of-keyed-steps': replace(
+    () => import('../../../../lib/kv/queues/dry-run.ts'),
+    {
+      findQueueStepError: (findError, database, steps) =>
+        findError(
+          database,
+          steps.filter((step) => step.op !== 'queue.publish' || step.key === null),
+        ),
+    },
+  ),
+};
+
+/** Bugs that need a leader, or the workers of the client library, to show. */
+export const JOB_LIFE_CYCLE = {
+  'ticks-are-never-planned': replace(
+    () => import('../../../../lib/server/service/queues/tick-planner.ts'),
+    {
+      TickPlanner: (TickPlanner) =>
+        class extends TickPlanner {
+          override onApplied(): void {}
+        },
+    },
+  ),
+  'poison-job-never-dies': replace(crashesModule, {
+    judge: (judge, ...args) => {
+      const verdict = judge(...args);
+      const isPoison = verdict.kind === 'dead' && verdict.reason.includes('crashed');
+      return isPoison ? { kind: 'return' as const } : verdict;
+    },
+  }),
+};
+
+/** Bugs that need an idle cluster to show. */
+export const WALL_CLOCK = {
+  'leader-trusts-its-estimate-of-the-wall-clock': replace(
+    () => import('../../../../lib/server/service/queues/wall-clock-reports.ts'),
+    {
+      WallClockReports: (WallClockReports) =>
+        class extends WallClockReports {
+          readonly #isStale: () => boolean;
+
+          constructor(...[context]: ConstructorParameters<typeof WallClockReports>) {
+            super(context);
+            const { stateMachine, clock } = context;
+            this.#isStale = () => stateMachine.queues?.isWallClockStale(clock.wall()) === true;
+          }
+
+          override beforeJobsChange(): void {
+            if (this.#isStale()) super.beforeJobsChange();
+          }
+        },
+    },
+  ),
+};

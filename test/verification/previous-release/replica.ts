@@ -64,9 +64,13 @@ export class Replica {
     return this.#decode('refusal' in decoded ? decoded.refusal : this.#machine.read(decoded));
   }
 
-  /** Returns the jobs that a node adds to its reply to a take. */
+  /** Returns the fields that a node adds to its reply to a take. */
   readClaim(queue: string, claim: number): Fields {
-    return this.#decode({ ok: true, jobs: this.#machine.queues.readClaim(queue, claim) });
+    const { queues } = this.#machine;
+    // Release 0.5.0 does not have this hook.
+    const maxAttempts = queues.findMaxAttempts?.(queue);
+    const jobs = queues.readClaim(queue, claim);
+    return this.#decode({ ok: true, jobs, ...(maxAttempts && { maxAttempts }) });
   }
 
   /** Returns whether a leader would propose the request. */

@@ -1,38 +1,85 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import test from 'ava';
-import { freePorts } from '../../../lib/util/free-ports.ts';
+import test, { type ExecutionContext } from 'ava';
+import type { Client, Queue } from '../../../lib/client/client.ts';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
+import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { InProcessCluster } from '../../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { eventually } from '../../support/wait.ts';
+import { eventually, until } from '../../support/wait.ts';
 import { collect, range, untilCounts } from './queue-fixture.ts';
 
-const [peer, client, events] = (await freePorts(3)).map((port) => `tcp://127.0.0.1:${port}`);
+/** The jobs of the fixtures have these values, by ID. test/fixtures/README.md describes them. */
+const VALUES = 'abcdefghijklmn';
 
-test('jobs that release 0.4.0 stored in every state survive the upgrade', async (t) => {
+/** Returns the record of an older job, which has no times and no worker. */
+function record(id: number, state: string, attempts: number, fields: object = {}) {
+  return { id, state, value: VALUES[id - 1], attempts, priority: 0, maxAttempts: 5, ...fields };
+}
+
+/** Starts a node from a fixture, runs `before` at the fixture's cluster version, and upgrades it. */
+async function upgrade(
+  t: ExecutionContext,
+  version: number,
+  before?: (client: Client) => Promise<unknown>,
+): Promise<Client> {
   const data = temporaryDirectory(t);
   mkdirSync(join(data, '1'));
-  execFileSync('tar', ['-xzf', 'test/fixtures/queues-5.tar.gz', '-C', join(data, '1')]);
-  const nodes = [{ id: 1, peer, client, events }];
-  const cluster = new InProcessCluster(createConfig({ cluster: 'kept', data, nodes }));
+  execFileSync('tar', ['-xzf', `test/fixtures/queues-${version}.tar.gz`, '-C', join(data, '1')]);
+  const { http: _, ...address } = await freeAddress(1);
+  const cluster = new InProcessCluster(createConfig({ cluster: 'kept', data, nodes: [address] }));
   t.teardown(() => cluster.close());
-  await cluster.boot(1, { clusterVersion: 5 });
-  const library = cluster.client({ follow: false });
-  const [kept, later] = [library.queue('kept'), library.queue('later')];
-  await t.throwsAsync(kept.publish('new', { priority: 1 }), { message: /cluster version 6/ });
-  await t.throwsAsync(kept.get(1), { message: /cluster version 6/ });
-  await cluster.stop(1);
+  const client = cluster.client({ follow: false });
+  if (before) {
+    await cluster.boot(1, { clusterVersion: version });
+    await before(client);
+    await cluster.stop(1);
+  }
   await cluster.boot(1);
-  await eventually(async () => (await library.status()).clusterVersion === 7);
+  await eventually(async () => (await client.status()).clusterVersion === NEWEST_VERSION);
+  return client;
+}
 
-  const record = (id: number, state: string, attempts: number) => {
-    return { id, state, value: 'abcdefgh'[id - 1], attempts, priority: 0, maxAttempts: 5 };
-  };
-  t.deepEqual(await Promise.all(range(8).map((i) => kept.get(i + 1))), [
+function getAll(queue: Queue, ids: readonly number[]): Promise<unknown[]> {
+  return Promise.all(ids.map((id) => queue.get(id)));
+}
+
+async function listDeadIds(queue: Queue): Promise<readonly number[]> {
+  return (await collect(queue.deadLetters())).map(({ id }) => id);
+}
+
+/** Runs jobs until the queue has acknowledged `acknowledged` in total, and returns their values. */
+async function drain(queue: Queue, acknowledged: number): Promise<readonly unknown[]> {
+  const values: unknown[] = [];
+  const worker = queue.work(({ value }) => values.push(value));
+  await untilCounts(queue, { acknowledged, bytes: 0 });
+  await worker.close();
+  return values;
+}
+
+/** Takes the first ready job with a lease that nobody renews, and returns its record afterwards. */
+async function crashFirstJob(client: Client, queue: Queue) {
+  const id = await eventually(async () => {
+    const { lease } = await client.grantLease(200);
+    const { jobs } = await client.request('queue.take', { queue: queue.name, lease });
+    return (jobs as readonly { id: number }[])[0]?.id ?? false;
+  });
+  const isOver = (job: { state: string } | undefined) => job?.state !== 'running';
+  return await until('the lease to expire', () => queue.get(id), isOver);
+}
+
+test('jobs that release 0.4.0 stored in every state survive the upgrade', async (t) => {
+  const client = await upgrade(t, 5, async (client) => {
+    const kept = client.queue('kept');
+    await t.throwsAsync(kept.publish('new', { priority: 1 }), { message: /cluster version 6/ });
+    await t.throwsAsync(kept.get(1), { message: /cluster version 6/ });
+  });
+  const [kept, later] = [client.queue('kept'), client.queue('later')];
+  t.deepEqual(await getAll(kept, [1, 2, 3, 4, 5, 6, 7, 8]), [
     record(1, 'running', 1),
-    { ...record(2, 'dead', 1), reason: 'it failed' },
+    record(2, 'dead', 1, { reason: 'it failed' }),
     record(3, 'delayed', 1),
     undefined,
     record(5, 'ready', 1),
@@ -41,11 +88,7 @@ test('jobs that release 0.4.0 stored in every state survive the upgrade', async 
   t.deepEqual(await kept.publish('again', { once: 'first' }), { id: 1, added: false });
   t.deepEqual(await kept.remove([1, 3, 7]), { removed: 3 });
   await kept.retryDead();
-  const values: unknown[] = [];
-  const worker = kept.work(({ value }) => values.push(value));
-  await untilCounts(kept, { acknowledged: 5, bytes: 0 });
-  await worker.close();
-  t.deepEqual(values, ['e', 'f', 'h', 'b']);
+  t.deepEqual(await drain(kept, 5), ['e', 'f', 'h', 'b']);
 
   const delayed = await collect(later.list({ state: 'delayed' }));
   t.deepEqual(
@@ -55,3 +98,101 @@ test('jobs that release 0.4.0 stored in every state survive the upgrade', async 
   t.deepEqual(await later.remove(delayed.map(({ id }) => id)), { removed: 1500 });
   t.is((await later.info()).bytes, 0);
 });
+
+test('jobs that release 0.5.0 stored in every state survive the upgrade', async (t) => {
+  const client = await upgrade(t, 6, (client) =>
+    t.throwsAsync(client.queue('kept').publish('new', { key: 'k' }), { message: /version 7/ }),
+  );
+  const kept = client.queue('kept');
+  const [crashed, paused] = [client.queue('crashed'), client.queue('paused')];
+  t.deepEqual(await getAll(kept, [1, 2, 3, 4, 5, 6, 7, 8, 9]), [
+    record(1, 'running', 1),
+    ...[2, 3].map((id) => record(id, 'dead', 1, { reason: 'it failed' })),
+    record(4, 'dead', 1, { reason: 'a long reason '.repeat(10) }),
+    record(5, 'ready', 1, { reason: 'try again' }),
+    undefined,
+    ...[7, 8].map((id) => record(id, 'ready', 0)),
+    record(9, 'ready', 0, { priority: 5 }),
+  ]);
+  t.like(await kept.get(10), record(10, 'delayed', 0, { priority: 9, publishedAt: undefined }));
+  t.like(await getAll(crashed, [11, 12, 13]), [
+    record(11, 'running', 3),
+    record(12, 'ready', 2),
+    record(13, 'ready', 1),
+  ]);
+  t.like(await crashed.info(), { ready: 2, running: 1, backoffMs: 10 });
+  t.like(await paused.info(), { ready: 1, paused: true });
+
+  t.deepEqual(await kept.publish('again', { once: 'first' }), { id: 1, added: false });
+  t.deepEqual(await kept.publish('again', { unique: 'ready' }), { id: 9, added: false });
+  const replacement = { unique: 'delayed', replace: true, priority: 9 };
+  t.deepEqual(await kept.publish('J', replacement), { id: 10, added: false });
+  t.deepEqual(await kept.publish('new', { key: 'ready' }), { id: 15, added: true });
+  await kept.retryDead();
+  // A revocation returns the running jobs, and gives them back the attempts that they took.
+  for (const { lease } of (await client.request('lease.list', {}))['leases'] as { lease: number }[])
+    await client.revokeLease(lease);
+  t.like(
+    [await kept.get(1), await crashed.get(11)],
+    [record(1, 'ready', 0), record(11, 'ready', 2)],
+  );
+  t.like(await crashed.info(), { ready: 3, suspects: 2 });
+  t.deepEqual(await drain(kept, 11), ['J', 'i', 'a', 'g', 'h', 'e', 'new', 'b', 'c', 'd']);
+  t.deepEqual(await drain(crashed, 3), ['k', 'l', 'm']);
+  t.is((await crashed.info()).suspects, 0);
+  await paused.resume();
+  t.deepEqual(await drain(paused, 1), ['n']);
+});
+
+for (const [version, release, deadIds, isolatedQueue, isolatedId] of [
+  [5, '0.4.0', [2], 'kept', 5],
+  [6, '0.5.0', [2, 3, 4], 'crashed', 12],
+] as const) {
+  test(`keepDead counts the dead letters of release ${release} as the oldest`, async (t) => {
+    const client = await upgrade(t, version);
+    const kept = client.queue('kept');
+    await kept.configure({ keepDead: { count: deadIds.length } });
+    t.deepEqual(await listDeadIds(kept), deadIds);
+    const { lease } = await client.grantLease(600_000);
+    const { claim } = await client.request('queue.take', { queue: 'kept', lease, limit: 10 });
+    await client.request('queue.release', { queue: 'kept', claim, ids: [7], as: 'dead' });
+    await untilCounts(kept, { dead: deadIds.length });
+    t.deepEqual(await listDeadIds(kept), [...deadIds.slice(1), 7]);
+    t.is(typeof (await kept.get(7))?.failedAt, 'number');
+  });
+
+  test(`the age of the dead letters of release ${release} counts from when keepDead is set`, async (t) => {
+    const kept = (await upgrade(t, version)).queue('kept');
+    const before = await kept.info();
+    await kept.configure({ keepDead: { ageMs: 600_000 } });
+    // The delay makes the leader log the clock entries that would remove expired dead letters.
+    const { id } = await kept.publish('soon', { delayMs: 200 });
+    await until(
+      'the delay to pass',
+      () => kept.get(id),
+      (job) => job?.state === 'ready',
+    );
+    await kept.remove([id]);
+    t.deepEqual(await listDeadIds(kept), deadIds);
+    await kept.configure({ keepDead: { ageMs: 300 } });
+    const { bytes } = await untilCounts(kept, { dead: 0 });
+    t.is(before.bytes - bytes, 2 * deadIds.length);
+  });
+
+  test(`a job that release ${release} isolated is a suspect that dies of further crashes`, async (t) => {
+    const client = await upgrade(t, version);
+    const queue = client.queue(isolatedQueue);
+    await queue.configure({ backoffMs: 0 });
+    const { attempts } = (await queue.get(isolatedId)) ?? {};
+    t.like(await crashFirstJob(client, queue), { id: isolatedId, attempts, crashes: 3 });
+    t.like(await crashFirstJob(client, queue), { id: isolatedId, attempts, crashes: 4 });
+    t.like(await crashFirstJob(client, queue), {
+      id: isolatedId,
+      state: 'dead',
+      reason: 'its worker crashed 5 times while running it',
+    });
+    const other = await crashFirstJob(client, queue);
+    t.like(other, { id: isolatedId + 1, state: 'ready', crashes: 1, publishedAt: undefined });
+    t.like(await queue.info(), { crashed: 1 });
+  });
+}

@@ -7,6 +7,7 @@ import { retryUntilDone, type TestCluster } from '../../cluster.ts';
 import { RollingUpgrade } from '../../rolling.ts';
 import { auditWrites } from '../checks/replicas.ts';
 import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from '../harness.ts';
+import { UpgradedWorkers } from '../queues/upgraded-workers.ts';
 import type { Report } from '../report.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
 
@@ -14,7 +15,8 @@ import type { SupervisedCluster } from '../supervised-cluster.ts';
  * Tests a rolling upgrade from another build of raftmq, with real processes under load. Three nodes
  * start with the build at PATH and are restarted one at a time with this build. One node is rolled
  * back along the way, which must work until the cluster enables the new version and must fail
- * afterwards. Finally, queues must work, and every acknowledged write must be on every node.
+ * afterwards. Workers of both builds' libraries must run jobs after every step. Finally,
+ * queues must work, and every acknowledged write must be on every node.
  *
  *     npm run upgrade -- --from PATH [--leader first|last] [--outstanding 16]
  */
@@ -36,8 +38,11 @@ await Harness.run(async (harness) => {
   await cluster.startAll();
   const { nodes } = cluster;
   const rolling = new RollingUpgrade(nodes, nodes.load(outstanding, nodes.client(), 5));
-  await upgrade(report, cluster, rolling);
+  const workers = await UpgradedWorkers.start(report, cluster, older);
+  report.printFields('old cluster', { jobs: await workers.waitForJobs() });
+  await upgrade(report, cluster, rolling, workers);
   await checkRollbackRejected(report, rolling);
+  await report.attempt('workers', () => workers.finish(cluster.client));
   await report.attempt('queues', () => checkQueues(report, cluster));
   await auditWrites(report, cluster, rolling.load);
 });
@@ -47,6 +52,7 @@ async function upgrade(
   report: Report,
   supervised: SupervisedCluster,
   rolling: RollingUpgrade,
+  workers: UpgradedWorkers,
 ): Promise<void> {
   const { cluster } = rolling;
   const leader = await supervised.leader();
@@ -63,6 +69,7 @@ async function upgrade(
       node: id,
       gap_ms: Math.round(gap),
       versions: await fetchVersions(supervised),
+      jobs: await workers.waitForJobs(),
     });
   };
   for (const id of order) {
@@ -81,6 +88,7 @@ async function upgrade(
   report.printFields('new version enabled', {
     after_start_of_the_last_ms: Math.round(performance.now() - lastAt),
     versions: await fetchVersions(supervised),
+    jobs: await workers.waitForJobs(),
   });
 }
 

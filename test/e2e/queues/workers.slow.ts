@@ -50,7 +50,7 @@ test('the job of a blocked worker moves, and its late ack is rejected', async (t
   const blocked = startWorker();
   await blocked.waitForStdout('blocking');
   for await (const job of ledger.queue.jobs()) {
-    t.is(job.attempt, 2);
+    t.is(job.attempt, 1);
     blocked.child.stdin.write('\n');
     t.is(await blocked.waitForStdout('resumed'), 'resumed: aborted true, ack JOB_LOST rejected');
     t.false((await client.get('result')).found);
@@ -74,13 +74,13 @@ test('a job that throws and one that kills its worker become the only dead lette
       ledger.finish({ id: Number(id), value });
     }
   };
-  for (let attempt = 1; attempt <= 3; attempt += 1) await recordOutput(startWorker());
+  for (let crashes = 0; crashes < 5; crashes += 1) await recordOutput(startWorker());
   const survivor = startWorker();
   await untilCounts(ledger.queue, { dead: 2, acknowledged: 22 });
   t.true(survivor.signal('SIGKILL'));
   await recordOutput(survivor);
   t.like(await collect(ledger.queue.deadLetters()), [
-    { value: 'kill', attempts: 3 },
+    { value: 'kill', crashes: 5 },
     { value: 'throw', attempts: 3 },
   ]);
   await ledger.verify(t);

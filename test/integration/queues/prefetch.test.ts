@@ -2,6 +2,9 @@ import { once } from 'node:events';
 import { hostname } from 'node:os';
 import test, { type ExecutionContext } from 'ava';
 import { Client, type Job } from '../../../lib/client/client.ts';
+import { Worker } from '../../../lib/client/queues/worker.ts';
+import type { RecipeRequests } from '../../../lib/client/recipes/environment.ts';
+import { StallReporter } from '../../../lib/client/stalls.ts';
 import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { createConfig } from '../../../streams/index.ts';
@@ -58,6 +61,29 @@ test('a finished job is acknowledged while a later one runs, and close returns t
     ready.map(({ value, attempts }) => `${value}/${attempts}`),
     ['3/0', '4/0', '5/0'],
   );
+});
+
+test('fast jobs that were prefetched together share one acknowledgement', async (t) => {
+  const queue = await fill('shared', 30);
+  const sizes: number[] = [];
+  const request: RecipeRequests['request'] = (op, args, { signal } = {}) => {
+    if (op === 'queue.ack') sizes.push((args['ids'] as number[]).length);
+    return client.request(op, args, { signal });
+  };
+  const requests = {
+    request,
+    watch: client.watch.bind(client),
+    grantLease: client.grantLease.bind(client),
+    renewLease: client.renewLease.bind(client),
+    revokeLease: client.revokeLease.bind(client),
+  };
+  // With this clock, the handlers take no time however busy the host is.
+  const clock = { ...SYSTEM_PLATFORM.clock, now: () => 0 };
+  const environment = { client: requests, clock, stalls: new StallReporter(SYSTEM_PLATFORM) };
+  const spec = { queue: queue.name, concurrency: 1, prefetch: 9, ttlMs: 600_000, timeoutMs: null };
+  await using _ = new Worker(environment, { ...spec, handler: () => {}, onError: null });
+  await untilCounts(queue, { acknowledged: 30 });
+  t.deepEqual(sizes, [10, 10, 10]);
 });
 
 test('a thousand prefetched jobs that throw at once are each retried', async (t) => {

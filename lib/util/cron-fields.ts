@@ -53,7 +53,8 @@ function createParser<Field>(
     const cached = cache.get(text);
     if (cached !== undefined) return cached;
     const alone = fields.map((_, index) => (index === position ? text : '*')).join(' ');
-    const field = extract(new CronPattern(alone));
+    // The option accepts `5/15` for `5-59/15`, as most other schedulers do.
+    const field = extract(new CronPattern(alone, undefined, { sloppyRanges: true }));
     if (cache.size === CACHED_TEXTS_MAX) cache.clear();
     cache.set(text, field);
     return field;

@@ -60,7 +60,7 @@ async function poll(
   for (;;) {
     await queues.drainWrites(queue);
     signal.throwIfAborted();
-    const read = () => queues.call('queue.info', { queue }, { signal });
+    const read = () => queues.infoReads.read(queue);
     const summary = (await retry(clock, { stall, signal }, read)) as QueueSummary;
     onRead(summary);
     const isIdle = summary.ready + summary.running === 0;

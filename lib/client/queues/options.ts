@@ -29,17 +29,8 @@ export type JobArguments = {
 };
 
 const PUBLISH = OPERATIONS['queue.publish'].args;
-/** The options whose rules are those of the argument with the same name. */
-const PLAIN_OPTIONS = [
-  'key',
-  'once',
-  'priority',
-  'unique',
-  'replace',
-  'maxAttempts',
-  'repeat',
-] as const;
-const PUBLISH_OPTIONS = ['delayMs', ...PLAIN_OPTIONS, 'at', ...REQUEST_OPTIONS];
+const JOB_OPTIONS = ['delayMs', 'key', 'once', 'at', 'priority', 'unique', 'replace'];
+const PUBLISH_OPTIONS = [...JOB_OPTIONS, 'maxAttempts', 'repeat', ...REQUEST_OPTIONS];
 const NO_ARGUMENTS: JobArguments = {};
 const SETTINGS = ['maxAttempts', 'maxBytes', 'backoffMs', 'keepDead'];
 const SETTING_HINTS = new Map([
@@ -53,8 +44,13 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
   const op = 'queue.publish';
   checkOptions(op, options, PUBLISH_OPTIONS, JOB_HINTS);
   const { delayMs, at, priority, once, unique, replace, key, maxAttempts, repeat } = options;
-  for (const name of PLAIN_OPTIONS)
-    if (options[name] != null) checkArgument(op, name, options[name], PUBLISH[name]);
+  if (priority != null) checkArgument(op, 'priority', priority, PUBLISH.priority);
+  if (once != null) checkArgument(op, 'once', once, PUBLISH.once);
+  if (unique != null) checkArgument(op, 'unique', unique, PUBLISH.unique);
+  if (replace != null) checkArgument(op, 'replace', replace, PUBLISH.replace);
+  if (key != null) checkArgument(op, 'key', key, PUBLISH.key);
+  if (maxAttempts != null) checkArgument(op, 'maxAttempts', maxAttempts, PUBLISH.maxAttempts);
+  if (repeat != null) checkArgument(op, 'repeat', repeat, PUBLISH.repeat);
   if (options.timeoutMs != null && !isTimeout(options.timeoutMs))
     throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
   const problem = findJobProblem(options);
@@ -92,6 +88,13 @@ export function resolveKey(op: string, job: object): string {
   const { key } = job as Arguments;
   checkArgument(op, 'key', key, PUBLISH.key);
   return key as string;
+}
+
+/** In other libraries, the ID of a job is a string that the application chooses. */
+export function rejectBareKey(op: string, id: unknown): void {
+  if (typeof id !== 'string') return;
+  const message = `the id must be an integer, found ${describeValue(id)}; to find a job by its key, pass { key }`;
+  throw clientError(op, 'BAD_REQUEST', message);
 }
 
 /** Other libraries take settings with the name of a queue. Ignoring them could make a job run twice. */

@@ -12,7 +12,7 @@ import { byIds, byState, retryDeadLetters, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
 import { waitUntilIdle } from './idle.ts';
 import { JobStream } from './job-stream.ts';
-import { resolveKey, resolveSettings } from './options.ts';
+import { rejectBareKey, resolveKey, resolveSettings } from './options.ts';
 import type { Queues } from './queues.ts';
 import { removeFrames } from './reason.ts';
 import { toJobRecord, toQueueInfo, toQueueSettings, type WireRecord } from './records.ts';
@@ -143,6 +143,7 @@ export class Queue<Value = unknown> {
   /**
    * Resolves when no job is ready or running. It ignores delayed jobs, including those that wait for a
    * retry, and it first waits for the jobs that this client is publishing. By default it has no timeout.
+   * A handler of this queue must not await it, because it waits for that handler.
    * @example
    * const emails = client.queue('emails');
    * emails.work((job) => console.log(job.value));
@@ -166,6 +167,7 @@ export class Queue<Value = unknown> {
     options: QueueReadOptions = NO_OPTIONS,
   ): Promise<Types.JobRecord<Value> | undefined> {
     const op = 'queue.get';
+    rejectBareKey(op, id);
     if (!isOptionsObject(id)) checkArgument(op, 'id', id, QUEUE_OPERATIONS[op].args.job);
     const { job } = await (isOptionsObject(id)
       ? this.#queues.callByKey(op, this.name, resolveKey(op, id), options)
@@ -241,6 +243,7 @@ export class Queue<Value = unknown> {
     options: RequestOptions = NO_OPTIONS,
   ): Promise<{ readonly removed: number }> {
     checkOptions('queue.remove', options, REQUEST_OPTIONS);
+    rejectBareKey('queue.remove', ids);
     if (isOptionsObject(ids)) {
       const key = resolveKey('queue.remove', ids);
       const { removed } = await this.#queues.callByKey('queue.remove', this.name, key, options);

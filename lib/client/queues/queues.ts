@@ -18,6 +18,7 @@ import type { Schedule } from './schedule.ts';
 import { ScheduleDeclaration } from './schedule-declaration.ts';
 import { ScheduleSizes } from './schedule-sizes.ts';
 import { Scheduler } from './scheduler.ts';
+import { SharedReads } from './shared-reads.ts';
 import type { PublishOptions, ScheduleOptions } from './types.ts';
 
 /** Roughly the memory that a waiting job needs in addition to its value. */
@@ -26,6 +27,8 @@ const JOB_OVERHEAD_BYTES = 512;
 /** Holds the publishers, workers and schedules of one client, which all handles of a queue share. */
 export class Queues implements SkipListener {
   readonly environment: RecipeEnvironment;
+  /** The polls of `Queue.idle`. */
+  readonly infoReads = new SharedReads((queue) => this.call('queue.info', { queue }, {}));
   readonly #calls: Calls;
   /** Waiting jobs have limits of their own, because the batch in flight counts as a request too. */
   readonly #limits: PendingLimits;

@@ -56,7 +56,8 @@ test('idle waits for a transaction and an acknowledgement that publish', async (
   t.deepEqual(seen, ['ack', 'txn']);
 });
 
-test('idle ends with its timeout, its signal or its client', async (t) => {
+// The bursts of the other tests could delay the first read beyond the timeout.
+test.serial('idle ends with its timeout, its signal or its client', async (t) => {
   const own = cluster.client();
   const [queue, controller] = [own.queue('stuck'), new AbortController()];
   await queue.idle();

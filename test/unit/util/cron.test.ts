@@ -124,6 +124,7 @@ test('the next tick is found for names, distant dates and the rarest expression'
   for (const [cron, zone, after, expected] of [
     ['@daily', undefined, '2030-01-01T00:00Z', '2030-01-02T00:00Z'],
     [' @HOURLY ', 'Asia/Kathmandu', '2030-01-01T00:00Z', '2030-01-01T00:15Z'],
+    ['5/15 * * * *', 'UTC', '2030-01-01T00:06Z', '2030-01-01T00:20Z'],
     ['0 0 1 7 *', 'Europe/Berlin', '2030-01-01T00:00Z', '2030-06-30T22:00Z'],
     ['30 2 26 3 *', 'Europe/Berlin', '2022-12-01T00:00Z', '2023-03-26T01:00Z'],
     ['30 2 29 10 *', 'Europe/Berlin', '2023-01-01T00:00Z', '2023-10-29T00:30Z'],

@@ -9,6 +9,8 @@ import type { Queues } from './queues.ts';
 const TIMEOUT = { type: 'uint', min: 1, max: TIMER_MS_MAX } as const;
 /** The interval is a share of the time so far, so a short wait ends promptly and a long one is cheap. */
 const POLL = { share: 0.1, minMs: 2, maxMs: 1000 };
+/** A call without a timeout says what it is waiting for after this time without progress. */
+const STUCK_MS = 10_000;
 
 /** Resolves when a queue has no ready or running job. It outlasts outages. */
 export async function waitUntilIdle(
@@ -24,6 +26,7 @@ export async function waitUntilIdle(
   const end = (code: 'ABORTED' | 'CLOSED' | 'TIMEOUT', message: string): void =>
     ended.abort(clientError('idle', code, message));
   let last: QueueSummary | null = null;
+  const warnIfStuck = timeoutMs ? null : watchProgress(queues, queue);
   const abort = (): void => end('ABORTED', 'the call was aborted by its signal');
   const expire = (): void =>
     end('TIMEOUT', `the queue ${queue} was not idle within ${timeoutMs} ms; ${explain(last)}`);
@@ -36,6 +39,7 @@ export async function waitUntilIdle(
   try {
     const polling = poll(queues, queue, ended.signal, (summary) => {
       last = summary;
+      warnIfStuck?.(summary);
     });
     await abortable(polling, ended.signal);
   } finally {
@@ -69,6 +73,23 @@ async function poll(
     const intervalMs = Math.max(POLL.minMs, (clock.now() - startMs) * POLL.share);
     if (!isIdle) await sleep(clock, Math.min(intervalMs, POLL.maxMs), signal);
   }
+}
+
+/** Returns a function that takes each reading. A client warns once for each queue. */
+function watchProgress(queues: Queues, queue: string): (summary: QueueSummary) => void {
+  const { clock, stalls } = queues.environment;
+  let progress = { counts: '', atMs: 0 };
+  return (summary) => {
+    const { ready, running, acknowledged, dead } = summary;
+    const counts = [ready, running, acknowledged, dead].join();
+    if (counts !== progress.counts) progress = { counts, atMs: clock.now() };
+    const isStuck = ready + running > 0 && clock.now() - progress.atMs >= STUCK_MS;
+    if (!isStuck || queues.reportedAsStuck.has(queue)) return;
+    queues.reportedAsStuck.add(queue);
+    stalls.warn(
+      `idle() has seen no progress in the queue ${queue} for ${STUCK_MS / 1000} s: ${explain(summary)}; pass timeoutMs to set a deadline, and do not await idle() in a handler`,
+    );
+  };
 }
 
 function explain(summary: QueueSummary | null): string {

@@ -29,6 +29,8 @@ export class Queues implements SkipListener {
   readonly environment: RecipeEnvironment;
   /** The polls of `Queue.idle`. */
   readonly infoReads = new SharedReads((queue) => this.call('queue.info', { queue }, {}));
+  /** The queues about which `Queue.idle` has warned. */
+  readonly reportedAsStuck = new Set<string>();
   readonly #calls: Calls;
   /** Waiting jobs have limits of their own, because the batch in flight counts as a request too. */
   readonly #limits: PendingLimits;

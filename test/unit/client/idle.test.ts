@@ -1,0 +1,44 @@
+import { setImmediate } from 'node:timers/promises';
+import test from 'ava';
+import type { Calls } from '../../../lib/client/calls/calls.ts';
+import { QueueTxns } from '../../../lib/client/calls/queue-txns.ts';
+import { resolveClientOptions } from '../../../lib/client/options.ts';
+import { Queue } from '../../../lib/client/queues/queue.ts';
+import { Queues } from '../../../lib/client/queues/queues.ts';
+import type { RecipeEnvironment } from '../../../lib/client/recipes/environment.ts';
+import { StallReporter } from '../../../lib/client/stalls.ts';
+import { manualClock } from '../../support/manual-clock.ts';
+
+test('many calls of idle share their reads, and warn once when the queue is stuck', async (t) => {
+  const [clock, warnings] = [manualClock(), [] as string[]];
+  const warn = (message: string) => warnings.push(message);
+  const stalls = new StallReporter({ clock, warn, printError: warn });
+  const environment = { clock, stalls, client: { request() {} } } as unknown as RecipeEnvironment;
+  let [ready, readCount] = [30, 0];
+  const call = async () => {
+    readCount += 1;
+    return { ready, running: 0, acknowledged: 0, dead: 0 };
+  };
+  const calls = { call, queueTxns: new QueueTxns() } as unknown as Calls;
+  const settings = resolveClientOptions({ endpoints: ['tcp://a:1'] });
+  const queue = new Queue(new Queues(calls, environment, settings, undefined), 'q');
+  const idle = Promise.all(Array.from({ length: 100 }, () => queue.idle()));
+  const pass = async (seconds: number, jobsPerSecond: number): Promise<void> => {
+    for (let second = 0; second < seconds; second++) {
+      ready -= jobsPerSecond;
+      clock.advance(1000);
+      await setImmediate();
+    }
+  };
+  await pass(20, 1);
+  t.deepEqual(warnings, []);
+  await pass(30, 0);
+  t.is(warnings.length, 1);
+  t.regex(
+    warnings[0] ?? '',
+    /no progress in the queue q .* 10 ready .* check that it has a worker/,
+  );
+  t.true(readCount <= 2 * 50);
+  await pass(1, 10);
+  await idle;
+});

@@ -1,9 +1,20 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
-import type { Client, Job, Worker } from '../../../lib/client/client.ts';
+import type { Client, Job } from '../../../lib/client/client.ts';
+import { Worker } from '../../../lib/client/queues/worker.ts';
+import type { RecipeRequests } from '../../../lib/client/recipes/environment.ts';
+import { StallReporter } from '../../../lib/client/stalls.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
 import { eventually } from '../../support/wait.ts';
-import { collect, outcomeOf, range, startSharedCluster, untilCounts } from './queue-fixture.ts';
+import {
+  collect,
+  createGate,
+  outcomeOf,
+  range,
+  startSharedCluster,
+  untilCounts,
+} from './queue-fixture.ts';
 
 /** One node for all tests. Each test uses its own queues. */
 const { cluster, close } = await startSharedCluster(1);
@@ -81,18 +92,32 @@ for (const [name, shutDown] of Object.entries(SHUTDOWNS)) {
 }
 
 test('a job with one attempt survives a shutdown while its take is in flight', async (t) => {
-  const queue = client.queue<number>('in-flight');
-  await client.request('queue.publish', { queue: queue.name, values: [0, 1] });
-  await client.request('queue.publish', { queue: queue.name, values: [2], maxAttempts: 1 });
-  const started: number[] = [];
-  const handler = ({ value, signal }: Job<number>) => {
-    if (started.push(value) === 1) return once(signal, 'abort');
-    // The worker has sent its next take by then, and cannot have read the reply.
-    return void setImmediate(() => worker.consumer.interrupt(new Error('closed')));
+  const queue = client.queue('in-flight');
+  await queue.publish('starts');
+  const gate = createGate();
+  let [takes, starts] = [0, 0];
+  const requests: RecipeRequests = {
+    watch: client.watch.bind(client),
+    grantLease: client.grantLease.bind(client),
+    revokeLease: client.revokeLease.bind(client),
+    renewLease: (lease) => client.renewLease(lease).finally(gate.open),
+    async request(op, args, { signal } = {}) {
+      const isHeld = op === 'queue.take' && ++takes === 2;
+      if (isHeld) await queue.publish('never starts', { maxAttempts: 1 });
+      const result = await client.request(op, args, { signal });
+      if (op === 'lease.revoke') gate.open();
+      if (!isHeld) return result;
+      // The reply to the second take arrives only just before the reply to the next request.
+      worker.consumer.interrupt(new Error('closed'));
+      return await gate.opened.then(() => result);
+    },
   };
-  const worker = queue.work(handler, { concurrency: 2, onError: () => {} });
-  await once(worker.signal, 'abort');
-  await worker.close();
-  t.deepEqual(started, [0, 1]);
-  t.like(await queue.info(), { dead: 0, acknowledged: 1, ready: 2 });
+  const handler = ({ signal }: Job) => ++starts && once(signal, 'abort');
+  const stalls = new StallReporter(SYSTEM_PLATFORM);
+  const spec = { queue: queue.name, concurrency: 2, ttlMs: HOUR_MS, timeoutMs: null, handler };
+  const environment = { client: requests, clock: SYSTEM_PLATFORM.clock, stalls };
+  const worker: Worker = new Worker(environment, { ...spec, onError: () => {} });
+  await worker.consumer.ended;
+  t.is(starts, 1);
+  t.like(await queue.info(), { dead: 0, ready: 2 });
 });

@@ -21,6 +21,8 @@ export type Soak = {
   readonly links: Links;
   /** The path of the `raftmq` command that is tested. */
   readonly binary: string;
+  /** The cluster version of `kv`. */
+  readonly clusterVersion: number;
   /** False if the computer may be too busy for any limit on time. */
   readonly checksTiming: boolean;
 };

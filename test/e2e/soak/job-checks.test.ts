@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { QueueInfo } from '../../../lib/client/client.ts';
+import { checkRate, checkRunCount, KeyRuns } from './checks/job-runs.ts';
 import {
   checkDeadLetters,
   createValue,
@@ -11,16 +12,16 @@ import {
 } from './checks/jobs.ts';
 
 /** Returns a tracker with job 1, which has the ID 7 and adds to both counters. */
-function setUp(plan: Partial<JobPlan> = {}) {
+function setUp(plan: Partial<JobPlan> = {}, keepsAttempts = true) {
   const problems: string[] = [];
-  const tracker = new JobTracker((problem) => problems.push(problem));
+  const tracker = new JobTracker((problem) => problems.push(problem), keepsAttempts);
   const job = tracker.create({ bytes: 10, isInTxn: true, hasResult: true, ...plan });
   tracker.confirm(job, 7);
   const deliver = (fields: object = {}) => {
     const { signal } = new AbortController();
     const delivery = {
       id: 7,
-      attempt: job.attempt + 1,
+      attempt: job.attemptMin,
       value: createValue(job),
       signal,
       ...fields,
@@ -76,7 +77,21 @@ const FAULTS: readonly (readonly [fault: string, problem: RegExp, scenario: Scen
     ({ tracker, job, deliver }) => [deliver(), tracker.abandon(job, 'rejected')],
   ],
   ['a job that runs twice at once', /two places/, ({ deliver }) => [deliver(), deliver()]],
-  ['a repeated attempt', /followed/, ({ finish, deliver }) => [finish(), deliver({ attempt: 1 })]],
+  [
+    'a failed attempt that is repeated',
+    /^job 1 ran as attempt 1 after it had reached attempt 2$/,
+    ({ tracker, job, deliver }) => {
+      const delivery = deliver();
+      tracker.stop(job, delivery, false);
+      tracker.retry(job, delivery);
+      deliver({ attempt: 1 });
+    },
+  ],
+  [
+    'an attempt that is lost without a failure',
+    /^job 1 ran as attempt 2 after only 0 failures$/,
+    ({ finish, deliver }) => [finish(), deliver({ attempt: 2 })],
+  ],
   [
     'a job that returns after its acknowledgement',
     /returned after/,
@@ -122,6 +137,14 @@ test('the job tracker accepts a redelivery after an abort, and an unknown publis
   t.deepEqual(problems, []);
 });
 
+test('the job tracker expects every delivery of an older cluster to use an attempt', (t) => {
+  const { problems, finish, deliver } = setUp({}, false);
+  finish();
+  finish();
+  deliver({ attempt: 2 });
+  t.deepEqual(problems, ['job 1 ran as attempt 2 after it had reached attempt 3']);
+});
+
 test('the job tracker forgets finished jobs, but not one that is still due', (t) => {
   const { problems, tracker, job, deliver, drain } = setUp();
   const delivery = deliver();
@@ -159,10 +182,39 @@ test('the order check reports a job that arrives late or for a second time', (t)
 test('the dead letter check reports a missing, repeated or altered letter', (t) => {
   const letter = { id: 1, value: 'a', attempts: 2, reason: 'a fails' };
   const expired = { ...letter, reason: 'the lease of the worker expired during the last attempt' };
-  t.is(checkDeadLetters([letter], [letter]), null);
-  t.is(checkDeadLetters([expired], [letter]), null);
-  const changes = [{ value: 'b' }, { attempts: 3 }, { reason: '' }];
+  t.is(checkDeadLetters([{ ...letter, maxAttempts: 2 }], [letter], true), null);
+  t.is(checkDeadLetters([expired], [letter], false), null);
+  const changes = [{ value: 'b' }, { attempts: 3 }, { reason: '' }, expired];
   for (const letters of [[], [letter, letter], ...changes.map((c) => [{ ...letter, ...c }])]) {
-    t.regex(checkDeadLetters(letters, [letter]) ?? '', /^the dead letters are/);
+    t.regex(checkDeadLetters(letters, [letter], true) ?? '', /^the dead letters are/);
   }
+});
+
+test('the key check reports overlapping runs, and an older value after a newer one', (t) => {
+  const runs = new KeyRuns();
+  const lease = new AbortController();
+  const run = (value: number, key = 'a', { signal } = new AbortController()) => ({
+    key,
+    value,
+    signal,
+  });
+  const [second, third] = [run(2), run(3)];
+  t.is(runs.start(run(1, 'a', lease)), null);
+  t.is(runs.start(run(1, 'b')), null);
+  lease.abort();
+  t.is(runs.start(second), null);
+  t.is(runs.start(third), 'two runs of the key a overlap');
+  runs.stop(second);
+  runs.stop(third);
+  t.is(runs.start(run(2)), 'value 2 of the key a ran after value 3');
+});
+
+test('the check of a repeating job reports more runs than ticks', (t) => {
+  t.is(checkRunCount(13, 10_000, 1000), null);
+  t.regex(checkRunCount(14, 10_000, 1000) ?? '', /ran 14 times in 10000 ms/);
+});
+
+test('the rate check reports a crash that slows other jobs', (t) => {
+  t.is(checkRate(40, 35), null);
+  t.regex(checkRate(40, 2) ?? '', /at 2.0 per second instead of 40.0/);
 });

@@ -8,6 +8,7 @@ import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { until } from '../../support/wait.ts';
+import { retryUntilDone } from '../cluster.ts';
 import { type Audit, type Fault, importAll, type Soak, type Workload } from './context.ts';
 import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from './harness.ts';
 import { Hosts, supportsHosts } from './hosts/hosts.ts';
@@ -87,8 +88,19 @@ async function startClusters(harness: Harness): Promise<Soak> {
   const links = await Links.open(kv.nodes);
   const targets = { kv: await startTarget(kv), machine: await startTarget(machine) };
   const hosts = await startHosts(harness);
+  const { clusterVersion = REQUIRED_VERSION } = await retryUntilDone(() => kv.client.status());
   const [load, jobCounts] = [new Load(report), new JobCounts()];
-  return { report, load, jobCounts, links, binary, checksTiming, hosts, ...targets };
+  return {
+    report,
+    load,
+    jobCounts,
+    links,
+    binary,
+    clusterVersion,
+    checksTiming,
+    hosts,
+    ...targets,
+  };
 }
 
 async function startWorkloads(soak: Soak): Promise<ReadonlyMap<string, Audit>> {

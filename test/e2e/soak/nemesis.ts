@@ -27,6 +27,7 @@ const OUTAGE_WARNINGS: readonly string[] = [
   'link.reset',
   'link.slow',
   'peer.down',
+  'queue.crash',
   'ready.waiting',
   'reply.undelivered',
   'snapshot.again',

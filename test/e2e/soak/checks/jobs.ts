@@ -21,7 +21,9 @@ export type TrackedJob = JobPlan & {
   readonly dueAt: number;
   id: number | null;
   outcome: 'unknown' | 'confirmed' | 'rejected';
-  attempt: number;
+  /** The lowest and the highest attempt that the next delivery may have. */
+  attemptMin: number;
+  attemptMax: number;
   /** The delivery whose handler is running. */
   running: Delivery | null;
   isDelivered: boolean;
@@ -42,6 +44,7 @@ export function createValue({ number, bytes }: TrackedJob): JobValue {
 /** Follows the jobs of one queue from publish to acknowledgement, in bounded memory. */
 export class JobTracker {
   readonly #fail: (problem: string) => void;
+  readonly #keepsAttempts: boolean;
   readonly #jobs = new Map<number, TrackedJob>();
   readonly #expected: JobCounters = { published: 0, results: 0 };
   #retired: [older: number[], newer: number[]] = [[], []];
@@ -50,9 +53,13 @@ export class JobTracker {
   #delivered = 0;
   #lastInOrder = { number: 0, id: 0 };
 
-  /** @param fail Reports a finding. Throwing would only make a worker retry its job. */
-  constructor(fail: (problem: string) => void) {
+  /**
+   * @param fail Reports a finding. Throwing would only make a worker retry its job.
+   * @param keepsAttempts Whether the cluster is new enough that the end of a lease uses no attempt.
+   */
+  constructor(fail: (problem: string) => void, keepsAttempts = true) {
     this.#fail = fail;
+    this.#keepsAttempts = keepsAttempts;
   }
 
   get size(): number {
@@ -71,7 +78,8 @@ export class JobTracker {
       dueAt: performance.now() + (plan.delayMs ?? 0),
       id: null,
       outcome: 'unknown',
-      attempt: 0,
+      attemptMin: 1,
+      attemptMax: 1,
       running: null,
       isDelivered: false,
       isFinished: false,
@@ -127,9 +135,15 @@ export class JobTracker {
   /** Records that a handler has ended. It then acknowledges the job if `isFinished` is set. */
   stop(job: TrackedJob, delivery: Delivery, isFinished: boolean): void {
     if (job.running === delivery) job.running = null;
+    if (!isFinished) job.attemptMax = Math.max(job.attemptMax, delivery.attempt + 1);
     if (!isFinished || job.isFinished) return;
     job.isFinished = true;
     this.#retire(job);
+  }
+
+  /** Records a retry that the cluster has confirmed. */
+  retry(job: TrackedJob, { attempt }: Delivery): void {
+    job.attemptMin = Math.max(job.attemptMin, attempt + 1);
   }
 
   /** Records an acknowledgement that the cluster has confirmed. */
@@ -179,13 +193,17 @@ export class JobTracker {
   }
 
   #checkRun(job: TrackedJob, delivery: Delivery): void {
-    const { number, running, attempt } = job;
+    const [{ number, running, attemptMin, attemptMax }, { attempt }] = [job, delivery];
     if (running && !running.signal.aborted) this.#fail(`job ${number} runs in two places`);
     if (job.isAcknowledged) this.#fail(`job ${number} returned after its acknowledgement`);
-    if (delivery.attempt <= attempt) {
-      this.#fail(`attempt ${delivery.attempt} of job ${number} followed attempt ${attempt}`);
+    if (attempt < attemptMin) {
+      this.#fail(
+        `job ${number} ran as attempt ${attempt} after it had reached attempt ${attemptMin}`,
+      );
+    } else if (this.#keepsAttempts && attempt > attemptMax) {
+      this.#fail(`job ${number} ran as attempt ${attempt} after only ${attemptMax - 1} failures`);
     }
-    job.attempt = delivery.attempt;
+    job.attemptMin = this.#keepsAttempts ? attempt : attempt + 1;
     job.running = delivery;
   }
 
@@ -234,13 +252,13 @@ export class DeliveryOrder {
 export function checkDeadLetters(
   letters: readonly DeadLetter[],
   expected: readonly DeadLetter[],
+  keepsAttempts: boolean,
 ): string | null {
-  const found = letters.map((letter, i) =>
-    // A fault may end the last attempt before the handler does.
-    letter.reason.startsWith('the lease of the worker')
-      ? { ...letter, reason: expected[i]?.reason }
-      : letter,
-  );
+  const found = letters.map(({ id, value, attempts, reason }, i) => {
+    // In an older cluster, a fault may end the last attempt before the handler does.
+    const isInterrupted = !keepsAttempts && reason.startsWith('the lease of the worker');
+    return { id, value, attempts, reason: isInterrupted ? expected[i]?.reason : reason };
+  });
   if (isDeepStrictEqual(found, expected)) return null;
   return `the dead letters are ${JSON.stringify(letters)}, not ${JSON.stringify(expected)}`;
 }

@@ -14,6 +14,10 @@ export class JobCounts {
   /** The completed rounds of job-control.ts, and the jobs that its schedule has made. */
   controlRounds = 0;
   ticks = 0;
+  /** The runs of repeating jobs. */
+  repetitions = 0;
+  /** The completed rounds of each workload that uses `startRounds`. */
+  readonly rounds: Record<string, number> = {};
   /** The workers that ended, by cause. */
   closedWorkers = 0;
   closedClients = 0;

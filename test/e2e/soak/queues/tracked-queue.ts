@@ -1,4 +1,5 @@
 import { type Client, type Job, type Queue, RaftmqError } from '../../../../lib/client/client.ts';
+import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import { retryUntilDone } from '../../cluster.ts';
 import {
   createValue,
@@ -14,9 +15,8 @@ import { settleAll } from '../load.ts';
 export type PublishPlan = JobPlan & { readonly hasOnce?: boolean };
 
 /** A build of an older cluster version has no queues, or lacks the features of `version`. */
-export async function hasQueues({ kv }: Soak, version = 5): Promise<boolean> {
-  const { clusterVersion } = await retryUntilDone(() => kv.cluster.client.status());
-  return Number(clusterVersion) >= version;
+export function hasQueues({ clusterVersion }: Soak, version: number = FEATURES.queues): boolean {
+  return clusterVersion >= version;
 }
 
 /** Publishes and acknowledges the jobs of one queue, and reports each step to a `JobTracker`. */
@@ -29,7 +29,8 @@ export class TrackedQueue {
 
   constructor(soak: Soak, name: string) {
     this.name = name;
-    this.tracker = new JobTracker((problem) => this.fail(problem));
+    const keepsAttempts = hasQueues(soak, FEATURES.crashCount);
+    this.tracker = new JobTracker((problem) => this.fail(problem), keepsAttempts);
     this.#soak = soak;
   }
 

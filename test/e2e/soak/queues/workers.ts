@@ -13,17 +13,19 @@ import type { RecipeEnvironment } from '../../../../lib/client/recipes/environme
 import { clientError } from '../../../../lib/client/request.ts';
 import { StallReporter } from '../../../../lib/client/stalls.ts';
 import { SYSTEM_PLATFORM } from '../../../../lib/client/system-platform.ts';
+import { FEATURES } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { Prng } from '../../../../lib/sim/prng.ts';
 import type { JobValue, TrackedJob } from '../checks/jobs.ts';
 import type { Soak } from '../context.ts';
 import { settleAll } from '../load.ts';
-import type { TrackedQueue } from './tracked-queue.ts';
+import { hasQueues, type TrackedQueue } from './tracked-queue.ts';
 
 /** Many faults last longer than this TTL. The `expiry` workload expects shorter leases to end. */
 export const WORKER_TTL_MS = 3000;
 const LASTING = { concurrency: 8, ttlMs: WORKER_TTL_MS } as const;
 /** A temporary worker takes so few jobs that it cannot starve the lasting one. */
 const TEMPORARY = { concurrency: 2, ttlMs: 1000 } as const;
+const PREFETCH = 2;
 const LIFETIME_MS = 700;
 const STALL_MS = 1.6 * TEMPORARY.ttlMs;
 
@@ -60,9 +62,13 @@ export class Workers {
     this.#random = random;
   }
 
+  get #prefetch(): number {
+    return hasQueues(this.#soak, FEATURES.crashCount) ? PREFETCH : 0;
+  }
+
   /** Starts a worker with `work`, which is never restarted. */
   startHandler(client: Client, onJob: () => void): void {
-    const { signal } = this.#work(client, LASTING, () => {
+    const { signal } = this.#work(client, { ...LASTING, prefetch: this.#prefetch }, () => {
       onJob();
       return this.#pause();
     });
@@ -77,9 +83,12 @@ export class Workers {
       await this.#pause();
       if (!job?.failsOnce || delivery.attempt > 1) return await queue.acknowledge(job, delivery);
       queue.tracker.stop(job, delivery, false);
-      await delivery.retry().catch((error: unknown) => {
+      try {
+        await delivery.retry();
+        queue.tracker.retry(job, delivery);
+      } catch (error) {
         if (!delivery.signal.aborted) throw error;
-      });
+      }
     };
     void this.#soak.report.attempt(`queue ${queue.name}`, async () => {
       for await (const delivery of queue.open(client).jobs({ ...LASTING, onError: ignore })) {
@@ -93,7 +102,8 @@ export class Workers {
   /** Runs a worker for a short time, and closes it during its jobs, as a deployment does. */
   async closeWorker(client: Client): Promise<void> {
     let running = 0;
-    const worker = this.#work(client, TEMPORARY, async () => {
+    const options = { ...TEMPORARY, prefetch: this.#prefetch };
+    const worker = this.#work(client, options, async () => {
       running += 1;
       await sleep(this.#random.between(0, 300));
       running -= 1;

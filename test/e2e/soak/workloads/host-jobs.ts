@@ -5,7 +5,7 @@ import type { Workload } from '../context.ts';
 import { QUEUE, RESULT_PREFIX } from '../hosts/protocol.ts';
 
 const INTERVAL_MS = 400;
-/** Faults use up attempts, and no job may become a dead letter. */
+/** Faults make handlers fail, and no job may become a dead letter. */
 const SETTINGS = { maxAttempts: 100, backoffMs: 50 } as const;
 
 /** Publishes numbered jobs for the workers of the hosts, and checks that each has one result. */

@@ -15,7 +15,7 @@ const WORKER = { concurrency: 500, ttlMs: 3_600_000 } as const;
 
 /** Keeps ready and running jobs in a queue, so that every snapshot, install and backup has some. */
 export const start: Workload = async (soak) => {
-  if (!(await hasQueues(soak))) return undefined;
+  if (!hasQueues(soak)) return undefined;
   const queue = new TrackedQueue(soak, 'backlog');
   const order = new DeliveryOrder();
   const stream = queue.open(soak.kv.cluster.nodes.client()).jobs(WORKER);

@@ -14,7 +14,7 @@ const WAITING_JOBS_MAX = 60;
 /** A worker may be idle for this long while the cluster accepts jobs. */
 const IDLE_MS_MAX = 40_000;
 const TEMPORARY_WORKER_INTERVAL_MS = 4000;
-/** Faults use up attempts, and no job of these queues may become a dead letter. */
+/** Before cluster version 7, faults use up attempts, and no job of these queues may become a dead letter. */
 const SETTINGS = { maxAttempts: 100, backoffMs: 50 } as const;
 
 function planJob(random: Prng): PublishPlan {
@@ -77,7 +77,7 @@ async function startQueue(
 
 /** Passes numbered jobs through two work queues, whose workers fail, close and stall. */
 export const start: Workload = async (soak, random) => {
-  if (!(await hasQueues(soak))) return undefined;
+  if (!hasQueues(soak)) return undefined;
   const audits = await Promise.all([
     startQueue(soak, random, 'startHandler', 'handled'),
     startQueue(soak, random, 'startStream', 'streamed'),

@@ -98,6 +98,8 @@ function generateBasePlan(
     }),
     /** The faults to inject into the healthy cluster at the end of the run. */
     endings: FINAL_FAULTS.filter(() => prng.happens(FINAL_FAULT_PROBABILITY)),
+    /** Whether a run with queues continues their workloads in the healed cluster. */
+    hasQueueDrills: true,
     /** The number of disks that each node had before this run. */
     disksBefore: 0,
     actions,

@@ -118,7 +118,8 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
 /** By now the cluster has the newest version, unless a member that stays down holds it back. */
 async function checkQueues(cluster: HealedCluster): Promise<void> {
   const { sim, leader } = cluster;
-  if (!sim.queues || !leader.state || committedVersion(leader.state) < NEWEST_VERSION) return;
+  const isNewest = leader.state && committedVersion(leader.state) === NEWEST_VERSION;
+  if (!sim.queues || !sim.plan.hasQueueDrills || !isNewest) return;
   sim.isPendingLimitLifted = true;
   await sim.queues.runDrills();
   if (sim.plan.clients.perConnection > 0) await completeQueueCoverage(cluster);

@@ -18,6 +18,7 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   deployments: async () => (await import('./detectors.ts')).detectWithDeployments,
   'queue-requests': async () => (await import('./detectors.ts')).detectWithQueueRequests,
   'queue-model': async () => (await import('./model-detectors.ts')).detectWithQueueModel,
+  drills: async () => (await import('./detectors.ts')).detectWithDrills,
   expiry: async () => (await import('./detectors.ts')).detectWithLongExpiry,
   failover: async () => (await import('./detectors.ts')).detectWithFailover,
   scenarios: async () => (await import('./detectors.ts')).detectWithRaftScenarios,

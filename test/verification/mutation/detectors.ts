@@ -84,7 +84,14 @@ export const detectWithCalls = createSeedDetector(async (seed) => {
 /** Runs the queue workload on three nodes with accurate clocks and little other traffic. */
 export const detectWithQueues = createSeedDetector(async (seed) => {
   const changes = { size: 3, connections: 1, calm: 20, without: ['jump', 'drift'] } as const;
-  return (await runPlan(generatePlan(seed, changes), queueSystem)).violation;
+  const plan = { ...generatePlan(seed, changes), hasQueueDrills: false };
+  return (await runPlan(plan, queueSystem)).violation;
+});
+
+/** Runs little but the deployments, the crashes and the poison job, on one node. */
+export const detectWithDrills = createSeedDetector(async (seed) => {
+  const plan = quietPlan(1, { seed, hasQueueDrills: true, clients: { perConnection: 0 } });
+  return (await runPlan(plan, queueSystem)).violation;
 });
 
 /** Runs only the queue workload on one healthy node, which makes many jobs cheap. */

@@ -61,7 +61,7 @@ const GROUPS: readonly (readonly [
   ['deployments', 'deployments sim', DEPLOYMENTS],
   ['job-control', 'queue-model queue-requests sim', JOB_CONTROL],
   ['job-keys', 'queue-model queue-requests', JOB_KEYS],
-  ['job-life-cycle', 'workers queues', JOB_LIFE_CYCLE],
+  ['job-life-cycle', 'drills queues', JOB_LIFE_CYCLE],
   ['wall-clock', 'database', WALL_CLOCK],
   ['job-delivery', 'workers queues', JOB_DELIVERY],
   ['stored-bytes', 'stored-bytes', STORED_BYTES],

@@ -38,6 +38,7 @@ const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
   loopMs: 0.2,
   threadedPart: 0,
   config: CONFIG,
+  hasQueueDrills: false,
   settings: createRaftSettings(CONFIG),
   network: {
     ...BASE_PLAN.network,

@@ -25,9 +25,10 @@ export function scheduleTick(
   queue: Queue,
   job: Job,
   entry: KeyEntry,
-  afterMs: number,
+  requestedMs: number,
 ): ListRow {
   const { keys } = database.queues;
+  const afterMs = isFromWrongClock(database, requestedMs) ? readWallTime(database) : requestedMs;
   const { repeat } = entry;
   if (repeat === null || 'cron' in repeat) {
     keys.update(queue, job.id, entry, { tick: afterMs, plan: keys.allocatePlan() });
@@ -35,6 +36,11 @@ export function scheduleTick(
   }
   const intervals = Math.floor((afterMs - entry.tick) / repeat.every) + 1;
   return waitForTick(database, queue, job, entry, entry.tick + intervals * repeat.every);
+}
+
+/** A time that is far in the future was read before the clock was set back. The job must not wait for it. */
+function isFromWrongClock(database: QueueDatabase, wallMs: number): boolean {
+  return wallMs - readWallTime(database) > EARLY_MS_MAX;
 }
 
 /** Like `scheduleTick`, after a run. The ticks that have passed since its start make one more run. */
@@ -81,7 +87,9 @@ export function planTicks(
     // The job has been purged, and its rows are about to be removed.
     if (!queue || !row) continue;
     queues.lists.remove(queue, row);
-    waitForTick(database, queue, row.run, entry, times[i] as number);
+    const isOutdated = isFromWrongClock(database, entry.tick);
+    if (isOutdated) scheduleTick(database, queue, row.run, entry, entry.tick);
+    else waitForTick(database, queue, row.run, entry, times[i] as number);
     queues.touch(queue);
     planned += 1;
   }

@@ -56,7 +56,8 @@ export function scheduleAt(state: ModelState, job: ModelJob, due: DueTime, isNew
 }
 
 /** Delays a repeating job until its first tick after `afterMs`. */
-export function scheduleNextTick(state: ModelState, job: ModelJob, afterMs: number): void {
+export function scheduleNextTick(state: ModelState, job: ModelJob, fromMs: number): void {
+  const afterMs = isFarAhead(state, fromMs) ? Number(estimateWallClock(state)) : fromMs;
   const every = job.repeat?.every;
   if (every !== undefined) {
     const ticks = Math.floor((afterMs - job.tick) / every) + 1;
@@ -65,6 +66,10 @@ export function scheduleNextTick(state: ModelState, job: ModelJob, afterMs: numb
   scheduleAt(state, job, { readyAt: Number.MAX_SAFE_INTEGER, wallAt: 0 });
   job.tick = afterMs;
   job.plan = ++state.lastPlanSerial;
+}
+
+function isFarAhead(state: ModelState, wallMs: number): boolean {
+  return wallMs - Number(estimateWallClock(state)) > EARLY_MS_MAX;
 }
 
 /** Delays a repeating job whose run has ended. The ticks since its start make one more run. */
@@ -103,7 +108,8 @@ export function planTicks(state: ModelState, { serials = [], times = [] }: Queue
   for (const [i, serial] of serials.entries()) {
     const job = listAllJobs(state).find(({ plan }) => plan === serial);
     if (!job) continue;
-    scheduleTick(state, job, Number(times[i]));
+    if (isFarAhead(state, job.tick)) scheduleNextTick(state, job, job.tick);
+    else scheduleTick(state, job, Number(times[i]));
     countEvent(state, 'queue.plan');
     planned += 1;
   }

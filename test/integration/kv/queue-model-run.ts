@@ -21,7 +21,7 @@ import {
 
 const TTL_MS = 600;
 const MEMORY_STEPS = 1080;
-const WALL_ERRORS_MS = [0, 0, 0, 0, 0, 0, 1500, -5000];
+const WALL_ERRORS_MS = [...Array<number>(12).fill(0), 1500, 1500, -5000, 86_400_000];
 
 /** Runs a seed in memory. Every other seed starts at cluster version 6. */
 export function checkQueueModel(seed: number): void {

@@ -14,10 +14,18 @@ export const STORED_BYTES = {
         }
       },
   }),
-  'successors-are-not-counted-while-running': replace(
-    () => import('../../../../lib/kv/queues/job-keys.ts'),
-    { measureEntry: (measureEntry, entry) => measureEntry(patch(entry, { successor: null })) },
-  ),
+  'successors-are-not-counted': replace(() => import('../../../../lib/kv/queues/job-keys.ts'), {
+    JobKeys: (JobKeys) =>
+      class extends JobKeys {
+        override update(...args: Parameters<typeof JobKeys.prototype.update>) {
+          const [queue, , , changes] = args;
+          const { keyBytes } = queue;
+          const entry = super.update(...args);
+          if ('successor' in changes) queue.keyBytes = keyBytes;
+          return entry;
+        }
+      },
+  }),
   'deleted-queue-keeps-its-once-keys': replace(
     () => import('../../../../lib/kv/queues/once-keys.ts'),
     {

@@ -1,5 +1,6 @@
 import { type Client, type Job, type Lock, RaftmqError } from '../../client/client.ts';
 import { hasCode } from '../../client/error-policy.ts';
+import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
 import type { Millis } from '../../raft/types.ts';
 import { LIBRARY_TIMEOUTS_MS, type LibraryContext } from '../library/context.ts';
 import { finishWithin } from '../library/finish.ts';
@@ -63,8 +64,10 @@ export class SuspendedHolder {
       const { fence } = this.#holds.lock;
       invariant(fence > lock.fence, `a lock has fence ${fence} after fence ${lock.fence}`);
       const { id, attempt } = this.#holds.job;
+      const { configuration } = this.#sim.checker.oracle.log.latestConfiguration;
+      const lostAttempts = isFeatureEnabled(configuration, 'crashCount') ? 0 : 1;
       invariant(
-        id === job.id && attempt === job.attempt,
+        id === job.id && attempt === job.attempt + lostAttempts,
         `attempt ${attempt} of job ${id} followed attempt ${job.attempt} of job ${job.id}`,
       );
       // Each suspension counts as a crash, and too many in a row would make the job a dead letter.

@@ -83,7 +83,7 @@ export class ParkedTakes {
     const leases = new Map<WaitingLine, Set<number>>();
     const others = admitted.filter((pending) => {
       const take = this.#toWaitingTake(pending);
-      if (take === null) return true;
+      if (take === null || this.#tryAtOnce(take, pending)) return true;
       this.#context.pending.markReplied(pending, 0);
       const line = this.#park(take);
       if (line) leases.set(line, (leases.get(line) ?? new Set()).add(take.command.lease));
@@ -185,11 +185,20 @@ export class ParkedTakes {
     if ('ok' in command || command.wait === 0) return null;
     // Otherwise the idle workers of other queues could keep a worker from its jobs.
     if (this.#isFull && !this.#needsToWait(command)) return null;
-    // The copy keeps a parked take from retaining the whole message that it came in.
-    const copy = decodeRequest(Buffer.from((request as Request).frame), undefined, true) as Request;
     const until = receivedAt + command.wait;
     const route = toRouteKey(requester.client);
-    return { requester, route, request: copy, command, until, share: 0, cancelTimer: null };
+    return { requester, route, request: request as Request, command, until, share: 0, cancelTimer: null };
+  }
+
+  /** Counts a take as woken if a job is ready for it. That spares a worker with a backlog the parking. */
+  #tryAtOnce(take: WaitingTake, pending: PendingRequest): boolean {
+    const [{ queues, applied }, { queue }] = [this.#context.stateMachine, take.command];
+    if (!queues || this.#findObstacle()) return false;
+    const line = this.#lines.get(queue) ?? new WaitingLine(queue);
+    if (applied < line.settledAt || !line.admit(queues, take, pending)) return false;
+    this.#lines.set(queue, line);
+    this.#unsettled.add(line);
+    return true;
   }
 
   #needsToWait(command: WaitingTake['command']): boolean {
@@ -225,6 +234,8 @@ export class ParkedTakes {
     const { clock } = this.#context;
     const line = this.#lines.get(take.command.queue) ?? new WaitingLine(take.command.queue);
     this.#lines.set(line.queue, line);
+    // The copy keeps a parked take from retaining the whole message that it came in.
+    take.request = decodeRequest(Buffer.from(take.request.frame), undefined, true) as Request;
     line.parked.add(take);
     this.#parkedCount += 1;
     this.#parkedBytes += take.request.frame.length;

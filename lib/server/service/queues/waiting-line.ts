@@ -10,7 +10,7 @@ export type WaitingTake = {
   readonly requester: Requester;
   /** Identifies the connection of the requester. */
   readonly route: string;
-  readonly request: Request;
+  request: Request;
   readonly command: ParsedOperation<'queue.take'>;
   /** The end of the wait. */
   until: Millis;
@@ -38,6 +38,17 @@ export class WaitingLine {
 
   constructor(queue: string) {
     this.queue = queue;
+  }
+
+  /** Adds a new take to `woken` if it overtakes no other, and an ordinary job is left for it. */
+  admit(queues: QueueHooks, take: WaitingTake, pending: PendingRequest): boolean {
+    if (this.parked.size > 0) return false;
+    let { ready, isolated } = queues.countReady(this.queue);
+    for (const { share } of this.woken.values()) ready -= share;
+    if (ready <= 0 || isolated > 0) return false;
+    take.share = Math.min(take.command.limit, ready);
+    this.woken.set(pending, take);
+    return true;
   }
 
   /**

@@ -47,7 +47,7 @@ export function sendMessages(
       output$.pipe(
         effect(({ messages, heartbeat, status }) => {
           send(messages, status);
-          if (heartbeat) publisher.publishHeartbeat(heartbeat);
+          if (heartbeat) publisher.publishHeartbeat(heartbeat, status);
           latest = status;
           releaseAcks();
         }),

@@ -33,7 +33,7 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
     },
     previewTake(take) {
       const { queue: name, lease, serial } = take;
-      if (!database.state.leases.find(lease)) return 'decided';
+      if (!database.state.leases.has(lease)) return 'decided';
       const worker = claims.findWorker(lease);
       if (worker && serial !== null && serial <= worker.serial) return 'decided';
       return findEligibleJobs(database, catalog.find(name), take, worker);

@@ -94,13 +94,20 @@ function settle(
   onSettled: (run: Run, jobs: readonly Job[]) => void,
 ): Settled {
   const { queues } = database;
-  const lost = new Set(ids);
   const queue = queues.catalog.find(name);
   const claim = queue && queues.claims.find(queue.id, id);
-  if (!queue || !claim) return { lost: [...lost] };
-  const startedAt = findStart(queues, claim);
+  if (!queue || !claim) return { lost: [...new Set(ids)] };
+  const run = { database, queue, startedAt: findStart(queues, claim) };
+  // Workers usually settle a whole claim in its order, which needs no set.
+  if (ids.length === claim.jobs.length && claim.jobs.every((job, i) => job.id === ids[i])) {
+    queues.claims.shrink(claim, []);
+    countRunning(queues, queue, claim.lease, claim.jobs, -1);
+    onSettled(run, claim.jobs);
+    return { lost: [] };
+  }
+  const lost = new Set(ids);
   const settled = detachJobs(queues, queue, claim, lost);
-  if (settled.length > 0) onSettled({ database, queue, startedAt }, settled);
+  if (settled.length > 0) onSettled(run, settled);
   return { lost: [...lost] };
 }
 

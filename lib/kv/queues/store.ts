@@ -34,7 +34,7 @@ export type QueueDatabase = {
   readonly now: number;
   readonly lagMs: () => number;
   readonly appliedVersion: number | null;
-  readonly state: { readonly leases: { find(id: number): unknown } };
+  readonly state: { readonly leases: { has(id: number): boolean } };
 };
 
 /** Returns whether the entries applied so far have enabled a feature (../applied-version.ts). */

@@ -29,7 +29,7 @@ export function take(
   id: number,
 ): { readonly claim: number | null } | ErrorReply {
   const [{ queues, state }, { queue: name, lease, serial }] = [database, command];
-  if (!state.leases.find(lease)) return leaseExpired(lease);
+  if (!state.leases.has(lease)) return leaseExpired(lease);
   const worker = queues.claims.findWorker(lease);
   if (worker && serial !== null && serial <= worker.serial) {
     return serial < worker.serial ? outdatedSerial(serial, worker.serial) : { claim: worker.claim };

@@ -32,6 +32,8 @@ export class LeaseTable {
   readonly #deadlines: ExpiryIndex;
   #count = 0;
   #keyCount = 0;
+  /** The lease that `has` found last, unless it has been removed since. */
+  #lastFound = 0;
 
   /** @param base For a dry run, the leases that the tables start with. */
   constructor(table: Table, leased: Table, deadlines: ExpiryIndex, base?: LeaseTable) {
@@ -58,6 +60,13 @@ export class LeaseTable {
   find(id: number): Lease | null {
     const row = this.#table.get(u48(id));
     return row && readRow(id, row);
+  }
+
+  /** A worker names its lease in every take, and the row is rarely in memory. */
+  has(id: number): boolean {
+    if (id !== this.#lastFound && this.#table.get(u48(id)) === null) return false;
+    this.#lastFound = id;
+    return true;
   }
 
   /** Yields the leases whose ID is at least `first`, in ascending order. */
@@ -96,6 +105,7 @@ export class LeaseTable {
     const { id, checkAt } = lease;
     this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
     this.#table.remove(u48(id));
+    this.#lastFound = 0;
     this.#count -= 1;
     this.#keyCount -= lease.keys;
     const keys = this.keysOf(lease);

@@ -110,6 +110,7 @@ async function takeJob(t: ExecutionContext, session: boolean, reply: Record<stri
   const { client } = await startFast(
     t,
     ({ op, seq }) => {
+      if (op === 'queue.info') return { ok: true };
       if (op === 'queue.take') return takes.shift() ?? 'silent';
       if (op.startsWith('lease.')) return { ok: true, lease: 1, ttl: 600_000 };
       if (op !== 'txn' && op !== 'queue.release') return undefined;

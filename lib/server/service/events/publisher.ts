@@ -71,10 +71,11 @@ export class EventPublisher {
     network.publish(topic, encodeEvent(event));
   }
 
-  /** Publishes the leader's heartbeat. One publish reaches every follower. */
-  publishHeartbeat(heartbeat: Message<'Heartbeat'>): void {
-    const { identity, reporter, clock } = this.#context;
-    this.publish(HEARTBEAT_TOPIC, createHeartbeatFields(heartbeat, identity));
+  /** Publishes the leader's heartbeat. One publish reaches every follower, and a lone node may need none. */
+  publishHeartbeat(heartbeat: Message<'Heartbeat'>, { configuration }: RaftStatus): void {
+    const { identity, reporter, clock, network } = this.#context;
+    if (configuration.members.length !== 1 || network.hasSubscriberUnder(HEARTBEAT_TOPIC))
+      this.publish(HEARTBEAT_TOPIC, createHeartbeatFields(heartbeat, identity));
     reporter?.recentEvents.onHeartbeatSent(heartbeat, clock.now());
   }
 

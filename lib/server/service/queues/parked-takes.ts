@@ -187,7 +187,15 @@ export class ParkedTakes {
     if (this.#isFull && !this.#needsToWait(command)) return null;
     const until = receivedAt + command.wait;
     const route = toRouteKey(requester.client);
-    return { requester, route, request: request as Request, command, until, share: 0, cancelTimer: null };
+    return {
+      requester,
+      route,
+      request: request as Request,
+      command,
+      until,
+      share: 0,
+      cancelTimer: null,
+    };
   }
 
   /** Counts a take as woken if a job is ready for it. That spares a worker with a backlog the parking. */

@@ -1,5 +1,7 @@
+import { encodePlainJobs, type PlainJob } from '../../../protocol/client/fast-jobs.ts';
 import type { Reply, Request } from '../../../protocol/client/request.ts';
 import { readString } from '../../../protocol/msgpack/scan.ts';
+import type { DeliveredJob } from '../../../storage/queue-hooks.ts';
 import { StorageError } from '../../../util/errors.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
@@ -44,9 +46,12 @@ export class TakeReplies {
     try {
       const queue = queueOf(pending.request as Request);
       const jobs = stateMachine.queues.readClaim(queue, claim);
-      const maxAttempts = stateMachine.queues.findMaxAttempts(queue);
+      const maxAttempts = stateMachine.queues.findMaxAttempts(queue) ?? undefined;
       for (const { value } of jobs) this.#jobBytes += value.bytes.length;
-      responder.reply(pending, maxAttempts ? { ...reply, jobs, maxAttempts } : { ...reply, jobs });
+      const encoded = jobs.every(isPlain) ? encodePlainJobs(jobs) : jobs;
+      // A spread would be slower, and the encoder omits a field that is undefined.
+      const { index } = reply;
+      responder.reply(pending, { ok: true, claim, index, jobs: encoded, maxAttempts });
     } catch (error) {
       // Reading the jobs can find a damaged database, which must stop the node.
       if (error instanceof StorageError) throw error;
@@ -67,6 +72,11 @@ export class TakeReplies {
       this.#context.fail(error);
     }
   }
+}
+
+function isPlain(job: DeliveredJob): job is PlainJob {
+  const { publishedAt, key, maxAttempts, crashes } = job;
+  return publishedAt !== undefined && !key && !maxAttempts && !crashes;
 }
 
 export function queueOf({ args }: Request): string {

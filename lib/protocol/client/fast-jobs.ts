@@ -1,0 +1,52 @@
+/** Encodes the jobs in the reply to a take. msgpackr and validation cost more than the rest of a plain job. */
+import { Raw } from '../msgpack/raw.ts';
+
+export type PlainJob = {
+  readonly id: number;
+  readonly attempt: number;
+  readonly value: Raw;
+  readonly publishedAt: number;
+};
+
+const [ID, ATTEMPT, PUBLISHED_AT, VALUE] = [0, 1, 2, 3] as const;
+const NAMES = ['id', 'attempt', 'publishedAt', 'value'].map((name) =>
+  Buffer.from([0xa0 | name.length, ...Buffer.from(name)]),
+);
+const NUMBER_BYTES_MAX = 9;
+/** The header of the map, the names and three numbers. */
+const JOB_BYTES_MAX = 1 + Buffer.concat(NAMES).length + 3 * NUMBER_BYTES_MAX;
+
+/** Returns a msgpack array of up to 65,535 maps, which decodes to what `packPortable` would give. */
+export function encodePlainJobs(jobs: readonly PlainJob[]): Raw {
+  let bytesMax = 3;
+  for (const { value } of jobs) bytesMax += JOB_BYTES_MAX + value.bytes.length;
+  const bytes = Buffer.allocUnsafe(bytesMax);
+  bytes[0] = 0xdc;
+  let at = bytes.writeUInt16BE(jobs.length, 1);
+  for (const { id, attempt, publishedAt, value } of jobs) {
+    bytes[at] = 0x80 | NAMES.length;
+    at = writeNumber(bytes, id, writeName(bytes, ID, at + 1));
+    at = writeNumber(bytes, attempt, writeName(bytes, ATTEMPT, at));
+    at = writeNumber(bytes, publishedAt, writeName(bytes, PUBLISHED_AT, at));
+    at = writeName(bytes, VALUE, at);
+    bytes.set(value.bytes, at);
+    at += value.bytes.length;
+  }
+  return new Raw(bytes.subarray(0, at));
+}
+
+function writeName(bytes: Buffer, field: number, at: number): number {
+  const name = NAMES[field] as Buffer;
+  for (let i = 0; i < name.length; i += 1) bytes[at + i] = name[i] as number;
+  return at + name.length;
+}
+
+/** As in all replies, an integer above 32 bits is a float64. */
+function writeNumber(bytes: Buffer, value: number, at: number): number {
+  if (value < 0x80) {
+    bytes[at] = value;
+    return at + 1;
+  }
+  bytes[at] = value < 2 ** 32 ? 0xce : 0xcb;
+  return value < 2 ** 32 ? bytes.writeUInt32BE(value, at + 1) : bytes.writeDoubleBE(value, at + 1);
+}

@@ -229,6 +229,7 @@ export class Consumer {
     lease.isTaking = false;
     const { claim: id, jobs, maxAttempts } = result as TakeResult;
     if (id === null || lease.signal.aborted) return;
+    this.#oldClusters.onTaken(maxAttempts);
     lease.serial += 1;
     const claim = { id, lease, maxAttempts };
     // All jobs are held before the first one runs, because its handler may close the worker.

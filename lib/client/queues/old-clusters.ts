@@ -61,6 +61,12 @@ export class OldClusters {
     return NO_ARGUMENTS;
   }
 
+  /** A busy client may not ask for the status again, so the worker learns of the upgrade from a take. */
+  onTaken(maxAttempts: number | undefined): void {
+    if (maxAttempts !== undefined)
+      this.#reportedVersion = Math.max(this.#reportedVersion, FEATURES.jobTimes);
+  }
+
   /** During a rolling upgrade, an application starts its workers before the cluster has queues. */
   awaitsQueues(reason: unknown): boolean {
     if (hasFeature(this.#versionAtTake, 'queues')) return false;

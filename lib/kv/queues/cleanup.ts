@@ -9,6 +9,8 @@ import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
  * If work remains, the leader appends another clock entry at once.
  */
 const ROWS_PER_ENTRY = 1024;
+/** The jobs of consecutive deadlines are scattered, which makes each several times as dear. */
+const DEADLINES_PER_ENTRY = 256;
 
 /** Does the work that is due after a clock entry. */
 export function advanceQueues(database: QueueDatabase): void {
@@ -43,7 +45,8 @@ export function advanceWallClock(database: QueueDatabase, wallMs: number): void 
   const { wallClock, catalog, locations, lists } = queues;
   wallClock.record(now, wallMs);
   let trimBudget = ROWS_PER_ENTRY;
-  for (const { lastId, queueId } of wallClock.removeDue(ROWS_PER_ENTRY)) {
+  const limit = isEnabled(database, 'jobTimes') ? DEADLINES_PER_ENTRY : ROWS_PER_ENTRY;
+  for (const { lastId, queueId } of wallClock.removeDue(limit)) {
     const queue = catalog.findById(queueId);
     if (queue && lastId === 0) {
       queue.trimAt = 0;

@@ -362,7 +362,7 @@ groups:
         annotations:
           summary: 'There are {{ $value }} dead letters in {{ or $labels.queue "the other queues" }} of {{ $labels.job }}'
           runbook: >-
-            These jobs have failed for good or kept crashing their workers, and do not run again by themselves. They
+            These jobs have failed permanently or kept crashing their workers, and do not run again by themselves. They
             count toward the queue's size limit. raftmq queues QUEUE --state dead lists them with the time and reason
             of each failure. Fix the cause, and then run raftmq queues QUEUE --retry-dead. Remove those that remain
             with raftmq queues QUEUE --purge --state dead, or let them expire with --keep-dead-age.

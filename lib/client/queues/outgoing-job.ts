@@ -4,7 +4,7 @@ import type { ClientClock } from '../clock.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
 import type { RequestOptions } from '../request.ts';
 import type { PendingLimits } from '../requests/pending-limits.ts';
-import type { Turn } from './key-order.ts';
+import type { CallGroup } from './key-order.ts';
 import type { JobArguments } from './options.ts';
 import type { PublishResult } from './types.ts';
 
@@ -22,7 +22,7 @@ export class OutgoingJob {
   readonly createdAtMs: number;
   readonly result: Promise<PublishResult>;
   /** The job's place among the calls for its `key`. */
-  turn: Turn | null = null;
+  group: CallGroup | null = null;
   isSent = false;
   isSettled = false;
   readonly #limits: PendingLimits;

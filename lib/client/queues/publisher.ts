@@ -56,7 +56,7 @@ export class Publisher {
   add(job: OutgoingJob): void {
     const { key } = job.args;
     if (key !== undefined)
-      job.turn = this.#context.keyOrder.enter('queue.publish', this.#queue, key);
+      job.group = this.#context.keyOrder.enter('queue.publish', this.#queue, key);
     this.#waiting.push(job);
     this.#addedCount += 1;
     if (this.#isBusy) return;
@@ -85,7 +85,7 @@ export class Publisher {
     }
     const batch = this.#takeBatch();
     // Without a job to take, the first one waits for an earlier `get` or `remove` of its key.
-    const done = batch.taken.length > 0 ? this.#send(batch) : this.#waiting[0]?.turn?.blocked;
+    const done = batch.taken.length > 0 ? this.#send(batch) : this.#waiting[0]?.group?.blocked;
     // The callers that get their IDs publish again before the next tick, and so share a batch.
     void done?.then(() => this.#context.clock.next(this.#flush));
   };
@@ -99,7 +99,7 @@ export class Publisher {
     for (; taken < this.#waiting.length && count < this.#batchJobsMax; taken += 1) {
       const job = this.#waiting[taken] as OutgoingJob;
       if (job.isSettled) continue;
-      if (job.turn?.blocked) break;
+      if (job.group?.blocked) break;
       const { priority = 0 } = job.args;
       const [first, step] = [steps[0]?.[0], lastByPriority[priority]];
       // Jobs with keys never share a step, so they keep their order whatever their priorities.
@@ -131,8 +131,8 @@ export class Publisher {
       else if (jobs.length > 1 && mayBeDueToOneJob(reason)) return this.#split(taken, jobs.length);
       else this.#onError(reason, jobs, waitingCount);
     }
-    // A job that was cancelled in flight keeps its turn until now, because it may still be added.
-    for (const { turn } of taken) if (turn !== null) this.#context.keyOrder.leave(turn);
+    // A job that was cancelled in flight keeps its group until now, because it may still be added.
+    for (const { group } of taken) if (group !== null) this.#context.keyOrder.leave(group);
   }
 
   #split(taken: readonly OutgoingJob[], sentCount: number): void {

@@ -98,12 +98,12 @@ export class Queues implements SkipListener {
     options: RequestOptions,
   ): Promise<Result> {
     const deadline = this.deadline(op, options);
-    const turn = this.#keyOrder.enter(op, queue, key);
+    const group = this.#keyOrder.enter(op, queue, key);
     try {
-      if (turn.blocked) await deadline.race(turn.blocked);
+      if (group.blocked) await deadline.race(group.blocked);
       return await this.call(op, { queue, key }, { ...options, ...deadline.requestOptions() });
     } finally {
-      this.#keyOrder.leave(turn);
+      this.#keyOrder.leave(group);
     }
   }
 

@@ -19,15 +19,15 @@ const STRIKES_MAX = 3;
 const CRASHES_MAX = 20;
 
 /** The job returns to its place in the line, is delayed, or becomes a dead letter. */
-export type Verdict =
+export type Outcome =
   | { readonly kind: 'return' }
   | { readonly kind: 'delay'; readonly delayMs: number }
   | { readonly kind: 'dead'; readonly reason: string };
 
-const RETURN: Verdict = { kind: 'return' };
+const RETURN: Outcome = { kind: 'return' };
 
 /** Updates a job whose lease has ended, from cluster version 7. */
-export function judge(counters: Counters, queue: Queue, job: Job, end: LeaseEnd): Verdict {
+export function handleLeaseEnd(counters: Counters, queue: Queue, job: Job, end: LeaseEnd): Outcome {
   // A limit of one attempt promises that the job never runs twice.
   const runsOnce = end !== 'unused' && findMaxAttempts(queue, job) === 1;
   if (runsOnce) {
@@ -58,21 +58,21 @@ function countCrash(counters: Counters, job: Job): void {
 }
 
 /** Forgets the crashes of a job, because a worker has survived it or it starts afresh. */
-export function acquit(job: Job): void {
+export function clearCrashes(job: Job): void {
   job.isIsolated = false;
   if (job.extras.crashes > 0) setExtras(job, { crashes: 0, strikes: 0, suspectsSeen: 0 });
 }
 
 /**
- * The same as `judge`, for cluster versions 5 and 6, at which the end of a lease uses an attempt. At
+ * The same as `handleLeaseEnd`, for cluster versions 5 and 6, at which the end of a lease uses an attempt. At
  * version 6, a job is isolated from its second attempt, and only an isolated job loses its last one.
  */
-export function judgeBeforeVersion7(
+export function handleOlderLeaseEnd(
   hasJobControl: boolean,
   { maxAttempts }: Queue,
   job: Job,
   end: LeaseEnd,
-): Verdict {
+): Outcome {
   if (end === 'expired' && hasJobControl) {
     if (!job.isIsolated && maxAttempts > 1) job.attempts = Math.min(job.attempts, maxAttempts - 1);
     job.isIsolated ||= job.attempts >= Math.min(2, maxAttempts - 1);
@@ -83,7 +83,7 @@ export function judgeBeforeVersion7(
   return RETURN;
 }
 
-function lastAttemptEnded(end: LeaseEnd): Verdict {
+function lastAttemptEnded(end: LeaseEnd): Outcome {
   const cause = end === 'expired' ? 'expired' : 'was revoked';
   return { kind: 'dead', reason: `the lease of the worker ${cause} during the last attempt` };
 }

@@ -1,6 +1,6 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
-import { acquit } from './crashes.ts';
+import { clearCrashes } from './crashes.ts';
 import { setExtras } from './job.ts';
 import type { ListRow } from './list-rows.ts';
 import { findKeyHolder } from './lookup.ts';
@@ -44,7 +44,7 @@ function retry(database: QueueDatabase, queue: Queue, row: ListRow): boolean {
   if (key === null || queues.keys.findId(queue.id, key) === id) {
     queues.lists.remove(queue, row);
     const job = { ...row.run, attempts: 0 };
-    acquit(job);
+    clearCrashes(job);
     setExtras(job, { failedAt: 0, deathNumber: 0 });
     schedule(database, queue, job, dueAfter(database, 0));
     return true;

@@ -1,5 +1,5 @@
 /** Ends the run of a job that has left its claim. A job that repeats or has a successor continues. */
-import { acquit } from './crashes.ts';
+import { clearCrashes } from './crashes.ts';
 import { type Job, setExtras, sliceRun } from './job.ts';
 import { allocateJobIds } from './job-ids.ts';
 import type { KeyEntry } from './job-keys.ts';
@@ -35,7 +35,7 @@ export function succeed(run: Run, jobs: readonly Job[]): void {
 }
 
 /** Makes a job a dead letter, or a copy of it if it continues. Its value must have a row of its own. */
-export function failForGood(run: Run, job: Job, reason: string): void {
+export function failPermanently(run: Run, job: Job, reason: string): void {
   const { database, queue } = run;
   const { queues } = database;
   queues.reasons.clear(queue, job);
@@ -62,7 +62,7 @@ function findContinuation({ keys }: QueueStore, { id, extras }: Job): KeyEntry |
 
 function startAgain(run: Run, job: Job, entry: KeyEntry): void {
   const { database, queue, startedAt } = run;
-  acquit(job);
+  clearCrashes(job);
   job.attempts = 0;
   const row = entry.repeat
     ? scheduleNextRun(database, queue, job, entry, startedAt)

@@ -1,13 +1,13 @@
 import type { ParsedOperation } from '../../protocol/client/operations.ts';
 import type { Claim } from './claims.ts';
 import type { LeaseEnd } from './cleanup-tasks.ts';
-import { acquit, judge, judgeBeforeVersion7 } from './crashes.ts';
+import { clearCrashes, handleLeaseEnd, handleOlderLeaseEnd } from './crashes.ts';
 import type { Job } from './job.ts';
 import { findReadyList } from './list-rows.ts';
 import { findMaxAttempts, type Queue } from './queue.ts';
 import { applySuccessor } from './replacement.ts';
 import { trimDeadLetters } from './retention.ts';
-import { failForGood, type Run, succeed } from './run-end.ts';
+import { failPermanently, type Run, succeed } from './run-end.ts';
 import { countRunning } from './running.ts';
 import { backoffMs, dueAfter, schedule } from './scheduling.ts';
 import { isEnabled, type QueueDatabase, type QueueStore } from './store.ts';
@@ -36,11 +36,11 @@ export function release(
     if (as === 'unused' && !delay) return returnJobs(run, jobs, 'unused');
     queues.values.separate(jobs);
     for (const job of jobs) {
-      acquit(job);
+      clearCrashes(job);
       if (as === 'unused') job.attempts -= 1;
       else if (as === 'dead' || job.attempts >= findMaxAttempts(queue, job)) {
         const cause = as === 'dead' ? 'the worker failed the job' : 'the job has no attempts left';
-        failForGood(run, job, reason ?? cause);
+        failPermanently(run, job, reason ?? cause);
         continue;
       } else if (queues.hasJobControl) queues.reasons.set(queue, job, reason);
       delayJob(run, job, delay ?? backoffMs(queue, job.attempts));
@@ -67,19 +67,19 @@ function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
   const { queues } = database;
   const countsCrashes = isEnabled(database, 'crashCount');
   for (const job of jobs) {
-    const verdict = countsCrashes
-      ? judge(queues.catalog.counters, queue, job, end)
-      : judgeBeforeVersion7(queues.hasJobControl, queue, job, end);
-    if (verdict.kind === 'return') {
+    const outcome = countsCrashes
+      ? handleLeaseEnd(queues.catalog.counters, queue, job, end)
+      : handleOlderLeaseEnd(queues.hasJobControl, queue, job, end);
+    if (outcome.kind === 'return') {
       applySuccessor(database, queue, queues.lists.add(queue, findReadyList(job), job));
       continue;
     }
-    const [{ crashes }, isDead] = [job.extras, verdict.kind === 'dead'];
+    const [{ crashes }, isDead] = [job.extras, outcome.kind === 'dead'];
     if (crashes > 0)
       queues.crashes.push({ term: queues.term, queue: queue.name, id: job.id, crashes, isDead });
     queues.values.separate([job]);
-    if (verdict.kind === 'dead') failForGood(run, job, verdict.reason);
-    else delayJob(run, job, verdict.delayMs);
+    if (outcome.kind === 'dead') failPermanently(run, job, outcome.reason);
+    else delayJob(run, job, outcome.delayMs);
   }
 }
 

@@ -111,7 +111,7 @@ function deliver(
   }
 }
 
-/** The cluster cannot tell whether a prefetched job has started, so a crash must be harmless to it. */
+/** The cluster does not know whether a prefetched job has started, so a crash must be harmless to it. */
 function mayPrefetch(queue: Queue, job: Job): boolean {
   return job.extras.crashes === 0 && findMaxAttempts(queue, job) > 1;
 }

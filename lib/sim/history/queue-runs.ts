@@ -48,9 +48,9 @@ export function release(run: Run, { as, delay, reason }: QueueRequest): void {
   if (as === 'unused') job.attempts -= 1;
   if (as === 'unused' && !delay) return startSuccessor(run);
   Object.assign(job, NO_CRASHES);
-  if (as === 'dead') failForGood(run, reason ?? 'the worker failed the job');
+  if (as === 'dead') failPermanently(run, reason ?? 'the worker failed the job');
   else if (as === 'retry' && job.attempts >= maxAttemptsOf(queue, job))
-    failForGood(run, reason ?? 'the job has no attempts left');
+    failPermanently(run, reason ?? 'the job has no attempts left');
   else {
     if (as === 'retry' && hasFeature(state.version, 'jobControl')) job.reason = reason || null;
     schedule(state, job, delay ?? findBackoff(queue, job.attempts - 1));
@@ -68,7 +68,7 @@ export function interrupt(run: Run, end: LeaseEnd): void {
   if (end !== 'unused' && isLastAttempt) {
     job.crashes = end === 'expired' && countsCrashes ? job.crashes + 1 : 0;
     const cause = end === 'expired' ? 'expired' : 'was revoked';
-    failForGood(run, `the lease of the worker ${cause} during the last attempt`);
+    failPermanently(run, `the lease of the worker ${cause} during the last attempt`);
   } else {
     if (end === 'unused' || countsCrashes) job.attempts -= 1;
     if (end === 'expired' && countsCrashes) recordCrash(run);
@@ -101,7 +101,7 @@ function recordCrash(run: Run): void {
   job.suspectsSeen = state.suspects;
   if (job.strikes >= STRIKES_MAX || job.crashes >= CRASHES_MAX) {
     countEvent(state, 'diedOfCrashes');
-    failForGood(run, `its worker crashed ${job.crashes} times while running it`);
+    failPermanently(run, `its worker crashed ${job.crashes} times while running it`);
   } else if (job.isSuspect) schedule(state, job, findBackoff(queue, job.crashes - SUSPECT_CRASHES));
 }
 
@@ -110,7 +110,7 @@ function findBackoff({ options: { backoff } }: ModelQueue, doublings: number): n
 }
 
 /** Makes a dead letter of the job, or of a copy if the job continues. */
-function failForGood(run: Run, reason: string): void {
+function failPermanently(run: Run, reason: string): void {
   const { state, queue, job } = run;
   const deathNumber = hasFeature(state.version, 'jobTimes') ? ++state.lastDeath : 0;
   const failedAt = createTimestamp(state);

@@ -51,24 +51,27 @@ test.serial('advance takes a job from a worker that holds it beyond its TTL', as
   gate.open();
 });
 
-test.serial('a repeating job continues after a failure for good, whose copy expires', async (t) => {
-  await using cluster = await testCluster({ size: 1, settings });
-  const queue = cluster.client.queue('q');
-  await queue.configure({ keepDead: { ageMs: 2.5 * HOUR_MS } });
-  let runs = 0;
-  queue.work(() => runs++ === 0 && Promise.reject(new Error('down')), { onError: () => {} });
-  const repeat = { everyMs: HOUR_MS };
-  const { id } = await queue.publish(1, { key: 'k', repeat, maxAttempts: 1 });
-  const deadCounts = [];
-  for (const _ of range(4)) {
-    await cluster.advance(HOUR_MS);
-    await queue.idle();
-    const letters = await collect(queue.deadLetters());
-    deadCounts.push(letters.filter((letter) => letter.key === 'k' && letter.id !== id).length);
-  }
-  t.deepEqual([runs, deadCounts], [4, [1, 1, 1, 0]]);
-  t.like(await queue.get({ key: 'k' }), { id, state: 'delayed', attempts: 0, repeat });
-});
+test.serial(
+  'a repeating job continues after a permanent failure, whose copy expires',
+  async (t) => {
+    await using cluster = await testCluster({ size: 1, settings });
+    const queue = cluster.client.queue('q');
+    await queue.configure({ keepDead: { ageMs: 2.5 * HOUR_MS } });
+    let runs = 0;
+    queue.work(() => runs++ === 0 && Promise.reject(new Error('down')), { onError: () => {} });
+    const repeat = { everyMs: HOUR_MS };
+    const { id } = await queue.publish(1, { key: 'k', repeat, maxAttempts: 1 });
+    const deadCounts = [];
+    for (const _ of range(4)) {
+      await cluster.advance(HOUR_MS);
+      await queue.idle();
+      const letters = await collect(queue.deadLetters());
+      deadCounts.push(letters.filter((letter) => letter.key === 'k' && letter.id !== id).length);
+    }
+    t.deepEqual([runs, deadCounts], [4, [1, 1, 1, 0]]);
+    t.like(await queue.get({ key: 'k' }), { id, state: 'delayed', attempts: 0, repeat });
+  },
+);
 
 test.serial('a schedule warns at once if the nodes would reject its value', async (t) => {
   await using cluster = await testCluster({ size: 1, settings });

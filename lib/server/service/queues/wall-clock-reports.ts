@@ -25,7 +25,7 @@ export function requestClockEntry(context: Context): Input {
 
 /**
  * Logs the wall clock before the writes to queues. Only the core knows how much log time the next clock
- * entry adds, so the leader cannot tell whether the estimate will still be right. It reports anyway,
+ * entry adds, so the leader cannot predict whether the estimate will still be right. It reports anyway,
  * with the clock entry that such writes need every `CLOCK_STEP_MS`.
  */
 export class WallClockReports {

@@ -8,7 +8,7 @@ import { ignore, WORKER_TTL_MS } from '../queues/workers.ts';
 
 const INTERVAL_MS = 7000;
 const QUEUE_ATTEMPTS = 2;
-/** The value of each job is the number of its attempts. The jobs fail for good in this order. */
+/** The value of each job is the number of its attempts. The jobs fail permanently in this order. */
 const ATTEMPTS: readonly number[] = [QUEUE_ATTEMPTS, 1, 3];
 const KEPT = 2;
 const AGE_MS = 500;

@@ -59,27 +59,28 @@ export const JOB_KEYS = {
       queue.dead === queue.keepCount ? 0 : trim(database, queue, budget),
   }),
   'crash-uses-an-attempt': replace(crashesModule, {
-    judge: (judge, counters, queue, job, end) => {
+    handleLeaseEnd: (handleLeaseEnd, counters, queue, job, end) => {
       const { attempts } = job;
-      const verdict = judge(counters, queue, job, end);
+      const verdict = handleLeaseEnd(counters, queue, job, end);
       if (end === 'expired') job.attempts = attempts;
       return verdict;
     },
   }),
   'revocation-counts-as-a-crash': replace(crashesModule, {
-    judge: (judge, counters, queue, job, end) =>
-      judge(counters, queue, job, end === 'revoked' ? 'expired' : end),
+    handleLeaseEnd: (handleLeaseEnd, counters, queue, job, end) =>
+      handleLeaseEnd(counters, queue, job, end === 'revoked' ? 'expired' : end),
   }),
   'suspect-is-not-delayed': replace(crashesModule, {
-    judge: (judge, ...args) => {
-      const verdict = judge(...args);
+    handleLeaseEnd: (handleLeaseEnd, ...args) => {
+      const verdict = handleLeaseEnd(...args);
       return verdict.kind === 'delay' ? { kind: 'return' as const } : verdict;
     },
   }),
   'new-suspect-clears-no-strikes': replace(crashesModule, {
-    judge: (judge, counters, ...rest) => judge(patch(counters, { suspects: 0 }), ...rest),
+    handleLeaseEnd: (handleLeaseEnd, counters, ...rest) =>
+      handleLeaseEnd(patch(counters, { suspects: 0 }), ...rest),
   }),
-  'survived-run-keeps-its-crashes': replace(crashesModule, { acquit: () => {} }),
+  'survived-run-keeps-its-crashes': replace(crashesModule, { clearCrashes: () => {} }),
   'take-ignores-its-worker': replace(takeModule, {
     take: (take, database, command, id) => take(database, patch(command, { worker: null }), id),
   }),
@@ -111,8 +112,8 @@ export const JOB_LIFE_CYCLE = {
     },
   ),
   'poison-job-never-dies': replace(crashesModule, {
-    judge: (judge, ...args) => {
-      const verdict = judge(...args);
+    handleLeaseEnd: (handleLeaseEnd, ...args) => {
+      const verdict = handleLeaseEnd(...args);
       const isPoison = verdict.kind === 'dead' && verdict.reason.includes('crashed');
       return isPoison ? { kind: 'return' as const } : verdict;
     },

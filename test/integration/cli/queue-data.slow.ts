@@ -42,6 +42,11 @@ test.serial(
     const { cluster, queue, lease, dead, running, ready, delayed } = await startWithJobs(t);
     const { ageMs: _, ...before } = await queue.info();
     t.like(before, { ready: 1, running: 1, delayed: 1, dead: 1, maxAttempts: 3 });
+    const { value: letter } = await queue.deadLetters().next();
+    t.like(letter, { id: dead.id, value: 'dead', attempts: 1, reason: 'why' });
+    const records = await Promise.all(
+      [running.jobs[0]?.id ?? 0, ready.id].map((id) => queue.get(id)),
+    );
     const { nodes } = cluster.config;
     const data = temporaryDirectory(t);
     const file = join(temporaryDirectory(t), 'backup');
@@ -58,12 +63,16 @@ test.serial(
     const copy = client.queue('q');
     t.like(await copy.info(), before);
     t.deepEqual(await copy.publish('repeat', { once: 'key' }), { id: ready.id, added: false });
-    const letter = { id: dead.id, value: 'dead', attempts: 1, reason: 'why' };
     t.deepEqual((await copy.deadLetters().next()).value, letter);
     await client.request('lease.revoke', { lease });
     t.deepEqual((await take(client, (await client.grantLease(600_000)).lease)).jobs as unknown, [
-      { id: running.jobs[0]?.id, attempt: 2, value: 'running' },
-      { id: ready.id, attempt: 1, value: READY_VALUE },
+      {
+        id: running.jobs[0]?.id,
+        attempt: 1,
+        value: 'running',
+        publishedAt: records[0]?.publishedAt,
+      },
+      { id: ready.id, attempt: 1, value: READY_VALUE, publishedAt: records[1]?.publishedAt },
     ]);
     t.true((await copy.publish('new')).id > delayed.id);
   },

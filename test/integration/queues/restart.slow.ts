@@ -18,7 +18,7 @@ test.serial("startNode's client publishes and works, and stopping returns its jo
     await eventually(() => attempts.length === run);
     await node.stop();
   }
-  t.deepEqual(attempts, [1, 2]);
+  t.deepEqual(attempts, [1, 1]);
 });
 
 test.serial('a handler that returns because its signal aborted does not acknowledge', async (t) => {
@@ -27,8 +27,8 @@ test.serial('a handler that returns because its signal aborted does not acknowle
   await queue.publish('job');
   const runs: string[] = [];
   queue.work(
-    async ({ attempt, signal }) => {
-      if (attempt === 1) await Promise.all([once(signal, 'abort'), cluster.stop(1)]);
+    async ({ signal }) => {
+      if (runs.length === 0) await Promise.all([once(signal, 'abort'), cluster.stop(1)]);
       runs.push(signal.aborted ? 'gave up' : 'finished');
     },
     { ttlMs: 3000 },

@@ -8,8 +8,8 @@ export type PlainJob = {
   readonly publishedAt: number;
 };
 
-const [ID, ATTEMPT, PUBLISHED_AT, VALUE] = [0, 1, 2, 3] as const;
-const NAMES = ['id', 'attempt', 'publishedAt', 'value'].map((name) =>
+const [ID, ATTEMPT, VALUE, PUBLISHED_AT] = [0, 1, 2, 3] as const;
+const NAMES = ['id', 'attempt', 'value', 'publishedAt'].map((name) =>
   Buffer.from([0xa0 | name.length, ...Buffer.from(name)]),
 );
 const NUMBER_BYTES_MAX = 9;
@@ -27,10 +27,10 @@ export function encodePlainJobs(jobs: readonly PlainJob[]): Raw {
     bytes[at] = 0x80 | NAMES.length;
     at = writeNumber(bytes, id, writeName(bytes, ID, at + 1));
     at = writeNumber(bytes, attempt, writeName(bytes, ATTEMPT, at));
-    at = writeNumber(bytes, publishedAt, writeName(bytes, PUBLISHED_AT, at));
     at = writeName(bytes, VALUE, at);
     bytes.set(value.bytes, at);
     at += value.bytes.length;
+    at = writeNumber(bytes, publishedAt, writeName(bytes, PUBLISHED_AT, at));
   }
   return new Raw(bytes.subarray(0, at));
 }

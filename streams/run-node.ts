@@ -41,6 +41,7 @@ import {
 import { KeyringWatcher } from '../lib/server/startup/keyring-watcher.ts';
 import { computeLimits } from '../lib/server/startup/limits.ts';
 import type { OpenStateMachine } from '../lib/server/startup/open-state-machine.ts';
+import { publishEndpoints } from '../lib/server/startup/publish-endpoints.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
 import { checkVersionSupported, toInitialMembers } from '../lib/storage/data-dir/identity.ts';
 import { findMisplacedData } from '../lib/storage/data-dir/misplaced.ts';
@@ -155,6 +156,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
   );
   const { members } = initialState.configuration;
   const endpoints = resolveEndpoints(options, members, directory);
+  publishEndpoints(setup, endpoints, http);
   logMemberDifference(config.nodes, members, logger);
 
   const recorder = await startRecorder(setup, cleanup);

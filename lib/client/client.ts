@@ -15,6 +15,7 @@ import type * as Op from './operations.ts';
 import {
   type ClientOptions,
   type EventsOptions,
+  type LocalOptions,
   resolveClientOptions,
   type WatchOptions,
 } from './options.ts';
@@ -88,7 +89,7 @@ export { ConfigError, RaftmqError, Raw, Rejection };
  * const { value } = await client.get('greeting'); // 'hello'
  * await client.close();
  */
-export function connect(options: ClientOptions): Client {
+export function connect(options: ClientOptions | LocalOptions): Client {
   return new Client(options);
 }
 
@@ -117,10 +118,10 @@ export class Client {
   #closed: Promise<void> | null = null;
 
   /** Creates a client, as `connect` does. */
-  constructor(options: ClientOptions);
+  constructor(options: ClientOptions | LocalOptions);
   /** @internal The simulator supplies its own clock, randomness and connections. */
-  constructor(options: ClientOptions, platform: Platform);
-  constructor(options: ClientOptions, ownPlatform?: Platform) {
+  constructor(options: ClientOptions | LocalOptions, platform: Platform);
+  constructor(options: ClientOptions | LocalOptions, ownPlatform?: Platform) {
     const settings = resolveClientOptions(options);
     const testClock = TestClock.find(settings.endpoints);
     const platform = ownPlatform ?? testClock?.applyTo(SYSTEM_PLATFORM) ?? SYSTEM_PLATFORM;

@@ -3,6 +3,7 @@ import { isUint } from '../protocol/codec.ts';
 import { describeValue } from '../util/describe-value.ts';
 import { validateEndpoint } from '../util/endpoint.ts';
 import { ConfigError } from '../util/errors.ts';
+import type { Inlined } from '../util/inlined.ts';
 import { suggestion } from '../util/suggest.ts';
 import { isTimeout, TIMEOUT_RANGE } from './request.ts';
 
@@ -84,6 +85,16 @@ export type ClientOptions = {
   readonly rawValues?: boolean | undefined;
 };
 
+/** The options of `connect` for a node on this host. */
+export type LocalOptions = Inlined<Omit<ClientOptions, 'endpoints'> & {
+  /**
+   * The data directory in which the node runs. The client finds the node again after a restart, and
+   * uses its key unless `keys` is given.
+   */
+  readonly data: string;
+  readonly endpoints?: undefined;
+}>;
+
 /** The options of `watch`. */
 export type WatchOptions = {
   /** Watches the keys that start with this prefix. If empty or omitted, all keys are watched. */
@@ -160,6 +171,7 @@ const optional = <Value>(isValid: OptionRule['isValid'], requirement: string) =>
 };
 
 const CLIENT_RULES = {
+  data: optional<string>(isNonEmptyString, 'be the path of a data directory'),
   eventEndpoints: optional<readonly string[]>(
     (list) => Array.isArray(list) && list.length > 0 && list.every(isEndpoint),
     'be a non-empty array of endpoints of the form tcp://HOST:PORT',
@@ -183,7 +195,7 @@ const CLIENT_RULES = {
   follow: booleanOption(true),
   session: booleanOption(true),
   rawValues: booleanOption(false),
-} satisfies Record<Exclude<keyof ClientOptions, 'endpoints'>, OptionRule>;
+} satisfies Record<Exclude<keyof LocalOptions, 'endpoints'>, OptionRule>;
 
 const KEY_REQUIREMENT = `be a string of at most ${KEY_BYTES_MAX} bytes of UTF-8`;
 const WATCH_RULES = {
@@ -201,6 +213,7 @@ const WATCH_RULES = {
 } satisfies Record<keyof WatchOptions, OptionRule>;
 
 export type ClientSettings = ResolvedOptions<typeof CLIENT_RULES> & {
+  /** Empty if the nodes are found through `data`. */
   readonly endpoints: readonly string[];
 };
 export type WatchSettings = ResolvedOptions<typeof WATCH_RULES>;
@@ -209,14 +222,17 @@ export type WatchSettings = ResolvedOptions<typeof WATCH_RULES>;
  * Validates the client options and fills in defaults.
  * @throws {ConfigError} Listing the invalid options.
  */
-export function resolveClientOptions(options: ClientOptions): ClientSettings {
+export function resolveClientOptions(options: ClientOptions | LocalOptions): ClientSettings {
   if (!isOptionsObject(options)) {
     throw new ConfigError([
       "an options object is required, such as { endpoints: ['tcp://10.0.0.1:7201'] }",
     ]);
   }
   const settings = resolveOptions(options, CLIENT_RULES, ['endpoints']);
-  return { ...settings, endpoints: checkEndpoints(options.endpoints) };
+  const { endpoints } = options;
+  if (settings.data === null) return { ...settings, endpoints: checkEndpoints(endpoints as string[]) };
+  if (endpoints === undefined) return { ...settings, endpoints: [] };
+  throw new ConfigError(['data: cannot be combined with endpoints; give one of the two']);
 }
 
 /**

@@ -24,6 +24,9 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'data.beside':
     'starting with an empty data directory, but found other data for this node in {path}; ' +
     'to use that data, stop all nodes and set --data to its parent directory',
+  'endpoints.unwritten':
+    'cannot write {path}, so programs that connect through the data directory may not find this ' +
+    'node until it is restarted: {reason}',
   stopping: 'stopping ({reason})',
   'signal.ignored': 'ignoring {signal}; send SIGTERM to stop the node',
   ended: 'exiting immediately ({reason}); all acknowledged votes and entries are on disk',

@@ -16,21 +16,37 @@ export type ClientAuthOptions = {
 
 /** Holds the client's CURVE credentials. */
 export class ClientAuth {
-  readonly #options: ClientAuthOptions;
+  #options: ClientAuthOptions;
   /** The cluster key that each endpoint accepted last, with which a new socket starts. */
   readonly acceptedKeys = new Map<string, string | null>();
-  keys: ClientCredentials | null;
+  keys: ClientCredentials | null = null;
 
   /** @throws {ConfigError} If the key file cannot be used. */
   constructor(options: ClientAuthOptions = { file: null }) {
     this.#options = options;
-    const { file, plain = false } = options;
-    this.keys = file === null ? null : readClientCredentials(file);
+    this.#load(options);
+  }
+
+  /**
+   * Switches to other credentials, and returns whether they differ.
+   * @throws {ConfigError} If the key file cannot be used. The previous credentials then remain.
+   */
+  replace(options: ClientAuthOptions): boolean {
+    if (isDeepStrictEqual(options, this.#options)) return false;
+    this.#load(options);
+    this.#options = options;
+    this.acceptedKeys.clear();
+    return true;
+  }
+
+  #load({ file, plain = false }: ClientAuthOptions): void {
+    const keys = file === null ? null : readClientCredentials(file);
     if (file === null && plain) {
       const message = 'plain: requires keys; a client without keys always connects in plaintext';
       throw new ConfigError([message]);
     }
-    if (this.keys !== null && !capability.curve) throw new ConfigError([CURVE_UNAVAILABLE]);
+    if (keys !== null && !capability.curve) throw new ConfigError([CURVE_UNAVAILABLE]);
+    this.keys = keys;
   }
 
   /** The cluster public keys to try, in order. Null stands for a plaintext connection. */

@@ -37,6 +37,8 @@ const STATUS_RETRIES_MAX = 20;
 
 /** The interval at which the quorum is checked while requests are pending. */
 const OUTAGE_CHECK_MS = 300;
+/** The interval at which the data directory is read while one of its nodes is unavailable. */
+const DIRECTORY_POLL_MS = 100;
 const DRAIN_POLL_MS = 5;
 const UPKEEP: SubmitOptions = { isUpkeep: true };
 /**
@@ -73,6 +75,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   #outage: QuorumOutage | null = null;
   #cancelOutageCheck: (() => void) | null = null;
   #cancelLeaderlessPoll: (() => void) | null = null;
+  #cancelDirectoryPoll: (() => void) | null = null;
 
   constructor(platform: Platform, settings: ClientSettings) {
     const auth = new ClientAuth({ file: settings.keys, plain: settings.plain });
@@ -103,6 +106,17 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
       settings,
     );
     this.#schedulePoll(settings.silenceMs);
+    this.#followDirectory();
+  }
+
+  #followDirectory(): void {
+    if (this.#isClosed || this.#cancelDirectoryPoll || !this.#nodes.awaitsDirectory) return;
+    this.#cancelDirectoryPoll = this.clock.after(DIRECTORY_POLL_MS, () => {
+      this.#cancelDirectoryPoll = null;
+      this.#followDirectory();
+    });
+    this.#nodes.followDirectory();
+    this.#dispatcher.queue.scheduleFlush(); // Queued requests may have to fail now.
   }
 
   get rawValues(): boolean {
@@ -187,6 +201,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     this.#cancelPoll?.();
     this.#cancelOutageCheck?.();
     this.#cancelLeaderlessPoll?.();
+    this.#cancelDirectoryPoll?.();
     await this.#dispatcher.close();
     const closed = Promise.all([
       watchesClosed,
@@ -206,6 +221,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     this.#nodes.clearLeader(connection);
     this.#refreshLeader();
     this.#updateState();
+    this.#followDirectory();
   }
 
   onLost(connection: Connection, epoch: number): void {

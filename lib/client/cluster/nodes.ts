@@ -1,10 +1,13 @@
+import type { RunningNodeInfo } from '../../storage/data-dir/nodes.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
+import { ConfigError } from '../../util/errors.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import type { Member, Status } from '../operations.ts';
 import type { ClientSettings } from '../options.ts';
 import type { Platform } from '../platform.ts';
 import type { ClientAuth } from './auth.ts';
 import { type ClusterIdentity, Connection, type ConnectionListener } from './connection.ts';
+import { NodeDirectory } from './directory.ts';
 
 /** The maximum number of discovered nodes that a client connects to, in addition to its seeds. */
 const DISCOVERED_MAX = 32;
@@ -30,6 +33,11 @@ export class NodePool {
   readonly #settings: ClientSettings;
   readonly #auth: ClientAuth;
   readonly #listener: ConnectionListener;
+  /** The source of the seeds, if the options name a data directory instead of endpoints. */
+  readonly #directory: NodeDirectory | null;
+  #seedCount: number;
+  /** The reason why the key that the data directory names cannot be used, or null. */
+  #keyProblem: string | null = null;
   /** The time of the first authentication failure since the last successful connection. */
   #authRejectedAtMs: number | null = null;
   #leaderId: number | null = null;
@@ -54,7 +62,67 @@ export class NodePool {
     this.#settings = settings;
     this.#auth = auth;
     this.#listener = listener;
+    this.#directory = settings.data === null ? null : new NodeDirectory(settings.data);
+    this.#seedCount = settings.endpoints.length;
     for (const endpoint of settings.endpoints) this.#add(endpoint, true);
+  }
+
+  /** Whether the data directory may lead to a node that the client does not reach at present. */
+  get awaitsDirectory(): boolean {
+    if (this.#directory === null) return false;
+    const seeds = [...this.#connections].filter(({ isSeed }) => isSeed);
+    return seeds.length === 0 || !seeds.every(isIdentified);
+  }
+
+  /** Makes the nodes that now run in the data directory the seeds. */
+  followDirectory(): void {
+    const directory = this.#readDirectory();
+    const [first] = directory?.nodes ?? [];
+    // The next process usually has the same ports, so the connections stay while no node runs.
+    if (!directory || !first) return;
+    const hasNewKeys = this.#adoptCredentials(first.credentials);
+    if (this.#keyProblem !== null) return;
+    const endpoints = directory.nodes.map(({ client }) => client);
+    for (const connection of this.#connections) {
+      if (hasNewKeys || connection.isSeed !== endpoints.includes(connection.endpoint))
+        this.#drop(connection);
+    }
+    this.#seedCount = endpoints.length;
+    for (const endpoint of endpoints) if (!this.#byEndpoint(endpoint)) this.#add(endpoint, true);
+  }
+
+  #readDirectory(): NodeDirectory | null {
+    const directory = this.#directory;
+    directory?.read();
+    if (directory && this.cluster.clusterId === null)
+      this.cluster = { ...this.cluster, clusterId: directory.clusterId };
+    return directory;
+  }
+
+  /** Uses the node's own key unless the options name one. Returns whether the key has changed. */
+  #adoptCredentials({ keys, plain = false }: RunningNodeInfo['credentials']): boolean {
+    if (this.#settings.keys !== null) return false;
+    try {
+      this.#keyProblem = null;
+      return this.#auth.replace({ file: keys ?? null, plain });
+    } catch (error) {
+      if (!(error instanceof ConfigError)) throw error;
+      this.#keyProblem = `the cluster requires a key, and that of its node cannot be used (${error.message}); pass your own NAME.key_secret file (--keys FILE, or the keys option of connect)`;
+      return false;
+    }
+  }
+
+  /** Explains through the data directory why no node is available. Returns null without one. */
+  describeDirectory(): string | null {
+    return this.#directory?.describeUnreachable() ?? null;
+  }
+
+  #drop(connection: Connection): void {
+    this.#connections.delete(connection);
+    this.clearLeader(connection);
+    // The next list of members restores any other connection that is still needed.
+    this.#membersIndex = -1;
+    this.#closing = Promise.all([this.#closing, connection.remove()]).then(() => {});
   }
 
   async close(): Promise<void> {
@@ -127,7 +195,7 @@ export class NodePool {
       if (!isAvailable(connection)) continue;
       const { isSeed, cooldownUntilMs, term } = connection;
       // A client with a single seed prefers that node, and uses others only while it cannot serve.
-      const isPreferred = isSeed || this.#settings.endpoints.length > 1;
+      const isPreferred = isSeed || this.#seedCount > 1;
       // A node in an earlier term may be cut off from the others.
       const rank =
         (cooldownUntilMs > now || term < this.#term ? 0 : 4) +
@@ -184,6 +252,7 @@ export class NodePool {
    * addresses can be reused. A client that has no cluster ID yet adopts the first one reported.
    */
   #matchCluster(reported: ClusterIdentity, isSeed: boolean): Connection['clusterMatch'] {
+    if (this.cluster.clusterId === null && reported.clusterId !== null) this.#readDirectory();
     const { name, clusterId } = this.cluster;
     if (name !== null && reported.name !== name) return 'different';
     // A node that has just started may not have learned the cluster ID yet.
@@ -191,6 +260,8 @@ export class NodePool {
     if (clusterId !== null && reported.clusterId !== clusterId) return 'different';
     // An advertised address may lead to another cluster, so a seed has the say while there is one.
     const isNewId = clusterId === null && reported.clusterId !== null;
+    // Only the data directory says which cluster is its own. Its node is about to record that.
+    if (isNewId && this.#directory !== null) return 'unknown';
     if (isNewId && !isSeed && this.connected().some((it) => it.isSeed && isAvailable(it)))
       return 'unknown';
     this.cluster = reported;
@@ -265,12 +336,16 @@ export class NodePool {
    * cluster or none accepts the client's credentials. Otherwise null.
    */
   get fatalError(): ClientErrorReply | null {
+    if (this.#keyProblem !== null) return clientErrorReply('UNAUTHORIZED', this.#keyProblem);
     const members = [...this.#connections].filter((it) => !it.isRemoved && isTrusted(it));
     const authFailure = this.#authFailure(members);
     if (authFailure !== null) return authFailure;
     const foreign = this.#foreignNodes();
     const isAnyMatching = members.some(({ up, clusterMatch }) => up && clusterMatch === 'same');
     if (isAnyMatching || foreign.length * 2 <= members.length) return null;
+    // Another cluster has taken the ports, and the directory's next node will choose others.
+    const { clusterId } = this.cluster;
+    if (this.#directory && (this.#directory.clusterId ?? clusterId) === clusterId) return null;
     const message =
       `cluster mismatch: ${this.#describeClusterMismatch(foreign)}. Either the cluster was ` +
       're-created or restored, or another cluster uses its addresses. No request was sent there. ' +
@@ -313,6 +388,7 @@ export class NodePool {
         'a node that is starting, has not joined or was removed does that, so run raftmq health'
       );
     }
+    if (this.#directory !== null) return this.#directory.describeUnreachable();
     const [socketError] = [...this.#connections].flatMap(
       (connection) => connection.socketError ?? [],
     );
@@ -344,8 +420,7 @@ export class NodePool {
   }
 
   #connect(endpoint: string): Connection | null {
-    const { endpoints, follow } = this.#settings;
-    const connectionsMax = endpoints.length + (follow ? DISCOVERED_MAX : 0);
+    const connectionsMax = this.#seedCount + (this.#settings.follow ? DISCOVERED_MAX : 0);
     if (this.#connections.size >= connectionsMax || validateEndpoint(endpoint) !== null)
       return null;
     return this.#add(endpoint, false);

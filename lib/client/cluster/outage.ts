@@ -38,7 +38,11 @@ export async function detectOutage(
       ...(explainByReplies(node, clock.now()) ?? (await diagnoseEndpoint(node.endpoint))),
     })),
   );
-  const errorReply = createOutageError(missing, voters.length, quorumSize);
+  const local = available.length === 0 ? nodes.describeDirectory() : null;
+  const errorReply =
+    local === null
+      ? createOutageError(missing, voters.length, quorumSize)
+      : clientErrorReply('UNREACHABLE', local);
   const downCount = missing.filter((node) => node.isCertain).length;
   if (voters.length - downCount >= quorumSize) return { errorReply, isCertain: false };
   if (unavailable.length === voters.length) return { errorReply, isCertain: !waitForCluster };

@@ -5,6 +5,7 @@ import { dirname, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { StorageError } from '../../util/errors.ts';
+import { checkPlatform } from '../../util/platform.ts';
 import type { Disk } from '../fs/disk.ts';
 import {
   makeDirectory,
@@ -64,6 +65,7 @@ export function createIncarnation(): number {
  * - TOO_NEW, FULL or IO.
  */
 export async function openDataDirectory(path: string, expected: ExpectedIdentity) {
+  checkPlatform();
   const paths = nodePaths(path);
   const { path: root, walPath, snapshotsPath } = paths;
   checkRestoreFinished(root);

@@ -13,6 +13,7 @@ import type { Disk } from '../fs/disk.ts';
 import { readFile, replaceFile } from '../fs/files.ts';
 import { type LogOwner, segmentId } from '../wal/segment.ts';
 import { createLog } from '../wal/segment-writer.ts';
+import { IDENTITY_FILE } from './nodes.ts';
 
 /**
  * The contents of `identity.json`: which node owns the data directory, and the initial members of
@@ -82,7 +83,7 @@ export function toInitialMembers(
   });
 }
 
-export const IDENTITY_FILE = 'identity.json';
+export { IDENTITY_FILE };
 export const IDENTITY_TEMP_FILE = 'identity.json.tmp';
 /**
  * The format for cluster version 1. It stores each member's endpoints, whereas format 1 stored only

@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { StorageError } from '../../util/errors.ts';
 import { FILE_MODE, storageError } from '../fs/node-disk.ts';
+import { LOCK_FILE } from './nodes.ts';
 
-export const LOCK_FILE = 'lock';
+export { LOCK_FILE };
 
 /**
  * The part of the fs-native-extensions addon that this file uses. A `length` of 0 locks the whole

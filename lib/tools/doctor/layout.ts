@@ -9,6 +9,7 @@ import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
+import { ENDPOINTS_FILE } from '../../storage/data-dir/nodes.ts';
 import { RESTORE_MARKER, RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
@@ -24,6 +25,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     IDENTITY_FILE,
     IDENTITY_TEMP_FILE,
     LOCK_FILE,
+    ENDPOINTS_FILE,
     RESTORE_MARKER,
     RESTORE_RECORD,
     RESERVE_FILE,

@@ -1,0 +1,38 @@
+import { resolve } from 'node:path';
+import {
+  describeNoNode,
+  findRunningNodes,
+  type RunningNodeInfo,
+} from '../../storage/data-dir/nodes.ts';
+
+/**
+ * The data directory through which a client finds its nodes. It is read again whenever one of them
+ * is unavailable, because the next process to run a node may listen on other ports.
+ */
+export class NodeDirectory {
+  nodes: readonly RunningNodeInfo[] = [];
+  readonly #path: string;
+
+  constructor(data: string) {
+    // The process may change its working directory later.
+    this.#path = resolve(data);
+  }
+
+  read(): void {
+    this.nodes = findRunningNodes(this.#path);
+  }
+
+  get clusterId(): number | null {
+    return this.nodes.find(({ clusterId }) => clusterId !== null)?.clusterId ?? null;
+  }
+
+  /** Describes what is wrong and what to do, when none of the nodes can be reached. */
+  describeUnreachable(): string {
+    const [node] = this.nodes;
+    if (node === undefined) return describeNoNode(this.#path);
+    return (
+      `the node in ${node.path} does not answer at ${node.client}. It is starting or has crashed, ` +
+      'or it runs in another container or on another host; check the process that runs it'
+    );
+  }
+}

@@ -4,7 +4,7 @@ import { toEndpoints } from '../../lib/server/embed/addresses.ts';
 import type { NodeControl } from '../../lib/server/embed/node-control.ts';
 import type { EmbeddedOptions } from '../../lib/server/embed/options.ts';
 import { waitForLock } from '../../lib/server/embed/wait-for-lock.ts';
-import { throwReworded } from '../../lib/server/embed/wording.ts';
+import { throwToApplication } from '../../lib/util/advice.ts';
 import { findMember } from '../../lib/server/peers/join-options.ts';
 import { readIdentity } from '../../lib/storage/data-dir/data-directory.ts';
 import { ConfigError, StorageError } from '../../lib/util/errors.ts';
@@ -18,7 +18,7 @@ export async function runEmbedded(options: EmbeddedOptions): Promise<RunningNode
   await waitForLock(path, options);
   if (options.join || options.autoJoin) await checkNotRemoved(path, options.id);
   const starting = options.needsPorts ? runOnFreePorts(path, options) : runMember(options);
-  const node = await starting.catch(throwReworded);
+  const node = await starting.catch(throwToApplication);
   // `closed` is reported by the embedded node, which does not exist yet.
   node.closed.catch(() => {});
   return node;
@@ -60,7 +60,7 @@ export async function controlNode(id: number, node: RunningNode): Promise<NodeCo
   await firstValueFrom(node.status$, { defaultValue: null });
   return {
     clientEndpoint: node.endpoints.client,
-    closed: node.closed.catch(throwReworded),
+    closed: node.closed.catch(throwToApplication),
     isMember: () => {
       const status = node.status();
       return status === null || findMember(status.configuration.members, id) !== null;

@@ -2,7 +2,6 @@ import type { Config } from '../../../config/schema.ts';
 import { describeException } from '../../util/describe-exception.ts';
 import { formatLogMessage, formatLogValue } from '../../util/log-messages.ts';
 import { createLogger, type Logger, type LogLevel } from '../../util/logger.ts';
-import { reword } from './wording.ts';
 
 export const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
@@ -22,7 +21,7 @@ export function adaptLogger(logger: Logger, config: Config, node: number | null)
   return createLogger((level, event, fields) => {
     try {
       if (!(PINO_SYMBOL in logger)) return logger[level](event, fields);
-      const message = reword(formatLogMessage(event, fields).text);
+      const message = formatLogMessage(event, fields, 'application').text;
       (logger as unknown as PinoLogger)[level]({ node, event, ...fields }, message);
     } catch (error) {
       const reason = `the logger threw: ${describeException(error).reason}`;
@@ -36,8 +35,7 @@ export function createStderrLogger({ log }: Config, node: number | null): Logger
   const prefix = node === null ? 'raftmq' : `raftmq node ${node}`;
   return createLogger((level, event, { stack, ...fields }) => {
     if (LEVELS.indexOf(level) < LEVELS.indexOf(log.level)) return;
-    const { text: original, rest } = formatLogMessage(event, fields);
-    const text = reword(original);
+    const { text, rest } = formatLogMessage(event, fields, 'application');
     if (log.format === 'json') {
       const line = { level, time: new Date(), node, event, msg: text, ...fields, stack };
       return console.error(JSON.stringify(line));

@@ -4,7 +4,8 @@ import { isQuorum } from '../../raft/membership/quorum.ts';
 import { committedConfiguration } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import { IdentityError, NotMemberError, UnsupportedVersionError } from '../../util/errors.ts';
+import { createAdvisedError } from '../../util/advice.ts';
+import { createIdentityError, IdentityError, NotMemberError, UnsupportedVersionError } from '../../util/errors.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
@@ -92,7 +93,7 @@ export class ExitPolicy {
     const { clusterIds, identity, addressBook } = this.#context;
     if (!this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS)) return;
     if (!isQuorum(addressBook.status.configuration, (id) => clusterIds.isReplaced(id))) return;
-    throw new IdentityError(describeReplacedQuorum(identity.node));
+    throw createIdentityError(describeReplacedQuorum(identity.node));
   }
 
   /**
@@ -124,7 +125,7 @@ export class ExitPolicy {
     if (!isAlone || !clusterIds.expectsOtherIncarnation(report) || isBackup(clusterIds.origin))
       return;
     if (report.hasLeader && stateMachine.rev === 0) {
-      throw new IdentityError(describeLostData(identity.node, report.from));
+      throw createIdentityError(describeLostData(identity.node, report.from));
     }
     logger.error('peer.former', { id: report.from, self: identity.node });
   }
@@ -142,7 +143,7 @@ export class ExitPolicy {
       mismatch.kind === 'selfOutdated'
         ? this.#speaksForCluster(report, isTrusted)
         : (isTrusted && isNewcomer) || this.#isOutnumbered(report, agrees);
-    if (isWrong) throw new IdentityError(describeMachineMismatch(identity.node, mismatch));
+    if (isWrong) throw createIdentityError(describeMachineMismatch(identity.node, mismatch));
   }
 
   /**
@@ -175,7 +176,7 @@ export class ExitPolicy {
       report && clusterIds.clusterId === null
         ? describeOriginMismatch(self, { id: sender.from, origin: report.origin })
         : null;
-    return new IdentityError(message ?? describeClusterIdMismatch(self.id, sender.from));
+    return createIdentityError(message ?? describeClusterIdMismatch(self.id, sender.from));
   }
 
   /** @throws {IdentityError} if the rejection shows that this node cannot continue. */
@@ -185,9 +186,10 @@ export class ExitPolicy {
     if (rejection.rejectedIncarnation !== identity.incarnation || this.#isRemoved) return;
     if (!this.#handleRejection(rejection)) return;
     if (rejection.reason === 'ClusterIdMismatch') throw this.#createOtherClusterError(rejection);
-    const message = describeRejection(rejection, identity.node, versions.maxSupported);
-    if (rejection.reason === 'VersionUnsupported') throw new UnsupportedVersionError(message);
-    throw new (rejection.reason === 'NotMember' ? NotMemberError : IdentityError)(message);
+    const { reason } = rejection;
+    const ErrorClass = reason === 'NotMember' ? NotMemberError : reason === 'VersionUnsupported' ? UnsupportedVersionError : IdentityError;
+    const advice = describeRejection(rejection, identity.node, versions.maxSupported);
+    throw createAdvisedError((message) => new ErrorClass(message), advice);
   }
 
   /** This method and the four `#handle…` methods below return true if the rejection is fatal. */

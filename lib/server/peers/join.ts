@@ -9,7 +9,8 @@ import { isVoter } from '../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
-import { ConfigError, IdentityError, UnsupportedVersionError } from '../../util/errors.ts';
+import { advice, optionName, removeMember, setCluster } from '../../util/advice.ts';
+import { createConfigError, createIdentityError, IdentityError, UnsupportedVersionError } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { Endpoints } from '../context.ts';
 import type { OpenStateMachine } from '../startup/open-state-machine.ts';
@@ -24,6 +25,8 @@ const LOG_INTERVAL_MS = 5_000;
 const REQUEST_OPTIONS = { timeoutMs: 3_000 };
 /** An initial member starts anyway if it cannot reach the cluster within this time. */
 const INITIAL_MEMBER_WAIT_MS = 5_000;
+const KEYS_REQUIRED =
+  'the cluster requires a key; give this node the setting access.keys, as on the other nodes';
 
 /** The parameters of `runMember`. */
 export type MemberOptions = {
@@ -75,17 +78,15 @@ export type JoinContext = MemberOptions & {
 export async function planAutoJoin(options: MemberOptions): Promise<readonly string[] | null> {
   const { config, id } = options;
   if (config.bootstrap !== 'all') {
-    throw new ConfigError([
-      `--auto-join: bootstrap is ${config.bootstrap}, so nodes that lose their data could create ` +
-        'a second cluster; set bootstrap to all',
-    ]);
+    throw createConfigError(
+      advice`${optionName('autoJoin')}: bootstrap is ${config.bootstrap}, so nodes that lose their data could create a second cluster; set bootstrap to all`,
+    );
   }
   const path = join(config.data, `${id}`);
   const stored = await readIdentity(path);
   if (stored !== null && stored.removed !== null) {
-    throw new IdentityError(
-      `node ${id} was removed from the cluster, and --auto-join does not add it again; ` +
-        `to add it as a new member, delete ${path} and restart the node`,
+    throw createIdentityError(
+      advice`node ${id} was removed from the cluster, and ${optionName('autoJoin')} does not add it again; to add it as a new member, delete ${path} and restart the node`,
     );
   }
   // A cluster ID proves that this initial member has been part of a running cluster.
@@ -121,11 +122,9 @@ export async function resolveJoinOptions(context: JoinContext): Promise<JoinOpti
     members,
   } = clusterStatus;
   if (cluster !== config.cluster) {
-    throw new ConfigError([
-      `--join: the cluster at ${endpoints.join(', ')} is named ${JSON.stringify(cluster)}, but ` +
-        `this node is configured for ${JSON.stringify(config.cluster)}; ` +
-        `pass --cluster ${cluster}, or join a different cluster`,
-    ]);
+    throw createConfigError(
+      advice`${optionName('join')}: the cluster at ${endpoints.join(', ')} is named ${JSON.stringify(cluster)}, but this node is configured for ${JSON.stringify(config.cluster)}; ${setCluster(cluster)}, or join a different cluster`,
+    );
   }
   if (clusterVersion > config.clusterVersion) {
     throw new UnsupportedVersionError(
@@ -141,10 +140,8 @@ export async function resolveJoinOptions(context: JoinContext): Promise<JoinOpti
   const member = members.find((node) => node.id === id);
   const memberIncarnation = member?.incarnation ?? null;
   if (memberIncarnation !== null && memberIncarnation !== stored?.incarnation) {
-    throw new IdentityError(
-      `node ${id} is already a member of the cluster, but its data is not in ${path}. If it runs ` +
-        'elsewhere, stop it there or give this node a different ID. If its data is lost, remove ' +
-        `the member (raftmq remove ${id}) and restart this node`,
+    throw createIdentityError(
+      advice`node ${id} is already a member of the cluster, but its data is not in ${path}. If it runs elsewhere, stop it there or give this node a different ID. If its data is lost, remove the member (${removeMember(id)}) and restart this node`,
     );
   }
   const ownEndpoints = listens ?? member ?? stored?.listens;
@@ -180,7 +177,10 @@ async function queryCluster(context: JoinContext, timeoutMs: number) {
       if (autoJoin && status.last === 0) reason = `node ${status.node} is not in a cluster yet`;
       else if (members.length > 0) return { ...status, members };
     } catch (error) {
-      reason = expectRequestError(error).reply.message;
+      const { code, reply } = expectRequestError(error);
+      // The client's own advice is about client keys, whereas a node needs the cluster key.
+      const lacksKeys = code === 'UNAUTHORIZED' && context.config.access.keys === '';
+      reason = lacksKeys ? KEYS_REQUIRED : reply.message;
     }
     if (timeoutMs > 0) retryLogger.warn('join.waiting', { endpoints, reason });
     if (performance.now() >= deadline) return null;

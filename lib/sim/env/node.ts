@@ -1,4 +1,3 @@
-import { type NodeHandle, type NodeListener, startNode } from '../../../streams/node-handle.ts';
 import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import {
@@ -38,6 +37,7 @@ import type { InstrumentationContext } from './instrumented.ts';
 import { instrumentLog, instrumentStateMachine } from './instrumented.ts';
 import type { CrashOptions } from './memory-file.ts';
 import type { SimNetwork } from './network.ts';
+import { type NodeListener, type Pipeline, runPipeline } from './pipeline.ts';
 import { createSimSpace } from './space.ts';
 import { isStorageError, SimStorage } from './storage.ts';
 import { startThreadedNode } from './worker.ts';
@@ -76,7 +76,7 @@ export class SimNode {
   readonly #sim: SimNodeContext;
   readonly #prng: Prng;
   #directory: ReturnType<typeof createEmptyDirectory>;
-  #running: NodeHandle | null = null;
+  #running: Pipeline | null = null;
   #shutdown: ShutdownSignal | null = null;
   /** True from the request to shut down until the process exits. */
   isShuttingDown = false;
@@ -375,7 +375,7 @@ export class SimNode {
     };
     this.#running = isThreaded
       ? startThreadedNode(boot, context, snapshots, listener)
-      : startNode(boot, context, listener);
+      : runPipeline(boot, context, listener);
   }
 
   /** Completes a graceful shutdown: closes the node's resources and exits. */

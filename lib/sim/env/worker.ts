@@ -1,8 +1,3 @@
-import {
-  type NodeHandle,
-  type NodeListener,
-  startNodeWithService,
-} from '../../../streams/node-handle.ts';
 import { ServiceHost } from '../../../streams/worker/service-host.ts';
 import { ServiceProxy } from '../../../streams/worker/service-proxy.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -11,6 +6,7 @@ import type { ChannelClock, ChannelPort } from '../../server/worker/channel.ts';
 import type { DiskSnapshots } from '../../storage/snapshot/store.ts';
 import { AsyncQueue } from '../../transport/receive.ts';
 import { withOverrides } from './instrumented.ts';
+import { type NodeListener, type Pipeline, runPipelineWithService } from './pipeline.ts';
 
 /**
  * Starts a node with the threaded runtime. Both threads run on the same simulated host.
@@ -22,7 +18,7 @@ export function startThreadedNode(
   context: NodeContext,
   store: Pick<DiskSnapshots, 'attach'>,
   listener: NodeListener,
-): NodeHandle {
+): Pipeline {
   const { clock, logger, network, stateMachine } = context;
   const [mainPort, workerPort] = createChannel(clock);
   const proxy = new ServiceProxy(mainPort, clock, logger, Promise.resolve());
@@ -34,7 +30,7 @@ export function startThreadedNode(
   store.attach(proxy);
   const service = proxy.service(context);
   const overrides = { stateMachine: proxy, network: withOverrides(network, { links: mainLinks }) };
-  const node = startNodeWithService(boot, { ...context, ...overrides }, service, listener);
+  const node = runPipelineWithService(boot, { ...context, ...overrides }, service, listener);
   node.addCleanup(() => host.end());
   return node;
 }

@@ -14,11 +14,11 @@ import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Configuration, EntryId } from '../../../lib/raft/types.ts';
 import type { NodeContext } from '../../../lib/server/context.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
+import { type NodeListener, runPipeline } from '../../../lib/sim/env/pipeline.ts';
 import { startThreadedNode } from '../../../lib/sim/env/worker.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { ClientRoute } from '../../../lib/transport/network.ts';
 import { type Logger, SILENT } from '../../../lib/util/logger.ts';
-import { type NodeListener, startNode } from '../../../streams/node-handle.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { createMemoryStateMachine, LIMITS } from '../kv/state-machine-fixture.ts';
@@ -148,7 +148,7 @@ export function createNodeFixture({
   };
   const running = isThreaded
     ? startThreadedNode(initialState, context, { attach: () => {} }, listener)
-    : startNode(initialState, context, listener);
+    : runPipeline(initialState, context, listener);
 
   /** Runs the event loop until the node is idle, without advancing the clock. */
   const settle = async (): Promise<void> => {

@@ -1,12 +1,12 @@
 import type { Observable } from 'rxjs';
-import type { Output } from '../lib/raft/output.ts';
-import type { RaftState } from '../lib/raft/state/state.ts';
-import type { NodeContext, RaftContext } from '../lib/server/context.ts';
-import { raftLoop, raftNode } from './node.ts';
-import type { ClientService } from './service.ts';
+import { raftLoop, raftNode } from '../../../streams/node.ts';
+import type { ClientService } from '../../../streams/service.ts';
+import type { Output } from '../../raft/output.ts';
+import type { RaftState } from '../../raft/state/state.ts';
+import type { NodeContext, RaftContext } from '../../server/context.ts';
 
 /** Controls a running pipeline, for callers that do not use RxJS. */
-export type NodeHandle = {
+export type Pipeline = {
   /** Stops the pipeline immediately, as a crash would. The listener is not called. */
   stop(): void;
   /** Registers a function to call once the pipeline has ended, for whatever reason. */
@@ -23,25 +23,25 @@ export type NodeListener = {
 };
 
 /** Starts a node that applies entries and serves clients in the calling thread. */
-export function startNode(
+export function runPipeline(
   initialState: RaftState,
   context: NodeContext,
   listener: NodeListener,
-): NodeHandle {
+): Pipeline {
   return start(raftNode(initialState, context), listener);
 }
 
 /** Starts a node that applies entries and serves clients through `service`. */
-export function startNodeWithService(
+export function runPipelineWithService(
   initialState: RaftState,
   context: RaftContext,
   service: ClientService,
   listener: NodeListener,
-): NodeHandle {
+): Pipeline {
   return start(raftLoop(initialState, context, service), listener);
 }
 
-function start(node$: Observable<Output>, listener: NodeListener): NodeHandle {
+function start(node$: Observable<Output>, listener: NodeListener): Pipeline {
   const { onOutput, onError, onComplete } = listener;
   const subscription = node$.subscribe({
     ...(onOutput && { next: onOutput }),

@@ -7,9 +7,12 @@ import {
   resolveJoinOptions,
 } from '../lib/server/peers/join.ts';
 import { INITIAL_MEMBER, type JoinOptions } from '../lib/server/peers/join-options.ts';
+import { checkNotBesideData } from '../lib/server/startup/beside-data.ts';
 import { nodeCredentials } from '../lib/server/startup/node-credentials.ts';
 import { NotMemberError } from '../lib/util/errors.ts';
+import { checkPlatform } from '../lib/util/platform.ts';
 import {
+  type InternalOptions,
   internalsOf,
   type RunningNode,
   runNode,
@@ -19,15 +22,24 @@ import {
 
 /** Runs a node that may have to join. start.ts has the contract of this public function. */
 export async function runMember(options: MemberOptions): Promise<RunningNode> {
+  checkPlatform();
+  await checkNotBesideData(options);
+  return await runCheckedMember(options);
+}
+
+type Options = MemberOptions & { readonly internal?: InternalOptions };
+
+/** Runs a node that may have to join, once `checkNotBesideData` has passed. */
+export async function runCheckedMember(options: Options): Promise<RunningNode> {
   const node = await enterCluster(options, false);
   return options.autoJoin ? joinIfRejected(options, node) : node;
 }
 
-async function enterCluster(options: MemberOptions, mustJoin: boolean): Promise<RunningNode> {
+async function enterCluster(options: Options, mustJoin: boolean): Promise<RunningNode> {
   const { config, listens = null, signal } = options;
   signal?.throwIfAborted();
   const endpoints = options.autoJoin ? await planAutoJoin(options) : options.join;
-  if (!endpoints) return await startNode(options, { ...INITIAL_MEMBER, listens });
+  if (!endpoints) return await runUnlessAborted(options, { ...INITIAL_MEMBER, listens });
   // Most nodes never join, so they do not pay for loading the client library.
   const { connect } = await import('../lib/client/client.ts');
   const client = connect({ endpoints, ...nodeCredentials(config.access) });
@@ -38,7 +50,7 @@ async function enterCluster(options: MemberOptions, mustJoin: boolean): Promise<
   try {
     const joinOptions = await resolveJoinOptions(context);
     if (!joinOptions.isJoining) await client.close();
-    const node = await startNode(options, joinOptions);
+    const node = await runUnlessAborted(options, joinOptions);
     return joinOptions.isJoining ? joinInBackground(context, node) : node;
   } catch (error) {
     await client.close();
@@ -50,10 +62,17 @@ async function enterCluster(options: MemberOptions, mustJoin: boolean): Promise<
 }
 
 /** Starts the node. Recovery cannot be interrupted, so an aborted node is stopped afterward. */
-async function startNode(options: MemberOptions, joinOptions: JoinOptions): Promise<RunningNode> {
+async function runUnlessAborted(options: Options, joinOptions: JoinOptions): Promise<RunningNode> {
   const { config, id, logger, openStateMachine, http, signal } = options;
   signal?.throwIfAborted();
-  const node = await runNode(config, id, logger, openStateMachine, { ...joinOptions, http });
+  const node = await runNode(
+    config,
+    id,
+    logger,
+    openStateMachine,
+    { ...joinOptions, http },
+    options.internal,
+  );
   if (signal?.aborted) await node.stop();
   signal?.throwIfAborted();
   return node;
@@ -83,7 +102,7 @@ function joinInBackground(context: JoinContext, node: RunningNode): RunningNode 
  * Lets nodes start in any order. A new node that found no cluster waits to bootstrap one. If the
  * cluster then turns out to exist without it, the node starts again and joins.
  */
-function joinIfRejected(options: MemberOptions, first: RunningNode): RunningNode {
+function joinIfRejected(options: Options, first: RunningNode): RunningNode {
   const stopping = new AbortController();
   const { signal } = stopping;
   let current = first;

@@ -38,6 +38,10 @@ import {
   type NodeSetup,
   recoverFiles,
 } from '../lib/server/startup/boot.ts';
+import {
+  type ChosenEndpoints,
+  keepOrChooseEndpoints,
+} from '../lib/server/startup/choose-endpoints.ts';
 import { KeyringWatcher } from '../lib/server/startup/keyring-watcher.ts';
 import { computeLimits } from '../lib/server/startup/limits.ts';
 import type { OpenStateMachine } from '../lib/server/startup/open-state-machine.ts';
@@ -49,6 +53,7 @@ import { Volume } from '../lib/storage/space/volume.ts';
 import { CleanupStack } from '../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 import type { Logger } from '../lib/util/logger.ts';
+import { checkPlatform } from '../lib/util/platform.ts';
 import { version } from '../lib/util/version.ts';
 import { createRuntime, type Runtime } from './runtimes.ts';
 
@@ -97,6 +102,15 @@ export function withInternals(node: RunningNode, getInternals: () => NodeInterna
   return Object.assign(node, { [INTERNALS]: getInternals });
 }
 
+/** What the embedding API and the test cluster may pass to a node, and applications may not. */
+export type InternalOptions = {
+  readonly clock?: Clock;
+  /** The lock of the data directory, if the caller has acquired it and will release it. */
+  readonly lock?: number | undefined;
+  /** Lets the only member of a cluster move to free loopback ports if it cannot listen at its own. */
+  readonly mayMove?: boolean | undefined;
+};
+
 /** Assembles and starts a node. start.ts has the contract of this public function. */
 export async function runNode(
   config: Config,
@@ -104,8 +118,9 @@ export async function runNode(
   logger: Logger,
   openStateMachine: OpenStateMachine | URL | null = null,
   joinOptions: Partial<JoinOptions> = {},
-  clock: Clock = realClock,
+  { clock = realClock, lock, mayMove }: InternalOptions = {},
 ): Promise<RunningNode> {
+  checkPlatform();
   if (config.runtime === 'threaded' && typeof openStateMachine === 'function') {
     throw new ConfigError([
       'runtime: the threaded runtime cannot pass a function to its worker thread; pass the URL ' +
@@ -120,6 +135,8 @@ export async function runNode(
     customStateMachine: openStateMachine,
     joinOptions: { ...INITIAL_MEMBER, ...joinOptions },
     clock,
+    lock,
+    mayMove,
   };
   try {
     return await start(options, cleanup);
@@ -129,11 +146,12 @@ export async function runNode(
   }
 }
 
-type NodeOptions = Pick<NodeSetup, 'config' | 'logger' | 'customStateMachine'> & {
-  readonly id: NodeId;
-  readonly joinOptions: JoinOptions;
-  readonly clock: Clock;
-};
+type NodeOptions = Pick<NodeSetup, 'config' | 'logger' | 'customStateMachine'> &
+  InternalOptions & {
+    readonly id: NodeId;
+    readonly joinOptions: JoinOptions;
+    readonly clock: Clock;
+  };
 
 async function start(options: NodeOptions, cleanup: CleanupStack): Promise<RunningNode> {
   const { config, id, joinOptions } = options;
@@ -155,7 +173,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     cleanup,
   );
   const { members } = initialState.configuration;
-  const endpoints = resolveEndpoints(options, members, directory);
+  const { endpoints, release } = await resolveEndpoints(options, members, directory);
   publishEndpoints(setup, endpoints, http);
   logMemberDifference(config.nodes, members, logger);
 
@@ -185,7 +203,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
   };
   if (keyringWatcher) cleanup.add(keyringWatcher);
   const { onLoopStart, submit } = createInputRelay();
-  const { context, run } = await runtime.open({ ...common, onLoopStart }, cleanup);
+  const { context, run } = await runtime.open({ ...common, onLoopStart }, cleanup).finally(release);
   logStart(setup, context, initialState.status);
   if (adminServer) {
     const dashboard = cleanup.add(createLazyDashboard(context, config, keyringWatcher));
@@ -223,7 +241,7 @@ async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<N
     version: maxVersion,
   };
   new Volume(path).prepareForStartup();
-  const directory = cleanup.add(await openDataDirectory(path, expectedIdentity));
+  const directory = cleanup.add(await openDataDirectory(path, expectedIdentity, options.lock));
   const { incarnation, history: clusterId, origin } = directory;
   const self = { cluster, node: id, incarnation, clusterId, origin };
   const identity = { ...self, version: maxVersion, processId: createProcessId() };
@@ -259,16 +277,20 @@ async function recover(
 }
 
 /** Takes the endpoints from the join options, the configuration, the log or the data directory. */
-function resolveEndpoints(
-  { config, id, joinOptions }: NodeOptions,
+async function resolveEndpoints(
+  { config, id, joinOptions, mayMove }: NodeOptions,
   members: readonly Member[],
   directory: NodeSetup['directory'],
-): Endpoints {
+): Promise<ChosenEndpoints> {
   const configured = config.nodes.find((node) => node.id === id);
   const source = joinOptions.listens ?? configured ?? findMember(members, id) ?? directory.listens;
   if (!source) throw unknownNodeError(config, id);
   const { peer, client, events } = source;
-  return { peer, client, events };
+  const endpoints = { peer, client, events };
+  // Only the log knows whether the cluster has grown, and other members need the address to stay.
+  const isAlone = members.length === 1 && findMember(members, id) !== null;
+  if (mayMove && isAlone) return await keepOrChooseEndpoints(endpoints, config.listen.host);
+  return { endpoints, release: () => {} };
 }
 
 /** Logs the start, and warns if a new data directory seems to be the result of a wrong path. */

@@ -6,9 +6,10 @@ import type { Config } from '../config/schema.ts';
 import { checkDefinition, type Machine } from '../lib/machine/definition.ts';
 import { warnAboutBlocks } from '../lib/server/embed/block-detector.ts';
 import { containFailure } from '../lib/server/embed/contain-failure.ts';
-import { type EmbeddedNode, embedNode } from '../lib/server/embed/embedded-node.ts';
+import type { EmbeddedNode } from '../lib/server/embed/embedded-node.ts';
 import { startNodeProcess } from '../lib/server/embed/node-process.ts';
 import { type ReplicateOptions, resolveOptions } from '../lib/server/embed/options.ts';
+import { startEmbedded } from '../lib/server/embed/start.ts';
 import type { MemberOptions } from '../lib/server/peers/join.ts';
 import type { JoinOptions } from '../lib/server/peers/join-options.ts';
 import type { Logger } from '../lib/util/logger.ts';
@@ -19,6 +20,8 @@ import type { OpenStateMachine, RunningNode } from './run-node.ts';
  * Starts a node of the database of keys, locks and work queues. The node runs in a child process
  * that ends with this one, so a busy application does not delay it. The call resolves once the node
  * is running, without waiting for a leader, so the nodes of a cluster can be started one after another.
+ *
+ * With `shared`, every process of an application can make this call, and one of them runs the node.
  *
  * @example
  * await using node = await startNode({ data: 'data' });
@@ -32,8 +35,10 @@ import type { OpenStateMachine, RunningNode } from './run-node.ts';
  */
 export async function startNode(options: ReplicateOptions): Promise<EmbeddedNode> {
   const resolved = await resolveOptions(null, options);
-  const starting = startNodeProcess(new URL('./embed/node-main.js', import.meta.url), resolved);
-  const node = await embedNode(resolved, starting);
+  const entryPoint = new URL('./embed/node-main.js', import.meta.url);
+  const node = await startEmbedded(resolved, (lock, signal) =>
+    startNodeProcess(entryPoint, { ...resolved, signal }, lock),
+  );
   return { ...node, closed: containFailure(node.closed, resolved.logger) };
 }
 

@@ -86,14 +86,16 @@ export type ClientOptions = {
 };
 
 /** The options of `connect` for a node on this host. */
-export type LocalOptions = Inlined<Omit<ClientOptions, 'endpoints'> & {
-  /**
-   * The data directory in which the node runs. The client finds the node again after a restart, and
-   * uses its key unless `keys` is given.
-   */
-  readonly data: string;
-  readonly endpoints?: undefined;
-}>;
+export type LocalOptions = Inlined<
+  Omit<ClientOptions, 'endpoints'> & {
+    /**
+     * The data directory in which the node runs. The client finds the node again after a restart, and
+     * uses its key unless `keys` is given.
+     */
+    readonly data: string;
+    readonly endpoints?: undefined;
+  }
+>;
 
 /** The options of `watch`. */
 export type WatchOptions = {
@@ -230,7 +232,8 @@ export function resolveClientOptions(options: ClientOptions | LocalOptions): Cli
   }
   const settings = resolveOptions(options, CLIENT_RULES, ['endpoints']);
   const { endpoints } = options;
-  if (settings.data === null) return { ...settings, endpoints: checkEndpoints(endpoints as string[]) };
+  if (settings.data === null)
+    return { ...settings, endpoints: checkEndpoints(endpoints as string[]) };
   if (endpoints === undefined) return { ...settings, endpoints: [] };
   throw new ConfigError(['data: cannot be combined with endpoints; give one of the two']);
 }

@@ -25,26 +25,27 @@ export async function freePorts(count: number): Promise<readonly number[]> {
 
 export type PortReservation = { readonly ports: readonly number[]; release(): void };
 
-/**
- * Reserves consecutive unused loopback TCP ports.
- *
- * @param preferred the first port of a range to try before any other.
- */
-export async function reservePorts(count: number, preferred?: number): Promise<PortReservation> {
-  let reservation = preferred === undefined ? null : await reserveRange(preferred, count);
+/** Reserves consecutive unused loopback TCP ports. */
+export async function reservePorts(count: number): Promise<PortReservation> {
+  let reservation: PortReservation | null = null;
   for (let tried = 0; reservation === null && tried < PORT_COUNT; tried += count) {
     // The range is taken before the first wait, so that concurrent calls do not interleave.
     const first = nextOffset + count > PORT_COUNT ? 0 : nextOffset;
     nextOffset = first + count;
-    reservation = await reserveRange(FIRST_PORT + first, count);
+    reservation = await tryReservePorts(
+      Array.from({ length: count }, (_, i) => FIRST_PORT + first + i),
+    );
   }
   if (reservation !== null) return reservation;
   throw new TransportError(`cannot find ${count} free ports in a row on 127.0.0.1`);
 }
 
-async function reserveRange(first: number, count: number): Promise<PortReservation | null> {
-  const ports = Array.from({ length: count }, (_, i) => first + i);
-  const locks = await Promise.all(ports.map(reserve));
+/** Reserves the given TCP ports, or returns null unless this process can listen on all of them. */
+export async function tryReservePorts(
+  ports: readonly number[],
+  host = '127.0.0.1',
+): Promise<PortReservation | null> {
+  const locks = await Promise.all(ports.map((port) => reserve(port, host)));
   const release = (): void => {
     for (const lock of locks) lock?.close();
   };
@@ -57,7 +58,7 @@ async function reserveRange(first: number, count: number): Promise<PortReservati
  * Reserves a TCP port by binding the UDP port with the same number. The UDP socket acts as a lock
  * between processes, and the operating system releases it when this process exits.
  */
-async function reserve(port: number): Promise<Socket | null> {
+async function reserve(port: number, host: string): Promise<Socket | null> {
   const lock = createSocket('udp4');
   try {
     lock.bind({ port, address: '127.0.0.1', exclusive: true });
@@ -67,14 +68,14 @@ async function reserve(port: number): Promise<Socket | null> {
     return null;
   }
   lock.unref();
-  if (await isFree(port)) return lock;
+  if (await isFree(port, host)) return lock;
   lock.close();
   return null;
 }
 
-async function isFree(port: number): Promise<boolean> {
+async function isFree(port: number, host: string): Promise<boolean> {
   // Without `exclusive`, a worker of node:cluster would share a listener with the other workers.
-  const server = createServer().listen({ port, host: '127.0.0.1', exclusive: true });
+  const server = createServer().listen({ port, host, exclusive: true });
   try {
     await once(server, 'listening');
   } catch {

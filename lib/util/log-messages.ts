@@ -1,4 +1,13 @@
-import { type Advice, advice, formatAdvice, JOIN, REJOIN, type Reader, removeMember, SET_DATA } from './advice.ts';
+import {
+  type Advice,
+  advice,
+  formatAdvice,
+  JOIN,
+  REJOIN,
+  type Reader,
+  removeMember,
+  SET_DATA,
+} from './advice.ts';
 import { printable } from './characters.ts';
 import type { LogFields } from './logger.ts';
 
@@ -41,7 +50,22 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'start.waiting': {
     by: 'why',
     lock: 'waiting up to {timeoutMs} ms for the process with pid {holder} to release {path}',
+    shared:
+      'cannot reach the shared node that the process with pid {holder} runs; waiting until it ' +
+      'answers or that process releases {path}: {reason}',
+    beside:
+      'this node is new, but {path} holds the data of another node; waiting for the cluster to ' +
+      'answer, so that no second cluster is created',
     otherwise: 'waiting for DNS to resolve {hosts}, to find the member that belongs to this host',
+  },
+  'shared.keys': {
+    by: 'hasKeys',
+    true:
+      'the shared node in {path} requires keys, but this process has no access.keys and would run ' +
+      'it without them; give every process the same settings',
+    otherwise:
+      'this process has access.keys, but the shared node in {path} accepts connections without a ' +
+      'key; give every process the same settings',
   },
   'ready.waiting': 'not ready after {ms} ms, because this node has not caught up yet: {reason}',
   'thread.blocked':
@@ -267,6 +291,14 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'members.differ':
     'the configuration lists nodes {configured}, but the cluster members are {members}; ' +
     'using the membership in the Raft log',
+  'members.unlisted':
+    'the cluster has the voters {voters}, but members lacks node {nodes}, which still counts ' +
+    'toward every majority. Editing members removes no node: if it is gone, call ' +
+    'client.removeMember(ID) while a majority is running, and otherwise list it again. If the ' +
+    'majority is lost for good, see raftmq recover',
+  'members.absent':
+    'members lists node {nodes}, but the cluster has only the nodes {members} and tolerates fewer ' +
+    'failures than the list suggests; start the missing nodes with autoJoin, or delete them from members',
   removed: advice`this node was removed from the cluster (entry {index}) and is stopping; to add it again, start it with ${REJOIN}`,
   'join.waiting': 'cannot reach the cluster at {endpoints} yet, retrying: {reason}',
   'join.asking': 'requesting to join the cluster as node {id}',
@@ -367,10 +399,16 @@ export type LogMessage = {
   readonly rest: readonly (readonly [name: string, value: unknown])[];
 };
 
-export function formatLogMessage(event: string, fields: LogFields, reader: Reader = 'operator'): LogMessage {
+export function formatLogMessage(
+  event: string,
+  fields: LogFields,
+  reader: Reader = 'operator',
+): LogMessage {
   const definition = TEMPLATES[event] ?? event;
   const selected = typeof definition === 'function' ? definition(fields) : definition;
-  const entry = Array.isArray(selected) ? formatAdvice(selected, reader) : (selected as string | Variants);
+  const entry = Array.isArray(selected)
+    ? formatAdvice(selected, reader)
+    : (selected as string | Variants);
   const isPlain = typeof entry === 'string';
   const template = isPlain ? entry : (entry[String(fields[entry.by])] ?? entry.otherwise);
   const usedFields = new Set(isPlain ? [] : [entry.by]);

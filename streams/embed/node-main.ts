@@ -2,29 +2,31 @@
 import { ApplicationLink } from '../../lib/server/embed/application-link.ts';
 import type { ToNode } from '../../lib/server/embed/node-process.ts';
 import { tuneProcess } from '../../lib/server/startup/tune-process.ts';
+import type { RunningNode } from '../run-node.ts';
 
 const application = new ApplicationLink();
 
-async function run({ options, applicationPid }: ToNode & { kind: 'start' }): Promise<void> {
+async function run({ options, lock }: ToNode & { kind: 'start' }): Promise<void> {
   tuneProcess();
   // These imports come after `tuneProcess`, and their failures must reach the application.
-  const { controlNode, runEmbedded } = await import('./run-embedded.ts');
-  const { setLockOwner } = await import('../../lib/storage/data-dir/lock.ts');
-  setLockOwner(applicationPid);
+  const { runEmbedded } = await import('./run-embedded.ts');
   const starting = new AbortController();
   const { signal } = starting;
   void application.stopRequested.then(() => starting.abort());
-  const node = await runEmbedded({ ...options, logger: application.logger, signal }).catch(
+  const reportMembership = (node: RunningNode): void => {
+    let configuration: unknown;
+    node.status$.subscribe((status) => {
+      if (status.configuration === configuration) return;
+      configuration = status.configuration;
+      const isMember = status.configuration.members.some(({ id }) => id === options.id);
+      application.send({ kind: 'membership', isMember });
+    });
+  };
+  const { logger } = application;
+  const control = await runEmbedded({ ...options, logger, signal }, lock, reportMembership).catch(
     (error: unknown) => (error === signal.reason ? null : Promise.reject(error)),
   );
-  if (node === null) return;
-  const control = await controlNode(options.id, node);
-  let configuration: unknown;
-  node.status$.subscribe((status) => {
-    if (status.configuration === configuration) return;
-    configuration = status.configuration;
-    application.send({ kind: 'membership', isMember: control.isMember() });
-  });
+  if (control === null) return;
   application.send({ kind: 'started', clientEndpoint: control.clientEndpoint });
   void application.stopRequested.then(control.stop);
   await control.closed;

@@ -15,18 +15,21 @@ import {
 import { clientErrorReply, RaftmqError } from '../../lib/client/error.ts';
 import { type AdapterOptions, MachineAdapter } from '../../lib/machine/adapter.ts';
 import type { AnyMachine } from '../../lib/machine/definition.ts';
-import { type EmbeddedNode, embedNode } from '../../lib/server/embed/embedded-node.ts';
+import type { EmbeddedNode } from '../../lib/server/embed/embedded-node.ts';
+import type { RunNode } from '../../lib/server/embed/node-control.ts';
 import { createOpener } from '../../lib/server/embed/open-machine.ts';
 import type { EmbeddedOptions } from '../../lib/server/embed/options.ts';
+import { startEmbedded } from '../../lib/server/embed/start.ts';
 import { verifyState } from '../../lib/server/embed/verify-state.ts';
 import { enableVersions, findCommonVersion } from '../../lib/server/embed/versions.ts';
 import type { MemberOptions } from '../../lib/server/peers/join.ts';
+import { assert } from '../../lib/util/assert.ts';
 import { rateLimited } from '../../lib/util/logger.ts';
 import type { RunningNode } from '../run-node.ts';
 import { whenIdle } from './idle.ts';
 import { runWhileLeader } from './leader-work.ts';
 import { observeMembers, observeRole, observeState, observeView } from './observe.ts';
-import { controlNode, runEmbedded } from './run-embedded.ts';
+import { runEmbedded } from './run-embedded.ts';
 import type { Replica } from './types.ts';
 
 type AnyReplica = Replica<unknown, unknown, unknown>;
@@ -39,7 +42,7 @@ export async function startReplica(
 ): Promise<{ readonly replica: AnyReplica; readonly node: RunningNode }> {
   const { config, id } = options;
   const logger = rateLimited(options.logger, { by: ['handler'], burst: 5 });
-  let node: RunningNode | null = null;
+  let node = null as RunningNode | null;
   let failure: Error | null = null;
   const commonVersion = (): number =>
     node ? findCommonVersion(node, id, machine.version ?? 1) : 0;
@@ -58,13 +61,16 @@ export async function startReplica(
     },
     pause: yieldToEventLoop,
   });
-  node = await runEmbedded({
-    ...options,
-    openStateMachine: createOpener(machine, adapter, options),
-  });
-  void node.closed.catch(() => {}).then(() => changed$.complete());
+  const run: RunNode = async (lock) => {
+    const openStateMachine = createOpener(machine, adapter, options);
+    const control = await runEmbedded({ ...options, openStateMachine }, lock, (running) => {
+      node = running;
+    });
+    void control.closed.catch(() => {}).then(() => changed$.complete());
+    return control;
+  };
   const stopping$ = new ReplaySubject<void>(1);
-  const embedded = await embedNode(options, controlNode(id, node), {
+  const embedded = await startEmbedded(options, run, {
     onStopping: () => stopping$.next(),
     afterSync: async (client) => {
       await untilInitialized(adapter, changed$.pipe(takeUntil(stopping$)));
@@ -75,6 +81,7 @@ export async function startReplica(
       if (failure) throw failure;
     },
   });
+  assert(node !== null, 'the node has started');
   const replica = assemble(embedded, { node, adapter, changed$, stopping$, logger });
   const versionContext = { client: replica.client, adapter, commonVersion };
   replica.whileLeader(({ signal }) => enableVersions(versionContext, signal));

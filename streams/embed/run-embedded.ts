@@ -1,66 +1,70 @@
 import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
-import { toEndpoints } from '../../lib/server/embed/addresses.ts';
-import type { NodeControl } from '../../lib/server/embed/node-control.ts';
+import type { OwnNode } from '../../lib/server/embed/node-control.ts';
 import type { EmbeddedOptions } from '../../lib/server/embed/options.ts';
-import { waitForLock } from '../../lib/server/embed/wait-for-lock.ts';
-import { throwToApplication } from '../../lib/util/advice.ts';
 import { findMember } from '../../lib/server/peers/join-options.ts';
+import { chooseEndpoints } from '../../lib/server/startup/choose-endpoints.ts';
 import { readIdentity } from '../../lib/storage/data-dir/data-directory.ts';
-import { ConfigError, StorageError } from '../../lib/util/errors.ts';
-import { reservePorts } from '../../lib/util/free-ports.ts';
-import { runMember } from '../run-member.ts';
+import { releaseLock } from '../../lib/storage/data-dir/lock.ts';
+import { throwToApplication } from '../../lib/util/advice.ts';
+import { StorageError } from '../../lib/util/errors.ts';
+import { runCheckedMember } from '../run-member.ts';
 import { internalsOf, type RunningNode } from '../run-node.ts';
+import { observeMemberWarnings } from './member-warnings.ts';
 
-/** Runs the node of `startNode` or `replicate` on this thread. */
-export async function runEmbedded(options: EmbeddedOptions): Promise<RunningNode> {
-  const path = join(options.config.data, `${options.id}`);
-  await waitForLock(path, options);
-  if (options.join || options.autoJoin) await checkNotRemoved(path, options.id);
-  const starting = options.needsPorts ? runOnFreePorts(path, options) : runMember(options);
-  const node = await starting.catch(throwToApplication);
-  // `closed` is reported by the embedded node, which does not exist yet.
-  node.closed.catch(() => {});
-  return node;
-}
-
-/** A supervisor's restart must not undo a removal. */
-async function checkNotRemoved(path: string, id: number): Promise<void> {
-  const stored = await readIdentity(path);
-  if (stored === null || stored.removed === null) return;
-  throw new StorageError(
-    'REMOVED',
-    `${path} belongs to node ${id}, which was removed from its cluster (entry ${stored.removed}); ` +
-      'to add it again as a new member, delete that directory',
-  );
-}
-
-/** Prefers the ports of the first start, so that other programs still find the node. */
-async function runOnFreePorts(path: string, options: EmbeddedOptions): Promise<RunningNode> {
-  const stored = await readIdentity(path);
-  if (stored !== null && stored.members.length !== 1) {
-    throw new ConfigError([
-      `${path} belongs to a cluster of several nodes, so data alone cannot start it; pass members, ` +
-        'or use another directory for a single node',
-    ]);
+/**
+ * Runs the node of `startNode` or `replicate` on this thread, and resolves after its first turn.
+ *
+ * @param lock the lock of the data directory. It is released once the node has ended.
+ * @param onCreated receives the node before its first turn.
+ */
+export async function runEmbedded(
+  options: EmbeddedOptions,
+  lock: number,
+  onCreated: (node: RunningNode) => void,
+): Promise<OwnNode> {
+  const { config, id, logger, addressesFrom } = options;
+  const node = await runInDirectory(options, lock).catch((error: unknown) => {
+    releaseLock(lock);
+    return throwToApplication(error);
+  });
+  const closed = node.closed.finally(() => releaseLock(lock)).catch(throwToApplication);
+  closed.catch(() => {}); // The embedded node reports it, once that exists.
+  onCreated(node);
+  if (addressesFrom === 'members') {
+    const listed = config.nodes.map((member) => member.id);
+    observeMemberWarnings(node.status$, id, listed).subscribe((warning) => logger.warn(...warning));
   }
-  const previousPort = Number(stored?.members[0]?.peer.split(':').at(-1)) || undefined;
-  const { ports, release } = await reservePorts(3, previousPort);
-  try {
-    const endpoints = toEndpoints(`127.0.0.1:${ports[0]}`);
-    const nodes = options.config.nodes.map((node) => ({ ...node, ...endpoints }));
-    return await runMember({ ...options, config: { ...options.config, nodes } });
-  } finally {
-    release();
-  }
-}
-
-/** Waits for the first turn of a node on this thread, and returns its controls. */
-export async function controlNode(id: number, node: RunningNode): Promise<NodeControl> {
   await firstValueFrom(node.status$, { defaultValue: null });
+  return { ...controlNode(id, node), closed };
+}
+
+async function runInDirectory(options: EmbeddedOptions, lock: number): Promise<RunningNode> {
+  const { config, id, addressesFrom } = options;
+  const path = join(config.data, `${id}`);
+  const stored = await readIdentity(path);
+  // A supervisor's restart must not undo a removal.
+  if (stored !== null && stored.removed !== null) {
+    throw new StorageError(
+      'REMOVED',
+      `${path} belongs to node ${id}, which was removed from its cluster (entry ${stored.removed}); ` +
+        'to add it again as a new member, delete that directory',
+    );
+  }
+  if (addressesFrom !== 'data') return await runCheckedMember({ ...options, internal: { lock } });
+  // An existing node takes its address and its peers from its log.
+  const chosen = stored === null ? await chooseEndpoints() : null;
+  return await runCheckedMember({
+    ...options,
+    config: { ...config, nodes: chosen ? [{ id, ...chosen.endpoints }] : [] },
+    http: config.nodes[0]?.http,
+    internal: { lock, mayMove: chosen === null },
+  }).finally(chosen?.release);
+}
+
+function controlNode(id: number, node: RunningNode): Omit<OwnNode, 'closed'> {
   return {
     clientEndpoint: node.endpoints.client,
-    closed: node.closed.catch(throwToApplication),
     isMember: () => {
       const status = node.status();
       return status === null || findMember(status.configuration.members, id) !== null;

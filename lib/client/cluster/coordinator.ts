@@ -1,6 +1,7 @@
 import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts';
 import { FEATURES, type Feature, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { type ClientClock, sleep, waitAtMost } from '../clock.ts';
+import type { Closure } from '../closure.ts';
 import { type ClientErrorReply, RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type { MembersResult, Status } from '../operations.ts';
@@ -57,6 +58,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   readonly #platform: Platform;
   readonly clock: ClientClock;
   readonly stalls: StallReporter;
+  readonly closure: Closure | undefined;
   readonly #settings: ClientSettings;
   readonly #nodes: NodePool;
   readonly #dispatcher: Dispatcher;
@@ -77,9 +79,10 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
   #cancelLeaderlessPoll: (() => void) | null = null;
   #cancelDirectoryPoll: (() => void) | null = null;
 
-  constructor(platform: Platform, settings: ClientSettings) {
+  constructor(platform: Platform, settings: ClientSettings, closure?: Closure) {
     const auth = new ClientAuth({ file: settings.keys, plain: settings.plain });
     this.#platform = platform;
+    this.closure = closure;
     this.clock = platform.clock;
     this.stalls = new StallReporter(platform);
     this.states = new StateTracker(platform.clock);
@@ -99,6 +102,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
       {
         platform,
         auth,
+        closure,
         stalls: this.stalls,
         submit: (op, args) => this.#dispatcher.submit(op, args, UPKEEP),
         clusterId: () => this.#nodes.cluster.clusterId,

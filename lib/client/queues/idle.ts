@@ -2,6 +2,7 @@ import type { QueueSummary } from '../../storage/queue-hooks.ts';
 import { abortable, onAbort } from '../abort.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../calls/validate.ts';
 import { sleep, TIMER_MS_MAX } from '../clock.ts';
+import { describeClosed } from '../closure.ts';
 import { clientError, type RequestOptions } from '../request.ts';
 import { retry } from '../retry.ts';
 import type { Queues } from './queues.ts';
@@ -33,7 +34,7 @@ export async function waitUntilIdle(
   if (signal?.aborted) abort();
   const cleanups = [
     signal && onAbort(signal, abort),
-    onAbort(queues.closed, () => end('CLOSED', 'the client is closed')),
+    onAbort(queues.closed, () => end('CLOSED', describeClosed(queues.environment.closure))),
     timeoutMs ? queues.environment.clock.after(Number(timeoutMs), expire) : null,
   ];
   try {

@@ -1,6 +1,7 @@
 import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ClientClock } from '../clock.ts';
+import { describeClosed } from '../closure.ts';
 import { RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
@@ -70,8 +71,8 @@ export class Publisher {
   }
 
   /** Rejects the jobs that have not been sent. */
-  close(): void {
-    const error = clientError('queue.publish', 'CLOSED', 'the client is closed');
+  close(message = describeClosed()): void {
+    const error = clientError('queue.publish', 'CLOSED', message);
     for (const job of this.#waiting) job.reject(error);
   }
 

@@ -4,6 +4,7 @@ import type { Calls } from '../calls/calls.ts';
 import type { Deadline } from '../calls/deadline.ts';
 import { encodeValue } from '../calls/validate.ts';
 import { waitForCleanup } from '../clock.ts';
+import { describeClosed } from '../closure.ts';
 import type { ClientSettings } from '../options.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
@@ -138,7 +139,7 @@ export class Queues implements SkipListener {
   }
 
   checkOpen(op: string): void {
-    if (this.#isClosed) throw clientError(op, 'CLOSED', 'the client is closed');
+    if (this.#isClosed) throw clientError(op, 'CLOSED', describeClosed(this.environment.closure));
   }
 
   /** Returns the jobs of all workers to their queues, and waits a bounded time for that. */
@@ -146,7 +147,7 @@ export class Queues implements SkipListener {
     this.#isClosed = true;
     this.#closed.abort();
     this.#scheduler.close();
-    this.#publishers.close();
+    this.#publishers.close(describeClosed(this.environment.closure));
     const aborted = [...this.#consumers].map((consumer) => consumer.abort());
     await waitForCleanup(this.environment.clock, aborted);
   }

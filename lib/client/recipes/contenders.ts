@@ -1,4 +1,5 @@
 import { waitForCleanup } from '../clock.ts';
+import { describeClosed } from '../closure.ts';
 import { hasCode, isTransient } from '../error-policy.ts';
 import { clientError } from '../request.ts';
 import { Contender, type ContenderSpec } from './contender.ts';
@@ -31,7 +32,7 @@ export class Contenders {
 
   /** @throws {RaftmqError} With code `CLOSED` if the client is closed. */
   checkOpen(op: string): void {
-    if (this.#isClosed) throw clientError(op, 'CLOSED', 'the client is closed');
+    if (this.#isClosed) throw clientError(op, 'CLOSED', describeClosed(this.context.closure));
   }
 
   /** @param retries Whether the contender sits through outages. */

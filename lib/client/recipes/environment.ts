@@ -1,4 +1,5 @@
 import type { ClientClock } from '../clock.ts';
+import type { Closure } from '../closure.ts';
 import type { Change } from '../operations.ts';
 import type { WatchOptions } from '../options.ts';
 import type { Arguments, Result, SubmitOptions } from '../request.ts';
@@ -21,6 +22,7 @@ export type RecipeEnvironment = {
   readonly client: RecipeRequests;
   readonly clock: ClientClock;
   readonly stalls: StallReporter;
+  readonly closure?: Closure;
   /** See `Platform`. Without it, the cluster treats each lease of a worker as a process. */
   readonly processName?: string;
 };

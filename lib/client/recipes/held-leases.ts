@@ -9,6 +9,7 @@ import {
   REQUEST_OPTIONS,
 } from '../calls/validate.ts';
 import { waitForCleanup } from '../clock.ts';
+import { describeClosed } from '../closure.ts';
 import { clientError, type RequestOptions } from '../request.ts';
 import type { RecipeEnvironment } from './environment.ts';
 import { KeepAliveLease } from './keep-alive-lease.ts';
@@ -66,7 +67,7 @@ export class HeldLeases {
   }
 
   #checkOpen(op: string): void {
-    if (this.#isClosed) throw clientError(op, 'CLOSED', 'the client is closed');
+    if (this.#isClosed) throw clientError(op, 'CLOSED', describeClosed(this.#context.closure));
   }
 
   /** Keeps `held` until it has ended and its lease was revoked. */

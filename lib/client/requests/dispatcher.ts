@@ -17,6 +17,7 @@ import {
 import { onAbort } from '../abort.ts';
 import { toWireArguments } from '../calls/arguments.ts';
 import { describeEncodingError } from '../calls/validate.ts';
+import { type Closure, describeClosed } from '../closure.ts';
 import type { Connection } from '../cluster/connection.ts';
 import type { NodePool } from '../cluster/nodes.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
@@ -48,6 +49,7 @@ import { SendQueue } from './send-queue.ts';
 import { SessionManager } from './session.ts';
 
 export type DispatcherContext = {
+  readonly closure?: Closure | undefined;
   readonly onErrorReply: (connection: Connection, errorReply: ErrorReply) => void;
   /** Called for each request that is not internal, so that an idle client polls more often. */
   readonly wake: () => void;
@@ -140,7 +142,7 @@ export class Dispatcher {
       const args = toWireArguments(op, callerArgs, isBuiltIn);
       const explicitTimeoutMs = options.timeoutMs ?? args['timeout'] ?? this.#settings.timeoutMs;
       const timeoutMs = explicitTimeoutMs ?? TIMEOUT_MS_DEFAULT;
-      if (this.#isClosed) throw clientError(op, 'CLOSED', 'the client is closed');
+      if (this.#isClosed) throw clientError(op, 'CLOSED', describeClosed(this.#context.closure));
       if (signal?.aborted) throw clientError(op, 'ABORTED', ABORTED_MESSAGE);
       if (!isTimeout(timeoutMs))
         throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
@@ -342,7 +344,10 @@ export class Dispatcher {
 
   /** Rejects all pending and future requests, and then closes the session. */
   close(): Promise<void> {
-    const message = 'the client was closed before the reply arrived';
+    const message = describeClosed(
+      this.#context.closure,
+      'the client was closed before the reply arrived',
+    );
     for (const pending of this.#pending.all) this.#cancel(pending, 'CLOSED', message);
     const sessionClosed = this.#session.close(this.#nodes.choose() !== null);
     this.#isClosed = true;

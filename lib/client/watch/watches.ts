@@ -1,5 +1,6 @@
 import { onAbort } from '../abort.ts';
 import { type ClientClock, every } from '../clock.ts';
+import { type Closure, describeClosed } from '../closure.ts';
 import type { ClientAuth } from '../cluster/auth.ts';
 import { RaftmqError } from '../error.ts';
 import { isFatal } from '../error-policy.ts';
@@ -22,6 +23,7 @@ export type WatchContext = {
   readonly auth: ClientAuth;
   readonly stalls: StallReporter;
   readonly submit: SubmitRequest;
+  readonly closure?: Closure | undefined;
   readonly clusterId: () => number | null;
 };
 
@@ -39,6 +41,7 @@ export class WatchManager {
   readonly #clock: ClientClock;
   readonly #stall: Stall;
   readonly #submit: SubmitRequest;
+  readonly #closure: Closure | undefined;
   readonly #eventEndpoints: readonly string[] | null;
   readonly #subscriber: EventSubscriber;
   readonly #queries: QueryScheduler;
@@ -50,12 +53,13 @@ export class WatchManager {
   #isClosed = false;
 
   constructor(
-    { platform, auth, stalls, submit, clusterId }: WatchContext,
+    { platform, auth, stalls, submit, clusterId, closure }: WatchContext,
     settings: Partial<Pick<ClientSettings, 'rawValues' | 'eventEndpoints'>> = {},
   ) {
     this.#clock = platform.clock;
     this.#stall = stalls.track('watch', 'a watch');
     this.#submit = submit;
+    this.#closure = closure;
     this.#eventEndpoints = settings.eventEndpoints ?? null;
     this.#queries = new QueryScheduler(
       (op, args) => this.#request(op, args) as Promise<WatchQueryReply>,
@@ -81,7 +85,7 @@ export class WatchManager {
     const { signal } = settings;
     const watch: ActiveWatch = new ActiveWatch(settings, () => this.#sendNextQuery(watch));
     const close = (): void => watch.close();
-    if (this.#isClosed) watch.fail(clientError('watch', 'CLOSED', 'the client is closed'));
+    if (this.#isClosed) watch.fail(clientError('watch', 'CLOSED', describeClosed(this.#closure)));
     else if (signal?.aborted) close();
     else {
       const stopListening = signal && onAbort(signal, close);

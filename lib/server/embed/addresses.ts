@@ -23,33 +23,36 @@ export function toEndpoints(address: string): Endpoints {
   return { peer: endpoint(0), client: endpoint(1), events: endpoint(2) };
 }
 
-/** Returns the ID of the one member whose address belongs to this host, or an error message. */
-export async function findLocalMember(
+/** A member, and whether its address belongs to this host. `label` describes it in messages. */
+export type LocatedMember = {
+  readonly id: number;
+  readonly host: string;
+  readonly label: string;
+  readonly isResolved: boolean;
+  readonly isLocal: boolean;
+};
+
+/** Resolves the address of each member once. */
+export async function locateMembers(
   members: Readonly<Record<string, string>>,
   logger: Logger,
   lookUp: typeof lookUpAddresses = lookUpAddresses,
-): Promise<number | string> {
+): Promise<readonly LocatedMember[]> {
   const isLocal = createLocalTest();
   const pending = new Set<string>();
   const warn = (): void => logger.warn('start.waiting', { why: 'dns', hosts: [...pending] });
   const timer = setTimeout(warn, WARN_AFTER_MS);
-  const resolve = async ([id, address]: [string, string]) => {
+  const locate = async ([id, address]: [string, string]): Promise<LocatedMember> => {
     const host = withoutBrackets(ADDRESS.exec(address)?.[1] ?? '');
     pending.add(host);
     // The name of a replica that has not started may not resolve yet.
     const ips = isIP(host) ? [host] : await lookUp(host).catch(() => []);
     pending.delete(host);
-    const label = `${id} at ${address}${ips.length === 0 ? ', which does not resolve' : ''}`;
-    return { id: Number(id), label, isLocal: ips.some(isLocal) };
+    const isResolved = ips.length > 0;
+    const label = `${id} at ${address}${isResolved ? '' : ', which does not resolve'}`;
+    return { id: Number(id), host, label, isResolved, isLocal: ips.some(isLocal) };
   };
-  const all = await Promise.all(Object.entries(members).map(resolve));
-  clearTimeout(timer);
-  const local = all.filter((member) => member.isLocal);
-  if (local[0] && local.length === 1) return local[0].id;
-  const [subject, listed] =
-    local.length === 0 ? ['no address in members belongs', all] : ['several members belong', local];
-  const labels = listed.map(({ label }) => label).join('; ');
-  return `${subject} to this host (${labels}); pass id to say which member this node is`;
+  return await Promise.all(Object.entries(members).map(locate)).finally(() => clearTimeout(timer));
 }
 
 /** A `BlockList` compares addresses by value, so the spelling of an IPv6 address does not matter. */

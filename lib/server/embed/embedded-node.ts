@@ -1,13 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Config } from '../../../config/schema.ts';
-import type { Client, ClientOptions } from '../../client/client.ts';
+import type { Client } from '../../client/client.ts';
 import { RaftmqError } from '../../client/error.ts';
-import { replaceHost, withoutBrackets } from '../../util/endpoint.ts';
-import type { Logger } from '../../util/logger.ts';
-import type { MemberOptions } from '../peers/join.ts';
-import { nodeCredentials } from '../startup/node-credentials.ts';
+import { describeException } from '../../util/describe-exception.ts';
 import { removeSelf } from './leave.ts';
-import type { NodeControl } from './node-control.ts';
+import type { EmbeddedOptions } from './options.ts';
+import type { NodeConnection } from './own-client.ts';
 
 /** A node that belongs to this application. Stop it, or declare it with `await using`. */
 export type EmbeddedNode = {
@@ -22,7 +19,10 @@ export type EmbeddedNode = {
   readonly ready: Promise<void>;
   /** Resolves once the node has stopped or was removed. Rejects with the cause if it fails. */
   readonly closed: Promise<void>;
-  /** Stops the node. It remains a member, and a leader first transfers leadership. */
+  /**
+   * Stops the node. It remains a member, and a leader first transfers leadership. With `shared`, this
+   * ends only the caller's use, and any other caller keeps the node running.
+   */
   stop(): Promise<void>;
   /** Removes the node from the cluster permanently, and stops it. */
   leave(): Promise<void>;
@@ -36,7 +36,7 @@ const SYNC_RETRY_MS = 50;
 const SYNC_WARN_AFTER_MS = 4000;
 const SYNC_WARN_EVERY_MS = 30_000;
 
-type Hooks = {
+export type Hooks = {
   /** Called when the node begins to stop, or has stopped by itself. */
   readonly onStopping?: () => void;
   /** Awaited after the node has caught up, before it counts as ready. */
@@ -45,20 +45,27 @@ type Hooks = {
   readonly onStopped?: () => void;
 };
 
-/** Adds a client to a node, and ties their lifetimes together. */
-export async function embedNode(
-  { id, config, logger }: Pick<MemberOptions, 'id' | 'config' | 'logger'>,
-  starting: Promise<NodeControl>,
-  { onStopping, afterSync, onStopped }: Hooks = {},
-): Promise<EmbeddedNode> {
-  const { node, client } = await connectTo(starting, config);
+/** Ties the lifetimes of a node and its client together. */
+export function embedNode(
+  options: EmbeddedOptions,
+  { node, client, close }: NodeConnection,
+  { onStopping, afterSync, onStopped }: Hooks,
+): EmbeddedNode {
+  const { id } = options;
   let isClosed = false;
-  const closed = node.closed.then(onStopped).finally(() => {
+  const onClosed = (reason: string): Promise<void> => {
     isClosed = true;
     onStopping?.();
-    return client.close();
-  });
-  const ready = catchUp(client, logger)
+    return close(reason);
+  };
+  const closed = node.closed.then(onStopped).then(
+    () => onClosed(`node ${id} has left its cluster`),
+    async (error: unknown) => {
+      await onClosed(`node ${id} has failed: ${describeException(error).reason}`);
+      throw error;
+    },
+  );
+  const ready = catchUp(client, options)
     .then(() => afterSync?.(client))
     .then(
       () => {},
@@ -68,7 +75,9 @@ export async function embedNode(
   ready.catch(() => {}); // An application need not wait for it.
   const shutDown = async (hasLeft: boolean): Promise<void> => {
     onStopping?.();
-    await client.close({ waitMs: STOP_WAIT_MS });
+    await close(`${hasLeft ? 'leave' : 'stop'}() was called on node ${id}`, {
+      waitMs: STOP_WAIT_MS,
+    });
     await Promise.all([node.stop({ isRemoved: hasLeft && !isClosed }), closed]);
   };
   let removal: Promise<void> | null = null;
@@ -87,26 +96,8 @@ export async function embedNode(
   return { id, client, ready, closed, stop, leave, [Symbol.asyncDispose]: stop };
 }
 
-/** Loads the client library while the node starts. If that fails, it stops the node. */
-async function connectTo(
-  starting: Promise<NodeControl>,
-  config: Config,
-): Promise<{ node: NodeControl; client: Client }> {
-  const loading = import('../../client/client.ts');
-  loading.catch(() => {}); // It is awaited below.
-  const node = await starting;
-  node.closed.catch(() => {}); // The embedded node reports it, once that exists.
-  try {
-    const { connect } = await loading;
-    return { node, client: connect(createClientOptions(config, node.clientEndpoint)) };
-  } catch (error) {
-    await node.stop({ isRemoved: false });
-    throw error;
-  }
-}
-
 /** Resolves once the node has applied every entry that was committed before the call. */
-async function catchUp(client: Client, logger: Logger): Promise<void> {
+async function catchUp(client: Client, { logger, shared }: EmbeddedOptions): Promise<void> {
   const startedAt = performance.now();
   let warnAfterMs = SYNC_WARN_AFTER_MS;
   for (;;) {
@@ -116,8 +107,9 @@ async function catchUp(client: Client, logger: Logger): Promise<void> {
     } catch (error) {
       if (!(error instanceof RaftmqError) || error.code === 'CLOSED') throw error;
       const ms = Math.round(performance.now() - startedAt);
-      // A node without a leader logs what it waits for, in more detail than its client knows.
-      if (error.code !== 'NO_LEADER' && ms >= warnAfterMs) {
+      // A node without a leader logs what it waits for, in more detail than its client knows. But a
+      // shared node may log that in another process.
+      if ((shared || error.code !== 'NO_LEADER') && ms >= warnAfterMs) {
         logger.warn('ready.waiting', { ms, reason: error.reply.message });
         warnAfterMs = ms + SYNC_WARN_EVERY_MS;
       }
@@ -125,20 +117,3 @@ async function catchUp(client: Client, logger: Logger): Promise<void> {
     await sleep(SYNC_RETRY_MS);
   }
 }
-
-/** Calls go through this node, which forwards commands to the leader and serves queries itself. */
-function createClientOptions({ access, listen }: Config, endpoint: string): ClientOptions {
-  // Behind NAT, the advertised address may not be reachable from this host.
-  const host = withoutBrackets(listen.host);
-  return {
-    endpoints: [replaceHost(endpoint, LOOPBACK_BY_WILDCARD.get(host) ?? host)],
-    follow: false,
-    ...nodeCredentials(access),
-  };
-}
-
-const LOOPBACK_BY_WILDCARD: ReadonlyMap<string, string> = new Map([
-  ['*', '127.0.0.1'],
-  ['0.0.0.0', '127.0.0.1'],
-  ['::', '::1'],
-]);

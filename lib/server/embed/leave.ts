@@ -1,12 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
-import { RaftmqError } from '../../client/error.ts';
+import { hasCode } from '../../client/error-policy.ts';
 import type { NodeControl } from './node-control.ts';
 
 const RETRY_FOR_MS = 10_000;
 const RETRY_DELAY_MS = 50;
-/** Another node may be leaving at the same time, and that node may be the leader. */
-const TRANSIENT_CODES: ReadonlySet<string> = new Set(['CONFIG_IN_PROGRESS', 'LEADERSHIP_LOST']);
 
 /** Removes the node `id` from its cluster, through a client of that node. */
 export async function removeSelf(id: number, node: NodeControl, client: Client): Promise<void> {
@@ -18,7 +16,8 @@ export async function removeSelf(id: number, node: NodeControl, client: Client):
     } catch (error) {
       // A removed node stops by itself, sometimes before it can relay the reply.
       if (!node.isMember()) return;
-      const isTransient = error instanceof RaftmqError && TRANSIENT_CODES.has(error.code);
+      // Another node may be leaving at the same time, and that node may be the leader.
+      const isTransient = hasCode(error, 'CONFIG_IN_PROGRESS') || hasCode(error, 'LEADERSHIP_LOST');
       if (!isTransient || performance.now() > deadline) throw error;
     }
     await sleep(RETRY_DELAY_MS);

@@ -1,10 +1,8 @@
-/** The controls of a running node, which are the same on this thread and in a child process. */
+/** The controls of a running node, which are the same wherever it runs. */
 export type NodeControl = {
-  /** The advertised client endpoint. */
-  readonly clientEndpoint: string;
-  /** Settles once the node has released its data directory and its ports. */
+  /** Settles once the caller's use has ended. A node that it ran has released its directory by then. */
   readonly closed: Promise<void>;
-  /** Returns false if the latest configuration in the node's log does not list it. */
+  /** Returns false once the node knows that its cluster no longer lists it. */
   isMember(): boolean;
   /**
    * Stops the node gracefully. It never rejects.
@@ -13,3 +11,12 @@ export type NodeControl = {
    */
   stop(options: { readonly isRemoved: boolean }): Promise<void>;
 };
+
+/** A node that the caller runs itself. `clientEndpoint` is the advertised one. */
+export type OwnNode = NodeControl & { readonly clientEndpoint: string };
+
+/**
+ * Starts the node, and resolves once it is running. It releases `lock`, which holds the node's
+ * directory, when the node stops or fails to start.
+ */
+export type RunNode = (lock: number, signal: AbortSignal | undefined) => Promise<OwnNode>;

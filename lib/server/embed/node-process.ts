@@ -1,8 +1,9 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { leaveLockToChild, releaseLock } from '../../storage/data-dir/lock.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import { deserializeError, type SerializedError } from '../worker/rpc.ts';
-import type { NodeControl } from './node-control.ts';
+import type { OwnNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 
 /** A message from the application to the process of its node. */
@@ -10,7 +11,8 @@ export type ToNode =
   | {
       readonly kind: 'start';
       readonly options: Omit<EmbeddedOptions, 'logger' | 'signal'>;
-      readonly applicationPid: number;
+      /** The inherited descriptor that holds the lock of the data directory. */
+      readonly lock: number;
     }
   | { readonly kind: 'stop'; readonly isRemoved: boolean };
 
@@ -29,6 +31,9 @@ export type FromNode =
 /** A graceful shutdown takes far less time, so a process that exceeds this is stuck. */
 const STOP_TIMEOUT_MS = 30_000;
 
+/** The position of the lock in the child's `stdio`. */
+const LOCK_FD = 4;
+
 /** These save about 10 MiB per application, and cannot be set once the process is running. */
 const V8_FLAGS = ['--max-semi-space-size=4', '--v8-pool-size=1'];
 
@@ -37,15 +42,24 @@ const V8_FLAGS = ['--max-semi-space-size=4', '--v8-pool-size=1'];
  * exited.
  *
  * @param entryPoint the module that the process runs.
+ * @param lock the lock of the data directory, which passes to the process.
  * @throws the errors of `runMember`, and the reason of `signal` if it aborts.
  */
 export async function startNodeProcess(
   entryPoint: URL,
   options: EmbeddedOptions,
-): Promise<NodeControl> {
+  lock: number,
+): Promise<OwnNode> {
   const { signal } = options;
-  signal?.throwIfAborted();
-  const node = new NodeProcess(forkNode(entryPoint), options);
+  let node: NodeProcess;
+  try {
+    signal?.throwIfAborted();
+    node = new NodeProcess(forkNode(entryPoint, lock), options);
+  } catch (error) {
+    releaseLock(lock);
+    throw error;
+  }
+  leaveLockToChild(lock, node.closed);
   const onAbort = (): void => void node.stop({ isRemoved: false });
   signal?.addEventListener('abort', onAbort);
   try {
@@ -59,7 +73,7 @@ export async function startNodeProcess(
 }
 
 /** The process inherits none of the application's flags, such as loaders, agents or a debugger port. */
-function forkNode(entryPoint: URL): ChildProcess {
+function forkNode(entryPoint: URL, lock: number): ChildProcess {
   // With WATCH_REPORT_DEPENDENCIES, which `node --watch` sets, Node.js sends its own IPC messages.
   const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES: _, ...env } = process.env;
   return fork(fileURLToPath(entryPoint), [], {
@@ -69,11 +83,11 @@ function forkNode(entryPoint: URL): ChildProcess {
     // Ctrl-C must reach only the application, which may need its node to shut down.
     detached: true,
     serialization: 'advanced',
-    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc', lock],
   });
 }
 
-class NodeProcess implements NodeControl {
+class NodeProcess implements OwnNode {
   clientEndpoint = '';
   readonly started: Promise<void>;
   /** Settles once the process has exited and all its messages have arrived. */
@@ -103,7 +117,7 @@ class NodeProcess implements NodeControl {
       });
     });
     child.stderr?.on('data', (output: Buffer) => process.stderr.write(output));
-    this.#send({ kind: 'start', options, applicationPid: process.pid });
+    this.#send({ kind: 'start', options, lock: LOCK_FD });
   }
 
   isMember(): boolean {

@@ -1,20 +1,28 @@
 import { describeValue } from '../../util/describe-value.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
+import { checkPlatform } from '../../util/platform.ts';
 import type { MemberOptions } from '../peers/join.ts';
 import { createConfig } from '../startup/create-config.ts';
-import { checkAddress, findLocalMember, toEndpoints } from './addresses.ts';
+import { checkAddress, toEndpoints } from './addresses.ts';
+import { identifyNode } from './identify.ts';
 import { adaptLogger, createStderrLogger, LEVELS } from './logger.ts';
 
 /**
- * The options of `startNode` and `replicate`. With `data` alone, the node is a cluster of its own
- * on free loopback ports.
+ * The options of `startNode` and `replicate`. With `data` alone, the node is the one that the
+ * directory holds. In a new directory, it is a cluster of its own on free loopback ports.
  *
  * An address is `HOST:PORT`. Peers use PORT, clients PORT + 1, and events PORT + 2.
  */
 export type ReplicateOptions = {
   /** The data directory. The node keeps its files in a subdirectory named after its ID. */
   readonly data: string;
+  /**
+   * Lets any number of processes on this host, or calls in one process, use the node. One of them runs
+   * it, and another takes over when that one stops or dies. Only `startNode` has this option.
+   * @default false
+   */
+  readonly shared?: boolean | undefined;
   /** `HOST:PORT` for metrics, health checks and the dashboard. If omitted, there are none. */
   readonly http?: string | undefined;
   /** Node settings, by dotted path or as nested sections. */
@@ -25,9 +33,12 @@ export type ReplicateOptions = {
   readonly signal?: AbortSignal | undefined;
 } & (
   | {
-      /** The node's ID. If omitted, it is that of the member whose address belongs to this host. */
+      /**
+       * The node's ID. If omitted, it is that of the node in `data`, or else that of the member whose
+       * address belongs to this host.
+       */
       readonly id?: number | undefined;
-      /** The address of each member, by ID. If omitted, `id` and `autoJoin` must be omitted too. */
+      /** The address of each member, by ID. If omitted, the node keeps the address that it had. */
       readonly members?: Readonly<Record<number, string>> | undefined;
       /**
        * Lets every replica use the same options at every start. A new node joins the cluster if it
@@ -46,11 +57,14 @@ export type ReplicateOptions = {
 );
 
 export type EmbeddedOptions = MemberOptions & {
-  /** True if the node's endpoints in `config` are placeholders for free loopback ports. */
-  readonly needsPorts?: boolean;
+  /** The option that gave the addresses in `config`. With `data`, they are only a placeholder. */
+  readonly addressesFrom?: 'members' | 'listen' | 'data';
+  /** Undefined if the node runs a custom machine, whose state is in one process. */
+  readonly shared?: boolean | undefined;
 };
 
-const OPTION_NAMES = 'id data members autoJoin listen join http settings logger signal'.split(' ');
+const OPTION_NAMES =
+  'id data shared members autoJoin listen join http settings logger signal'.split(' ');
 const PLACEHOLDER_ADDRESS = '127.0.0.1:1';
 
 /**
@@ -67,16 +81,23 @@ export async function resolveOptions(
   const fail = (...problems: readonly string[]): never => {
     throw new ConfigError(problems.map((text) => `${caller}: ${text}`));
   };
+  checkPlatform();
   const problems = checkOptions(options);
   if (problems.length > 0) fail(...problems);
   const { members, listen, join: seeds, autoJoin = false, signal, ...rest } = options as AnyOptions;
-  const addresses = members ?? { [rest.id ?? 1]: listen ?? PLACEHOLDER_ADDRESS };
-  const nodes = Object.entries(addresses).map(([key, address]) => ({
-    id: Number(key),
-    ...toEndpoints(address),
-  }));
+  if (machineName !== null && rest.shared) {
+    fail(
+      'shared is not supported, because the state lives in this process; call replicate in one ' +
+        'process, and connect({ data }).machine(name) in the others',
+    );
+  }
+  const listNodes = (id: number) =>
+    Object.entries(members ?? { [id]: listen ?? PLACEHOLDER_ADDRESS }).map(([key, address]) => ({
+      id: Number(key),
+      ...toEndpoints(address),
+    }));
   const settings = { ...createDefaults(machineName, options), ...rest.settings, data: rest.data };
-  const common = createConfig({ ...settings, nodes });
+  const common = createConfig({ ...settings, nodes: listNodes(rest.id ?? 1) });
   if (machineName !== null && common.runtime !== 'async') {
     fail('runtime must be async, because handlers and views cannot be passed to another thread');
   }
@@ -85,15 +106,15 @@ export async function resolveOptions(
   }
   const createLogger = (id: number | null): Logger =>
     rest.logger ? adaptLogger(rest.logger, common, id) : createStderrLogger(common, id);
-  const found = rest.id ?? (members ? await findLocalMember(members, createLogger(null)) : 1);
+  const found = await identifyNode(options, createLogger(null));
   const id = typeof found === 'number' ? found : fail(found);
   const http = rest.http && (rest.http.includes('://') ? rest.http : `http://${rest.http}`);
-  const config = http
-    ? createConfig({ ...settings, nodes: nodes.map((it) => (it.id === id ? { ...it, http } : it)) })
-    : common;
+  const nodes = listNodes(id).map((node) => (http && node.id === id ? { ...node, http } : node));
+  const config = http ? createConfig({ ...settings, nodes }) : { ...common, nodes };
   const join = seeds?.map((address) => toEndpoints(address).client) ?? null;
-  const needsPorts = !members && !listen;
-  return { config, id, join, autoJoin, needsPorts, signal, logger: createLogger(id) };
+  const addressesFrom = members ? 'members' : listen ? 'listen' : 'data';
+  const shared = machineName === null ? rest.shared === true : undefined;
+  return { config, id, join, autoJoin, addressesFrom, shared, signal, logger: createLogger(id) };
 }
 
 function createDefaults(
@@ -120,7 +141,7 @@ const isObject = (value: unknown): value is object => typeof value === 'object' 
 function checkOptions(options: AnyOptions): readonly string[] {
   if (!isObject(options))
     return [`the options must be an object, but they are ${describeValue(options)}`];
-  const { id, data, autoJoin, http, settings, logger, signal } = options;
+  const { id, data, shared, autoJoin, http, settings, logger, signal } = options;
   const expect = (isValid: boolean, name: keyof AnyOptions, expected: string): string | false =>
     !isValid && `${name} must be ${expected}, but it is ${describeValue(options[name])}`;
   return [
@@ -135,6 +156,7 @@ function checkOptions(options: AnyOptions): readonly string[] {
       'an integer of at least 1',
     ),
     expect(autoJoin === undefined || typeof autoJoin === 'boolean', 'autoJoin', 'true or false'),
+    expect(shared === undefined || typeof shared === 'boolean', 'shared', 'true or false'),
     expect(typeof data === 'string' && data !== '', 'data', 'the path of a directory'),
     expect(!http || typeof http === 'string', 'http', 'a string such as "127.0.0.1:7400"'),
     expect(settings === undefined || isObject(settings), 'settings', 'an object'),
@@ -153,16 +175,13 @@ function checkOptions(options: AnyOptions): readonly string[] {
 }
 
 function checkMembership(options: AnyOptions): readonly (string | false)[] {
-  const { id, members, autoJoin, listen, join } = options;
+  const { members, autoJoin, listen, join } = options;
   const isJoining = listen !== undefined || join !== undefined;
   if (isObject(members) && !isJoining) return checkMembers(members, options);
   if (autoJoin) return ['autoJoin needs members, the address of every node, and no listen or join'];
-  if (members === undefined && !isJoining && id === undefined) return [];
+  if (members === undefined && !isJoining) return [];
   if (members !== undefined || listen === undefined || !Array.isArray(join) || join.length === 0) {
-    return [
-      'give either members, to create a cluster, or listen and a join list, to join one; ' +
-        'for a single node, omit id too',
-    ];
+    return ['give either members, to create a cluster, or listen and a join list, to join one'];
   }
   return [
     checkAddress(listen, 'listen'),

@@ -5,7 +5,12 @@ import { committedConfiguration } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import { createAdvisedError } from '../../util/advice.ts';
-import { createIdentityError, IdentityError, NotMemberError, UnsupportedVersionError } from '../../util/errors.ts';
+import {
+  createIdentityError,
+  IdentityError,
+  NotMemberError,
+  UnsupportedVersionError,
+} from '../../util/errors.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
@@ -187,7 +192,12 @@ export class ExitPolicy {
     if (!this.#handleRejection(rejection)) return;
     if (rejection.reason === 'ClusterIdMismatch') throw this.#createOtherClusterError(rejection);
     const { reason } = rejection;
-    const ErrorClass = reason === 'NotMember' ? NotMemberError : reason === 'VersionUnsupported' ? UnsupportedVersionError : IdentityError;
+    const ErrorClass =
+      reason === 'NotMember'
+        ? NotMemberError
+        : reason === 'VersionUnsupported'
+          ? UnsupportedVersionError
+          : IdentityError;
     const advice = describeRejection(rejection, identity.node, versions.maxSupported);
     throw createAdvisedError((message) => new ErrorClass(message), advice);
   }

@@ -82,7 +82,8 @@ export function logMemberDifference(
   const [configuredIds, memberIds] = [configured, members].map((nodes) =>
     nodes.map(({ id }) => id).sort((a, b) => a - b),
   );
-  if (members.length === 0 || `${configuredIds}` === `${memberIds}`) return;
+  if (members.length === 0 || configured.length === 0 || `${configuredIds}` === `${memberIds}`)
+    return;
   logger.info('members.differ', { configured: configuredIds, members: memberIds });
 }
 

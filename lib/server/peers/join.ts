@@ -10,7 +10,12 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
 import { advice, optionName, removeMember, setCluster } from '../../util/advice.ts';
-import { createConfigError, createIdentityError, IdentityError, UnsupportedVersionError } from '../../util/errors.ts';
+import {
+  createConfigError,
+  createIdentityError,
+  IdentityError,
+  UnsupportedVersionError,
+} from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { Endpoints } from '../context.ts';
 import type { OpenStateMachine } from '../startup/open-state-machine.ts';

@@ -78,9 +78,14 @@ export function withMachineCheck(setup: MachineSetup, open: Open): Open {
   };
 }
 
+/** @throws {StorageError} FOREIGN if `machine`, which the directory records, is a custom one. */
+export function checkIsDatabase(path: string, machine: string | undefined): void {
+  checkDirectory({ path, machine }, BUILT_IN, Infinity);
+}
+
 /** @param machine the ID of the machine to run, or null for a custom one that is not open yet. */
 function checkDirectory(
-  { path, machine: stored }: MachineDirectory,
+  { path, machine: stored }: Omit<MachineDirectory, 'change'>,
   machine: string | null,
   logLast: Index,
 ): void {

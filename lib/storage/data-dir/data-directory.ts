@@ -1,11 +1,9 @@
 import { randomInt } from 'node:crypto';
 import { chmodSync, constants, statSync } from 'node:fs';
 import { access } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import type { StorageError } from '../../util/errors.ts';
-import { checkPlatform } from '../../util/platform.ts';
 import type { Disk } from '../fs/disk.ts';
 import {
   makeDirectory,
@@ -22,7 +20,7 @@ import {
   writeIdentity,
 } from './identity.ts';
 import { acquireLock, releaseLock } from './lock.ts';
-import { checkNotMisplaced } from './misplaced.ts';
+import { prepareDirectory } from './prepare.ts';
 import { checkRestoreFinished } from './restore-marker.ts';
 import { DirectoryWatcher, TrackedWalDisk } from './watcher.ts';
 
@@ -57,6 +55,7 @@ export function createIncarnation(): number {
  * Opens and locks a node's data directory, creating it if necessary.
  *
  * @param path the node's own directory (`DATA/N`), not the parent that holds all nodes.
+ * @param heldLock the directory's lock, if the caller has acquired it and will release it.
  * @throws {StorageError} with one of these codes:
  * - LOCKED: another process holds the lock.
  * - FOREIGN: the directory belongs to another node or cluster, or the node's data is misplaced.
@@ -64,14 +63,18 @@ export function createIncarnation(): number {
  * - CORRUPT: the log or the identity file is lost, or a restore did not finish.
  * - TOO_NEW, FULL or IO.
  */
-export async function openDataDirectory(path: string, expected: ExpectedIdentity) {
-  checkPlatform();
+export async function openDataDirectory(
+  path: string,
+  expected: ExpectedIdentity,
+  heldLock?: number,
+) {
   const paths = nodePaths(path);
   const { path: root, walPath, snapshotsPath } = paths;
-  checkRestoreFinished(root);
-  checkNotMisplaced(root);
-  await createDirectories(root, walPath);
-  const lock = await acquireLock(root);
+  await prepareDirectory(root);
+  const lock = heldLock ?? (await acquireLock(root));
+  const release = (): void => {
+    if (heldLock === undefined) releaseLock(lock);
+  };
   try {
     // A restore may have started, and been interrupted, since the first check.
     checkRestoreFinished(root);
@@ -100,11 +103,11 @@ export async function openDataDirectory(path: string, expected: ExpectedIdentity
       /** Releases the lock. Close the log and the state machine first. */
       close: async () => {
         await identityFile.written;
-        releaseLock(lock);
+        release();
       },
     };
   } catch (error) {
-    releaseLock(lock);
+    release();
     throw error;
   }
 }
@@ -129,31 +132,6 @@ function denyOtherUsers(directory: string): void {
     if ((mode & 0o007) !== 0) chmodSync(directory, mode & 0o7770);
   } catch {
     // The directory does not exist yet, or belongs to another user, as a mount point may.
-  }
-}
-
-/**
- * Creates the WAL directory and its ancestors, and makes each durable by syncing its parent. The
- * two levels above `root` are always synced, because an interrupted start may have created them.
- */
-export async function createDirectories(root: string, walPath: string): Promise<void> {
-  const created = await withStorageError('create', walPath, makeDirectory(walPath));
-  const grandparent = dirname(dirname(root));
-  const parentOfCreated = created === undefined ? grandparent : dirname(created);
-  const highest = parentOfCreated.length < grandparent.length ? parentOfCreated : grandparent;
-  for (let path = root; ; path = dirname(path)) {
-    await syncIfReadable(path);
-    if (path === highest) return;
-  }
-}
-
-async function syncIfReadable(path: string): Promise<void> {
-  try {
-    await syncDirectory(path);
-  } catch (error) {
-    // This process did not create a directory that it cannot read, so there is nothing to sync.
-    const { cause } = error as StorageError;
-    if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EACCES') throw error;
   }
 }
 

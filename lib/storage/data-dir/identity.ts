@@ -229,7 +229,8 @@ function checkOwnerAndUpgrade(
   path: string,
 ): Identity {
   if (stored.cluster !== expected.cluster || stored.node !== expected.node) {
-    const remedy = stored.node === expected.node ? setCluster(stored.cluster) : 'correct the configuration';
+    const remedy =
+      stored.node === expected.node ? setCluster(stored.cluster) : 'correct the configuration';
     throw createStorageError(
       'FOREIGN',
       advice`${path} belongs to node ${stored.node} of cluster "${stored.cluster}", not to node ${expected.node} of "${expected.cluster}": give this node its own directory, or ${remedy}`,

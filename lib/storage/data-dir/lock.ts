@@ -1,6 +1,6 @@
 import { closeSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { StorageError } from '../../util/errors.ts';
 import { FILE_MODE, storageError } from '../fs/node-disk.ts';
@@ -59,51 +59,57 @@ const RETRY_DELAY_MS = 2;
 export async function acquireLock(root: string): Promise<number> {
   const deadline = performance.now() + INSPECTION_WAIT_MS;
   for (;;) {
-    const fd = tryAcquireLock(join(root, LOCK_FILE));
+    const fd = tryAcquireLock(root);
     if (fd !== null) return fd;
-    const holder = lockHolder(root);
-    if (holder !== null || performance.now() > deadline) {
-      throw new StorageError('LOCKED', describeHolder(root, holder));
-    }
+    if (lockHolder(root) !== null || performance.now() > deadline) throw createLockedError(root);
     await setTimeout(RETRY_DELAY_MS);
   }
 }
 
-function describeHolder(root: string, holder: string | null): string {
-  if (isOwnPid(holder)) {
-    return (
-      `${root} is locked by a node that this process (pid ${holder}) has already started, perhaps ` +
-      'before a module was reloaded: stop that node first, or keep it on globalThis and reuse it'
-    );
-  }
-  return (
-    `${root} is locked by another process${holder ? ` (pid ${holder})` : ''}: stop that ` +
-    'process, or give this node its own directory'
-  );
+/** @param alternative a further remedy, which begins with a separator. */
+export function createLockedError(root: string, alternative = ''): StorageError {
+  const holder = lockHolder(root);
+  const message = isLockedHere(root)
+    ? `${root} is locked by a node that this process (pid ${holder}) has already started, perhaps ` +
+      'before a module was reloaded: stop that node first'
+    : `${root} is locked by another process${holder ? ` (pid ${holder})` : ''}: stop that ` +
+      'process, or give this node its own directory';
+  return new StorageError('LOCKED', message + alternative);
 }
-
-let ownerPid = process.pid;
 
 /**
- * Makes the locks of this process name `pid` as their holder. A node that runs in a child process
- * names its application, because that is the process for an operator to stop.
+ * The directories that this process has locked, by file descriptor or by the child that took it over.
+ * The pid in a lock file cannot tell, because the first process of every container has pid 1.
  */
-export function setLockOwner(pid: number): void {
-  ownerPid = pid;
+const ownLocks = new Map<number | object, string>();
+
+export function isLockedHere(root: string): boolean {
+  return [...ownLocks.values()].includes(resolve(root));
 }
 
-export function isOwnPid(holder: string | null): boolean {
-  return holder === `${ownerPid}`;
+/**
+ * Leaves a lock to a child process that has inherited its descriptor. The file goes on naming this
+ * process, because that is the one for an operator to stop.
+ */
+export function leaveLockToChild(fd: number, exited: Promise<unknown>): void {
+  ownLocks.set(exited, ownLocks.get(fd) as string);
+  ownLocks.delete(fd);
+  closeSync(fd);
+  const forget = (): boolean => ownLocks.delete(exited);
+  exited.then(forget, forget);
 }
 
-function tryAcquireLock(path: string): number | null {
+/** Returns the file descriptor that holds the lock, or null if the directory is locked already. */
+export function tryAcquireLock(root: string): number | null {
+  const path = join(root, LOCK_FILE);
   try {
     const fd = openSync(path, 'a+', FILE_MODE);
     let isAcquired = false;
     try {
       if (!tryLock(fd, true)) return null;
       ftruncateSync(fd);
-      writeSync(fd, `${ownerPid}\n`);
+      writeSync(fd, `${process.pid}\n`);
+      ownLocks.set(fd, resolve(root));
       isAcquired = true;
       return fd;
     } finally {
@@ -115,12 +121,12 @@ function tryAcquireLock(path: string): number | null {
 }
 
 export function releaseLock(fd: number): void {
+  ownLocks.delete(fd);
   try {
     // Clear the pid, or an operator might kill an unrelated process that has reused it.
     ftruncateSync(fd);
   } catch {
-    // If the disk rejects writes, the stale pid remains. It is used only in messages, not for
-    // locking.
+    // If the disk rejects writes, the stale pid remains. It is only a hint, as after a crash.
   } finally {
     closeSync(fd);
   }

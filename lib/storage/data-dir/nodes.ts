@@ -90,7 +90,9 @@ export function readInode(path: string): string {
 
 function listOwnOrStoredNodes(data: string): readonly StoredNode[] {
   const identity = readObject<Identity>(join(data, IDENTITY_FILE));
-  return identity?.node ? [{ id: identity.node, path: resolve(data), identity }] : listStoredNodes(data);
+  return identity?.node
+    ? [{ id: identity.node, path: resolve(data), identity }]
+    : listStoredNodes(data);
 }
 
 function readEndpoints({ id, path, identity }: StoredNode): LocalEndpoints | null {

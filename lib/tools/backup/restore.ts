@@ -3,13 +3,13 @@ import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
 import {
-  createDirectories,
   createIncarnation,
   IdentityFile,
   nodePaths,
   readIdentity,
 } from '../../storage/data-dir/data-directory.ts';
 import { checkVersionSupported, ensureIdentity } from '../../storage/data-dir/identity.ts';
+import { createDirectories } from '../../storage/data-dir/prepare.ts';
 import { hasRestoreMarker } from '../../storage/data-dir/restore-marker.ts';
 import { withFile } from '../../storage/fs/files.ts';
 import {

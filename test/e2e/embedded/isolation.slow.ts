@@ -4,6 +4,7 @@ import { connect } from '../../../lib/client/client.ts';
 import { toEndpoints } from '../../../lib/server/embed/addresses.ts';
 import { startNodeProcess } from '../../../lib/server/embed/node-process.ts';
 import { resolveOptions } from '../../../lib/server/embed/options.ts';
+import { acquireLock } from '../../../lib/storage/data-dir/lock.ts';
 import { type ReplicateOptions, StorageError, startNode } from '../../../streams/index.ts';
 import { PATIENT, planCluster } from '../../integration/machine/embedding.ts';
 import { testIf } from '../../support/prerequisite.ts';
@@ -128,7 +129,10 @@ test('a crash and a lost directory arrive through closed, and the node can start
   await crashing.client.put('a', 1, PATIENT);
   for (const pid of listChildren(process.pid)) process.kill(pid, 'SIGKILL');
   await t.throwsAsync(crashing.closed, { message: /process of node 1 .* killed with SIGKILL/ });
-  await t.throwsAsync(crashing.client.get('a'), { code: 'CLOSED' });
+  const closed = { code: 'CLOSED', message: /because node 1 has failed: .* killed with SIGKILL/ };
+  await t.throwsAsync(crashing.client.get('a'), closed);
+  await t.throwsAsync(crashing.client.lock('a'), closed);
+  await t.throwsAsync(crashing.client.queue('a').publish(1), closed);
   t.regex(String(find('fatal')?.['reason']), /SIGKILL/);
 
   const node = await startNode(common);
@@ -188,13 +192,17 @@ test('a start waits for the previous process, says so, and can be cancelled', as
   await previous.finish('\n');
   await using node = await starting;
   t.like(await node.client.get('a', PATIENT), { value: 1 });
-  await t.throwsAsync(startNode(common), { code: 'LOCKED', message: /this process/ });
+  await t.throwsAsync(startNode(common), {
+    code: 'LOCKED',
+    message: /this process.* shared: true/,
+  });
 });
 
 test('a node limits the log events that wait for its application, and reports the loss', async (t) => {
   const { common, events } = await planCluster(t);
   const options = await resolveOptions(null, common);
-  const starting = startNodeProcess(new URL('./log-flood.js', import.meta.url), options);
+  const lock = await acquireLock(common.data);
+  const starting = startNodeProcess(new URL('./log-flood.js', import.meta.url), options, lock);
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2000);
   await starting;
   const count = (name: string): number =>

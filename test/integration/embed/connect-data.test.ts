@@ -43,7 +43,10 @@ test('a client never uses another cluster, or the original of a copied directory
   await node.stop();
   const file = join(own.data, '1/endpoints.json');
   const endpoint = findRunningNodes(other.data)[0]?.client;
-  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), client: endpoint }));
+  writeFileSync(
+    file,
+    JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), client: endpoint }),
+  );
   writeFileSync(join(own.data, '1/lock'), '1\n');
   await using client = connect({ data: own.data, timeoutMs: 700 });
   await t.throwsAsync(client.status(), { code: 'UNREACHABLE', message: /does not answer at tcp/ });

@@ -2,13 +2,11 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test from 'ava';
 import { pino } from 'pino';
-import { findLocalMember } from '../../../lib/server/embed/addresses.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
 import {
   ConfigError,
   type EmbeddedNode,
   replicate,
-  SILENT,
   startNode,
   TransportError,
 } from '../../../streams/index.ts';
@@ -74,25 +72,13 @@ test.serial(
   },
 );
 
-test('without id, a node is the one member whose address belongs to this host', async (t) => {
-  const hosts: Record<string, string[]> = { self: ['127.0.1.1'], peer: ['198.51.100.2'] };
-  const lookUp = async (name: string) => hosts[name] ?? Promise.reject(new Error('ENOTFOUND'));
-  const find = (members: Record<number, string>) => findLocalMember(members, SILENT, lookUp);
-  t.is(await find({ 1: '198.51.100.1:7000', 2: 'self:7000', 3: 'later:7000', 4: 'peer:7000' }), 2);
-  t.is(await find({ 1: '[2001:db8::1]:7000', 7: '[::1]:7000' }), 7);
-  t.is(
-    await find({ 1: 'peer:7000', 2: 'later:7000' }),
-    'no address in members belongs to this host (1 at peer:7000; 2 at later:7000, which does not ' +
-      'resolve); pass id to say which member this node is',
-  );
-});
-
 test('startNode explains invalid combinations of options', async (t) => {
   const members = { 1: '127.0.0.1:1', 2: '127.0.0.1:4' };
   const cases = [
     [{ members }, /several members belong to this host .* pass id/],
     [{ members: {} }, /members is empty/],
     [{ id: 2 }, /for a single node, omit id too/],
+    [{ shared: 'yes' }, /shared must be true or false/],
     [{ autoJoin: true }, /autoJoin needs members/],
     [{ autoJoin: 'yes', members }, /autoJoin must be true or false/],
     [{ id: 3, autoJoin: true, members }, /no address for node 3; add its address/],

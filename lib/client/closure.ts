@@ -1,0 +1,20 @@
+/** Words the errors of a closed client. An application did not close the client of a failed node. */
+export class Closure {
+  reason: string | null = null;
+
+  constructor(client: object) {
+    closures.set(client, this);
+  }
+}
+
+const closures = new WeakMap<object, Closure>();
+
+/** Gives the reason why `client` is being closed. The first reason stays. */
+export function explainClose(client: object, reason: string): void {
+  const closure = closures.get(client);
+  if (closure) closure.reason ??= reason;
+}
+
+export function describeClosed(closure?: Closure, message = 'the client is closed'): string {
+  return closure?.reason ? `${message}, because ${closure.reason}` : message;
+}

@@ -1,0 +1,52 @@
+/** Creates the client of an embedded node. The library is loaded while the node starts. */
+import type { Client } from '../../client/client.ts';
+import { explainClose } from '../../client/closure.ts';
+import type { ClientOptions, LocalOptions } from '../../client/options.ts';
+import { toLocalEndpoint } from '../../util/endpoint.ts';
+import { nodeCredentials } from '../startup/node-credentials.ts';
+import type { NodeControl, OwnNode } from './node-control.ts';
+import type { EmbeddedOptions } from './options.ts';
+
+export type OwnClient = {
+  readonly client: Client;
+  /** Closes the client, and makes its errors say why. */
+  close(reason: string, options?: { readonly waitMs: number }): Promise<void>;
+};
+
+export type NodeConnection = OwnClient & { readonly node: NodeControl };
+
+/** Connects to a node that the caller is starting. If that fails, it stops the node. */
+export async function connectWhenRunning(
+  starting: Promise<OwnNode>,
+  { config }: EmbeddedOptions,
+): Promise<NodeConnection> {
+  const loading = loadLibrary();
+  loading.catch(() => {}); // It is awaited below.
+  const node = await starting;
+  node.closed.catch(() => {}); // The embedded node reports it, once that exists.
+  try {
+    const endpoints = [toLocalEndpoint(node.clientEndpoint, config.listen.host)];
+    return { node, ...(await loading)({ endpoints, ...nodeCredentials(config.access) }) };
+  } catch (error) {
+    await node.stop({ isRemoved: false });
+    throw error;
+  }
+}
+
+/** Connects to the node in `path`, whichever process runs it now or later. */
+export async function connectToDirectory(path: string): Promise<OwnClient> {
+  return (await loadLibrary())({ data: path });
+}
+
+async function loadLibrary(): Promise<(options: ClientOptions | LocalOptions) => OwnClient> {
+  const { connect } = await import('../../client/client.ts');
+  return (options) => {
+    // Calls go through this node, which forwards commands to the leader and serves queries itself.
+    const client = connect({ ...options, follow: false });
+    const close: OwnClient['close'] = (reason, closeOptions) => {
+      explainClose(client, reason);
+      return client.close(closeOptions);
+    };
+    return { client, close };
+  };
+}

@@ -1,0 +1,60 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Client } from '../../client/client.ts';
+import { RaftmqError } from '../../client/error.ts';
+import { lockHolder } from '../../storage/data-dir/lock.ts';
+import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
+import { throwToApplication } from '../../util/advice.ts';
+import { rateLimited } from '../../util/logger.ts';
+import type { EmbeddedOptions } from './options.ts';
+
+const CHECK_EVERY_MS = 1000;
+const RETRY_MS = 100;
+const WARN_EVERY_MS = 30_000;
+
+type Watch = { readonly client: Client; readonly signal: AbortSignal; onReached(): void };
+
+/**
+ * Watches a shared node that another caller runs, until `signal` aborts. It calls `onReached` once,
+ * and logs whenever the node does not answer.
+ *
+ * @throws {StorageError} if the caller's options could never start this node.
+ */
+export async function watchHolder(
+  path: string,
+  options: EmbeddedOptions,
+  { client, signal, onReached }: Watch,
+): Promise<void> {
+  const logger = rateLimited(options.logger, { intervalMs: WARN_EVERY_MS, by: [] });
+  const isAnswering = async (): Promise<boolean> => {
+    try {
+      await client.status({ signal });
+      return true;
+    } catch (error) {
+      if (!(error instanceof RaftmqError)) throw error;
+      if (signal.aborted || error.code === 'CLOSED') return false;
+      const [holder, reason] = [lockHolder(path), error.reply.message];
+      logger.warn('start.waiting', { why: 'shared', path, holder, reason });
+      return false;
+    }
+  };
+  while (!(await isAnswering())) await sleep(RETRY_MS, undefined, { signal });
+  await checkSameNode(path, options).catch(throwToApplication);
+  onReached();
+  for (;;) {
+    await sleep(CHECK_EVERY_MS, undefined, { signal });
+    if (client.state === 'unavailable') await isAnswering();
+  }
+}
+
+/** Finds a mistake now that would otherwise surface only when this caller takes over. */
+async function checkSameNode(path: string, { config, id, logger }: EmbeddedOptions): Promise<void> {
+  const [{ readIdentity }, { checkIsDatabase }] = await Promise.all([
+    import('../../storage/data-dir/data-directory.ts'),
+    import('../peers/machine-identity.ts'),
+  ]);
+  const identity = await readIdentity(path, { cluster: config.cluster, node: id, members: [] });
+  checkIsDatabase(path, identity?.machine);
+  // A reload that turns keys on or off passes through this state, so it is not an error.
+  const hasKeys = findRunningNodes(path)[0]?.credentials.keys !== undefined;
+  if (hasKeys !== (config.access.keys !== '')) logger.warn('shared.keys', { path, hasKeys });
+}

@@ -1,0 +1,84 @@
+import { resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Config } from '../../../config/schema.ts';
+import type { Member } from '../../client/operations.ts';
+import { lockHolder } from '../../storage/data-dir/lock.ts';
+import { listStoredNodes, type StoredNode } from '../../storage/data-dir/nodes.ts';
+import { StorageError } from '../../util/errors.ts';
+import { majority } from '../../util/majority.ts';
+import type { MemberOptions } from '../peers/join.ts';
+import { nodeCredentials } from './node-credentials.ts';
+
+/** The time for the other nodes to start, if all of them are being started together. */
+const TIMEOUT_MS = 10_000;
+const ATTEMPT_MS = 1000;
+const RETRY_MS = 100;
+
+/**
+ * Keeps a new node from creating a cluster beside the data of another node. That would happen if the
+ * volumes came back on each other's hosts: every node would find its own directory missing. Such a
+ * node starts only if the cluster is running, and has never known it with data.
+ *
+ * @throws {StorageError} FOREIGN otherwise.
+ */
+export async function checkNotBesideData(options: MemberOptions): Promise<void> {
+  const { config, id, join, autoJoin, logger, signal } = options;
+  const mayCreateCluster = config.nodes.some((node) => node.id === id) && (autoJoin || !join);
+  const deadline = performance.now() + TIMEOUT_MS;
+  for (let hasWarned = false; mayCreateCluster; hasWarned = true) {
+    const neighbor = findUnexplainedNeighbor(config, id);
+    if (neighbor === null) return;
+    const members = await fetchMembers(options);
+    if (members && !members.some((it) => it.id === id && it.incarnation !== null)) return;
+    const canWait = members === null && config.nodes.length > 1 && performance.now() < deadline;
+    if (!canWait) throw createBesideError(config, id, neighbor);
+    if (!hasWarned) logger.warn('start.waiting', { why: 'beside', path: neighbor.path });
+    await sleep(RETRY_MS);
+    signal?.throwIfAborted();
+  }
+}
+
+/** Returns a node with data that does not evidently share the directory with the new node `id`. */
+function findUnexplainedNeighbor({ data, cluster, nodes }: Config, id: number): StoredNode | null {
+  const stored = listStoredNodes(data);
+  if (stored.some((node) => node.id === id)) return null;
+  const isListed = (node: StoredNode): boolean => nodes.some((it) => it.id === node.id);
+  // Nodes that are creating their cluster together have no cluster ID yet.
+  const withData = stored.filter(({ identity: it }) => it.history || it.origin || !it.node);
+  // The remaining nodes are then too few to create a cluster.
+  if (withData.filter(isListed).length >= majority(nodes.length)) return null;
+  const isExplained = (node: StoredNode): boolean =>
+    (isListed(node) || node.identity.cluster !== cluster) && lockHolder(node.path) !== null;
+  return withData.some(isExplained) ? null : (withData[0] ?? null);
+}
+
+/** Returns the members of the running cluster, or null if no node with data answers. */
+async function fetchMembers({
+  config,
+  id,
+  join,
+}: MemberOptions): Promise<readonly Member[] | null> {
+  const endpoints = join ?? config.nodes.filter((it) => it.id !== id).map(({ client }) => client);
+  if (endpoints.length === 0) return null;
+  const { connect, RaftmqError } = await import('../../client/client.ts');
+  const { cluster, access } = config;
+  const client = connect({ endpoints, cluster, timeoutMs: ATTEMPT_MS, ...nodeCredentials(access) });
+  try {
+    return (await client.status()).last > 0 ? (await client.members()).members : null;
+  } catch (error) {
+    if (error instanceof RaftmqError) return null;
+    throw error;
+  } finally {
+    await client.close();
+  }
+}
+
+function createBesideError({ data }: Config, id: number, neighbor: StoredNode): StorageError {
+  return new StorageError(
+    'FOREIGN',
+    `${resolve(data)} holds the data of node ${neighbor.id} but none of node ${id}, which could ` +
+      `create an empty cluster beside it. To use that data, pass the ID ${neighbor.id} and the ` +
+      `members of its cluster, on the host that has its address. To add node ${id}, start the ` +
+      'cluster first and use an ID that it does not know, or give the node its own directory',
+  );
+}

@@ -1,0 +1,39 @@
+import { dirname, join } from 'node:path';
+import type { StorageError } from '../../util/errors.ts';
+import { checkPlatform } from '../../util/platform.ts';
+import { makeDirectory, syncDirectory, withStorageError } from '../fs/node-disk.ts';
+import { checkNotMisplaced } from './misplaced.ts';
+import { checkRestoreFinished } from './restore-marker.ts';
+
+/** Checks that a node may use the absolute path `root`, and creates it so that it can be locked. */
+export async function prepareDirectory(root: string): Promise<void> {
+  checkPlatform();
+  checkRestoreFinished(root);
+  checkNotMisplaced(root);
+  await createDirectories(root, join(root, 'wal'));
+}
+
+/**
+ * Creates the WAL directory and its ancestors, and makes each durable by syncing its parent. The
+ * two levels above `root` are always synced, because an interrupted start may have created them.
+ */
+export async function createDirectories(root: string, walPath: string): Promise<void> {
+  const created = await withStorageError('create', walPath, makeDirectory(walPath));
+  const grandparent = dirname(dirname(root));
+  const parentOfCreated = created === undefined ? grandparent : dirname(created);
+  const highest = parentOfCreated.length < grandparent.length ? parentOfCreated : grandparent;
+  for (let path = root; ; path = dirname(path)) {
+    await syncIfReadable(path);
+    if (path === highest) return;
+  }
+}
+
+async function syncIfReadable(path: string): Promise<void> {
+  try {
+    await syncDirectory(path);
+  } catch (error) {
+    // This process did not create a directory that it cannot read, so there is nothing to sync.
+    const { cause } = error as StorageError;
+    if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EACCES') throw error;
+  }
+}

@@ -4,9 +4,15 @@ import { startNode } from 'raftmq/node';
 
 const { PORT = '8081', MEMBERS, ID, DASHBOARD, KEYS } = process.env;
 
-// Without MEMBERS, the node is a cluster of its own.
+// Until the service has started, a signal just ends it. The handlers stay installed, because npm and
+// `node --watch` deliver Ctrl-C twice, and because the first process of a container has no default.
+let onSignal = () => process.exit(0);
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => onSignal());
+
+// In a new directory and without MEMBERS, the node is a cluster of its own.
 const node = await startNode({
   data: '.raftmq',
+  shared: true,
   ...(MEMBERS && { members: JSON.parse(MEMBERS), autoJoin: true }),
   id: ID ? Number(ID) : undefined,
   http: DASHBOARD,
@@ -60,12 +66,11 @@ const server = createServer(async (request, response) => {
 });
 server.listen(PORT, '127.0.0.1', () => console.log(`node ${node.id} is listening on port ${PORT}`));
 
+await new Promise((resolve) => {
+  onSignal = resolve;
+});
 // Finish the requests, then the jobs, and stop the node last, because both need it.
-async function shutDown() {
-  await new Promise((resolve) => server.close(resolve));
-  await worker.close({ waitMs: 10_000 });
-  await node.stop();
-  console.log(`node ${node.id} has stopped`);
-}
-process.once('SIGINT', shutDown);
-process.once('SIGTERM', shutDown);
+await new Promise((resolve) => server.close(resolve));
+await worker.close({ waitMs: 10_000 });
+await node.stop();
+console.log(`node ${node.id} has stopped`);

@@ -20,7 +20,7 @@ function readBlocks(page: string): readonly Block[] {
 
 /** Saves a program under the last file name that its introduction mentions, and returns that name. */
 function save({ introduction, code }: Block, directory: string): string {
-  const name = [...introduction.matchAll(/`(\w+\.mjs)`/g)].at(-1)?.[1];
+  const name = [...introduction.matchAll(/`([\w.]+\.mjs)`/g)].at(-1)?.[1];
   ok(name, `the text before this program names no file:\n${code}`);
   writeFileSync(join(directory, name), code);
   return name;
@@ -36,8 +36,8 @@ function prepare(root: string, tarball: string): void {
 export async function checkTutorial(root: string, tarball: string): Promise<void> {
   prepare(root, tarball);
   const blocks = readBlocks('docs/tutorial.md');
-  const programs = blocks.filter(({ language }) => language === 'js').map(({ code }) => code);
-  equal(programs.join(''), readFileSync('examples/service.mjs', 'utf8'));
+  const service = blocks.find(({ language }) => language === 'js');
+  equal(service?.code, readFileSync('examples/service.mjs', 'utf8'));
   await using terminal = new Terminal(root);
   for (const block of blocks) {
     if (block.language === 'js') save(block, join(root, 'mailer'));

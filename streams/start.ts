@@ -12,6 +12,7 @@ import { type ReplicateOptions, resolveOptions } from '../lib/server/embed/optio
 import { startEmbedded } from '../lib/server/embed/start.ts';
 import type { MemberOptions } from '../lib/server/peers/join.ts';
 import type { JoinOptions } from '../lib/server/peers/join-options.ts';
+import { checkNotBesideData } from '../lib/server/startup/beside-data.ts';
 import type { Logger } from '../lib/util/logger.ts';
 import type { Replica } from './embed/types.ts';
 import type { OpenStateMachine, RunningNode } from './run-node.ts';
@@ -95,6 +96,7 @@ export async function runNode(
   // This is `Partial<JoinOptions>`, written so that a user's declarations need not name that type.
   joinOptions: { [Name in keyof JoinOptions]?: JoinOptions[Name] } = {},
 ): Promise<RunningNode> {
+  if (!joinOptions.isJoining) await checkNotBesideData({ config, id, logger });
   const implementation = await import('./run-node.ts');
   return await implementation.runNode(config, id, logger, openStateMachine, joinOptions);
 }

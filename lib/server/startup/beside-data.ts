@@ -1,9 +1,11 @@
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { Member } from '../../client/operations.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { listStoredNodes, type StoredNode } from '../../storage/data-dir/nodes.ts';
+import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
+import type { LogOwner } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
 import { majority } from '../../util/majority.ts';
 import type { MemberOptions } from '../peers/join.ts';
@@ -22,11 +24,12 @@ const RETRY_MS = 100;
  * @throws {StorageError} FOREIGN otherwise.
  */
 export async function checkNotBesideData(options: MemberOptions): Promise<void> {
-  const { config, id, join, autoJoin, logger, signal } = options;
-  const mayCreateCluster = config.nodes.some((node) => node.id === id) && (autoJoin || !join);
+  const { config, id, autoJoin, logger, signal } = options;
+  const mayCreateCluster =
+    config.nodes.some((node) => node.id === id) && (autoJoin || !options.join);
   const deadline = performance.now() + TIMEOUT_MS;
   for (let hasWarned = false; mayCreateCluster; hasWarned = true) {
-    const neighbor = findUnexplainedNeighbor(config, id);
+    const neighbor = await findUnexplainedNeighbor(config, id);
     if (neighbor === null) return;
     const members = await fetchMembers(options);
     if (members && !members.some((it) => it.id === id && it.incarnation !== null)) return;
@@ -39,26 +42,49 @@ export async function checkNotBesideData(options: MemberOptions): Promise<void> 
 }
 
 /** Returns a node with data that does not evidently share the directory with the new node `id`. */
-function findUnexplainedNeighbor({ data, cluster, nodes }: Config, id: number): StoredNode | null {
+async function findUnexplainedNeighbor(config: Config, id: number): Promise<StoredNode | null> {
+  const { data, cluster, nodes } = config;
   const stored = listStoredNodes(data);
-  if (stored.some((node) => node.id === id)) return null;
   const isListed = (node: StoredNode): boolean => nodes.some((it) => it.id === node.id);
-  // Nodes that are creating their cluster together have no cluster ID yet.
-  const withData = stored.filter(({ identity: it }) => it.history || it.origin || !it.node);
+  const isRunningHere = (node: StoredNode): boolean =>
+    (isListed(node) || node.identity.cluster !== cluster) && lockHolder(node.path) !== null;
+  const isExplanation = (node: StoredNode): boolean =>
+    node.id === id || isRunningHere(node) || isGrowingHere(config, id, node);
+  if (stored.some(isExplanation)) return null;
+  const flags = await Promise.all(stored.map(hasData));
+  const withData = stored.filter((_, i) => flags[i]);
   // The remaining nodes are then too few to create a cluster.
   if (withData.filter(isListed).length >= majority(nodes.length)) return null;
-  const isExplained = (node: StoredNode): boolean =>
-    (isListed(node) || node.identity.cluster !== cluster) && lockHolder(node.path) !== null;
-  return withData.some(isExplained) ? null : (withData[0] ?? null);
+  return withData[0] ?? null;
+}
+
+/**
+ * A single node may grow on its own host, with the nodes starting in any order. If all of them are
+ * needed to create a cluster, the new ones wait for it.
+ */
+function isGrowingHere({ bootstrap, nodes }: Config, id: number, neighbor: StoredNode): boolean {
+  const [own, other] = [id, neighbor.id].map(
+    (member) => nodes.find((it) => it.id === member)?.peer,
+  );
+  if (bootstrap !== 'all' || neighbor.identity.members?.length !== 1 || !own || !other)
+    return false;
+  return new URL(own).hostname === new URL(other).hostname;
+}
+
+/** A node that has only waited for its cluster to be created has nothing to lose. */
+async function hasData({ path, identity }: StoredNode): Promise<boolean> {
+  if (identity.history || identity.origin || identity.hasLog === undefined) return true;
+  if (!identity.hasLog) return false;
+  // A cluster gets its ID only after its first entries, and never at cluster version 1.
+  const { hasEntries } = await import('../../storage/wal/recover.ts');
+  return await hasEntries(readOnlyDisk(join(path, 'wal')), identity as LogOwner);
 }
 
 /** Returns the members of the running cluster, or null if no node with data answers. */
-async function fetchMembers({
-  config,
-  id,
-  join,
-}: MemberOptions): Promise<readonly Member[] | null> {
-  const endpoints = join ?? config.nodes.filter((it) => it.id !== id).map(({ client }) => client);
+async function fetchMembers(options: MemberOptions): Promise<readonly Member[] | null> {
+  const { config, id } = options;
+  const endpoints =
+    options.join ?? config.nodes.filter((it) => it.id !== id).map(({ client }) => client);
   if (endpoints.length === 0) return null;
   const { connect, RaftmqError } = await import('../../client/client.ts');
   const { cluster, access } = config;

@@ -136,6 +136,17 @@ function copyCompactly(entries: readonly Entry[]): readonly Entry[] {
   return decodeEntries(buffer, 0, entries.length);
 }
 
+/** Returns false only if the log is intact and has never had an entry. It changes nothing. */
+export async function hasEntries(disk: Disk, owner: LogOwner): Promise<boolean> {
+  const files = new SegmentFiles(disk, ownerChecksum(owner));
+  try {
+    const { scan, error } = await inspectWal(files, []);
+    return error !== null || scan === null || scan.entryIndex.last.index > 0;
+  } finally {
+    await files.close();
+  }
+}
+
 /** The files in a WAL directory, by kind. */
 export type LogListing = Awaited<ReturnType<typeof listLogFiles>>;
 

@@ -102,7 +102,7 @@ for (const [name, { start, add }] of Object.entries(KINDS)) {
     await returned.leave();
     await t.throwsAsync(run(3), { code: 'REMOVED' });
     await Promise.all([first.stop(), second.stop()]);
-    await t.throwsAsync(start(common), { message: /belongs to a cluster of several nodes/ });
+    await t.throwsAsync(start(common), { message: /holds the nodes 1, 2; pass id/ });
   });
 }
 

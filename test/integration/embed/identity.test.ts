@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { identifyNode } from '../../../lib/server/embed/identify.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
-import { ConfigError, replicate, SILENT } from '../../../streams/index.ts';
+import { ConfigError, replicate, SILENT, startNode } from '../../../streams/index.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
 import { bank } from '../../unit/machine/bank.ts';
@@ -123,6 +123,17 @@ test('no options create a cluster beside the data of another node', async (t) =>
   cancel.abort();
   await t.throwsAsync(waiting, { any: true, name: 'AbortError' });
   t.deepEqual(readdirSync(volumes[1] as string).sort(), ['.gitignore', '2']);
+});
+
+test('a log counts as data even without a cluster ID, unless it is empty', async (t) => {
+  const { common, options } = await planCluster(t, 3);
+  for (const id of [1, 2]) await (await replicate(bank, options(id))).stop();
+  const data = temporaryDirectory(t);
+  const oldest = await startNode({ ...common, data, settings: { clusterVersion: 1 } });
+  await oldest.client.put('a', 1, PATIENT);
+  await oldest.stop();
+  const beside = { ...common, data, id: 2, members: { 2: await freeAddress() } };
+  await t.throwsAsync(startNode(beside), { code: 'FOREIGN', message: /holds the data of node 1/ });
 });
 
 test('an initial member may start late in a directory that holds the others', async (t) => {

@@ -59,8 +59,8 @@ export class TestCluster {
   readonly addresses: readonly Address[];
   readonly events: EventWaiter;
   readonly #children = new Map<number, ChildProcess>();
-  /** Every running process, including those that a successor has replaced in `#children`. */
-  readonly #running = new Set<ChildProcess>();
+  /** The node ID of every running process, also of those that a later one has replaced in `#children`. */
+  readonly #running = new Map<ChildProcess, number>();
   readonly #clients: Client[] = [];
   readonly #logs = new Map<number, string[]>();
   /** Per-node overrides of `#binary`. */
@@ -154,6 +154,11 @@ export class TestCluster {
     return child?.exitCode === null && child.signalCode === null ? (child.pid ?? null) : null;
   }
 
+  /** Returns every running process that was started for node `id`, oldest first. */
+  pids(id: number): readonly number[] {
+    return [...this.#running].filter(([, of]) => of === id).map(([{ pid }]) => pid as number);
+  }
+
   /** Starts or resumes these nodes, whatever state the previous test left them in. */
   ensureRunning(ids: readonly number[] = this.ids): this {
     for (const id of ids) {
@@ -213,7 +218,7 @@ export class TestCluster {
     const args = [binary, 'node', '--id', String(id), ...runtime, ...config, ...options];
     // The IPC channel makes the node stop when this process exits for any reason.
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
-    this.#running.add(child);
+    this.#running.set(child, id);
     child.once('exit', () => this.#running.delete(child));
     for (const stream of [child.stdout, child.stderr]) {
       stream?.setEncoding('utf8').on('data', (text: string) => log.push(text));
@@ -245,6 +250,13 @@ export class TestCluster {
     return this.#signal(child, signal);
   }
 
+  /** Like `signal`, for one of the processes that `pids` returns. */
+  async signalProcess(pid: number, signal: NodeJS.Signals): Promise<void> {
+    const child = [...this.#running.keys()].find((running) => running.pid === pid);
+    if (!child) throw new Error(`process ${pid} is not running`);
+    await this.#signal(child, signal);
+  }
+
   async #signal(child: ChildProcess, signal: NodeJS.Signals): Promise<number | null> {
     if (child.exitCode !== null || child.signalCode !== null) return child.exitCode;
     child.kill(signal);
@@ -260,7 +272,7 @@ export class TestCluster {
 
   /** Sends SIGKILL to every process before it returns, and resolves once all have exited. */
   async killAll(): Promise<void> {
-    await Promise.all([...this.#running].map((child) => this.#signal(child, 'SIGKILL')));
+    await Promise.all([...this.#running.keys()].map((child) => this.#signal(child, 'SIGKILL')));
   }
 
   /**

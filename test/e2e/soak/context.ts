@@ -47,6 +47,8 @@ export type Fault = {
   readonly lane: 'processes' | 'links' | 'members' | 'operations' | 'clients' | 'hosts';
   /** Makes the other lanes wait, for a fault that aims at a window which they would close. */
   readonly isExclusive?: boolean;
+  /** Skips the fault if the build has no `shared` option. */
+  readonly needsSharedNodes?: boolean;
   /** The log events that this fault may cause as warnings, besides those of any outage. */
   readonly warnings?: readonly string[];
   /**

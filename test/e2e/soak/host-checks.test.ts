@@ -1,6 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { closeSync, mkdirSync, openSync } from 'node:fs';
+import { join } from 'node:path';
 import test from 'ava';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { WriteCounts } from './checks/host-writes.ts';
 import { checkHostEntry, checkResults } from './checks/hosts.ts';
 import { NodeProcesses } from './hosts/node-processes.ts';
 
@@ -40,6 +44,21 @@ test('the audit of the hosts finds missing, repeated and late results', (t) => {
   ]);
 });
 
+test('a lost or repeated write of a sharing process is a finding', async (t) => {
+  const writes = new WriteCounts();
+  t.deepEqual(
+    [writes.record('a', 1), writes.record('a', 2), writes.record('b', 1)],
+    [null, null, null],
+  );
+  t.is(writes.record('a', 2), 'an increment of a from 2 gave 2');
+  t.is(writes.record('b', 3), 'an increment of b from 1 gave 3');
+  const stored = [
+    { key: 'a', value: 3 },
+    { key: 'b', value: 2 },
+  ];
+  t.deepEqual(await writes.audit(async () => stored), ['b is 2, but 3 was acknowledged']);
+});
+
 const testOnLinux = process.platform === 'linux' ? test : test.skip;
 
 testOnLinux('a node process is reported and killed if it outlives its host', async (t) => {
@@ -56,4 +75,25 @@ testOnLinux('a node process is reported and killed if it outlives its host', asy
   processes.check(performance.now() + 20_000);
   t.deepEqual(findings, ['orphaned node']);
   t.deepEqual(await once(node, 'exit'), [null, 'SIGKILL']);
+});
+
+testOnLinux('two node processes are reported only if both have opened one log', (t) => {
+  const directory = join(temporaryDirectory(t), 'wal');
+  mkdirSync(directory);
+  const log = openSync(join(directory, 'segment'), 'w');
+  const findings: string[] = [];
+  const processes = new NodeProcesses({ fail: (check) => findings.push(check) });
+  t.teardown(() => processes.killAll());
+  const start = (id: number, output: number | 'ignore'): void => {
+    const { pid } = spawn('sleep', ['60'], { stdio: ['ignore', output, 'ignore'] });
+    processes.add(id, process.pid, Number(pid));
+    processes.check();
+  };
+  start(1, log);
+  start(1, 'ignore');
+  start(2, log);
+  t.deepEqual(findings, []);
+  start(1, log);
+  closeSync(log);
+  t.deepEqual(findings, ['two nodes']);
 });

@@ -11,7 +11,7 @@ import { until } from '../../support/wait.ts';
 import { retryUntilDone } from '../cluster.ts';
 import { type Audit, type Fault, importAll, type Soak, type Workload } from './context.ts';
 import { exitWithUsage, findBinary, Harness, parseFlags, parsePositive } from './harness.ts';
-import { Hosts, supportsHosts } from './hosts/hosts.ts';
+import { startHosts } from './hosts/hosts.ts';
 import { Links, PROXY_HOST } from './links.ts';
 import { Load } from './load.ts';
 import { Nemesis } from './nemesis.ts';
@@ -24,7 +24,6 @@ import type { Target } from './target.ts';
 
 const THIS_BUILD = fileURLToPath(new URL('../../../..', import.meta.url));
 const LEDGER_NODE = fileURLToPath(new URL('./programs/ledger-node.js', import.meta.url));
-const HOST = fileURLToPath(new URL('./programs/host.js', import.meta.url));
 /** The workloads use operations that this cluster version added. */
 const REQUIRED_VERSION = 4;
 
@@ -57,22 +56,6 @@ async function startTarget(cluster: SupervisedCluster): Promise<Target> {
   return { cluster, requests: new Requests(), claimed: new Set() };
 }
 
-async function startHosts(harness: Harness): Promise<Hosts | null> {
-  const { report } = harness;
-  if (!supportsHosts(binary)) {
-    report.print('skipping the hosts, because startNode has no child process in this build');
-    return null;
-  }
-  process.env['SOAK_SEED'] = `${seed}`;
-  const nodes = INITIAL_MEMBERS.length;
-  const cluster = await harness.createCluster({ name: 'hosts', binary: HOST, nodes });
-  const hosts = new Hosts(report, cluster);
-  harness.addCleanup(() => hosts.children.killAll());
-  await cluster.startAll();
-  await Promise.all(cluster.members.map((id) => hosts.waitUntilReady(id)));
-  return hosts;
-}
-
 async function startClusters(harness: Harness): Promise<Soak> {
   const { report } = harness;
   // An empty `wal` restores the default segment size, which `TestCluster` reduces.
@@ -87,7 +70,8 @@ async function startClusters(harness: Harness): Promise<Soak> {
   const machine = await harness.createCluster({ name: 'machine', binary: LEDGER_NODE, ...shape });
   const links = await Links.open(kv.nodes);
   const targets = { kv: await startTarget(kv), machine: await startTarget(machine) };
-  const hosts = await startHosts(harness);
+  const isThisBuild = flags.build === THIS_BUILD;
+  const hosts = await startHosts(harness, { binary, isThisBuild, nodes: shape.nodes, seed });
   const { clusterVersion = REQUIRED_VERSION } = await retryUntilDone(() => kv.client.status());
   const [load, jobCounts] = [new Load(report), new JobCounts()];
   return {
@@ -120,7 +104,8 @@ await Harness.run(async (harness) => {
   const modules = await importAll<{ faults: readonly Fault[] }>('faults');
   const faults = [...modules.values()]
     .flatMap((module) => module.faults)
-    .filter(({ lane }) => lane !== 'hosts' || soak.hosts !== null);
+    .filter(({ lane }) => lane !== 'hosts' || soak.hosts !== null)
+    .filter(({ needsSharedNodes }) => !needsSharedNodes || soak.hosts?.sharedIds.length);
   const phases = new Phases(soak, {
     durationMs: minutes * 60_000,
     audits: await soak.load.hold(() => startWorkloads(soak)),

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
@@ -50,6 +50,22 @@ export function isRunning(pid: number): boolean {
     return !/^State:\s+[ZX]/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
   } catch {
     return false;
+  }
+}
+
+/** Whether a process has a file of a write-ahead log open, as a running node always has. */
+export function hasOpenLog(pid: number): boolean {
+  const isLog = (fd: string): boolean => {
+    try {
+      return readlinkSync(`/proc/${pid}/fd/${fd}`).includes('/wal/');
+    } catch {
+      return false; // The file was closed meanwhile.
+    }
+  };
+  try {
+    return readdirSync(`/proc/${pid}/fd`).some(isLog);
+  } catch {
+    return false; // The process has exited.
   }
 }
 

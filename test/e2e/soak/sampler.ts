@@ -62,7 +62,10 @@ export class Sampler {
     this.#latencies.add(latencies);
     latencies.reset();
     const previous = this.#readingsByPid;
-    const readings = (await Promise.all(cluster.members.map((id) => this.#read(id)))).flat();
+    const reads = cluster.members.flatMap((id) =>
+      cluster.nodes.pids(id).map((pid) => this.#read(id, pid)),
+    );
+    const readings = (await Promise.all(reads)).flat();
     this.#readingsByPid = new Map(readings);
     const max = (figure: (reading: Reading, pid: number) => number): number =>
       Math.max(0, ...readings.map(([pid, reading]) => figure(reading, pid)));
@@ -93,12 +96,15 @@ export class Sampler {
     return p99Ms;
   }
 
-  async #read(id: number): Promise<(readonly [pid: number, reading: Reading])[]> {
+  async #read(id: number, pid: number): Promise<(readonly [pid: number, reading: Reading])[]> {
     const { nodes } = this.#target.cluster;
-    const pid = nodes.pid(id);
     const child = this.#target.children?.childOf(pid) ?? null;
     const usage = readProcessAndChild(pid, child);
-    if (pid === null || usage === null) return [];
+    if (usage === null) return [];
+    // This process uses the node of another one.
+    if (this.#target.children && child === null) {
+      return [[pid, { ...usage, diskMib: 0, delays: new Map() }]];
+    }
     // The counters start again with each process of the node.
     const nodePid = child ?? pid;
     const previous = this.#readingsByPid.get(nodePid)?.delays ?? new Map();

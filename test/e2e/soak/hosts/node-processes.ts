@@ -1,4 +1,4 @@
-import { isRunning } from '../process-usage.ts';
+import { hasOpenLog, isRunning } from '../process-usage.ts';
 import type { Report } from '../report.ts';
 
 const POLL_INTERVAL_MS = 250;
@@ -7,7 +7,10 @@ const ORPHAN_MS_MAX = 5000;
 
 type NodeProcess = { readonly id: number; readonly hostPid: number; hostSeenAt: number };
 
-/** Tracks the child processes in which the hosts run their nodes, and checks that none is left behind. */
+/**
+ * Tracks the child processes in which the hosts run their nodes. It checks that none is left behind,
+ * and that no two use one data directory.
+ */
 export class NodeProcesses {
   readonly #report: Pick<Report, 'fail'>;
   readonly #byPid = new Map<number, NodeProcess>();
@@ -27,6 +30,16 @@ export class NodeProcesses {
     return found && isRunning(found[0]) ? found[0] : null;
   }
 
+  /**
+   * Returns the process IDs of the hosts whose child runs node `id`. It looks at open files, because
+   * the lock is what is being tested.
+   */
+  holdersOf(id: number): readonly number[] {
+    const nodes = [...this.#byPid].filter(([pid, node]) => node.id === id && hasOpenLog(pid));
+    // A second look excludes a node that ended just before the next one was inspected.
+    return nodes.filter(([pid]) => hasOpenLog(pid)).map(([, { hostPid }]) => hostPid);
+  }
+
   /** Forgets the processes that have ended, and reports and kills those that outlive their host. */
   check(now = performance.now()): void {
     for (const [pid, node] of this.#byPid) {
@@ -37,6 +50,11 @@ export class NodeProcesses {
         this.#report.fail('orphaned node', problem);
         this.kill(pid);
       }
+    }
+    const ids = [...this.#byPid.values()].map(({ id }) => id);
+    for (const id of new Set(ids.filter((id, i) => ids.indexOf(id) !== i))) {
+      const holders = this.holdersOf(id);
+      if (holders.length > 1) this.#report.fail('two nodes', `processes ${holders} run node ${id}`);
     }
   }
 

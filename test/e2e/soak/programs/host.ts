@@ -1,7 +1,8 @@
 /**
  * An application that runs a node with `startNode`, uses it, and blocks its own event loop. It accepts
  * the command line that `TestCluster` gives to `raftmq node`, and loads raftmq from the build whose
- * command is in SOAK_BINARY. SOAK_SEED fixes its blocks.
+ * command is in SOAK_BINARY. SOAK_SEED and `--instance` fix its blocks. The hosts whose IDs are in
+ * SOAK_SHARED share their node between processes.
  */
 import type { ChildProcess } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
@@ -16,18 +17,21 @@ import type * as Raftmq from '../../../../streams/index.ts';
 import { blockRepeatedly } from '../hosts/blocks.ts';
 import { logEvent } from '../hosts/protocol.ts';
 import { work } from '../hosts/work.ts';
+import { countWrites } from '../hosts/writes.ts';
 
 type ConfigFile = { readonly data: string; readonly nodes: readonly LocalAddress[] };
 
 const RESTART_DELAY_MS = 1000;
 
-const names = ['id', 'config', 'runtime'];
+const names = ['id', 'config', 'runtime', 'instance'];
 const options = Object.fromEntries(names.map((name) => [name, { type: 'string' } as const]));
 const flags = parseArgs({ options, allowPositionals: true }).values;
 const configFile = String(flags['config']);
 const { data, nodes }: ConfigFile = JSON.parse(readFileSync(configFile, 'utf8'));
 const id = Number(flags['id']);
 const seed = Number(process.env['SOAK_SEED']);
+const instance = `${id}.${flags['instance'] ?? 0}`;
+const isShared = String(process.env['SOAK_SHARED']).split(',').includes(`${id}`);
 const stopping = new AbortController();
 let hasStartedBlocks = false;
 
@@ -48,6 +52,7 @@ async function serve(): Promise<void> {
     data,
     members: Object.fromEntries(nodes.map(({ id, peer }) => [id, new URL(peer).host])),
     autoJoin: true,
+    ...(isShared && { shared: true }),
     http: nodes.find((member) => member.id === id)?.http,
     settings: { 'log.level': 'info', 'log.format': 'json' },
   });
@@ -55,11 +60,18 @@ async function serve(): Promise<void> {
   logEvent('host.ready');
   if (!hasStartedBlocks) {
     hasStartedBlocks = true;
-    void blockRepeatedly(dirname(configFile), derivePrng(seed, 'blocks', id), stopping.signal);
+    void blockRepeatedly(
+      dirname(configFile),
+      derivePrng(seed, 'blocks', instance),
+      stopping.signal,
+    );
   }
   const ended = new AbortController();
   const signal = AbortSignal.any([stopping.signal, ended.signal]);
-  const stopped = work(node.client, derivePrng(seed, 'work', id), signal).then(() => node.stop());
+  const stopped = Promise.all([
+    work(node.client, derivePrng(seed, 'work', instance), signal),
+    isShared && countWrites(node.client, signal),
+  ]).then(() => node.stop());
   try {
     await Promise.race([node.closed, stopped]);
   } finally {

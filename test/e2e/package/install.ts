@@ -15,11 +15,14 @@ import { inspect, promisify } from 'node:util';
 import { findBrowser } from '../dashboard/browser.ts';
 import * as cli from './cli-checks.ts';
 import { Cluster } from './cluster.ts';
+import * as frameworks from './framework-checks.ts';
 import * as http from './http-checks.ts';
 import * as library from './library-checks.ts';
 import * as machine from './machine-checks.ts';
 import * as manual from './manual-checks.ts';
+import * as processes from './process-checks.ts';
 import { Project } from './project.ts';
+import { PROCESS_TOOLS } from './recipes.ts';
 import * as tools from './tool-checks.ts';
 
 const OLDEST_TYPESCRIPT = '5.4';
@@ -140,10 +143,29 @@ async function checkTools(project: Project, tarball: string): Promise<void> {
   );
 }
 
+async function checkSharedNodes(project: Project, tarball: string): Promise<void> {
+  const install = () => project.install(tarball, ...PROCESS_TOOLS);
+  if (!(await check('PM2, Next.js and Vite install', install))) return;
+  await check('pm2 reload loses no request or job', () => processes.checkPm2(project));
+  await check('node:cluster replaces and loses workers', () => processes.checkNodeCluster(project));
+  await check('scripts use the node of a running service', () => processes.checkScripts(project));
+  await check('Ctrl-C stops the service under npm start and node --watch', () =>
+    processes.checkCtrlC(project),
+  );
+  await check('next build and next start share a node', () => frameworks.checkNextBuild(project));
+  await check('only the new handler runs jobs after an edit under Vite', () =>
+    frameworks.checkViteReloads(project),
+  );
+  await check('only the new handler runs jobs after an edit under next dev', () =>
+    frameworks.checkNextReloads(project),
+  );
+}
+
 const root = await mkdtemp(join(tmpdir(), 'raftmq-installed-'));
 const fromTarball = new Project(join(root, 'tarball'));
 const fromGit = new Project(join(root, 'git'));
 const withTools = new Project(join(root, 'tools'));
+const withProcesses = new Project(join(root, 'processes'));
 const latestNode = new Project(join(root, 'node'));
 try {
   if (await check('the checkout packs', () => pack(root))) {
@@ -159,10 +181,13 @@ try {
       manual.checkTutorial(join(root, 'tutorial'), join(root, tarball)),
     );
     await checkTools(withTools, join(root, tarball));
+    await checkSharedNodes(withProcesses, join(root, tarball));
   }
 } finally {
   await Promise.all(
-    [fromTarball, fromGit, withTools, latestNode].map((project) => project.stopAll()),
+    [fromTarball, fromGit, withTools, withProcesses, latestNode].map((project) =>
+      project.stopAll(),
+    ),
   );
   await rm(root, { recursive: true, force: true, maxRetries: 5 });
 }

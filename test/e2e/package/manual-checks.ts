@@ -11,7 +11,7 @@ type Block = {
   readonly introduction: string;
 };
 
-function readBlocks(page: string): readonly Block[] {
+export function readBlocks(page: string): readonly Block[] {
   const blocks = readFileSync(page, 'utf8').matchAll(/([\s\S]*?)^```(\w+)\n([\s\S]*?)^```$/gm);
   return [...blocks].map(([, introduction = '', language = '', code = '']) => {
     return { introduction, language, code };
@@ -19,8 +19,8 @@ function readBlocks(page: string): readonly Block[] {
 }
 
 /** Saves a program under the last file name that its introduction mentions, and returns that name. */
-function save({ introduction, code }: Block, directory: string): string {
-  const name = [...introduction.matchAll(/`([\w.]+\.mjs)`/g)].at(-1)?.[1];
+export function save({ introduction, code }: Block, directory: string): string {
+  const name = [...introduction.matchAll(/`(\w[\w.]*\.[cm]js)`/g)].at(-1)?.[1];
   ok(name, `the text before this program names no file:\n${code}`);
   writeFileSync(join(directory, name), code);
   return name;

@@ -16,9 +16,13 @@ export class Child {
   output = '';
   readonly #process: ChildProcessWithoutNullStreams;
   readonly #closed: Promise<unknown>;
+  readonly #hasOwnGroup: boolean;
+  #isClosed = false;
 
-  constructor(child: ChildProcessWithoutNullStreams, input: string) {
+  constructor(child: ChildProcessWithoutNullStreams, input: string, hasOwnGroup = false) {
     this.#process = child;
+    this.#hasOwnGroup = hasOwnGroup;
+    child.once('close', () => (this.#isClosed = true));
     this.#closed = once(child, 'close').catch((error: unknown) => (this.output += `${error}`));
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       this.stdout += text;
@@ -28,9 +32,13 @@ export class Child {
     child.stdin.on('error', (error) => (this.output += `${error}\n`)).end(input);
   }
 
+  get pid(): number {
+    return this.#process.pid as number;
+  }
+
   /** Waits for the exit and returns standard output. Throws unless the exit code is 0. */
   async succeeded(timeoutMs = TIMEOUT_MS): Promise<string> {
-    await this.#waitForExit(timeoutMs);
+    await this.ended(timeoutMs);
     const { exitCode, signalCode, spawnargs } = this.#process;
     if (exitCode === 0) return this.stdout;
     throw new Error(`${spawnargs.join(' ')} exited with ${exitCode ?? signalCode}\n${this.output}`);
@@ -41,20 +49,32 @@ export class Child {
   }
 
   async stop(): Promise<void> {
-    this.#process.kill();
-    await this.#waitForExit(TIMEOUT_MS);
+    this.#kill('SIGTERM');
+    await this.ended();
   }
 
-  async #waitForExit(timeoutMs: number): Promise<void> {
-    const timer = setTimeout(() => this.#process.kill('SIGKILL'), timeoutMs);
+  /** Waits until the process and those that share its output have exited, and kills it if it hangs. */
+  async ended(timeoutMs = TIMEOUT_MS): Promise<void> {
+    const timer = setTimeout(() => this.#kill('SIGKILL'), timeoutMs);
     await this.#closed;
     clearTimeout(timer);
+  }
+
+  #kill(signal: NodeJS.Signals): void {
+    if (!this.#hasOwnGroup || this.#isClosed) return void this.#process.kill(signal);
+    try {
+      process.kill(-this.pid, signal);
+    } catch {
+      // The last process of the group has just exited.
+    }
   }
 }
 
 export type RunOptions = {
   readonly input?: string;
   readonly env?: Readonly<Record<string, string>>;
+  /** Starts a process group, as a shell does for a command. `stop` signals all its processes. */
+  readonly hasOwnGroup?: boolean;
 };
 
 /** A user's npm project in a new directory. */
@@ -83,12 +103,17 @@ export class Project {
     await this.spawn('npm', install).succeeded(INSTALL_TIMEOUT_MS);
   }
 
-  spawn(file: string, args: readonly string[], { input = '', env }: RunOptions = {}): Child {
+  spawn(file: string, args: readonly string[], runOptions: RunOptions = {}): Child {
+    const { input = '', env, hasOwnGroup = false } = runOptions;
     // The developer's own RAFTMQ_* variables could direct the checks at a real cluster.
     const inherited = Object.entries(process.env).filter(([name]) => !/^RAFTMQ_/i.test(name));
     const PATH = `${dirname(this.node)}${delimiter}${process.env['PATH']}`;
     const options = { cwd: this.path, env: { ...Object.fromEntries(inherited), PATH, ...env } };
-    const child = new Child(spawn(file, args, options), input);
+    const child = new Child(
+      spawn(file, args, { ...options, detached: hasOwnGroup }),
+      input,
+      hasOwnGroup,
+    );
     this.#children.push(child);
     return child;
   }

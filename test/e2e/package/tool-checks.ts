@@ -22,7 +22,7 @@ function runTool(project: Project, name: string, ...args: readonly string[]): Ch
 }
 
 /** The command line of a node's process contains the path of the installed package. */
-async function checkNoNodeIsLeft({ packagePath }: Project): Promise<void> {
+export async function checkNoNodeIsLeft({ packagePath }: Project): Promise<void> {
   const listProcesses = (): string => String(execFileSync('ps', ['-A', '-ww', '-o', 'args']));
   await eventually(() => !listProcesses().includes(packagePath), 'a node did not exit');
 }

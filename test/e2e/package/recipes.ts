@@ -1,0 +1,40 @@
+/** Prepares a project to run the programs of docs/processes.md, and inspects their node. */
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { freePorts } from '../../../lib/util/free-ports.ts';
+import { eventually } from '../../support/wait.ts';
+import { readBlocks, save } from './manual-checks.ts';
+import type { Project } from './project.ts';
+import { post } from './traffic.ts';
+
+/** The major versions are fixed, because later ones may drop Node.js 20. */
+export const PROCESS_TOOLS = ['pm2@7', 'next@16', 'react@19', 'react-dom@19', 'vite@7'];
+
+export type Service = {
+  readonly url: string;
+  readonly env: { readonly PORT: string; readonly NO_COLOR: string };
+};
+
+/** Saves the programs as they are printed, deletes the data of earlier checks, and picks a port. */
+export async function prepareRecipes(project: Project): Promise<Service> {
+  await project.stopAll();
+  rmSync(join(project.path, '.raftmq'), { recursive: true, force: true, maxRetries: 5 });
+  for (const block of readBlocks('docs/processes.md')) save(block, project.path);
+  const [port] = await freePorts(1);
+  return { url: `http://127.0.0.1:${port}`, env: { PORT: `${port}`, NO_COLOR: '1' } };
+}
+
+/** Waits until the server accepts connections. Its first reply must be a success. */
+export async function waitForServer(url: string): Promise<void> {
+  const { status, body } = await eventually(async () => {
+    const response = await post(`${url}?to=first-${process.hrtime.bigint()}`);
+    return response.status !== null && response;
+  }, `${url} did not reply`);
+  if (status !== 202) throw new Error(`${url} replied with ${status}: ${body}`);
+}
+
+/** Returns the pid of the process that runs the node. */
+export function findHolder(project: Project): Promise<number> {
+  const read = (): number => Number(readFileSync(join(project.path, '.raftmq/1/lock'), 'utf8'));
+  return eventually(() => read() || false, 'no process runs the node');
+}

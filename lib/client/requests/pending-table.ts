@@ -1,9 +1,10 @@
-import { type ClientClock, every } from '../clock.ts';
+import { type ClientClock, TIMER_MS_MAX } from '../clock.ts';
 import { runOrWarn } from '../warning.ts';
 import type { ClientRequest } from './pending-request.ts';
 
 const ID_MAX = 0xffff_ffff;
 const SLOTS_MIN = 64;
+/** The minimum time between two checks, each of which visits every slot. */
 const CHECK_INTERVAL_MS = 25;
 
 /**
@@ -16,7 +17,9 @@ export class PendingRequests {
   #lastId: number;
   readonly #onDeadline: (pending: ClientRequest) => void;
   readonly #clock: ClientClock;
-  #stopChecks: (() => void) | null = null;
+  #cancelCheck: (() => void) | null = null;
+  /** The time of the next check, or Infinity if none is scheduled. */
+  #checkAtMs = Number.POSITIVE_INFINITY;
 
   constructor(clock: ClientClock, onDeadline: (pending: ClientRequest) => void, lastId = 0) {
     this.#clock = clock;
@@ -63,23 +66,35 @@ export class PendingRequests {
   setDeadline(pending: ClientRequest, delayMs: number): void {
     // V8 stores a small integer without allocating.
     pending.deadlineMs = Math.ceil(this.#clock.now() + delayMs);
-    this.#stopChecks ??= every(this.#clock, CHECK_INTERVAL_MS, () => this.#checkDeadlines(), true);
+    if (pending.deadlineMs + CHECK_INTERVAL_MS < this.#checkAtMs) this.#checkAt(pending.deadlineMs);
   }
 
   close(): void {
-    this.#stopChecks?.();
+    this.#cancelCheck?.();
+  }
+
+  /** Sleeps until a deadline, so that a parked take does not wake an idle application. */
+  #checkAt(deadlineMs: number): void {
+    const now = this.#clock.now();
+    const delayMs = Math.min(Math.max(deadlineMs - now, CHECK_INTERVAL_MS), TIMER_MS_MAX);
+    this.#checkAtMs = now + delayMs;
+    this.#cancelCheck?.();
+    this.#cancelCheck = this.#clock.after(delayMs, () => this.#checkDeadlines(), true);
   }
 
   #checkDeadlines(): void {
     const now = this.#clock.now();
+    let nextMs = Number.POSITIVE_INFINITY;
+    this.#checkAtMs = Number.POSITIVE_INFINITY;
     for (const pending of this.#slots) {
-      if (pending === null || pending.deadlineMs > now) continue;
-      pending.deadlineMs = Number.POSITIVE_INFINITY; // The callback may set a new deadline.
-      runOrWarn(() => this.#onDeadline(pending));
+      if (pending === null) continue;
+      if (pending.deadlineMs > now) nextMs = Math.min(nextMs, pending.deadlineMs);
+      else {
+        pending.deadlineMs = Number.POSITIVE_INFINITY; // The callback may set a new deadline.
+        runOrWarn(() => this.#onDeadline(pending));
+      }
     }
-    if (this.#size > 0) return;
-    this.#stopChecks?.();
-    this.#stopChecks = null;
+    if (this.#size > 0 && nextMs < this.#checkAtMs) this.#checkAt(nextMs);
   }
 
   #slotIndex(id: number): number {

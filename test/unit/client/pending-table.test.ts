@@ -2,6 +2,7 @@ import test from 'ava';
 import { SYSTEM_CLOCK } from '../../../lib/client/clock.ts';
 import type { ClientRequest } from '../../../lib/client/requests/pending-request.ts';
 import { PendingRequests } from '../../../lib/client/requests/pending-table.ts';
+import { manualClock } from '../../support/manual-clock.ts';
 
 test('the pending table finds requests and keeps their order when it grows and IDs wrap around', (t) => {
   const table = new PendingRequests(SYSTEM_CLOCK, () => {}, 0xffff_ffff - 100);
@@ -22,4 +23,19 @@ test('the pending table finds requests and keeps their order when it grows and I
   t.true(remaining.every((pending) => table.find(pending.id) === pending));
   t.is(new Set(remaining.map(({ id }) => id)).size, remaining.length);
   t.is(table.find((remaining[1] as ClientRequest).id + 1), null);
+});
+
+test('the pending table sleeps until the earliest deadline, also if that is added last', (t) => {
+  const clock = manualClock();
+  const expiredAt: number[] = [];
+  const table = new PendingRequests(clock, (pending) => {
+    table.remove(pending);
+    expiredAt.push(clock.now());
+  });
+  for (const delayMs of [10_000, 3000, 200]) {
+    table.add({ id: table.nextId() } as ClientRequest, delayMs);
+  }
+  while (clock.now() < 20_000) clock.advance(5);
+  t.deepEqual(expiredAt, [200, 3000, 10_000]);
+  t.is(clock.firedCount(), 3);
 });

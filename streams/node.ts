@@ -17,6 +17,7 @@ import type { RaftState } from '../lib/raft/state/state.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import { step } from '../lib/raft/step.ts';
 import type { NodeContext, RaftContext } from '../lib/server/context.ts';
+import { IdleDetector } from '../lib/server/idle-detector.ts';
 import { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { createActivityFilter } from '../lib/server/output-summary.ts';
 import { AddressBook } from '../lib/server/peers/address-book.ts';
@@ -73,7 +74,7 @@ export function raftLoop(
   context: RaftContext,
   service: ClientService,
 ): Observable<Output> {
-  const { clock, log, recorder } = context;
+  const { clock, log, network, recorder } = context;
   // `scan` takes ownership of `initialState`. All other stages get the state from `output$`.
   const { status: initialStatus } = initialState;
   const addressBook = new AddressBook(context, initialStatus);
@@ -116,7 +117,7 @@ export function raftLoop(
     acknowledgeWrites(durable$),
     log.failed ? from(log.failed) : NEVER,
     serviceInput$,
-    scheduleTicks(clock, output$, pauses, turnFilter),
+    scheduleTicks(clock, output$, pauses, turnFilter, new IdleDetector(network.subscribers)),
     loadEntries(log, changes.notice$, getStatus),
     snapshotResult$.pipe(mergeMap(({ inputs }) => inputs)),
     reportLinks(link$),

@@ -109,6 +109,8 @@ export type InternalOptions = {
   readonly lock?: number | undefined;
   /** Lets the only member of a cluster move to free loopback ports if it cannot listen at its own. */
   readonly mayMove?: boolean | undefined;
+  /** True if the node's ports have just been chosen, so that no former cluster can know them. */
+  readonly hasNewAddress?: boolean | undefined;
 };
 
 /** Assembles and starts a node. start.ts has the contract of this public function. */
@@ -118,7 +120,7 @@ export async function runNode(
   logger: Logger,
   openStateMachine: OpenStateMachine | URL | null = null,
   joinOptions: Partial<JoinOptions> = {},
-  { clock = realClock, lock, mayMove }: InternalOptions = {},
+  { clock = realClock, ...internal }: InternalOptions = {},
 ): Promise<RunningNode> {
   checkPlatform();
   if (config.runtime === 'threaded' && typeof openStateMachine === 'function') {
@@ -135,8 +137,7 @@ export async function runNode(
     customStateMachine: openStateMachine,
     joinOptions: { ...INITIAL_MEMBER, ...joinOptions },
     clock,
-    lock,
-    mayMove,
+    ...internal,
   };
   try {
     return await start(options, cleanup);
@@ -166,12 +167,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
   await adminServer?.open(directory, logger, cleanup);
 
   const runtime = createRuntime(setup);
-  const { recovered, initialState, peerOptions } = await recover(
-    setup,
-    runtime,
-    joinOptions,
-    cleanup,
-  );
+  const { recovered, initialState, peerOptions } = await recover(setup, runtime, options, cleanup);
   const { members } = initialState.configuration;
   const { endpoints, release } = await resolveEndpoints(options, members, directory);
   publishEndpoints(setup, endpoints, http);
@@ -252,7 +248,7 @@ async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<N
 async function recover(
   setup: NodeSetup,
   runtime: Runtime,
-  joinOptions: JoinOptions,
+  { joinOptions, hasNewAddress }: NodeOptions,
   cleanup: CleanupStack,
 ) {
   const { config, directory, identity } = setup;
@@ -262,7 +258,13 @@ async function recover(
   const lastIndex = recovered.log.last.index;
   const initialMembers = await resolveInitialMembers(joinOptions, directory, lastIndex);
   const initialState = createInitialState(
-    { id: identity.node, initialMembers, isNew: directory.isNew, ...createStartOptions(config) },
+    {
+      id: identity.node,
+      initialMembers,
+      isNew: directory.isNew,
+      hasNewAddress,
+      ...createStartOptions(config),
+    },
     recovered,
   );
   const clusterVersion = enabledVersion(initialState.configuration);

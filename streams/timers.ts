@@ -3,6 +3,7 @@ import type { Input } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { Millis } from '../lib/raft/types.ts';
 import type { Clock } from '../lib/server/context.ts';
+import type { IdleDetector } from '../lib/server/idle-detector.ts';
 import type { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { TurnFilter } from '../lib/server/turn-filter.ts';
@@ -10,17 +11,20 @@ import { effect, stage } from './operators/effect.ts';
 
 /**
  * Emits a `Tick` when the core's next deadline is due. Postponing a deadline does not touch the
- * timer: the timer fires at the earlier time and is restarted, without emitting a `Tick`.
+ * timer: the timer fires at the earlier time and is restarted, without emitting a `Tick`. An idle
+ * single node gets no ticks until its next turn or its next subscriber.
  */
 export function scheduleTicks(
   clock: Clock,
   output$: Observable<Output>,
   pauses: Pick<PauseDetector, 'onTimerFired'>,
   turnFilter: Pick<TurnFilter, 'electionDelayMs'>,
+  idle?: IdleDetector,
 ): Observable<Input> {
   return stage((out) => {
     let dueAt = Number.POSITIVE_INFINITY;
     let firesAt = Number.POSITIVE_INFINITY;
+    let isIdle = false;
 
     const schedule = (time: Millis, now: Millis): void => {
       firesAt = time;
@@ -31,15 +35,23 @@ export function scheduleTicks(
       const now = clock.now();
       pauses.onTimerFired(now - firesAt, now);
       firesAt = Number.POSITIVE_INFINITY;
+      if (isIdle) return;
       const deadline = dueAt + turnFilter.electionDelayMs;
       if (deadline > now) schedule(deadline, now);
       else out.next({ kind: 'Tick' });
     });
 
+    idle?.onSubscriber(() => {
+      if (!isIdle) return;
+      isIdle = false;
+      out.next({ kind: 'Tick' });
+    });
+
     return output$.pipe(
-      effect(({ wakeAt }) => {
-        dueAt = wakeAt;
-        if (wakeAt < firesAt) schedule(wakeAt, clock.now());
+      effect((output) => {
+        dueAt = output.wakeAt;
+        isIdle = idle?.isIdleAfter(output) ?? false;
+        if (!isIdle && dueAt < firesAt) schedule(dueAt, clock.now());
       }),
       finalize(() => timer.stop()),
     );

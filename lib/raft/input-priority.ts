@@ -73,6 +73,17 @@ export function isRepeatedHeartbeat(
   return role.name === 'follower' && role.leader === from && commit >= message.commit.index;
 }
 
+/**
+ * Returns true if this node is a leader without followers and without unfinished work. A turn
+ * without inputs would then only send a heartbeat: no timeout can make such a leader step down.
+ */
+export function isIdleAndAlone(state: RaftState): boolean {
+  const { role, transfer, unpersistedSince, applyingIndex, log } = state;
+  if (role.name !== 'leader' || role.progress.size > 0 || transfer !== null) return false;
+  const hasReads = role.reads.inflight !== null || role.reads.waiting.length > 0;
+  return !hasReads && unpersistedSince === null && applyingIndex === log.last.index;
+}
+
 /** Returns true if an election, an apply or a commit is waiting for this node's disk. */
 function isWaitingForDisk({ role, commit, log, configuration, id }: RaftState): boolean {
   if (commit > log.persisted) return true;

@@ -227,7 +227,7 @@ class TestCluster<Node extends TestNode> {
 
   async #startDatabase(id: number, logger: Logger): Promise<DatabaseNode> {
     const clock = { ...realClock, wall: this.#clock.wall };
-    const node = await runNode(this.#config, id, logger, null, {}, { clock });
+    const node = await runNode(this.#config, id, logger, null, {}, { clock, hasNewAddress: true });
     this.#processes.set(id, node);
     return { ...node, id };
   }

@@ -47,6 +47,8 @@ export class EventPort {
   #closeSocket!: () => Promise<void>;
   #inSocket!: RetainedBytes<null>;
   subscriptions: Subscriptions;
+  /** Called after `subscriptions` may have changed. */
+  onSubscriptionChange = (): void => {};
   /** The events that wait for an earlier send to settle, or for the end of a reset. */
   #outbox: Event[] = [];
   #heldBytes = 0;
@@ -84,7 +86,11 @@ export class EventPort {
       if (!socket.closed) this.#checkUnread(sumBytes(retained));
     });
     const subscriptions = new Subscriptions();
-    readSubscriptions(socket, subscriptions).catch(this.#onError);
+    const onMessage = (message: Buffer): void => {
+      subscriptions.handleMessage(message);
+      this.onSubscriptionChange();
+    };
+    readSubscriptions(socket, onMessage).catch(this.#onError);
     return subscriptions;
   }
 
@@ -115,6 +121,7 @@ export class EventPort {
     const subscriptions = await this.#bindAgain();
     if (resubscribeMs > 0) await sleep(resubscribeMs);
     if (subscriptions) this.subscriptions = subscriptions;
+    this.onSubscriptionChange();
     await closed;
   }
 
@@ -204,9 +211,12 @@ function setNoDrop(socket: XPublisher, noDrop: boolean): void {
 }
 
 /** Reads subscriptions, which have one frame. Other messages come from an XSUB and are ignored. */
-async function readSubscriptions(socket: XPublisher, subscriptions: Subscriptions): Promise<void> {
+async function readSubscriptions(
+  socket: XPublisher,
+  onMessage: (message: Buffer) => void,
+): Promise<void> {
   const received = receiveMessages(socket, ([message, ...extraFrames]) =>
     message && extraFrames.length === 0 ? message : null,
   );
-  for await (const message of received) subscriptions.handleMessage(message);
+  for await (const message of received) onMessage(message);
 }

@@ -65,12 +65,21 @@ export interface Network {
    * too many subscriptions. The same array is returned until the subscriptions change.
    */
   listSubscriptions(start: string): readonly string[];
+  /** Lets a single node pause its heartbeats. A network without it counts as having subscribers. */
+  readonly subscribers?: Subscribers | undefined;
   /** Publishes an event. As with PUB, it is dropped for subscribers that have fallen behind. */
   publish(topic: string, body: Uint8Array): void;
 
   /** Closes all sockets, and resolves when the ports are free. It is idempotent. */
   close(): Promise<void>;
 }
+
+/** The subscribers of a node's event port, whatever their topics. */
+export type Subscribers = {
+  isEmpty(): boolean;
+  /** Sets the one function that is called whenever a subscriber may have arrived. */
+  onChange(listener: () => void): void;
+};
 
 /**
  * The endpoints on which another node receives messages and publishes heartbeats. `id` identifies

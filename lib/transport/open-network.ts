@@ -155,6 +155,12 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
       topic === HEARTBEAT_TOPIC || events.subscriptions.hasSubscriber(topic),
     hasSubscriberUnder: (prefix) => events.subscriptions.hasSubscriberUnder(prefix),
     listSubscriptions: (start) => events.subscriptions.startingWith(start),
+    subscribers: {
+      isEmpty: () => events.subscriptions.isEmpty,
+      onChange: (listener) => {
+        events.onSubscriptionChange = listener;
+      },
+    },
     publish: (topic, body) => events.publish(topic, body),
     close: resources.close,
   };

@@ -58,7 +58,7 @@ async function runInDirectory(options: EmbeddedOptions, lock: number): Promise<R
     ...options,
     config: { ...config, nodes: chosen ? [{ id, ...chosen.endpoints }] : [] },
     http: config.nodes[0]?.http,
-    internal: { lock, mayMove: chosen === null },
+    internal: { lock, mayMove: chosen === null, hasNewAddress: chosen !== null },
   }).finally(chosen?.release);
 }
 

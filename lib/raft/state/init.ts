@@ -25,6 +25,8 @@ export type InitialState = Readonly<
    * node acknowledged before the restart.
    */
   readonly lastContactAt?: Millis;
+  /** True if the node is new, and no other node can know its address. */
+  readonly isUnknown?: boolean;
 };
 
 /** Creates the state of a node that has just started: a follower without a known leader. */
@@ -55,7 +57,7 @@ export function createState(initial: InitialState): RaftState {
     failover: createFailoverState(lastContactAt),
   });
   restartElectionTimer(state);
-  if (canCampaignImmediately(state)) state.electionDeadline = now + 1;
+  if (canCampaignImmediately(state, initial.isUnknown)) state.electionDeadline = now + 1;
   return state;
 }
 
@@ -96,7 +98,13 @@ export function restoreState(saved: SavedState): RaftState {
  * Returns true if this node is the only voter and has voted for itself in the current term, so it
  * can campaign without waiting for a timeout. Another node may still lead that term while its own
  * removal is in progress, but such a leader has no lease (see `holdsLease`).
+ *
+ * A node that has never voted may have lost its data. Its timeout lets its former cluster contact it
+ * before it accepts a write, so it skips the wait only if nobody can know its address.
  */
-function canCampaignImmediately({ id, configuration, hard }: RaftState): boolean {
-  return hard.vote === id && votersOf(configuration).every((voter) => voter === id);
+function canCampaignImmediately(
+  { id, configuration, hard }: RaftState,
+  isUnknown = false,
+): boolean {
+  return (hard.vote === id || isUnknown) && votersOf(configuration).every((voter) => voter === id);
 }

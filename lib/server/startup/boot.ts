@@ -84,11 +84,21 @@ type StartOptions = Readonly<ReturnType<typeof createStartOptions>> & {
   readonly initialMembers: readonly Member[];
   /** True if no node has run from this data directory before. */
   readonly isNew: boolean;
+  readonly hasNewAddress?: boolean | undefined;
 };
 
 /** Creates the Raft state from which a node resumes. */
 export function createInitialState(
-  { id, initialMembers, isNew, settings, keepBytes, seed, now }: StartOptions,
+  {
+    id,
+    initialMembers,
+    isNew,
+    hasNewAddress = false,
+    settings,
+    keepBytes,
+    seed,
+    now,
+  }: StartOptions,
   { log, snapshot, stateMachine: { applied } }: RecoveredNode<RecoverableStateMachine>,
 ): RaftState {
   const { hard, base, last, terms, tail, store } = log;
@@ -104,6 +114,7 @@ export function createInitialState(
     retentionIndex: snapshot ? computeRetentionIndex(snapshot.index, store, keepBytes) : 0,
     applied,
     now,
+    isUnknown: isNew && hasNewAddress,
     // A restarted node may have acknowledged a heartbeat without persisting its term, so it must
     // assume that it has just heard from a leader.
     lastContactAt: isNew ? Number.NEGATIVE_INFINITY : now,

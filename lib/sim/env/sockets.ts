@@ -6,6 +6,7 @@ import type {
   LinkEvent,
   Network,
   PeerEndpoints,
+  Subscribers,
 } from '../../transport/network.ts';
 import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { SimContext } from '../context.ts';
@@ -19,6 +20,7 @@ export type SocketsContext = SimContext & {
   };
   readonly subscriptions: {
     topicsAt(id: NodeId): readonly string[];
+    onChangeAt(id: NodeId, listener: () => void): void;
     onPublish(id: NodeId, topic: string, body: Uint8Array): void;
   };
   readonly watches: {
@@ -33,6 +35,10 @@ export class SimSockets implements Network {
   readonly fromClients = new AsyncQueue<ClientMessage>();
   readonly heartbeats: AsyncQueue<readonly Buffer[]> = new AsyncQueue(HEARTBEAT_QUEUE_MAX);
   readonly links = new AsyncQueue<LinkEvent>();
+  readonly subscribers: Subscribers = {
+    isEmpty: () => !this.hasSubscriberUnder(''),
+    onChange: (listener) => this.#sim.subscriptions.onChangeAt(this.#id, listener),
+  };
   readonly #id: NodeId;
   readonly #sim: SocketsContext;
 

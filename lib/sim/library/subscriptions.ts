@@ -8,14 +8,21 @@ const QUEUE_MAX = 32;
 /** The SUB sockets of all client libraries in a run. */
 export class Subscriptions {
   readonly #byNode = new Map<NodeId, Set<SimSubscription>>();
+  readonly #listeners = new Map<NodeId, () => void>();
 
   open(owner: LinkOwner, name: string, node: NodeId, options: SubscriptionOptions): Subscription {
     const open = this.#byNode.get(node) ?? new Set();
-    const subscription: SimSubscription = new SimSubscription(owner, name, node, options, () =>
-      open.delete(subscription),
-    );
+    const subscription: SimSubscription = new SimSubscription(owner, name, node, options, {
+      onReachedNode: () => this.#listeners.get(node)?.(),
+      onClosed: () => open.delete(subscription),
+    });
     this.#byNode.set(node, open.add(subscription));
     return subscription;
+  }
+
+  /** Sets the function to call when a subscription reaches the node's current process. */
+  onChangeAt(node: NodeId, listener: () => void): void {
+    this.#listeners.set(node, listener);
   }
 
   /** Returns the topics whose subscription has reached the node. */
@@ -28,11 +35,13 @@ export class Subscriptions {
   }
 }
 
+type Callbacks = { onReachedNode(): void; onClosed(): void };
+
 class SimSubscription implements Subscription {
   readonly #options: SubscriptionOptions;
   readonly #link: ClientLink;
   readonly #topics: Set<string>;
-  readonly #onClosed: () => void;
+  readonly #callbacks: Callbacks;
   #atNode: { readonly epoch: number | null; readonly topics: readonly string[] } | null = null;
 
   constructor(
@@ -40,11 +49,11 @@ class SimSubscription implements Subscription {
     name: string,
     node: NodeId,
     options: SubscriptionOptions,
-    onClosed: () => void,
+    callbacks: Callbacks,
   ) {
     this.#options = options;
     this.#topics = new Set(options.topics);
-    this.#onClosed = onClosed;
+    this.#callbacks = callbacks;
     this.#link = new ClientLink(owner, name, node, (up) => {
       if (!up) return options.onDisconnected?.();
       this.#sendTopics();
@@ -71,6 +80,7 @@ class SimSubscription implements Subscription {
     this.#link.sendToNode((onRead) => {
       onRead();
       this.#atNode = sent;
+      this.#callbacks.onReachedNode();
     });
   }
 
@@ -83,6 +93,6 @@ class SimSubscription implements Subscription {
 
   async close(): Promise<void> {
     this.#link.close();
-    this.#onClosed();
+    this.#callbacks.onClosed();
   }
 }

@@ -1,12 +1,16 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import test from 'ava';
 import { pino } from 'pino';
+import { Subscriber } from 'zeromq';
+import { freePorts } from '../../../lib/util/free-ports.ts';
 import { createLogger } from '../../../lib/util/logger.ts';
 import {
   ConfigError,
   type EmbeddedNode,
   replicate,
+  SILENT,
   startNode,
   TransportError,
 } from '../../../streams/index.ts';
@@ -92,4 +96,31 @@ test('startNode explains invalid combinations of options', async (t) => {
     const starting = startNode({ data: 'unused', ...options } as never);
     await t.throwsAsync(starting, { instanceOf: ConfigError, message });
   }
+});
+
+test.serial(
+  'a new single node skips the election timeout, unless its address is given',
+  async (t) => {
+    const settings = { 'raft.election': [500_000, 600_000] };
+    const [port] = await freePorts(3);
+    const members = { 1: `127.0.0.1:${port}` };
+    const common = { settings, logger: SILENT };
+    await using listed = await replicate(bank, { data: temporaryDirectory(t), members, ...common });
+    await using free = await replicate(bank, { data: temporaryDirectory(t), ...common });
+    await free.ready;
+    // A former cluster may know this address, and needs time to tell the node that it lost its data.
+    t.like(await listed.client.status(PATIENT), { role: 'follower', term: 0 });
+  },
+);
+
+test.serial('an idle single node resumes its heartbeats for a new subscriber', async (t) => {
+  await using node = await replicate(bank, { data: temporaryDirectory(t), logger: SILENT });
+  await node.ready;
+  const { members } = await node.client.members(PATIENT);
+  await sleep(500);
+  const socket = new Subscriber({ linger: 0, receiveTimeout: PATIENT.timeoutMs });
+  t.teardown(() => socket.close());
+  socket.subscribe('raft.heartbeat');
+  socket.connect(String(members[0]?.events));
+  for (let i = 0; i < 3; i += 1) t.is(String((await socket.receive())[0]), 'raft.heartbeat');
 });

@@ -1,0 +1,36 @@
+import { isIdleAndAlone } from '../raft/input-priority.ts';
+import type { Output } from '../raft/output.ts';
+import type { RaftStatus } from '../raft/state/status.ts';
+import type { Millis } from '../raft/types.ts';
+import type { Subscribers } from '../transport/network.ts';
+
+/** Turns continue this long after a change, so that every periodic event has caught up with it. */
+const SETTLE_MS = 300;
+
+/**
+ * Detects that the only member of a cluster needs no turn until an input or a subscriber arrives.
+ * Its heartbeats, and the periodic events that depend on their turns, would reach nobody.
+ */
+export class IdleDetector {
+  readonly #subscribers: Subscribers | undefined;
+  #status: RaftStatus | null = null;
+  #changedAt: Millis = 0;
+
+  constructor(subscribers: Subscribers | undefined) {
+    this.#subscribers = subscribers;
+  }
+
+  /** The caller must pass the output of every turn. */
+  isIdleAfter({ state, status }: Output): boolean {
+    if (status !== this.#status) {
+      this.#status = status;
+      this.#changedAt = state.now;
+    }
+    if (state.now - this.#changedAt < SETTLE_MS) return false;
+    return isIdleAndAlone(state) && this.#subscribers?.isEmpty() === true;
+  }
+
+  onSubscriber(listener: () => void): void {
+    this.#subscribers?.onChange(listener);
+  }
+}

@@ -1,0 +1,80 @@
+import test from 'ava';
+import { Subject } from 'rxjs';
+import type { Input } from '../../../lib/raft/input.ts';
+import type { Output } from '../../../lib/raft/output.ts';
+import { IdleDetector } from '../../../lib/server/idle-detector.ts';
+import { PauseDetector } from '../../../lib/server/observability/pause-detector.ts';
+import { scheduleTicks } from '../../../streams/timers.ts';
+import { manualClock } from '../../support/manual-clock.ts';
+import { createNode, step } from '../raft/builders.ts';
+
+const PROPOSAL: Input = {
+  kind: 'Proposed',
+  proposals: [{ requestId: 1, payload: Uint8Array.of(1) }],
+};
+
+/** Runs the only voter of a cluster until it has been the leader for a second. */
+function startLeader(learners: readonly number[] = []) {
+  const clock = manualClock();
+  const state = createNode(1, { voters: [1], learners });
+  const output$ = new Subject<Output>();
+  const world = { hasSubscriber: false, isDiskStalled: false, onSubscriber: (): void => {} };
+  let heartbeats = 0;
+  const submit = (input: Input): void => {
+    const output = step(state, { now: clock.now(), inputs: [input] });
+    if (output.heartbeat) heartbeats += 1;
+    output$.next(output);
+    if (output.write === null || world.isDiskStalled) return;
+    const { log, hard } = state;
+    submit({ kind: 'LogPersisted', last: log.last.index, epoch: log.epoch, term: hard.term });
+  };
+  const idle = new IdleDetector({
+    isEmpty: () => !world.hasSubscriber,
+    onChange: (listener) => Object.assign(world, { onSubscriber: listener }),
+  });
+  scheduleTicks(clock, output$, new PauseDetector(), { electionDelayMs: 0 }, idle).subscribe(
+    submit,
+  );
+  /** Returns the number of heartbeats in the next `ms`. */
+  const run = (ms: number): number => {
+    const before = heartbeats;
+    for (let elapsed = 0; elapsed < ms; elapsed += 10) clock.advance(10);
+    return heartbeats - before;
+  };
+  submit({ kind: 'Tick' });
+  run(2000);
+  return { clock, state, world, submit, run };
+}
+
+test('an idle single node sets no timer, and still leads and commits a minute later', (t) => {
+  const { clock, state, submit, run } = startLeader();
+  const [fired, { term, commit }] = [clock.firedCount(), state.status];
+  run(60_000);
+  t.is(clock.firedCount(), fired);
+  submit(PROPOSAL);
+  t.like(state.status, { role: 'leader', term, commit: commit + 1 });
+  t.true(run(1000) > 0, 'periodic events catch up with the write');
+  t.is(run(1000), 0);
+});
+
+test('an idle single node sends heartbeats from the arrival of a subscriber until it leaves', (t) => {
+  const { world, run } = startLeader();
+  world.hasSubscriber = true;
+  world.onSubscriber();
+  t.is(run(1000), 20);
+  world.hasSubscriber = false;
+  run(100);
+  t.is(run(1000), 0);
+});
+
+test('a single voter keeps sending heartbeats to a learner', (t) => {
+  t.is(startLeader([2]).run(1000), 20);
+});
+
+test('an idle single node steps down if its disk stalls during the next write', (t) => {
+  const { state, world, submit, run } = startLeader();
+  world.isDiskStalled = true;
+  submit(PROPOSAL);
+  run(state.settings.diskStallMs + 10);
+  t.not(state.status.role, 'leader');
+});

@@ -50,6 +50,8 @@ export default {
   sortTestFiles: (a, b) => place(a) - place(b) || (a < b ? -1 : 1),
   // Files that start processes spend half of their time waiting.
   concurrency: availableParallelism() + 1,
+  // No test uses TLS, and Node.js 20 parses these certificates at the start of every process.
+  environmentVariables: { NODE_EXTRA_CA_CERTS: '' },
   // A worker thread that exits with an open ZeroMQ socket aborts the whole process.
   workerThreads: false,
   timeout: '120s',

@@ -75,7 +75,13 @@ export async function startNodeProcess(
 /** The process inherits none of the application's flags, such as loaders, agents or a debugger port. */
 function forkNode(entryPoint: URL, lock: number): ChildProcess {
   // With WATCH_REPORT_DEPENDENCIES, which `node --watch` sets, Node.js sends its own IPC messages.
-  const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES: _, ...env } = process.env;
+  // A node uses no TLS, and Node.js 20 parses the extra certificates at every start.
+  const {
+    NODE_OPTIONS,
+    WATCH_REPORT_DEPENDENCIES: _,
+    NODE_EXTRA_CA_CERTS: __,
+    ...env
+  } = process.env;
   return fork(fileURLToPath(entryPoint), [], {
     execArgv: V8_FLAGS,
     // Yarn's Plug'n'Play resolves modules through a loader in NODE_OPTIONS.

@@ -3,17 +3,26 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 
+const TUNE_AFTER_MS = 2000;
+
 /**
  * Tunes a process that only runs a node. Call it before the node's modules are imported. An
  * application that runs a node on its own thread keeps its own settings.
  */
 export function tuneProcess(): void {
+  // Node.js discards the precompiled code of its own modules unless every V8 flag has its default,
+  // so the flags wait until the node has loaded. The heap has already read this one.
+  setFlagsFromString('--max-semi-space-size=0');
+  setTimeout(tuneCollector, TUNE_AFTER_MS).unref();
+  preloadRxjsBundle();
+}
+
+function tuneCollector(): void {
   // By default V8 runs a full collection for every 8 MB of messages, which under load is a 20 ms
   // pause twice a second.
   setFlagsFromString('--heap-growing-percent=200');
   // So little survives a minor collection that waking helper threads costs more than the work.
   setFlagsFromString('--no-parallel-scavenge');
-  preloadRxjsBundle();
 }
 
 /**

@@ -6,13 +6,13 @@
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
-const OUTPUT_EXTENSION = /\.(?:js|js\.map|d\.ts)$/;
+const OUTPUT_EXTENSION = /\.(?:(c?)js(?:\.map)?|d\.(c?)ts)$/;
 
 for (const path of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {
   const output = join('dist', path);
-  if (path.startsWith('commonjs')) continue; // Each build replaces this folder as a whole.
+  if (/^(?:chunks|commonjs|unbundled)\b/.test(path)) continue; // The build scripts manage these.
   if (path.endsWith('.tsbuildinfo') || statSync(output).isDirectory()) continue;
   const hasSource =
-    OUTPUT_EXTENSION.test(path) && existsSync(path.replace(OUTPUT_EXTENSION, '.ts'));
+    OUTPUT_EXTENSION.test(path) && existsSync(path.replace(OUTPUT_EXTENSION, '.$1$2ts'));
   if (!hasSource) rmSync(output);
 }

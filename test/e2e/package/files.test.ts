@@ -26,10 +26,12 @@ test('the package contains every module and static file of the product, and no t
   const required = sources
     .filter((path) => !/tsconfig\.json$|__pycache__/.test(path))
     .flatMap((path) => {
-      const output = `dist/${path.slice(0, -'.ts'.length)}`;
-      return path.endsWith('.ts') ? [`${output}.js`, `${output}.d.ts`] : [path];
-    });
+      const [, name, c] = /^(.*)\.(c?)ts$/.exec(path) ?? [];
+      return name ? [`dist/${name}.${c}js`, `dist/${name}.d.${c}ts`] : [path];
+    })
+    .concat('dist/chunks/node.js');
   const unwanted = ['dist/test/a.js', 'dist/lib/a.js.map', 'dist/lib/a/.tsbuildinfo', 'lib/a.ts'];
+  unwanted.push('dist/chunks/node.js.map', 'dist/unbundled/lib/a.js');
   // The skeleton has no scripts, so packing it cannot start a build while other tests run.
   const root = createTree(t, [...required, ...unwanted]);
   const { name, version, files } = JSON.parse(readFileSync('package.json', 'utf8'));
@@ -49,6 +51,11 @@ test('pruning deletes build output that has no source and keeps the rest', (t) =
     'dist/lib/a.js',
     'dist/lib/a.js.map',
     'dist/lib/a.d.ts',
+    'lib/c.cts',
+    'dist/lib/c.cjs',
+    'dist/lib/c.d.cts',
+    'dist/chunks/node.js',
+    'dist/unbundled/lib/a.js',
   ];
   const root = createTree(t, [...kept, 'dist/lib/b.js', 'dist/old/a.d.ts', 'dist/.npmignore']);
   execFileSync(process.execPath, [resolve('scripts/prune-dist.js')], { cwd: root });

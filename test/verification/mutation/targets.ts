@@ -1,5 +1,5 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { createInjectionFlags, type Mutation, resolveTarget } from './inject.ts';
+import { readdirSync } from 'node:fs';
+import { createInjectionFlags, type Mutation, readUnbundled, resolveTarget } from './inject.ts';
 
 const DIST = new URL('../../../', import.meta.url);
 const PRODUCT_DIRECTORIES = ['lib/', 'streams/'];
@@ -12,7 +12,7 @@ export type UsedExports = ReadonlyMap<string, ReadonlySet<string>>;
 export function findUsedExports(): UsedExports {
   const used = new Map<string, Set<string>>();
   for (const file of PRODUCT_DIRECTORIES.flatMap(listModules)) {
-    const code = readFileSync(file, 'utf8');
+    const code = readUnbundled(file.href);
     for (const [, list = '', namespace, path = ''] of code.matchAll(IMPORT)) {
       const names = namespace
         ? code.matchAll(new RegExp(`\\b${namespace}\\.(\\w+)`, 'g'))

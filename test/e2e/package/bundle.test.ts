@@ -1,0 +1,36 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
+import test from 'ava';
+
+const load = (path: string): Promise<Record<string, unknown>> => import(pathToFileURL(path).href);
+
+const ENTRY_POINTS = ['lib/client/client', 'lib/sim/index', 'lib/testing/index', 'streams/index'];
+const EXPORTED_NAME =
+  /(?<=^export \{[^}]*)\b\w+(?=\s*[,}])|(?<=^export (?:async )?(?:function|class|const) )\w+/gm;
+
+test('each entry point has the exports that tsc gave it, under their own names', async (t) => {
+  for (const entryPoint of ENTRY_POINTS) {
+    const exports = await load(`dist/${entryPoint}.js`);
+    const compiled = readFileSync(`dist/unbundled/${entryPoint}.js`, 'utf8');
+    const names = compiled.match(EXPORTED_NAME) ?? [];
+    t.true(names.length > 0);
+    for (const name of names) t.true(name in exports, `${entryPoint} exports ${name}`);
+    for (const value of Object.values(exports)) {
+      if (typeof value === 'function') t.notRegex(value.name, /\$/);
+    }
+  }
+});
+
+test('entry points and internal modules share their classes', async (t) => {
+  const paths = ['lib/client/client', 'streams/index', 'lib/util/errors'];
+  const modules = await Promise.all(paths.map((path) => load(`dist/${path}.js`)));
+  t.is(typeof modules[0]?.['ConfigError'], 'function');
+  t.is(new Set(modules.map((exports) => exports['ConfigError'])).size, 1);
+});
+
+test('no class has been renamed, because errors and stack traces show its name', (t) => {
+  const chunks = readdirSync('dist/chunks').filter((name) => name.endsWith('.js'));
+  const code = chunks.map((name) => readFileSync(`dist/chunks/${name}`, 'utf8')).join('');
+  t.regex(code, /\bRaftmqError = class/);
+  t.deepEqual(code.match(/\w+\$\d+ = class|class \w+\$\d+/g), null);
+});

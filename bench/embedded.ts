@@ -4,21 +4,18 @@
  * them equally. Memory needs Linux.
  */
 import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { BenchError } from '../lib/cli/bench/errors.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import { readMemoryUsage } from '../lib/cli/bench/host-info.ts';
 import { median } from '../lib/cli/bench/stats.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { freePorts } from '../lib/util/free-ports.ts';
+import { compare, listProcesses, receive, stopHost, THIS_BUILD } from './applications.ts';
 import type { HostLoad } from './embedded-host.ts';
 import { runStandalone } from './standalone.ts';
 
 const HOST = fileURLToPath(new URL('./embedded-host.js', import.meta.url));
-const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url));
 /** Each application keeps this many jobs outstanding. */
 const LOADS = ['jobs:1', 'jobs:16', 'jobs:256'];
 
@@ -62,24 +59,6 @@ await runStandalone(
   },
 );
 
-/** Prints the median of each side. The sides swap their order in each round. */
-async function compare<Side>(
-  harness: Harness,
-  figure: string,
-  sides: readonly Side[],
-  measure: (side: Side, name: string) => Promise<number> | number,
-): Promise<void> {
-  const entries = sides.map((side, i) => ({ side, i, samples: [] as number[] }));
-  for (let round = 0; round < harness.options.rounds; round += 1) {
-    for (const { side, i, samples } of round % 2 === 0 ? entries : entries.toReversed()) {
-      samples.push(await measure(side, `${figure}-${round}-${i}`));
-    }
-  }
-  const [own, other] = entries.map(({ samples }) => Math.round(median(samples)));
-  const comparison = other === undefined ? '' : `, other build ${other}`;
-  harness.printResult({ figure, own, other }, `${figure.padEnd(24)} ${own}${comparison}`);
-}
-
 /** Resident memory counts the pages of Node.js itself once per process, although they are shared. */
 async function compareMemory(
   harness: Harness,
@@ -91,12 +70,6 @@ async function compareMemory(
       listProcesses(pid).reduce((sum, it) => sum + readMemoryUsage(it)[kind], 0) / 2 ** 20;
     await compare(harness, `${state}_${kind}_mib`, clusters, (it) => median(it.map(measureHost)));
   }
-}
-
-function listProcesses(pid = 0): readonly number[] {
-  const path = `/proc/${pid}/task/${pid}/children`;
-  const children = existsSync(path) ? readFileSync(path, 'utf8').split(' ') : [];
-  return [pid, ...children.filter(Boolean).map(Number)];
 }
 
 /** Starts the applications of one new cluster, and waits until their nodes are ready. */
@@ -119,18 +92,4 @@ async function startHosts(
   });
   await Promise.all(hosts.map(receive));
   return hosts;
-}
-
-function receive(host: ChildProcess): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const onExit = (): void => reject(new BenchError('an application has exited'));
-    host.once('exit', onExit).once('message', (figure: number) => {
-      host.off('exit', onExit);
-      resolve(figure);
-    });
-  });
-}
-
-async function stopHost(host: ChildProcess): Promise<void> {
-  if (host.kill('SIGKILL')) await once(host, 'exit');
 }

@@ -8,8 +8,13 @@ import { throwConfigError } from '../lib/util/config-errors.ts';
 
 /** Returns a function that starts the nodes of the checkout that `--other` names. */
 export function spawnFrom(checkout: string): typeof spawnNode {
-  const main = findBuiltFile(checkout, 'dist/lib/cli/main.js');
+  const main = findCommand(checkout);
   return (id, argv, onLine) => spawnNode(id, argv, onLine, main);
+}
+
+/** Returns the path of a checkout's `raftmq` command. */
+export function findCommand(checkout: string): string {
+  return findBuiltFile(checkout, 'dist/lib/cli/main.js');
 }
 
 /** Returns the module URL of a checkout's `raftmq/node`. */

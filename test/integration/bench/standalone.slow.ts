@@ -72,3 +72,17 @@ test('bench:cost rejects an unknown operation in --ops', (t) => {
   t.regex(stderr, /^--ops put,scan: /);
   t.is(status, 2);
 });
+
+test('bench:startup measures the starts and the idle processes of two builds', (t) => {
+  const argv = ['--other', '.', '--rounds', '1', '--seconds', '0.5', '--json'];
+  const data = temporaryDirectory(t);
+  const { status, stdout, stderr } = runBenchScript('startup', ...argv, '--data', data);
+  t.is(status, 0, stderr);
+  const rows = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  const compared = rows.filter(({ own, other }) => own > 0 && other > 0).map((row) => row.figure);
+  t.true(compared.includes('readme_cpu_ms') && compared.includes('put_cpu_ms'));
+  t.is(compared.includes('idle_node_us_per_s'), process.platform === 'linux');
+});

@@ -20,16 +20,16 @@ export type MechanismProbe = { readonly mechanism: string; readonly tookMs: numb
  * behind some proxies.
  */
 export async function probeMechanism(endpoint: string): Promise<MechanismProbe | null> {
-  const { from, to } = MECHANISM_FIELD;
   const startMs = monotonicNow();
-  // Send only as much of the greeting as the peer needs to reveal its mechanism.
-  const { received } = await exchange(
-    endpoint,
-    ZMTP_GREETING.subarray(0, from),
-    ({ length }) => length >= to,
-  );
-  const mechanism = received.slice(from, to).replace(/\0.*/s, '');
-  return received.length < to ? null : { mechanism, tookMs: monotonicNow() - startMs };
+  const { received } = await exchange(endpoint, (bytes) => readMechanism(bytes) !== null);
+  const mechanism = readMechanism(received);
+  return mechanism === null ? null : { mechanism, tookMs: monotonicNow() - startMs };
+}
+
+/** Returns null if the greeting has not arrived that far. */
+function readMechanism(received: string): string | null {
+  const { from, to } = MECHANISM_FIELD;
+  return received.length < to ? null : received.slice(from, to).replace(/\0.*/s, '');
 }
 
 /**
@@ -40,8 +40,9 @@ export type UnreachableReason = { readonly reason: string; readonly isCertain: b
 
 /** Probes a client endpoint over plain TCP to find out why no node replies there. */
 export async function diagnoseEndpoint(endpoint: string): Promise<UnreachableReason> {
-  const { received, errorCode } = await exchange(endpoint, ZMTP_GREETING, (bytes) =>
-    SOCKET_TYPE.test(bytes),
+  const { received, errorCode } = await exchange(
+    endpoint,
+    (bytes) => SOCKET_TYPE.test(bytes) || (readMechanism(bytes) ?? 'NULL') !== 'NULL',
   );
   const knownReason = CONNECT_ERRORS[errorCode];
   if (knownReason !== undefined) return { reason: knownReason, isCertain: true };
@@ -65,26 +66,27 @@ const CONNECT_ERRORS: Readonly<Record<string, string>> = {
 const SOCKET_TYPE = /Socket-Type\0\0\0.([A-Z]+)/s;
 
 /**
- * Sends `greeting` and reads until `isComplete` returns true, the peer disconnects or the probe
- * times out.
+ * Greets the peer and reads until `isComplete` returns true, the peer disconnects or the probe times
+ * out. The greeting names its mechanism only after the peer has named the same one, because a node
+ * with keys would otherwise log the probe as a client without a key.
  * @returns The received bytes as a Latin-1 string, and the error code if the connection failed.
  */
-async function exchange(
-  endpoint: string,
-  greeting: Uint8Array,
-  isComplete: (received: string) => boolean,
-) {
+async function exchange(endpoint: string, isComplete: (received: string) => boolean) {
   const parsed = parseEndpoint(endpoint);
   if (typeof parsed === 'string') return { received: '', errorCode: '' };
   const { host, port } = parsed;
   const socket = connect({ host, port, autoSelectFamily: true });
   socket.setEncoding('latin1').setTimeout(PROBE_TIMEOUT_MS, () => socket.destroy());
-  socket.write(greeting);
+  socket.write(ZMTP_GREETING.subarray(0, MECHANISM_FIELD.from));
   let received = '';
   try {
     for await (const chunk of socket) {
+      const hadMechanism = readMechanism(received) !== null;
       received += chunk;
       if (isComplete(received)) break;
+      if (!hadMechanism && readMechanism(received) === 'NULL') {
+        socket.write(ZMTP_GREETING.subarray(MECHANISM_FIELD.from));
+      }
     }
     return { received, errorCode: '' };
   } catch (reason) {

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { Context, Dealer, Request, Router, Subscriber } from 'zeromq';
 import { generateKeyPair } from '../../../lib/auth/curve.ts';
+import { diagnoseEndpoint } from '../../../lib/client/cluster/probe.ts';
 import { AuthMetrics } from '../../../lib/transport/auth-metrics.ts';
 import { Authenticator } from '../../../lib/transport/authenticator.ts';
 import { warnAboutEndpoints } from '../../../lib/transport/bind-retry.ts';
@@ -95,6 +96,20 @@ test('unauthorized connections are rejected, logged and counted on every port', 
     t.true(contains(rejections, ['access.refused', port, EVE.publicKey]), port);
   }
   t.true(contains(rejections, ['access.refused', 'peer', 'alice']));
+});
+
+test("the client's probe of a port is not logged as a connection without a key", async (t) => {
+  const nodes = await addresses(1);
+  const [{ client }] = nodes as [NodeEndpoints];
+  const logged: LoggedEvents = [];
+  const counts = new AuthMetrics();
+  await openWithKeys(t, nodes, { logged, counts });
+  const PROBES = 10;
+  for (let i = 0; i < PROBES; i++) t.like(await diagnoseEndpoint(client), { isCertain: false });
+  const countEnded = (): number =>
+    counts.metrics.raftmq_handshakes_refused_total.reduce((sum, [, count]) => sum + count, 0);
+  await eventually(() => countEnded() >= PROBES);
+  t.deepEqual(logged, []);
 });
 
 test('many rejected clients that keep reconnecting do not block an authorized one', async (t) => {

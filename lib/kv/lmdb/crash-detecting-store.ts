@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { close, existsSync, fdatasync, open } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import type { Disk } from '../../storage/fs/disk.ts';
 import { withFile } from '../../storage/fs/files.ts';
 import { withStorageError } from '../../storage/fs/node-disk.ts';
@@ -66,12 +66,13 @@ export class CrashDetectingStore extends LmdbStore {
   async #syncInBackground(): Promise<void> {
     const path = join(this.#disk.path, this.#name);
     // Skipping a sync loses nothing, so a lack of file descriptors must not stop the node.
-    const file = await open(path, 'r+').catch(() => null);
-    if (file === null) return;
+    const fd = await promisify(open)(path, 'r+').catch(() => null);
+    if (fd === null) return;
     try {
-      await this.#distrustOnError(withStorageError('sync', path, file.datasync()));
+      // A `FileHandle` would do, but that of Yarn's Plug'n'Play cannot sync.
+      await this.#distrustOnError(withStorageError('sync', path, promisify(fdatasync)(fd)));
     } finally {
-      await file.close();
+      await promisify(close)(fd);
     }
   }
 

@@ -1,5 +1,6 @@
 import * as fs from 'node:fs';
 import { mkdir, stat } from 'node:fs/promises';
+import { devNull } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -69,12 +70,18 @@ export function readOnlyDisk(path: string): Disk {
   };
 }
 
+/**
+ * Makes the entries of a directory durable. This uses a plain descriptor, because Yarn's Plug'n'Play
+ * replaces `FileHandle` with a class that cannot sync.
+ */
 export async function syncDirectory(path: string): Promise<void> {
-  const directory = await retryOnFdLimit('open', path, () => fs.promises.open(path, 'r'));
+  // Windows cannot sync a directory. No node runs there, so this concerns only backup files.
+  if (process.platform === 'win32') return;
+  const fd = await retryOnFdLimit('open', path, () => openFd(path, 'r', FILE_MODE));
   try {
-    await withStorageError('sync', path, directory.sync());
+    await withStorageError('sync', path, promisify(fs.fsync)(fd));
   } finally {
-    await directory.close();
+    fs.closeSync(fd);
   }
 }
 
@@ -93,7 +100,7 @@ let isRefilling = false;
 function reserveFds(): void {
   if (isRefilling) return;
   try {
-    while (reservedFds.length < RESERVED_FDS) reservedFds.push(fs.openSync('/dev/null', 'r'));
+    while (reservedFds.length < RESERVED_FDS) reservedFds.push(fs.openSync(devNull, 'r'));
   } catch {
     // No descriptors are available, so try again later.
     isRefilling = true;
@@ -233,7 +240,9 @@ const REMEDIES: Record<string, string> = {
   EDQUOT: 'raise the quota or free up space, then restart',
   EACCES: 'give this user read and write permission',
   EPERM: 'give this user read and write permission',
-  EROFS: 'the file system is read-only, which often indicates a failing disk',
+  EROFS:
+    'the file system is mounted read-only, so use a directory on a writable volume. If it was ' +
+    'writable before, check the kernel log for disk errors',
   ENOLCK: 'this file system does not support locks, so keep the data on a local disk',
   EMFILE: 'raise the open file limit (ulimit -n)',
   ENFILE: 'raise the system-wide open file limit',

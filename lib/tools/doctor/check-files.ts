@@ -26,9 +26,9 @@ export function* checkPermissions(
   if (writeError?.code === 'EROFS') {
     // Report this once instead of for every file.
     const message =
-      `${root}: the file system is mounted read-only, so the node cannot start. The kernel does ` +
-      'this to a failing disk: check the kernel log and the disk, then remount it for writing ' +
-      '(mount -o remount,rw), or unmount it and run fsck';
+      `${root}: the file system is mounted read-only, so the node cannot start. Mount it for ` +
+      'writing (mount -o remount,rw). If it was writable before, first check the kernel log for ' +
+      'disk errors, and run fsck';
     yield fatal(new StorageError('IO', message));
     return;
   }

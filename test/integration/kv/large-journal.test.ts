@@ -1,5 +1,5 @@
-import { cpSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import fs, { cpSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setTimeout } from 'node:timers/promises';
@@ -77,15 +77,15 @@ test.serial(
   async (t) => {
     const directory = temporaryDirectory(t);
     const machine = await openIn(directory);
-    const handle = await open(directory, 'r');
-    const prototype = Object.getPrototypeOf(handle);
-    await handle.close();
-    const { datasync } = prototype;
-    t.teardown(() => {
-      prototype.datasync = datasync;
-    });
-    prototype.datasync = () =>
-      Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }));
+    const { fdatasync } = fs;
+    const setSync = (sync: (fd: number, done: fs.NoParamCallback) => void): void => {
+      Object.assign(fs, { fdatasync: sync });
+      syncBuiltinESMExports();
+    };
+    t.teardown(() => setSync(fdatasync));
+    const { ino } = fs.statSync(join(directory, 'data.mdb'));
+    const failure = Object.assign(new Error('i/o error'), { code: 'EIO' });
+    setSync((fd, done) => (fs.fstatSync(fd).ino === ino ? done(failure) : fdatasync(fd, done)));
     const writeUntilFailure = async (): Promise<void> => {
       for (let i = 0; i < 100; i += 1) {
         applyUpTo(machine, machine.applied + 1100);
@@ -94,6 +94,7 @@ test.serial(
     };
     await t.throwsAsync(writeUntilFailure, { code: 'IO', message: /cannot sync .*data\.mdb/ });
     await machine.close();
+    setSync(fdatasync);
     const reopened = await openIn(directory);
     t.is(reopened.applied, 0);
     await reopened.close();

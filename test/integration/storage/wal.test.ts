@@ -332,13 +332,13 @@ test('a system error becomes a StorageError with the action, the path and a reme
   },
 );
 
-test('the error for a read-only file system suggests a failing disk', (t) => {
+test('the error for a read-only file system advises a writable volume first', (t) => {
   const error = Object.assign(new Error('EROFS: read-only file system'), { code: 'EROFS' });
   const { code, message } = storageError('write', '/data/1/wal/000000000001.wal', error);
   t.is(code, 'IO');
   t.regex(
     message,
-    /cannot write .*000000000001\.wal.*read-only, which often indicates a failing disk/,
+    /cannot write .*000000000001\.wal.*mounted read-only, so use .* a writable volume\. If it/,
   );
 });
 

@@ -114,6 +114,8 @@ function createGroups(modules) {
       importers.set(path, [...(importers.get(path) ?? []), program]);
     }
   }
+  // This module runs a node when it is loaded, so it must not share a chunk with one that others import.
+  importers.delete(PROGRAMS.child[0]);
   const nameGroup = (path) => importers.get(path)?.join('-');
   return [...new Set([...importers.keys()].map(nameGroup))].map((name) => ({
     name,

@@ -47,6 +47,8 @@ type NodeFeed = {
   readonly source: Subscription;
   /** Whether the node is in the client's cluster. Null until it says so on this connection. */
   isSameCluster: boolean | null;
+  /** Whether the node was accepted although it did not know its cluster ID. */
+  isUnproven?: boolean;
   /** Whether the first connection attempt has had any result. */
   isSettled: boolean;
   held: BufferedEvent[];
@@ -187,6 +189,11 @@ export class ActiveEventStream extends PullStream<ClusterEvent> implements Event
     const decoded = decodeEvent(topic, body);
     if (typeof decoded === 'string') return; // Ignore malformed events.
     if (decoded.topic === this.#probeTopic) return this.#onProbe(feed, decoded.event['history']);
+    // A node that applies writes knows its cluster ID, which may not be the client's.
+    if (feed.isUnproven && feed.isSameCluster && /^(?:kv\.|raft\.commit)/.test(decoded.topic)) {
+      feed.isSameCluster = null;
+      feed.source.subscribe([this.#probeTopic]);
+    }
     if (this.#context.rawValues) restoreValues(decoded.event, body);
     const event = { ...decoded.event, topic: decoded.topic };
     const buffered = { event, bytes: body.length + EVENT_OVERHEAD_BYTES };
@@ -199,6 +206,7 @@ export class ActiveEventStream extends PullStream<ClusterEvent> implements Event
     const clusterId = this.#context.clusterId();
     // A node that has not reached a leader since it started may not know the cluster ID.
     this.#settle(feed, clusterId === null || reportedId === undefined || reportedId === clusterId);
+    feed.isUnproven = clusterId !== null && reportedId === undefined;
     feed.source.unsubscribe([this.#probeTopic]);
     const held = feed.held.splice(0);
     if (feed.isSameCluster) for (const buffered of held) this.#push(buffered);

@@ -94,8 +94,10 @@ export async function planAutoJoin(options: MemberOptions): Promise<readonly str
       advice`node ${id} was removed from the cluster, and ${optionName('autoJoin')} does not add it again; to add it as a new member, delete ${path} and restart the node`,
     );
   }
-  // A cluster ID proves that this initial member has been part of a running cluster.
-  if (stored !== null && stored.members.length > 0 && stored.history !== null) return null;
+  // A cluster ID proves that this initial member has been part of a running cluster. A restored
+  // one must not look for a cluster either, because it might find a node of the old one.
+  const hasCluster = stored !== null && (stored.history !== null || stored.origin !== null);
+  if (hasCluster && stored.members.length > 0) return null;
   const others = config.nodes.filter((node) => node.id !== id).map(({ client }) => client);
   return options.join ?? (others.length > 0 ? others : null);
 }

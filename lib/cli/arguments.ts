@@ -183,6 +183,19 @@ export function toClientArgv({ settings, configFile }: ParsedArgs): readonly str
   return toArgv({ settings: Object.fromEntries(clientSettings), configFile });
 }
 
+/** Returns true if an option, a variable or the config file gives a top-level setting. */
+export function isConfigured(
+  { settings, configFile }: ParsedArgs,
+  path: 'nodes' | 'cluster',
+): boolean {
+  const variable = `RAFTMQ_${path}`.toUpperCase();
+  return (
+    path in settings ||
+    Object.keys(process.env).some((name) => name.toUpperCase() === variable) ||
+    (configFile !== null && path in readConfigFile(configFile))
+  );
+}
+
 /** Loads the configuration. `--nodes` is either a JSON node list or a count of configured nodes. */
 export function resolveConfig(args: ParsedArgs): Config {
   const { nodes, ...others } = args.settings;

@@ -3,6 +3,7 @@ import type { ParsedArgs } from './arguments.ts';
 import { LOCK_MANUAL, LOCK_OPTIONS } from './lock/options.ts';
 import {
   BENCH,
+  CLIENT_CONFIG_OPTIONS,
   CONFIG_OPTIONS,
   CONNECTION_OPTIONS,
   formatOptions,
@@ -61,7 +62,7 @@ Actions:
   new            create cluster.key_secret, which authenticates nodes; with --next, create its replacement
   add NAME       authorize a client; nodes reload the directory every 2 s, so no restart is needed
   remove NAME    revoke a key, including on open connections
-  list           list the authorized keys; with --endpoints, also check that nodes have the same keys
+  list           list the authorized keys; with --endpoints or --data, also check that nodes have them
   switch         make the next key the cluster key; each node uses it after a restart
 
 To enable keys on a running cluster one node at a time, use --access.plain (see docs/security.md).
@@ -80,11 +81,18 @@ VALUE and EXPECT can then be - (standard input) or @FILE. docs/commands.md lists
 
 const REQUESTS_MANUAL = `\n${formatListing(LINE_COMMANDS.map((line) => [usage(line), line.help]))}`;
 
-/**
- * A restored or recovered cluster needs a new name, so that it is not mistaken for the original.
- */
-const NEW_NAME_MANUAL = `
-The new cluster must have a different name from the old one. Set it with --cluster NAME.
+const RESTORE_MANUAL = `
+The nodes of startNode and replicate need no configuration. They keep their IDs, addresses and cluster name:
+
+  raftmq restore FILE --data DIR           the only node, or all nodes if they were on one host
+  raftmq restore FILE --data DIR --id N    one of several replicas; repeat this on each host
+
+Any other backup becomes a cluster of the configured nodes, which needs a new name. Set it with --cluster NAME.
+`;
+
+const RECOVER_MANUAL = `
+The new cluster is created in the directory of --data. A node of startNode or replicate needs no configuration,
+and keeps its ID, address and cluster name. Any other cluster needs a new name. Set it with --cluster NAME.
 `;
 
 const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
@@ -245,7 +253,7 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
   },
   backup: {
     synopsis: '[DIR/N] --out FILE',
-    summary: 'back up a running cluster, or the node in DIR/N, to a single file',
+    summary: 'back up a running cluster, or the node in a directory, to a single file',
     options: {
       out: ['FILE', 'the backup file to create; it must not exist'],
       'as-is': [
@@ -259,21 +267,21 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     load: () => import('./commands/backup.ts'),
   },
   restore: {
-    synopsis: '--in FILE',
+    synopsis: 'FILE',
     summary: 'create the data directories of a new cluster from a backup',
     options: {
-      in: ['FILE', 'the backup file to restore'],
-      id: ['N', 'restore only this node (default: all configured nodes)'],
+      in: ['FILE', 'the backup file to restore, instead of the argument'],
+      id: ['N', 'restore only this node (default: all nodes)'],
       json: jsonOption('each directory'),
     },
-    manual: NEW_NAME_MANUAL,
+    manual: RESTORE_MANUAL,
     load: () => import('./commands/restore.ts'),
   },
   recover: {
     synopsis: 'DIR/N [--yes]',
     summary: 'create a new cluster from one surviving node after a majority is permanently lost',
     options: { yes: [null, 'perform the recovery (default: only print the plan)'] },
-    manual: NEW_NAME_MANUAL,
+    manual: RECOVER_MANUAL,
     load: () => import('./commands/recover.ts'),
   },
   bench: {
@@ -333,7 +341,8 @@ export function formatHelp(command: Subcommand | null): string {
 Usage: ${programName()} COMMAND [OPTIONS]
 
 ${formatCommandList(COMMANDS)}
-For doctor, log, backup and recover, DIR is the data directory and DIR/N is the directory of node N, such as data/1.
+DIR is a data directory, and DIR/N is the directory of node N, such as data/1. To reach the node of an
+application, give any command that connects to a cluster the option --data DIR.
 
 Requests to a running cluster (VALUE is JSON or plain text; use - to read it from standard input):
 
@@ -346,8 +355,7 @@ ${programName()} --version        print the version
   const { name, synopsis, summary, options, isStandalone, manual = '' } = command;
   // A client command uses the configuration only to find the nodes, so its help omits the settings.
   const isClient = 'endpoints' in options;
-  const { config } = CONFIG_OPTIONS;
-  const common = isStandalone ? {} : isClient && config ? { config } : CONFIG_OPTIONS;
+  const common = isStandalone ? {} : isClient ? CLIENT_CONFIG_OPTIONS : CONFIG_OPTIONS;
   const settings =
     !isStandalone && !isClient
       ? `

@@ -1,43 +1,122 @@
 import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 import type { Config } from '../../config/schema.ts';
-import { checkEndpoints } from '../client/options.ts';
+import { type ClientOptions, checkEndpoints, type LocalOptions } from '../client/options.ts';
 import { isTimeout, TIMEOUT_RANGE } from '../client/request.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { ConfigError } from '../util/errors.ts';
 import { type ParsedArgs, resolveConfig } from './arguments.ts';
+import { findLocalNodes, type LocalNodes } from './data-option.ts';
+import { formatInvocation } from './program.ts';
+import { warn } from './terminal.ts';
+
+type Credentials = { readonly keys?: string; readonly plain?: boolean };
+
+/** The nodes that a command talks to. */
+export type Target = {
+  /** The options of `connect`. With `--data`, the client follows a node that moves to other ports. */
+  readonly options: ClientOptions | LocalOptions;
+  /** The data directory in which the nodes run, or null if they were given by their endpoints. */
+  readonly data: string | null;
+  /** The endpoints at which the nodes listen now, for a command that contacts each of them. */
+  readonly endpoints: readonly string[];
+  /** The credentials for those endpoints, and the cluster ID that the nodes must have. */
+  readonly connection: Credentials & Pick<ClientOptions, 'history'>;
+  /** The text to append to a report that no node is reachable. It may be empty. */
+  readonly advice: string;
+};
 
 /**
- * Returns the endpoints to connect to: `--endpoints`, then `RAFTMQ_ENDPOINTS` (client port only),
- * then the given port of every configured node.
+ * Finds the nodes to connect to: `--endpoints`, then `RAFTMQ_ENDPOINTS` (client port only), then the
+ * nodes that run in the directory of `--data`, then the configured nodes.
  */
-export function resolveEndpoints(args: ParsedArgs, port: 'client' | 'events'): readonly string[] {
-  const endpointList =
-    args.options['endpoints'] ?? (port === 'client' ? endpointsFromEnvironment() : undefined);
-  if (endpointList === undefined) return resolveConfig(args).nodes.map((node) => node[port]);
-  return checkEndpoints(endpointList.split(',').map((endpoint) => endpoint.trim()));
+export function resolveTarget(args: ParsedArgs, port: 'client' | 'events' = 'client'): Target {
+  const listed = listEndpoints(args, port);
+  const local = listed === null ? findLocalNodes(args) : null;
+  if (local !== null) return toLocalTarget(args, local, port);
+  const endpoints = listed ?? resolveConfig(args).nodes.map((node) => node[port]);
+  const connection = resolveCredentials(args);
+  const advice =
+    listed === null
+      ? '. To reach the node of an application, pass its data directory with --data DIR. ' +
+        `To start a cluster, run: ${formatInvocation('start')}`
+      : '';
+  return { options: { endpoints, ...connection }, data: null, endpoints, connection, advice };
+}
+
+function toLocalTarget(
+  args: ParsedArgs,
+  { data, nodes }: LocalNodes,
+  port: 'client' | 'events',
+): Target {
+  const own = resolveCredentials(args, true);
+  const credentials = own.keys === undefined ? checkReadable(nodes[0]?.credentials ?? {}) : own;
+  const history = nodes.find(({ clusterId }) => clusterId !== null)?.clusterId ?? undefined;
+  const endpoints = nodes.map((node) => node[port]);
+  const connection = { ...credentials, history };
+  return { options: { data, ...own }, data, endpoints, connection, advice: '' };
+}
+
+/** Returns the endpoints that the user has listed, or null if there is no list. */
+export function listEndpoints(
+  { options, settings }: ParsedArgs,
+  port: 'client' | 'events' = 'client',
+): readonly string[] | null {
+  const list = options['endpoints'] ?? (port === 'client' ? endpointsFromEnvironment() : undefined);
+  if (list === undefined) return null;
+  // A script that has both must keep its cluster, but a user who forgot the variable must notice.
+  if (options['endpoints'] === undefined && settings['data'] !== undefined) {
+    warn(`raftmq: using RAFTMQ_ENDPOINTS (${list}); to connect through --data, unset it`);
+  }
+  return checkEndpoints(list.split(',').map((endpoint) => endpoint.trim()));
+}
+
+/** Returns true if `--endpoints` or `RAFTMQ_ENDPOINTS` names the nodes. */
+export function hasEndpoints({ options }: ParsedArgs): boolean {
+  return (options['endpoints'] ?? endpointsFromEnvironment()) !== undefined;
 }
 
 function endpointsFromEnvironment(): string | undefined {
   return process.env['RAFTMQ_ENDPOINTS'] || undefined;
 }
 
+/** Returns the target's advice if `code` says that no node was reachable, and otherwise ''. */
+export function adviceFor({ advice }: Target, code: unknown): string {
+  return code === 'UNREACHABLE' ? advice : '';
+}
+
+/** Adds the target's advice to the message of an error, and throws it. */
+export function throwWithAdvice(target: Target, error: unknown): never {
+  const advice = adviceFor(target, Object(error).code);
+  if (advice !== '' && error instanceof Error) error.message += advice;
+  throw error;
+}
+
+/** Returns a function that prints the target's advice the first time that no node is reachable. */
+export function adviseOnce(target: Target): (reply: { readonly code?: unknown }) => void {
+  let hasAdvised = false;
+  return ({ code }) => {
+    const advice = hasAdvised ? '' : adviceFor(target, code);
+    if (advice === '') return;
+    hasAdvised = true;
+    warn(`raftmq: no node is reachable${advice}`);
+  };
+}
+
 /**
  * Returns the credentials to connect with: `--keys`, then `RAFTMQ_KEYS`, then the cluster key if
  * `access.keys` is set.
+ *
+ * @param hasNodes true if the nodes were found without the configuration.
  */
-export function resolveCredentials(args: ParsedArgs): {
-  readonly keys?: string;
-  readonly plain?: boolean;
-} {
-  const { keys = process.env['RAFTMQ_KEYS'], plain, endpoints } = args.options;
+export function resolveCredentials(args: ParsedArgs, hasNodes = hasEndpoints(args)): Credentials {
+  const { keys = process.env['RAFTMQ_KEYS'], plain } = args.options;
   if (keys) return { keys, plain: plain !== undefined };
   if (plain !== undefined) throwConfigError('--plain requires --keys FILE');
-  const hasEndpoints = (endpoints ?? endpointsFromEnvironment()) !== undefined;
-  if (!hasEndpoints || args.settings['access.keys'] !== undefined) {
+  if (!hasNodes || args.settings['access.keys'] !== undefined) {
     return nodeCredentials(resolveConfig(args));
   }
-  // With explicit endpoints, the configuration provides only keys, so it need not be valid.
+  // The configuration then provides only keys, so it need not be valid.
   if (args.configFile === null && !process.env['RAFTMQ_ACCESS__KEYS']) return {};
   const config = resolveConfigOrNull(args);
   return config ? nodeCredentials(config) : {};
@@ -53,13 +132,16 @@ function resolveConfigOrNull(args: ParsedArgs): Config | null {
 }
 
 /** Returns the credentials that a node uses: the cluster key, if `access.keys` is set. */
-export function nodeCredentials({
-  access,
-}: Pick<Config, 'access'>): ReturnType<typeof resolveCredentials> {
+export function nodeCredentials({ access }: Pick<Config, 'access'>): Credentials {
   if (access.keys === '') return {};
   const keys = join(access.keys, 'cluster.key_secret');
+  return checkReadable({ keys, plain: access.plain !== 'never' });
+}
+
+function checkReadable(credentials: Credentials): Credentials {
+  const { keys } = credentials;
   try {
-    accessSync(keys, constants.R_OK);
+    if (keys !== undefined) accessSync(keys, constants.R_OK);
   } catch (reason) {
     // Other errors are reported when the client reads the file.
     if ((reason as NodeJS.ErrnoException).code === 'EACCES') {
@@ -67,7 +149,7 @@ export function nodeCredentials({
       throwConfigError(`cannot read the cluster key ${keys}: permission denied; ${remedy}`);
     }
   }
-  return { keys, plain: access.plain !== 'never' };
+  return credentials;
 }
 
 export function parseTimeout({ options }: ParsedArgs): { readonly timeoutMs?: number } {

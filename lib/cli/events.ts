@@ -1,9 +1,11 @@
+import type { Client } from '../client/client.ts';
 import type { ClientAuth } from '../client/cluster/auth.ts';
 import { EventSource } from '../client/watch/event-source.ts';
 import { type DecodedEvent, decodeEvent } from '../protocol/events.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
 import { printable, unambiguous } from '../util/characters.ts';
 import { plural } from '../util/plural.ts';
+import type { Target } from './connection-options.ts';
 import { onStopSignal } from './processes.ts';
 import { type Paint, type Style, timeOfDay, warn } from './terminal.ts';
 
@@ -20,7 +22,7 @@ const EMPTY_FRAME = Buffer.alloc(0);
  * @returns the exit code, which is 1 if authentication failed and no node could be reached.
  */
 export function subscribeToEvents(
-  endpoints: readonly string[],
+  { endpoints, advice }: Target,
   topics: readonly string[],
   auth: ClientAuth,
   onEvent: (decoded: DecodedEvent) => void,
@@ -66,7 +68,8 @@ export function subscribeToEvents(
       if (connected.size > 0) return;
       if (!rejection || hasConnected) {
         const cause = rejection ? ` (${rejection})` : '';
-        return warn(`cannot reach any node at ${endpoints.join(', ')}${cause}; still trying`);
+        const problem = `cannot reach any node at ${endpoints.join(', ')}${cause}`;
+        return warn(`${problem}; still trying${hasConnected ? '' : advice}`);
       }
       warn(`${rejection} (${[...rejections.keys()].join(', ')})`);
       stop(1);
@@ -74,6 +77,25 @@ export function subscribeToEvents(
     const timer = setTimeout(checkConnected, CONNECT_WARNING_MS);
     onStopSignal(() => stop(0));
   });
+}
+
+/**
+ * Like `subscribeToEvents`, but through a client, which finds the nodes again when they move and
+ * checks their cluster ID.
+ */
+export async function followEvents(
+  client: Client,
+  topics: readonly string[],
+  onEvent: (decoded: DecodedEvent) => void,
+): Promise<number> {
+  const lastSeq = new Map<number, number>();
+  const stream = client.events(topics.length === 0 ? [''] : topics);
+  onStopSignal(() => stream.close());
+  for await (const { topic, ...event } of stream) {
+    if (topics.length === 0) warnAboutGap(event, lastSeq);
+    onEvent({ topic, event });
+  }
+  return 0;
 }
 
 /**

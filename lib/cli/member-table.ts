@@ -1,20 +1,23 @@
-import { type Client, type ClientOptions, connect, RaftmqError } from '../client/client.ts';
+import { type Client, connect, RaftmqError } from '../client/client.ts';
 import type { Member, Status } from '../client/operations.ts';
 import { printable } from '../util/characters.ts';
+import type { Target } from './connection-options.ts';
 import { readCondition } from './health/condition.ts';
 import { formatTable } from './terminal.ts';
 
 /** How long to wait for a node's status before reporting that it does not answer. */
 const STATUS_TIMEOUT_MS = 1000;
 
+type Seeds = Pick<Target, 'endpoints' | 'connection'>;
+
 /** Formats the members of the cluster with the state of each. */
-export async function formatMemberTable(client: Client, options: ClientOptions): Promise<string> {
+export async function formatMemberTable(client: Client, target: Seeds): Promise<string> {
   const [{ joint, members: unsorted }, own] = await Promise.all([
     client.members(),
     client.status(),
   ]);
   const members = [...unsorted].sort((a, b) => a.id - b.id);
-  const found = await findNodes(members, own, options);
+  const found = await findNodes(members, own, target);
   const statuses = new Map([own, ...found.map(({ status }) => status)].map((it) => [it.node, it]));
   const isAtOwnAddress = ({ id, client }: Member): boolean =>
     found.some(({ endpoint, status }) => endpoint === client && status.node === id);
@@ -57,13 +60,13 @@ export async function formatMemberTable(client: Client, options: ClientOptions):
 async function findNodes(
   members: readonly Member[],
   own: Status,
-  options: ClientOptions,
+  target: Seeds,
 ): Promise<readonly { readonly endpoint: string; readonly status: Status }[]> {
-  const endpoints = new Set([...options.endpoints, ...members.map((member) => member.client)]);
+  const endpoints = new Set([...target.endpoints, ...members.map((member) => member.client)]);
   const replies = await Promise.all(
     [...endpoints].map(async (endpoint) => ({
       endpoint,
-      status: await fetchStatus(endpoint, options),
+      status: await fetchStatus(endpoint, target),
     })),
   );
   // Behind a forwarded port, an address may lead to another node or another cluster.
@@ -82,9 +85,9 @@ function describeUpgrade({ machine }: Status): readonly string[] {
 }
 
 /** Returns the status of the node at an endpoint, or null if none replies. */
-async function fetchStatus(endpoint: string, options: ClientOptions): Promise<Status | null> {
+async function fetchStatus(endpoint: string, { connection }: Seeds): Promise<Status | null> {
   await using client = connect({
-    ...options,
+    ...connection,
     endpoints: [endpoint],
     session: false,
     follow: false,

@@ -73,6 +73,12 @@ export const CONFIG_OPTIONS: OptionTable = {
   log: ['LEVEL', 'the log level: debug, info, warn or error'],
 };
 
+/** The settings that the help of a client command shows. It uses them only to find the nodes. */
+export const CLIENT_CONFIG_OPTIONS: OptionTable = {
+  data: ['DIR', 'connect to the nodes that run in this data directory, with their key'],
+  config: ['FILE', 'a JSON file with any subset of the settings'],
+};
+
 export const KEYS = [
   'FILE',
   'the key file to authenticate with (default: RAFTMQ_KEYS, or the cluster key in access.keys)',

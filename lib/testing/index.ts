@@ -22,6 +22,7 @@ import { describeValue } from '../util/describe-value.ts';
 import { ConfigError } from '../util/errors.ts';
 import { freePorts } from '../util/free-ports.ts';
 import type { Logger } from '../util/logger.ts';
+import { checkPlatform } from '../util/platform.ts';
 import { SerialQueue } from '../util/serial-queue.ts';
 import { advanceLogTime, stateMachineOf } from './advance.ts';
 import { MistakeDetector } from './mistakes.ts';
@@ -67,6 +68,7 @@ export async function testCluster({
   machine,
   settings,
 }: TestClusterOptions & { readonly machine?: object } = {}): Promise<TestCluster<TestNode>> {
+  checkPlatform();
   if (!Number.isInteger(size) || size < 1 || size > SIZE_MAX) {
     throw new ConfigError([
       `testCluster: size must be an integer from 1 to ${SIZE_MAX}, but it is ${describeValue(size)}`,

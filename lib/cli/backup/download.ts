@@ -28,13 +28,16 @@ type CurrentNode = { readonly client: Client; readonly node: number; readonly in
 export class DownloadError extends TransportError {
   /** True if every endpoint belongs to a different cluster than the expected one. */
   readonly isOtherCluster: boolean;
+  /** True if no endpoint could be reached. */
+  readonly isUnreachable: boolean;
 
   constructor(failures: ReadonlyMap<string, Error>) {
     const reasons = [...failures].map(([endpoint, { message }]) => `\n  ${endpoint}: ${message}`);
     super(`cannot download a backup:${reasons.join('')}`);
-    this.isOtherCluster = [...failures.values()].every(
-      (error) => error instanceof RaftmqError && error.code === 'OTHER_HISTORY',
-    );
+    const allHave = (code: string): boolean =>
+      [...failures.values()].every((error) => error instanceof RaftmqError && error.code === code);
+    this.isOtherCluster = allHave('OTHER_HISTORY');
+    this.isUnreachable = allHave('UNREACHABLE');
   }
 }
 

@@ -7,8 +7,10 @@ import { computeDatabaseLimits } from '../../server/startup/limits.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import type { Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
+import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { requireIdentity } from '../../tools/backup/backup.ts';
+import { isEmbedded } from '../../tools/backup/embedded-cluster.ts';
 import { backUpStoppedNode } from '../../tools/backup/from-directory.ts';
 import { findLatestConfiguration, inspectStoppedNode } from '../../tools/backup/stopped-node.ts';
 import { readLog } from '../../tools/doctor/read-log.ts';
@@ -23,6 +25,8 @@ import { backUpOlderNode } from './older-node.ts';
 export type LocalNode = {
   readonly root: string;
   readonly config: Config;
+  /** False if `config` has only the default nodes. */
+  readonly listsNodes: boolean;
   /** The value of `--endpoints`, or null. */
   readonly endpoints: readonly string[] | null;
 };
@@ -44,11 +48,14 @@ export async function backUpLocalNode(
         `its data is out of date. Back up a current member, or ${AS_IS_ADVICE}`,
     );
   }
-  const connection = { ...context.connection, cluster, history: history ?? undefined };
+  const [running] = findRunningNodes(root);
+  const credentials = context.connection.keys ? context.connection : running?.credentials;
+  const connection = { ...credentials, cluster, history: history ?? undefined };
   const inCluster = { ...context, connection };
   if (lockHolder(root) === null) return backUpStopped(local, inCluster);
   context.progress.start(`connecting to node ${node}`);
-  const { endpoint, status } = await findRunningNode(local, identity, context);
+  const anyCluster = { ...context, connection: { ...credentials } };
+  const { endpoint, status } = await findRunningNode(local, identity, running?.client, anyCluster);
   return servesBackups(status)
     ? downloadBackup([endpoint], inCluster)
     : backUpOlderNode(root, endpoint, inCluster);
@@ -59,7 +66,7 @@ export async function backUpLocalNode(
  * only if no other voter can be running.
  */
 async function backUpStopped(
-  { root, config, endpoints }: LocalNode,
+  { root, config, listsNodes, endpoints }: LocalNode,
   context: BackupContext,
 ): Promise<SnapshotMetadata> {
   const source = await inspectStoppedNode(root, context.progress);
@@ -69,7 +76,8 @@ async function backUpStopped(
     ({ id }) => id !== node && isVoter(configuration, id),
   );
   // Members may have moved, or joined, since this node stopped.
-  const configured = config.cluster === cluster ? config.nodes.filter(({ id }) => id !== node) : [];
+  const isListed = config.cluster === cluster && (listsNodes || !isEmbedded(configuration));
+  const configured = isListed ? config.nodes.filter(({ id }) => id !== node) : [];
   const others = endpoints ?? [...voters, ...configured].map(({ client }) => client);
   const running = voters.length === 0 ? [] : await selectPossiblyRunning(others);
   if (running.length > 0) {
@@ -105,19 +113,28 @@ async function selectPossiblyRunning(endpoints: readonly string[]): Promise<read
   return distinct.filter((_, i) => !diagnoses[i]?.isCertain);
 }
 
-/** Finds the client endpoint of the running node. A node that joined may not be in any file. */
+/**
+ * Finds the client endpoint of the running node. A node of an older release publishes none, and if it
+ * has joined, it may not be in any file.
+ */
 async function findRunningNode(
   { root, config, endpoints }: LocalNode,
   identity: Identity,
+  published: string | undefined,
   context: BackupContext,
 ): Promise<{ readonly endpoint: string; readonly status: Status }> {
   const { node, cluster } = identity;
   const isSameCluster = config.cluster === cluster;
   const configured = isSameCluster ? config.nodes.find(({ id }) => id === node) : undefined;
   const stored = [identity.listens, identity.members.find(({ id }) => id === node)];
-  const known = endpoints ?? [configured, ...stored].flatMap((source) => source?.client || []);
+  const known = [configured, ...stored].flatMap((source) => source?.client || []);
   const problems: string[] = [];
-  let found = await findEndpoint(known, identity, context, problems);
+  let found =
+    endpoints === null && published !== undefined
+      ? await findEndpoint([published], identity, context, problems)
+      : null;
+  const untried = endpoints ?? known.filter((each) => each !== published);
+  found ??= await findEndpoint(untried, identity, context, problems);
   if (found === null && endpoints === null) {
     const logged = (await readLoggedEndpoints(root, node)).filter((each) => !known.includes(each));
     found = await findEndpoint(logged, identity, context, problems);

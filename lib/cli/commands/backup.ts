@@ -1,12 +1,20 @@
+import { listOwnOrStoredNodes } from '../../storage/data-dir/nodes.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { BackupFile } from '../../tools/backup/backup-file.ts';
 import { copyNewestSnapshot } from '../../tools/backup/from-directory.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
-import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import { downloadBackup } from '../backup/download.ts';
+import { isConfigured, type ParsedArgs, resolveConfig } from '../arguments.ts';
+import { DownloadError, downloadBackup } from '../backup/download.ts';
 import { backUpLocalNode } from '../backup/local-node.ts';
 import type { BackupContext } from '../backup/node-client.ts';
-import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import {
+  hasEndpoints,
+  listEndpoints,
+  parseTimeout,
+  resolveCredentials,
+  resolveTarget,
+} from '../connection-options.ts';
+import { findLiveNodes } from '../data-option.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
 import { clearStatusLine, printLine } from '../terminal.ts';
@@ -43,26 +51,46 @@ export async function run(args: ParsedArgs): Promise<number> {
 }
 
 /** Returns the node's data directory, or null for a backup over the network. */
-function parseDirectory({ positionals, options }: ParsedArgs): string | null {
-  if (positionals.length === 0 && options['as-is'] === undefined) return null;
+function parseDirectory(args: ParsedArgs): string | null {
+  const { data } = args.settings;
+  const isAsIs = args.options['as-is'] !== undefined;
+  const usesData = data !== undefined && (isAsIs || isDirectoryTheSource(args, data));
+  const positionals = args.positionals.length === 0 && usesData ? [data] : args.positionals;
+  if (positionals.length === 0 && !isAsIs) return null;
   const missingMessage =
     'no node specified; pass the data directory of the node to back up, such as data/1';
   return findNodeDirectory(positionals, missingMessage, 'specify a single node, such as data/1');
 }
 
-function writeBackup(
+/**
+ * Returns true if the backup of `--data` must be that of a single node's directory, which also works
+ * for a stopped node and for one of an older release. Otherwise it is a download from any node.
+ */
+function isDirectoryTheSource(args: ParsedArgs, data: string): boolean {
+  if (hasEndpoints(args) || isConfigured(args, 'nodes')) return false;
+  const count = listOwnOrStoredNodes(data).length;
+  return count === 1 || (count > 1 && findLiveNodes(data).length === 0);
+}
+
+async function writeBackup(
   args: ParsedArgs,
   root: string | null,
   base: Omit<BackupContext, 'connection'>,
 ): Promise<SnapshotMetadata> {
   if (root !== null && args.options['as-is'] !== undefined) {
-    return copyNewestSnapshot(root, 0, base.file, base.progress);
+    return await copyNewestSnapshot(root, 0, base.file, base.progress);
   }
-  const context = { ...base, connection: resolveCredentials(args) };
-  if (root === null) return downloadBackup(resolveEndpoints(args, 'client'), context);
-  const endpoints =
-    args.options['endpoints'] === undefined ? null : resolveEndpoints(args, 'client');
-  return backUpLocalNode({ root, config: resolveConfig(args), endpoints }, context);
+  if (root === null) {
+    const { endpoints, connection, advice } = resolveTarget(args);
+    return await downloadBackup(endpoints, { ...base, connection }).catch((error: unknown) => {
+      if (error instanceof DownloadError && error.isUnreachable) error.message += advice;
+      throw error;
+    });
+  }
+  const endpoints = args.options['endpoints'] === undefined ? null : listEndpoints(args);
+  const config = resolveConfig(args);
+  const local = { root, config, listsNodes: isConfigured(args, 'nodes'), endpoints };
+  return await backUpLocalNode(local, { ...base, connection: resolveCredentials(args) });
 }
 
 /** Runs `cleanUp` when the command is interrupted, and then ends the process by that signal. */

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { createClusterKeys } from '../../auth/edit-keys.ts';
+import { checkPlatform } from '../../util/platform.ts';
 import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { type Harness, withHarness } from '../bench/harness.ts';
@@ -15,6 +16,7 @@ import { type BenchOptions, parseBenchOptions, type Variant } from '../bench/opt
  * @throws {ConfigError} if an option is invalid, or the data directory is not on a disk.
  */
 export function run(args: ParsedArgs): Promise<number> {
+  checkPlatform();
   return withHarness(parseBenchOptions(args), runBenchmark);
 }
 

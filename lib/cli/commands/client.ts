@@ -2,7 +2,7 @@ import { connect } from '../../client/client.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { readLines } from '../../util/decode.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { adviseOnce, parseTimeout, resolveTarget } from '../connection-options.ts';
 import { toSingleLine } from '../format/reply.ts';
 import { formatResult, type LineResult, runLines } from '../request-runner.ts';
 import { paintFor, warn } from '../terminal.ts';
@@ -17,11 +17,11 @@ import { paintFor, warn } from '../terminal.ts';
  * @throws {ConfigError} if an option is invalid.
  */
 export async function run(args: ParsedArgs): Promise<number> {
-  const endpoints = resolveEndpoints(args, 'client');
+  const target = resolveTarget(args);
+  const advise = adviseOnce(target);
   const isTyped = args.options['typed'] !== undefined;
   const client = connect({
-    endpoints,
-    ...resolveCredentials(args),
+    ...target.options,
     ...parseTimeout(args),
     rawValues: isTyped,
   });
@@ -32,6 +32,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     const { id, reply } = result;
     const line = isJson ? toJson({ id, ...reply }) : toSingleLine(formatResult(result, paint));
     process.stdout.write(`${line}\n`);
+    advise(reply);
   };
   try {
     const allSucceeded = await runLines(readLines(process.stdin), client, print, isTyped);

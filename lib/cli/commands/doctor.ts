@@ -62,7 +62,10 @@ function formatFinding({ level, part, says }: Finding, paint: Paint): string {
 }
 
 function parseOptions(args: ParsedArgs) {
-  const hasConfig = args.configFile !== null || Object.keys(args.settings).length > 0;
+  const { data, ...others } = args.settings;
+  // With `--data` alone, the default name and nodes say nothing about the cluster of an application.
+  const describesCluster = args.configFile !== null || Object.keys(others).length > 0;
+  const hasConfig = describesCluster || data !== undefined;
   const config = hasConfig ? resolveConfig(args) : loadConfig({});
   const directories = args.positionals.length === 0 && hasConfig ? [config.data] : args.positionals;
   const paths = resolveNodeDirectories(
@@ -75,7 +78,7 @@ function parseOptions(args: ParsedArgs) {
   return {
     paths,
     expected: {
-      cluster: hasConfig ? cluster : null,
+      cluster: describesCluster ? cluster : null,
       maxSupportedVersion: config.clusterVersion,
       segmentBytes: config.wal.segmentBytes,
     },

@@ -1,8 +1,10 @@
+import { connect } from '../../client/client.ts';
 import { ClientAuth } from '../../client/cluster/auth.ts';
+import type { DecodedEvent } from '../../protocol/events.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
-import { EventDeduplicator, formatEvent, subscribeToEvents } from '../events.ts';
+import { resolveTarget } from '../connection-options.ts';
+import { EventDeduplicator, followEvents, formatEvent, subscribeToEvents } from '../events.ts';
 import { paintFor, warn } from '../terminal.ts';
 
 /**
@@ -17,19 +19,24 @@ import { paintFor, warn } from '../terminal.ts';
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const { positionals: topics, options } = args;
-  const { keys = null, plain = false } = resolveCredentials(args);
+  const target = resolveTarget(args, 'events');
   const isJson = options['json'] !== undefined;
   const paint = paintFor(process.stdout);
   const deduplicator = topics.length === 0 && !isJson ? new EventDeduplicator() : null;
   if (deduplicator !== null && process.stderr.isTTY) warn(HINT);
-  const access = new ClientAuth({ file: keys, plain });
-  return await subscribeToEvents(resolveEndpoints(args, 'events'), topics, access, (decoded) => {
+  const print = (decoded: DecodedEvent): void => {
     if (deduplicator?.isNew(decoded) === false) return;
     const { topic, event } = decoded;
     process.stdout.write(
       `${isJson ? toJson({ topic, ...event }) : formatEvent(topic, event, paint)}\n`,
     );
-  });
+  };
+  if (target.data !== null) {
+    await using client = connect({ ...target.options, session: false });
+    return await followEvents(client, topics, print);
+  }
+  const { keys = null, plain = false } = target.connection;
+  return await subscribeToEvents(target, topics, new ClientAuth({ file: keys, plain }), print);
 }
 
 const HINT =

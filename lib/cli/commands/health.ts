@@ -4,7 +4,7 @@ import { MAX_STALENESS_MS } from '../../server/observability/health/condition.ts
 import { printable } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { parseTimeout, resolveTarget } from '../connection-options.ts';
 import { waitForCatchUp } from '../health/catch-up.ts';
 import { type ProbeMethod, probeCommit } from '../health/probe.ts';
 import {
@@ -49,19 +49,19 @@ type Check = {
  * otherwise 1.
  */
 export async function run(args: ParsedArgs): Promise<number> {
-  const endpoints = resolveEndpoints(args, 'client');
+  const { endpoints, connection, advice } = resolveTarget(args);
   const { timeoutMs = TIMEOUT_MS_DEFAULT } = parseTimeout(args);
   const deadline = performance.now() + timeoutMs;
   const nodeTimeoutMs = Math.ceil(Math.min(timeoutMs * NODE_TIMEOUT_SHARE, NODE_TIMEOUT_MS_MAX));
   const check = { endpoints, nodeTimeoutMs, deadline, without: parseWithout(args) };
-  await using surveyor = new Surveyor(resolveCredentials(args));
+  await using surveyor = new Surveyor(connection);
   let health = await checkHealth(surveyor, check);
   // A survey can take two node timeouts.
   while (!health.healthy && performance.now() + RETRY_DELAY_MS + 2 * nodeTimeoutMs < deadline) {
     await sleep(RETRY_DELAY_MS);
     health = await checkHealth(surveyor, check);
   }
-  if (args.options['json'] === undefined) printHealth(health, check);
+  if (args.options['json'] === undefined) printHealth(health, check, advice);
   else printLine(JSON.stringify(health));
   return health.healthy ? 0 : 1;
 }
@@ -96,7 +96,11 @@ async function checkHealth(surveyor: Surveyor, check: Check): Promise<ClusterHea
 }
 
 /** Prints the members to standard output, and the verdict to standard error. */
-function printHealth({ healthy, reason, members }: ClusterHealth, { without }: Check): void {
+function printHealth(
+  { healthy, reason, members }: ClusterHealth,
+  { without }: Check,
+  advice: string,
+): void {
   const rows = members.map((member) => {
     const { id, role, state, endpoint } = member;
     return [`node ${id}`, state, role, printable(endpoint), printable(describeDetails(member))];
@@ -105,7 +109,7 @@ function printHealth({ healthy, reason, members }: ClusterHealth, { without }: C
   const condition = without === null ? '' : ` without node ${without}`;
   const failure = without === null ? 'the cluster is unhealthy' : `do not stop node ${without}`;
   if (healthy) warn(`the cluster can commit writes${condition}`);
-  else warn(`raftmq: ${failure}: ${printable(`${reason}`)}`);
+  else warn(`raftmq: ${failure}: ${printable(`${reason}`)}${members.length === 0 ? advice : ''}`);
 }
 
 function describeDetails({ id, state, leader, problems }: MemberHealth): string {

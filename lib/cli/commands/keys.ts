@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import {
   addClient,
@@ -19,7 +19,8 @@ import { ROLES, type Role } from '../../protocol/client/operations.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import { nodeCredentials, resolveEndpoints } from '../connection-options.ts';
+import { listEndpoints, nodeCredentials } from '../connection-options.ts';
+import { findLocalNodes } from '../data-option.ts';
 import { formatTable, printLine } from '../terminal.ts';
 
 /** The key directory to use when `access.keys` is not set. */
@@ -41,7 +42,8 @@ export async function run(args: ParsedArgs): Promise<number> {
     );
   }
   const { access } = resolveConfig(args);
-  const configuredDirectory = access.keys;
+  const nodes = action === 'list' ? findNodesToCompare(args) : null;
+  const configuredDirectory = access.keys || (nodes?.directory ?? '');
   const context = {
     directory: configuredDirectory || DEFAULT_DIRECTORY,
     isConfigured: configuredDirectory !== '',
@@ -56,9 +58,24 @@ export async function run(args: ParsedArgs): Promise<number> {
       throwConfigError(`keys ${action} failed: ${reason.message}`);
     throw reason;
   }
-  if (action !== 'list' || args.options['endpoints'] === undefined) return 0;
+  if (nodes === null) return 0;
   const nodeAccess = { ...access, keys: configuredDirectory || DEFAULT_DIRECTORY };
-  return await compareWithNodes(resolveEndpoints(args, 'client'), nodeAccess);
+  return await compareWithNodes(nodes.endpoints, nodeAccess);
+}
+
+/** Returns the nodes that `--endpoints` or `--data` names, and their key directory if it is known. */
+function findNodesToCompare(
+  args: ParsedArgs,
+): { readonly endpoints: readonly string[]; readonly directory?: string } | null {
+  const endpoints = args.options['endpoints'] === undefined ? null : listEndpoints(args);
+  if (endpoints !== null) return { endpoints };
+  const nodes = findLocalNodes(args)?.nodes;
+  if (nodes === undefined) return null;
+  const keys = nodes[0]?.credentials.keys;
+  return {
+    endpoints: nodes.map(({ client }) => client),
+    ...(keys && { directory: dirname(keys) }),
+  };
 }
 
 /** Prints whether each node has the same keys as the local directory. Returns 1 unless all do. */

@@ -3,7 +3,7 @@ import { abortable } from '../../client/abort.ts';
 import { type Client, connect, type Lock, RaftmqError } from '../../client/client.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { resolveTarget, throwWithAdvice } from '../connection-options.ts';
 import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
 import { Job } from '../lock/job.ts';
 import { LOCK_OPTIONS } from '../lock/options.ts';
@@ -35,8 +35,8 @@ const EXIT_POLL_MS = 50;
 export async function run(args: ParsedArgs): Promise<number> {
   const options = parseOptionValues(args.options, LOCK_OPTIONS);
   const spec = parseJob(args);
-  const endpoints = resolveEndpoints(args, 'client');
-  const client = connect({ endpoints, ...resolveCredentials(args) });
+  const target = resolveTarget(args);
+  const client = connect(target.options);
   const relay = new SignalRelay();
   let exitCode: number;
   try {
@@ -44,7 +44,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     relay.interrupted.throwIfAborted();
     exitCode = lock === null ? EXIT_NOT_ACQUIRED : await runJob(spec, lock, options, relay);
   } catch (reason) {
-    if (!relay.interrupted.aborted) throw reason;
+    if (!relay.interrupted.aborted) throwWithAdvice(target, reason);
     exitCode = exitCodeOf(relay.interrupted.reason);
   } finally {
     await client.close(); // This also releases the lock.

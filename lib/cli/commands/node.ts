@@ -12,6 +12,7 @@ import { tuneProcess } from '../../server/startup/tune-process.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
+import { checkPlatform } from '../../util/platform.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { printError, toErrorReport } from '../errors.ts';
 import { isPretty, openLogger } from '../format/log.ts';
@@ -23,6 +24,7 @@ const SHUTDOWN_TIMEOUT_MS = 10_000;
 
 /** `raftmq node`: runs one node in this process until it is stopped or fails. */
 export async function run(args: ParsedArgs): Promise<number> {
+  checkPlatform();
   const config = resolveConfig(args);
   const id = parseNodeId(args, config);
   const endpointOptions = parseEndpointOptions(args);

@@ -3,7 +3,7 @@ import { printable } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { readLines } from '../../util/decode.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { parseTimeout, resolveTarget, type Target } from '../connection-options.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import { parseOptionValues } from '../options.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
@@ -33,13 +33,13 @@ export async function run(args: ParsedArgs): Promise<number> {
     throwConfigError('--bytes requires - as VALUE, to read the value from standard input');
   }
   const jobOptions = parseJobOptions(values, text !== undefined);
-  const endpoints = resolveEndpoints(args, 'client');
-  const options = { endpoints, ...resolveCredentials(args), ...parseTimeout(args) };
+  const target = resolveTarget(args);
+  const options = { ...target.options, ...parseTimeout(args) };
   if (text === undefined) {
     await using client = connect(options);
     const { delay, at, priority, once, 'max-attempts': maxAttempts } = values;
     const spec = { queue, delay, at, priority: priority || undefined, once, maxAttempts };
-    return await publishLines(client, spec, json);
+    return await publishLines(client, target, spec, json);
   }
   const value =
     text === '-'
@@ -52,11 +52,16 @@ export async function run(args: ParsedArgs): Promise<number> {
     printLine(json ? JSON.stringify({ id, ...(hasKey && { added }) }) : `${id}`);
     return 0;
   } catch (reason) {
-    return reportRequestFailure(reason, json);
+    return reportRequestFailure(reason, json, target);
   }
 }
 
-async function publishLines(client: Client, spec: PublishSpec, isJson: boolean): Promise<number> {
+async function publishLines(
+  client: Client,
+  target: Target,
+  spec: PublishSpec,
+  isJson: boolean,
+): Promise<number> {
   if (process.stdin.isTTY) warn('Enter one value per line, and Ctrl-D to finish.');
   const output = new BufferedOutput();
   const publisher = new LinePublisher(client, spec, async (lines, ids) => {
@@ -85,7 +90,7 @@ async function publishLines(client: Client, spec: PublishSpec, isJson: boolean):
     if (batches.problem === null) return 0;
     warn(`raftmq: ${printable(batches.problem)}`);
   } catch (reason) {
-    reportRequestFailure(reason, isJson);
+    reportRequestFailure(reason, isJson, target);
   } finally {
     process.stdout.off('error', onOutputError);
   }

@@ -9,7 +9,7 @@ import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { parseTimeout, resolveTarget } from '../connection-options.ts';
 import { type OptionValues, parseOptionValues } from '../options.ts';
 import { formatInvocation } from '../program.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
@@ -58,9 +58,8 @@ export async function run(args: ParsedArgs): Promise<number> {
   const usage = action ? `queues QUEUE --${action}` : USAGE;
   const name = word === undefined && !action ? null : parseQueueName(word, usage);
   const [shown, removedKey] = [options.get ?? options['get-key'], options['remove-key']];
-  const endpoints = resolveEndpoints(args, 'client');
-  const connection = { ...resolveCredentials(args), ...parseTimeout(args) };
-  await using client = connect({ endpoints, ...connection, awaitStart: false });
+  const target = resolveTarget(args);
+  await using client = connect({ ...target.options, ...parseTimeout(args), awaitStart: false });
   try {
     if (name === null) await listQueues(client, isJson);
     else if (!setting && !(await exists(client, name))) {
@@ -78,7 +77,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     } else await showQueue(client.queue(name), isJson);
     return 0;
   } catch (reason) {
-    return reportRequestFailure(reason, isJson);
+    return reportRequestFailure(reason, isJson, target);
   }
 }
 

@@ -1,11 +1,18 @@
 import { join } from 'node:path';
-import type { Config } from '../../../config/schema.ts';
 import { computeDatabaseLimits } from '../../server/startup/limits.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import { checkRecoverable, forceNewCluster } from '../../tools/backup/force-new-cluster.ts';
+import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
 import { inspectStoppedNode, type StoppedNode } from '../../tools/backup/stopped-node.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
+import { checkPlatform } from '../../util/platform.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
+import {
+  type ClusterPlan,
+  describeStart,
+  hideFromGit,
+  planCluster,
+} from '../backup/new-cluster.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
 import { printLine } from '../terminal.ts';
@@ -15,6 +22,7 @@ import { printLine } from '../terminal.ts';
  * `--yes` it only prints the plan.
  */
 export async function run(args: ParsedArgs): Promise<number> {
+  checkPlatform();
   const config = resolveConfig(args);
   const missingMessage =
     'no node specified; pass the data directory of a surviving node, such as data/1';
@@ -22,32 +30,37 @@ export async function run(args: ParsedArgs): Promise<number> {
   const root = findNodeDirectory(args.positionals, missingMessage, advice);
 
   const source = await withProgress((progress) => inspectStoppedNode(root, progress));
-  const survivorAddresses = config.nodes.filter(({ id }) => id === source.node);
-  if (survivorAddresses.length === 0) {
+  const { configuration } = source.membership;
+  const old = { ...source, configuration, members: toInitialMembers(configuration.members) };
+  const planned = planCluster(args, config, old);
+  const plan = { ...planned, members: planned.members.filter(({ id }) => id === source.node) };
+  if (plan.members.length === 0) {
     throwConfigError(
       `node ${source.node} is not in the configuration; add it with the endpoints it should listen on`,
     );
   }
   const target = join(config.data, `${source.node}`);
-  const { cluster, clusterVersion: maxSupportedVersion } = config;
-  const newCluster = { cluster, members: toInitialMembers(survivorAddresses), maxSupportedVersion };
-  checkRecoverable(source, target, newCluster);
-  printLine(formatPlan(source, config, target));
+  checkRecoverable(source, target, plan);
+  if (plan.isEmbedded) checkNoOtherNodes(config.data, [source.node], null);
+  printLine(formatPlan(source, plan, target));
   if (args.options['yes'] === undefined) {
     printLine('Nothing was changed. Run the command again with --yes to recover.');
     return 0;
   }
   const limits = computeDatabaseLimits(config);
   const snapshot = await withProgress((progress) =>
-    forceNewCluster(source, config.data, newCluster, limits, progress),
+    forceNewCluster(source, config.data, plan, limits, progress),
   );
   printLine(`Recovered: ${target} starts at entry ${snapshot.index}, rev ${snapshot.rev}.`);
+  if (!plan.isEmbedded) return 0;
+  hideFromGit(config.data);
+  printLine(describeStart(args, config, plan, [source.node]));
   return 0;
 }
 
 function formatPlan(
   { root, cluster, node, snapshot, last }: StoppedNode,
-  config: Config,
+  plan: ClusterPlan,
   target: string,
 ) {
   const from =
@@ -57,13 +70,13 @@ function formatPlan(
   return [
     `Source: node ${node} of cluster ${JSON.stringify(cluster)} in ${root}, ` +
       `using ${from}, up to entry ${last.index} of term ${last.term}.`,
-    `Result: a new cluster ${JSON.stringify(config.cluster)} in ${target}, ` +
+    `Result: a new cluster ${JSON.stringify(plan.cluster)} in ${target}, ` +
       `with node ${node} as its only member. ${root} is not modified.`,
     'May be lost: writes that the old cluster acknowledged but this node never stored. ' +
       'Compare the surviving nodes with raftmq log, and recover the one with the highest ' +
       'last term, then the highest last entry.',
     'May appear: writes at the end of this log that were never acknowledged to a client.',
-    `The new cluster rejects the nodes of ${JSON.stringify(cluster)}. ` +
-      'Shut all of them down, and add new nodes with --join.',
+    'The new cluster rejects the nodes of the old one. Shut all of them down, and add new nodes ' +
+      `with ${plan.isEmbedded ? 'autoJoin' : '--join'} and empty directories.`,
   ].join('\n');
 }

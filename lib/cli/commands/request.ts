@@ -6,11 +6,10 @@ import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable, REPLACEMENT, unicodeEscape } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { adviceFor, parseTimeout, resolveTarget, type Target } from '../connection-options.ts';
 import { formatFailure, formatReply } from '../format/reply.ts';
 import { formatMemberTable } from '../member-table.ts';
 import { parseOptionValues, TTL } from '../options.ts';
-import { formatInvocation } from '../program.ts';
 import { flagArguments } from '../request-flags.ts';
 import { type LineCommand, parseRaw, parseWords, takesValue } from '../request-parser.ts';
 import { type CliRequest, formatKeyEscapes, submitRequest } from '../request-runner.ts';
@@ -36,18 +35,19 @@ export async function runRequest(
     args: { ...parsed.args, ...flags, ...(ttl && { ttl }) },
   };
   const { op, args } = request;
-  const endpoints = resolveEndpoints(cliArgs, 'client');
-  const connection = { ...resolveCredentials(cliArgs), ...parseTimeout(cliArgs) };
+  const timeout = parseTimeout(cliArgs);
+  const target = resolveTarget(cliArgs);
   const rawValues = cliArgs.options['typed'] !== undefined;
   // These operations act on one node, so they must not fail over to a discovered member.
   const kind = findOperation(op, request.isBuiltIn)?.kind;
   const follow = kind !== 'snapshot' && kind !== 'local';
-  const isLong = kind === 'snapshot' && connection.timeoutMs === undefined;
-  await using client = connect({ endpoints, ...connection, awaitStart: false, rawValues, follow });
+  const isLong = kind === 'snapshot' && timeout.timeoutMs === undefined;
+  const options = { ...target.options, ...timeout };
+  await using client = connect({ ...options, awaitStart: false, rawValues, follow });
   const isJson = cliArgs.options['json'] !== undefined;
   try {
     if (op === 'members' && !isJson) {
-      print(await formatMemberTable(client, { endpoints, ...connection }));
+      print(await formatMemberTable(client, target));
       return 0;
     }
     const reply: Result =
@@ -63,7 +63,7 @@ export async function runRequest(
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     if (isJson) print(toJson({ id: 1, ...reason.reply }));
-    else printFailure(reason, request, cliArgs);
+    else printFailure(reason, request, target);
     return 1;
   }
 }
@@ -80,15 +80,12 @@ async function withLongTimeout(request: CliRequest, client: Client): Promise<Cli
 function printFailure(
   { reply, code }: RaftmqError,
   { op, args, isBuiltIn }: CliRequest,
-  { options }: ParsedArgs,
+  target: Target,
 ): void {
   const { head } = formatFailure(reply, paintFor(process.stderr));
-  const hasEndpoints = options['endpoints'] ?? process.env['RAFTMQ_ENDPOINTS'];
   const isStale = args['read'] === 'stale';
-  let advice = '';
-  if (code === 'UNREACHABLE' && !hasEndpoints)
-    advice = `. To start a cluster, run: ${formatInvocation('start')}`;
-  else if (code === 'NO_LEADER' && findOperation(op, isBuiltIn)?.kind === 'read' && !isStale) {
+  let advice = adviceFor(target, code);
+  if (code === 'NO_LEADER' && findOperation(op, isBuiltIn)?.kind === 'read' && !isStale) {
     advice = '. Use --stale to read from a node without a leader; the result may be out of date';
   }
   warn(`${head}${head.endsWith('?') ? advice.slice(1) : advice}`);

@@ -1,40 +1,61 @@
 import { join } from 'node:path';
-import { toInitialMembers } from '../../storage/data-dir/identity.ts';
-import { restoreNodes } from '../../tools/backup/restore.ts';
-import { parseAll, throwConfigError } from '../../util/config-errors.ts';
+import { isOnOneHost, listVoters } from '../../tools/backup/embedded-cluster.ts';
+import { readBackupMetadata, restoreNodes } from '../../tools/backup/restore.ts';
+import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { checkPlatform } from '../../util/platform.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
+import {
+  type ClusterPlan,
+  describeStart,
+  hideFromGit,
+  planCluster,
+} from '../backup/new-cluster.ts';
+import { singlePositional } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
 import { printLine } from '../terminal.ts';
 
 /** `raftmq restore`: creates the data directories of a new cluster from a backup file. */
 export async function run(args: ParsedArgs): Promise<number> {
+  checkPlatform();
   const config = resolveConfig(args);
-  const { id, json } = args.options;
-  const configuredIds = config.nodes.map((node) => node.id);
-  const { file, nodeIds } = parseAll({
-    file: () =>
-      args.options['in'] ??
-      throwConfigError('--in is required; specify the backup file to restore'),
-    nodeIds: () => {
-      if (id === undefined) return configuredIds;
-      if (configuredIds.includes(Number(id))) return [Number(id)];
-      const names = configuredIds.join(', ');
-      return throwConfigError(`--id ${id}: unknown node; the configured nodes are ${names}`);
-    },
-  });
-
-  const { cluster, data, nodes, clusterVersion: maxSupportedVersion } = config;
-  const members = toInitialMembers(nodes);
-  const newCluster = { cluster, members, maxSupportedVersion };
-  const { index, term, rev } = await withProgress((progress) =>
-    restoreNodes(file, data, nodeIds, newCluster, progress),
+  const { in: option, id, json } = args.options;
+  const file = singlePositional(
+    [...(option === undefined ? [] : [option]), ...args.positionals],
+    'no backup specified; usage: raftmq restore FILE',
+    'backup file',
   );
+  const { cluster: oldName, snapshot } = await readBackupMetadata(file);
+  const { configuration, checksum, index, term, rev } = snapshot;
+  const old = { cluster: oldName, configuration, members: listVoters(configuration) };
+  const plan = planCluster(args, config, old);
+  const nodeIds = selectNodes(plan, id);
+  if (plan.isEmbedded) checkNoOtherNodes(config.data, nodeIds, checksum);
+  await withProgress((progress) => restoreNodes(file, config.data, nodeIds, plan, progress));
+  if (plan.isEmbedded) hideFromGit(config.data);
+  const { cluster } = plan;
   for (const node of nodeIds) {
-    const result = { directory: join(data, `${node}`), node, cluster, index, term, rev };
+    const result = { directory: join(config.data, `${node}`), node, cluster, index, term, rev };
     const text =
       `${result.directory}: restored node ${node} of cluster ${JSON.stringify(cluster)} ` +
       `at entry ${index} of term ${term}, rev ${rev}`;
     printLine(json === undefined ? text : JSON.stringify(result));
   }
+  if (json === undefined) printLine(describeStart(args, config, plan, nodeIds));
   return 0;
+}
+
+function selectNodes({ members, isEmbedded }: ClusterPlan, id: string | undefined): number[] {
+  const ids = members.map((member) => member.id);
+  if (id !== undefined) {
+    if (ids.includes(Number(id))) return [Number(id)];
+    const subject = isEmbedded ? 'the voters in the backup' : 'the configured nodes';
+    throwConfigError(`--id ${id}: unknown node; ${subject} are ${ids.join(', ')}`);
+  }
+  if (!isEmbedded || isOnOneHost(members)) return ids;
+  const list = members.map((member) => `${member.id} at ${member.peer}`).join(', ');
+  return throwConfigError(
+    `the backup is from replicas on several hosts (${list}); run this command on each host with ` +
+      'its --id, or create a single node on this host with --nodes 1',
+  );
 }

@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
 import { StorageError } from '../../util/errors.ts';
+import { checkPlatform } from '../../util/platform.ts';
 import {
   inlinePipedConfig,
   type ParsedArgs,
@@ -28,6 +29,7 @@ const SHUTDOWN_TIMEOUT_MS = 12_000;
  * @returns 1 if a node failed or had to be killed during shutdown.
  */
 export async function run(parsed: ParsedArgs): Promise<number> {
+  checkPlatform();
   const config = resolveConfig(parsed);
   const args = inlinePipedConfig(parsed, config);
   for (const { id } of config.nodes) checkNotMisplaced(resolve(config.data, `${id}`));

@@ -3,7 +3,7 @@ import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { adviceFor, resolveTarget } from '../connection-options.ts';
 import { formatWatchItem } from '../format/reply.ts';
 import { onStopSignal } from '../processes.ts';
 import { BufferedOutput, paintFor, warn } from '../terminal.ts';
@@ -22,15 +22,16 @@ import { BufferedOutput, paintFor, warn } from '../terminal.ts';
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const options = parseWatchOptions(args);
-  const endpoints = resolveEndpoints(args, 'client');
+  const target = resolveTarget(args);
   const rawValues = args.options['typed'] !== undefined;
-  const client = connect({ endpoints, ...resolveCredentials(args), rawValues });
+  const client = connect({ ...target.options, rawValues });
   const watch = client.watch(options);
   onStopSignal(() => watch.close());
   client.status({ timeoutMs: CONNECT_WARNING_MS }).catch((error: RaftmqError) => {
     // An authorization error also ends the watch, and is reported below.
     const hasEnded = error.code === 'UNAUTHORIZED' || error.code === 'CLOSED';
-    if (!hasEnded) warn(`${printable(error.reply.message)}; still trying`);
+    if (hasEnded) return;
+    warn(`${printable(error.reply.message)}; still trying${adviceFor(target, error.code)}`);
   });
 
   const isJson = args.options['json'] !== undefined;

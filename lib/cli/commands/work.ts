@@ -5,7 +5,7 @@ import { hasCode } from '../../client/error-policy.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { resolveTarget, throwWithAdvice } from '../connection-options.ts';
 import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
 import { findProgramProblem } from '../find-program.ts';
 import { parseOptionValues } from '../options.ts';
@@ -30,13 +30,13 @@ export async function run(args: ParsedArgs): Promise<number> {
   const [name, program, ...argv] = args.positionals;
   const queue = parseQueueName(name, USAGE);
   if (!program) throwConfigError(`the command is missing; usage: raftmq ${USAGE}`);
-  const endpoints = resolveEndpoints(args, 'client');
+  const target = resolveTarget(args);
   const problem = findProgramProblem(program);
   if (problem !== null) return reportStartFailure(program, problem);
 
-  await using client = connect({ endpoints, ...resolveCredentials(args) });
+  await using client = connect(target.options);
   // A worker sits through any outage, but a wrong endpoint should fail the command at once.
-  await client.status();
+  await client.status().catch((reason: unknown) => throwWithAdvice(target, reason));
   const commands = new CommandWorker(client, queue, { ...options, program, argv });
   const { worker } = commands;
   // The library would repeat a fatal error as a warning, and advise its own options for a slow stop.

@@ -25,10 +25,10 @@ export function isReached(contact: Reached | Unreached): contact is Reached {
 
 /** Asks nodes for their status, over one connection per endpoint that it keeps until disposed. */
 export class Surveyor {
-  readonly #options: Pick<ClientOptions, 'keys' | 'plain'>;
+  readonly #options: Pick<ClientOptions, 'keys' | 'plain' | 'history'>;
   readonly #clients = new Map<string, Client>();
 
-  constructor(options: Pick<ClientOptions, 'keys' | 'plain'>) {
+  constructor(options: Pick<ClientOptions, 'keys' | 'plain' | 'history'>) {
     this.#options = options;
   }
 

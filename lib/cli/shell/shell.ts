@@ -11,7 +11,7 @@ import {
 } from '../../client/client.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { adviseOnce, parseTimeout, resolveTarget } from '../connection-options.ts';
 import { formatFailure, formatWatchItem } from '../format/reply.ts';
 import { findCommand, LINE_COMMANDS, parseLine, usage, WATCH } from '../request-parser.ts';
 import { type CliRequest, formatResult, sendRequest } from '../request-runner.ts';
@@ -20,14 +20,13 @@ import { complete, HISTORY_MAX, type LineReader, openHistory, pipedLines } from 
 
 /** `raftmq shell`: an interactive prompt for requests, with completion and history. */
 export async function run(args: ParsedArgs): Promise<number> {
-  const endpoints = resolveEndpoints(args, 'client');
+  const target = resolveTarget(args);
   const isTerminal = process.stdin.isTTY === true;
   const hasTypedValues = args.options['typed'] !== undefined;
-  const connection = { ...resolveCredentials(args), ...parseTimeout(args) };
   // A script may run before the cluster that it started is ready, so wait unless a user is typing.
   const client = connect({
-    endpoints,
-    ...connection,
+    ...target.options,
+    ...parseTimeout(args),
     awaitStart: !isTerminal,
     rawValues: hasTypedValues,
   });
@@ -49,11 +48,12 @@ export async function run(args: ParsedArgs): Promise<number> {
       historyLines = lines;
     });
   if (isTerminal)
-    printLine(`${endpoints.join(', ')}\nType help to list the commands. Press Ctrl-D to exit.`);
+    printLine(
+      `${target.endpoints.join(', ')}\nType help to list the commands. Press Ctrl-D to exit.`,
+    );
   await runRepl(
     isTerminal ? openTerminal() : pipedLines(process.stdin),
-    client,
-    isTerminal,
+    { client, isTerminal, advise: adviseOnce(target) },
     hasTypedValues,
   );
   if (isTerminal) printLine('');
@@ -69,8 +69,7 @@ export async function run(args: ParsedArgs): Promise<number> {
  */
 async function runRepl(
   lines: LineReader,
-  client: Client,
-  isTerminal: boolean,
+  shell: Omit<ShellContext, 'paint' | 'abort'>,
   hasTypedValues: boolean,
 ): Promise<void> {
   const paint = paintFor(process.stdout);
@@ -107,7 +106,7 @@ async function runRepl(
     else if (command.kind === 'Invalid') printLine(paint('red', command.message));
     else if (command.kind === 'Request') {
       running = { abort: new AbortController(), isWatch: command.op === WATCH };
-      const context = { client, paint, isTerminal, abort: running.abort.signal };
+      const context = { ...shell, paint, abort: running.abort.signal };
       if (!running.isWatch) await runRequest(command, context);
       else if (!isClosed) await printChanges(command.args, context);
       running = null;
@@ -120,19 +119,21 @@ type ShellContext = {
   readonly client: Client;
   readonly paint: Paint;
   readonly isTerminal: boolean;
+  readonly advise: ReturnType<typeof adviseOnce>;
   /** Aborts when the user stops waiting for the command. */
   readonly abort: AbortSignal;
 };
 
 async function runRequest(
   request: CliRequest,
-  { client, paint, isTerminal, abort }: ShellContext,
+  { client, paint, isTerminal, advise, abort }: ShellContext,
 ): Promise<void> {
   const aborted = once(abort, 'abort').then(() => null);
   const result = await Promise.race([sendRequest(request, client), aborted]);
   if (result === null) return printLine('stopped waiting; the request may still take effect');
   const { head, items } = formatResult(result, paint);
   for (const text of [head, ...items.map((item) => `  ${item}`)]) printLine(text);
+  advise(result.reply);
   if (result.reply['ok'] !== true || !isTerminal || request.op !== 'member.add') return;
   await Promise.race([printJoinProgress(client, request.args, abort), aborted]);
 }

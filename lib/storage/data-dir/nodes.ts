@@ -88,7 +88,7 @@ export function readInode(path: string): string {
   return `${statSync(path, { bigint: true }).ino}`;
 }
 
-function listOwnOrStoredNodes(data: string): readonly StoredNode[] {
+export function listOwnOrStoredNodes(data: string): readonly StoredNode[] {
   const identity = readObject<Identity>(join(data, IDENTITY_FILE));
   return identity?.node
     ? [{ id: identity.node, path: resolve(data), identity }]

@@ -1,11 +1,12 @@
 import { type Snapshot, toSnapshotMembership } from '../../raft/log/snapshot.ts';
-import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { isFeatureEnabled, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
-import type { Member } from '../../raft/types.ts';
+import type { Configuration, Member } from '../../raft/types.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
 import type { Identity } from '../../storage/data-dir/identity.ts';
 import type { SnapshotInfo } from '../../storage/snapshot/content.ts';
 import { StorageError } from '../../util/errors.ts';
+import { isEmbedded } from './embedded-cluster.ts';
 
 export async function requireIdentity(root: string): Promise<Identity> {
   const identity = await readIdentity(root);
@@ -38,12 +39,18 @@ export function initialSnapshotInfo(
   return { cluster, snapshot: { index, term, rev, ...membership }, isReceived: true };
 }
 
+/**
+ * A new name makes the old and the new nodes reject each other. An embedded cluster has its name in
+ * the application's code, so it may keep it, provided that its nodes compare cluster IDs instead.
+ */
 export function checkNewClusterName(
   path: string,
-  metadata: { readonly cluster: string },
-  cluster: string,
+  oldName: string,
+  oldConfiguration: Configuration,
+  { cluster }: NewCluster,
 ): void {
-  if (metadata.cluster !== cluster) return;
+  if (oldName !== cluster) return;
+  if (isEmbedded(oldConfiguration) && isFeatureEnabled(oldConfiguration, 'clusterId')) return;
   throw new StorageError(
     'FOREIGN',
     `${path} is from cluster ${JSON.stringify(cluster)}, and the new cluster needs a different ` +

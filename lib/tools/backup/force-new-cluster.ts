@@ -22,16 +22,17 @@ export function checkRecoverable(
   target: string,
   newCluster: NewCluster,
 ): void {
-  const { root, version, machine } = source;
+  const { root, cluster, version, machine, membership } = source;
   checkNotRunning(root);
-  checkNewClusterName(root, source, newCluster.cluster);
+  checkNewClusterName(root, cluster, membership.configuration, newCluster);
   checkRestorable(target);
   checkVersionSupported(root, version, newCluster.maxSupportedVersion);
   if (machine === undefined || runsDatabase(source)) return;
   throw new StorageError(
     'FOREIGN',
     `cannot recover ${root}: it holds a custom state machine, whose log this command cannot ` +
-      'apply; back up its latest snapshot with raftmq backup --as-is, and restore that',
+      'apply; back up its latest snapshot with raftmq backup --as-is, and restore that. ' +
+      'To restore it as a single node, add --nodes 1 and --cluster NAME',
   );
 }
 

@@ -11,8 +11,9 @@ import {
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
-import { acquireLock, LOCK_FILE, releaseLock } from '../../storage/data-dir/lock.ts';
+import { acquireLock, LOCK_FILE, lockHolder, releaseLock } from '../../storage/data-dir/lock.ts';
 import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
+import { listStoredNodes } from '../../storage/data-dir/nodes.ts';
 import {
   hasRestoreMarker,
   RESTORE_MARKER,
@@ -78,11 +79,47 @@ export function checkRestorable(root: string): void {
   const allowed = hasRestoreMarker(root) ? [RESTORE_MARKER, LOCK_FILE, ...CONTENTS] : [];
   const other = listExisting(root).find((name) => ![LOST_AND_FOUND, ...allowed].includes(name));
   if (other === undefined) return checkNotMisplaced(resolve(root));
+  checkNotInUse(root);
   const contents = existsSync(join(root, RESTORE_RECORD)) ? 'a completed restore' : other;
   throw new StorageError(
     'IO',
     `${root} is not empty (it contains ${contents}): specify an empty directory, or move its ` +
       'contents away',
+  );
+}
+
+/**
+ * An application chooses its node from what `data` holds, so a node of another cluster must not be
+ * there. Nodes from the same backup may be.
+ *
+ * @param origin the checksum of the backup, or null if there is none.
+ * @throws {StorageError} if `data` holds any other node than those in `nodes`.
+ */
+export function checkNoOtherNodes(
+  data: string,
+  nodes: readonly number[],
+  origin: number | null,
+): void {
+  const other = listStoredNodes(data).find(
+    ({ id, identity }) => !nodes.includes(id) && (origin === null || identity.origin !== origin),
+  );
+  if (other === undefined) return;
+  checkNotInUse(other.path);
+  throw new StorageError(
+    'FOREIGN',
+    `${resolve(data)} already holds node ${other.id}: specify a new directory with --data, or move ` +
+      'this one away',
+  );
+}
+
+function checkNotInUse(root: string): void {
+  const holder = lockHolder(root);
+  if (holder === null) return;
+  throw new StorageError(
+    'LOCKED',
+    `a node is running in ${root} (pid ${holder || 'unknown'}): specify a new directory with ` +
+      '--data. To replace its data, first stop that process and every other one that shares the ' +
+      `node, and then move ${dirname(resolve(root))} away`,
   );
 }
 

@@ -23,7 +23,7 @@ import {
   type SnapshotSource,
   writeSnapshot,
 } from '../../storage/snapshot/content.ts';
-import { readMetadata } from '../../storage/snapshot/format.ts';
+import { readMetadata, type SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { StorageError } from '../../util/errors.ts';
 import { countWrites, NO_PROGRESS, type Progress } from '../progress.ts';
 import { checkNewClusterName, initialSnapshotInfo, type NewCluster } from './backup.ts';
@@ -69,17 +69,21 @@ export async function restoreNodes(
   return snapshot;
 }
 
+/** @throws {StorageError} if the file is unreadable or is not a backup. */
+export async function readBackupMetadata(file: string): Promise<SnapshotMetadata> {
+  const path = resolve(file);
+  const metadata = await withFile(readOnlyDisk(dirname(path)), basename(path), readMetadata);
+  if (typeof metadata !== 'string') return metadata;
+  const remedy = 'specify a file that raftmq backup wrote, or use another copy of it';
+  throw new StorageError('CORRUPT', `${path} is not a valid backup: ${metadata}; ${remedy}`);
+}
+
 async function openBackup(path: string, newCluster: NewCluster): Promise<SnapshotFile> {
-  const [disk, name] = [readOnlyDisk(dirname(path)), basename(path)];
-  const metadata = await withFile(disk, name, readMetadata);
-  if (typeof metadata === 'string') {
-    const remedy = 'specify a file that raftmq backup wrote, or use another copy of it';
-    throw new StorageError('CORRUPT', `${path} is not a valid backup: ${metadata}; ${remedy}`);
-  }
-  checkNewClusterName(path, metadata, newCluster.cluster);
+  const metadata = await readBackupMetadata(path);
+  checkNewClusterName(path, metadata.cluster, metadata.snapshot.configuration, newCluster);
   const version = enabledVersion(metadata.snapshot.configuration);
   checkVersionSupported(path, version, newCluster.maxSupportedVersion);
-  return new SnapshotFile(disk, metadata, name);
+  return new SnapshotFile(readOnlyDisk(dirname(path)), metadata, basename(path));
 }
 
 /**

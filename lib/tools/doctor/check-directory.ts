@@ -1,5 +1,6 @@
 import { statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import { loadConfig } from '../../../config/load.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import type { Index, Member } from '../../raft/types.ts';
 import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.ts';
@@ -135,7 +136,7 @@ async function* checkLostIdentity(
   root: string,
   { cluster }: DoctorOptions,
 ): AsyncGenerator<CheckResult> {
-  const text = await findLostIdentity(root, cluster === null ? [] : [cluster.name]);
+  const text = await findLostIdentity(root, [cluster?.name ?? loadConfig({}).cluster]);
   if (text === null) return;
   // A directory that an older release restored has no record of its origin.
   const originHint =

@@ -136,7 +136,7 @@ test.serial(
     }
     const endpoints = [`tcp://127.0.0.1:${Number(members[1]?.split(':')[1]) + 1}`];
     t.regex(
-      await formatMemberTable(node.client, { endpoints }),
+      await formatMemberTable(node.client, { endpoints, connection: {} }),
       /MACHINE.*\n1 .* 2 +tcp.*\n2 .* 1 +tcp.*\n.*held back by node 2$/,
     );
     await old.stop();

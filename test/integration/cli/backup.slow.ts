@@ -54,7 +54,8 @@ test('restoring a backup gives every node of the new cluster the same state', as
   t.false(existsSync(data));
 
   const { code, stderr, lines } = await command(...restore).finish();
-  t.deepEqual([code, stderr, lines.length], [0, '', 2]);
+  t.deepEqual([code, stderr, lines.length], [0, '', 3]);
+  t.regex(`${lines[2]}`, /^To start the cluster, run: .*start .*--config=/);
   for (const id of [1, 2]) {
     t.deepEqual(await recoverNode(data, id, [1, 2]), expectedState(SNAPSHOT_INDEX, [1, 2]));
   }

@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { inspect, promisify } from 'node:util';
 import { findBrowser } from '../dashboard/browser.ts';
+import { checkBackupAndRestore } from './backup-checks.ts';
 import * as cli from './cli-checks.ts';
 import { Cluster } from './cluster.ts';
 import * as frameworks from './framework-checks.ts';
@@ -24,6 +25,7 @@ import * as processes from './process-checks.ts';
 import { Project } from './project.ts';
 import { PROCESS_TOOLS } from './recipes.ts';
 import * as tools from './tool-checks.ts';
+import { checkPlugAndPlay, YARN } from './yarn-checks.ts';
 
 const OLDEST_TYPESCRIPT = '5.4';
 const CHROMIUM = findBrowser();
@@ -127,7 +129,7 @@ async function checkGitUrl(project: Project, nodeProject: Project): Promise<void
 }
 
 async function checkTools(project: Project, tarball: string): Promise<void> {
-  const install = () => project.install(tarball, ...tools.TOOLS);
+  const install = () => project.install(tarball, ...tools.TOOLS, YARN);
   if (!(await check('the development tools install', install))) return;
   await check('nodemon restarts a node only after an edit', () => tools.checkNodemon(project));
   await check('node --watch and tsx watch restart a node', () => tools.checkOtherWatchers(project));
@@ -140,6 +142,10 @@ async function checkTools(project: Project, tarball: string): Promise<void> {
   );
   await check('nodes run from the files that @vercel/nft traces', () =>
     tools.checkTracedOutput(project),
+  );
+  await check("the README's node is backed up and restored", () => checkBackupAndRestore(project));
+  await check("Yarn's Plug'n'Play runs a node, a client and the commands", () =>
+    checkPlugAndPlay(project, tarball),
   );
 }
 

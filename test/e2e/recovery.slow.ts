@@ -96,7 +96,7 @@ test.serial(
       deferStart: true,
     });
     const restore = await command('restore', '--in', out, '--config', fresh.configFile).finish();
-    t.deepEqual([restore.code, restore.stderr, restore.lines.length], [0, '', 1]);
+    t.deepEqual([restore.code, restore.stderr, restore.lines.length], [0, '', 2]);
     fresh.boot(1);
 
     const all = await dump(await old.caughtUp(leader, load.rev), 'load/');

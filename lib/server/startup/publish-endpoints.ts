@@ -1,7 +1,8 @@
 import { closeSync, constants, ftruncateSync, openSync, writeSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { ENDPOINTS_FILE, type EndpointsRecord, readInode } from '../../storage/data-dir/nodes.ts';
+import { ENDPOINTS_FILE } from '../../storage/data-dir/file-names.ts';
+import { type EndpointsRecord, readInode } from '../../storage/data-dir/nodes.ts';
 import { FILE_MODE } from '../../storage/fs/node-disk.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';

@@ -1,4 +1,3 @@
-import type { Observable } from 'rxjs';
 import { raftLoop, raftNode } from '../../../streams/node.ts';
 import type { ClientService } from '../../../streams/service.ts';
 import type { Output } from '../../raft/output.ts';
@@ -41,7 +40,7 @@ export function runPipelineWithService(
   return start(raftLoop(initialState, context, service), listener);
 }
 
-function start(node$: Observable<Output>, listener: NodeListener): Pipeline {
+function start(node$: ReturnType<typeof raftLoop>, listener: NodeListener): Pipeline {
   const { onOutput, onError, onComplete } = listener;
   const subscription = node$.subscribe({
     ...(onOutput && { next: onOutput }),

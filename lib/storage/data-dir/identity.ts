@@ -14,7 +14,7 @@ import type { Disk } from '../fs/disk.ts';
 import { readFile, replaceFile } from '../fs/files.ts';
 import { type LogOwner, segmentId } from '../wal/segment.ts';
 import { createLog } from '../wal/segment-writer.ts';
-import { IDENTITY_FILE } from './nodes.ts';
+import { IDENTITY_FILE } from './file-names.ts';
 
 /**
  * The contents of `identity.json`: which node owns the data directory, and the initial members of

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { StorageError } from '../../util/errors.ts';
 import { FILE_MODE, storageError } from '../fs/node-disk.ts';
-import { LOCK_FILE } from './nodes.ts';
+import { LOCK_FILE } from './file-names.ts';
 
 export { LOCK_FILE };
 

@@ -5,11 +5,8 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { validateEndpoint } from '../../util/endpoint.ts';
+import { ENDPOINTS_FILE, IDENTITY_FILE, LOCK_FILE } from './file-names.ts';
 import type { Endpoints, Identity } from './identity.ts';
-
-export const IDENTITY_FILE = 'identity.json';
-export const LOCK_FILE = 'lock';
-export const ENDPOINTS_FILE = 'endpoints.json';
 
 /** A node that has a directory. Its start validates the identity, so any field may be missing here. */
 export type StoredNode = {

@@ -1,0 +1,4 @@
+/** The files at the top of a node's directory that clients read too, without loading its storage. */
+export const IDENTITY_FILE = 'identity.json';
+export const LOCK_FILE = 'lock';
+export const ENDPOINTS_FILE = 'endpoints.json';

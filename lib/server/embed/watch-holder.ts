@@ -5,6 +5,7 @@ import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
 import { throwToApplication } from '../../util/advice.ts';
 import { rateLimited } from '../../util/logger.ts';
+import { nodeCredentials } from '../startup/node-credentials.ts';
 import type { EmbeddedOptions } from './options.ts';
 
 const CHECK_EVERY_MS = 1000;
@@ -18,6 +19,7 @@ type Watch = { readonly client: Client; readonly signal: AbortSignal; onReached(
  * and logs whenever the node does not answer.
  *
  * @throws {StorageError} if the caller's options could never start this node.
+ * @throws {ConfigError} if the caller's key cannot be read.
  */
 export async function watchHolder(
   path: string,
@@ -48,13 +50,16 @@ export async function watchHolder(
 
 /** Finds a mistake now that would otherwise surface only when this caller takes over. */
 async function checkSameNode(path: string, { config, id, logger }: EmbeddedOptions): Promise<void> {
-  const [{ readIdentity }, { checkIsDatabase }] = await Promise.all([
+  const [{ readClientCredentials }, { readIdentity }, { checkIsDatabase }] = await Promise.all([
+    import('../../auth/keyring.ts'),
     import('../../storage/data-dir/data-directory.ts'),
     import('../peers/machine-identity.ts'),
   ]);
   const identity = await readIdentity(path, { cluster: config.cluster, node: id, members: [] });
   checkIsDatabase(path, identity?.machine);
+  const { keys } = nodeCredentials(config.access);
+  if (keys !== undefined) readClientCredentials(keys);
   // A reload that turns keys on or off passes through this state, so it is not an error.
   const hasKeys = findRunningNodes(path)[0]?.credentials.keys !== undefined;
-  if (hasKeys !== (config.access.keys !== '')) logger.warn('shared.keys', { path, hasKeys });
+  if (hasKeys !== (keys !== undefined)) logger.warn('shared.keys', { path, hasKeys });
 }

@@ -13,6 +13,8 @@ test('callers share a node, and it keeps running until the last of them stops', 
   const first = await start();
   const [second, third] = await Promise.all([start(), start()]);
   await Promise.all([first.ready, second.ready, third.ready]);
+  const settings = { 'access.keys': join(common.data, 'missing') };
+  await t.throwsAsync(startNode({ ...common, shared: true, settings }), { message: /missing/ });
   const countStarts = (): number => events.filter(({ event }) => event === 'node.start').length;
   const lock = await third.client.lock('report', { ttlMs: 60_000 });
   await using watch = third.client.watch({ key: 'n' });

@@ -1,4 +1,5 @@
 /** The files at the top of a node's directory that clients read too, without loading its storage. */
 export const IDENTITY_FILE = 'identity.json';
 export const LOCK_FILE = 'lock';
-export const ENDPOINTS_FILE = 'endpoints.json';
+/** It holds JSON, but with that extension nodemon would restart an application at every start. */
+export const ENDPOINTS_FILE = 'endpoints';

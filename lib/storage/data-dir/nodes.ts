@@ -22,7 +22,7 @@ export type LocalEndpoints = Pick<Endpoints, 'client' | 'events'> & {
   readonly credentials: { readonly keys?: string; readonly plain?: boolean };
 };
 
-/** The contents of `endpoints.json`. `inode` is that of the directory, which tells it from a copy. */
+/** The contents of `endpoints`. `inode` is that of the directory, which tells it from a copy. */
 export type EndpointsRecord = LocalEndpoints & { readonly format: 1; readonly inode: string };
 
 export type RunningNodeInfo = Pick<StoredNode, 'id' | 'path'> &

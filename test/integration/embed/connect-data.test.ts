@@ -41,7 +41,7 @@ test('a client never uses another cluster, or the original of a copied directory
 
   // A crash leaves these files, and another cluster may then take the ports.
   await node.stop();
-  const file = join(own.data, '1/endpoints.json');
+  const file = join(own.data, '1/endpoints');
   const endpoint = findRunningNodes(other.data)[0]?.client;
   writeFileSync(
     file,
@@ -52,14 +52,14 @@ test('a client never uses another cluster, or the original of a copied directory
   await t.throwsAsync(client.status(), { code: 'UNREACHABLE', message: /does not answer at tcp/ });
 });
 
-test('a node without a usable endpoints.json is found through its identity', async (t) => {
+test('a node without a usable endpoints file is found through its identity', async (t) => {
   const { common } = await planCluster(t);
   await using node = await replicate(bank, common);
   await node.ready;
   await using client = connect({ data: common.data, ...PATIENT });
   await client.status();
   const port = findPort(common.data);
-  const file = join(common.data, '1/endpoints.json');
+  const file = join(common.data, '1/endpoints');
   for (const damage of [() => writeFileSync(file, '{"form'), () => rmSync(file)]) {
     damage();
     t.is(findPort(common.data), port);

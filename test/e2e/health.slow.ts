@@ -134,13 +134,15 @@ test.serial('health falls back to a read with a read-only key', async (t) => {
 
 test.serial('two clusters that meet are reported by health, /readyz and a metric', async (t) => {
   const { config, start, endpoint, http } = await setUp(t, { runtime: 'threaded' });
-  const first = await start(1, { nodes: config.nodes.slice(0, 1) });
+  // Nodes 2 and 3 would refuse to create their cluster beside this node's data.
+  const data = temporaryDirectory(t);
+  const first = await start(1, { data, nodes: config.nodes.slice(0, 1) });
   t.is((await health(endpoint(1), ...PATIENT)).code, 0);
   await first.stop();
   await Promise.all([start(2), start(3)]);
   await using client = connect({ endpoints: [endpoint(2)], follow: false });
   await client.put('a', 1, WAIT);
-  await start(1);
+  await start(1, { data });
   for (const id of [1, 2, 3]) {
     await eventually(async () => {
       await client.get('a', WAIT);

@@ -35,7 +35,8 @@ export function observeMemberWarnings(
     // A joining node first replays the configurations from before its time.
     filter(({ members }) => members.some((member) => member.id === id)),
     map((configuration) => {
-      firstVoters ??= configuration.voters;
+      const { voters } = configuration;
+      firstVoters = (firstVoters ?? voters).filter((voter) => voters.includes(voter));
       return findWarning(configuration, listed, firstVoters);
     }),
     distinctUntilChanged((a, b) => isDeepStrictEqual(a, b)),
@@ -44,13 +45,13 @@ export function observeMemberWarnings(
   );
 }
 
-/** @param firstVoters the voters at the node's start. One that is added later is newer than the list. */
+/** @param firstVoters those who have been voters since the node's start. Any other is newer than the list. */
 function findWarning(
   { voters, members }: Configuration,
   listed: readonly NodeId[],
   firstVoters: readonly NodeId[],
 ): MemberWarning | null {
-  const unlisted = voters.filter((id) => firstVoters.includes(id) && !listed.includes(id));
+  const unlisted = firstVoters.filter((id) => !listed.includes(id));
   if (unlisted.length > 0) return ['members.unlisted', { nodes: unlisted, voters }];
   const ids = members.map(({ id }) => id);
   const tolerance = ({ length }: readonly NodeId[]): number => length - majority(length);

@@ -35,4 +35,6 @@ test('a listed node that is no member is reported only if that costs fault toler
 
 test('a voter that joins after the start is newer than the list, and is not reported', (t) => {
   t.deepEqual(listWarnings(1, [1, 2, 3], [1, 2, 3], [1, 2, 3, 4], [1, 2, 3, 4, 5]), []);
+  const returning = listWarnings(4, [2, 3, 4], [1, 2, 3, 4], [2, 3, 4], [1, 2, 3, 4]);
+  t.deepEqual(returning, ['3 members.unlisted 1']);
 });

@@ -19,6 +19,8 @@ export type LedgerEntry = {
 
 /** The file, next to the configuration, that names the version that a starting node runs. */
 export const VERSION_FILE = 'ledger-version';
+/** The file, in the same place, that lists the members once a node has been replaced. */
+export const MEMBERS_FILE = 'ledger-members';
 
 /** A restored node holds copies of this constant next to the constant itself. */
 const NO_TAGS = Object.freeze([]);

@@ -1,4 +1,8 @@
+import { rename, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { type Fault, pickNode, withNodes } from '../context.ts';
+import { MEMBERS_FILE } from '../ledger.ts';
+import type { Target } from '../target.ts';
 
 export const MEMBERSHIP_WARNINGS: readonly string[] = [
   'join.refused',
@@ -11,14 +15,24 @@ export const MEMBERSHIP_WARNINGS: readonly string[] = [
   'mail.refused',
 ];
 
+/** Edits the option `members` for the next start of each embedded node, as the manual advises. */
+async function listMembers({ cluster: { nodes } }: Target, ids: readonly number[]): Promise<void> {
+  const path = join(dirname(nodes.configFile), MEMBERS_FILE);
+  await writeFile(`${path}.new`, JSON.stringify(ids.map((id) => nodes.address(id))));
+  await rename(`${path}.new`, path);
+}
+
 function replace(name: string, cluster: 'kv' | 'machine'): Fault {
   return {
     name,
     lane: 'members',
-    warnings: MEMBERSHIP_WARNINGS,
+    // A node that starts with the new list is right to warn until the old node is removed.
+    warnings: [...MEMBERSHIP_WARNINGS, 'members.unlisted'],
     async inject({ [cluster]: target }, random) {
       const [old, spare] = [await pickNode(target, random), target.cluster.spare];
       return withNodes(target, [old, spare], async () => {
+        const staying = target.cluster.members.filter((id) => id !== old);
+        if (cluster === 'machine') await listMembers(target, [...staying, spare]);
         await target.cluster.add(spare);
         await target.cluster.remove(old);
         return `added ${cluster} node ${spare}, and removed node ${old}`;

@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import type * as Raftmq from '../../../../streams/index.ts';
-import { countName, createLedger, VERSION_FILE } from '../ledger.ts';
+import { countName, createLedger, MEMBERS_FILE, VERSION_FILE } from '../ledger.ts';
 
 type ConfigFile = {
   readonly data: string;
@@ -28,12 +28,17 @@ function toAddress(endpoint: string, offset = 0): string {
   return `${hostname}:${Number(port) - offset}`;
 }
 
+const membersPath = join(dirname(String(flags['config'])), MEMBERS_FILE);
+const current: ConfigFile['nodes'] = JSON.parse(
+  await readFile(membersPath, 'utf8').catch(() => '[]'),
+);
+const listed = current.some((member) => member.id === id) ? current : nodes;
 const membership = flags['join']
   ? {
       listen: toAddress(String(flags['peer'])),
       join: flags['join'].split(',').map((client) => toAddress(client, 1)),
     }
-  : { members: Object.fromEntries(nodes.map(({ id, peer }) => [id, toAddress(peer)])) };
+  : { members: Object.fromEntries(listed.map(({ id, peer }) => [id, toAddress(peer)])) };
 
 process.once('disconnect', () => process.exit(1));
 const entry = new URL('../../streams/index.js', pathToFileURL(String(process.env['SOAK_BINARY'])));

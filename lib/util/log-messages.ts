@@ -295,7 +295,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'the cluster has the voters {voters}, but members lacks node {nodes}, which still counts ' +
     'toward every majority. Editing members removes no node: if it is gone, call ' +
     'client.removeMember(ID) while a majority is running, and otherwise list it again. If the ' +
-    'majority is lost for good, see raftmq recover',
+    'majority is permanently lost, see raftmq recover',
   'members.absent':
     'members lists node {nodes}, but the cluster has only the nodes {members} and tolerates fewer ' +
     'failures than the list suggests; start the missing nodes with autoJoin, or delete them from members',

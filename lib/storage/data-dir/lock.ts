@@ -79,7 +79,7 @@ export function createLockedError(root: string, alternative = ''): StorageError 
 
 /**
  * The directories that this process has locked, by file descriptor or by the child that took it over.
- * The pid in a lock file cannot tell, because the first process of every container has pid 1.
+ * The pid in a lock file does not identify this process, because every container has a pid 1.
  */
 const ownLocks = new Map<number | object, string>();
 
@@ -88,7 +88,7 @@ export function isLockedHere(root: string): boolean {
 }
 
 /**
- * Leaves a lock to a child process that has inherited its descriptor. The file goes on naming this
+ * Leaves a lock to a child process that has inherited its descriptor. The file still names this
  * process, because that is the one for an operator to stop.
  */
 export function leaveLockToChild(fd: number, exited: Promise<unknown>): void {

@@ -31,9 +31,9 @@ test('a client waits for the node of its directory, and follows it to other port
 
 test('a client never uses another cluster, or the original of a copied directory', async (t) => {
   const [own, other] = [(await planCluster(t)).common, (await planCluster(t)).common];
-  await using stranger = await replicate(bank, other);
+  await using otherNode = await replicate(bank, other);
   const node = await replicate(bank, own);
-  await Promise.all([node.ready, stranger.ready]);
+  await Promise.all([node.ready, otherNode.ready]);
   const copy = temporaryDirectory(t);
   cpSync(own.data, copy, { recursive: true });
   t.deepEqual(findRunningNodes(copy), []);

@@ -108,7 +108,7 @@ test.serial(
     await using listed = await replicate(bank, { data: temporaryDirectory(t), members, ...common });
     await using free = await replicate(bank, { data: temporaryDirectory(t), ...common });
     await free.ready;
-    // A former cluster may know this address, and needs time to tell the node that it lost its data.
+    // A former cluster may know this address, and needs time to report that the node lost its data.
     t.like(await listed.client.status(PATIENT), { role: 'follower', term: 0 });
   },
 );

@@ -1,6 +1,4 @@
 /** Decides which cluster `raftmq restore` and `raftmq recover` create, and says how to start it. */
-import { readdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import type { Configuration, Member } from '../../raft/types.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
@@ -35,16 +33,6 @@ export function planCluster(args: ParsedArgs, config: Config, old: OldCluster): 
     maxSupportedVersion: config.clusterVersion,
     isEmbedded: keepsMembers,
   };
-}
-
-/** An application gives `.gitignore` only to a directory that it creates, so this one needs it now. */
-export function hideFromGit(data: string): void {
-  try {
-    const hasOnlyNodes = readdirSync(data).every((name) => /^\d+$/.test(name));
-    if (hasOnlyNodes) writeFileSync(join(data, '.gitignore'), '*\n');
-  } catch {
-    // The nodes work without it.
-  }
 }
 
 /** @param ids the nodes whose directories were created. */

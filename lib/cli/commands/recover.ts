@@ -1,18 +1,14 @@
 import { join } from 'node:path';
 import { computeDatabaseLimits } from '../../server/startup/limits.ts';
 import { toInitialMembers } from '../../storage/data-dir/identity.ts';
+import { hideFromGit } from '../../storage/data-dir/prepare.ts';
 import { checkRecoverable, forceNewCluster } from '../../tools/backup/force-new-cluster.ts';
 import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
 import { inspectStoppedNode, type StoppedNode } from '../../tools/backup/stopped-node.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import {
-  type ClusterPlan,
-  describeStart,
-  hideFromGit,
-  planCluster,
-} from '../backup/new-cluster.ts';
+import { type ClusterPlan, describeStart, planCluster } from '../backup/new-cluster.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
 import { printLine } from '../terminal.ts';

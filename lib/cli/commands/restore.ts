@@ -1,16 +1,12 @@
 import { join } from 'node:path';
+import { hideFromGit } from '../../storage/data-dir/prepare.ts';
 import { isOnOneHost, listVoters } from '../../tools/backup/embedded-cluster.ts';
 import { readBackupMetadata, restoreNodes } from '../../tools/backup/restore.ts';
 import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
-import {
-  type ClusterPlan,
-  describeStart,
-  hideFromGit,
-  planCluster,
-} from '../backup/new-cluster.ts';
+import { type ClusterPlan, describeStart, planCluster } from '../backup/new-cluster.ts';
 import { singlePositional } from '../node-paths.ts';
 import { withProgress } from '../progress.ts';
 import { printLine } from '../terminal.ts';

@@ -1,6 +1,7 @@
-import { existsSync, readdirSync, writeFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
-import { prepareDirectory } from '../../storage/data-dir/prepare.ts';
+import { existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { listChildren } from '../../storage/data-dir/misplaced.ts';
+import { hideFromGit, prepareDirectory } from '../../storage/data-dir/prepare.ts';
 import { checkNotBesideData } from '../startup/beside-data.ts';
 import { type EmbeddedNode, embedNode, type Hooks } from './embedded-node.ts';
 import type { RunNode } from './node-control.ts';
@@ -35,17 +36,7 @@ export async function startEmbedded(
 
 async function createDirectory(path: string): Promise<void> {
   const data = dirname(path);
-  const hasOtherFiles = existsSync(data) && attempt(() => readdirSync(data).length) !== 0;
+  const wasEmpty = listChildren(data).length === 0;
   await prepareDirectory(path);
-  // The data directory is often inside a project, whose version control should not pick it up.
-  if (!hasOtherFiles) attempt(() => writeFileSync(join(data, '.gitignore'), '*\n'));
-}
-
-/** The node reports a directory that it cannot use, and works without `.gitignore`. */
-function attempt<T>(work: () => T): T | null {
-  try {
-    return work();
-  } catch {
-    return null;
-  }
+  if (wasEmpty) hideFromGit(data);
 }

@@ -1,6 +1,7 @@
 import { isWildcard, withoutBrackets } from '../../util/endpoint.ts';
 import { type PortReservation, reservePorts, tryReservePorts } from '../../util/free-ports.ts';
 import type { Endpoints } from '../context.ts';
+import { toEndpoints } from '../embed/addresses.ts';
 
 /** The endpoints stay reserved until `release`, which must wait until the node has bound them. */
 export type ChosenEndpoints = Pick<PortReservation, 'release'> & { readonly endpoints: Endpoints };
@@ -8,8 +9,7 @@ export type ChosenEndpoints = Pick<PortReservation, 'release'> & { readonly endp
 /** Chooses free loopback ports for the only node of a cluster. */
 export async function chooseEndpoints(): Promise<ChosenEndpoints> {
   const { ports, release } = await reservePorts(3);
-  const endpoint = (i: number): string => `tcp://127.0.0.1:${ports[i]}`;
-  return { endpoints: { peer: endpoint(0), client: endpoint(1), events: endpoint(2) }, release };
+  return { endpoints: toEndpoints(`127.0.0.1:${ports[0]}`), release };
 }
 
 /** Keeps the previous endpoints if the node can listen there, so that other programs still find it. */

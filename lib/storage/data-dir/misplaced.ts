@@ -48,7 +48,7 @@ function isNodeDirectory(path: string): boolean {
   return existsSync(join(path, IDENTITY_FILE)) && existsSync(join(path, 'wal'));
 }
 
-function listChildren(path: string): readonly string[] {
+export function listChildren(path: string): readonly string[] {
   try {
     return readdirSync(path).map((name) => join(path, name));
   } catch {

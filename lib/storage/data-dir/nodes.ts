@@ -1,11 +1,11 @@
 /**
- * Tells other processes which nodes a data directory holds, and where they listen. Clients use this
+ * Lists the nodes in a data directory, and the endpoints at which they listen. Clients use this
  * file too, so it loads no addon and takes no lock.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { validateEndpoint } from '../../util/endpoint.ts';
-import { ENDPOINTS_FILE, IDENTITY_FILE, LOCK_FILE } from './file-names.ts';
+import { ENDPOINTS_FILE, IDENTITY_FILE, isNodeId, LOCK_FILE } from './file-names.ts';
 import type { Endpoints, Identity } from './identity.ts';
 
 /** A node that has a directory. Its start validates the identity, so any field may be missing here. */
@@ -22,7 +22,7 @@ export type LocalEndpoints = Pick<Endpoints, 'client' | 'events'> & {
   readonly credentials: { readonly keys?: string; readonly plain?: boolean };
 };
 
-/** The contents of `endpoints`. `inode` is that of the directory, which tells it from a copy. */
+/** The contents of `endpoints`. The directory's `inode` distinguishes it from a copy. */
 export type EndpointsRecord = LocalEndpoints & { readonly format: 1; readonly inode: string };
 
 export type RunningNodeInfo = Pick<StoredNode, 'id' | 'path'> &
@@ -34,7 +34,7 @@ export type RunningNodeInfo = Pick<StoredNode, 'id' | 'path'> &
  */
 export function listStoredNodes(data: string): readonly StoredNode[] {
   return (attempt(() => readdirSync(data)) ?? [])
-    .filter((name) => /^[1-9]\d{0,14}$/.test(name))
+    .filter(isNodeId)
     .flatMap((name) => readStoredNode(resolve(data, name), Number(name)) ?? [])
     .sort((a, b) => a.id - b.id);
 }

@@ -1,3 +1,4 @@
+import { readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { StorageError } from '../../util/errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
@@ -11,6 +12,16 @@ export async function prepareDirectory(root: string): Promise<void> {
   checkRestoreFinished(root);
   checkNotMisplaced(root);
   await createDirectories(root, join(root, 'wal'));
+}
+
+/** Keeps a directory that holds only nodes out of version control, since it is often in a project. */
+export function hideFromGit(data: string): void {
+  try {
+    const hasOnlyNodes = readdirSync(data).every((name) => /^\d+$/.test(name));
+    if (hasOnlyNodes) writeFileSync(join(data, '.gitignore'), '*\n');
+  } catch {
+    // The nodes work without it.
+  }
 }
 
 /**

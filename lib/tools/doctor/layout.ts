@@ -7,7 +7,7 @@ import { COPY_NAMES } from '../../kv/lmdb/defragment.ts';
 import { MARKER_NAME, STAMP_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
-import { ENDPOINTS_FILE } from '../../storage/data-dir/file-names.ts';
+import { ENDPOINTS_FILE, isNodeId } from '../../storage/data-dir/file-names.ts';
 import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { RESTORE_MARKER, RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
@@ -54,10 +54,6 @@ export function findNodeDirectories(path: string): readonly string[] {
   children.sort((a, b) => Number(a) - Number(b));
   if (children.length > 0) return children.map((name) => join(path, name));
   return isNodeId(basename(resolve(path))) ? [path] : [];
-}
-
-function isNodeId(name: string): boolean {
-  return /^[1-9]\d{0,14}$/.test(name);
 }
 
 /** Returns an empty list if the directory is missing or unreadable. */

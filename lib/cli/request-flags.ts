@@ -10,6 +10,7 @@ const LISTING_FLAGS: Flags = {
 };
 const DELETE_FLAGS: Flags = {
   all: ['all', 'allow an empty P or TO, which deletes every key, or every key from FROM on'],
+  'no-atomic': ['inParts', 'delete any number of keys, in parts'],
 };
 
 const FLAGS_BY_COMMAND: Readonly<Record<string, Flags>> = {

@@ -1,3 +1,4 @@
+import { rethrowWithRemedy } from '../client/calls/delete-range.ts';
 import { type Arguments, type Client, RaftmqError, type Result } from '../client/client.ts';
 import type { ClientErrorReply } from '../client/error.ts';
 import { clientError } from '../client/request.ts';
@@ -24,8 +25,31 @@ export async function submitRequest(
   // In a raw request, `timeout` is always the request timeout, never an argument of the operation.
   const { timeout, ...others } = args;
   const timeoutMs = (timeout ?? undefined) as number | undefined;
-  const own = op === 'delete.range' && isBuiltIn ? resolveEmptyEnd(others) : others;
-  return await client.request(op, own, { timeoutMs, builtIn: isBuiltIn });
+  if (op === 'delete.range' && isBuiltIn)
+    return await deleteKeys(resolveEmptyEnd(others), client, timeoutMs);
+  return await client.request(op, others, { timeoutMs, builtIn: isBuiltIn });
+}
+
+type Deletion = {
+  readonly prefix?: string;
+  readonly from?: string | null;
+  readonly to?: string | null;
+  readonly all?: boolean;
+  /** Set by `--no-atomic`. It is not an argument of the operation. */
+  readonly inParts?: boolean;
+};
+
+function deleteKeys(args: Deletion, client: Client, timeoutMs?: number): Promise<Result> {
+  const { prefix, from = null, to = null, all, inParts } = args;
+  if (inParts) {
+    const options = { all, atomic: false, timeoutMs };
+    if (prefix === undefined) return client.deleteRange(from, to, options);
+    return client.deletePrefix(prefix, options);
+  }
+  const remedy = `run raftmq delete-${prefix === undefined ? 'range' : 'prefix'} with --no-atomic`;
+  return client
+    .request('delete.range', args, { timeoutMs, builtIn: true })
+    .catch((reason) => rethrowWithRemedy(reason, remedy));
 }
 
 /** An unset variable in a script must not extend a deletion to the end of the database. */

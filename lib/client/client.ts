@@ -193,18 +193,20 @@ export class Client {
   }
 
   /**
-   * Atomically deletes the keys that start with `prefix`, of which there may be up to 10,000. An
-   * empty prefix requires `all: true`.
+   * Atomically deletes the keys that start with `prefix`, of which there may be up to 10,000. With
+   * `atomic: false`, it deletes any number in parts. An empty prefix requires `all: true`.
    * @example
    * const { deleted } = await client.deletePrefix('carts/7/');
+   * await client.deletePrefix('cache/', { atomic: false });
    */
   deletePrefix(prefix: string, options: Op.DeleteRangeOptions & RequestOptions = NO_OPTIONS) {
-    return this.#call<Op.DeleteRangeResult>('delete.range', { prefix }, options);
+    return this.#calls.deleteRange({ prefix }, options);
   }
 
   /**
-   * Atomically deletes up to 10,000 keys from `from` (inclusive) to `to` (exclusive). A null bound
-   * is open. If both are null, `all: true` is required.
+   * Atomically deletes up to 10,000 keys from `from` (inclusive) to `to` (exclusive), or any
+   * number in parts with `atomic: false`. A null bound is open. If both are null, `all: true` is
+   * required.
    * @example
    * const { deleted } = await client.deleteRange('log/2024', 'log/2025');
    */
@@ -213,16 +215,17 @@ export class Client {
     to: string | null,
     options: Op.DeleteRangeOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Op.DeleteRangeResult> {
-    return this.#call('delete.range', { from, to }, options);
+    return this.#calls.deleteRange({ from, to }, options);
   }
 
   /**
    * Atomically adds `by` to a 64-bit integer. A missing key counts as 0. An existing key keeps its TTL
-   * or lease, so `ttlMs` gives a counter that restarts after a fixed window.
+   * or lease, so `ttlMs` gives a counter that restarts after a fixed window. The result then also has
+   * the time `remaining` in that window.
    * @example
    * const { value } = await client.increment('downloads');
    * await client.increment('seats', -2);
-   * await client.increment('requests/ada', 1, { ttlMs: 60_000 });
+   * const { remaining } = await client.increment('requests/ada', 1, { ttlMs: 60_000 });
    */
   increment<Value extends number | bigint = number>(
     key: string,

@@ -98,13 +98,26 @@ export type ReadAllResult<Value = unknown> = {
 export type DeleteRangeOptions = {
   /** Confirms that a range without bounds is meant to delete every key. */
   readonly all?: boolean | undefined;
+  /**
+   * Pass false to delete any number of keys, in parts. Other clients can then see some of the keys
+   * deleted, and a key that is written during the call may remain.
+   * @default true
+   */
+  readonly atomic?: boolean | undefined;
 };
 
 /** `deleted` is the number of deleted keys. */
 export type DeleteRangeResult = PutResult & { readonly deleted: number };
 
 /** `value` is the counter after the increment. It is a bigint if a number would not be exact. */
-export type IncrementResult<Value = number> = PutResult & { readonly value: Value };
+export type IncrementResult<Value = number> = PutResult & {
+  readonly value: Value;
+  /**
+   * With `ttlMs`: the time in milliseconds until the key expires. It is absent if the key existed
+   * without a TTL or a lease, and below cluster version 7.
+   */
+  readonly remaining?: number;
+};
 
 /** The options of `increment`. */
 export type IncrementOptions = {
@@ -232,7 +245,7 @@ export type TxnOp =
       readonly prefix?: string | undefined;
       readonly from?: string | null | undefined;
       readonly to?: string | null | undefined;
-    } & DeleteRangeOptions)
+    } & Pick<DeleteRangeOptions, 'all'>)
   | ({
       readonly op: 'range';
       readonly prefix?: string | undefined;

@@ -46,7 +46,12 @@ export function expiryTime(now: number, ttlMs: number): number {
  * so the time since then counts too. The margin of `expiryTime` does not.
  */
 export function remainingMs({ now, lagMs }: KvDatabase, expiresAt: number): number {
-  return Math.max(0, Math.floor(expiresAt - CLOCK_STEP_MS - now - lagMs()));
+  return remainingAt(now + lagMs(), expiresAt);
+}
+
+/** Returns how much of a TTL is left at the log time `now`. Unlike `remainingMs`, a write may use it. */
+export function remainingAt(now: number, expiresAt: number): number {
+  return Math.max(0, Math.floor(expiresAt - CLOCK_STEP_MS - now));
 }
 
 /** Returns whether a write starts or renews a TTL, so that log time must be current before it. */

@@ -3,10 +3,11 @@
 import type { Key, ParsedOperation, Step, TxnStep } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
+import { hasApplied } from './applied-version.ts';
 import { conditionHolds } from './conditions.ts';
 import { incremented } from './counter.ts';
 import { DryRun } from './dry-run.ts';
-import { expiryTime, type KvDatabase } from './expiry.ts';
+import { expiryTime, type KvDatabase, remainingAt } from './expiry.ts';
 import { listKeys, RANGE_KEYS_MAX } from './key-range.ts';
 import type { QueueStepName } from './queues/dry-run.ts';
 import {
@@ -77,13 +78,18 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
     returns: ({ key }) => key,
   },
   increment: {
-    execute({ state, now }, step) {
+    execute(database, step) {
       const { key, ttl } = step;
+      const { state, now } = database;
       const found = state.get(key);
       const value = incremented(found?.value, step);
       if (!(value instanceof Raw)) return value;
       state.put(key, value, found === null && ttl !== null ? lifetimeOfTtl(ttl, now) : 'keep');
-      return { value, rev: state.rev };
+      const reportsTtl = ttl !== null && hasApplied(database, 'counterRemaining');
+      const expiresAt = reportsTtl ? state.findExpiry(key) : null;
+      if (expiresAt === null) return { value, rev: state.rev };
+      // The leader makes log time current before it proposes a write with a TTL.
+      return { value, remaining: remainingAt(now, expiresAt), rev: state.rev };
     },
     predict(dryRun, step) {
       const value = incremented(dryRun.get(step.key)?.value, step);

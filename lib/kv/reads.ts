@@ -10,7 +10,7 @@ import type { KvState } from './state.ts';
 import { leaseExpired, rewordForClient } from './stored-errors.ts';
 import type { StoredMetadata } from './tables/keys.ts';
 import type { Lease } from './tables/leases.ts';
-import { expiryOf, leaseOf, PERMANENT } from './tables/lifetime.ts';
+import { leaseOf } from './tables/lifetime.ts';
 
 /** The operation-specific fields of a reply. */
 export type ResultFields = { readonly [field: string]: unknown };
@@ -72,10 +72,8 @@ function describeLease(database: KvDatabase, { id, ttlMs, expiresAt }: Lease): R
 
 /** Returns the time until a key expires with its TTL or its lease, or null if it has neither. */
 function findRemaining(database: KvDatabase, key: Key): { readonly remaining: number } | null {
-  const { values, leases } = database.state;
-  const lifetime = values.lifetimeOf(key.bytes) ?? PERMANENT;
-  const expiresAt = expiryOf(lifetime) ?? leases.find(lifetime)?.expiresAt;
-  return expiresAt === undefined ? null : { remaining: remainingMs(database, expiresAt) };
+  const expiresAt = database.state.findExpiry(key);
+  return expiresAt === null ? null : { remaining: remainingMs(database, expiresAt) };
 }
 
 /** @param withLease Whether the result names the key's lease (see `KvState.isVersion4`). */

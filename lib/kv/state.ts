@@ -66,6 +66,12 @@ export class KvState implements FastPath {
     return this.values.get(key.bytes);
   }
 
+  /** Returns the log time at which a key expires with its TTL or its lease, or null if it has neither. */
+  findExpiry(key: Key): number | null {
+    const lifetime = this.values.lifetimeOf(key.bytes) ?? PERMANENT;
+    return expiryOf(lifetime) ?? this.leases.find(lifetime)?.expiresAt ?? null;
+  }
+
   /** @param lifetime If it is a lease ID, the lease must exist. */
   put(key: Key, value: Raw, lifetime: Lifetime | 'keep'): void {
     this.putSlice(new ByteSlice(key.bytes), new ByteSlice(value.bytes), lifetime);

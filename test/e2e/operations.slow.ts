@@ -23,6 +23,8 @@ const COMMANDS: readonly (readonly [argv: string, code: number, output: RegExp])
   ['leases --json', 0, /"leases":\[\]/],
   ['lease-info 7', 1, /LEASE_EXPIRED/],
   ['delete-prefix ', 1, /an empty prefix matches every key/],
+  ['delete-prefix  --no-atomic', 1, /an empty prefix matches every key/],
+  ['delete-range a  --no-atomic', 1, /TO is empty/],
   ['delete-prefix p/', 0, /^deleted 2 keys/],
   ['delete-range a ', 1, /TO is empty/],
   ['delete-range   --all', 0, /^deleted 2 keys/],
@@ -64,6 +66,22 @@ test.serial('the one-line commands of cluster versions 4 and 5 work against a no
   );
   t.regex((await run(`lease-info ${lease}`)).stdout, /s of 600\.0 s left, 1001 keys\nk1000\n/);
   t.regex((await run('leases')).stdout, new RegExp(`^lease ${lease} `));
+});
+
+test.serial('a deletion that is too large names --no-atomic, which deletes the keys', async (t) => {
+  t.timeout(120_000);
+  const cluster = await startInProcessCluster(t, 1);
+  const endpoints = ['--endpoints', cluster.config.nodes[0]?.client ?? ''];
+  const run = (argv: string) => command(...argv.split(' '), ...endpoints).finish();
+  const client = cluster.client();
+  await client.put('other', 1);
+  for (const argv of ['delete-prefix k/', 'delete-range k l']) {
+    await Promise.all(Array.from({ length: 10_001 }, (_, i) => client.put(`k/${i}`, i)));
+    const remedy = `run raftmq ${argv.split(' ')[0]} with --no-atomic`;
+    t.regex((await run(argv)).stderr, new RegExp(`TOO_LARGE .*${remedy}`));
+    t.regex((await run(`${argv} --no-atomic --json`)).stdout, /"ok":true.*"deleted":10001\b/);
+    t.is(await client.count(), 1);
+  }
 });
 
 test.serial(

@@ -14,17 +14,25 @@ import {
 import { checkRawArguments } from './arguments.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { Deadline } from './deadline.ts';
+import { deleteInParts, rethrowWithRemedy } from './delete-range.ts';
 import { collect, readPages } from './pages.ts';
 import { QueueTxns } from './queue-txns.ts';
 import { readAll } from './read-all.ts';
 import { renameStepTimes, renameTimes, TtlWriter } from './ttl.ts';
 import { type ChangeFunction, createUpdateRequests, Updater } from './update.ts';
-import { checkArgument, checkCall, checkOptions, REQUEST_OPTIONS } from './validate.ts';
+import {
+  checkArgument,
+  checkCall,
+  checkOptions,
+  listOptions,
+  REQUEST_OPTIONS,
+} from './validate.ts';
 
 const BUILT_IN: RawRequestOptions = { builtIn: true };
 /** Options that older nodes reject even when they are false. */
 const FLAG_OPTIONS = ['reverse', 'keysOnly', 'withTtl'];
 const RAW_OPTIONS = [...REQUEST_OPTIONS, 'builtIn'];
+const IN_PARTS_OPTIONS = ['all', 'atomic', ...REQUEST_OPTIONS];
 const READ_ALL_OPTIONS = ['prefix', 'read', 'atLeast', ...REQUEST_OPTIONS];
 
 /** Turns the calls of the client's methods into requests. Each call is validated first. */
@@ -132,6 +140,25 @@ export class Calls {
       this.#coordinator.isEnabled('leasesInReads', () => deadline.requestOptions());
     const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
     return await readAll({ request, reportsLeases }, query);
+  }
+
+  async deleteRange(
+    bounds: Arguments,
+    options: Op.DeleteRangeOptions & RequestOptions,
+  ): Promise<Op.DeleteRangeResult> {
+    const op = 'delete.range';
+    const isAtomic = options?.atomic !== false;
+    checkOptions(op, options, isAtomic ? [...listOptions(op), 'atomic'] : IN_PARTS_OPTIONS);
+    const { atomic, ...others } = options;
+    checkArgument(op, 'atomic', atomic ?? true, OPERATIONS[op].args.all);
+    const args = prepareCall(op, bounds, others);
+    if (isAtomic) {
+      const request = this.send(op, args, options) as Promise<Op.DeleteRangeResult>;
+      return await request.catch((reason) => rethrowWithRemedy(reason, 'pass { atomic: false }'));
+    }
+    const deadline = this.deadline(op, options);
+    const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
+    return await deleteInParts(request, args);
   }
 
   async listLeases(options: RequestOptions): Promise<Op.LeaseSummary[]> {

@@ -4,7 +4,7 @@ import type * as Op from '../operations.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
 import type { Deadline } from './deadline.ts';
 import { toWireRepeat, toWireTime } from './job-options.ts';
-import { DURATION_NAMES, encodeValue } from './validate.ts';
+import { DURATION_NAMES, encodeValue, roundUpTtl } from './validate.ts';
 
 export type TtlContext = {
   readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
@@ -90,7 +90,8 @@ export function renameTimes(op: string, fields: Arguments): Arguments {
   for (const [name, wireName] of DURATION_NAMES) {
     if (!(name in renamed)) continue;
     const { [name]: ms, ...others } = renamed;
-    renamed = ms === undefined ? others : { ...others, [wireName]: ms };
+    const wireValue = name === 'ttlMs' ? roundUpTtl(ms) : ms;
+    renamed = ms === undefined ? others : { ...others, [wireName]: wireValue };
   }
   return renamed;
 }

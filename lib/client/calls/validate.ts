@@ -62,6 +62,17 @@ const INTEGER: Rule = {
   accepts: (value, { min, max }) => isInteger(value, min, max),
 };
 
+/** A TTL that is computed from a date or has jitter often has a fraction. `roundUpTtl` removes it. */
+const TTL: Rule = {
+  expected: ({ min, max }) => `a number from ${min} to ${max}`,
+  accepts: (ttlMs, { min, max }) => isInteger(roundUpTtl(ttlMs), min, max),
+};
+
+/** Rounds up, because nothing may expire early. */
+export function roundUpTtl(ttlMs: unknown): unknown {
+  return typeof ttlMs === 'number' ? Math.ceil(ttlMs) : ttlMs;
+}
+
 const RULES: { readonly [Type in Argument['type']]: Rule } = {
   key: {
     expected: `a string of 1 to ${KEY_BYTES_MAX} bytes`,
@@ -197,7 +208,7 @@ function locate(name: string, problem: Problem): Problem {
 }
 
 function findValueProblem(name: string, value: unknown, argument: Argument): Problem {
-  const { accepts, expected, inspect } = RULES[argument.type];
+  const { accepts, expected, inspect } = name === 'ttlMs' ? TTL : RULES[argument.type];
   if (accepts(value, argument)) return inspect?.(name, value as never, argument) ?? null;
   const requirement = typeof expected === 'string' ? expected : expected(argument);
   return `${name} must be ${requirement}, found ${describeValue(value)}`;
@@ -325,7 +336,8 @@ function findTxnProblem(txn: unknown): Problem {
 
 const OPTION_NAMES = new Map<OperationName, readonly string[]>();
 
-function listOptions(op: OperationName): readonly string[] {
+/** Returns the names of the options of the method that sends `op`. */
+export function listOptions(op: OperationName): readonly string[] {
   let names = OPTION_NAMES.get(op);
   if (names === undefined) {
     const args = Object.entries<Argument>(OPERATIONS[op].args);

@@ -53,10 +53,11 @@ export class KeepAliveLease {
 
   static async open(
     client: LeaseClient,
-    ttlMs: number,
+    requestedTtlMs: number,
     options: RequestOptions,
     clock: ClientClock,
   ): Promise<KeepAliveLease> {
+    const ttlMs = Math.ceil(Number(requestedTtlMs));
     const deadline = new Deadline(clock, 'lease.grant', options);
     let stopwatch = new Stopwatch(clock);
     const { lease } = await client.grantLease(ttlMs, options);

@@ -69,9 +69,13 @@ type ArgumentType<Value> = {
 
 const UINT: ArgumentType<number> = {
   expected: ({ min, max }) => `an integer from ${min} to ${max}`,
-  read(span, _context, _name, argument) {
+  read(span, context, name, argument) {
     const value = span.readUint();
-    return value !== null && isInRange(value, argument) ? value : null;
+    if (value === null || !isInRange(value, argument)) return null;
+    const { earlier } = argument;
+    if (earlier !== undefined && value > earlier.max)
+      requireVersion(context, earlier.until, `${name} above ${earlier.max}`);
+    return value;
   },
 };
 

@@ -124,6 +124,8 @@ export type Argument = {
   readonly since?: number;
   readonly min?: number;
   readonly max?: number;
+  /** A lower maximum, which applies until the cluster version `until` is enabled. */
+  readonly earlier?: { readonly max: number; readonly until: number };
   /** Replaces this definition inside a `txn` step. */
   readonly inStep?: Argument;
   /** Set if a `txn` step cannot have this argument, because its result differs between nodes. */
@@ -132,7 +134,7 @@ export type Argument = {
   readonly fields?: ArgumentTable;
 };
 
-const TTL_MS_MAX = 31_536_000_000;
+const YEAR_MS = 31_536_000_000;
 const KEY = { type: 'key' } as const;
 const VALUE = { type: 'value' } as const;
 const EXPECT = { type: 'expect' } as const;
@@ -140,7 +142,12 @@ const LEASE_OPTION = { type: 'leaseOption', optional: true } as const;
 const BOUND = { type: 'bound', optional: true } as const;
 const UINT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
 const POSITIVE_UINT = { ...UINT, min: 1 } as const;
-const TTL = { type: 'uint', min: 1, max: TTL_MS_MAX } as const;
+const SESSION_TTL = { type: 'uint', min: 1, max: YEAR_MS } as const;
+const TTL = {
+  ...SESSION_TTL,
+  max: 100 * YEAR_MS,
+  earlier: { max: YEAR_MS, until: FEATURES.longTtl },
+} as const;
 const KEY_TTL = { ...TTL, optional: true, since: FEATURES.keyTtl } as const;
 const FLAG = { type: 'boolean', optional: true, defaultValue: false } as const;
 const V4_FLAG = { ...FLAG, since: 4 } as const;
@@ -366,7 +373,7 @@ export const OPERATIONS = {
     ...SESSION,
     since: 1,
     renewsTtl: true,
-    args: { ttl: { ...TTL, optional: true, defaultValue: 60_000 } },
+    args: { ttl: { ...SESSION_TTL, optional: true, defaultValue: 60_000 } },
   },
   'session.keep': {
     ...SESSION,

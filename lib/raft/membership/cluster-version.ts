@@ -82,6 +82,10 @@ export const FEATURES = {
   jobTimes: 7,
   /** Crashes are counted apart from attempts, and workers can prefetch (see lib/kv/queues/crashes.ts). */
   crashCount: 7,
+  /** The result of an `increment` with a TTL has `remaining`. Sessions store results. */
+  counterRemaining: 7,
+  /** The TTL of a key or a lease can be longer than a year. */
+  longTtl: 7,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -50,6 +50,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
   #now = 0;
   #clusterId = 0;
   #isVersion4 = false;
+  #isVersion7 = false;
   /** The number of log entries so far. */
   #entry = 0;
 
@@ -78,6 +79,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
 
   enable(version: number): void {
     if (version >= 4) this.#isVersion4 = true;
+    if (version >= 7) this.#isVersion7 = true;
     this.queues.enable(version);
   }
 
@@ -231,7 +233,8 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       if (found && !Number.isInteger(found.value)) return errorReply('BAD_REQUEST');
       const sum = Number(found?.value ?? 0) + by;
       this.#put(key, sum, found ? { lease: 'keep' } : request);
-      return { value: sum, rev: this.rev };
+      const reportsTtl = this.#isVersion7 && request.ttl != null;
+      return { value: sum, ...(reportsTtl && this.#describeTtl(key)), rev: this.rev };
     }
     if (op === 'expire') {
       if (found) this.#put(key, found.value, request);
@@ -293,10 +296,13 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       const leases = ids.slice(0, limit).map((id) => this.#describeLease(id));
       return { leases, more: ids.length > limit, at };
     }
-    const found = request.withTtl ? this.keys.get(key) : undefined;
+    return { ...this.#readKeys(request, true), ...(request.withTtl && this.#describeTtl(key)) };
+  }
+
+  #describeTtl(key: string): ReplyFields {
+    const found = this.keys.get(key);
     const expiresAt = found?.expiresAt ?? this.#leases.get(found?.lease ?? 0)?.expiresAt;
-    const ttlFields = expiresAt === undefined ? {} : { remaining: this.#remaining(expiresAt) };
-    return { ...this.#readKeys(request, true), ...ttlFields };
+    return expiresAt === undefined ? {} : { remaining: this.#remaining(expiresAt) };
   }
 
   #describeLease(lease: number): ReplyFields {

@@ -37,6 +37,59 @@ test.serial('ttlMs gives a key its own TTL, from the first write to a new cluste
   t.deepEqual(await client.listLeases(), []);
 });
 
+test.serial('every ttlMs accepts a fraction and 400 days', async (t) => {
+  const client = await connectClient();
+  const cookieMs = 400 * 24 * 3_600_000;
+  for (const ttlMs of [600_000.5, cookieMs, cookieMs + 0.5]) {
+    const key = (name: string): string => `${ttlMs}/${name}`;
+    await client.put(key('put'), 1, { ttlMs });
+    await client.cas(key('cas'), { absent: true }, 1, { ttlMs });
+    await client.update(key('update'), () => 1, { ttlMs });
+    await transact(client, [{ op: 'put', key: key('txn'), value: 1, ttlMs }]);
+    t.like(await client.increment(key('count'), 1, { ttlMs }), { remaining: Math.ceil(ttlMs) });
+    t.like(await client.expire(key('put'), ttlMs), { found: true });
+    const { lease, ttl } = await client.grantLease(ttlMs);
+    t.is(ttl, Math.ceil(ttlMs));
+    await client.revokeLease(lease);
+    await (await client.register(key('register'), 1, { ttlMs })).close();
+    await (await client.lock(key('lock'), { ttlMs })).release();
+    t.like(await client.deletePrefix(key('')), { deleted: 5 });
+  }
+  // The TTL of a short lease is also the timeout of its requests, which must be an integer.
+  await (await client.lease(1500.5)).close();
+  await eventually(async () => (await client.listLeases()).length === 0);
+  for (const ttlMs of [0, -0.5, Number.NaN, Number.POSITIVE_INFINITY])
+    t.regex(
+      (await expectError(t, client.put('a', 1, { ttlMs })))?.message ?? '',
+      /ttlMs must be a number/,
+    );
+});
+
+test.serial(
+  'a deletion that is too large names atomic: false, which deletes the keys',
+  async (t) => {
+    const client = await connectClient();
+    await Promise.all(['large', 'large0'].map((key) => client.put(key, 'a neighbor')));
+    await Promise.all(times(10_001, (n) => client.put(`large/${n}`, n)));
+    const error = await expectError(t, client.deletePrefix('large/'));
+    t.like(error, { code: 'TOO_LARGE', outcome: 'rejected' });
+    t.regex(String(error), /pass \{ atomic: false \}/);
+    const [count, inParts] = [await client.count(), { atomic: false }];
+    for (const call of [
+      () => client.deletePrefix('', inParts),
+      () => client.deleteRange(null, null, inParts),
+      () => client.deleteRange('', null, inParts),
+      () => client.deleteRange('large/', undefined as never, inParts),
+      () => client.deletePrefix('large/', { atomic: 0 as never }),
+    ])
+      t.like(await expectError(t, call()), { code: 'BAD_REQUEST', outcome: 'rejected' });
+    t.is(await client.count(), count);
+    t.like(await client.deletePrefix('large/', inParts), { deleted: 10_001 });
+    t.like(await client.deleteRange('large', 'large1', inParts), { deleted: 2 });
+    t.is(await client.count(), count - 10_003);
+  },
+);
+
 test.serial('update keeps the lease of a key, and leaseInfo lists that key', async (t) => {
   const client = await connectClient();
   const { lease } = await client.grantLease(60_000);

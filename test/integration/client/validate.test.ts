@@ -9,7 +9,7 @@ const NODE = { id: 4, peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3
 const SIGNAL = new AbortController().signal;
 const OTHER_TYPES = [true, Symbol('wrong'), () => {}, Promise.resolve(1), new Map(), SIGNAL];
 const NOT_A_STRING = [...OTHER_TYPES, 5, [], { ttlMs: 5 }];
-const NOT_A_NUMBER = [...OTHER_TYPES, '5', Number.NaN, 1.5, [], { ttlMs: 5 }];
+const NOT_A_NUMBER = [...OTHER_TYPES, '5', Number.NaN, [], { ttlMs: 5 }];
 const NOT_AN_OBJECT = [...OTHER_TYPES, null, 'a', 5, ['a']];
 
 /** For each kind of parameter: a valid argument, and then the wrong ones. */
@@ -21,9 +21,10 @@ const PARAMETERS = {
   bound: ['a', undefined, ...NOT_A_STRING],
   optionalBound: ['a', ...NOT_A_STRING],
   value: [1, undefined, Symbol('wrong'), () => {}, Promise.resolve(1)],
-  number: [5, undefined, null, -1, ...NOT_A_NUMBER],
-  optionalNumber: [5, null, ...NOT_A_NUMBER],
-  ttl: [5, undefined, 0, ...NOT_A_NUMBER],
+  number: [5, undefined, null, -1, 1.5, ...NOT_A_NUMBER],
+  optionalNumber: [5, null, 1.5, ...NOT_A_NUMBER],
+  ttl: [1.5, undefined, null, 0, -1, ...NOT_A_NUMBER],
+  nullableTtl: [1.5, undefined, 0, ...NOT_A_NUMBER],
   expect: [{ rev: 1 }, undefined, {}, { rev: undefined }, { value: undefined }, ...NOT_AN_OBJECT],
   change: [() => 1, undefined, null, 5, 'a', {}],
   txn: [{}, undefined, { than: [] }, { if: [undefined] }, { then: {} }, ...NOT_AN_OBJECT],
@@ -49,7 +50,7 @@ const METHODS: Readonly<Record<string, readonly (keyof typeof PARAMETERS)[]>> = 
   deletePrefix: ['prefix', 'options'],
   deleteRange: ['bound', 'bound', 'options'],
   increment: ['key', 'optionalNumber', 'options'],
-  expire: ['key', 'ttl', 'options'],
+  expire: ['key', 'nullableTtl', 'options'],
   cas: ['key', 'expect', 'value', 'options'],
   update: ['key', 'change', 'options'],
   range: ['optionalBound', 'optionalBound', 'options'],
@@ -57,13 +58,13 @@ const METHODS: Readonly<Record<string, readonly (keyof typeof PARAMETERS)[]>> = 
   count: ['optionalPrefix', 'options'],
   readAll: ['options'],
   txn: ['txn', 'options'],
-  grantLease: ['number', 'options'],
+  grantLease: ['ttl', 'options'],
   renewLease: ['number', 'options'],
   keepLease: ['number', 'options'],
   revokeLease: ['number', 'options'],
   leaseInfo: ['number', 'options'],
   listLeases: ['options'],
-  lease: ['number', 'options'],
+  lease: ['ttl', 'options'],
   register: ['key', 'value', 'options'],
   lock: ['name', 'options'],
   tryLock: ['name', 'options'],
@@ -184,7 +185,7 @@ test('a bound that is undefined never widens a deletion', async (t) => {
 
 test('an error names the option as the caller wrote it', async (t) => {
   const { client } = await start(t, 1);
-  const message = /ttlMs must be an integer from 1 to 31536000000, found "5"/;
+  const message = /ttlMs must be a number from 1 to 3153600000000, found "5"/;
   const ttlMs = '5' as never;
   await t.throwsAsync(client.put('a', 1, { ttlMs }), { message });
   await t.throwsAsync(client.grantLease(ttlMs), { message });

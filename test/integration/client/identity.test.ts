@@ -1,8 +1,12 @@
 import test from 'ava';
-import { connect } from '../../../lib/client/client.ts';
+import { Client, connect } from '../../../lib/client/client.ts';
+import type { NodeSocket, Platform } from '../../../lib/client/platform.ts';
+import { SYSTEM_PLATFORM } from '../../../lib/client/system-platform.ts';
+import { splitMaps } from '../../../lib/protocol/client/multi-request.ts';
+import { manualClock } from '../../support/manual-clock.ts';
 import { eventually } from '../../support/wait.ts';
 import { expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
-import { FakeNode, type FakeRequest, FakeStore } from './fake-node.ts';
+import { FakeNode, type FakeRequest, FakeStore, fakeCluster } from './fake-node.ts';
 
 /** Replaces the nodes with nodes of another cluster at the same endpoints. */
 async function replace(
@@ -151,28 +155,61 @@ test('requests carry the cluster ID only if they would mean something else in an
 });
 
 test('an idle client stops polling', async (t) => {
-  const { nodes, client } = await start(t, 3, { silenceMs: 10 });
+  const nodes = await fakeCluster(3);
   for (const { store } of nodes) store.history = 5;
+  // With real timers, a busy host would exceed `silenceMs`, and the client would rightly poll again.
+  const { now, after, advance } = manualClock();
+  const sockets: NodeSocket[] = [];
+  let [sent, unanswered] = [0, 0];
+  const platform: Platform = {
+    ...SYSTEM_PLATFORM,
+    clock: { ...SYSTEM_PLATFORM.clock, now, after },
+    dialNode: (strategy, listener) => {
+      const onMessage = (frames: readonly Buffer[]) => {
+        unanswered -= frames.flatMap(splitMaps).length;
+        listener.onMessage(frames);
+      };
+      const socket = SYSTEM_PLATFORM.dialNode(strategy, { ...listener, onMessage });
+      const { send } = socket;
+      socket.send = (frames) => {
+        const count = frames.flatMap(splitMaps).length;
+        sent += count;
+        unanswered += count;
+        return send(frames);
+      };
+      sockets.push(socket);
+      return socket;
+    },
+  };
+  const endpoints = nodes.map(({ endpoint }) => endpoint);
+  const client = new Client({ endpoints, session: false, silenceMs: 10 }, platform);
+  t.teardown(() => Promise.all([client.close(), ...nodes.map((node) => node.close())]));
+  const settle = () => eventually(() => sockets.every(({ up }) => up) && unanswered === 0);
   await client.get('a');
-  let received = 0;
-  for (const node of nodes) {
-    node.behaviour = () => {
-      received += 1;
-      return undefined;
-    };
+  await settle();
+
+  sent = 0;
+  for (let elapsedMs = 0; elapsedMs < 300; elapsedMs += 10) {
+    advance(10);
+    await settle();
   }
-  // The absence of requests can only be checked by waiting.
-  await new Promise((resolve) => setTimeout(resolve, 300));
-  t.true(received <= 6, `the client sent ${received} requests`);
+
+  t.is(sent, 1, 'the first poll after the request finds the client idle');
 });
 
 test('a write with an explicit cluster ID keeps it while waiting for a session', async (t) => {
   const { nodes, client } = await start(t, 1, { session: true });
   const [node] = nodes as [FakeNode];
   node.store.history = 5;
-  await client.get('a'); // Connect before the timeout starts.
   const write = { key: 'a', value: 1, history: 4 };
-  const error = await expectError(t, client.request('put', write, { timeoutMs: 500 }));
-  t.like(error, { code: 'OTHER_HISTORY', outcome: 'rejected' });
+  const controller = new AbortController();
+  const { signal } = controller;
+  const failed = expectError(t, client.request('put', write, { timeoutMs: 60_000, signal }));
+  // The client resends the write after OTHER_HISTORY, until its deadline.
+  await eventually(() => node.requests.filter(({ op }) => op === 'put').length > 1);
+  controller.abort();
+  await failed;
+  const puts = node.requests.filter(({ op }) => op === 'put');
+  t.true(puts.every(({ history, session }) => history === 4 && session !== undefined));
   t.is(node.store.cells.size, 0);
 });

@@ -25,6 +25,7 @@ import { EventPublisher, hasObservers } from '../lib/server/service/events/publi
 import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { withRecorder } from '../lib/server/turn-recorder.ts';
 import { deriveChanges } from './changes.ts';
+import { publishChannels } from './channels.ts';
 import { runHandshake } from './handshake.ts';
 import { gateEntries, receiveFromPeers, reportLinks } from './inbound.ts';
 import { loadEntries } from './load-entries.ts';
@@ -61,6 +62,8 @@ const FIRST_TICK: Input = { kind: 'Tick' };
  *         │       └─► deriveChanges ──► handshake, snapshots, events, metrics, logs
  *         │
  *         └── client requests, timeouts, disk and snapshot results (see lib/raft/input.ts)
+ *
+ *     channelSend$ ─► publishChannels ───────────────────────────────► subscribers   not logged
  *
  * `step` is the Raft core, and it performs no I/O. It handles one batch of inputs (a turn) and
  * returns an output that describes what to send, persist and apply. Votes and acknowledgements must
@@ -105,7 +108,8 @@ export function raftLoop(
   );
   const durable$ = output$.pipe(filter(needsSync), groupCommit(log, context), share());
   const activeOutput$ = output$.pipe(filter(createActivityFilter()), share());
-  const { applied$, serviceInput$ } = service(peerMessage$, link$, activeOutput$, snapshots);
+  const served = service(peerMessage$, link$, activeOutput$, snapshots);
+  const { applied$, serviceInput$, channelSend$ } = served;
   const changes = deriveChanges(output$, initialStatus);
   const snapshotResult$ = snapshots?.run(changes, applied$).pipe(share()) ?? NEVER;
   const snapshotEvent$ = snapshotResult$.pipe(filter((event) => event.kind !== 'retention'));
@@ -123,6 +127,7 @@ export function raftLoop(
     reportLinks(link$),
     runHandshake(context, addressBook, observed),
     publishEvents(context, publisher, observed),
+    publishChannels(context, publisher, channelSend$, getStatus),
     countMetrics(context, observed),
     monitorHealth(context, observed),
     logStateChanges(context, pauses, observed),

@@ -35,7 +35,7 @@ export type ServiceSources = {
 export function serveRequests(
   context: ServiceContext,
   { peerMessage$, link$, output$, applied$ }: ServiceSources,
-  managers: Pick<RequestContext, 'snapshotter' | 'spaceManager'>,
+  managers: Pick<RequestContext, 'snapshotter' | 'spaceManager' | 'publish'>,
   demand: ApplyDemand,
 ): Observable<Input> {
   return stage((out) => {

@@ -9,6 +9,7 @@ import {
   type SnapshotInstaller,
 } from '../lib/server/service/applier.ts';
 import { ApplyDemand } from '../lib/server/service/apply-demand.ts';
+import type { ChannelSend } from '../lib/server/service/channels/messages.ts';
 import { ExpiryScheduler } from '../lib/server/service/expiry-scheduler.ts';
 import { requestClockEntry } from '../lib/server/service/queues/wall-clock-reports.ts';
 import { SpaceManager } from '../lib/server/service/space/manager.ts';
@@ -21,7 +22,7 @@ import type { SnapshotStage } from './snapshots.ts';
 
 /**
  * The half of a node that applies committed entries and serves clients. It runs either in the Raft
- * thread (`createLocalService`) or in a worker thread (worker/). Both returned streams are shared.
+ * thread (`createLocalService`) or in a worker thread (worker/). The returned streams are shared.
  */
 export type ClientService = (
   peerMessage$: Observable<PeerMessage>,
@@ -32,6 +33,8 @@ export type ClientService = (
   readonly applied$: Observable<readonly Applied[]>;
   /** Inputs for the Raft core. Completes when a graceful shutdown has drained all requests. */
   readonly serviceInput$: Observable<Input>;
+  /** The messages that clients send to channels. The event port is in the Raft thread. */
+  readonly channelSend$: Observable<ChannelSend>;
 };
 
 /** The snapshot operations that the client service needs. */
@@ -46,11 +49,13 @@ export function createLocalService(context: ServiceContext): ClientService {
     );
     const sources = { peerMessage$, link$, output$, applied$, ...deriveStatusChanges(output$) };
     const { spaceManager, space$ } = manageSpace(context, sources, snapshotter);
-    const managers = { snapshotter, spaceManager };
+    const channelSend$ = new Subject<ChannelSend>();
+    const publish = (send: ChannelSend): void => channelSend$.next(send);
+    const managers = { snapshotter, spaceManager, publish };
     const request$ = serveRequests(context, sources, managers, demand).pipe(share());
     const background$ = merge(scheduleExpiry(context, sources), space$);
     const serviceInput$ = merge(request$, background$.pipe(untilComplete(request$)));
-    return { applied$, serviceInput$: serviceInput$.pipe(share()) };
+    return { applied$, serviceInput$: serviceInput$.pipe(share()), channelSend$ };
   };
 }
 

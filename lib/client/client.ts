@@ -7,6 +7,9 @@ import { Calls } from './calls/calls.ts';
 import { createRemote, type RemoteOf } from './calls/remote-machine.ts';
 import { UpkeepClient } from './calls/upkeep.ts';
 import { checkCloseOptions } from './calls/validate.ts';
+import { Channel } from './channels/channel.ts';
+import { Channels } from './channels/channels.ts';
+import type { ChannelSubscription } from './channels/subscription.ts';
 import { Closure } from './closure.ts';
 import { Coordinator } from './cluster/coordinator.ts';
 import type { ClientState } from './cluster/state.ts';
@@ -18,6 +21,7 @@ import {
   type EventsOptions,
   type LocalOptions,
   resolveClientOptions,
+  type SubscribeOptions,
   type WatchOptions,
 } from './options.ts';
 import type { Platform } from './platform.ts';
@@ -56,6 +60,8 @@ export type { Election, ElectionLeader } from './recipes/election.ts';
 export type { LockState } from './recipes/lock.ts';
 export type {
   Arguments,
+  Channel,
+  ChannelSubscription,
   ClientOptions,
   ClientState,
   ClusterEvent,
@@ -73,6 +79,7 @@ export type {
   RequestOptions,
   Reread,
   Result,
+  SubscribeOptions,
   WaitOptions,
   Watch,
   WatchItem,
@@ -115,6 +122,7 @@ export class Client {
   readonly #contenders: Contenders;
   readonly #leases: HeldLeases;
   readonly #queues: Queues;
+  readonly #channels: Channels;
   /** Set by the first call to `close`. Resolves when the sockets have closed. */
   #closed: Promise<void> | null = null;
 
@@ -135,6 +143,7 @@ export class Client {
     this.#contenders = new Contenders(context, settings.awaitStart);
     this.#leases = new HeldLeases(context);
     this.#queues = new Queues(this.#calls, context, settings, options.pendingMax);
+    this.#channels = new Channels(this.#coordinator.channelContext, options.pendingMax);
     testClock?.listen(this.#queues, this.#queues.closed);
   }
 
@@ -483,6 +492,23 @@ export class Client {
   }
 
   /**
+   * Returns a handle for the channel `name`, whose messages reach its current subscribers on all
+   * nodes. They are not stored.
+   * @example
+   * const news = client.channel('news');
+   * const subscription = news.subscribe({ onGap: () => console.log('some news may be missing') });
+   * await subscription.ready;
+   * await news.send({ title: 'Tea is back' });
+   * for await (const message of subscription) {
+   *   console.log(message);
+   *   break; // Leaving the loop closes the subscription.
+   * }
+   */
+  channel<Value = unknown>(name: string): Channel<Value> {
+    return new Channel<Value>(this.#channels, name);
+  }
+
+  /**
    * Returns a local `Map` of the keys under `prefix` that is kept up to date. Resolves once all
    * current keys are loaded. `signal` limits only that wait.
    * @example
@@ -685,7 +711,8 @@ export class Client {
    */
   async close(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
     const waitMs = checkCloseOptions(options);
-    if (waitMs > 0) await this.#coordinator.drain(waitMs, () => this.#queues.isPublishing);
+    const hasUnsent = (): boolean => this.#queues.isPublishing || this.#channels.isSending;
+    if (waitMs > 0) await this.#coordinator.drain(waitMs, hasUnsent);
     this.#closed ??= this.#close();
     await this.#closed;
   }
@@ -700,7 +727,7 @@ export class Client {
     // Wait only if there is something to release. Otherwise close synchronously, so that the client
     // rejects further requests immediately.
     if (this.#contenders.isBusy || this.#leases.isBusy || this.#queues.hasConsumers) await released;
-    await this.#coordinator.close();
+    await Promise.all([this.#channels.close(), this.#coordinator.close()]);
   }
 
   /** Calls `close`, for `await using`. */

@@ -399,6 +399,8 @@ export type Status = {
   };
   /** Whether the node can serve a backup over the network. */
   readonly backups?: boolean;
+  /** Whether the node supports channels. */
+  readonly channels?: boolean;
   /** The time since the node started, in milliseconds. */
   readonly uptime: number;
   readonly version: string;

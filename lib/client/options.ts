@@ -12,8 +12,9 @@ export type ClientOptions = {
   /** The client endpoints of some nodes, or preferably all, in the form `tcp://HOST:PORT`. */
   readonly endpoints: readonly string[];
   /**
-   * The event endpoints that watches and `events` subscribe to instead of the advertised ones, such
-   * as a forwarded port. Watches that cannot reach any event port poll for changes.
+   * The event endpoints that watches, channels and `events` subscribe to instead of the advertised
+   * ones, such as forwarded ports. Channels need one for each node. Watches that cannot reach any
+   * event port poll for changes.
    */
   readonly eventEndpoints?: readonly string[] | undefined;
   /**
@@ -46,8 +47,8 @@ export type ClientOptions = {
   readonly awaitStart?: boolean | undefined;
   /**
    * The maximum number of pending requests. Further requests fail with `TOO_MANY_PENDING`. The requests
-   * that keep locks, leases and watches alive do not count. If it is not set, as many calls of `publish`
-   * may wait as fit in `pendingBytesMax` at 512 bytes each, which is 131,072 by default.
+   * that keep locks, leases and watches alive do not count. If it is not set, as many calls of `publish`,
+   * and of `send`, may wait as fit in `pendingBytesMax` at 512 bytes each, which is 131,072 by default.
    * @default 16384
    */
   readonly pendingMax?: number | undefined;
@@ -138,6 +139,17 @@ export type EventsOptions = {
    */
   readonly bufferBytes?: number | undefined;
   /** Closes the stream when aborted. */
+  readonly signal?: AbortSignal | undefined;
+};
+
+/** The options of `Channel.subscribe`. */
+export type SubscribeOptions = {
+  /**
+   * Called if messages may have been missed, before the next message is delivered, and also if none
+   * follows. Reload whatever the messages keep up to date. If it throws, the subscription fails.
+   */
+  readonly onGap?: (() => void) | undefined;
+  /** Closes the subscription when aborted. */
   readonly signal?: AbortSignal | undefined;
 };
 
@@ -260,6 +272,18 @@ export function resolveEventsOptions(
 ): Pick<WatchSettings, keyof EventsOptions> {
   const { bufferBytes, signal } = WATCH_RULES;
   return resolveOptions(options, { bufferBytes, signal });
+}
+
+/**
+ * Validates the options of `Channel.subscribe`.
+ * @throws {ConfigError} Listing the invalid options.
+ */
+export function resolveSubscribeOptions(options: SubscribeOptions): {
+  readonly signal: AbortSignal | null;
+  readonly onGap: (() => void) | null;
+} {
+  const onGap = optional<() => void>((value) => typeof value === 'function', 'be a function');
+  return resolveOptions(options, { signal: WATCH_RULES.signal, onGap });
 }
 
 /**

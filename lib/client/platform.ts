@@ -56,6 +56,8 @@ export type SubscriptionOptions = {
   readonly topics: readonly string[];
   readonly auth: ClientAuth;
   readonly onMessage: (frames: readonly Buffer[]) => void;
+  /** The longest pause between two attempts to connect. The default is a second. */
+  readonly reconnectMsMax?: number;
   readonly onUp?: () => void;
   /** Called when the connection is lost or cannot be established. It is retried automatically. */
   readonly onDisconnected?: () => void;

@@ -1,15 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Context, XPublisher } from 'zeromq';
+import { SYNC_TOPIC_PREFIX } from '../protocol/channels.ts';
 import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import type { Authenticator } from './authenticator.ts';
 import { ListenError, listenAt } from './listen.ts';
 import type { NodeEndpoints } from './network.ts';
-import { receiveMessages } from './receive.ts';
+import { AsyncQueue, receiveMessages } from './receive.ts';
 import { detach, RetainedBytes, sumBytes } from './retained-bytes.ts';
 import type { SlowConsumerAction, SlowConsumerMetrics } from './slow-consumers.ts';
 import { EVENT_PORT_OPTIONS } from './sockets.ts';
-import { Subscriptions } from './subscriptions.ts';
+import { PREFIXES_MAX, Subscriptions } from './subscriptions.ts';
 
 /** The limit on unread events. Subscribers share one copy of an event, so it is also the total. */
 const UNREAD_BYTES_MAX = 64 << 20;
@@ -30,6 +31,11 @@ export type EventPortOptions = {
 };
 
 type Event = [topic: string, body: Uint8Array];
+/** An event that was offered has the function that receives the result. */
+type QueuedEvent = [...Event, onResult?: ((isAccepted: boolean) => void) | undefined];
+
+/** The start of a message that subscribes to a sync topic. */
+const SYNC_SUBSCRIPTION = `\x01${SYNC_TOPIC_PREFIX}`;
 
 /**
  * The XPUB socket on which a node publishes heartbeats and events.
@@ -49,8 +55,10 @@ export class EventPort {
   subscriptions: Subscriptions;
   /** Called after `subscriptions` may have changed. */
   onSubscriptionChange = (): void => {};
+  readonly syncRequests = new AsyncQueue<string>(PREFIXES_MAX);
+  dropCount = 0;
   /** The events that wait for an earlier send to settle, or for the end of a reset. */
-  #outbox: Event[] = [];
+  #outbox: QueuedEvent[] = [];
   #heldBytes = 0;
   #isHolding = false;
   #sending: Promise<void> | null = null;
@@ -89,6 +97,8 @@ export class EventPort {
     const onMessage = (message: Buffer): void => {
       subscriptions.handleMessage(message);
       this.onSubscriptionChange();
+      if (message.toString('latin1', 0, SYNC_SUBSCRIPTION.length) === SYNC_SUBSCRIPTION)
+        this.syncRequests.push(message.toString('utf8', 1));
     };
     readSubscriptions(socket, onMessage).catch(this.#onError);
     return subscriptions;
@@ -141,7 +151,17 @@ export class EventPort {
   publish(topic: string, body: Uint8Array): void {
     if (this.#isClosed) return;
     if (this.#isHolding && topic === HEARTBEAT_TOPIC) return this.#sendOrDrop([topic, body]);
-    this.#outbox.push([topic, detach(body, SHARED_BYTES_MAX)]);
+    this.#enqueue(topic, body);
+  }
+
+  /** See `Network.offer`. */
+  offer(topic: string, body: Uint8Array): Promise<boolean> {
+    if (this.#isClosed) return Promise.resolve(true);
+    return new Promise((resolve) => this.#enqueue(topic, body, resolve));
+  }
+
+  #enqueue(...[topic, body, onResult]: QueuedEvent): void {
+    this.#outbox.push([topic, detach(body, SHARED_BYTES_MAX), onResult]);
     if (!this.#isHolding) this.#sending ??= this.#sendOutbox();
     else {
       this.#heldBytes += body.length;
@@ -160,17 +180,24 @@ export class EventPort {
     while (this.#outbox.length > 0 && !this.#isHolding) {
       const events = this.#outbox;
       this.#outbox = [];
-      for (const [topic, body] of events) {
+      for (const [topic, body, onResult] of events) {
         const event: Event = [topic, this.#inSocket.track([body], null)[0] as Uint8Array];
         try {
           await (this.#socket.closed ? null : this.#socket.send(event));
+          onResult?.(true);
         } catch (error) {
-          if ((error as NodeJS.ErrnoException).code === 'EAGAIN') this.#report('drop-events', {});
-          this.#sendOrDrop(event);
+          if (onResult) onResult(false);
+          else this.#onFull(event, error as NodeJS.ErrnoException);
         }
       }
     }
     this.#sending = null;
+  }
+
+  #onFull(event: Event, { code }: NodeJS.ErrnoException): void {
+    if (code === 'EAGAIN') this.#report('drop-events', {});
+    this.dropCount += 1;
+    this.#sendOrDrop(event);
   }
 
   /**
@@ -192,6 +219,7 @@ export class EventPort {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.syncRequests.end();
     this.#stopHolding();
     if (this.#sending) await this.#sending;
     await this.#closeSocket();

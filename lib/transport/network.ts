@@ -69,6 +69,15 @@ export interface Network {
   readonly subscribers?: Subscribers | undefined;
   /** Publishes an event. As with PUB, it is dropped for subscribers that have fallen behind. */
   publish(topic: string, body: Uint8Array): void;
+  /**
+   * Publishes an event, unless one of its subscribers has just fallen behind. It then reaches nobody,
+   * and the result is false. After a `publish`, that subscriber is skipped until it has caught up.
+   */
+  offer(topic: string, body: Uint8Array): Promise<boolean>;
+  /** Returns how often `publish` has started to drop events for a subscriber. */
+  countDrops(): number;
+  /** Each sync topic (lib/protocol/channels.ts) that gets its first subscriber. */
+  readonly syncRequests: AsyncIterable<string>;
 
   /** Closes all sockets, and resolves when the ports are free. It is idempotent. */
   close(): Promise<void>;

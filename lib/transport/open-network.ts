@@ -162,6 +162,9 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
       },
     },
     publish: (topic, body) => events.publish(topic, body),
+    offer: (topic, body) => events.offer(topic, body),
+    countDrops: () => events.dropCount,
+    syncRequests: events.syncRequests,
     close: resources.close,
   };
 }

@@ -67,6 +67,10 @@ export const METRICS = {
     'Total number of times that a client or subscriber exceeded a limit on unread data, by action taken.',
   raftmq_sessions: 'Number of open client sessions.',
   raftmq_leases: 'Number of active leases.',
+  raftmq_channel_messages_total:
+    'Total number of messages that clients have sent to channels through this node.',
+  raftmq_channel_bytes_total:
+    'Total size of the requests with which clients have sent messages to channels through this node, in bytes.',
   raftmq_queues: 'Number of work queues.',
   raftmq_queue_jobs: 'Number of jobs in a queue, by queue and state.',
   raftmq_queue_bytes: 'Total size of the jobs in a queue, including dead letters, in bytes.',

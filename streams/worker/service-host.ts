@@ -1,4 +1,4 @@
-import { merge, Subject, type Subscription, share, tap } from 'rxjs';
+import { merge, mergeMap, Subject, type Subscription, share, tap } from 'rxjs';
 import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Millis } from '../../lib/raft/types.ts';
 import type { ServiceContext } from '../../lib/server/context.ts';
@@ -151,7 +151,7 @@ export class ServiceHost {
       shutdown: this.#shutdown,
     };
     const link$ = primaryLinks(fromSocket(network.links, clock)).pipe(share());
-    const { applied$, serviceInput$ } = createLocalService(context)(
+    const { applied$, serviceInput$, channelSend$ } = createLocalService(context)(
       this.#peerMessage$,
       link$,
       this.#output$,
@@ -165,6 +165,11 @@ export class ServiceHost {
         }),
       ),
       applied$.pipe(tap((batch) => this.#reportApplied(batch))),
+      channelSend$.pipe(
+        mergeMap(({ messages, onPublished }) =>
+          this.#channel.call('publish', withCopiedBytes(messages)).then(onPublished),
+        ),
+      ),
     ).subscribe({ error: (reason: unknown) => this.fail(reason) });
   }
 

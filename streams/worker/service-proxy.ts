@@ -9,6 +9,7 @@ import {
   summarizeOutput,
   withoutEntries,
 } from '../../lib/server/output-summary.ts';
+import type { ChannelSend } from '../../lib/server/service/channels/messages.ts';
 import { hasObservers, hasWatchers } from '../../lib/server/service/events/publisher.ts';
 import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
@@ -66,6 +67,7 @@ export class ServiceProxy implements RecoverableStateMachine {
   readonly #exited: Promise<void>;
   readonly #input$ = new Subject<Input>();
   readonly #applied$ = new Subject<readonly Applied[]>();
+  readonly #channelSend$ = new Subject<ChannelSend>();
   /** Set by `service`, before any request is served. */
   #context!: ProxyContext;
   #snapshots: ServiceSnapshots | null = null;
@@ -91,6 +93,8 @@ export class ServiceProxy implements RecoverableStateMachine {
       this.#applied$.next([...results, { index: progress.applied, reply: null, changes: [] }]);
     },
     log: ({ level, event, fields }) => this.#logger[level](event, fields),
+    publish: (messages) =>
+      new Promise((onPublished) => this.#channelSend$.next({ messages, onPublished })),
     drained: () => this.#input$.complete(),
     failed: (error) => this.fail(deserializeError(error)),
     load: ({ from, bytesMax }) => this.#context.log.read(from, bytesMax).then(packEntries),
@@ -134,7 +138,7 @@ export class ServiceProxy implements RecoverableStateMachine {
         untilComplete(this.#input$),
         share(),
       );
-      return { applied$: this.#applied$, serviceInput$ };
+      return { applied$: this.#applied$, serviceInput$, channelSend$: this.#channelSend$ };
     };
   }
 

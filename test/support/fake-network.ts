@@ -17,6 +17,7 @@ export class FakeNetwork implements Network {
   readonly fromClients = new AsyncQueue<ClientMessage>();
   readonly heartbeats = new AsyncQueue<readonly Buffer[]>();
   readonly links = new AsyncQueue<LinkEvent>();
+  readonly syncRequests = new AsyncQueue<string>();
   readonly peerMessages: SentMessage[] = [];
   readonly replies: { readonly client: ClientRoute; readonly frames: readonly Uint8Array[] }[] = [];
   readonly published: { readonly topic: string; readonly body: Uint8Array }[] = [];
@@ -28,6 +29,10 @@ export class FakeNetwork implements Network {
   subscribedPrefix: string | null = '';
   /** The subscriptions that `listSubscriptions` selects from. */
   subscriptions: readonly string[] = [];
+
+  /** The topics of which a subscriber's queue is full, until an event is dropped for it. */
+  readonly fullTopics = new Set<string>();
+  #dropCount = 0;
 
   readonly peers: PeerEndpoints[] = [];
 
@@ -71,10 +76,22 @@ export class FakeNetwork implements Network {
   }
 
   publish(topic: string, body: Uint8Array): void {
+    if (this.fullTopics.delete(topic)) this.#dropCount += 1;
     this.published.push({ topic, body });
   }
 
+  async offer(topic: string, body: Uint8Array): Promise<boolean> {
+    if (this.fullTopics.has(topic)) return false;
+    this.publish(topic, body);
+    return true;
+  }
+
+  countDrops(): number {
+    return this.#dropCount;
+  }
+
   async close(): Promise<void> {
+    this.syncRequests.end();
     for (const queue of [this.fromPeers, this.fromClients, this.heartbeats, this.links])
       queue.end();
   }

@@ -108,6 +108,8 @@ export class Connection {
   epoch = 0;
   /** Whether the node has reported, in this epoch, that it accepts multi-request frames. */
   supportsMultiRequest = false;
+  /** Whether the node supported channels at the time of its last status. */
+  supportsChannels = false;
   /**
    * The node's incarnation, which identifies it in the `quorum` argument of a read, or null if it
    * cannot be part of a quorum.

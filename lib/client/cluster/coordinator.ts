@@ -1,5 +1,6 @@
 import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts';
 import { FEATURES, type Feature, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import type { ChannelContext } from '../channels/context.ts';
 import { type ClientClock, sleep, waitAtMost } from '../clock.ts';
 import type { Closure } from '../closure.ts';
 import { type ClientErrorReply, RaftmqError } from '../error.ts';
@@ -171,6 +172,19 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   submit(op: string, args: Arguments, options: SubmitOptions): Promise<Result> {
     return this.#dispatcher.submit(op, args, options);
+  }
+
+  /** Returns what the senders and subscribers of channels need. */
+  get channelContext(): ChannelContext {
+    return {
+      platform: this.#platform,
+      settings: this.#settings,
+      stalls: this.stalls,
+      closure: this.closure,
+      auth: this.#auth,
+      nodes: this.#nodes,
+      submit: (op, args, options, target) => this.#dispatcher.submit(op, args, options, target),
+    };
   }
 
   /** @throws {ConfigError} If a topic or an option is invalid. */
@@ -377,6 +391,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   #onStatus(connection: Connection, status: Status): void {
     connection.supportsMultiRequest = status.packed === true;
+    connection.supportsChannels = status.channels === true;
     connection.quorumId = status.quorumId ?? null;
     for (const op of status.customWrites ?? []) this.#dispatcher.customWrites.add(op);
     const previousClusterId = this.#nodes.cluster.clusterId;

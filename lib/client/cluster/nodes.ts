@@ -48,7 +48,7 @@ export class NodePool {
   /** The highest cluster version that a node has reported, or 0. */
   clusterVersion = 0;
   /** The log index of the latest known membership. */
-  #membersIndex = -1;
+  membersIndex = -1;
   #members: readonly Member[] = [];
 
   constructor(
@@ -121,7 +121,7 @@ export class NodePool {
     this.#connections.delete(connection);
     this.clearLeader(connection);
     // The next list of members restores any other connection that is still needed.
-    this.#membersIndex = -1;
+    this.membersIndex = -1;
     this.#closing = Promise.all([this.#closing, connection.remove()]).then(() => {});
   }
 
@@ -152,6 +152,12 @@ export class NodePool {
       const isOtherNode = !isSeed && advertisedEndpoint !== endpoint;
       if (isUnresponsive || clusterMatch === 'different' || isOtherNode) connection.checkAddress();
     }
+  }
+
+  /** Whether nodes are available, but none that has ever replied supports channels. */
+  get lacksChannels(): boolean {
+    const nodes = [...this.#connections];
+    return nodes.some(isAvailable) && !nodes.some(({ supportsChannels }) => supportsChannels);
   }
 
   get knowsLeader(): boolean {
@@ -187,12 +193,12 @@ export class NodePool {
   }
 
   /** Returns the best node for the next request, or null if none is available. */
-  choose(): Connection | null {
+  choose(isEligible = isAvailable): Connection | null {
     const now = this.#platform.clock.now();
     let best: Connection | null = null;
     let bestRank = -1;
     for (const connection of this.#connections) {
-      if (!isAvailable(connection)) continue;
+      if (!isEligible(connection)) continue;
       const { isSeed, cooldownUntilMs, term } = connection;
       // A client with a single seed prefers that node, and uses others only while it cannot serve.
       const isPreferred = isSeed || this.#seedCount > 1;
@@ -278,7 +284,7 @@ export class NodePool {
   }
 
   isNewerMembership(index: number): boolean {
-    return this.#settings.follow && index > this.#membersIndex;
+    return this.#settings.follow && index > this.membersIndex;
   }
 
   /**
@@ -287,7 +293,7 @@ export class NodePool {
    */
   updateMembers(members: readonly Member[], index: number): void {
     if (!this.isNewerMembership(index) || members.length === 0) return;
-    this.#membersIndex = index;
+    this.membersIndex = index;
     this.#members = members;
     for (const { id, client } of members) this.#addMember(id, client);
     for (const connection of this.#connections) {

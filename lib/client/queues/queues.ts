@@ -8,7 +8,7 @@ import { describeClosed } from '../closure.ts';
 import type { ClientSettings } from '../options.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { type Arguments, clientError, type RequestOptions, type Result } from '../request.ts';
-import { PendingLimits } from '../requests/pending-limits.ts';
+import { createValueLimits, type PendingLimits } from '../requests/pending-limits.ts';
 import type { SkipListener } from '../test-clock.ts';
 import type { Consumer } from './consumer.ts';
 import { type KeyCall, KeyOrder } from './key-order.ts';
@@ -21,9 +21,6 @@ import { ScheduleSizes } from './schedule-sizes.ts';
 import { Scheduler } from './scheduler.ts';
 import { SharedReads } from './shared-reads.ts';
 import type { PublishOptions, ScheduleOptions } from './types.ts';
-
-/** Roughly the memory that a waiting job needs in addition to its value. */
-const JOB_OVERHEAD_BYTES = 512;
 
 /** Holds the publishers, workers and schedules of one client, which all handles of a queue share. */
 export class Queues implements SkipListener {
@@ -43,23 +40,21 @@ export class Queues implements SkipListener {
   readonly #closed = new AbortController();
   #isClosed = false;
 
-  /** @param pendingMax The option as the application set it. Its default suits requests, not jobs. */
+  /** @param pendingMax The option as the application set it. */
   constructor(
     calls: Calls,
     environment: RecipeEnvironment,
     settings: ClientSettings,
     pendingMax: number | undefined,
   ) {
-    const { pendingBytesMax, requestBytesMax } = settings;
     const timeoutMs = settings.timeoutMs ?? TIMEOUT_MS_DEFAULT;
-    const jobsMax = Math.max(settings.pendingMax, Math.floor(pendingBytesMax / JOB_OVERHEAD_BYTES));
     this.environment = environment;
     this.#calls = calls;
-    this.#limits = new PendingLimits({ pendingMax: pendingMax ?? jobsMax, pendingBytesMax });
+    this.#limits = createValueLimits(settings, pendingMax);
     const context = { clock: environment.clock, request: calls.send, timeoutMs };
     this.#publishers = new Publishers({ ...context, keyOrder: this.#keyOrder });
     this.#scheduler = new Scheduler(environment, timeoutMs);
-    this.#scheduleSizes = new ScheduleSizes(environment, requestBytesMax);
+    this.#scheduleSizes = new ScheduleSizes(environment, settings.requestBytesMax);
   }
 
   get isPublishing(): boolean {

@@ -146,7 +146,7 @@ export class Dispatcher {
       if (signal?.aborted) throw clientError(op, 'ABORTED', ABORTED_MESSAGE);
       if (!isTimeout(timeoutMs))
         throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
-      const isInternal = target !== null || isSessionOperation(op);
+      const isInternal = (target !== null && !options.isUpkeep) || isSessionOperation(op);
       const origin = isInternal ? 'internal' : options.isUpkeep ? 'upkeep' : 'application';
       if (origin === 'application') this.#limits.check(op);
       if (!isInternal) this.#context.wake();
@@ -277,7 +277,8 @@ export class Dispatcher {
 
   #resolve(pending: ClientRequest, result: Result): void {
     this.#remove(pending, true);
-    if (pending.spec.origin !== 'internal') this.successCount += 1;
+    // A request for a specific node needs no leader, so its success says nothing about one.
+    if (pending.spec.origin !== 'internal' && pending.spec.target === null) this.successCount += 1;
     pending.spec.resolve(result);
   }
 
@@ -307,7 +308,13 @@ export class Dispatcher {
   /** Moves queued requests, and in-flight requests that are safe to resend, to another node. */
   onUnresponsive(connection: Connection): void {
     for (const pending of this.#pending.all) {
-      if (pending.sentOn === connection && isSafeToResend(pending)) this.#resend(pending);
+      if (pending.sentOn !== connection) continue;
+      if (isSafeToResend(pending)) this.#resend(pending);
+      else if (pending.spec.target !== null && pending.spec.origin !== 'internal') {
+        // The caller has chosen this node, and chooses the next one.
+        const message = `the node at ${connection.endpoint} has stopped replying`;
+        this.#fail(pending, clientErrorReply('TIMEOUT', message, 'unknown'));
+      }
     }
     this.queue.scheduleFlush();
   }

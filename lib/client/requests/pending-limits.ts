@@ -3,6 +3,19 @@ import { clientError } from '../request.ts';
 
 type Limits = Pick<ClientSettings, 'pendingMax' | 'pendingBytesMax'>;
 
+/** Roughly the memory that a waiting job or message needs in addition to its value. */
+const VALUE_OVERHEAD_BYTES = 512;
+
+/**
+ * Creates the limits for values that wait to be sent in batches.
+ * @param pendingMax The option as the application set it. Its default suits requests, not values.
+ */
+export function createValueLimits(settings: Limits, pendingMax: number | undefined): PendingLimits {
+  const { pendingBytesMax } = settings;
+  const fitting = Math.max(settings.pendingMax, Math.floor(pendingBytesMax / VALUE_OVERHEAD_BYTES));
+  return new PendingLimits({ pendingMax: pendingMax ?? fitting, pendingBytesMax });
+}
+
 /** Enforces `pendingMax` and `pendingBytesMax`, which count only the application's own requests. */
 export class PendingLimits {
   readonly #limits: Limits;

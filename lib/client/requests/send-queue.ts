@@ -43,6 +43,8 @@ export class SendQueue {
   readonly #fail: SendQueueContext['fail'];
   readonly #quorumReads: QuorumReadPlanner;
   #queue: ClientRequest[] = [];
+  /** The requests for specific nodes that were made in this tick. */
+  readonly #forTargets = new Map<Connection, ClientRequest[]>();
   #isFlushScheduled = false;
   #isSending = false;
   #flushedAtMs = Number.NEGATIVE_INFINITY;
@@ -66,8 +68,10 @@ export class SendQueue {
   }
 
   add(pending: ClientRequest): void {
-    const { target } = pending.spec;
-    if (target !== null) this.#sendToTarget(pending, target).catch(this.#onError);
+    const { target, origin } = pending.spec;
+    if (target !== null && origin === 'internal')
+      this.#sendToTarget([pending], target).catch(this.#onError);
+    else if (target !== null) this.#addForTarget(pending, target);
     else {
       this.#queue.push(pending);
       const isBatchFull = this.#queue.length % EAGER_FLUSH_SIZE === 0;
@@ -83,14 +87,27 @@ export class SendQueue {
     if (!this.#isSending && this.#queue.length > 0) this.#sendBatch().catch(this.#onError);
   }
 
-  /** Sends a request to a specific node immediately, bypassing the queue. */
-  async #sendToTarget(pending: ClientRequest, connection: Connection): Promise<void> {
+  #addForTarget(pending: ClientRequest, target: Connection): void {
+    const earlier = this.#forTargets.get(target);
+    if (earlier) return void earlier.push(pending);
+    const requests = [pending];
+    this.#forTargets.set(target, requests);
+    this.#clock.next(() => {
+      this.#forTargets.delete(target);
+      this.#sendToTarget(requests, target).catch(this.#onError);
+    });
+  }
+
+  /** Sends requests to a specific node immediately, bypassing the queue. */
+  async #sendToTarget(requests: ClientRequest[], connection: Connection): Promise<void> {
     const { epoch } = connection;
-    while (connection.up && connection.epoch === epoch && !pending.isSettled) {
-      if (await connection.send([pending])) return;
+    while (connection.up && connection.epoch === epoch && requests.length > 0) {
+      const batch = connection.dequeueBatch(requests, Number.POSITIVE_INFINITY);
+      if (batch.length === 0 || (await connection.send(batch))) continue;
+      requests.unshift(...batch);
       await sleep(this.#clock, SEND_RETRY_MS);
     }
-    if (!pending.isSettled) this.#fail(pending, NODE_DISCONNECTED);
+    for (const pending of requests) if (!pending.isSettled) this.#fail(pending, NODE_DISCONNECTED);
   }
 
   async #flush(): Promise<void> {

@@ -14,7 +14,13 @@ export class EventSource implements Subscription {
   readonly #topics: Set<string>;
   readonly #dial: Dial<Subscriber>;
 
-  constructor({ endpoint, topics, auth, ...callbacks }: SubscriptionOptions) {
+  constructor({
+    endpoint,
+    topics,
+    auth,
+    reconnectMsMax = 1000,
+    ...callbacks
+  }: SubscriptionOptions) {
     const { onMessage, onUp, onDisconnected, onAuthRejected } = callbacks;
     const strategy = auth.strategyFor(endpoint);
     this.#topics = new Set(topics);
@@ -23,7 +29,7 @@ export class EventSource implements Subscription {
       Subscriber,
       {
         reconnectInterval: 50,
-        reconnectMaxInterval: 1000,
+        reconnectMaxInterval: reconnectMsMax,
         receiveHighWaterMark: RECEIVE_QUEUE_MAX,
         tcpKeepaliveIdle: 5,
         tcpKeepaliveInterval: 2,

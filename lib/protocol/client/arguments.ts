@@ -408,6 +408,8 @@ function findConflict(
 ): string | null {
   if (parsed['ttl'] && parsed['lease'])
     return 'a key has either a ttl or a lease; omit one of the two';
+  if (op === 'channel.send' && (parsed['sender'] === null) !== (parsed['number'] === null))
+    return 'sender and number identify a message together; give both or neither';
   if (op !== 'delete.range') return findQueueConflict(op, parsed, version);
   if (parsed['all']) return null;
   const { from, to, prefix } = parsed;

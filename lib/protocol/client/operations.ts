@@ -26,9 +26,9 @@ export type OperationSpec = {
    * - `write`: on every node, as a log entry;
    * - `read`: on one node, against its database;
    * - `change` and `transfer`: on the leader;
-   * - `local` and `snapshot`: on the node that receives the request.
+   * - `local`, `snapshot` and `send`: on the node that receives the request.
    */
-  readonly kind: 'write' | 'read' | 'change' | 'transfer' | 'snapshot' | 'local';
+  readonly kind: 'write' | 'read' | 'change' | 'transfer' | 'snapshot' | 'local' | 'send';
   /**
    * The state that the operation accesses. `key` means the single key in its arguments, and `keys`
    * means any number of keys.
@@ -39,6 +39,7 @@ export type OperationSpec = {
     | 'leases'
     | 'sessions'
     | 'queues'
+    | 'channels'
     | 'members'
     | 'node'
     | 'machine';
@@ -390,6 +391,22 @@ export const OPERATIONS = {
     args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } },
   },
   ...QUEUE_OPERATIONS,
+  'channel.send': {
+    ...WRITE,
+    since: 1,
+    sharesName: true,
+    kind: 'send',
+    touches: 'channels',
+    mayGrow: false,
+    renewsTtl: false,
+    args: {
+      channel: { type: 'queue' },
+      values: { type: 'values' },
+      sender: { ...UINT, optional: true },
+      number: { ...UINT, max: 2 ** 52, optional: true },
+      moved: { ...UINT, optional: true },
+    },
+  },
   status: { ...LOCAL_QUERY, since: 1, help: 'show the status of one node' },
   members: { ...LOCAL_QUERY, since: 1, help: 'list the members of the cluster' },
   digest: { ...LOCAL_QUERY, since: 3 },

@@ -23,6 +23,7 @@ import type { DashboardAuth } from '../observability/dashboard/auth.ts';
 import type { QueueOverview } from '../observability/queue-scan.ts';
 import { type OutputSummary, withoutEntries } from '../output-summary.ts';
 import type { PeerFindings } from '../peers/peer-status.ts';
+import type { ChannelMessages } from '../service/channels/messages.ts';
 import type { SnapshotRange } from '../snapshots/downloads.ts';
 import type { SnapshotTransfers } from '../snapshots/transfers.ts';
 import type { TransferableBytes } from './channel.ts';
@@ -65,6 +66,8 @@ export type RaftMethods = {
   input(input: Serialized<Input>): void;
   applied(applied: ApplyProgress & { readonly results: readonly Applied[] }): void;
   log(line: { readonly level: LogLevel; readonly event: string; readonly fields: LogFields }): void;
+  /** Resolves once the messages of a channel are published. */
+  publish(messages: ChannelMessages): Promise<void>;
   /** Reports that no request is pending any more, after `shutdown`. */
   drained(): void;
   failed(error: SerializedError): void;

@@ -21,6 +21,8 @@ export type SocketsContext = SimContext & {
   readonly subscriptions: {
     topicsAt(id: NodeId): readonly string[];
     onChangeAt(id: NodeId, listener: () => void): void;
+    onSyncAt(id: NodeId, listener: (topic: string) => void): void;
+    isFull(id: NodeId, topic: string): boolean;
     onPublish(id: NodeId, topic: string, body: Uint8Array): void;
   };
   readonly watches: {
@@ -35,6 +37,7 @@ export class SimSockets implements Network {
   readonly fromClients = new AsyncQueue<ClientMessage>();
   readonly heartbeats: AsyncQueue<readonly Buffer[]> = new AsyncQueue(HEARTBEAT_QUEUE_MAX);
   readonly links = new AsyncQueue<LinkEvent>();
+  readonly syncRequests = new AsyncQueue<string>();
   readonly subscribers: Subscribers = {
     isEmpty: () => !this.hasSubscriberUnder(''),
     onChange: (listener) => this.#sim.subscriptions.onChangeAt(this.#id, listener),
@@ -45,10 +48,12 @@ export class SimSockets implements Network {
   /** The address of each dialed peer, by link ID. */
   #dialled = new Map<number, NodeId>();
   readonly #connected = new Set<NodeId>();
+  #dropCount = 0;
 
   constructor(id: NodeId, sim: SocketsContext) {
     this.#id = id;
     this.#sim = sim;
+    sim.subscriptions.onSyncAt(id, (topic) => this.syncRequests.push(topic));
   }
 
   setPeers(peers: readonly PeerEndpoints[]): readonly string[] {
@@ -103,6 +108,7 @@ export class SimSockets implements Network {
   publish(topic: string, body: Uint8Array): void {
     const { network, checker, watches, subscriptions } = this.#sim;
     if (topic === HEARTBEAT_TOPIC) network.publishHeartbeat(this.#id, topic, body);
+    if (subscriptions.isFull(this.#id, topic)) this.#dropCount += 1;
     this.#sim.observe(() => {
       checker.forNode(this.#id)?.checkPublish(topic, body);
       watches.onPublish(this.#id, topic, body);
@@ -110,7 +116,18 @@ export class SimSockets implements Network {
     });
   }
 
+  async offer(topic: string, body: Uint8Array): Promise<boolean> {
+    if (this.#sim.subscriptions.isFull(this.#id, topic)) return false;
+    this.publish(topic, body);
+    return true;
+  }
+
+  countDrops(): number {
+    return this.#dropCount;
+  }
+
   async close(): Promise<void> {
+    this.syncRequests.end();
     for (const source of [this.fromPeers, this.fromClients, this.heartbeats, this.links])
       source.end();
   }

@@ -1,19 +1,22 @@
 import type { Subscription, SubscriptionOptions } from '../../client/platform.ts';
+import { SYNC_TOPIC_PREFIX } from '../../protocol/channels.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { ClientLink, type LinkOwner } from './link.ts';
 
-/** The size of a subscriber's queue. Further events are dropped, as by a PUB socket. */
+/** The size of a subscriber's queue. As by a PUB socket, further events are dropped until it is half empty. */
 const QUEUE_MAX = 32;
 
 /** The SUB sockets of all client libraries in a run. */
 export class Subscriptions {
   readonly #byNode = new Map<NodeId, Set<SimSubscription>>();
   readonly #listeners = new Map<NodeId, () => void>();
+  readonly #syncListeners = new Map<NodeId, (topic: string) => void>();
 
   open(owner: LinkOwner, name: string, node: NodeId, options: SubscriptionOptions): Subscription {
     const open = this.#byNode.get(node) ?? new Set();
     const subscription: SimSubscription = new SimSubscription(owner, name, node, options, {
       onReachedNode: () => this.#listeners.get(node)?.(),
+      onSync: (topic) => this.#syncListeners.get(node)?.(topic),
       onClosed: () => open.delete(subscription),
     });
     this.#byNode.set(node, open.add(subscription));
@@ -23,6 +26,16 @@ export class Subscriptions {
   /** Sets the function to call when a subscription reaches the node's current process. */
   onChangeAt(node: NodeId, listener: () => void): void {
     this.#listeners.set(node, listener);
+  }
+
+  /** Sets the function to call when the subscription of a sync topic reaches that process. */
+  onSyncAt(node: NodeId, listener: (topic: string) => void): void {
+    this.#syncListeners.set(node, listener);
+  }
+
+  /** Returns whether an event would be the first that the node drops for one of its subscribers. */
+  isFull(node: NodeId, topic: string): boolean {
+    return [...(this.#byNode.get(node) ?? [])].some((it) => it.isFull(topic));
   }
 
   /** Returns the topics whose subscription has reached the node. */
@@ -35,7 +48,7 @@ export class Subscriptions {
   }
 }
 
-type Callbacks = { onReachedNode(): void; onClosed(): void };
+type Callbacks = { onReachedNode(): void; onSync(topic: string): void; onClosed(): void };
 
 class SimSubscription implements Subscription {
   readonly #options: SubscriptionOptions;
@@ -43,6 +56,7 @@ class SimSubscription implements Subscription {
   readonly #topics: Set<string>;
   readonly #callbacks: Callbacks;
   #atNode: { readonly epoch: number | null; readonly topics: readonly string[] } | null = null;
+  #isDropping = false;
 
   constructor(
     owner: LinkOwner,
@@ -79,14 +93,27 @@ class SimSubscription implements Subscription {
     const sent = { epoch: this.#link.epoch, topics: [...this.#topics] };
     this.#link.sendToNode((onRead) => {
       onRead();
+      const before = this.topicsAtNode;
       this.#atNode = sent;
       this.#callbacks.onReachedNode();
+      for (const topic of sent.topics)
+        if (topic.startsWith(SYNC_TOPIC_PREFIX) && !before.includes(topic))
+          this.#callbacks.onSync(topic);
     });
   }
 
+  isFull(topic: string): boolean {
+    return this.#link.unread >= QUEUE_MAX && !this.#isDropping && this.#wants(topic);
+  }
+
+  #wants(topic: string): boolean {
+    return this.topicsAtNode.some((prefix) => topic.startsWith(prefix));
+  }
+
   onPublish(topic: string, body: Uint8Array): void {
-    const isWanted = this.topicsAtNode.some((prefix) => topic.startsWith(prefix));
-    if (!isWanted || this.#link.unread >= QUEUE_MAX) return;
+    if (!this.#wants(topic)) return;
+    this.#isDropping = this.#link.unread >= (this.#isDropping ? QUEUE_MAX / 2 : QUEUE_MAX);
+    if (this.#isDropping) return;
     const frames = [Buffer.from(topic), Buffer.from(body)];
     this.#link.sendToClient(() => this.#options.onMessage(frames));
   }

@@ -472,9 +472,9 @@ test('the table of operations in docs/protocol.md matches OPERATIONS', (t) => {
 
 test('only the original operations have version 1, so replicas do not diverge during an upgrade', (t) => {
   const version1Operations = Object.entries(OPERATIONS as Readonly<Record<string, OperationSpec>>)
-    .filter(
-      ([, { since, kind, sharesName }]) => since === 1 && !(kind === 'snapshot' && sharesName),
-    )
+    .filter(([, { since }]) => since === 1)
+    // These run only on the node that receives them, and never reach the log.
+    .filter(([, { kind, sharesName }]) => !(['snapshot', 'send'].includes(kind) && sharesName))
     .map(([name]) => name.replace(/^(lease|session|member)\..*/, '$1'));
   const expectedNames =
     'put get delete cas range txn changes lease session status members member transfer snapshot';

@@ -66,6 +66,7 @@ function collectServiceMetrics({ limits }: RaftContext, metrics: ServiceMetrics)
   return {
     ...metrics.requests.metrics,
     ...metrics.slowConsumers.metrics,
+    ...metrics.channelMetrics,
     raftmq_pending_requests: metrics.gauge('pendingRequests'),
     raftmq_pending_requests_limit: limits.pendingRequests,
     raftmq_pending_request_bytes: metrics.gauge('pendingBytes'),

@@ -87,13 +87,15 @@ class RequestMetrics {
 }
 
 const GAUGES = ['pendingRequests', 'pendingBytes', 'sessions', 'leases'] as const;
+const CHANNEL_COUNTERS = ['raftmq_channel_messages_total', 'raftmq_channel_bytes_total'] as const;
 type Gauge = (typeof GAUGES)[number];
 const SLOTS =
   RequestMetrics.SLOTS +
   2 * EventLoopMetrics.SLOTS +
   Histogram.SLOTS +
   SlowConsumerMetrics.SLOTS +
-  GAUGES.length;
+  GAUGES.length +
+  CHANNEL_COUNTERS.length;
 
 /**
  * Metrics of the client service. They are in shared memory, and each value is written by only one
@@ -108,6 +110,7 @@ export class ServiceMetrics {
   readonly applies: Histogram;
   readonly slowConsumers: SlowConsumerMetrics;
   readonly #gauges: Float64Array;
+  readonly #channelCounters: Float64Array;
 
   /** @param memory The `memory` of an instance on another thread, to share its values. */
   constructor(memory = new SharedArrayBuffer(SLOTS * Float64Array.BYTES_PER_ELEMENT)) {
@@ -123,6 +126,16 @@ export class ServiceMetrics {
     this.applies = new Histogram(allocate(Histogram.SLOTS));
     this.slowConsumers = new SlowConsumerMetrics(allocate(SlowConsumerMetrics.SLOTS));
     this.#gauges = allocate(GAUGES.length);
+    this.#channelCounters = allocate(CHANNEL_COUNTERS.length);
+  }
+
+  countChannelMessages(count: number, bytes: number): void {
+    (this.#channelCounters[0] as number) += count;
+    (this.#channelCounters[1] as number) += bytes;
+  }
+
+  get channelMetrics(): MetricValues {
+    return Object.fromEntries(CHANNEL_COUNTERS.map((name, i) => [name, this.#channelCounters[i]]));
   }
 
   gauge(name: Gauge): number {

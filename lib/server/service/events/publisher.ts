@@ -5,6 +5,7 @@ import {
   batchTopic,
   createHeartbeatFields,
   type EventFields,
+  type EventHeader,
   encodeEvent,
   HEARTBEAT_TOPIC,
   KEY_TOPIC_PREFIX,
@@ -64,11 +65,17 @@ export class EventPublisher {
 
   /** Publishes an event, unless its topic has no subscriber. */
   publish<T extends Topic>(topic: T, fields: EventFields[T]): void {
-    const { network, clock, identity } = this.#context;
+    const { network } = this.#context;
     if (!network.hasSubscriber(topic)) return;
+    const { node, at, seq } = this.nextHeader();
+    network.publish(topic, encodeEvent({ node, at, seq, ...fields }));
+  }
+
+  /** Returns the header of an event that the caller is about to publish. */
+  nextHeader(): EventHeader {
+    const { clock, identity } = this.#context;
     this.#seq += 1;
-    const event = { node: identity.node, at: clock.wall(), seq: this.#seq, ...fields };
-    network.publish(topic, encodeEvent(event));
+    return { node: identity.node, at: clock.wall(), seq: this.#seq };
   }
 
   /** Publishes the leader's heartbeat. One publish reaches every follower, and a lone node may need none. */

@@ -1,3 +1,4 @@
+import { CHANNEL_SEND } from '../../../protocol/channels.ts';
 import { FastPathBatch } from '../../../protocol/client/fast-batch.ts';
 import { findOperation } from '../../../protocol/client/operations.ts';
 import type { StateMachine } from '../../../storage/state-machine.ts';
@@ -14,7 +15,7 @@ export function metricName(
   op: string,
 ): string {
   if (op === 'call' || op === 'query') return stateMachine.machineName === undefined ? 'other' : op;
-  return findOperation(op, isBuiltIn(stateMachine)) ? op : 'other';
+  return findOperation(op, isBuiltIn(stateMachine) || op === CHANNEL_SEND) ? op : 'other';
 }
 
 /** Returns whether a read must be served by the leader (see `LogTime.readsClock`). */

@@ -1,4 +1,5 @@
 import { createTicket, TICKET_TTL_MS } from '../../../auth/dashboard-token.ts';
+import { CHANNEL_SEND } from '../../../protocol/channels.ts';
 import {
   findOperation,
   formatVersionError,
@@ -13,6 +14,7 @@ import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Principal } from '../../../transport/authenticator.ts';
 import type { RaftContext, ServiceContext } from '../../context.ts';
 import { SnapshotTransfers } from '../../snapshots/transfers.ts';
+import { isRouted } from '../reserved-operations.ts';
 import { describeMachineVersions, findMachineVersion, listCustomWrites } from './machine-status.ts';
 import { checkVersion } from './validate.ts';
 
@@ -61,6 +63,7 @@ const HANDLERS: {
       ...buildStatusReply(context, status),
       ...(quorumId !== undefined && { quorumId }),
       ...(customWrites.length > 0 && { customWrites }),
+      ...(!isRouted(context.stateMachine, CHANNEL_SEND) && { channels: true }),
     };
   },
   members: (context, status) => {

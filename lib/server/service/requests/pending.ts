@@ -9,7 +9,7 @@ import type { Requester } from './reply-buffer.ts';
  * The kind of a pending request; `change` is a membership change. Reads have no effect. For every
  * other kind, the outcome is unknown if contact with the leader is lost.
  */
-export type RequestKind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot';
+export type RequestKind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot' | 'send';
 
 /** The request ID of a transfer that a leader starts itself, to shut down or for lack of space. */
 export const OWN_TRANSFER_ID = 0;

@@ -8,6 +8,7 @@ import { type ClientMessage, isDisconnect, type LinkEvent } from '../../../trans
 import type { ServiceContext } from '../../context.ts';
 import type { OutputSummary } from '../../output-summary.ts';
 import { isSameLeadership } from '../../status-change.ts';
+import { ChannelSends } from '../channels/sends.ts';
 import { logCrashes } from '../queues/crash-log.ts';
 import { ParkedTakes } from '../queues/parked-takes.ts';
 import { TickPlanner } from '../queues/tick-planner.ts';
@@ -47,6 +48,7 @@ const DELAYED_READ_MS = 250;
  *                           ├─ take with a wait ──► ParkedTakes, then as a write ─┤
  *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► Responder
  *                           ├─ snapshot ──────────► SnapshotRequests ─────────────┤       │
+ *                           ├─ channel.send ──────► ChannelSends ─────────────────┤       │
  *                           ├─ on a follower ─────► forward.ts ───────────────────┘       │
  *                           └─ invalid, or a node-local query ───────────────────► ReplyBuffer
  *
@@ -66,6 +68,7 @@ export class RequestHandler {
   readonly #snapshots: SnapshotRequests;
   readonly #consistencyCheck: ConsistencyCheck;
   readonly #takes: ParkedTakes;
+  readonly #sends: ChannelSends;
   readonly #wallClock: WallClockReports;
   readonly #planner: TickPlanner;
   readonly #reports: ReportExchange;
@@ -73,7 +76,7 @@ export class RequestHandler {
 
   constructor(
     service: ServiceContext,
-    core: Pick<RequestContext, 'submit' | 'fail' | 'snapshotter' | 'spaceManager'>,
+    core: Pick<RequestContext, 'submit' | 'publish' | 'fail' | 'snapshotter' | 'spaceManager'>,
   ) {
     const pending = new PendingTable(service.firstInternalId, service.limits);
     const connectedPeers = new Set<NodeId>();
@@ -105,6 +108,7 @@ export class RequestHandler {
     this.#consistencyCheck = new ConsistencyCheck(context);
     this.#reports = new ReportExchange(context);
     this.#takes = new ParkedTakes(context, this.#admission, (woken) => this.#dispatch(woken));
+    this.#sends = new ChannelSends(context);
     this.#wallClock = new WallClockReports(context);
     this.#planner = new TickPlanner(context, this.#wallClock);
   }
@@ -175,6 +179,7 @@ export class RequestHandler {
     for (const pending of admitted) {
       if (pending.kind === 'read' && (isLeader || !readsClock(this.#context.stateMachine, pending)))
         reads.push(pending);
+      else if (pending.kind === 'send') this.#sends.handle(pending);
       else if (isDefrag(pending)) handleDefrag(this.#context, pending);
       else if (pending.kind === 'snapshot') this.#snapshots.handle(pending);
       else if (!isLeader) toForward.push(pending);

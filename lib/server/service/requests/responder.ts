@@ -14,6 +14,7 @@ import type { NodeId } from '../../../raft/types.ts';
 import type { FastPath } from '../../../storage/state-machine-hooks.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { SnapshotService } from '../../snapshots/manager.ts';
+import type { ChannelSend } from '../channels/messages.ts';
 import type { SpaceManager } from '../space/manager.ts';
 import { metricName } from './built-in.ts';
 import { RESULT_DISCARDED, UNREAD_REPLIES } from './errors.ts';
@@ -30,6 +31,8 @@ export type RequestContext = ServiceContext & {
   readonly connectedPeers: Set<NodeId>;
   /** Passes an input to the Raft core. */
   readonly submit: (input: Input) => void;
+  /** Passes the messages of a channel to the event port. */
+  readonly publish: (send: ChannelSend) => void;
   /** Stops the node, for a failure in work that was deferred. */
   readonly fail: (reason: unknown) => void;
   /** Null if the state machine does not support snapshots. */

@@ -32,7 +32,7 @@ export function classifyRequest(
   // A custom state machine may use the name of a newer operation, such as `defrag`, for its own.
   const kind = findOperation(op, !isRouted(stateMachine, op))?.kind;
   // `snapshot` parses its own arguments. It ignores unknown ones, since clients may depend on that.
-  if (kind === 'snapshot') return kind;
+  if (kind === 'snapshot' || kind === 'send') return kind;
   if (kind === 'transfer' || kind === 'change') {
     const error = checkVersion(status, (version) => {
       const parsed = parseOperation(request, undefined, version);

@@ -1,0 +1,54 @@
+#!/usr/bin/python3
+"""Sends messages to a channel over a DEALER socket, and receives them over a SUB socket.
+
+    python3 channel.py [CLIENT_ENDPOINT [EVENT_ENDPOINT...]]
+
+A node publishes only what is sent through it, so give the event endpoints of all nodes that
+senders use. See "Without the library" in docs/channels.md.
+"""
+
+import sys
+import uuid
+
+import msgpack
+import zmq
+
+CHANNEL = "example/news"
+endpoint = sys.argv[1] if len(sys.argv) > 1 else "tcp://127.0.0.1:7201"
+event_endpoints = sys.argv[2:] or ["tcp://127.0.0.1:7301"]
+
+context = zmq.Context()
+context.setsockopt(zmq.LINGER, 0)
+context.setsockopt(zmq.RCVTIMEO, 7000)
+subscriber = context.socket(zmq.SUB)
+dealer = context.socket(zmq.DEALER)
+
+try:
+    # The zero byte ends the name. Each node answers the sync topic once it has both subscriptions.
+    subscriber.subscribe(f"channel.{CHANNEL}\0")
+    subscriber.subscribe(f"sync.{uuid.uuid4()}.{CHANNEL}\0")
+    for events in event_endpoints:
+        subscriber.connect(events)
+    confirmed = 0
+    while confirmed < len(event_endpoints):
+        topic, _ = subscriber.recv_multipart()
+        confirmed += topic.startswith(b"sync.")
+
+    dealer.connect(endpoint)
+    request = {"id": 1, "op": "channel.send", "channel": CHANNEL, "values": ["hello", "goodbye"]}
+    dealer.send(msgpack.packb(request))
+    reply = msgpack.unpackb(dealer.recv())
+    if not reply["ok"]:
+        sys.exit(f"{reply['code']} ({reply['outcome']}): {reply['message']}")
+
+    values = []
+    while "goodbye" not in values:
+        _, body = subscriber.recv_multipart()
+        event = msgpack.unpackb(body, strict_map_key=False)
+        values = event.get("values", [])
+        for value in values:
+            print(f"received {value} through node {event['node']}")
+except zmq.Again:
+    sys.exit("no answer; are the nodes running?")
+finally:
+    context.destroy()

@@ -1,0 +1,77 @@
+/** The topics and events of channels (docs/channels.md). */
+
+import { findField, scanFields } from './msgpack/scan.ts';
+import { Span } from './msgpack/span.ts';
+
+export const CHANNEL_SEND = 'channel.send';
+export const CHANNEL_TOPIC_PREFIX = 'channel.';
+export const SYNC_TOPIC_PREFIX = 'sync.';
+
+/**
+ * Returns the topic of a channel's messages. ZeroMQ matches topics by prefix, so the terminator
+ * keeps a subscriber of `a` from also receiving the messages of `ab`.
+ */
+export function channelTopic(channel: string): string {
+  return `${CHANNEL_TOPIC_PREFIX}${channel}\0`;
+}
+
+/**
+ * Returns a topic whose subscription makes a node publish one event on it, with the position of
+ * `channel`. A node sees only the first subscriber of a topic, so `nonce` must be unique.
+ */
+export function syncTopic(nonce: string, channel: string): string {
+  return `${SYNC_TOPIC_PREFIX}${nonce}.${channel}\0`;
+}
+
+/** Returns the channel in a sync topic, or null if `topic` is not a complete sync topic. */
+export function parseSyncTopic(topic: string): string | null {
+  const dot = topic.indexOf('.', SYNC_TOPIC_PREFIX.length);
+  const isValid = topic.startsWith(SYNC_TOPIC_PREFIX) && dot !== -1 && topic.endsWith('\0');
+  return isValid ? topic.slice(dot + 1, -1) : null;
+}
+
+/** How a sender identifies its messages, so that they can be ordered across nodes. */
+export type Numbering = {
+  readonly sender: number | null;
+  /** The number of the first value. The others follow consecutively. */
+  readonly number: number | null;
+  /** The time in ms since the sender's previous message, if that went through another node. */
+  readonly moved: number | null;
+};
+
+/** An event on a channel topic or a sync topic. */
+export type ChannelEvent = Numbering & {
+  readonly node: number;
+  /** The time at which the node started. `seq` and `after` are comparable only within one start. */
+  readonly boot: number;
+  readonly seq: number;
+  /** The node published no message on this channel between that `seq` and this event. */
+  readonly after: number;
+  /** The encoded list of values, or null in a sync event. */
+  readonly values: Span | null;
+  /** In a sync event, how often the node has started to drop events for any subscriber. */
+  readonly drops: number | null;
+  /** In a sync event, the cluster ID, if the node knows it. */
+  readonly history: number | null;
+};
+
+/** Decodes an event without its values, or returns null if it is malformed. */
+export function decodeChannelEvent(body: Uint8Array): ChannelEvent | null {
+  const fields = scanFields(Span.of(body));
+  if (typeof fields === 'string') return null;
+  const read = (name: string): number | null => findField(fields, name)?.readUint() ?? null;
+  const [node, boot, seq, after] = [read('node'), read('boot'), read('seq'), read('after')];
+  if (node === null || boot === null || seq === null || after === null) return null;
+  return {
+    node,
+    boot,
+    seq,
+    after,
+    values: findField(fields, 'values') ?? null,
+    sender: read('sender'),
+    number: read('number'),
+    moved: read('moved'),
+    drops: read('drops'),
+    history: read('history'),
+  };
+}

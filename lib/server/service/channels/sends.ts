@@ -1,0 +1,72 @@
+import { parseOperation } from '../../../protocol/client/command.ts';
+import { partitionBySize } from '../../../protocol/client/multi-request.ts';
+import { errorReply, type Reply, type Request } from '../../../protocol/client/request.ts';
+import type { Raw } from '../../../protocol/msgpack/raw.ts';
+import type { PendingRequest } from '../requests/pending.ts';
+import type { RequestContext } from '../requests/responder.ts';
+import type { ChannelMessages } from './messages.ts';
+
+/** The size of the values in one event, unless it has a single larger value. See `EVENT_BYTES`. */
+const PART_BYTES_MAX = 3900;
+/** The parts of the limits on pending requests that the sends of one client, and of all, may use. */
+const CLIENT_SHARE = 1 / 4;
+const TOTAL_SHARE = 1 / 2;
+
+const OK: Reply = { ok: true };
+const BACKLOG_FULL = errorReply(
+  'BUSY',
+  'too many messages are waiting to be published on this node; wait for replies and retry',
+);
+
+/**
+ * Handles `channel.send`. The reply waits until the messages are published, which is a sender's
+ * backpressure. Sends get only a share of the pending requests, so a flood leaves room for others.
+ */
+export class ChannelSends {
+  readonly #context: RequestContext;
+  /** The share that each client uses, by routing ID. A client without waiting sends has no entry. */
+  readonly #usage = new Map<string, { count: number; share: number }>();
+  #totalShare = 0;
+
+  constructor(context: RequestContext) {
+    this.#context = context;
+  }
+
+  handle(pending: PendingRequest): void {
+    const { limits, responder, replies, serviceMetrics } = this.#context;
+    const parsed = parseOperation<'channel.send'>(pending.request as Request, limits);
+    if ('ok' in parsed) return void responder.reply(pending, parsed);
+    const key = pending.requester.kind === 'client' ? pending.requester.key : '';
+    const usage = this.#usage.get(key) ?? { count: 0, share: 0 };
+    if (usage.share >= CLIENT_SHARE || this.#totalShare >= TOTAL_SHARE)
+      return void responder.reply(pending, BACKLOG_FULL);
+    const share = Math.max(1 / limits.pendingRequests, pending.bytes / limits.pendingBytes);
+    const count = (delta: 1 | -1): void => {
+      usage.count += delta;
+      usage.share += delta * share;
+      this.#totalShare += delta * share;
+    };
+    count(1);
+    this.#usage.set(key, usage);
+    const { channel, values, sender, number, moved } = parsed;
+    const valueCount = values.length;
+    const onPublished = (): void => {
+      count(-1);
+      if (usage.count === 0) this.#usage.delete(key);
+      serviceMetrics?.countChannelMessages(valueCount, pending.bytes);
+      responder.reply(pending, OK);
+      replies.flush();
+    };
+    const messages = { channel, parts: toParts(values), sender, number, moved };
+    this.#context.publish({ messages, onPublished });
+  }
+}
+
+function toParts(values: readonly Raw[]): ChannelMessages['parts'] {
+  const encoded = values.map(({ bytes }) => bytes);
+  return partitionBySize(encoded, PART_BYTES_MAX, ({ length }) => length).map((part) => {
+    const count = part.length;
+    const array16Header = Uint8Array.of(0xdc, count >> 8, count & 0xff);
+    return { values: Buffer.concat([array16Header, ...part]), count };
+  });
+}

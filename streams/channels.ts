@@ -1,0 +1,34 @@
+import { finalize, merge, type Observable } from 'rxjs';
+import type { RaftStatus } from '../lib/raft/state/status.ts';
+import type { RaftContext } from '../lib/server/context.ts';
+import type { ChannelSend } from '../lib/server/service/channels/messages.ts';
+import { ChannelPublisher } from '../lib/server/service/channels/publisher.ts';
+import type { EventPublisher } from '../lib/server/service/events/publisher.ts';
+import { effect, stage } from './operators/effect.ts';
+import { fromSocket } from './operators/from-socket.ts';
+
+/**
+ * Publishes the messages that clients send to channels, and answers subscribers that ask for a
+ * channel's position. Nothing here passes through the Raft core, so it needs no leader and no disk.
+ */
+export function publishChannels(
+  { network, clock, identity }: RaftContext,
+  events: Pick<EventPublisher, 'nextHeader'>,
+  channelSend$: Observable<ChannelSend>,
+  getStatus: () => RaftStatus,
+): Observable<never> {
+  return stage<never>((out) => {
+    const publisher = new ChannelPublisher({
+      network,
+      clock,
+      nextHeader: () => events.nextHeader(),
+      clusterId: () => getStatus().configuration.history ?? identity.clusterId ?? null,
+      isRestart: getStatus().term > 0,
+      onError: (reason) => out.error(reason),
+    });
+    return merge(
+      channelSend$.pipe(effect((send) => publisher.send(send))),
+      fromSocket(network.syncRequests, clock).pipe(effect((topic) => publisher.sync(topic))),
+    ).pipe(finalize(() => publisher.stop()));
+  });
+}

@@ -18,6 +18,7 @@ import * as cli from './cli-checks.ts';
 import { Cluster } from './cluster.ts';
 import * as frameworks from './framework-checks.ts';
 import * as http from './http-checks.ts';
+import { checkKeyvStore, KEYV } from './keyv-checks.ts';
 import * as library from './library-checks.ts';
 import * as machine from './machine-checks.ts';
 import * as manual from './manual-checks.ts';
@@ -167,11 +168,18 @@ async function checkSharedNodes(project: Project, tarball: string): Promise<void
   );
 }
 
+async function checkKeyv(project: Project, tarball: string): Promise<void> {
+  const install = () => project.install(tarball, ...KEYV);
+  if (!(await check('Keyv and its test suite install', install))) return;
+  await check("the example store passes Keyv's test suite", () => checkKeyvStore(project));
+}
+
 const root = await mkdtemp(join(tmpdir(), 'raftmq-installed-'));
 const fromTarball = new Project(join(root, 'tarball'));
 const fromGit = new Project(join(root, 'git'));
 const withTools = new Project(join(root, 'tools'));
 const withProcesses = new Project(join(root, 'processes'));
+const withKeyv = new Project(join(root, 'keyv'));
 const latestNode = new Project(join(root, 'node'));
 try {
   if (await check('the checkout packs', () => pack(root))) {
@@ -188,10 +196,11 @@ try {
     );
     await checkTools(withTools, join(root, tarball));
     await checkSharedNodes(withProcesses, join(root, tarball));
+    await checkKeyv(withKeyv, join(root, tarball));
   }
 } finally {
   await Promise.all(
-    [fromTarball, fromGit, withTools, withProcesses, latestNode].map((project) =>
+    [fromTarball, fromGit, withTools, withProcesses, withKeyv, latestNode].map((project) =>
       project.stopAll(),
     ),
   );

@@ -1,37 +1,14 @@
-import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { createGate, range, untilCounts } from '../../integration/queues/queue-fixture.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
-import { findCodeBlocks } from './code-blocks.ts';
-
-const PAGE = 'docs/queue-recipes.md';
+import { compileRecipes } from './compile-recipes.ts';
 
 /** Compiles the functions of the page, and binds them to the client of a new cluster. */
 async function loadRecipes(t: ExecutionContext) {
-  const blocks = findCodeBlocks(PAGE, readFileSync(PAGE, 'utf8')).map(({ code }) => code);
-  const body = blocks.join('\n').replace(/^import .*$/gm, '');
-  const names = [...body.matchAll(/^async function (\w+)/gm)].map(([, name]) => name);
-  const directory = temporaryDirectory(t);
-  const file = join(directory, 'recipes.mts');
-  const head = "import { setTimeout as sleep } from 'node:timers/promises';";
-  writeFileSync(file, `${head}\nexport default (client) => {\n${body}\nreturn { ${names} };\n};`);
-  execFileSync('node_modules/.bin/tsc', [
-    '--ignoreConfig',
-    '--noCheck',
-    '--target',
-    'es2022',
-    file,
-  ]);
+  const bind = await compileRecipes(t, 'docs/queue-recipes.md');
   const client = (await startInProcessCluster(t, 1)).client();
-  const recipes = (await import(pathToFileURL(join(directory, 'recipes.mjs')).href)).default(
-    client,
-  );
-  return { client, recipes };
+  return { client, recipes: bind(client) };
 }
 
 test('the recipe for repeating jobs keeps one job per customer, at the latest time', async (t) => {

@@ -1,0 +1,21 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { ExecutionContext } from 'ava';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { findCodeBlocks } from './code-blocks.ts';
+
+/** Compiles the async functions of a page. The result takes a client, and returns them bound to it. */
+export async function compileRecipes(t: ExecutionContext, page: string) {
+  const blocks = findCodeBlocks(page, readFileSync(page, 'utf8')).map(({ code }) => code);
+  const body = blocks.join('\n').replace(/^import .*$/gm, '');
+  const names = [...body.matchAll(/^async function\*? (\w+)/gm)].map(([, name]) => name);
+  const directory = temporaryDirectory(t);
+  const file = join(directory, 'recipes.mts');
+  const head = "import { setTimeout as sleep } from 'node:timers/promises';";
+  writeFileSync(file, `${head}\nexport default (client) => {\n${body}\nreturn { ${names} };\n};`);
+  const flags = ['--ignoreConfig', '--noCheck', '--target', 'es2022'];
+  execFileSync('node_modules/.bin/tsc', [...flags, file]);
+  return (await import(pathToFileURL(join(directory, 'recipes.mjs')).href)).default;
+}

@@ -1,0 +1,94 @@
+import { once } from 'node:events';
+import test, { type ExecutionContext } from 'ava';
+import { createGate, untilCounts } from '../../integration/queues/queue-fixture.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { eventually } from '../../support/wait.ts';
+import { compileRecipes } from './compile-recipes.ts';
+
+/** Binds the recipes to two clients of a new cluster, which stand for two processes. */
+async function loadRecipes(t: ExecutionContext) {
+  const bind = await compileRecipes(t, 'docs/redis.md');
+  const cluster = await startInProcessCluster(t, 1);
+  const client = cluster.client();
+  return { cluster, client, here: bind(client), there: bind(cluster.client()) };
+}
+
+test.serial('the cache reloads after an invalidation, a failed load and a gap', async (t) => {
+  const { cluster, here, there } = await loadRecipes(t);
+  const source = new Map<string, number>(Object.entries({ a: 1, b: 1, slow: 1 }));
+  const gate = createGate();
+  const load = async (key: string): Promise<number> => {
+    const value = source.get(key);
+    if (value === undefined) throw new Error('missing');
+    if (key === 'slow') await gate.opened;
+    return value;
+  };
+  const [writer, reader] = [await here.createCache('c', load), await there.createCache('c', load)];
+  const inFlight = reader.get('slow');
+  await Promise.all([writer.get('a'), reader.get('a'), reader.get('b')]);
+  await t.throwsAsync(reader.get('new'), { message: 'missing' });
+  for (const key of ['a', 'b', 'slow', 'new']) source.set(key, 2);
+  await writer.invalidate('slow');
+  await writer.invalidate('a');
+  t.is(await writer.get('a'), 2);
+  await eventually(async () => (await reader.get('a')) === 2);
+  gate.open();
+  t.deepEqual([await inFlight, await reader.get('slow'), await reader.get('new')], [1, 2, 2]);
+
+  t.is(await reader.get('b'), 1);
+  await cluster.stop(1);
+  await eventually(async () => (await reader.get('b')) === 2);
+});
+
+test.serial('a job is cancelled while it waits, starts or runs, and others finish', async (t) => {
+  const { client, here, there } = await loadRecipes(t);
+  const queue = client.queue<string>('videos');
+  const log: string[] = [];
+  const publish = async (value: string): Promise<number> => (await queue.publish(value)).id;
+  await there.cancelJob('videos', await publish('waiting'));
+  const handler = async ({ value }: { value: string }, signal: AbortSignal): Promise<void> => {
+    log.push(value);
+    if (value === 'kept') return;
+    if (!signal.aborted) await once(signal, 'abort');
+    log.push(`aborted ${value}`);
+    signal.throwIfAborted();
+  };
+  queue.work(
+    async (job) => {
+      if (job.value === 'starting') await there.cancelJob('videos', job.id);
+      await here.runCancellable(job, handler);
+    },
+    { onError: () => {} },
+  );
+  const [running] = [await publish('running'), await publish('starting'), await publish('kept')];
+  await eventually(() => log.includes('running'));
+  await there.cancelJob('videos', running);
+  await untilCounts(queue, { acknowledged: 1, ready: 0, delayed: 0, running: 0, dead: 0 });
+  t.deepEqual(log, ['running', 'aborted running', 'starting', 'aborted starting', 'kept']);
+});
+
+test.serial('a writer and a watcher see the previous value of a key', async (t) => {
+  const { client, here, there } = await loadRecipes(t);
+  t.is(await here.swap('k/a', 1), undefined);
+  const changes: { key: string }[] = [];
+  const watching = (async () => {
+    for await (const change of there.watchWithPrevious('k/')) {
+      if (changes.push(change) && change.previous === 'last') return;
+    }
+  })();
+  // The watcher reports no change from before its first read.
+  await eventually(async () => (await client.put('k/probe', 1)) && changes.length > 0);
+  t.is(await here.swap('k/a', 2), 1);
+  await client.delete('k/a');
+  await client.put('k/a', 'last', { ttlMs: 1 });
+  await watching;
+  t.deepEqual(
+    changes.filter(({ key }) => key === 'k/a'),
+    [
+      { key: 'k/a', previous: 1, value: 2 },
+      { key: 'k/a', previous: 2, value: undefined },
+      { key: 'k/a', previous: undefined, value: 'last' },
+      { key: 'k/a', previous: 'last', value: undefined },
+    ],
+  );
+});

@@ -1,5 +1,11 @@
 import { describeSettings } from '../../config/descriptions.ts';
 import type { ParsedArgs } from './arguments.ts';
+import {
+  SEND_MANUAL,
+  SEND_OPTIONS,
+  SUBSCRIBE_MANUAL,
+  SUBSCRIBE_OPTIONS,
+} from './channels/options.ts';
 import { LOCK_MANUAL, LOCK_OPTIONS } from './lock/options.ts';
 import {
   BENCH,
@@ -196,6 +202,20 @@ const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
     summary: 'list the work queues, or inspect or change one and its jobs',
     options: QUEUES_OPTIONS,
     load: () => import('./commands/queues.ts'),
+  },
+  send: {
+    synopsis: 'NAME [VALUE]',
+    summary: 'send a message on a channel, or one for each line of standard input',
+    options: SEND_OPTIONS,
+    manual: SEND_MANUAL,
+    load: () => import('./commands/send.ts'),
+  },
+  subscribe: {
+    synopsis: 'NAME',
+    summary: 'stream the messages of a channel, one per line',
+    options: SUBSCRIBE_OPTIONS,
+    manual: SUBSCRIBE_MANUAL,
+    load: () => import('./commands/subscribe.ts'),
   },
   shell: {
     synopsis: '',

@@ -55,10 +55,27 @@ const BLOCK_CHARACTERS = 64 * 1024;
  */
 export class BufferedOutput {
   #block = '';
+  #isFlushDue = false;
+  #flushed = Promise.resolve();
 
   async line(text: string): Promise<void> {
     this.#block += `${sanitize(text)}\n`;
     if (this.#block.length >= BLOCK_CHARACTERS) await this.flush();
+  }
+
+  /**
+   * Flushes at the end of this iteration of the event loop, so that lines that arrive together share
+   * a write. The promise waits for the previous such flush, which is the backpressure.
+   */
+  flushSoon(): Promise<void> {
+    if (!this.#isFlushDue) {
+      this.#isFlushDue = true;
+      setImmediate(() => {
+        this.#isFlushDue = false;
+        this.#flushed = this.flush();
+      });
+    }
+    return this.#flushed;
   }
 
   async flush(): Promise<void> {

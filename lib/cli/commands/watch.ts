@@ -1,9 +1,9 @@
 import { connect, RaftmqError, type WatchOptions } from '../../client/client.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
-import { printable } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
-import { adviceFor, resolveTarget } from '../connection-options.ts';
+import { resolveTarget } from '../connection-options.ts';
+import { warnIfUnreachable } from '../connection-warning.ts';
 import { formatWatchItem } from '../format/reply.ts';
 import { onStopSignal } from '../processes.ts';
 import { BufferedOutput, paintFor, warn } from '../terminal.ts';
@@ -27,12 +27,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const client = connect({ ...target.options, rawValues });
   const watch = client.watch(options);
   onStopSignal(() => watch.close());
-  client.status({ timeoutMs: CONNECT_WARNING_MS }).catch((error: RaftmqError) => {
-    // An authorization error also ends the watch, and is reported below.
-    const hasEnded = error.code === 'UNAUTHORIZED' || error.code === 'CLOSED';
-    if (hasEnded) return;
-    warn(`${printable(error.reply.message)}; still trying${adviceFor(target, error.code)}`);
-  });
+  warnIfUnreachable(client, target);
 
   const isJson = args.options['json'] !== undefined;
   const paint = paintFor(process.stdout);
@@ -55,8 +50,6 @@ export async function run(args: ParsedArgs): Promise<number> {
   if (watch.rev !== null) warn(`to resume from here, use --since ${watch.rev}`);
   return 0;
 }
-
-const CONNECT_WARNING_MS = 2000;
 
 function describeWatchError({ code, message, reply }: RaftmqError): string {
   if (code !== 'COMPACTED') return message;

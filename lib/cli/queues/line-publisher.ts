@@ -2,7 +2,8 @@ import { type Arguments, type Client, RaftmqError } from '../../client/client.ts
 import { policyOf } from '../../client/error-policy.ts';
 import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
-import type { Line } from './line-batches.ts';
+import { describeProgress, type LineSink } from '../input/forward-lines.ts';
+import type { Line } from '../input/line-batches.ts';
 
 export type PublishSpec = {
   readonly queue: string;
@@ -19,7 +20,7 @@ export type OnPublished = (lines: readonly Line[], ids: readonly number[]) => Pr
  * Publishes lines with one atomic request at a time, so that the published lines are always a prefix
  * of the input. `Queue.publish` would continue with the jobs after one that has failed.
  */
-export class LinePublisher {
+export class LinePublisher implements LineSink {
   /** The most lines that one request can hold. */
   readonly linesMax: number;
   readonly #client: Client;
@@ -57,15 +58,11 @@ export class LinePublisher {
 
   /** Says which lines are in the queue, for a command that ends early. */
   describeProgress(): string {
-    const [published, uncertain] = [this.#lastPublished, this.#lastUncertain];
-    const done = published === 0 ? [] : [`published ${describeLines(1, published)}`];
-    if (uncertain === null) {
-      if (published === 0) return 'no line was published';
-      return `${done}, but not line ${published + 1} or any later one`;
-    }
-    const remedy = this.#spec.once ? '; it is safe to repeat the command with the same input' : '';
-    const unknown = `${describeLines(published + 1, uncertain)} may have been published`;
-    return `${[...done, unknown].join('; ')}; no later line was published${remedy}`;
+    const progress = describeProgress('published', this.#lastPublished, this.#lastUncertain);
+    const canRepeat = this.#spec.once && this.#lastUncertain !== null;
+    return canRepeat
+      ? `${progress}; it is safe to repeat the command with the same input`
+      : progress;
   }
 
   async #request(lines: readonly Line[]): Promise<readonly number[]> {
@@ -82,8 +79,4 @@ export class LinePublisher {
     const { results } = await send('txn', { then });
     return (results as readonly { readonly ids: number[] }[]).flatMap(({ ids }) => ids);
   }
-}
-
-function describeLines(first: number, last: number): string {
-  return first === last ? `line ${first}` : `lines ${first} to ${last}`;
 }

@@ -3,10 +3,19 @@ import { throwConfigError } from '../../util/config-errors.ts';
 
 /** @throws {ConfigError} if the name is missing or invalid. */
 export function parseQueueName(name: string | undefined, usage: string): string {
-  if (!name) return throwConfigError(`the queue name is missing; usage: raftmq ${usage}`);
+  return parseName('queue', name, usage);
+}
+
+/** @throws {ConfigError} if the name is missing or invalid. Channels have the limits of queues. */
+export function parseChannelName(name: string | undefined, usage: string): string {
+  return parseName('channel', name, usage);
+}
+
+function parseName(kind: string, name: string | undefined, usage: string): string {
+  if (!name) return throwConfigError(`the ${kind} name is missing; usage: raftmq ${usage}`);
   if (isQueueName(name)) return name;
   return throwConfigError(
-    `invalid queue name ${JSON.stringify(name)}; use at most ${QUEUE_NAME_BYTES_MAX} bytes, without control characters`,
+    `invalid ${kind} name ${JSON.stringify(name)}; use at most ${QUEUE_NAME_BYTES_MAX} bytes, without control characters`,
   );
 }
 

@@ -67,6 +67,15 @@ export async function checkQueueCommands(cluster: Cluster): Promise<void> {
   await cluster.request('queues letters', /2 published, 2 acknowledged/);
 }
 
+export async function checkChannelCommands(cluster: Cluster): Promise<void> {
+  const subscriber = cluster.project.start(`subscribe news ${cluster.configFlag}`);
+  await subscriber.printed(/subscribed/);
+  await cluster.request('send news', /^$/, 'alpha\nbeta\n');
+  await subscriber.printed(/^alpha\nbeta$/m);
+  await subscriber.stop();
+  await subscriber.succeeded();
+}
+
 /** Writes a key until the subscriber prints it, because a new subscription misses earlier events. */
 export async function expectWriteEvent(cluster: Cluster, subscriber: Child): Promise<void> {
   await eventually(async () => {

@@ -59,6 +59,7 @@ async function checkRunningCluster(cluster: Cluster): Promise<void> {
   await check('health, defrag and lock work', () => cli.checkOperatorCommands(cluster));
   await check('lease commands work', () => cli.checkLeaseCommands(cluster));
   await check('queue commands work', () => cli.checkQueueCommands(cluster));
+  await check('channel commands work', () => cli.checkChannelCommands(cluster));
   await check('watch and events print a write', () => cli.checkStreamingCommands(cluster));
   await check('health and metrics routes answer', () => http.checkMonitoring(cluster));
   await check('every dashboard file is served', () => http.checkDashboardFiles(cluster.first.http));

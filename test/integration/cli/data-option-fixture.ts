@@ -68,6 +68,8 @@ export function listUsages(directory: string): Readonly<Record<string, Usage>> {
     publish: usage('publish emails hello --json', '{"id":'),
     queues: usage('queues', 'emails'),
     work: usage('work emails -- false', 'job ', { isEndless: true }),
+    send: usage('send news hello', ''),
+    subscribe: usage('subscribe news', 'subscribed', { isEndless: true }),
     keys: usage('keys list', 'has the same keys'),
     backup: usage(`backup --out ${out}`, 'cluster "mailer"'),
   };

@@ -35,8 +35,8 @@ async function run(t: ExecutionContext, usage: Usage, ...options: readonly strin
   if (usage.argv[0] === 'lock') return await raftmq(t, ...withOptions(usage, ...options)).finish();
   const running = command(...withOptions(usage, ...options));
   if (usage.isEndless) {
-    const isWorker = usage.argv[0] === 'work';
-    await (isWorker ? running.waitForStderr : running.waitForStdout)(usage.prints);
+    const isOnStderr = usage.argv[0] === 'work' || usage.argv[0] === 'subscribe';
+    await (isOnStderr ? running.waitForStderr : running.waitForStdout)(usage.prints);
     running.signal('SIGTERM');
   }
   return await running.finish(usage.input);

@@ -1,0 +1,40 @@
+import { type Channel, RaftmqError } from '../../client/client.ts';
+import { describeProgress, type LineSink } from '../input/forward-lines.ts';
+import type { Line } from '../input/line-batches.ts';
+
+/**
+ * Sends the lines of a batch together, and the next batch only if all of them were sent. It uses
+ * `Channel.send` instead of atomic requests, because only that keeps the order across a failover.
+ */
+export class LineSender implements LineSink {
+  readonly linesMax = 1000;
+  readonly #channel: Pick<Channel, 'send'>;
+  #lastSent = 0;
+  /** The last line that was or may have been sent, although it or an earlier one has failed. */
+  #lastUncertain: number | null = null;
+
+  constructor(channel: Pick<Channel, 'send'>) {
+    this.#channel = channel;
+  }
+
+  async publish(lines: readonly Line[]): Promise<void> {
+    const results = await Promise.allSettled(lines.map(({ value }) => this.#channel.send(value)));
+    let failure: PromiseRejectedResult | null = null;
+    for (const [i, result] of results.entries()) {
+      const { number } = lines[i] as Line;
+      if (result.status === 'rejected') failure ??= result;
+      if (failure === null) this.#lastSent = number;
+      else if (mayHaveSent(result)) this.#lastUncertain = number;
+    }
+    if (failure !== null) throw failure.reason;
+  }
+
+  describeProgress(): string {
+    return describeProgress('sent', this.#lastSent, this.#lastUncertain);
+  }
+}
+
+function mayHaveSent(result: PromiseSettledResult<unknown>): boolean {
+  if (result.status === 'fulfilled') return true;
+  return !(result.reason instanceof RaftmqError) || result.reason.outcome !== 'rejected';
+}

@@ -1,0 +1,71 @@
+import { connect, RaftmqError } from '../../client/client.ts';
+import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
+import { printable } from '../../util/characters.ts';
+import { ConfigError } from '../../util/errors.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { resolveTarget } from '../connection-options.ts';
+import { warnIfUnreachable } from '../connection-warning.ts';
+import { onStopSignal } from '../processes.ts';
+import { parseChannelName, rejectExtraArgument } from '../queues/queue-name.ts';
+import { BufferedOutput, warn } from '../terminal.ts';
+import { parseJobValue } from '../tokenizer.ts';
+
+const USAGE = 'subscribe NAME';
+
+/**
+ * `raftmq subscribe`: prints one line for each message of a channel, until Ctrl-C. A slow reader
+ * loses messages, which the command reports as a gap on standard error.
+ *
+ * @returns 0 after a stop signal, or 1 if the subscription failed.
+ */
+export async function run(args: ParsedArgs): Promise<number> {
+  const [word, extra] = args.positionals;
+  const name = parseChannelName(word, USAGE);
+  rejectExtraArgument(extra, USAGE);
+  const format = args.options['json'] === undefined ? formatMessage : toJson;
+  const target = resolveTarget(args);
+  await using client = connect(target.options);
+  const output = new BufferedOutput();
+  const onGap = (): void => {
+    // The warning must follow the earlier messages if both streams go to one terminal or file.
+    void output.flush();
+    warn('raftmq: gap: messages may have been missed here');
+  };
+  const subscription = client.channel(name).subscribe({ onGap });
+  onStopSignal(() => subscription.close());
+  warnIfUnreachable(client, target);
+  // An error also ends the stream, and is reported below.
+  subscription.ready.then(
+    () => warn(`raftmq: subscribed to ${toJson(name)}`),
+    () => {},
+  );
+  try {
+    for await (const value of subscription) {
+      await output.line(format(value));
+      await output.flushSoon();
+    }
+    return 0;
+  } catch (reason) {
+    if (!(reason instanceof RaftmqError)) throw reason;
+    void output.flush();
+    warn(printable(reason.message));
+    return 1;
+  } finally {
+    await output.flush();
+  }
+}
+
+/** Formats a string as plain text if `raftmq send` would read that line as the same string. */
+function formatMessage(value: unknown): string {
+  return typeof value === 'string' && isPlainText(value) ? value : toText(value);
+}
+
+function isPlainText(text: string): boolean {
+  if (text.trim() === '' || printable(text) !== text) return false;
+  try {
+    return parseJobValue({ text, quote: '', column: 1 }) === text;
+  } catch (reason) {
+    if (reason instanceof ConfigError) return false;
+    throw reason;
+  }
+}

@@ -1,5 +1,5 @@
 import { filter, finalize, mergeMap, type Observable, share } from 'rxjs';
-import { decodeHeartbeat, PROGRESS_TOPIC_PREFIX } from '../lib/protocol/events.ts';
+import { decodeHeartbeat } from '../lib/protocol/events.ts';
 import { decodePeerMessage, type PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { RaftContext } from '../lib/server/context.ts';
@@ -38,11 +38,8 @@ export function receiveFromPeers(
     share(),
   );
   const anyLink$ = fromSocket(network.links, clock).pipe(share());
-  // Progress notifications are published only during turns, so while a client is watching keys,
-  // every heartbeat must start a turn.
-  const isWatched = (): boolean => network.listSubscriptions(PROGRESS_TOPIC_PREFIX).length > 0;
   const heartbeat$ = receiveHeartbeats(context, addressBook).pipe(
-    filter((heartbeat) => turnFilter.acceptHeartbeat(heartbeat) || isWatched()),
+    filter((heartbeat) => turnFilter.acceptHeartbeat(heartbeat)),
   );
   return { raftMessage$, peerMessage$, heartbeat$, link$: primaryLinks(anyLink$), anyLink$ };
 }

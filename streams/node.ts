@@ -83,7 +83,7 @@ export function raftLoop(
   const addressBook = new AddressBook(context, initialStatus);
   const getStatus = (): RaftStatus => addressBook.status;
   const turnFilter = new TurnFilter(clock);
-  const publisher = new EventPublisher(context);
+  const publisher = new EventPublisher(context, turnFilter);
   const pauses = new PauseDetector();
   const snapshots = createSnapshotStage(context, getStatus);
 

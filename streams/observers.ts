@@ -44,7 +44,7 @@ export function publishEvents(
     observed.link$.pipe(effect((link) => publisher.onLink(link))),
     observed.snapshotEvent$.pipe(effect((event) => publisher.onSnapshot(event))),
     fromShutdown(shutdown).pipe(effect(() => publisher.onShutdown())),
-  );
+  ).pipe(finalize(() => publisher.stop()));
 }
 
 /** Updates the Raft metrics. Subscribes to nothing if the node does not serve metrics. */

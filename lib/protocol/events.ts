@@ -34,12 +34,14 @@ export type EventFields = {
   readonly 'node.start': { readonly version: string };
   readonly 'node.stop': { readonly version: string };
   readonly 'watch.progress': NodeProgressFields;
+  readonly 'watch.status': WatchStatusFields;
   readonly 'page.report': NodeReport;
   readonly 'page.news': TimelineUpdate;
   readonly [backlog: BacklogTopic]: TimelineUpdate;
   readonly [key: KeyTopic]: KeyChange;
   readonly [prefix: BatchTopic]: BatchFields;
   readonly [prefix: ProgressTopic]: ProgressFields;
+  readonly [prefix: ExactProgressTopic]: ProgressFields;
 };
 
 /** Reports that this node has taken, sent, received or installed a snapshot. */
@@ -55,6 +57,8 @@ export type KeyTopic = `kv.${string}`;
 export type ProgressTopic = `mark.${string}`;
 /** Consists of `batch.`, the length of a key prefix in bytes, a dot, and the prefix. */
 export type BatchTopic = `batch.${number}.${string}`;
+/** Has the same form as a batch topic. */
+export type ExactProgressTopic = `progress.${number}.${string}`;
 export type Topic = keyof EventFields;
 
 export type KeyChange = {
@@ -96,11 +100,27 @@ export type ProgressFields = {
 export type NodeProgressFields = Omit<ProgressFields, 'last'> & {
   /** Counts these events. A gap shows that the node has dropped events for this subscriber. */
   readonly round: number;
+  /** Indicates that the node supports exact progress topics and its status. Older nodes omit it. */
+  readonly exact: true;
+};
+
+/** Tells watchers that the node is alive, and whether they have missed anything. */
+export type WatchStatusFields = Omit<NodeProgressFields, 'batches' | 'exact'> & {
+  /** The node has published the progress of every watched prefix up to at least this revision. */
+  readonly notified: number;
+  readonly term: Term;
+  /** Null if the node has no leader, has not heard from it lately, or lags behind it. */
+  readonly leader: NodeId | null;
+  readonly membersIndex: Index;
 };
 
 /** Published at a fixed interval, however many prefixes are watched. Older nodes lack it. */
 export const NODE_PROGRESS_TOPIC = 'watch.progress';
+/** Published when the status changes, and otherwise at `WATCH_STATUS_INTERVAL_MS`. */
+export const WATCH_STATUS_TOPIC = 'watch.status';
+export const WATCH_STATUS_INTERVAL_MS = 500;
 export const PROGRESS_TOPIC_PREFIX = 'mark.';
+export const EXACT_PROGRESS_TOPIC_PREFIX = 'progress.';
 export const KEY_TOPIC_PREFIX = 'kv.';
 export const BATCH_TOPIC_PREFIX = 'batch.';
 
@@ -124,6 +144,22 @@ export function batchTopic(prefix: string): BatchTopic {
 export function parseBatchTopic(topic: string): string | null {
   const prefix = topic.slice(topic.indexOf('.', BATCH_TOPIC_PREFIX.length) + 1);
   return batchTopic(prefix) === topic ? prefix : null;
+}
+
+/**
+ * Returns the topic of progress notifications for `prefix` alone. Unlike `progressTopic`, it is
+ * published only when the node's revision has advanced.
+ */
+export function exactProgressTopic(prefix: string): ExactProgressTopic {
+  return `${EXACT_PROGRESS_TOPIC_PREFIX}${Buffer.byteLength(prefix)}.${prefix}`;
+}
+
+/** Returns the key prefix in either kind of progress topic, or null for any other topic. */
+export function parseProgressTopic(topic: string): string | null {
+  if (topic.startsWith(PROGRESS_TOPIC_PREFIX)) return topic.slice(PROGRESS_TOPIC_PREFIX.length);
+  if (!topic.startsWith(EXACT_PROGRESS_TOPIC_PREFIX)) return null;
+  const prefix = topic.slice(topic.indexOf('.', EXACT_PROGRESS_TOPIC_PREFIX.length) + 1);
+  return exactProgressTopic(prefix) === topic ? prefix : null;
 }
 
 /**

@@ -1,3 +1,5 @@
+import { DASHBOARD_TOPIC_PREFIX } from '../protocol/dashboard-events.ts';
+import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
 import { isIdleAndAlone } from '../raft/input-priority.ts';
 import type { Output } from '../raft/output.ts';
 import type { RaftStatus } from '../raft/state/status.ts';
@@ -6,6 +8,8 @@ import type { Subscribers } from '../transport/network.ts';
 
 /** Turns continue this long after a change, so that every periodic event has caught up with it. */
 const SETTLE_MS = 300;
+/** The events that turns publish while nothing changes. */
+const PERIODIC_TOPICS = [HEARTBEAT_TOPIC, DASHBOARD_TOPIC_PREFIX];
 
 /**
  * Detects that the only member of a cluster needs no turn until an input or a subscriber arrives.
@@ -27,7 +31,9 @@ export class IdleDetector {
       this.#changedAt = state.now;
     }
     if (state.now - this.#changedAt < SETTLE_MS) return false;
-    return isIdleAndAlone(state) && this.#subscribers?.isEmpty() === true;
+    const subscribers = this.#subscribers;
+    if (!subscribers || !isIdleAndAlone(state)) return false;
+    return !PERIODIC_TOPICS.some((topic) => subscribers.hasAnyUnder(topic));
   }
 
   onSubscriber(listener: () => void): void {

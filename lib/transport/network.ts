@@ -83,10 +83,11 @@ export interface Network {
   close(): Promise<void>;
 }
 
-/** The subscribers of a node's event port, whatever their topics. */
+/** The subscribers of a node's event port. */
 export type Subscribers = {
-  isEmpty(): boolean;
-  /** Sets the one function that is called whenever a subscriber may have arrived. */
+  /** Returns whether a subscriber may receive a topic that starts with `prefix`. */
+  hasAnyUnder(prefix: string): boolean;
+  /** Adds a function that is called whenever a subscriber may have arrived. */
   onChange(listener: () => void): void;
 };
 

@@ -156,9 +156,13 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
     hasSubscriberUnder: (prefix) => events.subscriptions.hasSubscriberUnder(prefix),
     listSubscriptions: (start) => events.subscriptions.startingWith(start),
     subscribers: {
-      isEmpty: () => events.subscriptions.isEmpty,
+      hasAnyUnder: (prefix) => events.subscriptions.hasSubscriberUnder(prefix),
       onChange: (listener) => {
-        events.onSubscriptionChange = listener;
+        const { onSubscriptionChange: earlier } = events;
+        events.onSubscriptionChange = () => {
+          earlier();
+          listener();
+        };
       },
     },
     publish: (topic, body) => events.publish(topic, body),

@@ -61,10 +61,6 @@ export class Subscriptions {
     for (const group of this.#groups.values()) group.update(prefix, delta);
   }
 
-  get isEmpty(): boolean {
-    return this.#prefixes.size === 0 && this.#overflowCount === 0;
-  }
-
   /** Returns whether a subscription may match `topic`. */
   hasSubscriber(topic: string): boolean {
     if (this.#overflowCount > 0) return true;

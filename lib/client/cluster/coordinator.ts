@@ -1,4 +1,5 @@
 import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts';
+import { WATCH_STATUS_INTERVAL_MS } from '../../protocol/events.ts';
 import { FEATURES, type Feature, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { ChannelContext } from '../channels/context.ts';
 import { type ClientClock, sleep, waitAtMost } from '../clock.ts';
@@ -13,6 +14,7 @@ import { Dispatcher, type DispatcherContext } from '../requests/dispatcher.ts';
 import { backoffMs } from '../retry.ts';
 import { StallReporter } from '../stalls.ts';
 import { ActiveEventStream, type EventStream } from '../watch/events.ts';
+import type { WatchStatus } from '../watch/subscriber.ts';
 import { WatchManager } from '../watch/watches.ts';
 import { ClientAuth } from './auth.ts';
 import type { Connection, ConnectionListener } from './connection.ts';
@@ -32,6 +34,10 @@ const STATUS_GRACE_MS = 10_000;
 const MIN_BYTES_PER_MS = 2000;
 /** The average interval at which an idle client polls one node, to keep its state accurate. */
 const IDLE_POLL_MS = 2000;
+/** An idle client with a watch polls when its node's next status event is this old. */
+const WATCH_STATUS_OVERDUE_MS = 1.5 * WATCH_STATUS_INTERVAL_MS;
+/** Status events say nothing about the client port, so they postpone a poll at most this long. */
+const POLL_POSTPONED_MS_MAX = 30_000;
 /** The interval at which it polls all nodes after the loss of the leader, until it is unavailable. */
 const LEADERLESS_POLL_MS = 200;
 /** The maximum number of quick status retries for an unidentified node. They span a few seconds. */
@@ -53,7 +59,8 @@ const CLOSE_TIMEOUT_MS = 5000;
  * Ties together the node pool, the dispatcher and the watches, and monitors the nodes with status
  * requests. It polls newly connected nodes to verify their identity, the serving node while
  * requests are being made, and all nodes when the leader may have changed. A node that does not
- * reply is marked unresponsive. An idle client polls less often.
+ * reply is marked unresponsive. An idle client polls less often, and hardly at all while
+ * the status events of its watches confirm what it knows.
  */
 export class Coordinator implements ConnectionListener, DispatcherContext {
   readonly #platform: Platform;
@@ -107,6 +114,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
         stalls: this.stalls,
         submit: (op, args) => this.#dispatcher.submit(op, args, UPKEEP),
         clusterId: () => this.#nodes.cluster.clusterId,
+        onStatus: (status) => this.#onWatchStatus(status),
       },
       settings,
     );
@@ -364,6 +372,16 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     this.#cancelPoll?.();
     // This timer keeps the process alive until the client is closed.
     if (!this.#isClosed) this.#cancelPoll = this.clock.after(ms, () => this.#poll(), true);
+  }
+
+  /** Postpones the next poll if a status event makes it unnecessary, and otherwise ends the delay. */
+  #onWatchStatus(status: WatchStatus): void {
+    const elapsedMs = this.clock.now() - this.#polledAtMs;
+    const isBusy = this.#hasNewRequests || this.#dispatcher.isBusy;
+    const canWait =
+      !isBusy && elapsedMs < POLL_POSTPONED_MS_MAX && this.#nodes.isConfirmedBy(status);
+    const dueMs = this.#settings.silenceMs - elapsedMs;
+    this.#schedulePoll(Math.max(dueMs, canWait ? WATCH_STATUS_OVERDUE_MS : 0));
   }
 
   #poll(): void {

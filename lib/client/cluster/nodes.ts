@@ -145,6 +145,18 @@ export class NodePool {
     );
   }
 
+  /**
+   * Returns whether a node's status event shows that a poll would bring no news. The event is a sign
+   * of life only for that node and for its leader, so one of them must be the preferred node.
+   */
+  isConfirmedBy({ node, term, leader, membersIndex }: Readonly<Record<string, unknown>>): boolean {
+    const preferred = this.choose();
+    if (preferred === null || (preferred.id !== node && preferred.id !== leader)) return false;
+    const isSameLeader = leader !== null && leader === preferred.leaderId && term === this.#term;
+    const isSameMembership = !this.isNewerMembership(Number(membersIndex));
+    return isSameLeader && isSameMembership && this.unverified().length === 0;
+  }
+
   /** Resolves the names of the connected nodes again if they are not the expected ones. */
   checkAddresses(): void {
     for (const connection of this.connected()) {

@@ -3,8 +3,8 @@ import {
   BATCH_TOPIC_PREFIX,
   type DecodedEvent,
   KEY_TOPIC_PREFIX,
-  PROGRESS_TOPIC_PREFIX,
   parseBatchTopic,
+  parseProgressTopic,
 } from '../../protocol/events.ts';
 import type { Change } from '../operations.ts';
 
@@ -34,10 +34,9 @@ export function extractPrefixRanges(
   bytes: number,
 ): readonly PrefixRange[] {
   const { after, rev, last, key, value, deleted, changes, boundaries } = event;
-  if (topic.startsWith(PROGRESS_TOPIC_PREFIX)) {
-    const prefix = topic.slice(PROGRESS_TOPIC_PREFIX.length);
+  const prefix = parseProgressTopic(topic);
+  if (prefix !== null)
     return createPrefixRange(prefix, last, rev, { changes: [], ends: [rev as number], bytes });
-  }
   if (topic.startsWith(BATCH_TOPIC_PREFIX)) {
     if (!Array.isArray(changes) || !changes.every(isChange)) return [];
     const content = { ...extractEntryEnds(changes, boundaries === true), bytes };
@@ -51,6 +50,14 @@ export function extractPrefixRanges(
     const [prefixBytes, afterRev] = Array.isArray(pair) ? pair : [];
     return createPrefixRange(bytePrefix(key, prefixBytes), afterRev, rev, content);
   });
+}
+
+/**
+ * Returns the empty range at `rev`, which is true for every prefix. It shows a watch at `rev` that
+ * its node is alive, and an earlier one that it has missed an event.
+ */
+export function emptyRangeAt(rev: number): RevisionRange {
+  return { after: rev, upTo: rev, changes: [], ends: [], bytes: 0 };
 }
 
 /**

@@ -1,19 +1,44 @@
 import { restoreValues } from '../../protocol/client/stored-value.ts';
+import { isUint } from '../../protocol/codec.ts';
 import {
   batchTopic,
+  type DecodedEvent,
   decodeEvent,
+  exactProgressTopic,
   keyTopic,
   NODE_PROGRESS_TOPIC,
   PROGRESS_TOPIC_PREFIX,
   progressTopic,
+  WATCH_STATUS_TOPIC,
 } from '../../protocol/events.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
 import type { ClientAuth } from '../cluster/auth.ts';
 import type { Platform, Subscription } from '../platform.ts';
-import { extractPrefixRanges, type PrefixRange } from './revision-range.ts';
+import {
+  emptyRangeAt,
+  extractPrefixRanges,
+  type PrefixRange,
+  type RevisionRange,
+} from './revision-range.ts';
 import { DEFAULT_FEED, type FeedStatus } from './watch-state.ts';
 
 export type PublisherAddress = { readonly id: number; readonly events: string };
+
+/** An event on `WATCH_STATUS_TOPIC`. Its fields have not been validated. */
+export type WatchStatus = DecodedEvent['event'];
+
+/**
+ * The topics that a node supports. A connection starts with `marks`, which every release has. The
+ * node's first notifications then reveal whether it has `exact` progress, or is so old that it
+ * publishes each change as a separate event.
+ */
+type TopicSet = 'exact' | 'marks' | 'unbatched';
+
+const PREFIX_TOPICS: Readonly<Record<TopicSet, readonly ((prefix: string) => string)[]>> = {
+  exact: [batchTopic, exactProgressTopic],
+  marks: [batchTopic, progressTopic],
+  unbatched: [batchTopic, progressTopic, keyTopic],
+};
 
 export type EventSubscriberOptions = {
   readonly platform: Platform;
@@ -23,6 +48,8 @@ export type EventSubscriberOptions = {
   /** Resolves to the nodes' event endpoints, or to an empty list if the cluster is unreachable. */
   readonly publishers: () => Promise<readonly PublisherAddress[]>;
   readonly onRange: (prefixRange: PrefixRange) => void;
+  /** Called for each status of the node, with a range that applies to every prefix. */
+  readonly onStatus?: (status: WatchStatus, range: RevisionRange) => void;
   /** Called when the subscriber leaves a node, or finds that the node has dropped events. */
   readonly onFeedLost?: () => void;
   /** Returns the ID of the watched cluster. If it is null, events from any cluster are accepted. */
@@ -44,8 +71,8 @@ const QUICK_DIALS_MAX = 5;
 const REDIAL_MS_MAX = 4000;
 /** A longer time between two checks means that this process was busy or paused. */
 const CHECK_GAP_MS_MAX = 400;
-/** The interval of `NODE_PROGRESS_TOPIC`. */
-const NODE_PROGRESS_MS = 100;
+/** The subscriber switches nodes after this long without a status or the node's own progress. */
+const NODE_TIMEOUT_MS = 1000;
 
 /**
  * Receives events from one healthy node for all watches of a client. The first node is chosen at
@@ -62,9 +89,8 @@ export class EventSubscriber {
   feed: FeedStatus = DEFAULT_FEED;
   /** Whether the node has confirmed the cluster ID. Until it has, its events are ignored. */
   #isSameCluster = false;
-  /** Whether the node runs an older version that publishes each change as a separate event. */
-  #isUnbatched = false;
-  /** The last round of the node's own progress events, or null if it has published none. */
+  #topicSet: TopicSet = 'marks';
+  /** The last round on `#nodeTopic`, or null if none has arrived. */
   #round: number | null = null;
   /** The number of connection attempts since the last progress notification. */
   #dialCount = 0;
@@ -95,15 +121,15 @@ export class EventSubscriber {
     if (!this.#prefixes.delete(prefix)) return;
     this.#source?.unsubscribe(this.#topicsFor(prefix));
     if (this.#prefixes.size > 0) return;
-    this.#source?.unsubscribe([NODE_PROGRESS_TOPIC]);
+    this.#source?.unsubscribe([this.#nodeTopic]);
     if (this.#deadlineMs === 0) this.#disconnect();
   }
 
   #resume(): void {
-    this.#source?.subscribe([NODE_PROGRESS_TOPIC]);
+    this.#source?.subscribe([this.#nodeTopic]);
     this.#round = null;
     this.#behind = null;
-    const timeoutMs = this.#isSameCluster ? PROGRESS_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
+    const timeoutMs = this.#isSameCluster ? NODE_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
     this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
   }
 
@@ -139,7 +165,7 @@ export class EventSubscriber {
     this.#source = null;
     this.publisher = null;
     this.#isSameCluster = false;
-    this.#isUnbatched = false;
+    this.#topicSet = 'marks';
     this.#round = null;
     this.#options.onFeedLost?.();
   }
@@ -162,10 +188,9 @@ export class EventSubscriber {
     this.#behind = null;
     this.#publisherRev = 0;
     this.#deadlineMs = this.#options.platform.clock.now() + CONNECT_TIMEOUT_MS;
-    const prefixTopics = [...this.#prefixes].flatMap((prefix) => this.#topicsFor(prefix));
     this.#source = this.#options.platform.subscribe({
       endpoint: next.events,
-      topics: prefixTopics.length === 0 ? [] : [NODE_PROGRESS_TOPIC, ...prefixTopics],
+      topics: this.#listTopics(),
       auth: this.#options.auth,
       onMessage: ([topic, body]) => topic && body && this.#onEvent(topic, body),
       // Do not rely on a reconnect, because another cluster may be listening there by then.
@@ -180,10 +205,8 @@ export class EventSubscriber {
   #onEvent(topic: Buffer, body: Buffer): void {
     const decoded = decodeEvent(topic, body);
     if (typeof decoded === 'string') return; // Ignore malformed events.
-    const isNodeProgress = decoded.topic === NODE_PROGRESS_TOPIC;
-    if (isNodeProgress) this.#onRound(Number(decoded.event['round']));
-    if (isNodeProgress || decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX))
-      this.#onProgress(decoded.event);
+    if (decoded.topic === this.#nodeTopic) this.#onNodeEvent(decoded.event);
+    else if (decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) this.#onMark(decoded.event);
     if (!this.#isSameCluster) return;
     // Progress notifications queue behind a burst of changes, which shows that the node is alive.
     this.#deadlineMs = Math.max(
@@ -196,36 +219,66 @@ export class EventSubscriber {
     }
   }
 
-  /**
-   * Returns the topics for a prefix. They also match progress notifications for longer prefixes.
-   */
+  /** The topic on which the node shows that it is alive, however many prefixes are watched. */
+  get #nodeTopic(): string {
+    return this.#topicSet === 'exact' ? WATCH_STATUS_TOPIC : NODE_PROGRESS_TOPIC;
+  }
+
   #topicsFor(prefix: string): readonly string[] {
-    const topics = [batchTopic(prefix), progressTopic(prefix)];
-    return this.#isUnbatched ? [...topics, keyTopic(prefix)] : topics;
+    return PREFIX_TOPICS[this.#topicSet].map((toTopic) => toTopic(prefix));
   }
 
-  #onRound(round: number): void {
-    if (this.#round !== null && round !== this.#round + 1) this.#options.onFeedLost?.();
+  #listTopics(): readonly string[] {
+    const prefixTopics = [...this.#prefixes].flatMap((prefix) => this.#topicsFor(prefix));
+    return prefixTopics.length === 0 ? [] : [this.#nodeTopic, ...prefixTopics];
+  }
+
+  #switchTopics(topicSet: TopicSet): void {
+    if (topicSet === this.#topicSet) return;
+    const previous = new Set(this.#listTopics());
+    this.#topicSet = topicSet;
+    this.#round = null;
+    const added = this.#listTopics().filter((topic) => !previous.delete(topic));
+    // A node tracks a limited number of topics, so the old ones go first. The batch topics stay.
+    this.#source?.unsubscribe([...previous]);
+    this.#source?.subscribe(added);
+  }
+
+  #onNodeEvent(event: WatchStatus): void {
+    const { rev, notified, exact } = event;
+    const round = Number(event['round']);
+    const isConsecutive = this.#round !== null && round === this.#round + 1;
+    if (this.#round !== null && !isConsecutive) this.#options.onFeedLost?.();
     this.#round = round;
+    if (!this.#onProgress(event)) return;
+    if (exact === true) return this.#switchTopics('exact');
+    // No notification is repeated, so after a possible loss every watch must reach `rev` by itself.
+    const expectedRev = isConsecutive ? notified : rev;
+    if (this.#topicSet === 'exact' && isUint(expectedRev))
+      this.#options.onStatus?.(event, emptyRangeAt(expectedRev));
   }
 
-  #onProgress({ rev, every, history, batches }: { readonly [field: string]: unknown }): void {
+  #onMark(event: DecodedEvent['event']): void {
+    if (this.#onProgress(event) && event['batches'] !== true) this.#switchTopics('unbatched');
+  }
+
+  /** Returns whether the node belongs to the watched cluster. */
+  #onProgress({ rev, every, history }: DecodedEvent['event']): boolean {
     const clusterId = this.#options.clusterId();
     this.#isSameCluster = clusterId === null || history === clusterId;
     if (!this.#isSameCluster) {
       this.#deadlineMs = 0;
-      return;
+      return false;
     }
     if (typeof rev === 'number') this.#publisherRev = Math.max(this.#publisherRev, rev);
-    if (batches !== true && !this.#isUnbatched) {
-      this.#isUnbatched = true;
-      this.#source?.subscribe([...this.#prefixes].map(keyTopic));
-    }
     const everyMs = typeof every === 'number' && every >= 0 ? every : 0;
     this.#dialCount = 0;
     this.feed = { everyMs, isUnreachable: false };
-    const intervalMs = this.#round === null ? everyMs : NODE_PROGRESS_MS;
-    this.#deadlineMs = this.#options.platform.clock.now() + 3 * intervalMs + PROGRESS_TIMEOUT_MS;
+    // The oldest nodes publish only the progress of each prefix.
+    const hasNodeTopic = this.#round !== null || this.#topicSet === 'exact';
+    const timeoutMs = hasNodeTopic ? NODE_TIMEOUT_MS : 3 * everyMs + PROGRESS_TIMEOUT_MS;
+    this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
+    return true;
   }
 }
 

@@ -11,8 +11,8 @@ import { type Arguments, clientError, type Result } from '../request.ts';
 import type { Stall, StallReporter } from '../stalls.ts';
 import type { AnyItem } from './items.ts';
 import { type Bystander, QueryScheduler } from './query-scheduler.ts';
-import type { PrefixRange } from './revision-range.ts';
-import { EventSubscriber, type PublisherAddress } from './subscriber.ts';
+import type { RevisionRange } from './revision-range.ts';
+import { EventSubscriber, type PublisherAddress, type WatchStatus } from './subscriber.ts';
 import { ActiveWatch, type Watch } from './watch.ts';
 import type { WatchQueryReply } from './watch-state.ts';
 
@@ -25,6 +25,8 @@ export type WatchContext = {
   readonly submit: SubmitRequest;
   readonly closure?: Closure | undefined;
   readonly clusterId: () => number | null;
+  /** Called for each status of the node whose events the watches receive. */
+  readonly onStatus?: (status: WatchStatus) => void;
 };
 
 /**
@@ -53,7 +55,7 @@ export class WatchManager {
   #isClosed = false;
 
   constructor(
-    { platform, auth, stalls, submit, clusterId, closure }: WatchContext,
+    { platform, auth, stalls, submit, clusterId, closure, onStatus }: WatchContext,
     settings: Partial<Pick<ClientSettings, 'rawValues' | 'eventEndpoints'>> = {},
   ) {
     this.#clock = platform.clock;
@@ -72,7 +74,11 @@ export class WatchManager {
       rawValues: settings.rawValues ?? false,
       // If the request fails, the subscriber tries again on a later tick.
       publishers: () => this.fetchPublishers().catch(() => []),
-      onRange: (prefixRange) => this.#onRange(prefixRange),
+      onRange: ({ prefix, range }) => this.#onRange(this.#byPrefix.get(prefix) ?? [], range),
+      onStatus: (status, range) => {
+        this.#onRange(this.#watches, range);
+        onStatus?.(status);
+      },
       onFeedLost: () => {
         for (const { state } of this.#watches) state.onFeedLost();
       },
@@ -163,9 +169,9 @@ export class WatchManager {
     this.#clusterRev = 0;
   }
 
-  #onRange({ prefix, range }: PrefixRange): void {
+  #onRange(watches: Iterable<ActiveWatch>, range: RevisionRange): void {
     const now = this.#clock.now();
-    for (const watch of this.#byPrefix.get(prefix) ?? []) {
+    for (const watch of watches) {
       watch.state.onRange(range, now);
       this.#sendNextQuery(watch, now);
     }

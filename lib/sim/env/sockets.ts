@@ -39,11 +39,18 @@ export class SimSockets implements Network {
   readonly links = new AsyncQueue<LinkEvent>();
   readonly syncRequests = new AsyncQueue<string>();
   readonly subscribers: Subscribers = {
-    isEmpty: () => !this.hasSubscriberUnder(''),
-    onChange: (listener) => this.#sim.subscriptions.onChangeAt(this.#id, listener),
+    hasAnyUnder: (prefix) =>
+      this.#sim.subscriptions.topicsAt(this.#id).some((start) => prefix.startsWith(start)),
+    onChange: (listener) => {
+      this.#listeners.push(listener);
+      this.#sim.subscriptions.onChangeAt(this.#id, () => {
+        for (const each of this.#listeners) each();
+      });
+    },
   };
   readonly #id: NodeId;
   readonly #sim: SocketsContext;
+  readonly #listeners: (() => void)[] = [];
 
   /** The address of each dialed peer, by link ID. */
   #dialled = new Map<number, NodeId>();

@@ -15,8 +15,8 @@ export class Subscriptions {
   open(owner: LinkOwner, name: string, node: NodeId, options: SubscriptionOptions): Subscription {
     const open = this.#byNode.get(node) ?? new Set();
     const subscription: SimSubscription = new SimSubscription(owner, name, node, options, {
-      onReachedNode: () => this.#listeners.get(node)?.(),
       onSync: (topic) => this.#syncListeners.get(node)?.(topic),
+      onReachedNode: () => this.notifyNode(node),
       onClosed: () => open.delete(subscription),
     });
     this.#byNode.set(node, open.add(subscription));
@@ -36,6 +36,11 @@ export class Subscriptions {
   /** Returns whether an event would be the first that the node drops for one of its subscribers. */
   isFull(node: NodeId, topic: string): boolean {
     return [...(this.#byNode.get(node) ?? [])].some((it) => it.isFull(topic));
+  }
+
+  /** Tells the node's current process that a subscription has reached it. */
+  notifyNode(node: NodeId): void {
+    this.#listeners.get(node)?.();
   }
 
   /** Returns the topics whose subscription has reached the node. */

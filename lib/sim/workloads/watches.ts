@@ -1,24 +1,59 @@
 import type { WatchItem } from '../../client/client.ts';
-import { extractPrefixRanges } from '../../client/watch/revision-range.ts';
+import { emptyRangeAt, extractPrefixRanges } from '../../client/watch/revision-range.ts';
 import {
   IDLE_POLL_MS,
   type WatchQuery,
   type WatchQueryReply,
   WatchState,
 } from '../../client/watch/watch-state.ts';
-import { batchTopic, decodeEvent, keyTopic, progressTopic } from '../../protocol/events.ts';
+import {
+  batchTopic,
+  type DecodedEvent,
+  decodeEvent,
+  exactProgressTopic,
+  keyTopic,
+  progressTopic,
+  WATCH_STATUS_TOPIC,
+} from '../../protocol/events.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { CommittedChanges, WatchChecker } from '../checkers/changes.ts';
+import { ProgressChecker } from '../checkers/progress.ts';
 import type { SimContext } from '../context.ts';
 import type { SimConnection } from '../env/connections.ts';
 import type { SimNetwork } from '../env/network.ts';
+import type { Subscriptions } from '../library/subscriptions.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { ReceivedReply, SimClients } from './clients.ts';
 
-type WatchContext = SimContext & { readonly network: SimNetwork; readonly clients: SimClients };
+type WatchContext = SimContext & {
+  readonly network: SimNetwork;
+  readonly clients: SimClients;
+  readonly subscriptions: Pick<Subscriptions, 'notifyNode'>;
+};
 
 /** The size of a subscriber's queue. Further events are dropped, as by a PUB socket. */
 const SUBSCRIBER_QUEUE_MAX = 12;
+
+/**
+ * The kinds of subscribers. `exact` has the topics of the client library. So does `status`, but after
+ * the fault phase it receives only the status, which must then reveal the changes by itself. Other
+ * clients subscribe to `mark.` topics, with either single keys or batches.
+ */
+const SUBSCRIBER_KINDS = ['exact', 'status', 'keys', 'batches'] as const;
+type SubscriberKind = (typeof SUBSCRIBER_KINDS)[number];
+
+/** Every eighth seed always has watches, so the choice also shifts from one such seed to the next. */
+function chooseKind(seed: number): SubscriberKind {
+  const position = seed + Math.floor(seed / 8);
+  return SUBSCRIBER_KINDS.at(position % SUBSCRIBER_KINDS.length) as SubscriberKind;
+}
+
+function listTopics(kind: SubscriberKind, prefixes: readonly string[]): readonly string[] {
+  if (kind === 'exact' || kind === 'status')
+    return [WATCH_STATUS_TOPIC, ...prefixes.map(batchTopic), ...prefixes.map(exactProgressTopic)];
+  const toTopic = kind === 'keys' ? keyTopic : batchTopic;
+  return prefixes.flatMap((prefix) => [progressTopic(prefix), toTopic(prefix)]);
+}
 
 /**
  * A workload that watches key prefixes. Each watch must deliver every change once and in
@@ -28,18 +63,23 @@ export class WatchWorkload {
   readonly changes = new CommittedChanges();
   readonly #sim: WatchContext;
   readonly #watches: readonly SimWatch[];
+  readonly #kind: SubscriberKind;
   readonly #topics: readonly string[];
+  readonly #progressCheckers = new Map<NodeId, ProgressChecker>();
 
   constructor(sim: WatchContext, prefixes: readonly string[]) {
     const { seed, size } = sim.plan;
     this.#sim = sim;
     this.#watches = prefixes.map((prefix) => new SimWatch(sim, this.changes, prefix));
-    // Subscribe either to batches, as the client library does, or to single keys, as other clients
-    // may.
-    const toTopic = seed % 2 === 0 ? batchTopic : keyTopic;
-    this.#topics = prefixes.flatMap((prefix) => [progressTopic(prefix), toTopic(prefix)]);
-    for (let id = 1; prefixes.length > 0 && id <= size; id += 1)
-      sim.network.connections.add('events', id, size + 1);
+    this.#kind = chooseKind(seed);
+    this.#topics = prefixes.length === 0 ? [] : listTopics(this.#kind, prefixes);
+    for (let id = 1; prefixes.length > 0 && id <= size; id += 1) {
+      sim.network.connections.add('events', id, size + 1, (isUp) => {
+        if (!isUp) return;
+        this.#progressCheckers.set(id, new ProgressChecker(this.changes, prefixes));
+        sim.subscriptions.notifyNode(id);
+      });
+    }
   }
 
   start(): void {
@@ -59,15 +99,21 @@ export class WatchWorkload {
     const { eventQueue, plan, faults } = this.#sim;
     const connection = this.#findConnection(id);
     if (!connection?.isUp || !this.#topics.some((prefix) => topic.startsWith(prefix))) return;
+    const decoded = decodeEvent(Buffer.from(topic), body);
+    if (typeof decoded === 'string') return;
+    this.#progressCheckers.get(id)?.check(decoded);
     const { prng } = connection;
-    const isLost = eventQueue.now < plan.troubleMs && prng.happens(plan.network.parts.beats);
+    const isLost =
+      eventQueue.now < plan.troubleMs
+        ? prng.happens(plan.network.parts.beats)
+        : this.#kind === 'status' && topic !== WATCH_STATUS_TOPIC;
     if (isLost || connection.unread >= SUBSCRIBER_QUEUE_MAX) {
       faults.beats += 1;
       return;
     }
     connection.send(prng.between(0.1, 1) * plan.network.delayMs, (onRead) => {
       onRead();
-      for (const watch of this.#watches) watch.onEvent(id, topic, body);
+      for (const watch of this.#watches) watch.onEvent(id, decoded, body.length);
     });
   }
 
@@ -160,13 +206,13 @@ class SimWatch {
     eventQueue.after(this.#prng.between(1, 4) * thinkMs, () => this.#read());
   }
 
-  onEvent(node: NodeId, topic: string, body: Uint8Array): void {
+  onEvent(node: NodeId, decoded: DecodedEvent, bytes: number): void {
     if (this.#listensTo !== null && node !== this.#listensTo) return;
-    const decoded = decodeEvent(Buffer.from(topic), body);
-    if (typeof decoded === 'string') return;
     const { now } = this.#sim.eventQueue;
     this.#lastEventMs = now;
-    for (const { prefix, range } of extractPrefixRanges(decoded, body.length)) {
+    if (decoded.topic === WATCH_STATUS_TOPIC)
+      this.#state.onRange(emptyRangeAt(Number(decoded.event['notified'])), now);
+    for (const { prefix, range } of extractPrefixRanges(decoded, bytes)) {
       if (prefix === this.#prefix) this.#state.onRange(range, now);
     }
     this.#pump();

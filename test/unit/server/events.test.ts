@@ -1,5 +1,10 @@
 import test from 'ava';
-import { type BatchFields, decodeEvent, progressTopic } from '../../../lib/protocol/events.ts';
+import {
+  type BatchFields,
+  decodeEvent,
+  exactProgressTopic,
+  progressTopic,
+} from '../../../lib/protocol/events.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -28,16 +33,31 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
     startedAt: 0,
     version: '0',
   } as unknown as NodeContext;
-  const publisher = new EventPublisher(context);
+  const publisher = new EventPublisher(context, { electionDelayMs: 0 });
   const configurations: ConfigurationAt[] = [{ index: 0, configuration: votersOnly([1]) }];
-  const status = { role: 'follower', term: 1, leader: 1, commit: 0, configurations };
-  return {
+  const status = {
+    role: 'follower',
+    term: 1,
+    leader: 1,
+    commit: 0,
     configurations,
+    configurationIndex: 0,
+  };
+  const leader = { isHeard: true, commit: { index: 0, term: 1 } };
+  const role = { name: 'follower', lastContactAt: 0 };
+  const state = { status, role, commit: 0, leaderCommit: leader.commit, now: 0 };
+  return {
+    clock,
+    configurations,
+    leader,
+    publisher,
     network,
     stateMachine,
     turn: (ms = PROGRESS_INTERVAL_MS) => {
+      state.now = clock.now();
+      if (leader.isHeard) role.lastContactAt = state.now;
+      publisher.onTurn({ status, state } as unknown as Output);
       clock.advance(ms);
-      publisher.onTurn({ status, state: { now: clock.now() } } as unknown as Output);
     },
     /** @param keys the keys to change, and functions to call between the changes. */
     apply: (...keys: readonly (string | (() => void))[]) => {
@@ -205,9 +225,82 @@ test('after a snapshot install, a progress notification reports the new rev as t
   t.like(published('mark.')[0], { rev: 500, last: 500 });
 });
 
+test('exact progress is published for a new subscription, and then only if the rev advances', (t) => {
+  const { turn, apply, published } = setUp(3, 'progress.1.a', 'batch.1.a', 'progress.9.a');
+  const fields = { topic: 'progress.1.a', every: PROGRESS_INTERVAL_MS, batches: true };
+  for (let i = 0; i < 20; i += 1) turn();
+  t.deepEqual(published('progress.'), [{ ...fields, rev: 3, last: 3 }]);
+  apply('a', 'b');
+  for (let i = 0; i < 20; i += 1) turn();
+  t.deepEqual(published('progress.'), [{ ...fields, rev: 5, last: 4 }]);
+});
+
+test('a subscriber of mark.PREFIX gets no progress of the prefixes that only the library watches', (t) => {
+  const { turn, published } = setUp(0, 'mark.a', 'batch.2.ab', 'progress.2.ab');
+  turn();
+  t.deepEqual(
+    published('mark.').map(({ topic }) => topic),
+    ['mark.a'],
+  );
+});
+
+test('the status is published twice a second, and in the interval after a change', (t) => {
+  const { turn, apply, published } = setUp(0, 'watch.status');
+  for (let i = 0; i < 11; i += 1) turn();
+  const fields = { rev: 0, term: 1, leader: 1, membersIndex: 0 };
+  t.like(
+    published('watch.'),
+    [1, 2, 3].map((round) => ({ ...fields, round })),
+  );
+  apply('a');
+  turn();
+  t.like(published('watch.'), [{ rev: 1, round: 4 }]);
+});
+
+test('the status names no leader while the node lags or does not hear from the leader', (t) => {
+  const { turn, published, leader, stateMachine } = setUp(0, 'watch.status');
+  const leaderAfterWait = (): unknown => {
+    for (let i = 0; i < 6; i += 1) turn();
+    return (published('watch.').at(-1) as { leader?: unknown }).leader;
+  };
+  t.is(leaderAfterWait(), 1);
+  leader.commit.index = 5;
+  t.is(leaderAfterWait(), null);
+  stateMachine.applied = 5;
+  t.is(leaderAfterWait(), 1);
+  leader.isHeard = false;
+  t.is(leaderAfterWait(), null);
+});
+
+test('the timer of the progress events ends with the last subscriber, and with the node', (t) => {
+  for (const isStopped of [false, true]) {
+    const { turn, network, clock, publisher } = setUp(0, 'watch.status');
+    turn();
+    if (isStopped) publisher.stop();
+    else network.subscriptions = ['kv.'];
+    clock.advance(PROGRESS_INTERVAL_MS);
+    const fired = clock.firedCount();
+    clock.advance(10_000);
+    t.is(clock.firedCount(), fired);
+  }
+});
+
+test('the notified rev advances only once a rotation has covered every prefix', (t) => {
+  const topics = Array.from({ length: 250 }, (_, i) => exactProgressTopic(`p${i}/`));
+  const progress = new WatchProgress(0);
+  progress.setSubscriptions([], [], topics);
+  progress.nextNotifications();
+  progress.record({ rev: 1, key: 'other' });
+  const notified: string[] = [];
+  for (let i = 0; i < 10 && progress.notifiedRev === 0; i += 1)
+    notified.push(...progress.nextNotifications().map(({ topic }) => topic));
+  t.is(progress.notifiedRev, 1);
+  t.deepEqual(notified.toSorted(), topics.toSorted());
+});
+
 function createProgress(rev: number, ...prefixes: readonly string[]) {
   const progress = new WatchProgress<{ readonly rev: number; readonly key: string }>(rev);
-  progress.setSubscriptions(prefixes.map(progressTopic), []);
+  progress.setSubscriptions(prefixes.map(progressTopic), [], []);
   return progress;
 }
 
@@ -224,8 +317,8 @@ test('progress notifications rotate through many prefixes and report the longer 
     rounds.map((round) => round.length),
     [100, 100, 100],
   );
-  t.is(new Set(rounds.flat().map(({ prefix }) => prefix)).size, 250);
-  t.is(rounds[0]?.[0]?.every, 3 * PROGRESS_INTERVAL_MS);
+  t.is(new Set(rounds.flat().map(({ topic }) => topic)).size, 250);
+  t.is(rounds[0]?.[0]?.fields.every, 3 * PROGRESS_INTERVAL_MS);
 });
 
 test('a changed prefix is notified out of turn, and a cancelled one never again', (t) => {
@@ -233,11 +326,11 @@ test('a changed prefix is notified out of turn, and a cancelled one never again'
   const progress = createProgress(0, ...prefixes);
   progress.nextNotifications();
   progress.record({ rev: 1, key: 'p800/a' });
-  t.like(progress.nextNotifications()[0], { prefix: 'p800/', last: 1 });
-  progress.setSubscriptions(['mark.p800/', 'mark.new'], []);
+  t.like(progress.nextNotifications()[0], { topic: 'mark.p800/', fields: { last: 1 } });
+  progress.setSubscriptions(['mark.p800/', 'mark.new'], [], []);
   progress.record({ rev: 2, key: 'other' });
-  const lastRevs = progress.nextNotifications().map(({ prefix, last }) => [prefix, last]);
-  t.deepEqual(Object.fromEntries(lastRevs), { new: 1, 'p800/': 1 });
+  const lastRevs = progress.nextNotifications().map(({ topic, fields }) => [topic, fields.last]);
+  t.deepEqual(Object.fromEntries(lastRevs), { 'mark.new': 1, 'mark.p800/': 1 });
 });
 
 test('prefix lengths are reported in UTF-8 bytes, and a longer prefix does not match a key', (t) => {

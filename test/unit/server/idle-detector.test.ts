@@ -18,7 +18,11 @@ function startLeader(learners: readonly number[] = []) {
   const clock = manualClock();
   const state = createNode(1, { voters: [1], learners });
   const output$ = new Subject<Output>();
-  const world = { hasSubscriber: false, isDiskStalled: false, onSubscriber: (): void => {} };
+  const world = {
+    topic: null as string | null,
+    isDiskStalled: false,
+    onSubscriber: (): void => {},
+  };
   let heartbeats = 0;
   const submit = (input: Input): void => {
     const output = step(state, { now: clock.now(), inputs: [input] });
@@ -29,7 +33,7 @@ function startLeader(learners: readonly number[] = []) {
     submit({ kind: 'LogPersisted', last: log.last.index, epoch: log.epoch, term: hard.term });
   };
   const idle = new IdleDetector({
-    isEmpty: () => !world.hasSubscriber,
+    hasAnyUnder: (prefix) => world.topic !== null && prefix.startsWith(world.topic),
     onChange: (listener) => Object.assign(world, { onSubscriber: listener }),
   });
   scheduleTicks(clock, output$, new PauseDetector(), { electionDelayMs: 0 }, idle).subscribe(
@@ -59,12 +63,22 @@ test('an idle single node sets no timer, and still leads and commits a minute la
 
 test('an idle single node sends heartbeats from the arrival of a subscriber until it leaves', (t) => {
   const { world, run } = startLeader();
-  world.hasSubscriber = true;
+  world.topic = 'raft.';
   world.onSubscriber();
   t.is(run(1000), 20);
-  world.hasSubscriber = false;
+  world.topic = null;
   run(100);
   t.is(run(1000), 0);
+});
+
+test('an idle single node takes turns for a dashboard, but not for a watcher', (t) => {
+  const { world, run } = startLeader();
+  world.topic = 'watch.status';
+  world.onSubscriber();
+  t.is(run(1000), 0);
+  world.topic = 'page.';
+  world.onSubscriber();
+  t.is(run(1000), 20);
 });
 
 test('a single voter keeps sending heartbeats to a learner', (t) => {

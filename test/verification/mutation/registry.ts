@@ -16,6 +16,7 @@ import {
   RECIPES,
   SERVICE,
   WATCH,
+  WATCH_PROGRESS,
   WIRE,
 } from './mutants/node.ts';
 import { KV_OPERATIONS } from './mutants/operations.ts';
@@ -72,6 +73,7 @@ const GROUPS: readonly (readonly [
   ['workers', 'workers queues', CLIENT_WORKERS],
   ['memory', 'stalled-clients', MEMORY],
   ['watch', 'watches sim', WATCH],
+  ['watch', 'requests sim', WATCH_PROGRESS],
   ['service', 'service sim', SERVICE],
   ['space', 'space small-disks', SPACE],
   ['health', 'health sim', HEALTH],

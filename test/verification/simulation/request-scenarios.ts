@@ -99,6 +99,15 @@ export const REQUEST_SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(await appliesAtOnce(cluster, leader, id), `n${id} does not wait`);
   },
 
+  async 'an idle watch delivers the next change, even if only the status reaches it'(seed) {
+    const { cluster } = await startCluster(3, seed, { clients: { isWatched: true } });
+    const { watches } = cluster.sim;
+    watches.start();
+    await cluster.run(QUIET_MS);
+    await cluster.replicate(3);
+    await cluster.waitFor(() => watches.missing === null, 'every watch delivers the change');
+  },
+
   async 'a write that the next leader commits is not reported as rejected'(seed) {
     const { cluster, healed, leader, followers } = await startCluster(3, seed);
     const resumes = followers.map((id) => silence(cluster, id, leader));

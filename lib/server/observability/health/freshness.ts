@@ -1,3 +1,4 @@
+import type { RaftState } from '../../../raft/state/state.ts';
 import type { Index, Millis } from '../../../raft/types.ts';
 
 /**
@@ -27,4 +28,11 @@ export class Freshness {
     this.#freshAt = this.#round.startedAt;
     this.#round = null;
   }
+}
+
+/** Only a commit index in the current term covers everything that earlier leaders committed. */
+export function findLeaderCommit({ status, commit, leaderCommit }: RaftState): Index | null {
+  if (status.role === 'leader') return status.hasCommitted ? commit : null;
+  if (status.leader === null || leaderCommit.term !== status.term) return null;
+  return Math.max(commit, leaderCommit.index);
 }

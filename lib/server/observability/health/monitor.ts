@@ -6,7 +6,7 @@ import type { Index, Millis, NodeId } from '../../../raft/types.ts';
 import type { RaftContext } from '../../context.ts';
 import type { PeerStatus } from '../../peers/peer-status.ts';
 import { deriveCondition, type LocalFacts, type MemberFacts } from './condition.ts';
-import { Freshness } from './freshness.ts';
+import { Freshness, findLeaderCommit } from './freshness.ts';
 import { SpareReports } from './reports.ts';
 import { countFailuresTolerated, isSpare } from './spares.ts';
 
@@ -158,11 +158,4 @@ export class HealthMonitor {
     };
     return { id, limit: this.#findLimit(id), replication };
   }
-}
-
-/** Only a commit index in the current term covers everything that earlier leaders committed. */
-function findLeaderCommit({ status, commit, leaderCommit }: RaftState): Index | null {
-  if (status.role === 'leader') return status.hasCommitted ? commit : null;
-  if (status.leader === null || leaderCommit.term !== status.term) return null;
-  return Math.max(commit, leaderCommit.index);
 }

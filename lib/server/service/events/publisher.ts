@@ -11,26 +11,22 @@ import {
   KEY_TOPIC_PREFIX,
   type KeyChange,
   keyTopic,
-  NODE_PROGRESS_TOPIC,
-  PROGRESS_TOPIC_PREFIX,
   type PreviousRevs,
-  progressTopic,
   type Topic,
 } from '../../../protocol/events.ts';
 import { Raw } from '../../../protocol/msgpack/raw.ts';
 import type { Snapshot } from '../../../raft/log/snapshot.ts';
 import type { Message } from '../../../raft/message.ts';
 import type { Output } from '../../../raft/output.ts';
-import { committedClusterId } from '../../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
-import type { Millis } from '../../../raft/types.ts';
 import type { Applied, Change } from '../../../storage/state-machine.ts';
 import type { LinkEvent } from '../../../transport/network.ts';
 import type { RaftContext } from '../../context.ts';
 import { type SnapshotEvent, snapshotPeerFields } from '../../snapshots/events.ts';
 import type { StatusChange } from '../../status-change.ts';
+import type { TurnFilter } from '../../turn-filter.ts';
 import { buildMembersReply } from '../requests/local-queries.ts';
-import { PROGRESS_INTERVAL_MS, WatchProgress } from './watch-progress.ts';
+import { ProgressPublisher } from './progress-publisher.ts';
 
 /** The minimum interval between two `raft.commit` events. */
 const COMMIT_INTERVAL_MS = 10;
@@ -54,13 +50,16 @@ export class EventPublisher {
   #publishedCommit = 0;
   #commitPublishedAt = Number.NEGATIVE_INFINITY;
   #pendingSnapshot: Snapshot | null = null;
-  readonly #progress: WatchProgress<EntryChange>;
-  #progressRound = 0;
-  #progressPublishedAt = Number.NEGATIVE_INFINITY;
+  readonly #progress: ProgressPublisher<EntryChange>;
 
-  constructor(context: RaftContext) {
+  constructor(context: RaftContext, turnFilter: Pick<TurnFilter, 'electionDelayMs'>) {
     this.#context = context;
-    this.#progress = new WatchProgress(context.stateMachine.rev);
+    this.#progress = new ProgressPublisher(context, turnFilter, this.publish.bind(this));
+  }
+
+  /** Stops the timer of the progress notifications. */
+  stop(): void {
+    this.#progress.stop();
   }
 
   /** Publishes an event, unless its topic has no subscriber. */
@@ -112,7 +111,7 @@ export class EventPublisher {
     const { stateMachine, reporter } = this.#context;
     reporter?.onTurn(output, this.#context, this);
     if (!this.#isStartAnnounced) this.#announceStart();
-    if (now - this.#progressPublishedAt >= PROGRESS_INTERVAL_MS) this.#publishProgress(status, now);
+    this.#progress.onTurn(output.state);
     if (
       status.commit === this.#publishedCommit ||
       now - this.#commitPublishedAt < COMMIT_INTERVAL_MS
@@ -123,31 +122,6 @@ export class EventPublisher {
     this.#commitPublishedAt = now;
     const { applied, rev } = stateMachine;
     this.publish('raft.commit', { commit: status.commit, applied, rev });
-  }
-
-  #publishProgress(status: RaftStatus, now: Millis): void {
-    const { network, stateMachine } = this.#context;
-    this.#progressPublishedAt = now;
-    this.#progress.setSubscriptions(
-      network.listSubscriptions(PROGRESS_TOPIC_PREFIX),
-      network.listSubscriptions(BATCH_TOPIC_PREFIX),
-    );
-    this.#progress.skipTo(stateMachine.rev);
-    const clusterId = committedClusterId(status);
-    const clusterIdField = clusterId === null ? {} : { history: clusterId };
-    for (const { prefix, ...fields } of this.#progress.nextNotifications()) {
-      this.publish(progressTopic(prefix), { ...fields, ...clusterIdField });
-    }
-    // Only an exact subscription counts, so that subscribers of all topics are not flooded.
-    if (network.listSubscriptions(NODE_PROGRESS_TOPIC).length === 0) return;
-    // This event comes last, so a full queue that dropped the notifications drops it too.
-    this.#progressRound += 1;
-    const fields = {
-      rev: stateMachine.rev,
-      every: this.#progress.everyMs,
-      round: this.#progressRound,
-    };
-    this.publish(NODE_PROGRESS_TOPIC, { ...fields, batches: true, ...clusterIdField });
   }
 
   /** Publishes `node.start` once there is a subscriber, since reconnecting takes a moment. */
@@ -180,24 +154,20 @@ export class EventPublisher {
   onApplied(batch: readonly Applied[]): void {
     if (this.#pendingSnapshot) this.#publishIfInstalled(this.#pendingSnapshot);
     const { network } = this.#context;
-    const [progressTopics, batchTopics] = [
-      network.listSubscriptions(PROGRESS_TOPIC_PREFIX),
-      network.listSubscriptions(BATCH_TOPIC_PREFIX),
-    ];
-    this.#progress.setSubscriptions(progressTopics, batchTopics);
     const hasKeySubscribers = network.hasSubscriberUnder(KEY_TOPIC_PREFIX);
     // Usually no client is watching, so the changes need no processing.
-    if (progressTopics.length === 0 && batchTopics.length === 0 && !hasKeySubscribers) return;
+    if (!this.#progress.updatePrefixes() && !hasKeySubscribers) return;
+    const { prefixes } = this.#progress;
     for (const { changes, count = 1 } of batch) {
       for (const { rev, key, value } of changes) {
         // A result that covers several entries has one change for each of them.
         const entryEndRev = count > 1 ? rev : (changes.at(-1) as Change).rev;
         const change = { rev, key, value, entryEndRev };
-        const previousRevs = this.#progress.record(change);
+        const previousRevs = prefixes.record(change);
         if (hasKeySubscribers) this.#publishChange(change, previousRevs);
       }
     }
-    for (const { prefix, after, changes } of this.#progress.drainBatches()) {
+    for (const { prefix, after, changes } of prefixes.drainBatches()) {
       this.#publishBatch(batchTopic(prefix), after, changes);
     }
   }

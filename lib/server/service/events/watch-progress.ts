@@ -1,8 +1,12 @@
 import {
-  PROGRESS_TOPIC_PREFIX,
+  type ExactProgressTopic,
+  exactProgressTopic,
   type PreviousRevs,
   type ProgressFields,
+  type ProgressTopic,
   parseBatchTopic,
+  parseProgressTopic,
+  progressTopic,
 } from '../../../protocol/events.ts';
 
 /** The interval between progress notifications for a watched prefix. */
@@ -18,7 +22,15 @@ const ROTATION_SIZE_MAX = 500;
 /** The maximum number of new or changed prefixes that are notified out of turn per interval. */
 const OUT_OF_TURN_MAX = 1000;
 
-type KeyRevision = { readonly rev: number; readonly key: string };
+export type KeyRevision = { readonly rev: number; readonly key: string };
+
+type Notification = {
+  readonly topic: ProgressTopic | ExactProgressTopic;
+  readonly fields: ProgressFields;
+};
+
+/** The kinds of topics that make a prefix watched: `mark.`, `batch.` and `progress.`. */
+type TopicKind = 'marks' | 'batches' | 'exact';
 
 /** All changes to keys with `prefix` that follow the rev `after`. */
 type Batch<C> = { readonly prefix: string; readonly after: number; readonly changes: C[] };
@@ -31,9 +43,10 @@ type WatchedPrefix<C> = {
   lastRev: number;
   /** The value of `#skipCount` for which `lastRev` and `batch` are valid. */
   skipCount: number;
-  /** The number of subscribed topics for this prefix, and how many of them are batch topics. */
-  topicCount: number;
-  batchTopicCount: number;
+  /** The number of subscribed topics of each kind for this prefix. */
+  readonly topicCounts: Record<TopicKind, number>;
+  /** The rev in the last notification on the exact topic, or null if its subscriber has had none. */
+  exactRev: number | null;
   /** The changes recorded since the last call to `drainBatches`. */
   batch: Batch<C> | null;
 };
@@ -43,8 +56,8 @@ type WatchedPrefix<C> = {
  *
  * Such a client sees only some revs, so a gap does not imply a lost event. This class therefore
  * tracks the rev of the last change to each watched prefix. Each change event names the preceding
- * change, and each progress notification (topic `mark.PREFIX`) names the latest one. Both are facts
- * about the replicated change log, so they hold whichever node publishes them.
+ * change, and each progress notification names the latest one. Both are facts about the
+ * replicated change log, so they hold whichever node publishes them.
  *
  * The work per change and per interval does not depend on the number of watched prefixes.
  */
@@ -54,15 +67,17 @@ export class WatchProgress<C extends KeyRevision> {
   #skipCount = 0;
   #skippedToRev = 0;
   /** The rev at the last call to `nextNotifications`. */
-  #notifiedRev: number;
+  #intervalRev: number;
   /** The arguments of the last call to `setSubscriptions`. */
-  #progressTopics: readonly string[] = [];
-  #batchTopics: readonly string[] = [];
+  #topics: Record<TopicKind, readonly string[]> = { marks: [], batches: [], exact: [] };
   readonly #watched = new Map<string, WatchedPrefix<C>>();
   /** The number of watched prefixes of each string length. */
   readonly #lengthCounts = new Map<number, number>();
   /** The position of the rotation in `#watched`. */
   #rotation: Iterator<WatchedPrefix<C>, undefined> | null = null;
+  /** The revs at the start of the current rotation and of the last complete one. */
+  #rotationRev = 0;
+  #notifiedRev = 0;
   /**
    * The prefixes that were subscribed to or changed since their last notification. Their
    * subscribers may have missed an event, and should not wait a whole rotation to find out.
@@ -73,7 +88,17 @@ export class WatchProgress<C extends KeyRevision> {
   /** @param rev the rev of the state machine at startup. */
   constructor(rev: number) {
     this.#rev = rev;
-    this.#notifiedRev = rev;
+    this.#intervalRev = rev;
+  }
+
+  /** The number of watched prefixes. */
+  get size(): number {
+    return this.#watched.size;
+  }
+
+  /** A rev that the notifications of every watched prefix have reached. */
+  get notifiedRev(): number {
+    return this.#notifiedRev;
   }
 
   /** The longest time until any one prefix is notified again. */
@@ -81,28 +106,33 @@ export class WatchProgress<C extends KeyRevision> {
     return Math.max(1, Math.ceil(this.#watched.size / ROTATION_SIZE)) * PROGRESS_INTERVAL_MS;
   }
 
-  /** Updates the watched prefixes from the currently subscribed progress and batch topics. */
-  setSubscriptions(progressTopics: readonly string[], batchTopics: readonly string[]): void {
-    if (progressTopics === this.#progressTopics && batchTopics === this.#batchTopics) return;
-    const progress = diffTopics(this.#progressTopics, progressTopics);
-    const batches = diffTopics(this.#batchTopics, batchTopics);
-    this.#progressTopics = progressTopics;
-    this.#batchTopics = batchTopics;
-    const toPrefix = (topic: string): string => topic.slice(PROGRESS_TOPIC_PREFIX.length);
+  /** Updates the watched prefixes from the currently subscribed topics of each kind. */
+  setSubscriptions(
+    marks: readonly string[],
+    batches: readonly string[],
+    exact: readonly string[],
+  ): void {
+    const old = this.#topics;
+    if (marks === old.marks && batches === old.batches && exact === old.exact) return;
+    this.#topics = { marks, batches, exact };
+    const diffs = (['marks', 'batches', 'exact'] as const).map((kind) => {
+      return { kind, ...diffTopics(old[kind], this.#topics[kind]) };
+    });
     // Additions come first, so that a prefix that remains watched keeps its record.
-    for (const topic of progress.added) this.#countTopic(toPrefix(topic), false, 1);
-    for (const topic of batches.added) this.#countTopic(parseBatchTopic(topic), true, 1);
-    for (const topic of progress.removed) this.#countTopic(toPrefix(topic), false, -1);
-    for (const topic of batches.removed) this.#countTopic(parseBatchTopic(topic), true, -1);
+    for (const { kind, added } of diffs) for (const topic of added) this.#count(topic, kind, 1);
+    for (const { kind, removed } of diffs)
+      for (const topic of removed) this.#count(topic, kind, -1);
   }
 
-  #countTopic(prefix: string | null, isBatch: boolean, delta: 1 | -1): void {
+  #count(topic: string, kind: TopicKind, delta: 1 | -1): void {
+    const prefix = kind === 'batches' ? parseBatchTopic(topic) : parseProgressTopic(topic);
     if (prefix === null) return;
     const watched = this.#watched.get(prefix) ?? this.#watch(prefix);
-    watched.topicCount += delta;
-    if (isBatch) watched.batchTopicCount += delta;
+    const { topicCounts } = watched;
+    topicCounts[kind] += delta;
+    if (topicCounts.exact === 0) watched.exactRev = null;
     if (delta > 0) this.#outOfTurn.add(watched);
-    if (watched.topicCount > 0) return;
+    if (topicCounts.marks + topicCounts.batches + topicCounts.exact > 0) return;
     this.#watched.delete(prefix);
     this.#outOfTurn.delete(watched);
     this.#countLength(prefix, -1);
@@ -115,8 +145,8 @@ export class WatchProgress<C extends KeyRevision> {
       // Nothing is known about the changes made before the prefix was watched.
       lastRev: this.#rev,
       skipCount: this.#skipCount,
-      topicCount: 0,
-      batchTopicCount: 0,
+      topicCounts: { marks: 0, batches: 0, exact: 0 },
+      exactRev: null,
       batch: null,
     };
     this.#watched.set(prefix, watched);
@@ -157,7 +187,7 @@ export class WatchProgress<C extends KeyRevision> {
       if (!watched) continue;
       this.#applySkip(watched);
       after.push([watched.prefixBytes, watched.lastRev]);
-      if (watched.batchTopicCount > 0) this.#addToBatch(watched, change);
+      if (watched.topicCounts.batches > 0) this.#addToBatch(watched, change);
       watched.lastRev = rev;
       this.#outOfTurn.add(watched);
     }
@@ -185,23 +215,30 @@ export class WatchProgress<C extends KeyRevision> {
   }
 
   /** Returns the notifications that are due in this interval. */
-  nextNotifications(): readonly ({ readonly prefix: string } & ProgressFields)[] {
+  nextNotifications(): readonly Notification[] {
     const due = new Set<WatchedPrefix<C>>();
     for (const watched of this.#outOfTurn) if (due.add(watched).size === OUT_OF_TURN_MAX) break;
     for (let count = this.#rotationSize(); count > 0; count -= 1) due.add(this.#nextInRotation());
     const rev = this.#rev;
     const every = this.everyMs;
-    this.#notifiedRev = rev;
-    return [...due].map((watched) => {
+    this.#intervalRev = rev;
+    const notifications: Notification[] = [];
+    for (const watched of due) {
       this.#outOfTurn.delete(watched);
       this.#applySkip(watched);
-      return { prefix: watched.prefix, rev, last: watched.lastRev, every, batches: true };
-    });
+      const { prefix, topicCounts, lastRev } = watched;
+      const fields = { rev, last: lastRev, every, batches: true } as const;
+      if (topicCounts.marks > 0) notifications.push({ topic: progressTopic(prefix), fields });
+      if (topicCounts.exact === 0 || watched.exactRev === rev) continue;
+      watched.exactRev = rev;
+      notifications.push({ topic: exactProgressTopic(prefix), fields });
+    }
+    return notifications;
   }
 
   #rotationSize(): number {
     const { size } = this.#watched;
-    const needed = Math.ceil((size * (this.#rev - this.#notifiedRev)) / ROTATION_REVS);
+    const needed = Math.ceil((size * (this.#rev - this.#intervalRev)) / ROTATION_REVS);
     return Math.min(size, Math.max(ROTATION_SIZE, needed), ROTATION_SIZE_MAX);
   }
 
@@ -210,6 +247,8 @@ export class WatchProgress<C extends KeyRevision> {
     const next = this.#rotation?.next().value;
     if (next) return next;
     this.#rotation = this.#watched.values();
+    this.#notifiedRev = this.#rotationRev;
+    this.#rotationRev = this.#rev;
     return this.#nextInRotation();
   }
 }

@@ -35,7 +35,7 @@ class ModelNode {
 
   /** Applies about `count` changes, as whole log entries, and returns the events for them. */
   apply(count: number): readonly Event[] {
-    this.#marks.setSubscriptions(this.#marked, this.#batched);
+    this.#marks.setSubscriptions(this.#marked, this.#batched, []);
     const end = this.#cluster.entryEnd(this.rev + count);
     const each = this.#cluster.changeLog.slice(this.rev, end).map((change) => {
       this.rev = change.rev;
@@ -68,11 +68,9 @@ class ModelNode {
   }
 
   marks(): readonly Event[] {
-    this.#marks.setSubscriptions(this.#marked, this.#batched);
+    this.#marks.setSubscriptions(this.#marked, this.#batched, []);
     this.#marks.skipTo(this.rev);
-    return this.#marks
-      .nextNotifications()
-      .map(({ prefix, ...fields }) => createEvent(progressTopic(prefix), fields));
+    return this.#marks.nextNotifications().map(({ topic, fields }) => createEvent(topic, fields));
   }
 }
 

@@ -2,6 +2,7 @@ import { concatMap, map, NEVER, of } from 'rxjs';
 import type { WaitOptions } from '../../../../lib/client/client.ts';
 import type { RevisionRange } from '../../../../lib/client/watch/revision-range.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
+import type { KeyRevision } from '../../../../lib/server/service/events/watch-progress.ts';
 import type { PendingRequest } from '../../../../lib/server/service/requests/pending.ts';
 import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
 import type { Principal } from '../../../../lib/transport/authenticator.ts';
@@ -402,6 +403,26 @@ export const WATCH = {
         real(event, bytes).map(({ prefix, range }) => {
           return { prefix, range: range.changes.length > 0 ? patch(range, { after: 0 }) : range };
         }),
+    },
+  ),
+};
+
+/** Bugs in the progress events, which a node does not repeat while nothing changes. */
+export const WATCH_PROGRESS = {
+  'watch-status-reveals-no-loss': replace(
+    () => import('../../../../lib/client/watch/revision-range.ts'),
+    { emptyRangeAt: (real) => real(0) },
+  ),
+  'watch-progress-is-repeated': replace(
+    () => import('../../../../lib/server/service/events/watch-progress.ts'),
+    {
+      WatchProgress: (WatchProgress) =>
+        class<C extends KeyRevision> extends WatchProgress<C> {
+          override nextNotifications() {
+            const due = super.nextNotifications();
+            return [...due, ...due];
+          }
+        },
     },
   ),
 };

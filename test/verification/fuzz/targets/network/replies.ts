@@ -10,6 +10,7 @@ import {
 import {
   BATCH_TOPIC_PREFIX,
   decodeEvent,
+  EXACT_PROGRESS_TOPIC_PREFIX,
   PROGRESS_TOPIC_PREFIX,
   parseBatchTopic,
 } from '../../../../../lib/protocol/events.ts';
@@ -93,7 +94,9 @@ const EVENTS = [
   { ...STAMP, after: 4, rev: 5, changes: [CHANGE] },
   { ...STAMP, rev: 5, last: 4, every: 100, batches: true },
 ];
-const TOPICS = ['kv.a/é', 'batch.2.a/', 'mark.a/', 'raft.', ''].map((text) => Buffer.from(text));
+const TOPICS = ['kv.a/é', 'batch.2.a/', 'mark.a/', 'progress.2.a/', 'raft.', ''].map((text) =>
+  Buffer.from(text),
+);
 
 export const events: FuzzTarget = {
   name: 'client-events',
@@ -125,6 +128,7 @@ export const subscriptions: FuzzTarget = {
       marks.setSubscriptions(
         table.startingWith(PROGRESS_TOPIC_PREFIX),
         table.startingWith(BATCH_TOPIC_PREFIX),
+        table.startingWith(EXACT_PROGRESS_TOPIC_PREFIX),
       );
       marks.record({ rev: 1, key: 'a/é' });
       marks.drainBatches();

@@ -9,6 +9,7 @@ import { SILENT } from '../../../lib/util/logger.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { runNode } from '../../../streams/run-node.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
+import { eventually } from '../../support/wait.ts';
 
 /** Starts a single node with an HTTP address. */
 async function start(t: ExecutionContext, settings: Record<string, unknown> = {}) {
@@ -63,6 +64,36 @@ test('without authentication, only local or logged-in browsers can read keys', a
   const { link } = await client.request('page');
   const authorization = `Bearer ${(await logIn(String(link))).session}`;
   t.like(await hello(t, page, { host: 'elsewhere.example', authorization }), { seesKeys: true });
+});
+
+test('a browser without a login receives no name of a key or a queue', async (t) => {
+  const { page, endpoint } = await start(t);
+  const client = connect({ endpoints: [endpoint], timeoutMs: 30_000 });
+  t.teardown(() => client.close());
+  await client.put('private-key/1', 1);
+  await client.queue('private-queue').publish(1);
+  await client.deletePrefix('private-key/');
+  const proxied = { via: '1.1 proxy' };
+  const streams = [{}, proxied].map((headers) => {
+    const stream = { text: '' };
+    const request = get(`${page}/live`, { headers, agent: false }, (response) => {
+      response.on('data', (data) => (stream.text += data)).on('error', () => {});
+    });
+    t.teardown(() => request.destroy());
+    return stream;
+  });
+  // The first request is in the backlog, and the second one is sent as it happens.
+  await eventually(() => streams.every(({ text }) => text.includes('delete.range')));
+  await client.queue('private-queue').pause();
+  await eventually(() => streams.every(({ text }) => text.includes('queue.pause')));
+  const [local, remote] = streams.map(({ text }) => text) as [string, string];
+  t.regex(local, /private-key/);
+  t.regex(local, /private-queue/);
+  t.notRegex(remote, /private-/);
+  for (const route of ['status', 'health', 'readyz?verbose', 'livez?verbose']) {
+    const response = await fetch(`${page}/${route}`, { headers: proxied });
+    t.notRegex(await response.text(), /private-/, route);
+  }
 });
 
 test('with authentication, the dashboard needs a single-use link and a valid client key', async (t) => {

@@ -22,6 +22,7 @@ import { ReportCollector } from './collector.ts';
 import { readJobs } from './job-reader.ts';
 import { KeyReader } from './key-reader.ts';
 import { QueueFeed } from './queue-feed.ts';
+import { redactTimeline } from './redact.ts';
 import type { Reporter } from './reporter.ts';
 
 const LOGIN_REQUIRED =
@@ -56,7 +57,7 @@ export class DashboardServer {
   /** The open event streams and their access levels. */
   readonly #browsers = new Map<ServerResponse, AccessLevel>();
   /** Events that are waiting to be sent to all browsers. */
-  #pendingText = '';
+  readonly #pending: DecodedEvent[] = [];
   /** The resources that exist only while a browser is connected. */
   #active: {
     readonly collector: ReportCollector;
@@ -201,19 +202,17 @@ export class DashboardServer {
     await active.client.close();
   }
 
-  #broadcast({ topic, event }: DecodedEvent): void {
-    const { node } = event;
-    const payload = event as unknown as NodeReport & TimelineUpdate;
-    if (this.#pendingText === '') setTimeout(() => this.#flush(), BATCH_DELAY_MS).unref();
-    this.#pendingText += formatEvent(
-      topic === 'page.report' ? { node, report: payload } : { node, news: payload },
-    );
+  #broadcast(event: DecodedEvent): void {
+    if (this.#pending.push(event) === 1) setTimeout(() => this.#flush(), BATCH_DELAY_MS).unref();
   }
 
   #flush(): void {
-    const text = this.#pendingText;
-    this.#pendingText = '';
-    for (const response of this.#browsers.keys()) writeOrDisconnect(response, text);
+    const events = this.#pending.splice(0);
+    const texts: Partial<Record<AccessLevel, string>> = {};
+    for (const [response, level] of this.#browsers) {
+      texts[level] ??= events.map((event) => formatEvent(toMessage(event, level))).join('');
+      writeOrDisconnect(response, texts[level]);
+    }
   }
 
   /** Queue names are user data, so they need the same access as keys. */
@@ -235,6 +234,14 @@ export class DashboardServer {
     if ([...this.#browsers.values()].includes('keys'))
       void this.#queueFeed?.poll(this.#context.clock.now());
   }
+}
+
+/** The serving node redacts the events, because only it knows what each browser may see. */
+function toMessage({ topic, event }: DecodedEvent, level: AccessLevel): DashboardMessage {
+  const { node } = event;
+  const payload = event as unknown as NodeReport & TimelineUpdate;
+  if (topic === 'page.report') return { node, report: payload };
+  return { node, news: level === 'keys' ? payload : redactTimeline(payload) };
 }
 
 function writeOrDisconnect(response: ServerResponse, text: string): void {

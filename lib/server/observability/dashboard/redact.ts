@@ -1,0 +1,54 @@
+import type { LogEvent, TimelineUpdate } from '../../../protocol/dashboard-events.ts';
+
+/**
+ * The log events, or groups of them, that describe only the cluster: its nodes, their addresses and
+ * their elections. Any other event may quote an argument, a name or an exception of the application.
+ */
+const CLUSTER_EVENTS: readonly string[] = [
+  'access.open',
+  'bootstrap',
+  'join',
+  'leader',
+  'link',
+  'listen',
+  'members',
+  'node',
+  'peer',
+  'ports',
+  'reply.undelivered',
+  'role',
+  'stopping',
+];
+/** Fields whose text comes from a fixed set, in any event. */
+const FIXED_FIELDS: ReadonlySet<string> = new Set(['action', 'op', 'outcome', 'plain', 'why']);
+const HIDDEN = '(log in to see this)';
+
+/**
+ * Hides the text in log events from a browser that may see only the cluster's status. Text is hidden
+ * unless it is known to be harmless, so a new event, or one from another release, reveals nothing.
+ */
+export function redactTimeline({ happenings, letters }: TimelineUpdate): TimelineUpdate {
+  // The update comes from the network, and an exception here would end the node.
+  const valid = Array.isArray(happenings) ? happenings.filter(isLogEvent) : [];
+  return { happenings: valid.map(redactLogEvent), letters };
+}
+
+function isLogEvent(item: unknown): item is LogEvent {
+  return Array.isArray(item) && typeof item[3] === 'string' && item[4] != null;
+}
+
+function redactLogEvent(logEvent: LogEvent): LogEvent {
+  const [number, at, level, event, fields] = logEvent;
+  if (CLUSTER_EVENTS.some((name) => event === name || event.startsWith(`${name}.`)))
+    return logEvent;
+  const entries = Object.entries(fields).map(([name, value]) => [
+    name,
+    FIXED_FIELDS.has(name) || !mayContainText(value) ? value : HIDDEN,
+  ]);
+  return [number, at, level, event, Object.fromEntries(entries)];
+}
+
+function mayContainText(value: unknown): boolean {
+  if (Array.isArray(value)) return value.some(mayContainText);
+  return typeof value === 'string' || (typeof value === 'object' && value !== null);
+}

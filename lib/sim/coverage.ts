@@ -80,6 +80,10 @@ export const COVERAGE_POINTS = {
   keyedJobsDrained: 'replaced and repeating jobs run after the faults have ended',
   workersDeployed: 'long jobs outlive several deployments of their workers',
   crashedDuringRetries: 'other jobs are delivered after workers have crashed during retries',
+  channelLoss: 'a subscriber of a channel misses a message, and gets a later one of its sender',
+  channelMoved: 'a sender on a channel continues through another node',
+  channelQueueFull: 'a node drops messages of a channel for a subscriber whose queue is full',
+  channelCalm: 'new subscribers in a healthy cluster get every message of a channel without a gap',
   watchGap: 'a watch detects a gap and fetches the missing changes',
   watchReread: 'a watch falls behind compaction and rereads all keys',
 } as const satisfies Record<string, string>;

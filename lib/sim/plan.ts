@@ -193,6 +193,8 @@ function generateClients(prng: Prng, electionMsMax: number) {
     hasPrograms: prng.happens(0.3),
     /** Whether nodes publish all events, and some keys are watched. */
     isWatched: prng.happens(0.4),
+    /** Whether clients use channels. Only the role of a seed enables that. */
+    hasChannels: false,
   };
 }
 

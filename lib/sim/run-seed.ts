@@ -45,6 +45,7 @@ export async function runPlan(
     for (const workload of sim.recipes) workload.start();
     sim.calls?.start();
     sim.queues?.start();
+    sim.channels?.start();
     injector.start();
     await sim.run(plan.troubleMs);
     injector.stop();

@@ -1,12 +1,13 @@
 import { OLDEST_VERSION } from '../raft/membership/cluster-version.ts';
 import type { Fault } from './faults/kinds.ts';
 
-/** The client workloads that a plan otherwise enables at random. */
+/** The client workloads that a plan otherwise omits, or enables at random. */
 export type OptionalWorkload =
   | 'hasTransactions'
   | 'hasSessions'
   | 'hasLeases'
   | 'hasPrograms'
+  | 'hasChannels'
   | 'isWatched';
 
 /** What a seed is certain to run. */
@@ -28,11 +29,11 @@ export type SeedRole = {
 const CYCLE: readonly SeedRole[] = [
   { system: 'database', hasSmallDisks: true },
   { system: 'database', workloads: ['hasSessions', 'isWatched'] },
-  { system: 'database' },
+  { system: 'database', workloads: ['hasChannels'] },
   // A single node of an old version keeps the whole cluster from using the newest operations.
   { system: 'queues', without: ['upgrade'] },
   { system: 'database', workloads: ['hasPrograms'] },
-  { system: 'database', workloads: ['hasTransactions', 'hasLeases'] },
+  { system: 'database', workloads: ['hasTransactions', 'hasLeases', 'hasChannels'] },
   { system: 'queues', oldVersions: [6, 5, 6, OLDEST_VERSION] },
   { system: 'machine' },
 ];

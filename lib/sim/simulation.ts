@@ -25,6 +25,7 @@ import type { LifetimeChecker, SystemUnderTest } from './system-under-test.ts';
 import { Fingerprint, type Tracer } from './trace/tracer.ts';
 import { invariant, Violation } from './violation.ts';
 import { CallWorkload } from './workloads/calls.ts';
+import { ChannelWorkload } from './workloads/channels.ts';
 import { SimClients } from './workloads/clients.ts';
 import { LeaderReads } from './workloads/leader-reads.ts';
 import { QueueWorkload } from './workloads/queues/workload.ts';
@@ -57,6 +58,7 @@ export class Simulation implements SimContext {
   readonly beliefs = new BeliefChecker(this);
   readonly calls: CallWorkload | null;
   readonly recipes: readonly RecipeWorkload[];
+  readonly channels: ChannelWorkload | null;
   readonly queues: QueueWorkload | null;
   /** The nodes whose data is damaged or that stay down permanently, each with the reason. */
   readonly unrecoverable = new Map<NodeId, string>();
@@ -86,6 +88,7 @@ export class Simulation implements SimContext {
     const hasRecipes = system.hasTurns && plan.clients.hasPrograms;
     this.recipes = hasRecipes ? RECIPE_KINDS.map((kind) => new RecipeWorkload(this, kind)) : [];
     this.calls = hasRecipes ? new CallWorkload(this) : null;
+    this.channels = system.hasTurns && plan.clients.hasChannels ? new ChannelWorkload(this) : null;
     this.queues = system.hasQueues ? new QueueWorkload(this) : null;
   }
 

@@ -90,6 +90,7 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
     cluster.electionTimeouts(STABLE_ELECTION_TIMEOUTS),
     'in a healthy cluster',
   );
+  await checkChannels(cluster);
   // The restart below completes any upgrade, which these jobs must survive.
   if (sim.queues && sim.plan.old.length > 0) await sendQueueRequests(cluster);
   await checkExpiry(cluster);
@@ -113,6 +114,14 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   await checkDuplicateProcess(cluster);
   await cluster.checkDatabasesEqual();
   await checkDiskRollback(cluster);
+}
+
+async function checkChannels({ sim, healthy, leader }: HealedCluster): Promise<void> {
+  const members = leader.state?.configuration.members ?? [];
+  const isComplete = members.every(({ id }) => healthy.some((node) => node.id === id));
+  sim.isPendingLimitLifted = true;
+  await sim.channels?.checkLiveness(isComplete);
+  sim.isPendingLimitLifted = false;
 }
 
 /** By now the cluster has the newest version, unless a member that stays down holds it back. */

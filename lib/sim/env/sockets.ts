@@ -1,3 +1,4 @@
+import { CHANNEL_TOPIC_PREFIX } from '../../protocol/channels.ts';
 import { HEARTBEAT_TOPIC } from '../../protocol/events.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type {
@@ -115,7 +116,10 @@ export class SimSockets implements Network {
   publish(topic: string, body: Uint8Array): void {
     const { network, checker, watches, subscriptions } = this.#sim;
     if (topic === HEARTBEAT_TOPIC) network.publishHeartbeat(this.#id, topic, body);
-    if (subscriptions.isFull(this.#id, topic)) this.#dropCount += 1;
+    if (subscriptions.isFull(this.#id, topic)) {
+      this.#dropCount += 1;
+      if (topic.startsWith(CHANNEL_TOPIC_PREFIX)) checker.coverage.channelQueueFull += 1;
+    }
     this.#sim.observe(() => {
       checker.forNode(this.#id)?.checkPublish(topic, body);
       watches.onPublish(this.#id, topic, body);

@@ -10,7 +10,7 @@ export function finishWithin(
   sim: LibraryContext,
   ms: Millis,
   task: Promise<void>,
-  failure: string,
+  failure: string | (() => string),
 ): Promise<void> {
   let isDone = false;
   task.then(
@@ -19,9 +19,5 @@ export function finishWithin(
     },
     (reason: unknown) => sim.fail(reason),
   );
-  return sim.waitFor(
-    ms,
-    () => isDone,
-    () => failure,
-  );
+  return sim.waitFor(ms, () => isDone, typeof failure === 'string' ? () => failure : failure);
 }

@@ -20,6 +20,7 @@ export type LinkOwner = {
 export class ClientLink {
   /** The state that was last reported to the process. */
   up = false;
+  readonly node: NodeId;
   readonly #owner: LinkOwner;
   readonly #toNode: SimConnection;
   readonly #toClient: SimConnection;
@@ -30,6 +31,7 @@ export class ClientLink {
   constructor(owner: LinkOwner, name: string, node: NodeId, onStateChange: (up: boolean) => void) {
     const { connections } = owner.sim.network;
     const update = (): void => this.#update();
+    this.node = node;
     this.#owner = owner;
     this.#onStateChange = onStateChange;
     this.#toNode = connections.add(name, owner.address, node, update);
@@ -45,6 +47,11 @@ export class ClientLink {
     return () => {
       for (const unblock of unblocks) unblock();
     };
+  }
+
+  /** Delays all that the node sends until the returned function is called. The connection stays up. */
+  stall(): () => void {
+    return this.#toClient.block('blackhole');
   }
 
   /** Identifies the current connection. It is null while there is none. */

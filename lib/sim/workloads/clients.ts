@@ -1,3 +1,4 @@
+import { CHANNEL_SEND } from '../../protocol/channels.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import {
   decodeReply,
@@ -208,7 +209,8 @@ export class SimClients {
   recordAttempt(client: number, node: NodeId, request: { readonly op: string }): ExternalAttempt {
     this.#lastId += 1;
     const id = this.#lastId;
-    if (findOperation(request.op)?.kind === 'local') return { id, onReply: () => {} };
+    const isLocal = findOperation(request.op)?.kind === 'local' || request.op === CHANNEL_SEND;
+    if (isLocal) return { id, onReply: () => {} };
     this.#logicalTime += 1;
     const call = { id, client, ask: request, calledAt: this.#logicalTime };
     const position = this.operations.push({ ...call, returnedAt: null, answer: UNKNOWN }) - 1;

@@ -11,6 +11,7 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   'stalled-clients': async () =>
     (await import('./stalled-clients-detector.ts')).detectWithStalledClients,
   calls: async () => (await import('./detectors.ts')).detectWithCalls,
+  channels: async () => (await import('./detectors.ts')).detectWithChannels,
   locks: async () => (await import('./detectors.ts')).detectWithLockHolders,
   turns: async () => (await import('./detectors.ts')).detectWithRecipes,
   workers: async () => (await import('./detectors.ts')).detectWithWorkers,

@@ -20,6 +20,7 @@ import {
   type ScenarioStep,
 } from '../../integration/client/watch/scenario-runner.ts';
 import fc from '../../support/fast-check.ts';
+import { runChannels } from '../simulation/channel-run.ts';
 import { quietPlan } from '../simulation/cluster.ts';
 import { DATABASE_SCENARIOS } from '../simulation/database-scenarios.ts';
 import { FAILOVER_SCENARIOS } from '../simulation/failover-scenarios.ts';
@@ -80,6 +81,11 @@ export const detectWithCalls = createSeedDetector(async (seed) => {
   }
   return sim.violation;
 });
+
+/** Runs only the channel workload, on three nodes that are killed in turn. */
+export const detectWithChannels = createSeedDetector(
+  async (seed) => (await runChannels(seed)).violation,
+);
 
 /** Runs the queue workload on three nodes with accurate clocks and little other traffic. */
 export const detectWithQueues = createSeedDetector(async (seed) => {

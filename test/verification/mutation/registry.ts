@@ -1,4 +1,5 @@
 import type { Mutation } from './inject.ts';
+import { CHANNELS } from './mutants/channels.ts';
 import { CLIENT_CALLS, CLIENT_WORKERS } from './mutants/client.ts';
 import { DEPLOYMENTS } from './mutants/deployments.ts';
 import { HEALTH } from './mutants/health.ts';
@@ -74,6 +75,7 @@ const GROUPS: readonly (readonly [
   ['memory', 'stalled-clients', MEMORY],
   ['watch', 'watches sim', WATCH],
   ['watch', 'requests sim', WATCH_PROGRESS],
+  ['channels', 'channels sim', CHANNELS],
   ['service', 'service sim', SERVICE],
   ['space', 'space small-disks', SPACE],
   ['health', 'health sim', HEALTH],

@@ -73,6 +73,7 @@ const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
     ttlMs: 1000,
     hasPrograms: false,
     isWatched: false,
+    hasChannels: false,
     pendingRequests: 10_000,
   },
 };

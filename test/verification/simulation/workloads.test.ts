@@ -16,6 +16,7 @@ const WORKLOADS: Record<string, (plan: Plan, system: SystemUnderTest<unknown>) =
     system === queueSystem && actions.every(({ fault }) => fault !== 'upgrade'),
   'locks and elections': ({ clients }, { hasTurns }) => hasTurns === true && clients.hasPrograms,
   watches: (plan, system) => (system.watched?.(plan) ?? []).length > 0,
+  channels: ({ clients }, system) => system === kvSystem && clients.hasChannels,
   sessions: ({ clients }, system) => system === kvSystem && clients.hasSessions,
   leases: ({ clients }, system) => system === kvSystem && clients.hasLeases,
   transactions: ({ clients }, system) => system === kvSystem && clients.hasTransactions,

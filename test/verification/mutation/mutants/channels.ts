@@ -1,0 +1,60 @@
+import { replace } from '../inject.ts';
+
+/** Bugs in the order and the gaps of channels. */
+export const CHANNELS = {
+  'resent-messages-are-delivered-again': replace(
+    () => import('../../../../lib/client/channels/sender-order.ts'),
+    {
+      SenderOrder: (Real) =>
+        class extends Real {
+          override judge(...args: Parameters<typeof Real.prototype.judge>) {
+            return { ...super.judge(...args), skip: 0 };
+          }
+        },
+    },
+  ),
+  'batch-of-messages-is-published-backwards': replace(
+    () => import('../../../../lib/server/service/channels/publisher.ts'),
+    {
+      ChannelPublisher: (Real) =>
+        class extends Real {
+          override send({ messages, onPublished }: Parameters<typeof Real.prototype.send>[0]) {
+            const parts = messages.parts.toReversed();
+            super.send({ messages: { ...messages, parts }, onPublished });
+          }
+        },
+    },
+  ),
+  'loss-across-nodes-is-not-a-gap': replace(
+    () => import('../../../../lib/client/channels/sender-order.ts'),
+    {
+      SenderOrder: (Real) =>
+        class extends Real {
+          override judge(...args: Parameters<typeof Real.prototype.judge>) {
+            return { ...super.judge(...args), isGap: false };
+          }
+        },
+    },
+  ),
+  'dropped-events-are-not-a-gap': replace(() => import('../../../../lib/protocol/channels.ts'), {
+    decodeChannelEvent: (real, body) => {
+      const event = real(body);
+      return event && { ...event, after: 0 };
+    },
+  }),
+  'gap-waits-for-the-next-message': replace(() => import('../../../../lib/protocol/channels.ts'), {
+    decodeChannelEvent: (real, body) => {
+      const event = real(body);
+      return event && { ...event, drops: 0 };
+    },
+  }),
+  'any-other-event-of-a-node-is-a-gap': replace(
+    () => import('../../../../lib/protocol/channels.ts'),
+    {
+      decodeChannelEvent: (real, body) => {
+        const event = real(body);
+        return event && { ...event, after: event.seq - 1 };
+      },
+    },
+  ),
+};

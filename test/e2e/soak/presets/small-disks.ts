@@ -14,6 +14,7 @@ import { fileURLToPath } from 'node:url';
 import type { Client } from '../../../../lib/client/client.ts';
 import { derivePrng } from '../../../../lib/sim/prng.ts';
 import { until } from '../../../support/wait.ts';
+import { ChannelTraffic } from '../channels/traffic.ts';
 import { findBinary, Harness, parseFlags } from '../harness.ts';
 import type { SupervisedCluster } from '../supervised-cluster.ts';
 
@@ -97,7 +98,11 @@ async function checkCatchUp(cluster: SupervisedCluster): Promise<void> {
   }
 }
 
-async function runRound(cluster: SupervisedCluster, fullIds: readonly number[]): Promise<void> {
+async function runRound(
+  cluster: SupervisedCluster,
+  channels: ChannelTraffic | null,
+  fullIds: readonly number[],
+): Promise<void> {
   const { client, nodes } = cluster;
   const key = `delete/${fullIds}`;
   await expect('a write before the disks are filled', () => client.put(key, key));
@@ -105,6 +110,7 @@ async function runRound(cluster: SupervisedCluster, fullIds: readonly number[]):
   try {
     await runLoad(client);
     await checkReadsAndDeletes(client, key);
+    await channels?.audit();
   } finally {
     for (const free of frees) free();
   }
@@ -128,8 +134,11 @@ await Harness.run(async (harness) => {
     throw new Error(REASON);
   };
   client.queue(QUEUE).work(fail, { concurrency: JOBS_PER_STEP });
+  // Messages need no disk. Gaps are tolerated, because a busy computer can cause one.
+  const channels = await ChannelTraffic.open(report, cluster, () => true);
+  channels?.subscribe(client, 'first', 'a');
   for (const fullIds of [[], [random.pick(members)], members]) {
-    await report.attempt(`full disks [${fullIds}]`, () => runRound(cluster, fullIds));
+    await report.attempt(`full disks [${fullIds}]`, () => runRound(cluster, channels, fullIds));
     report.progress(`full disks [${fullIds}]: the handler has failed ${failures} times so far`);
   }
   assert.ok(failures > 0, 'the worker ran no job, so there were no dead letters');

@@ -9,10 +9,24 @@ import { retryUntilDone, type TestCluster, testCluster } from '../cluster.ts';
 const LIBRARY = new URL('../../../lib/client/client.js', import.meta.url).href;
 const SLOW_ELECTIONS = { raft: { heartbeat: 100, election: [2000, 4000] } };
 
+/** Returns a client that prefers these nodes, once they all serve. A late node would be a gap. */
+async function connectTo(cluster: TestCluster, ids: readonly number[]) {
+  const endpoints = ids.map((id) => cluster.address(id).client);
+  const client = cluster.connect({ endpoints, timeoutMs: 60_000, silenceMs: 3000 });
+  await retryUntilDone(() => client.put('started', true));
+  for (const id of ids) await cluster.caughtUp(id, 1);
+  return client;
+}
+
 /** Sends the numbers from 0 without awaiting them, until `stop` is called. */
-function keepSending(channel: Channel) {
+function keepSending(t: ExecutionContext, channel: Channel) {
   const sends: Promise<void>[] = [];
-  const timer = setInterval(() => sends.push(channel.send(sends.length)), 2);
+  const timer = setInterval(() => {
+    const sent = channel.send(sends.length);
+    sent.catch(() => {}); // `stop` reports it.
+    sends.push(sent);
+  }, 2);
+  t.teardown(() => clearInterval(timer));
   return async function stop(): Promise<number> {
     clearInterval(timer);
     await Promise.all(sends);
@@ -22,11 +36,10 @@ function keepSending(channel: Channel) {
 
 test.serial('order holds through kills, freezes, restarts and membership changes', async (t) => {
   const cluster = await testCluster(t, { nodes: 3, reserve: 1 });
-  const client = cluster.client([1, 2, 3]);
-  await retryUntilDone(() => client.put('started', true));
+  const client = await connectTo(cluster, [1, 2, 3]);
   const records = await Promise.all([1, 2, 3].map((id) => record(client.channel(`${id}`))));
-  const channels = [1, 2, 3].map((id) => cluster.client([id]).channel(`${id}`));
-  const stops = channels.map(keepSending);
+  const senders = await Promise.all([1, 2, 3].map((id) => connectTo(cluster, [id])));
+  const stops = senders.map((sender, i) => keepSending(t, sender.channel(`${i + 1}`)));
   const progress = async () => {
     const lengths = records.map(({ items }) => items.length);
     await eventually(() => records.every(({ items }, i) => items.length > Number(lengths[i]) + 50));
@@ -60,7 +73,7 @@ test.serial('order holds through kills, freezes, restarts and membership changes
     t.true(items?.includes(GAP));
   }
   const joined = await record(client.channel('joined'));
-  await cluster.singleNodeClient(4).channel('joined').send(0);
+  await (await connectTo(cluster, [4])).channel('joined').send(0);
   t.is((await joined.until(0)).at(-1), 0);
 });
 
@@ -79,13 +92,12 @@ const flood = test.macro({
   async exec(t, runtime: string, bytes: number, count: number) {
     const cluster = await testCluster(t, { nodes: 3, deferStart: true, settings: SLOW_ELECTIONS });
     for (const id of cluster.ids) cluster.boot(id, '--runtime', runtime);
-    const client = cluster.client();
-    await retryUntilDone(() => client.put('started', true));
-    const sender = cluster.singleNodeClient(1).channel<[number, Buffer] | null>('flood');
+    const client = await connectTo(cluster, cluster.ids);
+    const sender = (await connectTo(cluster, [1])).channel<[number, Buffer] | null>('flood');
     await stall(t, cluster, sender);
     const healthy = await record(client.channel<[number, Buffer]>('flood'), (it) => it?.[0]);
     const quiet = await record(client.channel('quiet'));
-    const stop = keepSending(cluster.singleNodeClient(1).channel('quiet'));
+    const stop = keepSending(t, (await connectTo(cluster, [1])).channel('quiet'));
 
     const [payload, window] = [Buffer.alloc(bytes), Math.min(20_000, Math.ceil(8e6 / bytes))];
     for (let from = 0; from < count; from += window)
@@ -119,8 +131,7 @@ test.serial(
   'a process that was frozen learns of its loss although no message follows',
   async (t) => {
     const cluster = await testCluster(t, { nodes: 1 });
-    const client = cluster.client();
-    await retryUntilDone(() => client.put('started', true));
+    const client = await connectTo(cluster, [1]);
     const program = `
     const client = (await import('${LIBRARY}')).connect({ endpoints: ['${cluster.address(1).client}'] });
     for (const name of ['busy', 'last', 'silent']) {
@@ -150,7 +161,7 @@ test.serial(
   async (t) => {
     const cluster = await testCluster(t, { nodes: 2 });
     const { client: endpoint, events } = cluster.address(1);
-    await retryUntilDone(() => cluster.client().put('started', true));
+    await connectTo(cluster, cluster.ids);
     const warnings: string[] = [];
     const onWarning = ({ message }: Error) => warnings.push(message);
     process.on('warning', onWarning);

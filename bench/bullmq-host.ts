@@ -1,18 +1,15 @@
 /** An application with an embedded node or with BullMQ, which runs the loads of `bench:bullmq`. */
 import { createRequire } from 'node:module';
 import type * as Raftmq from '../streams/index.ts';
+import { listProcesses } from './applications.ts';
+import type { HostSlice } from './host-process.ts';
+import type { RedisServer } from './redis-server.ts';
 import { runWorkerLoad, type WorkerSystem } from './worker-loads.ts';
 
-type RedisAddress = { readonly host: string; readonly port: number };
-
-export type HostBackend =
-  | { readonly library: string; readonly data: string }
-  | { readonly redis: RedisAddress; readonly pid: number | undefined };
+export type HostBackend = { readonly library: string; readonly data: string } | RedisServer;
 
 /** `rejectsPrefetch` is set for an older build of raftmq, which lacks that option. */
 export type HostFeatures = { readonly rejectsPrefetch?: boolean };
-
-export type HostSlice = { readonly load: string; readonly seconds: number };
 
 type Closable = { close(): Promise<void> };
 
@@ -46,7 +43,7 @@ async function useRaftmq(library: string, data: string): Promise<WorkerSystem & 
   await node.ready;
   const queue = node.client.queue('jobs');
   return {
-    pids: [process.pid],
+    pids: listProcesses(process.pid),
     // Prefetching came in the same release as `idle`.
     rejectsPrefetch: !('idle' in queue),
     publish: () => queue.publish(JOB_TEXT),
@@ -54,7 +51,7 @@ async function useRaftmq(library: string, data: string): Promise<WorkerSystem & 
   };
 }
 
-function useBullMq(connection: RedisAddress, redisPid: number | undefined): WorkerSystem {
+function useBullMq(connection: RedisServer['redis'], redisPid: number | undefined): WorkerSystem {
   const { Queue, Worker }: BullMq = createRequire(import.meta.url)('bullmq');
   // raftmq keeps no completed jobs either.
   const queue = new Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: true } });

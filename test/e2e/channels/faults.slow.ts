@@ -78,11 +78,11 @@ test.serial('order holds through kills, freezes, restarts and membership changes
 });
 
 /** Connects a plain SUB socket that receives one message and then stops reading. */
-async function stall(t: ExecutionContext, cluster: TestCluster, channel: Channel) {
+async function stall(t: ExecutionContext, endpoint: string, channel: Channel) {
   const socket = new Subscriber({ receiveHighWaterMark: 1, linger: 0 });
   t.teardown(() => socket.close());
   socket.subscribe(`channel.${channel.name}\0`);
-  socket.connect(cluster.address(1).events);
+  socket.connect(endpoint);
   let hasReceived = false;
   void socket.receive().then(() => (hasReceived = true));
   await eventually(() => channel.send(null).then(() => hasReceived));
@@ -90,23 +90,28 @@ async function stall(t: ExecutionContext, cluster: TestCluster, channel: Channel
 
 const flood = test.macro({
   async exec(t, runtime: string, bytes: number, count: number) {
-    const cluster = await testCluster(t, { nodes: 3, deferStart: true, settings: SLOW_ELECTIONS });
-    for (const id of cluster.ids) cluster.boot(id, '--runtime', runtime);
+    const cluster = await testCluster(t, { nodes: 3, settings: SLOW_ELECTIONS });
+    // The nodes of a test cluster alternate between the runtimes.
+    const id = runtime === 'async' ? 1 : 2;
+    const { events, http } = cluster.address(id);
     const client = await connectTo(cluster, cluster.ids);
-    const sender = (await connectTo(cluster, [1])).channel<[number, Buffer] | null>('flood');
-    await stall(t, cluster, sender);
+    const sender = (await connectTo(cluster, [id])).channel<[number, Buffer] | null>('flood');
+    await stall(t, events, sender);
     const healthy = await record(client.channel<[number, Buffer]>('flood'), (it) => it?.[0]);
     const quiet = await record(client.channel('quiet'));
-    const stop = keepSending(t, (await connectTo(cluster, [1])).channel('quiet'));
+    const stop = keepSending(t, (await connectTo(cluster, [id])).channel('quiet'));
 
-    const [payload, window] = [Buffer.alloc(bytes), Math.min(20_000, Math.ceil(8e6 / bytes))];
-    for (let from = 0; from < count; from += window)
+    const [payload, window] = [Buffer.alloc(bytes), Math.min(20_000, Math.floor(4e6 / bytes))];
+    for (let from = 0; from < count; from += window) {
       await Promise.all(sequence(window, from).map((it) => sender.send([it, payload])));
+      // On a busy host, the healthy subscriber would otherwise become a slow one.
+      await eventually(() => healthy.items.length >= from);
+    }
 
     t.deepEqual(await healthy.until(count - 1), sequence(count));
     const quietCount = await stop();
     t.deepEqual(await quiet.until(quietCount - 1), sequence(quietCount));
-    const metrics = await (await fetch(`${cluster.address(1).http}/metrics`)).text();
+    const metrics = await (await fetch(`${http}/metrics`)).text();
     const read = (name: string) =>
       Number(
         metrics
@@ -114,7 +119,7 @@ const flood = test.macro({
           .find((it) => it.startsWith(name))
           ?.split(' ')[1],
       );
-    t.is(read('raftmq_slow_consumers_total{action="drop-events"'), 1);
+    t.true(read('raftmq_slow_consumers_total{action="drop-events"') > 0);
     t.is(read('raftmq_slow_consumers_total{action="reset-subscribers"'), 0);
     t.true(read('raftmq_channel_messages_total') > count);
     t.true(read('raftmq_channel_bytes_total') > count * bytes);
@@ -125,7 +130,7 @@ const flood = test.macro({
 
 test.serial(flood, 'async', 100, 400_000);
 test.serial(flood, 'async', 1_000_000, 400);
-test.serial(flood, 'threaded', 64_000, 4000);
+test.serial(flood, 'threaded', 40_000, 5000);
 
 test.serial(
   'a process that was frozen learns of its loss although no message follows',

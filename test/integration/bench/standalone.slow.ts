@@ -61,6 +61,21 @@ test('bench:bullmq measures single jobs and a backlog on an embedded node', (t) 
   );
 });
 
+test('bench:channels measures an embedded node and the subscribers of three nodes', (t) => {
+  const argv = ['--loads', 'send:2,fanout:3', '--rounds', '1', '--seconds', '0.2', '--json'];
+  const data = temporaryDirectory(t);
+  const { status, stdout, stderr } = runBenchScript('channels', ...argv, '--data', data);
+  t.is(status, 0, stderr);
+  const rows = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  t.deepEqual(
+    rows.filter(({ system }) => system === 'raftmq').map(({ load }) => load),
+    ['send:2', 'fanout:3'],
+  );
+});
+
 test('bench:cost lists its options with --help', (t) => {
   const { status, stdout } = runBenchScript('cost', '--help');
   t.regex(stdout, /--other DIR/);

@@ -1,0 +1,47 @@
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { BenchError } from '../lib/cli/bench/errors.ts';
+import type { Harness } from '../lib/cli/bench/harness.ts';
+import type { Slice } from './slices.ts';
+
+export type HostSlice = { readonly load: string; readonly seconds: number };
+
+/** An application in a process of its own, which runs loads on request. */
+export type Host = {
+  readonly system: string;
+  runSlice(load: string, seconds: number): Promise<Slice>;
+};
+
+/**
+ * Starts `program` with `backend` as its JSON argument. The program sends its `Features` once it is
+ * ready, and then answers each `HostSlice` with a `Slice`.
+ */
+export async function startHost<Features extends object>(
+  harness: Harness,
+  system: string,
+  program: string,
+  backend: object,
+): Promise<Host & Features> {
+  const host = fork(program, [JSON.stringify(backend)]);
+  const exited = once(host, 'exit');
+  harness.use({
+    async close() {
+      host.kill('SIGKILL');
+      await exited;
+    },
+  });
+  const receive = async <Message>(): Promise<Message> => {
+    const [message] = await Promise.race([once(host, 'message'), exited.then(() => [])]);
+    if (message !== undefined) return message;
+    throw new BenchError(`the application that uses ${system} exited; see its output above`);
+  };
+  return {
+    system,
+    ...(await receive<Features>()),
+    runSlice(load: string, seconds: number) {
+      // If the process has exited, `receive` reports that.
+      host.send({ load, seconds } satisfies HostSlice, () => {});
+      return receive<Slice>();
+    },
+  };
+}

@@ -1,0 +1,32 @@
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import type { Harness } from '../lib/cli/bench/harness.ts';
+import { freePorts } from '../lib/util/free-ports.ts';
+import { ExternalCluster } from './external-cluster.ts';
+
+export type RedisServer = {
+  readonly redis: { readonly host: string; readonly port: number };
+  readonly pid: number | undefined;
+};
+
+/** Starts Redis on a free loopback port. Returns null if `redis-server` is not on the `PATH`. */
+export async function startRedis(
+  harness: Harness,
+  options: readonly string[] = [],
+): Promise<RedisServer | null> {
+  const folders = (process.env['PATH'] ?? '').split(delimiter);
+  const program = folders.map((folder) => join(folder, 'redis-server')).find(existsSync);
+  if (program === undefined) return null;
+  const [host, [port = 0]] = ['127.0.0.1', await freePorts(1)];
+  const directory = join(harness.directory, 'redis');
+  mkdirSync(directory);
+  const argv = [program, '--bind', host, '--port', String(port), '--dir', directory];
+  argv.push('--save', '', ...options);
+  const logPath = join(directory, 'redis.log');
+  const isLeader = async (): Promise<boolean> =>
+    readFileSync(logPath, 'utf8').includes('Ready to accept connections');
+  const member = { id: 1, client: `${host}:${port}`, argv, logPath };
+  const server = harness.use(new ExternalCluster({ name: 'redis', isLeader }, [member]));
+  await server.leaderEndpoint();
+  return { redis: { host, port }, pid: server.pid(1) };
+}

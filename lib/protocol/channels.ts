@@ -1,5 +1,6 @@
 /** The topics and events of channels (docs/channels.md). */
 
+import { readHeader } from './msgpack/header.ts';
 import { findField, scanFields } from './msgpack/scan.ts';
 import { Span } from './msgpack/span.ts';
 
@@ -49,6 +50,7 @@ export type ChannelEvent = Numbering & {
   readonly after: number;
   /** The encoded list of values, or null in a sync event. */
   readonly values: Span | null;
+  readonly count: number;
   /** In a sync event, how often the node has started to drop events for any subscriber. */
   readonly drops: number | null;
   /** In a sync event, the cluster ID, if the node knows it. */
@@ -62,12 +64,16 @@ export function decodeChannelEvent(body: Uint8Array): ChannelEvent | null {
   const read = (name: string): number | null => findField(fields, name)?.readUint() ?? null;
   const [node, boot, seq, after] = [read('node'), read('boot'), read('seq'), read('after')];
   if (node === null || boot === null || seq === null || after === null) return null;
+  const values = findField(fields, 'values') ?? null;
+  const header = values && readHeader(values.source, values.start);
+  if (header && header.type !== 'array') return null;
   return {
     node,
     boot,
     seq,
     after,
-    values: findField(fields, 'values') ?? null,
+    values,
+    count: header?.length ?? 0,
     sender: read('sender'),
     number: read('number'),
     moved: read('moved'),

@@ -44,7 +44,10 @@ export class Channels {
       throw clientError(CHANNEL_SEND, 'BAD_REQUEST', `timeoutMs must be ${TIMEOUT_RANGE}`);
     const encoded = encodeValue(CHANNEL_SEND, value);
     const message = new OutgoingMessage(encoded, options, this.#limits, platform.clock);
-    this.#sender ??= new ChannelSender(this.#context);
+    this.#sender ??= new ChannelSender(
+ this.#context,
+ (name, node) => this.#subscriber?.isListening(name, node) === true,
+);
     this.#sender.add(channel, message);
     return message.result;
   }
@@ -61,7 +64,9 @@ export class Channels {
     if (this.#isClosed)
       subscription.fail(clientError('subscribe', 'CLOSED', describeClosed(closure)));
     if (subscription.hasEnded) return subscription;
-    this.#subscriber ??= new ChannelSubscriber(this.#context);
+    this.#subscriber ??= new ChannelSubscriber(this.#context, (name, sender, end) =>
+ this.#sender?.onReceived(name, sender, end),
+);
     this.#subscriber.add(channel, subscription);
     return subscription;
   }

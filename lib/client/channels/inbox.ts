@@ -1,5 +1,4 @@
 import type { ChannelEvent } from '../../protocol/channels.ts';
-import { readHeader } from '../../protocol/msgpack/header.ts';
 import type { Span } from '../../protocol/msgpack/span.ts';
 import type { ClientClock } from '../clock.ts';
 import type { NodeFeed } from './node-feed.ts';
@@ -49,8 +48,8 @@ export class Inbox {
   }
 
   #deliver(event: ChannelEvent, list: Span): void {
-    const { type, length: count } = readHeader(list.source, list.start);
-    if (type !== 'array' || count === 0) return;
+    const { count } = event;
+    if (count === 0) return;
     const readyForMs = this.#readyAtMs === null ? -1 : this.#clock.now() - this.#readyAtMs;
     const { skip, isGap } = this.#order.judge(event, count, readyForMs);
     if (isGap) this.reportGap();

@@ -20,6 +20,9 @@ const NODE_POLL_MS = 5;
 const NODE_POLL_MS_MAX = 100;
 const SEND_OPTIONS: SubmitOptions = { builtIn: true, isUpkeep: true };
 
+/** Returns whether this client receives what a node publishes on a channel. */
+type IsListening = (channel: string, node: number | null) => boolean;
+
 /** The messages of one channel that wait or are in flight, and their numbering. */
 type Line = {
   readonly channel: string;
@@ -33,6 +36,8 @@ type Line = {
   batchMax: number;
   failures: number;
   lastError: ClientErrorReply | null;
+  /** Ends the wait for the batch in flight, whose last message has the number before `end`. */
+  echo: { readonly end: number; readonly resolve: () => void } | null;
 };
 
 /**
@@ -44,6 +49,7 @@ export class ChannelSender {
   readonly #context: ChannelContext;
   readonly #clock: ClientClock;
   readonly #id: number;
+  readonly #isListening: IsListening;
   readonly #timeoutMs: number;
   readonly #busy = new Map<string, Line>();
   /** The least recently used line comes first. */
@@ -52,7 +58,8 @@ export class ChannelSender {
   #count = 0;
   #node: Connection | null = null;
 
-  constructor(context: ChannelContext) {
+  constructor(context: ChannelContext, isListening: IsListening) {
+    this.#isListening = isListening;
     this.#context = context;
     this.#clock = context.platform.clock;
     this.#id = Math.floor(context.platform.random() * 2 ** 52);
@@ -66,6 +73,12 @@ export class ChannelSender {
   add(channel: string, message: OutgoingMessage): void {
     (this.#busy.get(channel) ?? this.#start(channel)).waiting.push(message);
     this.#count += 1;
+  }
+
+  /** Takes the client's own messages, when its subscription receives them, as their acknowledgement. */
+  onReceived(channel: string, sender: number, end: number): void {
+    const echo = sender === this.#id ? this.#busy.get(channel)?.echo : null;
+    if (echo && end >= echo.end) echo.resolve();
   }
 
   close(): void {
@@ -109,13 +122,18 @@ export class ChannelSender {
   async #send(line: Line, batch: readonly OutgoingMessage[], node: Connection): Promise<void> {
     const now = this.#clock.now();
     const { channel, number } = line;
-    const args = { channel, values: batch.map(({ value }) => value), sender: this.#id, number };
-    const hasMoved = line.node !== null && line.node !== node;
-    const request = hasMoved ? { ...args, moved: Math.floor(now - line.sentAtMs) } : args;
+    const values = batch.map(({ value }) => value);
+    const args: Record<string, unknown> = { channel, values, sender: this.#id, number };
+    if (line.node !== null && line.node !== node) args['moved'] = Math.floor(now - line.sentAtMs);
+    // A reply costs as much as the message, and is then needed only if the message does not return.
+    if (this.#isListening(channel, node.id)) args['lazy'] = true;
     const firstAttempts = batch.filter(({ isInDoubt }) => !isInDoubt);
     for (const message of firstAttempts) message.isInDoubt = true;
     try {
-      await this.#context.submit(CHANNEL_SEND, request, SEND_OPTIONS, node);
+      await new Promise<unknown>((resolve, reject) => {
+        line.echo = { end: number + batch.length, resolve: resolve as () => void };
+        this.#context.submit(CHANNEL_SEND, args, SEND_OPTIONS, node).then(resolve, reject);
+      });
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
       if (reason.outcome === 'rejected')
@@ -195,6 +213,7 @@ function createLine(channel: string, number: number): Line {
     batchMax,
     failures: 0,
     lastError: null,
+    echo: null,
   };
 }
 

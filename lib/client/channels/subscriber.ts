@@ -15,9 +15,13 @@ const CHECK_MS = 1000;
 /** As in the coordinator, ZeroMQ may never close a socket if file descriptors have run out. */
 const CLOSE_TIMEOUT_MS = 5000;
 
+/** Reports that a node has published a sender's messages with numbers below `end`. */
+type OnReceived = (channel: string, sender: number, end: number) => void;
+
 /** Keeps a client's subscriptions connected to every member, with one socket for each. */
 export class ChannelSubscriber implements FeedListener {
   readonly #context: ChannelContext;
+  readonly #onReceived: OnReceived;
   readonly #stall: Stall;
   readonly #unheardStall: Stall;
   readonly #inboxes = new Map<string, Inbox>();
@@ -34,7 +38,8 @@ export class ChannelSubscriber implements FeedListener {
   #stopChecks: (() => void) | null = null;
   #released: Promise<unknown> = Promise.resolve();
 
-  constructor(context: ChannelContext) {
+  constructor(context: ChannelContext, onReceived: OnReceived) {
+    this.#onReceived = onReceived;
     this.#context = context;
     this.#stall = context.stalls.track('channel', 'a subscription to a channel');
     this.#unheardStall = context.stalls.track('channel port', 'a subscription to a channel');
@@ -60,12 +65,20 @@ export class ChannelSubscriber implements FeedListener {
     await waitAtMost(this.#context.platform.clock, CLOSE_TIMEOUT_MS, this.#released);
   }
 
+  isListening(channel: string, node: number | null): boolean {
+    if (node === null || !this.#inboxes.get(channel)?.isReady) return false;
+    for (const feed of this.#feeds.values()) if (feed.nodeId === node) return !feed.isUnavailable;
+    return false;
+  }
+
   channels(): Iterable<string> {
     return this.#inboxes.keys();
   }
 
   onEvent(feed: NodeFeed, channel: string, event: ChannelEvent): void {
     const inbox = this.#inboxes.get(channel);
+    const { sender, number, count } = event;
+    if (sender !== null && number !== null) this.#onReceived(channel, sender, number + count);
     inbox?.onEvent(feed, event);
     if (inbox && !inbox.isReady) this.#checkReady(inbox);
   }

@@ -405,6 +405,7 @@ export const OPERATIONS = {
       sender: { ...UINT, optional: true },
       number: { ...UINT, max: 2 ** 52, optional: true },
       moved: { ...UINT, optional: true },
+      lazy: FLAG,
     },
   },
   status: { ...LOCAL_QUERY, since: 1, help: 'show the status of one node' },

@@ -2,6 +2,7 @@ import { parseOperation } from '../../../protocol/client/command.ts';
 import { partitionBySize } from '../../../protocol/client/multi-request.ts';
 import { errorReply, type Reply, type Request } from '../../../protocol/client/request.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
+import { Timer } from '../../timer.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
 import type { ChannelMessages } from './messages.ts';
@@ -11,6 +12,9 @@ const PART_BYTES_MAX = 3900;
 /** The parts of the limits on pending requests that the sends of one client, and of all, may use. */
 const CLIENT_SHARE = 1 / 4;
 const TOTAL_SHARE = 1 / 2;
+
+/** The time for which the reply to a `lazy` send waits to share a message with others. */
+const LAZY_REPLY_MS = 10;
 
 const OK: Reply = { ok: true };
 const BACKLOG_FULL = errorReply(
@@ -27,13 +31,20 @@ export class ChannelSends {
   /** The share that each client uses, by routing ID. A client without waiting sends has no entry. */
   readonly #usage = new Map<string, { count: number; share: number }>();
   #totalShare = 0;
+  readonly #published: PendingRequest[] = [];
+  readonly #lazyTimer: Timer;
 
   constructor(context: RequestContext) {
     this.#context = context;
+    this.#lazyTimer = new Timer(context.clock, () => this.#replyToPublished());
+  }
+
+  stop(): void {
+    this.#lazyTimer.stop();
   }
 
   handle(pending: PendingRequest): void {
-    const { limits, responder, replies, serviceMetrics } = this.#context;
+    const { limits, responder, serviceMetrics } = this.#context;
     const parsed = parseOperation<'channel.send'>(pending.request as Request, limits);
     if ('ok' in parsed) return void responder.reply(pending, parsed);
     const key = pending.requester.kind === 'client' ? pending.requester.key : '';
@@ -48,17 +59,24 @@ export class ChannelSends {
     };
     count(1);
     this.#usage.set(key, usage);
-    const { channel, values, sender, number, moved } = parsed;
+    const { channel, values, sender, number, moved, lazy } = parsed;
     const valueCount = values.length;
     const onPublished = (): void => {
       count(-1);
       if (usage.count === 0) this.#usage.delete(key);
       serviceMetrics?.countChannelMessages(valueCount, pending.bytes);
-      responder.reply(pending, OK);
-      replies.flush();
+      this.#published.push(pending);
+      if (!lazy) this.#replyToPublished();
+      else if (!this.#lazyTimer.isPending) this.#lazyTimer.start(LAZY_REPLY_MS);
     };
     const messages = { channel, parts: toParts(values), sender, number, moved };
     this.#context.publish({ messages, onPublished });
+  }
+
+  #replyToPublished(): void {
+    const { responder, replies } = this.#context;
+    for (const pending of this.#published.splice(0)) responder.reply(pending, OK);
+    replies.flush();
   }
 }
 

@@ -296,6 +296,7 @@ export class RequestHandler {
     this.#admission.stop();
     this.#consistencyCheck.stop();
     this.#takes.stop();
+    this.#sends.stop();
     this.#planner.stop();
   }
 

@@ -31,6 +31,8 @@ export type RawRequestOptions = RequestOptions & {
 export type SubmitOptions = RawRequestOptions & {
   /** Set for the requests that keep locks, leases and watches alive (upkeep.ts). */
   readonly isUpkeep?: boolean;
+  /** Encodes the request in place of its arguments, which must then be empty. */
+  readonly encode?: (id: number, clusterId: number | null) => Uint8Array;
   /** Set for a write that may be applied twice, and therefore needs no session. */
   readonly isRepeatable?: boolean;
   /**

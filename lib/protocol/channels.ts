@@ -1,7 +1,9 @@
-/** The topics and events of channels (docs/channels.md). */
+/** The topics, events and requests of channels (docs/channels.md). */
 
+import { pack } from './msgpack/encode.ts';
 import { readHeader } from './msgpack/header.ts';
-import { findField, scanFields } from './msgpack/scan.ts';
+import { listHeader, MapWriter } from './msgpack/map-writer.ts';
+import { type Field, findField, scanFields } from './msgpack/scan.ts';
 import { Span } from './msgpack/span.ts';
 
 export const CHANNEL_SEND = 'channel.send';
@@ -61,23 +63,51 @@ export type ChannelEvent = Numbering & {
 export function decodeChannelEvent(body: Uint8Array): ChannelEvent | null {
   const fields = scanFields(Span.of(body));
   if (typeof fields === 'string') return null;
-  const read = (name: string): number | null => findField(fields, name)?.readUint() ?? null;
-  const [node, boot, seq, after] = [read('node'), read('boot'), read('seq'), read('after')];
-  if (node === null || boot === null || seq === null || after === null) return null;
   const values = findField(fields, 'values') ?? null;
   const header = values && readHeader(values.source, values.start);
   if (header && header.type !== 'array') return null;
-  return {
-    node,
-    boot,
-    seq,
-    after,
+  const event = {
+    node: readUint(fields, 'node'),
+    boot: readUint(fields, 'boot'),
+    seq: readUint(fields, 'seq'),
+    after: readUint(fields, 'after'),
     values,
     count: header?.length ?? 0,
-    sender: read('sender'),
-    number: read('number'),
-    moved: read('moved'),
-    drops: read('drops'),
-    history: read('history'),
+    sender: readUint(fields, 'sender'),
+    number: readUint(fields, 'number'),
+    moved: readUint(fields, 'moved'),
+    drops: readUint(fields, 'drops'),
+    history: readUint(fields, 'history'),
   };
+  const isComplete =
+    event.node !== null && event.boot !== null && event.seq !== null && event.after !== null;
+  return isComplete ? (event as ChannelEvent) : null;
+}
+
+function readUint(fields: readonly Field[], name: string): number | null {
+  return findField(fields, name)?.readUint() ?? null;
+}
+
+/** The arguments of `channel.send` as the library makes them, with an encoded name and values. */
+export type SendArguments = Numbering & {
+  readonly channel: Uint8Array;
+  readonly values: readonly Uint8Array[];
+  readonly lazy: boolean;
+};
+
+const [OP_NAME, TRUE] = [pack(CHANNEL_SEND), pack(true)];
+
+export function encodeSendRequest(
+  id: number,
+  { channel, values, sender, number, moved, lazy }: SendArguments,
+  clusterId: number | null,
+): Buffer {
+  const header = listHeader(values.length);
+  let bytes = OP_NAME.length + TRUE.length + channel.length + header.length;
+  for (const { length } of values) bytes += length;
+  const writer = new MapWriter(bytes).number('id', id).encoded('op', OP_NAME);
+  writer.number('history', clusterId).encoded('channel', channel).encoded('values', header);
+  for (const value of values) writer.append(value);
+  writer.number('sender', sender).number('number', number).number('moved', moved);
+  return (lazy ? writer.encoded('lazy', TRUE) : writer).finish();
 }

@@ -33,6 +33,7 @@ import {
   type ReleaseKind,
 } from '../../protocol/client/queue-operations.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
+import { appendFast } from '../../protocol/msgpack/fast-write.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
@@ -394,6 +395,8 @@ export function checkCloseOptions(options: { readonly waitMs?: number | undefine
   return waitMs;
 }
 
+const NO_BYTES = new Uint8Array(0);
+
 /**
  * Encodes a value that is sent later, so that an error is reported now, and later changes to the
  * caller's object have no effect.
@@ -401,6 +404,8 @@ export function checkCloseOptions(options: { readonly waitMs?: number | undefine
  */
 export function encodeValue(op: string, value: unknown): Raw {
   checkArgument(op, 'value', value, OPERATIONS.put.args.value);
+  const simple = appendFast(NO_BYTES, [value]);
+  if (simple !== null) return new Raw(simple);
   try {
     // The map puts the name into the path of an error. Its header and key take seven bytes.
     return new Raw(pack({ value }).subarray(7));

@@ -1,6 +1,7 @@
-import { CHANNEL_SEND } from '../../protocol/channels.ts';
+import { CHANNEL_SEND, encodeSendRequest, type SendArguments } from '../../protocol/channels.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
+import { pack } from '../../protocol/msgpack/encode.ts';
 import { type ClientClock, sleep } from '../clock.ts';
 import { describeClosed } from '../closure.ts';
 import type { Connection } from '../cluster/connection.ts';
@@ -18,7 +19,6 @@ const IDLE_LINES_MAX = 10_000;
 /** The first pause while no node is available. It grows with the time waited. */
 const NODE_POLL_MS = 5;
 const NODE_POLL_MS_MAX = 100;
-const SEND_OPTIONS: SubmitOptions = { builtIn: true, isUpkeep: true };
 
 /** Returns whether this client receives what a node publishes on a channel. */
 type IsListening = (channel: string, node: number | null) => boolean;
@@ -26,6 +26,7 @@ type IsListening = (channel: string, node: number | null) => boolean;
 /** The messages of one channel that wait or are in flight, and their numbering. */
 type Line = {
   readonly channel: string;
+  readonly encodedChannel: Uint8Array;
   waiting: OutgoingMessage[];
   /** The number of the first waiting message. */
   number: number;
@@ -121,18 +122,24 @@ export class ChannelSender {
 
   async #send(line: Line, batch: readonly OutgoingMessage[], node: Connection): Promise<void> {
     const now = this.#clock.now();
-    const { channel, number } = line;
-    const values = batch.map(({ value }) => value);
-    const args: Record<string, unknown> = { channel, values, sender: this.#id, number };
-    if (line.node !== null && line.node !== node) args['moved'] = Math.floor(now - line.sentAtMs);
-    // A reply costs as much as the message, and is then needed only if the message does not return.
-    if (this.#isListening(channel, node.id)) args['lazy'] = true;
+    const args: SendArguments = {
+      channel: line.encodedChannel,
+      values: batch.map(({ value }) => value.bytes),
+      sender: this.#id,
+      number: line.number,
+      moved: line.node === null || line.node === node ? null : Math.floor(now - line.sentAtMs),
+      // A reply costs as much as the message, and is needed only if the message does not return.
+      lazy: this.#isListening(line.channel, node.id),
+    };
+    const encode: SubmitOptions['encode'] = (id, history) => encodeSendRequest(id, args, history);
     const firstAttempts = batch.filter(({ isInDoubt }) => !isInDoubt);
     for (const message of firstAttempts) message.isInDoubt = true;
     try {
       await new Promise<unknown>((resolve, reject) => {
-        line.echo = { end: number + batch.length, resolve: resolve as () => void };
-        this.#context.submit(CHANNEL_SEND, args, SEND_OPTIONS, node).then(resolve, reject);
+        line.echo = { end: line.number + batch.length, resolve: resolve as () => void };
+        this.#context
+          .submit(CHANNEL_SEND, {}, { builtIn: true, isUpkeep: true, encode }, node)
+          .then(resolve, reject);
       });
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
@@ -206,6 +213,8 @@ function createLine(channel: string, number: number): Line {
   const batchMax = JOBS_PER_OPERATION_MAX;
   return {
     channel,
+    // The copy keeps an idle line from retaining the encoder's buffer.
+    encodedChannel: new Uint8Array(pack(channel)),
     waiting: [],
     number,
     node: null,

@@ -173,7 +173,7 @@ export class Dispatcher {
       const pending = new ClientRequest(
         id,
         spec,
-        this.#encode(id, spec, args, routing),
+        this.#encode(id, spec, args, routing, options.encode),
         sessionFields,
       );
       this.#pending.add(pending, timeoutMs + spec.waitMs);
@@ -200,11 +200,13 @@ export class Dispatcher {
     { op, origin, timeoutMs }: RequestSpec,
     args: Arguments,
     routing: RequestRouting,
+    encode: SubmitOptions['encode'],
   ): Uint8Array {
     try {
       const wireTimeoutMs = timeoutMs === TIMEOUT_MS_DEFAULT ? undefined : timeoutMs;
       const fastPathFrame =
-        wireTimeoutMs === undefined ? this.#fastPath.encode(id, op, args, routing) : null;
+        encode?.(id, routing.history ?? null) ??
+        (wireTimeoutMs === undefined ? this.#fastPath.encode(id, op, args, routing) : null);
       const frame = fastPathFrame ?? encodeRequest(id, op, args, wireTimeoutMs, routing);
       if (origin !== 'internal') this.#checkSize(op, frame.length);
       if (origin === 'application') this.#limits.check(op, frame.length);

@@ -1,6 +1,9 @@
 import test from 'ava';
 import { firstValueFrom, from, take, toArray } from 'rxjs';
+import { Dealer } from 'zeromq';
 import { ConfigError, type RaftmqError, Raw } from '../../../lib/client/client.ts';
+import { decodeReplies } from '../../../lib/protocol/client/request.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { findDisorder, GAP, record, sequence } from '../../support/channels.ts';
 import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { start as startFakes } from '../client/client-fixture.ts';
@@ -133,6 +136,29 @@ test('close with waitMs sends the waiting messages', async (t) => {
   await client.close({ waitMs: 60_000 });
   await Promise.all(sends);
   t.deepEqual(await until(2499), sequence(2500));
+});
+
+test('each plain request gets one reply, also if it is lazy, invalid or one of too many', async (t) => {
+  const socket = new Dealer({ linger: 0 });
+  t.teardown(() => socket.close());
+  socket.connect(cluster.config.nodes[0]?.client as string);
+  const request = async (...list: object[]) => {
+    const base = { op: 'channel.send', channel: 'plain', values: [1] };
+    await socket.send(Buffer.concat(list.map((args, id) => pack({ id, ...base, ...args }))));
+    const codes: unknown[] = [];
+    while (codes.filter(Boolean).length < list.length)
+      for (const decoded of (await socket.receive()).flatMap(decodeReplies))
+        if (typeof decoded !== 'string')
+          codes[decoded.id as number] = decoded.reply.ok || decoded.reply.code;
+    return codes;
+  };
+
+  t.deepEqual(await request({ lazy: true }), [true]);
+  const invalid = [{ values: [] }, { values: 1 }, { channel: 'a\0' }, { sender: 1 }, { value: 1 }];
+  t.deepEqual(await request(...invalid), Array(5).fill('BAD_REQUEST'));
+  const codes = await request(...Array(5100).fill({}));
+  t.deepEqual([...new Set(codes)], [true, 'BUSY']);
+  t.deepEqual(await request({}), [true]);
 });
 
 test('a thousand channels work at once', async (t) => {

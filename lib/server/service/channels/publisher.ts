@@ -1,6 +1,6 @@
 import { channelTopic, parseSyncTopic } from '../../../protocol/channels.ts';
-import { type EventHeader, encodeEvent } from '../../../protocol/events.ts';
-import { Raw } from '../../../protocol/msgpack/raw.ts';
+import type { EventHeader } from '../../../protocol/events.ts';
+import { listHeader, MapWriter } from '../../../protocol/msgpack/map-writer.ts';
 import type { RaftContext } from '../../context.ts';
 import type { ChannelSend } from './messages.ts';
 import { ChannelPositions } from './positions.ts';
@@ -18,6 +18,7 @@ const RETRY_MS = 2;
 const RESUBSCRIBE_MS = 500;
 /** The number of events after which publishing lets the event loop run. */
 const BURST_EVENTS_MAX = 256;
+const NO_VALUES = listHeader(0);
 
 export type PublisherContext = Pick<RaftContext, 'network' | 'clock'> & {
   /** Returns the header of the node's next event. */
@@ -97,14 +98,11 @@ export class ChannelPublisher {
     }
     for (const { values, count } of messages.parts) {
       if (this.#nextBurst) await this.#nextBurst;
-      const event = this.#createEvent(topic);
-      event['values'] = new Raw(values);
-      if (sender !== null) Object.assign(event, { sender, number }, moved !== null && { moved });
-      this.#positions.advance(topic, event.seq);
-      await this.#publish(topic, encodeEvent(event));
+      const event = this.#startEvent(topic, values).number('sender', sender);
+      await this.#publish(topic, event.number('number', number).number('moved', moved));
       for (let bytes = values.length; bytes > EVENT_BYTES; bytes -= EVENT_BYTES) {
         if (this.#nextBurst) await this.#nextBurst;
-        await this.#publish(topic, encodeEvent({ ...this.#createEvent(topic), values: [] }));
+        await this.#publish(topic, this.#startEvent(topic, NO_VALUES));
       }
       if (number !== null) number += count;
       moved = null;
@@ -114,19 +112,25 @@ export class ChannelPublisher {
 
   async #sync(topic: string, replyTopic: string): Promise<void> {
     if (this.#nextBurst) await this.#nextBurst;
-    const history = this.#context.clusterId();
-    const event = this.#createEvent(topic);
-    Object.assign(event, { drops: this.#context.network.countDrops() }, history && { history });
-    await this.#publish(replyTopic, encodeEvent(event));
+    const { network, clusterId } = this.#context;
+    const event = this.#startEvent(topic, null).number('drops', network.countDrops());
+    await this.#publish(replyTopic, event.number('history', clusterId()));
   }
 
-  #createEvent(topic: string): EventHeader & Record<string, unknown> {
+  /** @param values An encoded list, or null for a sync event. */
+  #startEvent(topic: string, values: Uint8Array | null): MapWriter {
     const { node, at, seq } = this.#context.nextHeader();
-    return { node, at, seq, boot: this.#boot, after: this.#positions.after(topic, seq) };
+    const event = new MapWriter(values?.length ?? 0).number('node', node).number('at', at);
+    event.number('seq', seq).number('boot', this.#boot);
+    event.number('after', this.#positions.after(topic, seq));
+    if (values === null) return event;
+    if (values !== NO_VALUES) this.#positions.advance(topic, seq);
+    return event.encoded('values', values);
   }
 
-  async #publish(topic: string, body: Uint8Array): Promise<void> {
+  async #publish(topic: string, event: MapWriter): Promise<void> {
     const { network } = this.#context;
+    const body = event.finish();
     this.#countEvent();
     // Counting retries instead of time keeps a blocked event loop from using up the wait.
     for (let waitedMs = 0; !(await network.offer(topic, body)); waitedMs += RETRY_MS) {

@@ -1,6 +1,7 @@
 import { parseOperation } from '../../../protocol/client/command.ts';
 import { partitionBySize } from '../../../protocol/client/multi-request.ts';
 import { errorReply, type Reply, type Request } from '../../../protocol/client/request.ts';
+import { listHeader } from '../../../protocol/msgpack/map-writer.ts';
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
 import { Timer } from '../../timer.ts';
 import type { PendingRequest } from '../requests/pending.ts';
@@ -45,7 +46,8 @@ export class ChannelSends {
 
   handle(pending: PendingRequest): void {
     const { limits, responder, serviceMetrics } = this.#context;
-    const parsed = parseOperation<'channel.send'>(pending.request as Request, limits);
+    const request = pending.request as Request;
+    const parsed = parseOperation<'channel.send'>(request, limits);
     if ('ok' in parsed) return void responder.reply(pending, parsed);
     const key = pending.requester.kind === 'client' ? pending.requester.key : '';
     const usage = this.#usage.get(key) ?? { count: 0, share: 0 };
@@ -69,7 +71,8 @@ export class ChannelSends {
       if (!lazy) this.#replyToPublished();
       else if (!this.#lazyTimer.isPending) this.#lazyTimer.start(LAZY_REPLY_MS);
     };
-    const messages = { channel, parts: toParts(values), sender, number, moved };
+    const parts = toParts(request.args.get('values') as Raw, values);
+    const messages = { channel, parts, sender, number, moved };
     this.#context.publish({ messages, onPublished });
   }
 
@@ -80,11 +83,12 @@ export class ChannelSends {
   }
 }
 
-function toParts(values: readonly Raw[]): ChannelMessages['parts'] {
+/** @param list The encoded list of `values`. */
+function toParts(list: Raw, values: readonly Raw[]): ChannelMessages['parts'] {
+  if (values.length === 1 || list.bytes.length <= PART_BYTES_MAX)
+    return [{ values: list.bytes, count: values.length }];
   const encoded = values.map(({ bytes }) => bytes);
   return partitionBySize(encoded, PART_BYTES_MAX, ({ length }) => length).map((part) => {
-    const count = part.length;
-    const array16Header = Uint8Array.of(0xdc, count >> 8, count & 0xff);
-    return { values: Buffer.concat([array16Header, ...part]), count };
+    return { values: Buffer.concat([listHeader(part.length), ...part]), count: part.length };
   });
 }

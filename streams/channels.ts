@@ -4,6 +4,7 @@ import type { RaftContext } from '../lib/server/context.ts';
 import type { ChannelSend } from '../lib/server/service/channels/messages.ts';
 import { ChannelPublisher } from '../lib/server/service/channels/publisher.ts';
 import type { EventPublisher } from '../lib/server/service/events/publisher.ts';
+import type { LinkEvent } from '../lib/transport/network.ts';
 import { effect, stage } from './operators/effect.ts';
 import { fromSocket } from './operators/from-socket.ts';
 
@@ -14,7 +15,7 @@ import { fromSocket } from './operators/from-socket.ts';
 export function publishChannels(
   { network, clock, identity }: RaftContext,
   events: Pick<EventPublisher, 'nextHeader'>,
-  channelSend$: Observable<ChannelSend>,
+  { channelSend$, link$ }: { channelSend$: Observable<ChannelSend>; link$: Observable<LinkEvent> },
   getStatus: () => RaftStatus,
 ): Observable<never> {
   return stage<never>((out) => {
@@ -28,6 +29,7 @@ export function publishChannels(
     });
     return merge(
       channelSend$.pipe(effect((send) => publisher.send(send))),
+      link$.pipe(effect((link) => publisher.onLink(link))),
       fromSocket(network.syncRequests, clock).pipe(effect((topic) => publisher.sync(topic))),
     ).pipe(finalize(() => publisher.stop()));
   });

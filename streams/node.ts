@@ -127,7 +127,7 @@ export function raftLoop(
     reportLinks(link$),
     runHandshake(context, addressBook, observed),
     publishEvents(context, publisher, observed),
-    publishChannels(context, publisher, channelSend$, getStatus),
+    publishChannels(context, publisher, { channelSend$, link$ }, getStatus),
     countMetrics(context, observed),
     monitorHealth(context, observed),
     logStateChanges(context, pauses, observed),

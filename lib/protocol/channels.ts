@@ -57,6 +57,8 @@ export type ChannelEvent = Numbering & {
   readonly drops: number | null;
   /** In a sync event, the cluster ID, if the node knows it. */
   readonly history: number | null;
+  /** In a sync event, the encoded list of the nodes to which this one is connected. */
+  readonly peers: Span | null;
 };
 
 /** Decodes an event without its values, or returns null if it is malformed. */
@@ -78,6 +80,7 @@ export function decodeChannelEvent(body: Uint8Array): ChannelEvent | null {
     moved: readUint(fields, 'moved'),
     drops: readUint(fields, 'drops'),
     history: readUint(fields, 'history'),
+    peers: findField(fields, 'peers') ?? null,
   };
   const isComplete =
     event.node !== null && event.boot !== null && event.seq !== null && event.after !== null;

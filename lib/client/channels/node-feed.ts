@@ -6,6 +6,8 @@ import {
   parseSyncTopic,
   syncTopic,
 } from '../../protocol/channels.ts';
+import { scanArray } from '../../protocol/msgpack/scan.ts';
+import type { Span } from '../../protocol/msgpack/span.ts';
 import type { Subscription } from '../platform.ts';
 import type { ChannelContext } from './context.ts';
 
@@ -38,6 +40,8 @@ export class NodeFeed {
   nodeId: number | null = null;
   /** Whether the node is down, silent or in another cluster, so that `ready` does not wait for it. */
   isUnavailable = false;
+  /** The nodes to which this one was connected at its last answer. */
+  peers: readonly unknown[] = [];
   readonly #context: ChannelContext;
   readonly #listener: FeedListener;
   readonly #source: Subscription;
@@ -85,11 +89,13 @@ export class NodeFeed {
   /**
    * Call it periodically. A node drops events only behind a full queue of others, so a feed that has
    * received nothing has lost nothing. The answer itself may be dropped, and is then requested again.
+   *
+   * @param needsPeers Set it to update `peers`.
    */
-  check(): void {
+  check(needsPeers: boolean): void {
     if (this.nodeId === null || this.#requests.size > 0) this.#silentChecks += 1;
     if (this.#silentChecks >= SILENT_CHECKS_MAX) this.isUnavailable = true;
-    if (!this.#isUp || !(this.#hasNewEvents || this.#requests.has(NODE))) return;
+    if (!this.#isUp || !(needsPeers || this.#hasNewEvents || this.#requests.has(NODE))) return;
     this.#hasNewEvents = false;
     this.#sync(NODE);
   }
@@ -123,6 +129,7 @@ export class NodeFeed {
     const wasConfirmed = this.nodeId !== null;
     if (this.isUnavailable && !wasConfirmed) return;
     this.nodeId = null;
+    this.peers = [];
     this.#drops = null;
     this.isUnavailable = true;
     this.#listener.onUnavailable(this, wasConfirmed);
@@ -156,7 +163,7 @@ export class NodeFeed {
     this.isUnavailable = false;
   }
 
-  #onNodeSynced({ node, boot, drops, history }: ChannelEvent): void {
+  #onNodeSynced({ node, boot, drops, history, peers }: ChannelEvent): void {
     const { clusterId } = this.#context.nodes.cluster;
     if (clusterId !== null && history !== clusterId) {
       // A new member may not have learned the cluster ID yet, so the next check asks again.
@@ -166,6 +173,8 @@ export class NodeFeed {
       return;
     }
     const isUnchanged = boot === this.#boot && drops === this.#drops;
+    const list = peers && scanArray(peers, peers.length);
+    this.peers = Array.isArray(list) ? list.map((id: Span) => id.readUint()) : [];
     this.nodeId = node;
     this.#onHeard();
     this.#boot = boot;

@@ -4,12 +4,12 @@ import { every, waitAtMost } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
 import { isFatal } from '../error-policy.ts';
 import type { Member, MembersResult } from '../operations.ts';
-import { clientError } from '../request.ts';
 import type { Stall } from '../stalls.ts';
-import { type ChannelContext, canPublish, DISCOVERY_MS, UNSUPPORTED } from './context.ts';
+import { type ChannelContext, DISCOVERY_MS, UNSUPPORTED } from './context.ts';
 import { Inbox } from './inbox.ts';
 import { type FeedListener, NodeFeed } from './node-feed.ts';
 import type { ActiveSubscription } from './subscription.ts';
+import { isHeard, UnheardNodes } from './unheard-nodes.ts';
 
 const CHECK_MS = 1000;
 /** As in the coordinator, ZeroMQ may never close a socket if file descriptors have run out. */
@@ -23,7 +23,7 @@ export class ChannelSubscriber implements FeedListener {
   readonly #context: ChannelContext;
   readonly #onReceived: OnReceived;
   readonly #stall: Stall;
-  readonly #unheardStall: Stall;
+  readonly #unheard: UnheardNodes;
   readonly #inboxes = new Map<string, Inbox>();
   /** The inboxes that are not ready, with the number of checks at which no node had channels. */
   readonly #unready = new Map<Inbox, number>();
@@ -33,8 +33,6 @@ export class ChannelSubscriber implements FeedListener {
   #membersIndex = -1;
   #isFetching = false;
   #mustFetch = true;
-  /** The nodes that could publish at the last check, but had no feed. */
-  #unheard: readonly number[] = [];
   #stopChecks: (() => void) | null = null;
   #released: Promise<unknown> = Promise.resolve();
 
@@ -42,7 +40,7 @@ export class ChannelSubscriber implements FeedListener {
     this.#onReceived = onReceived;
     this.#context = context;
     this.#stall = context.stalls.track('channel', 'a subscription to a channel');
-    this.#unheardStall = context.stalls.track('channel port', 'a subscription to a channel');
+    this.#unheard = new UnheardNodes(context);
   }
 
   add(channel: string, subscription: ActiveSubscription): void {
@@ -114,9 +112,11 @@ export class ChannelSubscriber implements FeedListener {
   #check(): void {
     if (this.#inboxes.size === 0) return this.#disconnect();
     const feeds = [...this.#feeds.values()];
-    for (const feed of feeds) feed.check();
+    const isAnyUnheard = !this.#members.every((member) => isHeard(member, feeds));
+    for (const feed of feeds) feed.check(isAnyUnheard);
     for (const inbox of this.#unready.keys()) this.#checkUnready(inbox);
-    this.#checkUnheard();
+    if (this.#unheard.check(this.#members, feeds))
+      for (const inbox of this.#inboxes.values()) inbox.reportGap();
     // The event that announces a change can be lost, or come before the answering node knows of it.
     const isOutdated = this.#context.nodes.membersIndex > this.#membersIndex;
     if (this.#mustFetch || isOutdated || feeds.some(({ nodeId }) => nodeId === null))
@@ -129,26 +129,6 @@ export class ChannelSubscriber implements FeedListener {
     if (unsupported * CHECK_MS > DISCOVERY_MS)
       return this.#fail([inbox], new RaftmqError('subscribe', UNSUPPORTED));
     this.#checkReady(inbox);
-  }
-
-  /** A node's client port can be reachable while its events port is not, as behind a firewall. */
-  #checkUnheard(): void {
-    const { nodes, settings } = this.#context;
-    const heard = [...this.#feeds.values()].map(({ nodeId }) => nodeId);
-    const serving = nodes.connected().flatMap((node) => (canPublish(node) ? [node.id] : []));
-    const hasTooFewEndpoints = (settings.eventEndpoints?.length ?? Infinity) < this.#members.length;
-    const unheard = this.#members.filter(
-      ({ id }) => !heard.includes(id) && (hasTooFewEndpoints || serving.includes(id)),
-    );
-    const lasting = unheard.filter(({ id }) => this.#unheard.includes(id));
-    this.#unheard = unheard.map(({ id }) => id);
-    if (lasting.length === 0) return this.#unheardStall.onProgress();
-    for (const inbox of this.#inboxes.values()) inbox.reportGap();
-    const ports = lasting.map(({ id, events }) => `node ${id} (${events})`).join(', ');
-    const message =
-      `the messages that are sent through ${ports} do not arrive; open the events port of every ` +
-      'node to this host, or list them all in eventEndpoints';
-    this.#unheardStall.onFailure(clientError('subscribe', 'UNREACHABLE', message));
   }
 
   async #fetchMembers(): Promise<void> {
@@ -200,8 +180,8 @@ export class ChannelSubscriber implements FeedListener {
   #disconnect(): void {
     this.#stopChecks?.();
     this.#stopChecks = null;
-    this.#unheard = [];
-    for (const stall of [this.#stall, this.#unheardStall]) stall.onProgress();
+    this.#stall.onProgress();
+    this.#unheard.check([], []);
     for (const [endpoint, feed] of this.#feeds) this.#remove(endpoint, feed);
   }
 }

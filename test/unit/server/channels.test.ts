@@ -45,6 +45,12 @@ test('each event names the previous message of its own channel', async (t) => {
     send(channel, channel);
     await run();
   }
+  for (const link of [
+    { peer: 2, up: true },
+    { peer: 3, up: true },
+    { peer: 2, up: false },
+  ])
+    publisher.onLink(link);
   publisher.sync(syncTopic('n', 'b'));
   publisher.sync('sync.incomplete');
   await run();
@@ -57,7 +63,7 @@ test('each event names the previous message of its own channel', async (t) => {
       [4, 2],
     ],
   );
-  t.like(events()[3], { drops: 0, history: 5, values: undefined });
+  t.like(events()[3], { drops: 0, history: 5, peers: [3], values: undefined });
 });
 
 test('a message that had no subscriber is a gap for one that returns', async (t) => {

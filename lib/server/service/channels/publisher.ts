@@ -1,6 +1,8 @@
 import { channelTopic, parseSyncTopic } from '../../../protocol/channels.ts';
 import type { EventHeader } from '../../../protocol/events.ts';
+import { pack } from '../../../protocol/msgpack/encode.ts';
 import { listHeader, MapWriter } from '../../../protocol/msgpack/map-writer.ts';
+import type { LinkEvent } from '../../../transport/network.ts';
 import type { RaftContext } from '../../context.ts';
 import type { ChannelSend } from './messages.ts';
 import { ChannelPositions } from './positions.ts';
@@ -42,6 +44,7 @@ export class ChannelPublisher {
   readonly #holdUntil: number;
   /** The tasks behind the current one, for each channel that has a current one. */
   readonly #lines = new Map<string, Task[]>();
+  readonly #peers = new Set<number>();
   #burstCount = 0;
   /** Resolves in the next event loop iteration, if the last burst has ended in this one. */
   #nextBurst: Promise<void> | null = null;
@@ -63,6 +66,12 @@ export class ChannelPublisher {
   sync(topic: string): void {
     const channel = parseSyncTopic(topic);
     if (channel !== null) this.#add(channel, topic);
+  }
+
+  /** A subscriber learns from sync events which other nodes are up, and may be publishing. */
+  onLink({ peer, up }: LinkEvent): void {
+    if (up) this.#peers.add(peer);
+    else this.#peers.delete(peer);
   }
 
   stop(): void {
@@ -98,11 +107,11 @@ export class ChannelPublisher {
     }
     for (const { values, count } of messages.parts) {
       if (this.#nextBurst) await this.#nextBurst;
-      const event = this.#startEvent(topic, values).number('sender', sender);
+      const event = this.#startEvent(topic, 'values', values).number('sender', sender);
       await this.#publish(topic, event.number('number', number).number('moved', moved));
       for (let bytes = values.length; bytes > EVENT_BYTES; bytes -= EVENT_BYTES) {
         if (this.#nextBurst) await this.#nextBurst;
-        await this.#publish(topic, this.#startEvent(topic, NO_VALUES));
+        await this.#publish(topic, this.#startEvent(topic, 'values', NO_VALUES));
       }
       if (number !== null) number += count;
       moved = null;
@@ -113,19 +122,18 @@ export class ChannelPublisher {
   async #sync(topic: string, replyTopic: string): Promise<void> {
     if (this.#nextBurst) await this.#nextBurst;
     const { network, clusterId } = this.#context;
-    const event = this.#startEvent(topic, null).number('drops', network.countDrops());
-    await this.#publish(replyTopic, event.number('history', clusterId()));
+    const event = this.#startEvent(topic, 'peers', pack([...this.#peers]));
+    event.number('drops', network.countDrops()).number('history', clusterId());
+    await this.#publish(replyTopic, event);
   }
 
-  /** @param values An encoded list, or null for a sync event. */
-  #startEvent(topic: string, values: Uint8Array | null): MapWriter {
+  #startEvent(topic: string, field: 'values' | 'peers', list: Uint8Array): MapWriter {
     const { node, at, seq } = this.#context.nextHeader();
-    const event = new MapWriter(values?.length ?? 0).number('node', node).number('at', at);
+    const event = new MapWriter(list.length).number('node', node).number('at', at);
     event.number('seq', seq).number('boot', this.#boot);
     event.number('after', this.#positions.after(topic, seq));
-    if (values === null) return event;
-    if (values !== NO_VALUES) this.#positions.advance(topic, seq);
-    return event.encoded('values', values);
+    if (field === 'values' && list !== NO_VALUES) this.#positions.advance(topic, seq);
+    return event.encoded(field, list);
   }
 
   async #publish(topic: string, event: MapWriter): Promise<void> {

@@ -1,0 +1,49 @@
+import { FEATURES } from '../../raft/membership/cluster-version.ts';
+import type { Member } from '../operations.ts';
+import { clientError } from '../request.ts';
+import type { Stall } from '../stalls.ts';
+import { type ChannelContext, canPublish } from './context.ts';
+import type { NodeFeed } from './node-feed.ts';
+
+/** The release that added channels also added this cluster version. */
+const CHANNELS_VERSION = FEATURES.jobKeys;
+
+/**
+ * Finds the members that are up, but whose events do not reach this client, as behind a firewall. A
+ * member that is down publishes nothing, so it must not cause gaps for as long as it stays down.
+ */
+export class UnheardNodes {
+  readonly #nodes: ChannelContext['nodes'];
+  readonly #stall: Stall;
+  #previous: readonly Member[] = [];
+
+  constructor({ nodes, stalls }: ChannelContext) {
+    this.#nodes = nodes;
+    this.#stall = stalls.track('channel port', 'a subscription to a channel');
+  }
+
+  /** Returns whether a member was unheard at this check and the previous one, and warns if that lasts. */
+  check(members: readonly Member[], feeds: readonly NodeFeed[]): boolean {
+    const serving = this.#nodes.connected().filter(canPublish);
+    const isUp = ({ id, version }: Member): boolean =>
+      serving.some((node) => node.id === id) ||
+      (Number(version) >= CHANNELS_VERSION && feeds.some(({ peers }) => peers.includes(id)));
+    const unheard = members.filter((member) => !isHeard(member, feeds) && isUp(member));
+    const lasting = unheard.filter(({ id }) => this.#previous.some((it) => it.id === id));
+    this.#previous = unheard;
+    if (lasting.length === 0) {
+      this.#stall.onProgress();
+      return false;
+    }
+    const ports = lasting.map(({ id, events }) => `node ${id} (${events})`).join(', ');
+    const message =
+      `the messages that are sent through ${ports} do not arrive; open the events port of every ` +
+      'node to this host, or list them all in eventEndpoints';
+    this.#stall.onFailure(clientError('subscribe', 'UNREACHABLE', message));
+    return true;
+  }
+}
+
+export function isHeard({ id }: Member, feeds: readonly NodeFeed[]): boolean {
+  return feeds.some(({ nodeId }) => nodeId === id);
+}

@@ -141,6 +141,7 @@ async function checkRequestsSucceed(
 ): Promise<void> {
   const { clients, plan } = cluster.sim;
   const operationsBefore = clients.operations.length;
+  const pendingBefore = clients.pendingCount;
   const version = Math.min(
     ...nodes.map(({ state }) => (state ? committedVersion(state.status) : 0)),
   );
@@ -159,7 +160,10 @@ async function checkRequestsSucceed(
   // If published heartbeats never arrive, the leader's peer messages can be so late that a follower
   // briefly has no leader.
   const leaderErrors = plan.network.parts.deaf ? ['NO_LEADER'] : [];
-  const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(count > 1 ? ['BUSY'] : [])];
+  // The queries of watches can fill a small limit on pending requests by themselves.
+  const overlapping = pendingBefore + clients.operations.length - operationsBefore;
+  const mayBeBusy = count > 1 || overlapping > plan.clients.pendingRequests;
+  const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(mayBeBusy ? ['BUSY'] : [])];
   for (const { id, ask, answer } of clients.operations.slice(operationsBefore)) {
     const codes = [...allowed, ...expectedErrors(ask, version)];
     const isAllowed = answer.kind === 'rejected' && codes.includes(answer.code);

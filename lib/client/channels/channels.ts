@@ -45,9 +45,9 @@ export class Channels {
     const encoded = encodeValue(CHANNEL_SEND, value);
     const message = new OutgoingMessage(encoded, options, this.#limits, platform.clock);
     this.#sender ??= new ChannelSender(
- this.#context,
- (name, node) => this.#subscriber?.isListening(name, node) === true,
-);
+      this.#context,
+      (name, node) => this.#subscriber?.isListening(name, node) === true,
+    );
     this.#sender.add(channel, message);
     return message.result;
   }
@@ -64,9 +64,9 @@ export class Channels {
     if (this.#isClosed)
       subscription.fail(clientError('subscribe', 'CLOSED', describeClosed(closure)));
     if (subscription.hasEnded) return subscription;
-    this.#subscriber ??= new ChannelSubscriber(this.#context, (name, sender, end) =>
- this.#sender?.onReceived(name, sender, end),
-);
+    this.#subscriber ??= new ChannelSubscriber(this.#context, (name, event) =>
+      this.#sender?.onReceived(name, event),
+    );
     this.#subscriber.add(channel, subscription);
     return subscription;
   }

@@ -1,4 +1,9 @@
-import { CHANNEL_SEND, encodeSendRequest, type SendArguments } from '../../protocol/channels.ts';
+import {
+  CHANNEL_SEND,
+  type ChannelEvent,
+  encodeSendRequest,
+  type SendArguments,
+} from '../../protocol/channels.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
@@ -38,7 +43,7 @@ type Line = {
   failures: number;
   lastError: ClientErrorReply | null;
   /** Ends the wait for the batch in flight, whose last message has the number before `end`. */
-  echo: { readonly end: number; readonly resolve: () => void } | null;
+  echo: { readonly node: number | null; readonly end: number; readonly resolve: () => void } | null;
 };
 
 /**
@@ -77,9 +82,10 @@ export class ChannelSender {
   }
 
   /** Takes the client's own messages, when its subscription receives them, as their acknowledgement. */
-  onReceived(channel: string, sender: number, end: number): void {
+  onReceived(channel: string, { node, sender, number, count }: ChannelEvent): void {
     const echo = sender === this.#id ? this.#busy.get(channel)?.echo : null;
-    if (echo && end >= echo.end) echo.resolve();
+    // The copy of an earlier attempt does not show that the current node has published the batch.
+    if (echo?.node === node && Number(number) + count >= echo.end) echo.resolve();
   }
 
   close(): void {
@@ -136,7 +142,11 @@ export class ChannelSender {
     for (const message of firstAttempts) message.isInDoubt = true;
     try {
       await new Promise<unknown>((resolve, reject) => {
-        line.echo = { end: line.number + batch.length, resolve: resolve as () => void };
+        line.echo = {
+          node: node.id,
+          end: line.number + batch.length,
+          resolve: resolve as () => void,
+        };
         this.#context
           .submit(CHANNEL_SEND, {}, { builtIn: true, isUpkeep: true, encode }, node)
           .then(resolve, reject);

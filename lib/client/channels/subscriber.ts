@@ -15,8 +15,7 @@ const CHECK_MS = 1000;
 /** As in the coordinator, ZeroMQ may never close a socket if file descriptors have run out. */
 const CLOSE_TIMEOUT_MS = 5000;
 
-/** Reports that a node has published a sender's messages with numbers below `end`. */
-type OnReceived = (channel: string, sender: number, end: number) => void;
+type OnReceived = (channel: string, event: ChannelEvent) => void;
 
 /** Keeps a client's subscriptions connected to every member, with one socket for each. */
 export class ChannelSubscriber implements FeedListener {
@@ -75,8 +74,7 @@ export class ChannelSubscriber implements FeedListener {
 
   onEvent(feed: NodeFeed, channel: string, event: ChannelEvent): void {
     const inbox = this.#inboxes.get(channel);
-    const { sender, number, count } = event;
-    if (sender !== null && number !== null) this.#onReceived(channel, sender, number + count);
+    this.#onReceived(channel, event);
     inbox?.onEvent(feed, event);
     if (inbox && !inbox.isReady) this.#checkReady(inbox);
   }

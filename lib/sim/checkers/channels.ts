@@ -149,20 +149,28 @@ export class SubscriberChecker {
     const passed = expected.splice(0, laterIndex === -1 ? expected.length : laterIndex);
     for (const message of passed) {
       if (message.value.number === value.number) message.isDelivered = true;
-      else if (this.#gapAt <= progress.deliveredAt) {
-        const missed = describe(message.value);
-        message.unreportedLoss = `${this.#name} missed ${missed}, and received message ${value.number} without a gap`;
-      } else if (this.#gapAt < message.calledAt) this.#lost.push(message);
+      else this.#onMissed(message, value, progress);
       checkOutcome(message, this.#shared);
     }
     [progress.lastNumber, progress.deliveredAt] = [value.number, tick()];
     return passed.filter((it) => it.outcome === 'sent' && it.value.number < value.number).length;
   }
 
+  /**
+   * A gap after the call covers a loss, even if an earlier message was delivered in between: a node can
+   * publish an abandoned request late. A gap before the call covers it only for now.
+   */
+  #onMissed(message: Message, next: ChannelValue, { deliveredAt }: Progress): void {
+    if (this.#gapAt > message.calledAt) return;
+    if (this.#gapAt > deliveredAt) return void this.#lost.push(message);
+    const missed = describe(message.value);
+    message.unreportedLoss = `${this.#name} missed ${missed}, and received message ${next.number} without a gap`;
+  }
+
   /** A gap from before the call does not count, because a cache would have been filled again since. */
   findUnreported(since: number): string | null {
-    const unreported = [...this.#senders.values()].flatMap(({ expected, deliveredAt }) =>
-      expected.filter(({ calledAt }) => this.#gapAt < Math.max(calledAt, deliveredAt)),
+    const unreported = [...this.#senders.values()].flatMap(({ expected }) =>
+      expected.filter(({ calledAt }) => this.#gapAt < calledAt),
     );
     const message = [...this.#lost, ...unreported].find(
       ({ outcome, calledAt }) => outcome === 'sent' && calledAt > since,

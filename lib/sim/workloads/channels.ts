@@ -218,14 +218,10 @@ export class ChannelWorkload {
     return finishWithin(this.#sim, ms, task.then(), `${failure} within ${ms} ms`);
   }
 
-  /** It polls between events, because `waitFor` can see a batch that is only partly consumed. */
-  async #waitForGaps(): Promise<void> {
+  #waitForGaps(): Promise<void> {
     const { process } = this.#senders[0] as Peer;
-    let problem: string | null = null;
-    const task = process.waitUntil(() => {
-      problem = this.#checker.findUnreported();
-      return problem === null;
-    });
-    await finishWithin(this.#sim, this.#deadlineMs, task, () => `${problem}, in a healed cluster`);
+    const task = process.waitUntil(() => this.#checker.findUnreported() === null);
+    const describe = (): string => `${this.#checker.findUnreported()}, in a healed cluster`;
+    return finishWithin(this.#sim, this.#deadlineMs, task, describe);
   }
 }

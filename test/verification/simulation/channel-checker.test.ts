@@ -42,6 +42,7 @@ test('the channel checker accepts deliveries in order, and losses with a gap', a
     'send ready ok send ok 2',
     'ready send send ok ok gap 2',
     'ready send ok gap',
+    'ready send unknown send ok gap 1 send 3',
     'ready gap send send ok ok 2 gap',
     'ready send send send unknown rejected ok 3',
   ]) {
@@ -56,7 +57,7 @@ test('the channel checker finds each kind of violation', async (t) => {
     ['ready other', /of "a" received message 1 of p on "ab"$/],
     ['ready send send ok 2 gap', /missed message 1 .* message 2 without a gap/],
     ['ready send send 2 gap ok', /missed message 1 .* message 2 without a gap/],
-    ['ready send send send ok ok gap 1 3', /missed message 2 /],
+    ['ready send gap 1 send send ok ok 3', /missed message 2 /],
     ['ready send ok', /neither received message 1 /],
     ['ready gap send ok', /neither received message 1 /],
     ['ready gap send send ok ok 2', /neither received message 1 /],

@@ -34,6 +34,8 @@ type Event = [topic: string, body: Uint8Array];
 /** An event that was offered has the function that receives the result. */
 type QueuedEvent = [...Event, onResult?: ((isAccepted: boolean) => void) | undefined];
 
+const [accepted, refused] = [(): boolean => true, (): boolean => false];
+
 /** The start of a message that subscribes to a sync topic. */
 const SYNC_SUBSCRIPTION = `\x01${SYNC_TOPIC_PREFIX}`;
 
@@ -157,7 +159,11 @@ export class EventPort {
   /** See `Network.offer`. */
   offer(topic: string, body: Uint8Array): Promise<boolean> {
     if (this.#isClosed) return Promise.resolve(true);
-    return new Promise((resolve) => this.#enqueue(topic, body, resolve));
+    if (this.#sending || this.#isHolding || this.#socket.closed)
+      return new Promise((resolve) => this.#enqueue(topic, body, resolve));
+    // A failed offer is not sent again from here, so later events need not wait for its result.
+    const [frame] = this.#inSocket.track([detach(body, SHARED_BYTES_MAX)], null);
+    return this.#socket.send([topic, frame as Uint8Array]).then(accepted, refused);
   }
 
   #enqueue(...[topic, body, onResult]: QueuedEvent): void {

@@ -92,10 +92,12 @@ export class SendQueue {
     if (earlier) return void earlier.push(pending);
     const requests = [pending];
     this.#forTargets.set(target, requests);
-    this.#clock.next(() => {
+    const send = (): Promise<void> => {
       this.#forTargets.delete(target);
-      this.#sendToTarget(requests, target).catch(this.#onError);
-    });
+      return this.#sendToTarget(requests, target);
+    };
+    // The callers run in `nextTick` callbacks, all of which come before this one.
+    Promise.resolve().then(send).catch(this.#onError);
   }
 
   /** Sends requests to a specific node immediately, bypassing the queue. */

@@ -83,6 +83,7 @@ const METHODS: Readonly<Record<string, readonly (keyof typeof PARAMETERS)[]>> = 
   changeMembers: ['changes', 'options'],
   transfer: ['optionalNumber', 'options'],
   machine: ['name'],
+  channel: ['name'],
   queue: ['name'],
   queues: ['options'],
   request: ['operation', 'args', 'options'],

@@ -157,6 +157,9 @@ test('every method rejects each wrong argument at once, and sends nothing', asyn
   const queue = client.queue('a');
   for (const [method, kinds] of Object.entries(QUEUE_METHODS))
     problems.push(...(await tryWrongArguments(queue, method, kinds)));
+  const channel = client.channel('a');
+  problems.push(...(await tryWrongArguments(channel, 'send', ['value', 'options'])));
+  problems.push(...(await tryWrongArguments(channel, 'subscribe', ['options'])));
   const deadLetters = { call: (it: never) => queue.deadLetters(it).next() };
   problems.push(...(await tryWrongArguments(deadLetters, 'call', ['options'])));
   t.deepEqual(problems, []);

@@ -37,6 +37,8 @@ async function runExample(cluster: Cluster, name: string): Promise<void> {
     project.spawn(project.node, [file, ...args], { env, input });
   // The raw ZeroMQ examples take their endpoint as an argument.
   if (name === 'plain-queue') return match(await start([first.client]).succeeded(), /: blue$/m);
+  if (name === 'plain-channel')
+    return match(await start([first.client, first.events]).succeeded(), /received goodbye/);
   if (name === 'subscriber') return await expectWriteEvent(cluster, start([first.events]));
   if (name === 'dealer') {
     return match(await start([first.client], 'put raw hello\nget raw\n').succeeded(), /"hello"/);
@@ -53,8 +55,12 @@ export async function checkPythonExamples(cluster: Cluster): Promise<void> {
   const env = { RAFTMQ_ENDPOINTS: cluster.endpoints('client') };
   const folder = join(cluster.project.packagePath, 'examples/python');
   const clientArgs = ['--endpoints', env.RAFTMQ_ENDPOINTS, '--events', cluster.endpoints('events')];
+  const argsByName: Readonly<Record<string, readonly string[]>> = {
+    client: clientArgs,
+    channel: [cluster.first.client, cluster.first.events],
+  };
   for (const name of listNames(folder, '.py')) {
-    const args = [join(folder, `${name}.py`), ...(name === 'client' ? clientArgs : [])];
+    const args = [join(folder, `${name}.py`), ...(argsByName[name] ?? [])];
     match(await cluster.project.spawn(PYTHON, args, { env }).succeeded(), /\w/);
   }
 }

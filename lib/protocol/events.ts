@@ -104,7 +104,7 @@ export type NodeProgressFields = Omit<ProgressFields, 'last'> & {
   readonly exact: true;
 };
 
-/** Tells watchers that the node is alive, and whether they have missed anything. */
+/** The status from which a watcher learns that the node is alive, and detects lost events. */
 export type WatchStatusFields = Omit<NodeProgressFields, 'batches' | 'exact'> & {
   /** The node has published the progress of every watched prefix up to at least this revision. */
   readonly notified: number;

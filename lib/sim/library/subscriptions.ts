@@ -38,7 +38,7 @@ export class Subscriptions {
     return [...(this.#byNode.get(node) ?? [])].some((it) => it.isFull(topic));
   }
 
-  /** Tells the node's current process that a subscription has reached it. */
+  /** Notifies the node's current process of a subscription that has arrived. */
   notifyNode(node: NodeId): void {
     this.#listeners.get(node)?.();
   }

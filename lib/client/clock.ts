@@ -75,6 +75,11 @@ export function waitAtMost(
   });
 }
 
+/**
+ * ZeroMQ closes a socket within milliseconds, but may never do so if the process is out of file
+ * descriptors.
+ */
+export const SOCKET_CLOSE_MS_MAX = 5000;
 /** The longest that a release waits for a key to be deleted. The deletion continues after that. */
 export const RELEASE_WAIT_MS_MAX = 5000;
 /** The time that closing a client waits for keys to be deleted: a base, and a share per key. */

@@ -3,7 +3,7 @@ import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { onAbort } from '../abort.ts';
 import type { ClientClock } from '../clock.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.ts';
-import type { RequestOptions } from '../request.ts';
+import { ABORTED_MESSAGE, type RequestOptions } from '../request.ts';
 import type { PendingLimits } from '../requests/pending-limits.ts';
 
 /** A call of `send` that has no result yet. */
@@ -69,4 +69,4 @@ export class OutgoingMessage {
   }
 }
 
-const ABORTED = clientErrorReply('ABORTED', 'the request was aborted by its signal');
+const ABORTED = clientErrorReply('ABORTED', ABORTED_MESSAGE);

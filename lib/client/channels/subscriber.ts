@@ -1,6 +1,6 @@
 import type { ChannelEvent } from '../../protocol/channels.ts';
 import { validateEndpoint } from '../../util/endpoint.ts';
-import { every, waitAtMost } from '../clock.ts';
+import { every, SOCKET_CLOSE_MS_MAX, waitAtMost } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
 import { isFatal } from '../error-policy.ts';
 import type { Member, MembersResult } from '../operations.ts';
@@ -12,8 +12,6 @@ import type { ActiveSubscription } from './subscription.ts';
 import { isHeard, UnheardNodes } from './unheard-nodes.ts';
 
 const CHECK_MS = 1000;
-/** As in the coordinator, ZeroMQ may never close a socket if file descriptors have run out. */
-const CLOSE_TIMEOUT_MS = 5000;
 
 type OnReceived = (channel: string, event: ChannelEvent) => void;
 
@@ -59,7 +57,7 @@ export class ChannelSubscriber implements FeedListener {
     this.#disconnect();
     for (const { subscriptions } of this.#inboxes.values())
       for (const it of subscriptions) it.close();
-    await waitAtMost(this.#context.platform.clock, CLOSE_TIMEOUT_MS, this.#released);
+    await waitAtMost(this.#context.platform.clock, SOCKET_CLOSE_MS_MAX, this.#released);
   }
 
   isListening(channel: string, node: number | null): boolean {

@@ -2,7 +2,7 @@ import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts'
 import { WATCH_STATUS_INTERVAL_MS } from '../../protocol/events.ts';
 import { FEATURES, type Feature, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { ChannelContext } from '../channels/context.ts';
-import { type ClientClock, sleep, waitAtMost } from '../clock.ts';
+import { type ClientClock, SOCKET_CLOSE_MS_MAX, sleep, waitAtMost } from '../clock.ts';
 import type { Closure } from '../closure.ts';
 import { type ClientErrorReply, RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
@@ -49,11 +49,6 @@ const OUTAGE_CHECK_MS = 300;
 const DIRECTORY_POLL_MS = 100;
 const DRAIN_POLL_MS = 5;
 const UPKEEP: SubmitOptions = { isUpkeep: true };
-/**
- * ZeroMQ closes a socket within milliseconds, but may never do so if the process is out of file
- * descriptors.
- */
-const CLOSE_TIMEOUT_MS = 5000;
 
 /**
  * Ties together the node pool, the dispatcher and the watches, and monitors the nodes with status
@@ -234,7 +229,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
       this.#nodes.close(),
       ...streams.map(({ released }) => released),
     ]);
-    await waitAtMost(this.clock, CLOSE_TIMEOUT_MS, closed);
+    await waitAtMost(this.clock, SOCKET_CLOSE_MS_MAX, closed);
   }
 
   onUp(connection: Connection): void {

@@ -2,7 +2,7 @@ import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { onAbort } from '../abort.ts';
 import type { ClientClock } from '../clock.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
-import type { RequestOptions } from '../request.ts';
+import { ABORTED_MESSAGE, type RequestOptions } from '../request.ts';
 import type { PendingLimits } from '../requests/pending-limits.ts';
 import type { CallGroup } from './key-order.ts';
 import type { JobArguments } from './options.ts';
@@ -53,7 +53,7 @@ export class OutgoingJob {
       this.#reject = reject;
     });
     if (timeoutMs) this.#cancelTimer = clock.after(timeoutMs, () => this.#onTimeout(clock));
-    const abort = (): void => this.#cancel('ABORTED', 'the request was aborted by its signal');
+    const abort = (): void => this.#cancel('ABORTED', ABORTED_MESSAGE);
     if (signal?.aborted) abort();
     else if (signal) this.#stopListening = onAbort(signal, abort);
   }

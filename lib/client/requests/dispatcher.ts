@@ -24,6 +24,7 @@ import { type ClientErrorReply, clientErrorReply, RaftmqError } from '../error.t
 import type { ClientSettings } from '../options.ts';
 import type { Platform } from '../platform.ts';
 import {
+  ABORTED_MESSAGE,
   type Arguments,
   clientError,
   isTimeout,
@@ -61,7 +62,6 @@ export type DispatcherContext = {
 
 /** Extra time after the deadline for the node's own timeout reply to arrive. */
 const DEADLINE_GRACE_MS = 250;
-const ABORTED_MESSAGE = 'the request was aborted by its signal';
 /**
  * The number of redirects followed without backoff. The limit prevents a tight loop when two
  * nodes name each other as the leader.

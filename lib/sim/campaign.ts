@@ -1,9 +1,12 @@
+import { selectSystem } from './built-in-systems.ts';
 import { LATENCY_BOUNDS, type LatencyBound } from './checkers/latency-bounds.ts';
 import { COVERAGE_POINT_NAMES, COVERAGE_POINTS, type CoveragePoint } from './coverage.ts';
 import { createCounters, FAULT_NAMES, FAULTS, type Fault } from './faults/kinds.ts';
 import { generatePlan, type PlanChanges } from './plan.ts';
-import { type RunResult, runPlan } from './run-seed.ts';
+import { getResult, type RunResult, runPlan } from './run-seed.ts';
+import { getSeedRole } from './seed-cycle.ts';
 import { cpuUsedMs, type ShrinkResult, shrink } from './shrink.ts';
+import { runOnSmallDisks } from './small-disks/run.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 import { Violation } from './violation.ts';
 
@@ -62,8 +65,12 @@ export type SimulationResult = {
   readonly summary: Readonly<Record<string, unknown>>;
 };
 
+/** Receives the result of each run, and whether a failing run is about to be shrunk. */
+type ResultListener = (result: RunResult, isShrinking: boolean) => void;
+
 /** Runs consecutive seeds and accumulates their statistics. */
 export class Campaign {
+  readonly #system: SystemUnderTest<unknown> | undefined;
   readonly #startedMs = performance.now();
   readonly #startedCpuMs = cpuUsedMs();
   readonly total = {
@@ -76,6 +83,8 @@ export class Campaign {
     elections: 0,
     simulatedMs: 0,
   };
+  /** The runs on small disks have no scheduled faults, so the other statistics leave them out. */
+  smallDiskRuns = 0;
   readonly faults = createCounters(FAULTS);
   readonly #runsWithFault = createCounters(FAULTS);
   readonly coverage = createCounters(COVERAGE_POINTS);
@@ -83,35 +92,57 @@ export class Campaign {
   readonly #latencyRatios = createCounters(LATENCY_BOUNDS);
 
   /**
-   * Runs seeds until one fails or a limit is reached.
-   *
-   * @param selectSystem returns the system that a seed tests.
-   * @param onResult is called after each run, and before a failing run is shrunk.
+   * @param system the system that every seed tests. Without it, each seed tests its built-in system,
+   * and some also run the database on small disks.
    */
+  constructor(system?: SystemUnderTest<unknown>) {
+    this.#system = system;
+  }
+
+  /** Runs seeds until one fails or a limit is reached. */
   async run(
-    selectSystem: (seed: number) => SystemUnderTest<unknown>,
     options: SimulateOptions,
-    onResult: (result: RunResult) => void = () => {},
+    onResult: ResultListener = () => {},
   ): Promise<SimulationFailure | null> {
-    const { firstSeed = 1, seeds, seconds = Infinity, twice = false, changes = {} } = options;
-    const { shrinkSeconds = SHRINK_SECONDS } = options;
+    const { firstSeed = 1, seeds, seconds = Infinity } = options;
     for (let seed = firstSeed; seed < firstSeed + seeds && this.seconds < seconds; seed += 1) {
-      const runWith = (changed: PlanChanges): Promise<RunResult> =>
-        runPlan(generatePlan(seed, changed), selectSystem(seed));
-      const result = await runWith(changes);
-      this.#add(result);
-      const isSame = !twice || result.violation || (await runWith(changes)).hash === result.hash;
-      const nondeterminism = new Violation(
-        'determinism',
-        `seed ${seed} produced two different runs`,
-      );
-      const original = isSame ? result : { ...result, violation: nondeterminism };
-      onResult(original);
-      if (!isSame) return createFailure(original, { changes, played: original, runs: 0 });
-      if (!original.violation) continue;
-      return createFailure(original, await shrink(original, changes, runWith, shrinkSeconds));
+      const failure =
+        (await this.#runPlan(seed, options, onResult)) ??
+        (await this.#runOnSmallDisks(seed, options, onResult));
+      if (failure) return failure;
     }
     return null;
+  }
+
+  async #runPlan(
+    seed: number,
+    { twice = false, changes = {}, shrinkSeconds = SHRINK_SECONDS }: SimulateOptions,
+    onResult: ResultListener,
+  ): Promise<SimulationFailure | null> {
+    const runWith = (changed: PlanChanges): Promise<RunResult> =>
+      runPlan(generatePlan(seed, changed), this.#system ?? selectSystem(seed));
+    const first = await runWith(changes);
+    this.#add(first);
+    const result = twice ? await checkDeterminism(first, () => runWith(changes)) : first;
+    onResult(result, first.violation !== null);
+    if (first.violation)
+      return createFailure(first, await shrink(first, changes, runWith, shrinkSeconds));
+    return result.violation && createFailure(result, { changes, played: result, runs: 0 });
+  }
+
+  /** The seed alone determines a run on small disks, so a failure has nothing to shrink. */
+  async #runOnSmallDisks(
+    seed: number,
+    { twice = false, changes = {} }: SimulateOptions,
+    onResult: ResultListener,
+  ): Promise<SimulationFailure | null> {
+    if (this.#system || !getSeedRole(seed).hasSmallDisks) return null;
+    const run = async (): Promise<RunResult> => getResult(await runOnSmallDisks(seed));
+    const first = await run();
+    this.smallDiskRuns += 1;
+    const result = twice ? await checkDeterminism(first, run, ' on small disks') : first;
+    onResult(result, false);
+    return result.violation && createFailure(result, { changes, played: result, runs: 0 });
   }
 
   #add({ events, tally, operations, simulatedMs, faults, coverage, service }: RunResult): void {
@@ -157,6 +188,7 @@ export class Campaign {
     const perCpuMinute = (count: number): number => Math.round((count / cpuSeconds) * 60);
     return {
       ...total,
+      small_disk_runs: this.smallDiskRuns,
       leader_changes: elections,
       simulated_hours: roundToThousandths(hours),
       seconds: roundToThousandths(seconds),
@@ -175,6 +207,17 @@ export class Campaign {
       service: this.#latencyRatios,
     };
   }
+}
+
+/** Repeats a run that has passed, and adds a violation to its result if the second run differs. */
+async function checkDeterminism(
+  result: RunResult,
+  repeat: () => Promise<RunResult>,
+  where = '',
+): Promise<RunResult> {
+  if (result.violation || (await repeat()).hash === result.hash) return result;
+  const message = `seed ${result.seed} produced two different runs${where}`;
+  return { ...result, violation: new Violation('determinism', message) };
 }
 
 function createFailure(original: RunResult, shrunk: ShrinkResult): SimulationFailure {

@@ -48,8 +48,8 @@ export async function simulate<A>(
   system: SystemUnderTest<A>,
   options: SimulateOptions,
 ): Promise<SimulationResult> {
-  const campaign = new Campaign();
-  const failed = await campaign.run(() => system, options);
+  const campaign = new Campaign(system);
+  const failed = await campaign.run(options);
   return { failed, summary: campaign.summary() };
 }
 

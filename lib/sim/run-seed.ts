@@ -18,7 +18,8 @@ export type RunResult = Readonly<Awaited<ReturnType<typeof runPlan>>>;
 
 /**
  * Runs one seed against its built-in system. The cluster must stay safe during the fault phase, and
- * converge during the liveness phase that follows.
+ * converge during the liveness phase that follows. The result also has the violation of the seed's
+ * run on small disks, which `changes` and `tracers` do not apply to.
  */
 export async function runSeed(
   seed: number,
@@ -61,6 +62,12 @@ export async function runPlan(
   } catch (reason) {
     sim.fail(reason);
   }
+  return getResult(sim);
+}
+
+/** Returns the outcome and statistics of a simulation that has ended. */
+export function getResult(sim: Simulation) {
+  const { plan } = sim;
   return {
     seed: plan.seed,
     plan,

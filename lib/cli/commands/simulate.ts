@@ -1,12 +1,9 @@
-import { selectSystem } from '../../sim/built-in-systems.ts';
 import { Campaign, type SimulationFailure } from '../../sim/campaign.ts';
 import { COVERAGE_POINT_NAMES, COVERAGE_POINTS } from '../../sim/coverage.ts';
 import { FAULT_NAMES, type Fault } from '../../sim/faults/kinds.ts';
 import { generatePlan, type PlanChanges } from '../../sim/plan.ts';
-import { runSeed } from '../../sim/run-seed.ts';
 import { formatReplayFlags } from '../../sim/shrink.ts';
-import { renderRun, summarizeRun } from '../../sim/trace/trace-run.ts';
-import { TranscriptTracer } from '../../sim/trace/tracer.ts';
+import { renderRun, summarizeRun, transcribeRun } from '../../sim/trace/trace-run.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
 import { suggestion } from '../../util/suggest.ts';
@@ -28,10 +25,8 @@ export async function run(args: ParsedArgs): Promise<number> {
   const options = readSimulateOptions(args);
   const { firstSeed: seed, changes, watchMode, span } = options;
   if (watchMode === null) return simulate(options);
-  if (watchMode === 'transcript') {
-    const { violation } = await runSeed(seed, changes, [new TranscriptTracer(printLine)]);
-    if (violation) printLine(`${violation.kind}: ${violation.message}`);
-  } else if (watchMode === 'story')
+  if (watchMode === 'transcript') await transcribeRun({ seed, changes }, printLine);
+  else if (watchMode === 'story')
     printLine((await summarizeRun({ seed, changes }, TRACE_LINES)).join('\n'));
   else printLine(await renderRun({ seed, changes }, watchMode === 'svg' ? 'svg' : 'text', span));
   return 0;
@@ -41,11 +36,11 @@ async function simulate(options: SimulateOptions): Promise<number> {
   const { json } = options;
   const campaign = new Campaign();
   let lastProgressAt = performance.now();
-  const failed = await campaign.run(selectSystem, options, ({ seed, violation }) => {
+  const failed = await campaign.run(options, ({ seed, violation }, isShrinking) => {
     if (json) return;
-    if (violation)
-      return printLine(`seed ${seed} violates an invariant: ${violation.message}\nshrinking…`);
-    if (performance.now() - lastProgressAt < PROGRESS_INTERVAL_MS) return;
+    if (violation) printLine(`seed ${seed} violates an invariant: ${violation.message}`);
+    if (isShrinking) printLine('shrinking…');
+    if (violation || performance.now() - lastProgressAt < PROGRESS_INTERVAL_MS) return;
     lastProgressAt = performance.now();
     printLine(`seed ${seed}: ${formatTotals(campaign)}`);
   });
@@ -61,27 +56,28 @@ async function simulate(options: SimulateOptions): Promise<number> {
   return ok ? 0 : 1;
 }
 
-async function describeFailure({ whole, small }: SimulationFailure, changes: PlanChanges) {
-  const { seed, violation } = whole;
-  const { turns } = small.played.tally;
-  const trace = await summarizeRun({ seed, changes: small.changes }, TRACE_LINES);
-  const replay = `npm run simulate -- ${formatReplayFlags(seed, small.changes)}`;
-  const replay_whole = `npm run simulate -- ${formatReplayFlags(seed, changes)}`;
+async function describeFailure({ original, shrunk }: SimulationFailure, changes: PlanChanges) {
+  const { seed, violation } = original;
+  const { turns } = shrunk.played.tally;
+  const trace = await summarizeRun({ seed, changes: shrunk.changes }, TRACE_LINES);
+  const formatCommand = (changed: PlanChanges): string =>
+    `npm run simulate -- ${formatReplayFlags(seed, changed)}${violation?.kind === 'determinism' ? ' --twice' : ''}`;
+  const [replay, replay_whole] = [formatCommand(shrunk.changes), formatCommand(changes)];
+  const isShrunk = shrunk.runs > 0;
   return {
     seed,
     kind: violation?.kind,
     rule: violation?.message,
     replay,
     replay_whole,
-    runs_to_shrink: small.runs,
+    runs_to_shrink: shrunk.runs,
     turns,
     trace,
     text: `${trace.join('\n')}
 
-${plural(turns, 'turn')} in total. To reproduce the shrunk run:
+${plural(turns, 'turn')} in total. To reproduce the ${isShrunk ? 'shrunk run' : 'run'}:
   ${replay}
-Add --watch transcript, story, diagram or svg to inspect it. To reproduce the original run:
-  ${replay_whole}`,
+Use --watch transcript, story, diagram or svg to inspect it.${isShrunk ? ` To reproduce the original run:\n  ${replay_whole}` : ''}`,
   };
 }
 
@@ -105,6 +101,7 @@ function formatSummary(campaign: Campaign): string {
   });
   return `no invariant was violated: ${formatTotals(campaign)}
 per CPU minute: ${perMinute(events)} events, ${perMinute(seeds)} seeds, ${perMinute(elections)} leaders
+runs on small disks: ${formatCount(campaign.smallDiskRuns)}
 
 faults injected:
 ${faults.join('\n')}

@@ -2,6 +2,7 @@ import { computeRecordingBytes } from '../../server/service/space/budget.ts';
 import { isSpare } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
+import type { TracerFactory } from '../trace/tracer.ts';
 import { SmallDiskCluster } from './cluster.ts';
 import * as episodes from './episodes.ts';
 import { createSimulation, MIB } from './setup.ts';
@@ -21,9 +22,13 @@ const RECORDING_BYTES = 64 * MIB;
  * Runs a cluster on small disks of different sizes. Clients write more than fits, another program
  * fills disks, and nodes join, stop and restart. Returns the simulation, which has any violation.
  */
-export async function runOnSmallDisks(seed: number): Promise<Simulation> {
+export async function runOnSmallDisks(
+  seed: number,
+  createTracers?: TracerFactory,
+): Promise<Simulation> {
   const prng = derivePrng(seed, 'small disks');
   const sim = createSimulation(seed, prng.pick([1, 1, 2, 3, 3, 3]), prng);
+  for (const tracer of createTracers?.(sim.plan) ?? []) sim.addTracer(tracer);
   try {
     const cluster = startCluster(sim, prng);
     await cluster.checkServes();

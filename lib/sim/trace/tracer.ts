@@ -4,6 +4,7 @@ import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SimAddress } from '../identity.ts';
+import type { Plan } from '../plan.ts';
 
 /**
  * Observes a run. Later turns mutate the Raft state in place, so a tracer must copy what it keeps.
@@ -27,6 +28,9 @@ export type Tracer = {
   /** Called when a client sends a request or receives its result. `text` formats it lazily. */
   readonly onClient?: (at: Millis, client: number, node: NodeId, text: () => string) => void;
 };
+
+/** Creates the tracers of one run, once its plan is known. */
+export type TracerFactory = (plan: Plan) => readonly Tracer[];
 
 /** Hashes the events of a run, so that two runs can be compared for determinism. */
 export class Fingerprint implements Tracer {

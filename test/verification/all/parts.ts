@@ -19,7 +19,14 @@ const MODEL_CHECK = [
   '16000000',
 ];
 const SIMULATE = ['dist/lib/cli/main.js', 'simulate', '--json'];
-const SIMULATION_FIELDS = ['seeds', 'events', 'operations', 'leader_changes', 'simulated_hours'];
+const SIMULATION_FIELDS = [
+  'seeds',
+  'small_disk_runs',
+  'events',
+  'operations',
+  'leader_changes',
+  'simulated_hours',
+];
 const CRASH_STATES = ['dist/test/verification/crash-states/main.js', '--json', '--operations', '4'];
 
 /** All stages, the most informative first. */

@@ -236,7 +236,6 @@ async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<N
     joinEndpoints: joinOptions.isJoining ? joinOptions.listens : null,
     version: maxVersion,
   };
-  new Volume(path).prepareForStartup();
   const directory = cleanup.add(await openDataDirectory(path, expectedIdentity, options.lock));
   const { incarnation, history: clusterId, origin } = directory;
   const self = { cluster, node: id, incarnation, clusterId, origin };

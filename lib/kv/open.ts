@@ -7,7 +7,7 @@ import { StorageError } from '../util/errors.ts';
 import { DAMAGE_NAME, describeDamage } from './lmdb/damage-record.ts';
 import { FILE_NAME, LmdbDatabaseFile, type SpaceOptions } from './lmdb/database-file.ts';
 import { type PageCacheId, readPageCacheId } from './lmdb/page-cache.ts';
-import { discardMarker, FORMAT, isOlderFormat, readMarker } from './lmdb/shutdown-marker.ts';
+import { FORMAT, isOlderFormat, readMarker } from './lmdb/shutdown-marker.ts';
 import { SnapshottableKvStateMachine } from './snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from './state-machine.ts';
 
@@ -53,15 +53,20 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
   const cache = options.cache ?? readPageCacheId(directory);
   const reason = await findRebuildReason(directory, cache);
   let isDamaged = reason !== null && (await hasLostMarker(directory));
-  if (reason !== null) await discard(directory, reason, notes);
   const file = new LmdbDatabaseFile(directory, cache, limits, options);
+  const discard = async (why: string): Promise<void> => {
+    await file.discard();
+    await removeFile(join(directory, DAMAGE_NAME));
+    notes.push(`discarded the database ${directory} and will rebuild it from the log: ${why}`);
+  };
+  if (reason !== null) await discard(reason);
   let stateMachine: KvStateMachine;
   try {
     stateMachine = await file.open();
   } catch (error) {
     if (!isUnreadable(error)) throw error;
     isDamaged = true;
-    await discard(directory, error.message, notes);
+    await discard(error.message);
     stateMachine = await file.open();
   }
   const machine = new SnapshottableKvStateMachine(stateMachine, file);
@@ -115,7 +120,7 @@ export function isUnreadable(error: unknown): error is StorageError {
   return error.code === 'CORRUPT' || ['EIO', 'EINVAL'].includes(systemCode(error) ?? '');
 }
 
-/** A marker is replaced atomically, so only damage makes it unreadable or has it removed. */
+/** A marker fits in one sector, so only damage makes it unreadable or has it removed. */
 async function hasLostMarker(directory: string): Promise<boolean> {
   const marker = await readMarker(readOnlyDisk(directory)).catch(unreadableMarkerReason);
   return marker === null || typeof marker === 'string';
@@ -130,13 +135,6 @@ function unreadableMarkerReason(error: unknown): string {
 
 function systemCode({ cause }: StorageError): string | undefined {
   return (cause as NodeJS.ErrnoException | undefined)?.code;
-}
-
-async function discard(directory: string, reason: string, notes: string[]): Promise<void> {
-  await removeFile(join(directory, FILE_NAME));
-  await discardMarker(directory);
-  await removeFile(join(directory, DAMAGE_NAME));
-  notes.push(`discarded the database ${directory} and will rebuild it from the log: ${reason}`);
 }
 
 async function throwIfAheadOfLog(

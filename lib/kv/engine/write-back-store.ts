@@ -1,5 +1,11 @@
 import { setTimeout } from 'node:timers/promises';
-import { type FreeSpace, noSpaceError } from '../../storage/space/volume.ts';
+import {
+  type FreeSpace,
+  HEADROOM_BYTES,
+  isNoSpaceError,
+  noSpaceError,
+  SPACE_POLL_MS,
+} from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, StorageError } from '../../util/errors.ts';
 import { Arena } from './arena.ts';
@@ -39,15 +45,15 @@ const FLUSH_RATIO = 8;
 /** A transaction is large if it writes this many times `WriteBackLimits.rows`. */
 const LARGE_TRANSACTION_FACTOR = 2;
 
-/** The disk space that any transaction of the backing store may need, for its inner pages. */
-const COMMIT_BYTES = 256 << 10;
+/** The ratio of the pages that rows occupy to the size of the rows, in the worst case. */
+export const PAGE_OVERHEAD = 2;
 /** The most that flushing one row adds to the file: its value, its leaf page and a page split. */
 const FLUSHED_ROW_BYTES = 20 << 10;
-/** The size of a flush step on a nearly full disk. Each step reuses the pages of earlier ones. */
-const SMALL_FLUSH_ROWS = 16;
-/** The ratio of the disk space that a write-back needs to the size of its rows. */
-const WRITE_BACK_OVERHEAD = 1.5;
-const SPACE_POLL_MS = 100;
+
+/** The tables below the cache. Their file is reused before it grows, if they can measure it. */
+type Backing = Tables & {
+  measure?(): { readonly fileBytes: number; readonly usedBytes: number };
+};
 
 /**
  * A write-back cache that combines many transactions into one transaction of the backing store. A
@@ -60,13 +66,14 @@ const SPACE_POLL_MS = 100;
  *
  * While the disk is too full for a write-back, up to `deferredBytes` of writes stay in memory, so
  * that the node keeps applying entries and serving reads. After that, backpressure lasts until the
- * disk has space.
+ * disk has space. The same applies if a write-back runs out of space, because the backing store rolls
+ * it back.
  *
  * A transaction that throws is not rolled back. Instead, the store rejects all further writes and
  * writes nothing back.
  */
 export class WriteBackStore implements Tables {
-  readonly #backing: Tables;
+  readonly #backing: Backing;
   readonly #limits: WriteBackLimits;
   readonly #space: FreeSpace | null;
   readonly #pause: Pause | null;
@@ -86,6 +93,8 @@ export class WriteBackStore implements Tables {
   #hasFailed = false;
   /** The error with which the backing store failed, if it did. */
   #failure: unknown = null;
+  /** True if the latest write-back ran out of space, although it seemed to fit. */
+  #hasRunOut = false;
   #busyUntil: Promise<unknown> | null = null;
   #isCatchingUp = false;
   #isClosed = false;
@@ -95,7 +104,7 @@ export class WriteBackStore implements Tables {
    * @param pause Awaited between the steps of catching up. If omitted, the store never catches up.
    */
   constructor(
-    backing: Tables,
+    backing: Backing,
     limits = DEFAULT_LIMITS,
     space: FreeSpace | null = null,
     pause: Pause | null = null,
@@ -186,9 +195,8 @@ export class WriteBackStore implements Tables {
     for (const end = table.journalEnd; table.journalStart < end; ) {
       if (!table.isFlushing) table.startFlush();
       // A step is about a millisecond of LMDB work on a large database.
-      const rows = this.#affordableRows(Math.ceil(this.#limits.rows / 2));
-      if (rows === 0) this.#requireSpace(SMALL_FLUSH_ROWS);
-      this.#writeBack(rows || SMALL_FLUSH_ROWS);
+      this.#requireSpace(1);
+      this.#writeBack(this.#affordableRows(Math.ceil(this.#limits.rows / 2)) || 1);
       await pause();
       if (this.#isClosed) throw new InvariantViolation('the database was closed during a flush');
     }
@@ -227,8 +235,7 @@ export class WriteBackStore implements Tables {
     this.#isClosed = true;
     try {
       // Writes that do not fit on the disk are replayed from the log at the next start.
-      if (wasOpen && !this.#hasFailed && this.#freeBytes >= this.#neededBytes(0))
-        this.#writeBack(0);
+      if (wasOpen && !this.#hasFailed && this.#fits(0)) this.#tryWriteBack(0);
     } finally {
       await this.#backing.close();
     }
@@ -241,12 +248,16 @@ export class WriteBackStore implements Tables {
 
   get #isWaitingForSpace(): boolean {
     const { generationBytes, deferredBytes = generationBytes } = this.#limits;
-    return this.#shared.bytes >= deferredBytes && this.#freeBytes < this.#neededBytes(0);
+    return this.#shared.bytes >= deferredBytes && (this.#hasRunOut || !this.#fits(0));
   }
 
   async #waitForSpace(): Promise<void> {
     const { sleep = setTimeout } = this.#limits;
-    while (!this.#isClosed && this.#isWaitingForSpace) await sleep(SPACE_POLL_MS);
+    while (this.#isWaitingForSpace) {
+      await sleep(SPACE_POLL_MS);
+      if (this.#isClosed) return;
+      this.#tryStep(0);
+    }
   }
 
   async #catchUp(pause: Pause): Promise<void> {
@@ -273,11 +284,22 @@ export class WriteBackStore implements Tables {
    * and the free space allow. Returns whether there was space to flush any.
    */
   #tryStep(rows: number): boolean {
-    if (this.#freeBytes < this.#neededBytes(0)) return false;
+    // The free pages were not enough, so only free space justifies another attempt.
+    if (this.#hasRunOut ? this.#freeBytes < this.#neededBytes(0) : !this.#fits(0)) return false;
     const wanted = Math.min(this.#limits.rows, rows + (this.#journaled?.tombstoneCount ?? 0));
     const affordable = this.#affordableRows(wanted);
-    this.#writeBack(affordable);
-    return affordable > 0;
+    return this.#tryWriteBack(affordable) && affordable > 0;
+  }
+
+  /** Returns false if the disk is full. The writes then stay in memory. */
+  #tryWriteBack(flushRows: number): boolean {
+    try {
+      this.#writeBack(flushRows);
+      return true;
+    } catch (error) {
+      if (!isNoSpaceError(error) || this.#failure !== null) throw error;
+      return false;
+    }
   }
 
   get #freeBytes(): number {
@@ -286,21 +308,30 @@ export class WriteBackStore implements Tables {
 
   /** Returns the disk space for a write-back that also flushes this many rows. */
   #neededBytes(flushRows: number): number {
-    return COMMIT_BYTES + this.#shared.bytes * WRITE_BACK_OVERHEAD + flushRows * FLUSHED_ROW_BYTES;
+    return HEADROOM_BYTES + this.#shared.bytes * PAGE_OVERHEAD + flushRows * FLUSHED_ROW_BYTES;
   }
 
-  /** Returns how many of `rows` the disk has space to flush in one step. */
+  /** Returns the space that such a write-back lacks, in the free space and the file's free pages. */
+  #missingBytes(flushRows: number): number {
+    const missing = this.#neededBytes(flushRows) - this.#freeBytes;
+    // Measuring the file takes time, so it is avoided while the disk has space.
+    const file = missing > 0 ? this.#backing.measure?.() : undefined;
+    return Math.max(0, missing - (file ? file.fileBytes - file.usedBytes : 0));
+  }
+
+  #fits(flushRows: number): boolean {
+    return this.#missingBytes(flushRows) === 0;
+  }
+
+  /** Returns how many of `rows` there is space to flush in one step. */
   #affordableRows(rows: number): number {
-    const free = this.#freeBytes;
-    if (free >= this.#neededBytes(rows)) return rows;
-    return free >= this.#neededBytes(SMALL_FLUSH_ROWS) ? SMALL_FLUSH_ROWS : 0;
+    return Math.max(0, rows - Math.ceil(this.#missingBytes(rows) / FLUSHED_ROW_BYTES));
   }
 
   #requireSpace(flushRows: number): void {
-    if (this.#freeBytes < this.#neededBytes(flushRows)) this.#recountBufferedBytes();
-    if (this.#space?.ensureFree(this.#neededBytes(flushRows), 'database') === false) {
-      throw noSpaceError('flush the database', this.#space);
-    }
+    if (this.#space === null || this.#fits(flushRows)) return;
+    this.#recountBufferedBytes();
+    if (!this.#fits(flushRows)) throw noSpaceError('flush the database', this.#space);
   }
 
   /**
@@ -318,7 +349,7 @@ export class WriteBackStore implements Tables {
     this.#writeBack(0);
   }
 
-  /** Runs one transaction of the backing store. After a failure, nothing more is written back. */
+  /** Runs one transaction of the backing store. After an error other than FULL, it runs no more. */
   #writeBack(flushRows: number): void {
     if (this.#failure !== null) throw this.#failure;
     assert(!this.#hasFailed, 'cannot write back after a failed transaction');
@@ -335,10 +366,14 @@ export class WriteBackStore implements Tables {
         callbacks = [...this.#tables.values()].map((each) => each.write(flushRows));
       });
     } catch (error) {
-      this.#failure = error;
+      // Only the callbacks change the tables in memory, so the same writes can be tried again.
+      this.#hasRunOut = this.#space !== null && isNoSpaceError(error);
+      if (this.#hasRunOut) this.#hasFailed = false;
+      else this.#failure = error;
       throw error;
     }
     this.#hasFailed = false;
+    this.#hasRunOut = false;
     for (const onCommit of callbacks) onCommit();
     this.#shared.rows = 0;
     this.#shared.bytes = 0;

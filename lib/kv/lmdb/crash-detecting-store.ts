@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import type { Disk } from '../../storage/fs/disk.ts';
 import { withFile } from '../../storage/fs/files.ts';
 import { withStorageError } from '../../storage/fs/node-disk.ts';
+import { isNoSpaceError } from '../../storage/space/volume.ts';
 import { StorageError } from '../../util/errors.ts';
 import { recordDamage } from './damage-record.ts';
 import { MARKER_NAME, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
@@ -51,7 +52,7 @@ export class CrashDetectingStore extends LmdbStore {
     await withFile(this.#disk, this.#name, (file) => this.#distrustOnError(file.sync()));
     await writeMarker(this.#disk, { ...this.#marker, state: 'closed' }).catch((error: unknown) => {
       // The marker still says `open`, which is safe: at worst, the next start rebuilds the file.
-      if (!(error instanceof StorageError && error.code === 'FULL')) throw error;
+      if (!isNoSpaceError(error)) throw error;
     });
   }
 
@@ -82,7 +83,8 @@ export class CrashDetectingStore extends LmdbStore {
     } catch (error) {
       // Some data did not reach the disk, and the page cache may drop it at any time.
       recordDamage(this.#disk.path, (error as Error).message);
-      throw error;
+      // FULL would tell the caller that nothing is lost, and that it can try again.
+      throw isNoSpaceError(error) ? new StorageError('IO', error.message, { cause: error }) : error;
     }
   }
 }

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import type { Disk } from '../../storage/fs/disk.ts';
 import { realDisk, removeFile } from '../../storage/fs/node-disk.ts';
-import type { FreeSpace } from '../../storage/space/volume.ts';
+import { type FreeSpace, isFull } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
 import { hasApplied } from '../applied-version.ts';
@@ -14,20 +14,15 @@ import { KEY_DRAFT_MERGER } from '../tables/keys.ts';
 import { CrashDetectingStore } from './crash-detecting-store.ts';
 import { COPY_NAMES, Defragmentation } from './defragment.ts';
 import { corruptionError } from './errors.ts';
+import { clearInPlace, prepareLockFile } from './in-place.ts';
 import { LmdbMaintenance, type OpenFile } from './maintenance.ts';
 import type { PageCacheId } from './page-cache.ts';
-import { FORMAT, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
+import { discardMarker, FORMAT, type ShutdownMarker, writeMarker } from './shutdown-marker.ts';
 import { verifyFile } from './verify-file.ts';
 
 export const FILE_NAME = 'data.mdb';
 
 const OLDER_FORMAT = { laterTables: Object.values(QUEUE_TABLES) };
-
-/** The space for the marker and LMDB's lock file. Using that file on a full disk raises SIGBUS. */
-const OPENING_BYTES = 64 << 10;
-
-/** The space for one step of `LmdbStore.addChecksums`. */
-const CONVERSION_STEP_BYTES = 1280 << 10;
 
 export type SpaceOptions = {
   /** The disk of the directory. If omitted, the database writes without checking for space. */
@@ -70,19 +65,15 @@ export class LmdbDatabaseFile implements DatabaseFile {
   async open(): Promise<KvStateMachine> {
     for (const name of COPY_NAMES) await removeFile(join(this.#directory, name));
     const marker = await this.#markOpening();
-    // This process owns the directory, so any lock file is stale.
-    await removeFile(join(this.#directory, `${FILE_NAME}-lock`));
     const path = join(this.#directory, FILE_NAME);
     await verifyFile({ path, damaged: (reason) => corruptionError(path, reason) });
+    prepareLockFile(path);
     const file = new CrashDetectingStore(this.#disk, FILE_NAME, marker);
     const { volume, memtableBytes: generationBytes = DEFAULT_LIMITS.generationBytes } = this.#space;
     const limits = { ...DEFAULT_LIMITS, generationBytes };
     const tables = new WriteBackStore(file, limits, volume, setImmediate);
     try {
-      for (const _ of file.addChecksums()) {
-        await file.pause();
-        volume?.ensureFree(CONVERSION_STEP_BYTES, 'startup');
-      }
+      for (const _ of file.addChecksums()) await file.pause();
       await tables.prepare('keys', KEY_DRAFT_MERGER, setImmediate);
       const { stateMachine, keys } = this.storage.openStateMachine(
         tables,
@@ -98,6 +89,17 @@ export class LmdbDatabaseFile implements DatabaseFile {
       await file.abandon();
       throw error;
     }
+  }
+
+  /** Discards the contents of a file that is not open. On a full disk, the files keep their blocks. */
+  async discard(): Promise<void> {
+    const path = join(this.#directory, FILE_NAME);
+    if (isFull(this.#space.volume)) {
+      await this.#markOpening();
+      if (clearInPlace(path)) return;
+    }
+    await removeFile(path);
+    await discardMarker(this.#directory);
   }
 
   copy(write: WriteBytes): Promise<SnapshotPoint> {
@@ -134,12 +136,13 @@ export class LmdbDatabaseFile implements DatabaseFile {
     this.#openFile = null;
     previous.tables.abandon();
     await previous.file.abandon();
-    await removeFile(join(this.#directory, FILE_NAME));
-    const file = await this.#disk.create(FILE_NAME);
+    // LMDB ignores the rest of a longer file, and overwrites it as the database grows.
+    const isInPlace = isFull(this.#space.volume);
+    if (!isInPlace) await removeFile(join(this.#directory, FILE_NAME));
+    const file = await (isInPlace ? this.#disk.open(FILE_NAME) : this.#disk.create(FILE_NAME));
     try {
       let at = 0;
       for await (const bytes of content) {
-        this.#space.volume?.ensureFree(bytes.length + OPENING_BYTES, 'startup');
         file.write(at, [bytes]);
         at += bytes.length;
       }
@@ -155,7 +158,6 @@ export class LmdbDatabaseFile implements DatabaseFile {
    */
   async #markOpening(): Promise<ShutdownMarker> {
     const marker: ShutdownMarker = { format: FORMAT, ...this.#pageCacheId, state: 'opening' };
-    this.#space.volume?.ensureFree(OPENING_BYTES, 'startup');
     await writeMarker(this.#disk, marker);
     return marker;
   }

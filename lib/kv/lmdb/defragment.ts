@@ -2,13 +2,20 @@ import { open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { realDisk, removeFile, withStorageError } from '../../storage/fs/node-disk.ts';
-import { type FreeSpace, leavingSpace, noSpaceError } from '../../storage/space/volume.ts';
-import { COPY_OVERHEAD_BYTES, Interrupted } from './maintenance.ts';
+import {
+  type FreeSpace,
+  HEADROOM_BYTES,
+  leavingSpace,
+  noSpaceError,
+} from '../../storage/space/volume.ts';
+import { formatBytes } from '../../util/bytes.ts';
+import { lockFilesOf, prepareLockFile } from './in-place.ts';
+import { Interrupted } from './maintenance.ts';
 import { LmdbStore } from './store.ts';
 
 const COPY_NAME = 'defrag.mdb';
 /** The files of a defragmentation in progress. They are removed when the database is opened. */
-export const COPY_NAMES = [COPY_NAME, `${COPY_NAME}-lock`] as const;
+export const COPY_NAMES = [COPY_NAME, ...lockFilesOf(COPY_NAME)] as const;
 
 /** The copy is synced in steps of this size, so that log syncs do not queue behind it. */
 const SYNC_BYTES = 4 << 20;
@@ -19,8 +26,6 @@ const WRITE_OVERHEAD_BYTES = 256;
 /** The limits of one step of catching up. They exceed what one write-back adds. */
 const STEP_WRITES = 1536;
 const STEP_BYTES = 4 << 20;
-/** The most that a write adds to the copy in addition to its value: a leaf page and its split. */
-const WRITE_PAGES_BYTES = 8 << 10;
 
 type Write = { readonly table: string; readonly key: Buffer; readonly value: Buffer | null };
 
@@ -50,14 +55,16 @@ export class Defragmentation {
     this.#path = path;
     this.#volume = volume;
     this.#throwIfAborted = () => {
-      if (isInterrupted() || this.#backlogBytes > BACKLOG_BYTES_MAX) throw new Interrupted();
+      const hasFailedWrite = file.observer === null;
+      if (isInterrupted() || hasFailedWrite || this.#backlogBytes > BACKLOG_BYTES_MAX)
+        throw new Interrupted();
     };
   }
 
   /** @throws {Interrupted} also if writes arrive too fast; {StorageError} FULL, IO or CORRUPT. */
   async run(): Promise<void> {
     const { usedBytes } = this.#file.measure();
-    this.#requireSpace(usedBytes, `copy the ${usedBytes} bytes in use of ${this.#path}`);
+    this.#requireSpace(usedBytes, `copy the ${formatBytes(usedBytes)} in use of ${this.#path}`);
     const directory = dirname(this.#path);
     // The last close of a large file frees its blocks, which must not block the event loop.
     const oldFile = await withStorageError('open', this.#path, open(this.#path, 'r'));
@@ -102,7 +109,9 @@ export class Defragmentation {
   }
 
   async #switchToCopy(): Promise<void> {
-    const copy = new LmdbStore(join(dirname(this.#path), COPY_NAME), () => {});
+    const path = join(dirname(this.#path), COPY_NAME);
+    prepareLockFile(path);
+    const copy = new LmdbStore(path, () => {});
     try {
       do {
         await setImmediate();
@@ -122,7 +131,7 @@ export class Defragmentation {
       bytes += sizeOf(this.#backlog[count] as Write);
     }
     if (count === 0) return;
-    this.#requireSpace(bytes + count * WRITE_PAGES_BYTES, `update the copy of ${this.#path}`);
+    this.#requireSpace(bytes, `update the copy of ${this.#path}`);
     this.#backlogBytes -= bytes;
     const writes = this.#backlog.splice(0, count).map((write) => {
       return { ...write, table: copy.open(write.table) };
@@ -136,7 +145,7 @@ export class Defragmentation {
   }
 
   #requireSpace(bytes: number, action: string): void {
-    if (this.#volume?.ensureFree(bytes + COPY_OVERHEAD_BYTES, 'database') === false) {
+    if (this.#volume && this.#volume.freeBytes < bytes + HEADROOM_BYTES) {
       throw noSpaceError(action, this.#volume);
     }
   }

@@ -1,7 +1,7 @@
-import { statfsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
 import { storageError } from '../../storage/fs/node-disk.ts';
+import { isFull, Volume } from '../../storage/space/volume.ts';
 import { StorageError } from '../../util/errors.ts';
 
 /** Converts LMDB and system errors to StorageErrors. Returns other errors unchanged. */
@@ -16,21 +16,9 @@ export function translateLmdbError(
   if (isCorruption(error.code as number)) return corruptionError(path, error.message, onCorruption);
   const [name] = Object.entries(constants.errno).find(([, errno]) => errno === error.code) ?? [];
   // LMDB reports a partial write to a full disk as EIO.
-  const code = name === 'EIO' && isFull(path) ? 'ENOSPC' : name;
+  const code = name === 'EIO' && isFull(new Volume(dirname(path))) ? 'ENOSPC' : name;
   return storageError('use', path, Object.assign(new Error(error.message), { code }));
 }
-
-function isFull(path: string): boolean {
-  try {
-    const { bavail, bsize } = statfsSync(dirname(path));
-    return bavail * bsize < NEARLY_FULL_BYTES;
-  } catch {
-    // The original error is more useful than this one.
-    return false;
-  }
-}
-
-const NEARLY_FULL_BYTES = 1 << 20;
 
 /**
  * @param onCorruption Makes the next start rebuild the database. It is omitted if the caller

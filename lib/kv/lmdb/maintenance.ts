@@ -2,16 +2,10 @@ import type { ManagedStorage, StorageUsage } from '../../storage/space/managed-s
 import type { KvAccounting } from '../accounting.ts';
 import { CountedTable } from '../engine/counted-table.ts';
 import type { Tables } from '../engine/store.ts';
-import type { WriteBackStore } from '../engine/write-back-store.ts';
+import { PAGE_OVERHEAD, type WriteBackStore } from '../engine/write-back-store.ts';
 import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
 import type { ChangeLogLimits } from '../tables/change-log.ts';
 import { KEY_METADATA_BYTES } from '../tables/keys.ts';
-
-/** The ratio of the pages that flushed rows occupy to the size of the rows, in the worst case. */
-const PAGE_OVERHEAD = 2;
-
-/** The space that a defragmentation needs in addition to the pages of the tables. */
-export const COPY_OVERHEAD_BYTES = 512 << 10;
 
 /** Unwinds maintenance that must give way to other work. */
 export class Interrupted extends Error {}

@@ -1,7 +1,8 @@
 import { join } from 'node:path';
 import type { Disk } from '../../storage/fs/disk.ts';
-import { readFile, replaceFile } from '../../storage/fs/files.ts';
+import { overwriteFile, readFile, replaceFile } from '../../storage/fs/files.ts';
 import { readOnlyDisk, removeFile } from '../../storage/fs/node-disk.ts';
+import { isNoSpaceError } from '../../storage/space/volume.ts';
 
 /** Records the format of the database file and how it was last closed. */
 export type ShutdownMarker = {
@@ -97,12 +98,27 @@ function stringOrNull(value: unknown): string | null {
   return typeof value === 'string' ? value : null;
 }
 
-/** Replaces the marker durably. */
+/**
+ * Stores the marker durably. An existing one is overwritten in place. That is safe, because a torn
+ * marker either keeps its old state, has the new one, or is corrupt, which causes a rebuild.
+ *
+ * If a missing file does not fit on the disk, the database is left without a marker, so the next
+ * start rebuilds it.
+ */
 export async function writeMarker(disk: Disk, marker: ShutdownMarker): Promise<void> {
-  await replaceFile(disk, MARKER_NAME, TEMPORARY_NAME, JSON.stringify(marker));
-  // The redirect comes second, so that it never makes an outdated marker valid.
-  if (!isRedirect(await readFile(disk, STAMP_NAME)))
-    await replaceFile(disk, STAMP_NAME, TEMPORARY_NAME, REDIRECT);
+  const text = JSON.stringify(marker);
+  const exists = (await disk.list()).includes(MARKER_NAME);
+  if (exists) await overwriteFile(disk, MARKER_NAME, text);
+  try {
+    if (!exists) await replaceFile(disk, MARKER_NAME, TEMPORARY_NAME, text);
+    // The redirect comes second, so that it never makes an outdated marker valid.
+    if (!isRedirect(await readFile(disk, STAMP_NAME)))
+      await replaceFile(disk, STAMP_NAME, TEMPORARY_NAME, REDIRECT);
+  } catch (error) {
+    if (!isNoSpaceError(error)) throw error;
+    await discardMarker(disk.path);
+    await disk.syncDirectory();
+  }
 }
 
 /** Removes the marker from either file, even if it is unreadable. An intact redirect stays. */

@@ -1,4 +1,4 @@
-import { renameSync } from 'node:fs';
+import { renameSync, statSync } from 'node:fs';
 import { open, type RootDatabase } from 'lmdb';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, type StorageError } from '../../util/errors.ts';
@@ -57,6 +57,7 @@ export class LmdbStore implements Tables {
   /** Reading it takes about a millisecond, and a light load changes the file only every few seconds. */
   #size: FileSize | null = null;
   #copying: Promise<void> = Promise.resolve();
+  /** It is removed if a transaction fails, because it has seen writes that were rolled back. */
   observer: WriteObserver | null = null;
 
   /**
@@ -159,7 +160,10 @@ export class LmdbStore implements Tables {
           pages += stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
         }
       }
-      return { fileBytes: (lastPageNumber + 1) * root.pageSize, usedBytes: pages * root.pageSize };
+      // A file that was rebuilt in place extends beyond its last page.
+      const size = statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0;
+      const fileBytes = Math.max(size, (lastPageNumber + 1) * root.pageSize);
+      return { fileBytes, usedBytes: pages * root.pageSize };
     } catch (error) {
       throw this.#translateError(error);
     }
@@ -206,6 +210,7 @@ export class LmdbStore implements Tables {
         this.#env.transactionSync(write);
       }
     } catch (error) {
+      this.observer = null;
       throw this.#translateError(error);
     } finally {
       this.#isWriting = false;

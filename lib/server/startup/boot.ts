@@ -11,8 +11,9 @@ import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
 import { realDisk } from '../../storage/fs/node-disk.ts';
 import type { RecoveredLog } from '../../storage/log-store.ts';
 import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
-import { leavingSpace, Volume } from '../../storage/space/volume.ts';
+import { isNoSpaceError, leavingSpace, Volume } from '../../storage/space/volume.ts';
 import type { RecoverableStateMachine } from '../../storage/state-machine.ts';
+import { RESERVE_FILE } from '../../storage/wal/segment.ts';
 import type { Logger } from '../../util/logger.ts';
 import { realClock } from '../clock.ts';
 import type { RaftContext } from '../context.ts';
@@ -42,18 +43,26 @@ export type NodeSetup = {
 
 /** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */
 export async function recoverFiles(
-  { config, directory: { path, walDisk, snapshotsPath }, identity: owner, logger }: NodeSetup,
+  { config, directory, identity: owner, logger, customStateMachine }: NodeSetup,
   openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
 ): Promise<RecoveredNode<RecoverableStateMachine>> {
+  const { path, walDisk, snapshotsPath } = directory;
   const volume = new Volume(path);
   const snapshots = leavingSpace(realDisk(snapshotsPath), volume);
   const files = { wal: walDisk, snapshots, openStateMachine };
-  const recovered = await recoverNode(files, {
+  const options = {
     owner,
     segmentBytes: config.wal.segmentBytes,
     tailBytes: Math.min(config.raft.windowBytes, TAIL_BYTES_MAX),
     timer: realClock,
     volume,
+  };
+  const recovered = await recoverNode(files, options).catch(async (error: unknown) => {
+    // Converting a database of an older format needs more blocks than its file has. The node cannot
+    // start without them, so it frees the reserve, although another program may take that space.
+    if (!isNoSpaceError(error) || customStateMachine !== null) throw error;
+    await walDisk.remove(RESERVE_FILE).catch(() => Promise.reject(error));
+    return recoverNode(files, options);
   });
   for (const note of recovered.notes) logger.info('log.note', { note });
   return recovered;

@@ -1,11 +1,6 @@
 import { hasApplied } from '../../kv/applied-version.ts';
 import { type WriteBackLimits, WriteBackStore } from '../../kv/engine/write-back-store.ts';
-import {
-  COPY_OVERHEAD_BYTES,
-  type FileCopy,
-  LmdbMaintenance,
-  type OpenFile,
-} from '../../kv/lmdb/maintenance.ts';
+import { type FileCopy, LmdbMaintenance, type OpenFile } from '../../kv/lmdb/maintenance.ts';
 import {
   type DatabaseFile,
   SnapshottableKvStateMachine,
@@ -13,7 +8,7 @@ import {
 } from '../../kv/snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from '../../kv/state-machine.ts';
 import { KEY_DRAFT_MERGER } from '../../kv/tables/keys.ts';
-import { noSpaceError } from '../../storage/space/volume.ts';
+import { HEADROOM_BYTES, noSpaceError } from '../../storage/space/volume.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { SizedDisk } from './sized-disk.ts';
@@ -73,7 +68,7 @@ class MemoryDatabaseFile implements DatabaseFile {
     const tables = new ObservedStore(backing, this.#writeBack);
     tables.open(KEY_TABLE, KEY_DRAFT_MERGER);
     const opened = this.#maintenance.openStateMachine(tables, this.#limits, !!this.storage);
-    const measure = () => ({ fileBytes: backing.fileBytes, usedBytes: backing.usedBytes });
+    const measure = () => backing.measure();
     // The workloads of small disks have so few keys that the count ends without a pause.
     void opened.keys?.count(async () => {});
     if (opened.keys) for (const _ of opened.stateMachine.accounting.count());
@@ -129,7 +124,7 @@ function createDefragmentation(tables: MemoryTables, disk: SizedDisk): FileCopy 
     },
     async run() {
       const { usedBytes } = tables;
-      if (!disk.volume.ensureFree(usedBytes + COPY_OVERHEAD_BYTES, 'database')) {
+      if (disk.free < usedBytes + HEADROOM_BYTES) {
         throw noSpaceError('copy the database', disk.volume);
       }
       disk.copyBytes = usedBytes;

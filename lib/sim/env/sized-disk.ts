@@ -1,33 +1,39 @@
 import { Volume } from '../../storage/space/volume.ts';
-import type { VolumeFiles } from '../../storage/space/volume-files.ts';
+import type { FileSize, VolumeFiles } from '../../storage/space/volume-files.ts';
 import { StorageError } from '../../util/errors.ts';
+import type { MemoryDisk } from './disk-memory.ts';
 
 /**
- * A file system of a fixed size. It charges the node's files, its reserve, its flight recordings and
+ * A file system of a fixed size. It charges the node's files, its flight recordings and
  * the files of another program.
  */
 export class SizedDisk implements VolumeFiles {
   readonly size: number;
-  /** The shipped code that manages the reserve. */
+  /** The shipped code that measures the disk. */
   readonly volume = new Volume(this);
   /** The most that the node's flight recordings may take. */
   recordingBytesMax = 0;
   /** The size of the copy that a defragmentation is writing. */
   copyBytes = 0;
   foreignBytes = 0;
+  /** Whether the other program takes every block as soon as it is free, like a runaway logger. */
+  isRunaway = false;
   #recordingBytes = 0;
-  #reserveBytes: number | null = null;
+  readonly #getLog: () => MemoryDisk;
   readonly #measureFiles: () => number;
 
   /** @param measureFiles returns the total size of the log, the snapshots and the database. */
-  constructor(size: number, measureFiles: () => number) {
+  constructor(size: number, measureFiles: () => number, getLog: () => MemoryDisk) {
+    this.#getLog = getLog;
     this.size = size;
     this.#measureFiles = measureFiles;
   }
 
   get free(): number {
     const own = this.#measureFiles() + this.copyBytes + this.#recordingBytes;
-    return Math.max(0, this.size - own - (this.#reserveBytes ?? 0) - this.foreignBytes);
+    // A file asks for the free space before it grows, so the other program always comes first.
+    if (this.isRunaway) this.foreignBytes = Math.max(this.foreignBytes, this.size - own);
+    return Math.max(0, this.size - own - this.foreignBytes);
   }
 
   /** Lets another program take this share of the free space. */
@@ -51,15 +57,11 @@ export class SizedDisk implements VolumeFiles {
     return { free: this.free, size: this.size };
   }
 
-  measureReserve(): number | null {
-    return this.#reserveBytes;
+  listLog(): readonly FileSize[] {
+    return this.#getLog().files;
   }
 
-  truncateReserve(bytes: number): void {
-    this.#reserveBytes = bytes;
-  }
-
-  extendReserve(bytes: number): void {
-    this.#reserveBytes = (this.#reserveBytes ?? 0) + Math.min(bytes, this.free);
+  readLog(name: string, position: number, length: number): Buffer {
+    return this.#getLog().directoryState.names.get(name)?.read(position, length) ?? Buffer.alloc(0);
   }
 }

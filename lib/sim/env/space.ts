@@ -5,7 +5,6 @@ import { derivePrng } from '../prng.ts';
 import type { SimStorage } from './storage.ts';
 
 const DISK_BYTES = 2 ** 40;
-const RESERVE_BYTES = 8 << 20;
 
 /**
  * Returns a node's view of its simulated disk. A disk without a size reports no free space during
@@ -22,17 +21,16 @@ export function createSimSpace(
   const volume = storage.sized?.volume;
   if (volume) {
     const measure = () => measureDisk(volume, storage.disk.files, storage.snapshots.files);
-    return { ...common, volume, measure };
+    return { ...common, measure };
   }
   const hasFault = plan.actions.some(({ fault }) => fault === 'full');
   if (!hasFault || !derivePrng(plan.seed, 'space').happens(0.5)) return undefined;
   return {
     ...common,
-    volume: { ensureFree: () => !storage.isFull, fillReserve: () => {} },
     measure: () => ({
       free: storage.isFull ? 0 : DISK_BYTES,
       size: DISK_BYTES,
-      reserve: RESERVE_BYTES,
+      isExhausted: false,
       log: 0,
       snapshots: 0,
       newestSnapshot: 0,

@@ -90,14 +90,13 @@ export class SimStorage {
   /** Gives the disk a size. The node must not have started yet. */
   limitSize(bytes: number): SizedDisk {
     const measure = (): number => this.disk.bytes + this.snapshots.bytes + this.#tables.fileBytes;
-    this.sized = new SizedDisk(bytes, measure);
+    this.sized = new SizedDisk(bytes, measure, () => this.disk);
     return this.sized;
   }
 
   onProcessStart(): void {
     this.hasFailed = false;
     if (this.sized) this.sized.copyBytes = 0;
-    this.sized?.volume.prepareForStartup();
   }
 
   /** Resets the storage to an empty data directory. */
@@ -137,7 +136,10 @@ export class SimStorage {
     const random = (): number => this.#prng.between(0, 1);
     this.disk = this.disk.crash(random, crash, this.#options());
     this.snapshots = this.snapshots.crash(random, crash, this.#options());
-    if (!this.#isClosed) this.#tables = this.#createTables();
+    if (this.#isClosed) return;
+    const { retainedBytes } = this.#tables;
+    this.#tables = this.#createTables();
+    this.#tables.fileBytes = retainedBytes;
   }
 
   get isFull(): boolean {

@@ -12,6 +12,7 @@ import {
 } from '../../kv/engine/store.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
+import { isFull } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import type { SizedDisk } from './sized-disk.ts';
 
@@ -60,6 +61,15 @@ export class MemoryTables implements Tables {
 
   get usedBytes(): number {
     return this.#sum('usedBytes');
+  }
+
+  /** The size of the file once its contents are discarded. On a full disk, it is reused in place. */
+  get retainedBytes(): number {
+    return isFull(this.host.getDisk()?.volume) ? this.fileBytes : 0;
+  }
+
+  measure(): { readonly fileBytes: number; readonly usedBytes: number } {
+    return { fileBytes: this.fileBytes, usedBytes: this.usedBytes };
   }
 
   #sum(field: 'usedBytes' | 'writtenBytes'): number {
@@ -130,7 +140,6 @@ export class MemoryTables implements Tables {
       const table = this.open(name) as MemoryTable;
       for (const [key, value] of rows) table.set(latin1(key), value);
     }
-    this.host.getDisk()?.volume.ensureFree(this.usedBytes - this.fileBytes, 'startup');
     this.#extendFile(this.usedBytes);
     return true;
   }
@@ -139,7 +148,7 @@ export class MemoryTables implements Tables {
   abandon(): void {
     for (const table of this.#tables.values()) table.isClosed = true;
     this.#tables.clear();
-    this.fileBytes = 0;
+    this.fileBytes = this.retainedBytes;
   }
 
   async close(): Promise<void> {

@@ -20,7 +20,7 @@ import {
   writeIdentity,
 } from './identity.ts';
 import { acquireLock, releaseLock } from './lock.ts';
-import { prepareDirectory } from './prepare.ts';
+import { adoptOldReserve, prepareDirectory } from './prepare.ts';
 import { checkRestoreFinished } from './restore-marker.ts';
 import { DirectoryWatcher, TrackedWalDisk } from './watcher.ts';
 
@@ -88,6 +88,7 @@ export async function openDataDirectory(
     const disk = realDisk(root);
     const identity = await ensureIdentity(disk, realDisk(walPath), expected, incarnation);
     for (const directory of Object.values(paths)) denyOtherUsers(directory);
+    await adoptOldReserve(root, walPath);
     const walDisk = new TrackedWalDisk(walPath);
     const identityFile = new IdentityFile(disk, identity);
     return {

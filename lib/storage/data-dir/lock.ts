@@ -1,4 +1,4 @@
-import { closeSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { closeSync, constants, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -103,12 +103,11 @@ export function leaveLockToChild(fd: number, exited: Promise<unknown>): void {
 export function tryAcquireLock(root: string): number | null {
   const path = join(root, LOCK_FILE);
   try {
-    const fd = openSync(path, 'a+', FILE_MODE);
+    const fd = openSync(path, constants.O_RDWR | constants.O_CREAT, FILE_MODE);
     let isAcquired = false;
     try {
       if (!tryLock(fd, true)) return null;
-      ftruncateSync(fd);
-      writeSync(fd, `${process.pid}\n`);
+      writePid(fd, path);
       ownLocks.set(fd, resolve(root));
       isAcquired = true;
       return fd;
@@ -117,6 +116,20 @@ export function tryAcquireLock(root: string): number | null {
     }
   } catch (error) {
     throw storageError('lock', path, error);
+  }
+}
+
+/**
+ * Overwrites the pid in place. The pid is only a hint, but clients take an empty file for a stopped
+ * node. On a full disk, the file therefore gets a hole of one byte instead, which needs no block.
+ */
+function writePid(fd: number, path: string): void {
+  try {
+    ftruncateSync(fd, writeSync(fd, `${process.pid}\n`, 0));
+  } catch (error) {
+    if (storageError('write', path, error).code !== 'FULL') throw error;
+    ftruncateSync(fd);
+    ftruncateSync(fd, 1);
   }
 }
 
@@ -145,7 +158,7 @@ export function lockHolder(root: string): string | null {
     } finally {
       closeSync(fd);
     }
-    return readFileSync(path, 'utf8').trim();
+    return readFileSync(path, 'utf8').replace('\0', '').trim();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
     throw storageError('inspect', path, error);

@@ -1,8 +1,9 @@
-import { readdirSync, writeFileSync } from 'node:fs';
+import { readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { StorageError } from '../../util/errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
 import { makeDirectory, syncDirectory, withStorageError } from '../fs/node-disk.ts';
+import { RESERVE_FILE } from '../wal/segment.ts';
 import { checkNotMisplaced } from './misplaced.ts';
 import { checkRestoreFinished } from './restore-marker.ts';
 
@@ -12,6 +13,17 @@ export async function prepareDirectory(root: string): Promise<void> {
   checkRestoreFinished(root);
   checkNotMisplaced(root);
   await createDirectories(root, join(root, 'wal'));
+}
+
+/** Releases up to 0.5 keep the reserve in `root`. Moving it keeps its blocks, even on a full disk. */
+export async function adoptOldReserve(root: string, walPath: string): Promise<void> {
+  try {
+    renameSync(join(root, RESERVE_FILE), join(walPath, RESERVE_FILE));
+  } catch {
+    // There is usually no such file, and the log creates its own.
+    return;
+  }
+  await syncDirectory(root);
 }
 
 /** Keeps a directory that holds only nodes out of version control, since it is often in a project. */

@@ -31,7 +31,10 @@ export class TrackedWalDisk {
           track(name);
           return file;
         }),
-      rename: (from, to) => disk.rename(from, to).then(() => track(to)),
+      rename: (from, to) => {
+        this.segments.delete(join(path, from));
+        return disk.rename(from, to).then(() => track(to));
+      },
       remove: (name) => {
         this.segments.delete(join(path, name));
         return disk.remove(name);

@@ -46,3 +46,14 @@ export async function replaceFile(
   await disk.rename(temporary, name);
   await disk.syncDirectory();
 }
+
+/**
+ * Overwrites a short text file in place, which needs no free space. The text is padded with spaces to
+ * the size of the file. A crash may leave a mix of the old and the new content.
+ */
+export function overwriteFile(disk: Disk, name: string, text: string): Promise<void> {
+  return withFile(disk, name, async (file) => {
+    file.write(0, [Buffer.from(`${text.padEnd((await file.size()) - 1)}\n`)]);
+    await file.sync();
+  });
+}

@@ -44,7 +44,7 @@ export function realDisk(path: string): Disk {
   return {
     path,
     list: () => retryOnFdLimit('list', path, () => fs.promises.readdir(path)),
-    open: (name) => openFile(pathTo(name), name, 'r+'),
+    open: (name) => unlessReplaced(() => openFile(pathTo(name), name, 'r+')),
     create: (name) => unlessReplaced(() => openFile(pathTo(name), name, 'wx+')),
     rename: (from, to) =>
       unlessReplaced(() =>

@@ -1,35 +1,28 @@
 import { join } from 'node:path';
+import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { Disk, DiskFile } from '../fs/disk.ts';
+import { hasAllocatedRoom } from '../wal/allocated-room.ts';
 import { realVolumeFiles, type VolumeFiles } from './volume-files.ts';
 
-const KIB = 1024;
-const MIB = 1024 * KIB;
-const RESERVE_BYTES_MIN = 2 * MIB;
-const RESERVE_BYTES_MAX = 8 * MIB;
-/** The reserve takes this share of the file system, within the limits above. */
-const RESERVE_SHARE = 1 / 16;
+/** The size of the file in which the log continues when the disk is full (see `Reserve`). */
+export const RESERVE_BYTES = 2 << 20;
 
 /**
- * The size to which each consumer may shrink the reserve. Startup has the highest priority, then
- * the log, which needs space for every commit, and then the database, which can defer its writes.
+ * A disk with less free space than this is full. It is the size of the smallest new log segment, and
+ * of the inner pages that any transaction of the database may need.
  */
-const RESERVE_FLOOR_BYTES = { database: 1280 * KIB, log: 128 * KIB, startup: 0 } as const;
+export const HEADROOM_BYTES = 256 << 10;
 
-/** Filling the reserve leaves this much space free for the writes in progress. */
-const FILL_HEADROOM_BYTES = 2 * MIB;
-/** A node needs this much free space to write its lock, identity and marker files. */
-const STARTUP_BYTES = 128 * KIB;
-/** A snapshot leaves this much space free, so that it cannot make another write fail. */
-const SNAPSHOT_HEADROOM_BYTES = 256 * KIB;
+/** The interval at which a writer that waits for space measures the disk. */
+export const SPACE_POLL_MS = 100;
 
 /** The part of a `Volume` that a writer needs. */
-export type FreeSpace = Pick<Volume, 'freeBytes' | 'ensureFree'>;
+export type FreeSpace = Pick<Volume, 'freeBytes'>;
 
 /**
- * The file system that holds a node's data directory, and the node's reserve file on it. The file
- * occupies space that the node releases gradually if another program fills the disk. All state is
- * on disk, so each thread can have its own instance.
+ * The file system that holds a node's data directory. All state is on disk, so each thread can have
+ * its own instance.
  */
 export class Volume {
   readonly #files: VolumeFiles;
@@ -48,65 +41,42 @@ export class Volume {
     return this.measure().free;
   }
 
-  /** The size of the reserve file, or null if there is none. */
-  get reserveBytes(): number | null {
-    return this.#files.measureReserve();
-  }
-
   /**
-   * Shrinks the reserve until `bytes` are free, and returns true. If the reserve is too small for
-   * that, returns false and leaves it unchanged, except at startup, which then takes all of it.
+   * Whether the log can get no new segment, and has nearly used up the blocks that it has. The rest
+   * is for the writes in progress, for elections and for restarts, so no write may be accepted.
    */
-  ensureFree(bytes: number, consumer: keyof typeof RESERVE_FLOOR_BYTES): boolean {
-    const missing = bytes - this.freeBytes;
-    if (missing <= 0) return true;
-    const remaining = (this.reserveBytes ?? 0) - Math.ceil(missing / BLOCK_BYTES) * BLOCK_BYTES;
-    const isEnough = remaining >= RESERVE_FLOOR_BYTES[consumer];
-    if (!isEnough && consumer !== 'startup') return false;
+  get isExhausted(): boolean {
     try {
-      this.#files.truncateReserve(Math.max(0, remaining));
-      return isEnough;
+      return isFull(this) && !hasAllocatedRoom(this.#files, RESERVE_BYTES / 4);
     } catch {
-      // The caller treats this like any other lack of space.
+      // The log has just renamed or removed a file. Lasting problems are reported by its next write.
       return false;
-    }
-  }
-
-  /** Releases the space that a node needs to start, if the disk is full. */
-  prepareForStartup(): void {
-    this.ensureFree(STARTUP_BYTES, 'startup');
-  }
-
-  /** Creates or refills the reserve, as far as the free space allows. */
-  fillReserve(): void {
-    const { free, size } = this.measure();
-    const target = Math.min(RESERVE_BYTES_MAX, Math.max(RESERVE_BYTES_MIN, size * RESERVE_SHARE));
-    const missing = Math.min(
-      Math.floor(target) - (this.reserveBytes ?? 0),
-      free - FILL_HEADROOM_BYTES,
-    );
-    if (missing <= 0 || !Number.isFinite(free)) return;
-    try {
-      this.#files.extendReserve(missing);
-    } catch {
-      // The node works without a full reserve, and the next call tries again.
     }
   }
 }
 
-/** The reserve is released in multiples of this size, which covers the usual block sizes. */
-const BLOCK_BYTES = 64 * KIB;
+/**
+ * Whether a disk is full. A file must then be reused in place, because the node may not get freed
+ * blocks back: ext4 keeps them for root, and the program that filled the disk may still be writing.
+ */
+export function isFull(volume: FreeSpace | null | undefined): boolean {
+  return (volume?.freeBytes ?? Number.POSITIVE_INFINITY) < HEADROOM_BYTES;
+}
+
+export function isNoSpaceError(error: unknown): error is StorageError {
+  return error instanceof StorageError && error.code === 'FULL';
+}
 
 /**
  * Wraps the snapshot directory so that writing a new file fails with FULL shortly before the disk is
- * full. A failed snapshot is harmless, whereas a failed database write stops the node.
+ * full. A failed snapshot is harmless, whereas the log needs space for every commit.
  */
 export function leavingSpace(disk: Disk, volume: FreeSpace): Disk {
   const guard = (file: DiskFile): DiskFile => ({
     ...file,
     write(position, parts) {
       const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-      if (volume.freeBytes < bytes + SNAPSHOT_HEADROOM_BYTES) {
+      if (volume.freeBytes < bytes + HEADROOM_BYTES) {
         throw noSpaceError(`write ${join(disk.path, file.name)}`, volume);
       }
       file.write(position, parts);
@@ -127,6 +97,6 @@ export function leavingSpace(disk: Disk, volume: FreeSpace): Disk {
 export function noSpaceError(action: string, { freeBytes }: FreeSpace): StorageError {
   return new StorageError(
     'FULL',
-    `cannot ${action}: only ${freeBytes} bytes are free; delete data or free up space on this disk`,
+    `cannot ${action}: the disk has only ${formatBytes(freeBytes)} free; delete data or free up space on it`,
   );
 }

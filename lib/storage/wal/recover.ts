@@ -5,12 +5,15 @@ import { StorageError } from '../../util/errors.ts';
 import type { Disk } from '../fs/disk.ts';
 import { withFile } from '../fs/files.ts';
 import { findTailBoundary, type RecoveredLog } from '../log-store.ts';
+import type { FreeSpace } from '../space/volume.ts';
 import { decodeHeader } from './batch.ts';
 import { FillPattern } from './fill-pattern.ts';
+import { Reserve } from './reserve.ts';
 import { type LogScan, type ScanResult, scanLog } from './scan.ts';
 import {
   corruptLogError,
   FIRST_BATCH_OFFSET,
+  isLogFile,
   isTemporary,
   type LogOwner,
   ownerChecksum,
@@ -24,6 +27,11 @@ import { Wal, type WalOptions } from './wal.ts';
 
 export type RecoverOptions = WalOptions & {
   readonly owner: LogOwner;
+  /**
+   * The disk of the log. If it is given, the log keeps a reserve, and segments shrink as the disk fills
+   * up. A commit that fits neither on the disk nor in the reserve waits for space instead of failing.
+   */
+  readonly volume?: FreeSpace | null;
   /**
    * The maximum total size of `RecoveredLog.tail`, the newest entries that recovery loads into
    * memory.
@@ -43,7 +51,8 @@ export type RecoverOptions = WalOptions & {
  * @see docs/storage-format.md for each case, the action taken and why it is safe.
  */
 export async function recoverLog(disk: Disk, options: RecoverOptions): Promise<RecoveredLog> {
-  const files = new SegmentFiles(disk, ownerChecksum(options.owner));
+  const reserve = options.volume ? new Reserve(disk, options.volume, options.timer) : null;
+  const files = new SegmentFiles(disk, ownerChecksum(options.owner), reserve);
   try {
     const inspection = await inspectWal(files, options.snapshots ?? []);
     const { names, scan, torn, snapshot, isReplaced, error } = inspection;
@@ -103,12 +112,13 @@ async function repair(scan: LogScan, torn: TornTail | null): Promise<string[]> {
 
 /** Removes unused and obsolete segments, and syncs the directory. */
 async function removeUnusedSegments(
-  { disk, segments }: SegmentFiles,
+  files: SegmentFiles,
   { ids, temporary, unknown }: LogListing,
 ): Promise<string[]> {
+  const { disk, segments } = files;
   // A segment that the scan did not open was either preallocated or made obsolete by a log reset.
   const unused = ids.filter((id) => segments.every((segment) => segment.id !== id));
-  for (const name of [...temporary, ...unused.map(segmentName)]) await disk.remove(name);
+  for (const name of [...temporary, ...unused.map(segmentName)]) await files.removeFile(name);
   // Sync even if nothing was removed, because the previous process may have exited before it synced
   // the directory.
   await disk.syncDirectory();
@@ -169,7 +179,7 @@ export async function listLogFiles(disk: Disk) {
   const names = [...(await disk.list())].sort();
   const ids = names.map(segmentId).filter((id) => id !== null);
   const temporary = names.filter(isTemporary);
-  const unknown = names.filter((name) => segmentId(name) === null && !isTemporary(name));
+  const unknown = names.filter((name) => !isLogFile(name));
   return { ids, temporary, unknown };
 }
 

@@ -2,13 +2,16 @@ import { type Entry, readRecord } from '../../raft/log/entry.ts';
 import type { Index } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import type { Disk, DiskFile } from '../fs/disk.ts';
+import { isNoSpaceError, noSpaceError } from '../space/volume.ts';
 import type { EntryIndex, Extent } from './entry-index.ts';
 import { FillPattern } from './fill-pattern.ts';
+import type { Reserve } from './reserve.ts';
 import {
   checkSegmentHeader,
   corruptLogError,
   encodeSegmentHeader,
   FIRST_BATCH_OFFSET,
+  RESERVE_FILE,
   SECTOR_BYTES,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
@@ -41,12 +44,15 @@ export class SegmentFiles {
   readonly disk: Disk;
   /** The result of `ownerChecksum` for the node that owns the log. */
   readonly owner: number;
+  /** Null if the log does not watch the free space of its disk. */
+  readonly reserve: Reserve | null;
   /** The open segments, oldest first. */
   readonly segments: WalSegment[] = [];
   readonly #pendingReads = new Set<Promise<unknown>>();
   #pendingRemoval: Promise<void> = Promise.resolve();
 
-  constructor(disk: Disk, owner: number) {
+  constructor(disk: Disk, owner: number, reserve: Reserve | null = null) {
+    this.reserve = reserve;
     this.disk = disk;
     this.owner = owner;
   }
@@ -89,15 +95,49 @@ export class SegmentFiles {
   async create(
     id: number,
     bytesMin: number,
-    { firstBatch, pause }: CreateSegmentOptions = {},
+    options: CreateSegmentOptions = {},
   ): Promise<WalSegment> {
-    const bytes = Math.max(SEGMENT_BYTES_MIN, Math.ceil(bytesMin / SECTOR_BYTES) * SECTOR_BYTES);
+    const bytes = toSegmentBytes(bytesMin);
     assert(
       bytes <= SEGMENT_BYTES_MAX,
       `segment size ${bytes} exceeds the maximum of ${SEGMENT_BYTES_MAX} bytes`,
     );
-    let name = temporaryName(id);
-    const file = await this.disk.create(name);
+    const volume = this.reserve?.volume;
+    if (volume && volume.freeBytes < bytes) throw noSpaceError(`create ${this.pathOf(id)}`, volume);
+    const name = temporaryName(id);
+    return this.#convert(await this.disk.create(name), name, { id, bytes }, options);
+  }
+
+  /**
+   * Like `create`, but uses the reserve if the disk is full and the reserve has `bytesMin`.
+   *
+   * @param bytes the size of a new file.
+   */
+  async createOrUseReserve(
+    id: number,
+    bytes: number,
+    { bytesMin = SEGMENT_BYTES_MIN, ...options }: CreateSegmentOptions & { bytesMin?: number },
+  ): Promise<WalSegment> {
+    try {
+      return await this.create(id, bytes, options);
+    } catch (error) {
+      if (!isNoSpaceError(error)) throw error;
+      const segment = await this.reserve?.take(bytesMin, (file, size) =>
+        this.#convert(file, RESERVE_FILE, { id, bytes: toSegmentBytes(size) }, options),
+      );
+      if (!segment) throw error;
+      return segment;
+    }
+  }
+
+  /** Fills the file `source`, and gives it the name of the segment. */
+  async #convert(
+    file: DiskFile,
+    source: string,
+    { id, bytes }: Pick<WalSegment, 'id' | 'bytes'>,
+    { firstBatch, pause }: CreateSegmentOptions,
+  ): Promise<WalSegment> {
+    let name = source;
     try {
       await this.#fill(file, id, bytes, pause);
       if (firstBatch !== undefined) {
@@ -110,9 +150,9 @@ export class SegmentFiles {
       name = segmentName(id);
       await this.disk.syncDirectory();
     } catch (error) {
-      // Report the original error. Recovery removes the temporary file if this cleanup fails.
+      // Report the original error. Recovery removes the file if this cleanup fails.
       await file.close().catch(() => {});
-      await this.disk.remove(name).catch(() => {});
+      if (name !== RESERVE_FILE) await this.disk.remove(name).catch(() => {});
       throw error;
     }
     return { id, bytes, file, path: this.pathOf(id) };
@@ -167,14 +207,24 @@ export class SegmentFiles {
 
   async remove({ file, id }: WalSegment): Promise<void> {
     await file.close();
-    await this.disk.remove(segmentName(id));
+    await this.removeFile(segmentName(id));
+  }
+
+  /** Removes a closed file. Its blocks become the reserve if that is missing. */
+  removeFile(name: string): Promise<void> {
+    return this.reserve?.recycle(name) ?? this.disk.remove(name);
   }
 
   async close(): Promise<void> {
     // Ignore a failed removal here, because `removeBefore` has already reported it to its caller.
     await this.#pendingRemoval.catch(() => {});
+    await this.reserve?.close();
     for (const { file } of this.segments.splice(0)) await file.close();
   }
+}
+
+function toSegmentBytes(bytesMin: number): number {
+  return Math.max(SEGMENT_BYTES_MIN, Math.ceil(bytesMin / SECTOR_BYTES) * SECTOR_BYTES);
 }
 
 const READ_BYTES = 1024 * 1024;

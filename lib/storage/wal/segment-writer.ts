@@ -102,7 +102,7 @@ export class SegmentWriter {
     const header = this.#header(position, hard, base, 0, true);
     const checksum = encodeBatch(header, [], firstBatch);
     const bytes = Math.min(segmentBytes, FIRST_SEGMENT_BYTES);
-    this.files.segments.push(await this.files.create(id, bytes, { firstBatch }));
+    this.files.segments.push(await this.files.createOrUseReserve(id, bytes, { firstBatch }));
     this.entryIndex = new EntryIndex(base, id);
     this.end = FIRST_BATCH_OFFSET;
     this.recordDurable({ hard, first: 0, count: 0, bytes: firstBatch, checksum });

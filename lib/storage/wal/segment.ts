@@ -73,8 +73,16 @@ export function temporaryName(id: number): string {
   return `${segmentName(id)}.tmp`;
 }
 
+/** The file whose blocks become a segment when the disk is full. It holds no data. */
+export const RESERVE_FILE = 'reserve';
+
 export function isTemporary(name: string): boolean {
   return name.endsWith('.wal.tmp');
+}
+
+/** Returns whether the log creates files with this name. */
+export function isLogFile(name: string): boolean {
+  return segmentId(name) !== null || isTemporary(name) || name === RESERVE_FILE;
 }
 
 export function encodeSegmentHeader(owner: number, id: number, bytes: number): Buffer {

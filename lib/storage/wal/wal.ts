@@ -1,15 +1,15 @@
 import type { Entry } from '../../raft/log/entry.ts';
 import type { EntryId, HardState, Index, Millis } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
-import { InvariantViolation, StorageError } from '../../util/errors.ts';
+import { InvariantViolation } from '../../util/errors.ts';
 import type { Scheduler } from '../fs/disk.ts';
 import type { LogStore } from '../log-store.ts';
-import type { FreeSpace } from '../space/volume.ts';
+import { HEADROOM_BYTES, isNoSpaceError, SPACE_POLL_MS } from '../space/volume.ts';
 import { batchBytes } from './batch.ts';
 import { type BatchContent, type CoalescedWrite, coalesce, type WalWrite } from './coalesce.ts';
 import { PreallocatedSegment } from './preallocate.ts';
 import { FIRST_BATCH_OFFSET, nextSegmentBytes, SECTOR_BYTES } from './segment.ts';
-import { type EncodedBatch, FIRST_SEGMENT_BYTES, type SegmentWriter } from './segment-writer.ts';
+import type { EncodedBatch, SegmentWriter } from './segment-writer.ts';
 
 export type WalOptions = {
   /**
@@ -30,11 +30,6 @@ export type WalOptions = {
    * @default 50
    */
   readonly idleMs?: Millis;
-  /**
-   * The disk of the log. If it is given, segments shrink as the disk fills up, and a commit that
-   * needs a new segment on a full disk waits for space instead of failing.
-   */
-  readonly volume?: FreeSpace | null;
 };
 
 const IN_THREAD_BYTES = 4096;
@@ -45,15 +40,8 @@ const IN_THREAD_MS_MAX = 1;
 const IN_THREAD_ENTRIES_MAX = 2;
 /** The smoothing factor of the moving average of sync times: each sync has a weight of 1/8. */
 const SYNCS_AVERAGED = 8;
-/** Limits a new segment to this share of the free space, but not below `SMALL_SEGMENT_BYTES`. */
-const SEGMENT_SHARE = 1 / 16;
-const SMALL_SEGMENT_BYTES = 128 * 1024;
-const SPACE_POLL_MS = 100;
-/**
- * The number of attempts to create a segment while the disk reports enough free space. Another
- * program may take that space first, or a limit such as a user quota may apply.
- */
-const CREATE_ATTEMPTS_MAX = 5;
+/** Limits a new segment to this share of the free space, but not below `HEADROOM_BYTES`. */
+const SEGMENT_SHARE = 1 / 32;
 
 /** The write-ahead log: a chain of batches, one per sync, in preallocated segment files. */
 export class Wal implements LogStore {
@@ -79,7 +67,7 @@ export class Wal implements LogStore {
   });
 
   constructor(writer: SegmentWriter, options: WalOptions) {
-    this.#options = { inThreadBytes: IN_THREAD_BYTES, idleMs: IDLE_MS, volume: null, ...options };
+    this.#options = { inThreadBytes: IN_THREAD_BYTES, idleMs: IDLE_MS, ...options };
     this.#writer = writer;
     this.#preallocated = new PreallocatedSegment(writer.files, options.timer);
     // Callers need not observe `failed`, because their next call throws the same error.
@@ -185,10 +173,7 @@ export class Wal implements LogStore {
     try {
       await this.#preallocated.discard();
       const { segmentBytes } = this.#options;
-      await this.#withSpace(
-        () => Math.min(segmentBytes, FIRST_SEGMENT_BYTES),
-        () => this.#writer.startLog(segmentBytes, hard, base),
-      );
+      await this.#withSpace(() => this.#writer.startLog(segmentBytes, hard, base));
       await this.#writer.files.removeBefore(this.#writer.segment.id);
     } catch (error) {
       throw this.#fail(error);
@@ -212,10 +197,10 @@ export class Wal implements LogStore {
     const bytesMin = FIRST_BATCH_OFFSET + batchBytes(entries) + SECTOR_BYTES;
     const next =
       (await this.#preallocated.take(bytesMin)) ??
-      (await this.#withSpace(
-        () => Math.max(bytesMin, this.#nextSegmentBytes()),
-        (bytes) => this.#writer.files.create(id, bytes),
-      ));
+      (await this.#withSpace(() => {
+        const bytes = Math.max(bytesMin, this.#nextSegmentBytes());
+        return this.#writer.files.createOrUseReserve(id, bytes, { bytesMin });
+      }));
     try {
       await this.#append(this.#emptyContent(), id);
     } finally {
@@ -229,18 +214,14 @@ export class Wal implements LogStore {
    * Creates a segment once the disk has space for it. Waiting is safe because no part of the batch
    * has been written yet. The rest of the node sees the wait as a disk stall.
    */
-  async #withSpace<T>(getBytes: () => number, create: (bytes: number) => Promise<T>): Promise<T> {
-    const { volume, timer } = this.#options;
-    for (let attempt = 1; ; attempt += 1) {
-      while (volume?.ensureFree(getBytes(), 'log') === false && !this.#isClosing) {
-        await new Promise<void>((resolve) => timer.after(SPACE_POLL_MS, resolve));
-      }
+  async #withSpace<T>(create: () => Promise<T>): Promise<T> {
+    for (;;) {
       try {
-        return await create(getBytes());
+        return await create();
       } catch (error) {
-        const isFull = error instanceof StorageError && error.code === 'FULL';
-        if (!isFull || !volume || attempt === CREATE_ATTEMPTS_MAX) throw error;
+        if (!isNoSpaceError(error) || !this.#writer.files.reserve || this.#isClosing) throw error;
       }
+      await new Promise<void>((resolve) => this.#options.timer.after(SPACE_POLL_MS, resolve));
     }
   }
 
@@ -251,7 +232,8 @@ export class Wal implements LogStore {
   }
 
   #preallocateIfDue(): void {
-    const { end, segment } = this.#writer;
+    const { end, segment, files } = this.#writer;
+    files.reserve?.refill();
     if (end * 2 <= segment.bytes || this.#preallocated.isStarted) return;
     this.#preallocated.start(segment.id + 1, this.#nextSegmentBytes());
   }
@@ -261,9 +243,10 @@ export class Wal implements LogStore {
   }
 
   #nextSegmentBytes(): number {
-    const { segmentBytes, volume } = this.#options;
+    const { segmentBytes } = this.#options;
+    const volume = this.#writer.files.reserve?.volume;
     const share = (volume?.freeBytes ?? Number.POSITIVE_INFINITY) * SEGMENT_SHARE;
-    const bytesMax = Math.min(segmentBytes, Math.max(SMALL_SEGMENT_BYTES, Math.floor(share)));
+    const bytesMax = Math.min(segmentBytes, Math.max(HEADROOM_BYTES, Math.floor(share)));
     return nextSegmentBytes(this.#writer.segment.bytes, bytesMax);
   }
 

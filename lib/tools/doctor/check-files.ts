@@ -1,13 +1,11 @@
 import { accessSync, constants, type Stats, type StatsFs, statfsSync, statSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { RecordingError, readRecording } from '../../diagnostics/recorder/read-recording.ts';
-import { MARKER_NAME, STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import { STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
-import { Volume } from '../../storage/space/volume.ts';
-import { RESERVE_FILE } from '../../storage/space/volume-files.ts';
-import { isTemporary, nextSegmentBytes } from '../../storage/wal/segment.ts';
+import { isTemporary, nextSegmentBytes, RESERVE_FILE } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
 import { findWriteError } from './check-writes.ts';
 import { type CheckResult, fatal, note, ok, warning } from './finding.ts';
@@ -73,10 +71,9 @@ function listNodeFiles(root: string): readonly string[] {
 function requiredAccess(path: string, stats: Stats | undefined): number {
   const { F_OK, R_OK, W_OK, X_OK } = constants;
   if (stats?.isDirectory()) return R_OK | W_OK | X_OK;
-  // A node removes temporary files and LMDB's lock file, and replaces the marker by renaming.
+  // A node removes temporary files and LMDB's lock file, and replaces the stamp by renaming.
   if (/(\.tmp|-lock)$/.test(path) || path === RESTORE_RECORD) return F_OK;
-  const isMarker = [MARKER_NAME, STAMP_NAME].some((name) => path === join('db', name));
-  return isMarker ? R_OK : R_OK | W_OK;
+  return path === join('db', STAMP_NAME) ? R_OK : R_OK | W_OK;
 }
 
 /** Returns null if the file is accessible, or if a running node has removed it in the meantime. */
@@ -107,7 +104,7 @@ export function* checkFileNames(root: string): Generator<CheckResult> {
   }
 }
 
-/** A starting node needs one block for its lock file, and one for a temporary file. */
+/** A new node needs one block for its lock file, and one for a temporary file. */
 const BLOCK_BYTES = 4096;
 
 /** Checks that the disk has space for a node to start, and then for the next WAL segment. */
@@ -119,11 +116,9 @@ export function* checkSpace(
 ): Generator<CheckResult> {
   const { bavail, bfree, bsize, files, ffree } = stat(path);
   // A node that runs as root can also use the reserved blocks.
-  const unusedBytes = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
-  // A starting node releases its reserve file if it has to.
-  const usableBytes = unusedBytes + (new Volume(path).reserveBytes ?? 0);
-  // It removes a preallocated segment after it has written the lock file.
-  const startBytes = log?.preallocatedBytes ? BLOCK_BYTES : 2 * BLOCK_BYTES;
+  const usableBytes = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
+  // A node that has a log starts without new blocks.
+  const startBytes = log ? 0 : 2 * BLOCK_BYTES;
   if (usableBytes < startBytes || (files > 0 && ffree === 0)) {
     const amount = usableBytes < startBytes ? `${usableBytes} bytes` : 'no inodes';
     const message = `${amount} free on the disk of ${path}: the node cannot start without writing a few small files; free up space on this disk, or move the directory to a larger one`;

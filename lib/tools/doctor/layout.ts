@@ -4,6 +4,7 @@ import { segmentId as recordingSegmentId } from '../../diagnostics/recorder/segm
 import { DAMAGE_NAME } from '../../kv/lmdb/damage-record.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { COPY_NAMES } from '../../kv/lmdb/defragment.ts';
+import { lockFilesOf } from '../../kv/lmdb/in-place.ts';
 import { MARKER_NAME, STAMP_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { CRASH_MARKER_FILE } from '../../machine/crash-marker.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
@@ -13,8 +14,7 @@ import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { RESTORE_MARKER, RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
-import { RESERVE_FILE } from '../../storage/space/volume-files.ts';
-import { isTemporary, segmentId } from '../../storage/wal/segment.ts';
+import { isLogFile, RESERVE_FILE } from '../../storage/wal/segment.ts';
 
 /** The directories of a node, relative to its root. The empty string is the root itself. */
 export const SUBDIRECTORIES = ['', 'wal', 'snapshots', 'db', 'flight'] as const;
@@ -36,7 +36,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
   ],
   db: [
     FILE_NAME,
-    `${FILE_NAME}-lock`,
+    ...lockFilesOf(FILE_NAME),
     DAMAGE_NAME,
     MARKER_NAME,
     STAMP_NAME,
@@ -70,7 +70,7 @@ export function listNames(path: string): readonly string[] {
 
 export function isKnownFile(subdirectory: (typeof SUBDIRECTORIES)[number], name: string): boolean {
   if (subdirectory === 'snapshots') return classifyFileName(name) !== 'unknown';
-  if (subdirectory === 'wal') return segmentId(name) !== null || isTemporary(name);
+  if (subdirectory === 'wal') return isLogFile(name);
   if (subdirectory === 'flight') return recordingSegmentId(name) !== null;
   return KNOWN_FILES[subdirectory]?.includes(name) === true;
 }

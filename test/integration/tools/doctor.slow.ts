@@ -135,7 +135,7 @@ const SPACE_CASES: readonly (readonly [
     /bytes free on the disk of .* needs \d+: .*; free up space/,
   ],
   [{}, { activeBytes: 2 ** 60, preallocatedBytes: 2 ** 60 }, 'ok', /./],
-  [{ bavail: 0, bfree: 0 }, {}, 'refuses', /^0 bytes free .* free up space/],
+  [{ bavail: 0, bfree: 0 }, { activeBytes: 4096 }, 'warning', /^0 bytes free .* free up space/],
   [{ bavail: 0, bfree: 0 }, null, 'refuses', /^0 bytes free .* free up space/],
   [{ ffree: 0 }, {}, 'refuses', /^no inodes free/],
   // Some file systems do not count inodes.

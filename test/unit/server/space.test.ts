@@ -10,9 +10,6 @@ import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import { computeBudget } from '../../../lib/server/service/space/budget.ts';
 import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
 import { type SpaceContext, SpaceManager } from '../../../lib/server/service/space/manager.ts';
-import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import { Volume } from '../../../lib/storage/space/volume.ts';
-import { RESERVE_FILE } from '../../../lib/storage/space/volume-files.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { manualClock } from '../../support/manual-clock.ts';
@@ -25,12 +22,11 @@ import {
   request,
   type TestRequest,
 } from '../kv/state-machine-fixture.ts';
-import { entries, hard, ManualTimer, openLog, settled, write } from '../storage/wal-fixture.ts';
 
 const MIB = 1 << 20;
 const GIB = 1024 * MIB;
 const HISTORY = { revs: 100_000, bytes: 256 * MIB };
-const EMPTY_DISK = { reserve: 8 * MIB, log: 0, snapshots: 0, newestSnapshot: 0 };
+const EMPTY_DISK = { isExhausted: false, log: 0, snapshots: 0, newestSnapshot: 0 };
 
 const put = (key: string, bytes = 1): TestRequest => ({ op: 'put', key, value: 'x'.repeat(bytes) });
 const remove = (key: string): TestRequest => ({ op: 'delete', key });
@@ -38,12 +34,6 @@ const txn = (steps: TestRequest[], otherwise: TestRequest[] = []): TestRequest =
   // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
   return { op: 'txn', then: steps, else: otherwise };
 };
-
-/** A disk whose free space the test sets. */
-function fakeVolume(freeBytes: number) {
-  const volume = { freeBytes, ensureFree: (bytes: number) => bytes <= volume.freeBytes };
-  return volume;
-}
 
 async function open(t: ExecutionContext, options: Partial<DatabaseOptions> = {}) {
   const directory = options.directory ?? temporaryDirectory(t);
@@ -80,7 +70,6 @@ class Node {
       if (node === 1) leader?.manager.onPeerMessage(message as PeerMessage);
       return true;
     };
-    const volume = { ensureFree: () => false, fillReserve: () => {} };
     const { gauges, clock } = this;
     this.#machine = machine;
     this.#voters = voters;
@@ -90,7 +79,7 @@ class Node {
       logger: SILENT,
       network: { toPeer } as unknown as SpaceContext['network'],
       stateMachine: machine,
-      space: { gauges, quotaBytes, volumeId: `disk ${id}`, volume, measure: () => this.disk },
+      space: { gauges, quotaBytes, volumeId: `disk ${id}`, measure: () => this.disk },
       snapshotter: null,
       submit: (input) => this.submitted.push(input),
       onError: (reason) => {
@@ -273,7 +262,7 @@ test('a custom state machine keeps its small requests until the reserve is used 
   node.setFree(MIB);
   t.is(node.offer({ op: 'add', item: 'x'.repeat(2000) }), 'NO_SPACE');
   t.is(node.offer({ op: 'drop', item: 1 }), 'ok');
-  node.disk.reserve = 0;
+  node.disk.isExhausted = true;
   node.setFree(0);
   t.is(node.offer({ op: 'drop', item: 1 }), 'NO_SPACE');
 });
@@ -381,75 +370,4 @@ test('installing a snapshot or closing interrupts a defragmentation', async (t) 
   await machine.close();
   t.false(await second);
   t.false(readdirSync(directory).includes('defrag.mdb'));
-});
-
-test('the database keeps writes in memory while its disk is full', async (t) => {
-  const volume = fakeVolume(0);
-  const { machine, storage, directory } = await open(t, { volume });
-  const fileBytes = () => statSync(join(directory, 'data.mdb')).size;
-  const before = fileBytes();
-  for (const key of ['a', 'b', 'c']) apply(machine, put(key, 900_000));
-  await t.throwsAsync(storage.flush(), { code: 'FULL' });
-  t.is(fileBytes(), before);
-  t.like(machine.read(request({ op: 'get', key: 'c' })), { found: true });
-  volume.freeBytes = GIB;
-  apply(machine, put('d'));
-  t.true(fileBytes() > 2 * MIB);
-});
-
-test('applying pauses when the deferred writes reach their limit, until there is space', async (t) => {
-  const volume = fakeVolume(GIB);
-  const { machine } = await open(t, { volume });
-  volume.freeBytes = 0;
-  let count = 0;
-  for (; count < 100 && !machine.applyPausedUntil; count += 1) apply(machine, put(`${count}`, MIB));
-  t.true(count > 16 && count < 100, `paused after ${count} writes`);
-  await setImmediate();
-  t.truthy(machine.applyPausedUntil);
-  volume.freeBytes = GIB;
-  await machine.applyPausedUntil;
-  apply(machine, put('more'));
-  t.like(machine.read(request({ op: 'get', key: '0' })), { found: true });
-});
-
-test('deferred writes can be flushed once their keys are deleted', async (t) => {
-  const volume = fakeVolume(MIB);
-  const { machine, storage } = await open(t, { volume });
-  const keys = ['a', 'b', 'c'];
-  for (const key of keys) apply(machine, put(key, 900_000));
-  storage.limitHistory(0);
-  await t.throwsAsync(storage.flush(), { code: 'FULL' });
-  apply(machine, ...keys.map(remove));
-  await storage.flush();
-  t.true((storage.usage?.usedBytes ?? MIB) < MIB / 4);
-  t.like(storage.usage, { unflushedBytes: 0 });
-});
-
-test('a commit that needs a new segment waits until the disk has space', async (t) => {
-  const [timer, volume] = [new ManualTimer(), fakeVolume(0)];
-  const { store } = await openLog(new MemoryDisk(), { timer, volume });
-  let isDone = false;
-  const commit = store.commit([write(entries(1, 1, Buffer.alloc(100_000)), hard(1))]);
-  void commit?.then(() => (isDone = true));
-  await settled();
-  t.false(isDone);
-  volume.freeBytes = MIB;
-  timer.advance(100);
-  await commit;
-  t.is((await store.read(1, MIB)).length, 1);
-  await store.close();
-});
-
-test('the reserve is released as needed, but its last part only for startup', (t) => {
-  const directory = temporaryDirectory(t);
-  const volume = new Volume(directory);
-  const disk = { free: GIB, size: 32 * MIB };
-  volume.measure = () => disk;
-  volume.fillReserve();
-  t.is(statSync(join(directory, RESERVE_FILE)).mode & 0o777, 0o600);
-  disk.free = 0;
-  t.deepEqual([volume.ensureFree(MIB, 'database'), volume.reserveBytes], [false, 2 * MIB]);
-  t.deepEqual([volume.ensureFree(MIB, 'log'), volume.reserveBytes], [true, MIB]);
-  t.false(volume.ensureFree(MIB, 'log'));
-  t.deepEqual([volume.ensureFree(MIB, 'startup'), volume.reserveBytes], [true, 0]);
 });

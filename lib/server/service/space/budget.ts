@@ -19,8 +19,6 @@ const IMMEDIATE_COPIES = 3;
 const TOTAL_COPIES = 8;
 /** A node with more headroom than this cannot run out of space between two checks. */
 const AMPLE_BYTES = 1024 * MIB;
-/** With less than this in free space and reserve together, the log may get no further segment. */
-const EXHAUSTED_BYTES = 384 * 1024;
 
 /** An install also needs a new log segment, and may add checksums to the rows of the database. */
 const INSTALL_OVERHEAD_BYTES = 2 * MIB;
@@ -131,7 +129,7 @@ export function computeBudget(
   neighbors: readonly number[],
   awaited = 0,
 ): Budget {
-  const { free, newestSnapshot, reserve } = disk;
+  const { free, newestSnapshot, isExhausted } = disk;
   const unflushed = database?.unflushedBytes ?? 0;
   const trimmable = Math.max(0, (database?.historyBytes ?? 0) - historyBytesWhenLow(free));
   // A snapshot flushes the journal first, and the history is trimmed before space runs out.
@@ -162,6 +160,6 @@ export function computeBudget(
     isTight: free < AMPLE_BYTES + TOTAL_COPIES * (working + trimmable) + awaited,
     // Until it is trimmed, the history takes space in two snapshots of each node.
     isLow: headroom < 2 * (margin + trimmable * nodes),
-    isExhausted: reserve !== null && free + reserve < EXHAUSTED_BYTES,
+    isExhausted,
   };
 }

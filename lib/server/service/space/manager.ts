@@ -160,7 +160,6 @@ export class SpaceManager {
     const report = { volume, applied, isFull, ...sizes };
     this.#own = { report, budget };
     this.#reports.send(budget.isTight ? report : null, this.#connectedPeers);
-    if (!this.#reclaimer.isRunning || disk.reserve === null) space.volume.fillReserve();
     gauges.set({ free, required, fileBytes: usage?.fileBytes ?? 0 });
     gauges.set({ usedBytes: usage?.usedBytes ?? 0 });
     gauges.set({ logRoom: budget.isTight ? budget.logRoom : Infinity, measuredIndex: applied });

@@ -11,8 +11,8 @@ import { SpaceGauges } from './gauges.ts';
 export type DiskUsage = {
   readonly free: number;
   readonly size: number;
-  /** Null if the node has never had space for a reserve file. */
-  readonly reserve: number | null;
+  /** See `Volume.isExhausted`. */
+  readonly isExhausted: boolean;
   readonly log: number;
   /** The size of all snapshot files, including incomplete ones. */
   readonly snapshots: number;
@@ -26,7 +26,6 @@ export type NodeSpace = {
   readonly quotaBytes: number;
   /** Identifies the file system, so that nodes can detect that they share one. */
   readonly volumeId: string;
-  readonly volume: Pick<Volume, 'ensureFree' | 'fillReserve'>;
   measure(): DiskUsage;
 };
 
@@ -45,7 +44,7 @@ export function createNodeSpace(
   const volume = new Volume(path);
   const measure = (): DiskUsage =>
     measureDisk(volume, listFiles(walPath), listFiles(snapshotsPath));
-  return { gauges: new SpaceGauges(memory), quotaBytes, volumeId, volume, measure };
+  return { gauges: new SpaceGauges(memory), quotaBytes, volumeId, measure };
 }
 
 /** @param snapshots the files of the snapshot directory, sorted by name. */
@@ -57,7 +56,7 @@ export function measureDisk(
   const newest = snapshots.findLast(({ name }) => classifyFileName(name) === 'snapshot');
   return {
     ...volume.measure(),
-    reserve: volume.reserveBytes,
+    isExhausted: volume.isExhausted,
     log: totalBytes(log),
     snapshots: totalBytes(snapshots),
     newestSnapshot: newest?.bytes ?? 0,

@@ -219,7 +219,7 @@ export class Reclaimer {
     const gainMin = Math.max(GAIN_BYTES_MIN, Math.min(snapshot * GAIN_SHARE, margin / 4));
     if (!snapshotter || gain < gainMin) return;
     const bytes = snapshot + SNAPSHOT_OVERHEAD_BYTES - (disk.snapshots - disk.newestSnapshot);
-    if (!space.volume.ensureFree(bytes, 'database')) return;
+    if (disk.free < bytes) return;
     await this.#takeSnapshot();
   }
 

@@ -1,0 +1,112 @@
+import { StorageError } from '../../util/errors.ts';
+import { SerialQueue } from '../../util/serial-queue.ts';
+import type { Disk, DiskFile, Scheduler } from '../fs/disk.ts';
+import { withFile } from '../fs/files.ts';
+import { type FreeSpace, RESERVE_BYTES, SPACE_POLL_MS } from '../space/volume.ts';
+import { RESERVE_FILE } from './segment.ts';
+
+/** Recovery treats this name like that of an unfinished segment. */
+const TEMPORARY_NAME = `${RESERVE_FILE}.wal.tmp`;
+
+/**
+ * A file that holds blocks for the log. When the disk has no space for a new segment, the file is
+ * overwritten in place and renamed, so the node can still log deletes, votes and restarts. Its blocks
+ * are never freed for that purpose, because another program could take them first.
+ */
+export class Reserve {
+  readonly volume: FreeSpace;
+  readonly #disk: Disk;
+  readonly #timer: Scheduler;
+  /** Each job expects that no other one renames the file. */
+  readonly #jobs = new SerialQueue();
+  /** True while the file is known to have its full size, or `refill` is working on that. */
+  #isRefilled = false;
+  #isClosed = false;
+  #stopTimer = (): void => {};
+
+  constructor(disk: Disk, volume: FreeSpace, timer: Scheduler) {
+    this.#disk = disk;
+    this.volume = volume;
+    this.#timer = timer;
+  }
+
+  /** Gives the file its full size in the background, as soon as the disk has space. */
+  refill(): void {
+    if (this.#isRefilled) return;
+    this.#isRefilled = true;
+    this.#stopTimer();
+    void this.#tryRefill();
+  }
+
+  /**
+   * Lets `convert` overwrite the file and rename it. Returns null if the file has less than `bytesMin`.
+   *
+   * @param convert receives the open file, which it must close if it fails, and the file's size.
+   */
+  take<T>(
+    bytesMin: number,
+    convert: (file: DiskFile, bytes: number) => Promise<T>,
+  ): Promise<T | null> {
+    return this.#jobs.run(async () => {
+      const bytes = await this.#measure(RESERVE_FILE);
+      if (bytes < bytesMin) return null;
+      this.#isRefilled = false;
+      // A recycled segment must not get its old name back in a crash once it has been overwritten.
+      await this.#disk.syncDirectory();
+      return convert(await this.#disk.open(RESERVE_FILE), bytes);
+    });
+  }
+
+  /** Removes a file of the log, or makes it the reserve if that is missing or too small. */
+  recycle(name: string): Promise<void> {
+    return this.#jobs.run(async () => {
+      const bytes = await this.#measure(RESERVE_FILE);
+      const isNeeded = bytes < RESERVE_BYTES && bytes < (await this.#measure(name));
+      await (isNeeded ? this.#disk.rename(name, RESERVE_FILE) : this.#disk.remove(name));
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#stopTimer();
+    await this.#jobs.run(async () => {});
+  }
+
+  async #tryRefill(): Promise<void> {
+    // The reserve leaves as much space as it takes, for the writes in progress.
+    const hasSpace = this.volume.freeBytes >= 2 * RESERVE_BYTES;
+    if (hasSpace && (await this.#jobs.run(() => this.#replace()))) return;
+    if (this.#isClosed) return;
+    this.#stopTimer();
+    this.#stopTimer = this.#timer.after(SPACE_POLL_MS, () => void this.#tryRefill());
+  }
+
+  /** Returns whether the file now has its full size. A larger one is replaced too. */
+  async #replace(): Promise<boolean> {
+    if (this.#isClosed) return false;
+    try {
+      if ((await this.#measure(RESERVE_FILE)) === RESERVE_BYTES) return true;
+      const file = await this.#disk.create(TEMPORARY_NAME);
+      try {
+        file.write(0, [Buffer.alloc(RESERVE_BYTES)]);
+        await file.sync();
+      } finally {
+        await file.close();
+      }
+      await this.#disk.rename(TEMPORARY_NAME, RESERVE_FILE);
+      await this.#disk.syncDirectory();
+      return true;
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error;
+      // The log works without a reserve, and its own writes report a failing disk.
+      await this.#disk.remove(TEMPORARY_NAME).catch(() => {});
+      return false;
+    }
+  }
+
+  /** Returns the size of a file, or 0 if it does not exist. */
+  async #measure(name: string): Promise<number> {
+    if (!(await this.#disk.list()).includes(name)) return 0;
+    return withFile(this.#disk, name, (file) => file.size());
+  }
+}

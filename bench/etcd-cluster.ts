@@ -5,6 +5,8 @@ import { freePorts } from '../lib/util/free-ports.ts';
 import { ExternalCluster } from './external-cluster.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
+/** etcd keeps every revision, so large values would soon exceed its default quota of 2 GiB. */
+const QUOTA_BYTES = 8 * 2 ** 30;
 
 /** Returns the version of the installed etcd, or null if there is none. */
 export function detectEtcdVersion(): string | null {
@@ -32,6 +34,7 @@ export async function startEtcd(count: number, directory: string): Promise<Exter
       'initial-advertise-peer-urls': peer,
       'initial-cluster': names.map((other, j) => `${other}=${urls[count + j]}`).join(','),
       'initial-cluster-state': 'new',
+      'quota-backend-bytes': QUOTA_BYTES,
       logger: 'zap',
       'log-level': 'warn',
     };

@@ -6,11 +6,18 @@ import type { Harness } from '../lib/cli/bench/harness.ts';
 import { DRAIN_TIMEOUT_MS } from '../lib/cli/bench/job.ts';
 import { formatFailures } from '../lib/cli/bench/table.ts';
 import type { OpenTarget } from '../lib/cli/bench/target.ts';
-import { type BenchOperation, randomOperations } from '../lib/cli/bench/workload.ts';
+import {
+  type BenchOperation,
+  type OperationSource,
+  randomOperations,
+} from '../lib/cli/bench/workload.ts';
 import type { ExternalCluster } from './external-cluster.ts';
 import { type Contender, measureSlice } from './slices.ts';
 
 export type FleetCluster = (RaftmqCluster | ExternalCluster) & { readonly targetModule: string };
+
+/** The puts of the load `large`. They have their own keys, so that other loads read small values. */
+const LARGE_PUTS = { op: 'put', keys: 1000, size: 100_000 } as const;
 
 /**
  * Connects to the leader for a load such as `put:16`. The load runs in this process and keeps its
@@ -21,10 +28,14 @@ export async function openFleetLoad(
   cluster: FleetCluster,
   load: string,
 ): Promise<Contender & { close(): void }> {
-  const [op, shape = ''] = load.split(':') as [BenchOperation['op'], string];
+  const [kind, shape = ''] = load.split(':') as [BenchOperation['op'] | 'large', string];
   const [connections = 1, outstanding = 1] = shape.split('x').map(Number);
-  const workload = { op, connections, keys: options.keys, size: options.size };
-  const nextOperation = randomOperations(workload);
+  const workload =
+    kind === 'large'
+      ? { ...LARGE_PUTS, connections }
+      : { op: kind, connections, keys: options.keys, size: options.size };
+  const operations = randomOperations(workload);
+  const nextOperation = kind === 'large' ? withKeyPrefix('large-', operations) : operations;
   const { openTarget } = (await import(cluster.targetModule)) as { openTarget: OpenTarget };
   let loop: ClosedLoop;
   const target = await openTarget(await cluster.leaderEndpoint(), workload, (id, failure) =>
@@ -48,5 +59,12 @@ export async function openFleetLoad(
       if (failed === '') return slice;
       throw new BenchError(`${cluster.system}, ${load}: requests failed: ${failed}`);
     },
+  };
+}
+
+function withKeyPrefix(prefix: string, operations: OperationSource): OperationSource {
+  return () => {
+    const operation = operations();
+    return operation && { ...operation, key: prefix + operation.key };
   };
 }

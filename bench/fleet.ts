@@ -16,9 +16,10 @@ import { compareInSlices, runRounds, SLICE_DEFAULTS, SLICE_OPTIONS } from './sli
 import { runStandalone } from './standalone.ts';
 import { isZooKeeperInstalled, startZooKeeper } from './zookeeper-cluster.ts';
 
-const LOADS = 'put:1x256,put:256,put:16,put:1,txn:256,get:256,failover';
+/** `large` comes last, because a member restarts more slowly after it has stored its values. */
+const LOADS = 'put:1x256,put:256,put:16,put:1,txn:256,get:256,failover,large:16';
 const SYSTEMS = 'raftmq,etcd,zookeeper';
-const LOAD_PATTERN = '(?:(?:put|get|txn):[1-9]\\d{0,3}(?:x[1-9]\\d{0,3})?|failover)';
+const LOAD_PATTERN = '(?:(?:put|get|txn|large):[1-9]\\d{0,3}(?:x[1-9]\\d{0,3})?|failover)';
 const SYSTEM_PATTERN = '(?:raftmq|etcd|zookeeper)';
 const RAFTMQ_TARGET = { targetModule: new URL('./zmtp-target.js', import.meta.url).href };
 /** ZooKeeper reaches its full speed only after about twenty seconds of load. */
@@ -35,7 +36,7 @@ await runStandalone(
     options: {
       loads: [
         'LIST',
-        `each is OP:CONNECTIONS, OP:CONNECTIONSxOUTSTANDING or failover (default: ${LOADS})`,
+        `each is OP:CONNECTIONS, OP:CONNECTIONSxOUTSTANDING or failover, and OP is put, get, txn, or large for puts of 100 kB (default: ${LOADS})`,
         matching('a list of loads, such as put:16,txn:1x256,failover', listOf(LOAD_PATTERN)),
       ],
       systems: [
@@ -88,7 +89,7 @@ async function compareLoad(
   all: readonly FleetCluster[],
   load: string,
 ): Promise<void> {
-  const clusters = all.filter(({ system }) => system !== 'zookeeper' || !load.startsWith('get'));
+  const clusters = all.filter(({ system }) => system !== 'zookeeper' || /^(put|txn)/.test(load));
   const contenders = await Promise.all(clusters.map((it) => openFleetLoad(harness, it, load)));
   await compareInSlices(harness, load, contenders);
   for (const contender of contenders) contender.close();

@@ -13,15 +13,30 @@ const END_STREAM = 1;
 const ACK = 1;
 const END_HEADERS = 4;
 
+const SETTINGS_INITIAL_WINDOW_SIZE = 4;
+
 const HEADER_BYTES = 9;
+/** The largest payload that every server accepts (RFC 9113, section 4.2). */
+const DATA_BYTES_MAX = 16_384;
 /** The initial flow-control window of a stream and of the connection (RFC 9113, section 6.9.2). */
 const INITIAL_WINDOW_BYTES = 65_535;
 const RECEIVE_WINDOW_BYTES = 0x3fff_ffff;
 const CONNECT_TIMEOUT_MS = 5_000;
 
-/** A unary call. `path` is the method, such as `/etcdserverpb.KV/Put`; `message` fits one 16 KiB frame. */
+/** A unary call. `path` is the method, such as `/etcdserverpb.KV/Put`. */
 export type Call = { readonly id: number; readonly path: string; readonly message: Buffer };
-type Stream = { readonly call: Call; response: Buffer | null };
+type Stream = {
+  readonly id: number;
+  readonly call: Call;
+  /** The message with its gRPC prefix. */
+  readonly request: Buffer;
+  /** Whether the headers have been sent. */
+  isOpen: boolean;
+  sentBytes: number;
+  /** The sum of the server's window updates for this stream. */
+  grantedBytes: number;
+  response: Buffer | null;
+};
 type OnResponse = (call: Call, response: Buffer | null) => void;
 
 /**
@@ -35,9 +50,11 @@ export class Http2Connection {
   readonly #socket: Socket;
   readonly #onResponse: OnResponse;
   readonly #streams = new Map<number, Stream>();
-  #queued: Call[] = [];
+  /** The streams whose requests have not been sent completely, oldest first. */
+  readonly #sending = new Set<Stream>();
   #streamId = 1;
   #windowBytes = INITIAL_WINDOW_BYTES;
+  #initialStreamWindowBytes = INITIAL_WINDOW_BYTES;
   #receivedBytes = 0;
   #partialFrame: Buffer = Buffer.alloc(0);
 
@@ -54,7 +71,7 @@ export class Http2Connection {
     socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
     const settings = Buffer.alloc(12);
     settings.writeUInt16BE(2, 0); // ENABLE_PUSH is 0
-    settings.writeUInt16BE(4, 6); // INITIAL_WINDOW_SIZE
+    settings.writeUInt16BE(SETTINGS_INITIAL_WINDOW_SIZE, 6);
     settings.writeUInt32BE(RECEIVE_WINDOW_BYTES, 8);
     socket.write(encodeFrame(SETTINGS, 0, 0, settings));
     this.#sendWindowUpdate(RECEIVE_WINDOW_BYTES - INITIAL_WINDOW_BYTES);
@@ -64,7 +81,24 @@ export class Http2Connection {
   }
 
   send(calls: readonly Call[]): void {
-    this.#queued.push(...calls);
+    for (const call of calls) {
+      const prefix = Buffer.alloc(5);
+      prefix.writeUInt32BE(call.message.length, 1);
+      const request = Buffer.concat([prefix, call.message]);
+      const id = this.#streamId;
+      this.#streamId += 2;
+      const stream = {
+        id,
+        call,
+        request,
+        isOpen: false,
+        sentBytes: 0,
+        grantedBytes: 0,
+        response: null,
+      };
+      this.#streams.set(id, stream);
+      this.#sending.add(stream);
+    }
     this.#flush();
   }
 
@@ -72,26 +106,39 @@ export class Http2Connection {
     this.#socket.destroy();
   }
 
-  /** Sends as many queued calls as the server's flow-control window allows, in one write. */
+  /** Sends as much as the server's flow-control windows allow, in one write. */
   #flush(): void {
     const parts: Buffer[] = [];
-    let sent = 0;
-    for (const call of this.#queued) {
-      const { path, message } = call;
-      const bytes = message.length + 5;
-      if (bytes > this.#windowBytes) break;
-      this.#windowBytes -= bytes;
-      const prefix = Buffer.alloc(5);
-      prefix.writeUInt32BE(message.length, 1);
-      const stream = this.#streamId;
-      this.#streamId += 2;
-      parts.push(encodeFrame(HEADERS, END_HEADERS, stream, encodeHeaders(path, stream === 1)));
-      parts.push(encodeFrame(DATA, END_STREAM, stream, prefix, message));
-      this.#streams.set(stream, { call, response: null });
-      sent++;
+    for (const stream of this.#sending) {
+      if (this.#windowBytes === 0) break;
+      this.#encodeRequest(stream, parts);
+      if (stream.sentBytes === stream.request.length) this.#sending.delete(stream);
     }
-    this.#queued.splice(0, sent);
     if (parts.length > 0) this.#socket.write(Buffer.concat(parts));
+  }
+
+  /** Appends the next frames of a request to `parts`, until it ends or a window is used up. */
+  #encodeRequest(stream: Stream, parts: Buffer[]): void {
+    const { id, call, request } = stream;
+    if (!stream.isOpen) {
+      parts.push(encodeFrame(HEADERS, END_HEADERS, id, encodeHeaders(call.path, id === 1)));
+      stream.isOpen = true;
+    }
+    for (;;) {
+      const start = stream.sentBytes;
+      const streamWindow = this.#initialStreamWindowBytes + stream.grantedBytes - start;
+      const bytes = Math.min(
+        request.length - start,
+        DATA_BYTES_MAX,
+        this.#windowBytes,
+        streamWindow,
+      );
+      if (bytes <= 0) return;
+      this.#windowBytes -= bytes;
+      stream.sentBytes += bytes;
+      const flags = stream.sentBytes === request.length ? END_STREAM : 0;
+      parts.push(encodeFrame(DATA, flags, id, request.subarray(start, stream.sentBytes)));
+    }
   }
 
   #onData(chunk: Buffer): void {
@@ -123,23 +170,34 @@ export class Http2Connection {
     const isLast = (type === DATA || type === HEADERS) && (flags & END_STREAM) !== 0;
     if (stream && (isLast || type === RST_STREAM)) {
       this.#streams.delete(streamId);
+      this.#sending.delete(stream);
       this.#onResponse(stream.call, isLast ? (stream.response?.subarray(5) ?? null) : null);
     }
-    if (type === SETTINGS && (flags & ACK) === 0) this.#socket.write(encodeFrame(SETTINGS, ACK, 0));
+    if (type === SETTINGS && (flags & ACK) === 0) this.#onSettings(payload);
     if (type === PING && (flags & ACK) === 0)
       this.#socket.write(encodeFrame(PING, ACK, 0, payload));
     if (type === GOAWAY) this.close();
-    if (type === WINDOW_UPDATE && streamId === 0) {
-      this.#windowBytes += payload.readUInt32BE(0);
+    if (type === WINDOW_UPDATE) {
+      if (streamId === 0) this.#windowBytes += payload.readUInt32BE(0);
+      else if (stream) stream.grantedBytes += payload.readUInt32BE(0);
       this.#flush();
     }
   }
 
+  #onSettings(settings: Buffer): void {
+    for (let at = 0; at < settings.length; at += 6) {
+      if (settings.readUInt16BE(at) !== SETTINGS_INITIAL_WINDOW_SIZE) continue;
+      this.#initialStreamWindowBytes = settings.readUInt32BE(at + 2);
+    }
+    this.#socket.write(encodeFrame(SETTINGS, ACK, 0));
+    this.#flush();
+  }
+
   #onClose(): void {
-    const lost = [...[...this.#streams.values()].map(({ call }) => call), ...this.#queued];
+    const lost = [...this.#streams.values()];
     this.#streams.clear();
-    this.#queued = [];
-    for (const call of lost) this.#onResponse(call, null);
+    this.#sending.clear();
+    for (const { call } of lost) this.#onResponse(call, null);
   }
 
   #sendWindowUpdate(bytes: number): void {

@@ -57,6 +57,22 @@ test('the etcd target sends valid gRPC calls and respects HTTP/2 flow control', 
   );
 });
 
+test('the etcd target splits a value that exceeds a frame and the window of a stream', async (t) => {
+  const endpoint = await fakeEtcd(t);
+  const puts = Array.from({ length: 8 }, (_, id) => ({ id, op: 'put' as const, key: `key-${id}` }));
+  const failures: (string | null)[] = [];
+  await new Promise<void>((resolve) => {
+    const onComplete = (_id: number, failure: string | null): void => {
+      if (failures.push(failure) === puts.length) resolve();
+    };
+    void openTarget(endpoint, { op: 'put', keys: 1, size: 100_000 }, onComplete).then((target) => {
+      t.teardown(() => target.close());
+      target.send(puts);
+    });
+  });
+  t.deepEqual(failures, Array(puts.length).fill(null));
+});
+
 test('a driver process loads the etcd target from its module URL', async (t) => {
   const job = {
     endpoint: await fakeEtcd(t),

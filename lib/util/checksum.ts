@@ -12,3 +12,31 @@ export function checksum(bytes: Uint8Array, seed = 0): number {
 export function checksumRange(bytes: Uint8Array, start: number, end: number): number {
   return crc32(bytes.subarray(start, end));
 }
+
+/**
+ * Returns the CRC-32 of two byte sequences in a row, given the CRC-32 of each. It takes about as long
+ * as computing the checksum of a few kilobytes. This is zlib's `crc32_combine`, which Node.js lacks.
+ */
+export function combineChecksums(first: number, second: number, secondBytes: number): number {
+  let shifted = first;
+  // Appending n bytes multiplies the checksum by x^(8n), which is built by repeated squaring.
+  for (let rest = secondBytes, power = X_TO_THE_8; rest > 0; rest >>>= 1) {
+    if (rest & 1) shifted = multiply(shifted, power);
+    power = multiply(power, power);
+  }
+  return (shifted ^ second) >>> 0;
+}
+
+/** In these polynomials, the highest bit is the coefficient of x^0. */
+const POLYNOMIAL = 0xedb8_8320 | 0;
+const X_TO_THE_8 = 0x0080_0000;
+
+/** Multiplies two polynomials modulo that of CRC-32. */
+function multiply(a: number, b: number): number {
+  let product = 0;
+  for (let rest = a | 0, term = b | 0; rest !== 0; rest <<= 1) {
+    product ^= term & (rest >> 31);
+    term = (term >>> 1) ^ (POLYNOMIAL & -(term & 1));
+  }
+  return product;
+}

@@ -61,6 +61,9 @@ export class Entry {
 export type EntryKind = Inlined<'noop' | 'command' | 'config' | 'clock'>;
 
 export const RECORD_HEADER_BYTES = 24;
+/** The position of the checksum field, which covers the rest of the record. */
+export const RECORD_CHECKSUM_AT = 4;
+export const RECORD_CHECKSUM_END = 8;
 const RECORD_FORMAT = 1;
 /** The entry kinds, indexed by their code in a record. The order is part of the format. */
 export const ENTRY_KINDS: readonly EntryKind[] = ['noop', 'command', 'config', 'clock'];
@@ -134,7 +137,7 @@ function writeHeader({ index, term, kind, run, start, end }: Entry): void {
   run[start + 11] = 0;
   writeU48LE(run, start + 12, term);
   writeU48LE(run, start + 18, index);
-  writeU32(run, start + 4, checksumRange(run, start + 8, end));
+  writeU32(run, start + RECORD_CHECKSUM_AT, checksumRange(run, start + RECORD_CHECKSUM_END, end));
 }
 
 const EMPTY_PAYLOAD = new Uint8Array(0);
@@ -166,9 +169,8 @@ export function readRecord(
   if (length < RECORD_HEADER_BYTES || length > recordBytesMax) return 'length';
   if (bytes.length - offset < length) return 'short';
   const end = offset + length;
-  if (readU32(bytes, offset + 4) !== checksumRange(bytes, offset + 8, end)) {
-    return 'checksum';
-  }
+  const sum = checksumRange(bytes, offset + RECORD_CHECKSUM_END, end);
+  if (readU32(bytes, offset + RECORD_CHECKSUM_AT) !== sum) return 'checksum';
   const kind = ENTRY_KINDS[bytes[offset + 8] as number];
   if (kind === undefined) return 'kind';
   if (bytes[offset + 9] !== RECORD_FORMAT) return 'format';

@@ -2,12 +2,14 @@ import {
   copyRecords,
   type Entry,
   peekRecord,
+  RECORD_CHECKSUM_AT,
+  RECORD_CHECKSUM_END,
   RECORD_HEADER_BYTES,
   recordBytes,
 } from '../../raft/log/entry.ts';
 import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../../raft/types.ts';
-import { checksum, checksumRange } from '../../util/checksum.ts';
+import { checksum, checksumRange, combineChecksums } from '../../util/checksum.ts';
 import { readU32, readU48LE, writeU32, writeU48LE } from '../../util/little-endian.ts';
 import { corruptLogError, type LogPosition, SECTOR_BYTES } from './segment.ts';
 
@@ -65,6 +67,8 @@ export const HEADER_BYTES = 96;
 export const FOOTER_BYTES = 16;
 const MAGIC = 0x42514d52;
 const FOOTER_MAGIC = 0x45514d52;
+/** From this size on, reusing the checksum of a record is clearly faster than reading the record. */
+const LARGE_RECORD_BYTES = 16 * 1024;
 
 export function batchBytes(entries: readonly Entry[]): number {
   const bytes = HEADER_BYTES + recordBytes(entries) + FOOTER_BYTES;
@@ -80,13 +84,30 @@ export function encodeBatch(header: NewHeader, entries: readonly Entry[], into: 
   const offset = copyRecords(entries, into, HEADER_BYTES);
   const end = into.length - FOOTER_BYTES;
   into.fill(0, offset, end);
-  const sum = checksum(into.subarray(0, end));
+  const sum = checksumBatch(into.subarray(0, end), entries);
   writeU32(into, end, sum);
   writeU48LE(into, end + 4, header.sequence);
   into[end + 10] = 0;
   into[end + 11] = 0;
   writeU32(into, end + 12, FOOTER_MAGIC);
   return sum;
+}
+
+/** Returns the CRC-32 of a batch up to its footer. Large records contribute their own checksums. */
+function checksumBatch(batch: Buffer, entries: readonly Entry[]): number {
+  let sum = 0;
+  let summedBytes = 0;
+  let offset = HEADER_BYTES;
+  for (const { bytes } of entries) {
+    if (bytes >= LARGE_RECORD_BYTES) {
+      sum = checksum(batch.subarray(summedBytes, offset + RECORD_CHECKSUM_END), sum);
+      const recordSum = readU32(batch, offset + RECORD_CHECKSUM_AT);
+      sum = combineChecksums(sum, recordSum, bytes - RECORD_CHECKSUM_END);
+      summedBytes = offset + bytes;
+    }
+    offset += bytes;
+  }
+  return checksum(batch.subarray(summedBytes), sum);
 }
 
 function encodeHeader(header: NewHeader, entries: readonly Entry[], into: Buffer): void {

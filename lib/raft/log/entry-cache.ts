@@ -1,5 +1,6 @@
 import type { Index } from '../types.ts';
 import {
+  concatRecords,
   decodeEntries,
   decodeEntry,
   type Entry,
@@ -72,6 +73,13 @@ export class EntryCache {
   push(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     const chunk = createChunk(entries);
+    // A chunk that fits no block would keep its buffer until only a full collection can free it.
+    if (chunk.bytes > BLOCK_BYTES_MAX && chunk.count > 1) {
+      const half = chunk.count >>> 1;
+      this.push(entries.slice(0, half));
+      this.push(entries.slice(half));
+      return;
+    }
     this.#chunks.push(chunk);
     this.#next += chunk.count;
     this.bytes += chunk.bytes;
@@ -136,7 +144,7 @@ export class EntryCache {
         bytes += chunk.bytes;
         continue;
       }
-      for (const entry of sliceChunk(chunk, from, this.#next)) {
+      for (const entry of viewChunk(chunk, from, this.#next)) {
         bytes += entry.bytes;
         if (bytes > bytesMax) return Math.max(from, entry.index - 1);
       }
@@ -190,7 +198,7 @@ export class EntryCache {
     for (const chunk of this.#chunks) {
       const end = chunk.first + chunk.count;
       if (chunk.bytes > excessBytes || end > upTo + 1) {
-        for (const { index, bytes } of sliceChunk(chunk, first, upTo + 1)) {
+        for (const { index, bytes } of viewChunk(chunk, first, upTo + 1)) {
           if (excessBytes <= 0) break;
           excessBytes -= bytes;
           first = index + 1;
@@ -293,21 +301,27 @@ function trimBefore(chunk: Chunk, first: Index): Chunk {
   };
 }
 
-/**
- * Returns the entries of `chunk` from `from` up to, but not including, `to`. Packed records are
- * copied, because their block will be reused.
- */
+/** Like `viewChunk`, but packed records are copied, because their block will be reused. */
 function sliceChunk(chunk: Chunk, from: Index, to: Index): readonly Entry[] {
+  const entries = viewChunk(chunk, from, to);
+  if (chunk.entries !== null || entries.length === 0) return entries;
+  return decodeEntries(Buffer.from(concatRecords(entries)), 0, entries.length);
+}
+
+/**
+ * Returns the entries of `chunk` from `from` up to, but not including, `to`. Packed entries are
+ * decoded in place, so they are valid only until the cache changes.
+ */
+function viewChunk(chunk: Chunk, from: Index, to: Index): readonly Entry[] {
   const start = Math.max(from, chunk.first);
   const end = Math.max(start, Math.min(to, chunk.first + chunk.count));
   const { entries, first, count } = chunk;
   if (entries === null) {
-    const offset = chunk.start + bytesBefore(chunk, start);
-    const records = (chunk.buffer as Buffer).subarray(
-      offset,
-      chunk.start + bytesBefore(chunk, end),
+    return decodeEntries(
+      chunk.buffer as Buffer,
+      chunk.start + bytesBefore(chunk, start),
+      end - start,
     );
-    return decodeEntries(Buffer.from(records), 0, end - start);
   }
   return end - start === count ? entries : entries.slice(start - first, end - first);
 }

@@ -1,5 +1,10 @@
 import test from 'ava';
-import { type Entry, makeEntries, recordBytes } from '../../../lib/raft/log/entry.ts';
+import {
+  concatRecords,
+  type Entry,
+  makeEntries,
+  recordBytes,
+} from '../../../lib/raft/log/entry.ts';
 import { EntryCache } from '../../../lib/raft/log/entry-cache.ts';
 import { fraction, nextRandom } from '../../../lib/util/random.ts';
 
@@ -53,4 +58,26 @@ test('the entry cache never evicts unapplied entries, even right after a snapsho
   const cache = new EntryCache(10, makeEntries(10, 1, 'command', Array(5).fill({ payload })));
   cache.evict(7, 0);
   t.is(cache.first, 10);
+});
+
+test('the entry cache releases the buffer of a large append when it packs the entries', (t) => {
+  const payloads = Array.from({ length: 25 }, (_, i) => ({ payload: Buffer.alloc(100_000, i) }));
+  const entries = makeEntries(1, 1, 'command', payloads);
+  const cache = new EntryCache(1, entries);
+  cache.pack(25);
+  t.false([...cache].some(({ run }) => run === entries[0]?.run));
+  t.true(concatRecords(cache.between(1, 25)).equals(concatRecords(entries)));
+  t.is(cache.lastIndexWithin(3, 1_000_000), 11);
+});
+
+test('entries that the cache has returned stay intact when their block is reused', (t) => {
+  const append = (index: number): readonly Entry[] =>
+    makeEntries(index, 1, 'command', [{ payload: Buffer.alloc(600_000, index) }]);
+  const cache = new EntryCache(1, [...append(1), ...append(2)]);
+  cache.pack(2);
+  const returned = cache.between(2, 2);
+  cache.dropBefore(3);
+  for (const index of [3, 4]) cache.push(append(index));
+  cache.pack(4);
+  t.true(concatRecords(returned).equals(concatRecords(append(2))));
 });

@@ -3,6 +3,7 @@ import { scanMap } from '../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../protocol/msgpack/walk.ts';
 import type { Authenticator, Principal } from './authenticator.ts';
 import { listenAt } from './listen.ts';
+import { countReceived } from './minor-collections.ts';
 import type { ClientMessage, ClientRoute, Network, NodeEndpoints } from './network.ts';
 import { receiveMessages } from './receive.ts';
 import { ReplyQueues, type ReplyQueuesOptions } from './reply-queues.ts';
@@ -31,6 +32,7 @@ export function openClientPort(context: Context, options: ClientPortOptions) {
   const replies = new ReplyQueues(socket, options);
   return {
     fromClients: receiveMessages(socket, (frames) => {
+      countReceived(frames);
       const message = readClientMessage(frames);
       if (message !== null) replies.onMessage(message.client);
       if (message === null || !authenticator?.serverKeyPair) return message;

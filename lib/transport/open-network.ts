@@ -8,6 +8,7 @@ import { ConnectionGate, readLowFileLimit } from './connection-gate.ts';
 import { returnContext, takeContext } from './context-pool.ts';
 import { EventPort } from './event-port.ts';
 import { listenAt, namedEndpoint, toBindAddress } from './listen.ts';
+import { countReceived } from './minor-collections.ts';
 import type {
   KeyringTarget,
   Network,
@@ -139,9 +140,10 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
   const isAuthorized = (route: Buffer): boolean =>
     !authenticator?.serverKeyPair || authenticator.isNode(route);
   return {
-    fromPeers: receiveMessages(peerSocket, ([route, ...frames]) =>
-      frames.length > 0 && isAuthorized(route as Buffer) ? frames : null,
-    ),
+    fromPeers: receiveMessages(peerSocket, ([route, ...frames]) => {
+      countReceived(frames);
+      return frames.length > 0 && isAuthorized(route as Buffer) ? frames : null;
+    }),
     heartbeats: links.heartbeats,
     links: links.links,
     setPeers: (peers) => links.set(peers),

@@ -43,9 +43,11 @@ export class RetainedBytes<Owner> {
     if (index === -1) return frames;
     const sampleBytes = Math.min(this.#unsampledBytes, bytes + SAMPLE_BYTES);
     this.#unsampledBytes = 0;
-    // Only ZeroMQ references this view, whatever else references the frame.
-    const view = (frames[index] as Uint8Array).subarray();
-    this.#registry.register(view, this.#watch({ owner, bytes: sampleBytes, isReleased: false }));
+    // Only ZeroMQ references this view, whatever else references the frame. The registry gets a token
+    // that lives as long as the view, because its targets survive every minor collection.
+    const token = {};
+    const view = Object.assign((frames[index] as Uint8Array).subarray(), { token });
+    this.#registry.register(token, this.#watch({ owner, bytes: sampleBytes, isReleased: false }));
     return frames.map((frame, i) => (i === index ? view : frame));
   }
 

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
+import { enableMinorCollections } from '../../transport/minor-collections.ts';
 
 const TUNE_AFTER_MS = 2000;
 
@@ -23,6 +24,7 @@ function tuneCollector(): void {
   setFlagsFromString('--heap-growing-percent=200');
   // So little survives a minor collection that waking helper threads costs more than the work.
   setFlagsFromString('--no-parallel-scavenge');
+  enableMinorCollections();
 }
 
 /**

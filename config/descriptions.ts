@@ -33,7 +33,8 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'wal.segmentBytes': 'The size of one write-ahead log segment. Segments are preallocated.',
   'db.historyRevs':
     'The number of changes retained for `changes` requests and for watchers that reconnect.',
-  'db.historyBytes': 'The maximum total size of the keys and values in the retained changes.',
+  'db.historyBytes':
+    'The maximum total size of the keys and values in the retained changes. A small disk keeps less (docs/disk-space.md).',
   'db.quotaBytes':
     'The limit on the total size of all keys, values and jobs, or 0 for no limit. A write that would exceed it is rejected with `NO_SPACE`.',
   'db.memtableBytes':
@@ -41,10 +42,11 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'snapshot.everyEntries':
     'A node takes a snapshot after this many log entries, or less often if its database exceeds 4 MiB.',
   'snapshot.everyBytes':
-    'A node takes a snapshot after this many bytes of log entries, if that comes before snapshot.everyEntries.',
+    'A node takes a snapshot after at most this many bytes of log entries, and sooner if its data or its disk is small.',
   'snapshot.keepEntries':
     'The number of entries before a snapshot that stay in the log, so that a lagging follower can catch up without the snapshot.',
-  'snapshot.keepBytes': 'The maximum total size of the entries that snapshot.keepEntries retains.',
+  'snapshot.keepBytes':
+    'The maximum total size of the entries that snapshot.keepEntries retains. A node keeps less if its data or its disk is small.',
   'snapshot.chunkBytes':
     'The maximum size of the chunks in which the leader sends a snapshot. Up to eight chunks are in flight.',
   'client.valueBytes':

@@ -99,12 +99,13 @@ function receiveHeartbeats(
 
 /** Holds back the leader's entries while this node's disk has no room for them. */
 export function gateEntries(
-  { clock, space }: RaftContext,
+  context: RaftContext,
   raftMessage$: Inbound['raftMessage$'],
 ): Inbound['raftMessage$'] {
+  const { space } = context;
   if (!space) return raftMessage$;
   return stage((out) => {
-    const gate = new EntryGate(clock, space.gauges, (input) => out.next(input));
+    const gate = new EntryGate(context, space.gauges, (input) => out.next(input));
     return raftMessage$.pipe(
       effect((input) => gate.receive(input)),
       finalize(() => gate.stop()),

@@ -16,6 +16,13 @@ function isGrowing({ op }: { readonly op: string }): boolean {
   return findOperation(op, true)?.mayGrow ?? false;
 }
 
+/** Returns whether a write comes from a producer. One that also acknowledges a job is a worker's. */
+export function isPublish(request: Request): boolean {
+  if (request.op !== 'txn') return request.op === 'queue.publish';
+  const ops = outlineSteps(request).map(({ op }) => op);
+  return ops.includes('queue.publish') && !ops.includes('queue.ack');
+}
+
 /** Like `mayGrow`, but lets workers drain the queues, within limits on the space that they take. */
 export function mayGrowDatabase({ catalog }: QueueStore, request: Request): boolean {
   // A worker needs a lease. `client.leases` bounds the space of leases.

@@ -8,6 +8,7 @@ import {
   removeMember,
   SET_DATA,
 } from './advice.ts';
+import { formatBytes } from './bytes.ts';
 import { printable } from './characters.ts';
 import type { LogFields } from './logger.ts';
 
@@ -134,15 +135,15 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'node {to} is not catching up: sending it another snapshot ' +
     '(attempt {attempt}, entry {index}, {bytes} bytes)',
   'snapshot.retaining':
-    'node {to} is catching up slowly: keeping {entries} more log entries ({bytes} bytes) for it ' +
+    'node {to} is catching up slowly: keeping {entries} more log entries ({bytes:size}) for it ' +
     'than snapshot.keepEntries and snapshot.keepBytes allow; watch the free disk space',
   'snapshot.sent': 'finished sending the snapshot at entry {index} to node {to}',
   'snapshot.lost':
     'stopped sending the snapshot at entry {index} to node {to}, because it was deleted or the ' +
     'node had no space for it; sending a newer one',
   'snapshot.no-space':
-    'no space for the snapshot at entry {index} ({bytes} bytes): receiving and installing it ' +
-    'needs {required} bytes, but {free} are free; this node waits until you free up space',
+    'no space for the snapshot at entry {index} ({bytes:size}): receiving and installing it ' +
+    'needs {required:size}, but {free:size} are free; this node waits until you free up space',
   'snapshot.interrupted': 'paused receiving the snapshot at entry {index}: {reason}',
   'snapshot.received': 'received the snapshot at entry {index} from node {from}',
   'snapshot.damaged':
@@ -156,15 +157,27 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     true: 'database: {note}; check the disk and the memory of this host',
     otherwise: 'database: {note}',
   },
-  'database.defragmented': 'defragmented the database file from {before} to {after} bytes',
+  'database.defragmented': 'defragmented the database file from {before:size} to {after:size}',
+  'space.low':
+    'the data takes {data:size} of the {limit:size} that this disk can hold; publishes end at 90%, ' +
+    'and other growing writes at 100%. Delete keys or jobs, free up space, or enlarge the disk',
   'space.full':
-    'the disk is nearly full ({free} bytes free, {required} required), so this node may fall ' +
-    'behind, and growing writes get NO_SPACE unless a quorum has space; free up space, or delete keys or jobs',
-  'space.available': 'the disk has space again ({free} bytes free, {required} required)',
+    'the disk is full (the data takes {data:size} of {limit:size}; {free:size} free, {required:size} ' +
+    'required), so this node may fall behind, and growing writes get NO_SPACE unless a quorum has ' +
+    'space; delete keys or jobs, free up space, or enlarge the disk',
+  'space.available':
+    'the disk has space again (the data takes {data:size} of {limit:size}; {free:size} free, ' +
+    '{required:size} required)',
+  'space.follower':
+    'node {node} has no room to catch up, so this leader trims its log and change history until its ' +
+    'snapshot fits in {installable:size}; free up space on that node, or enlarge its disk',
+  'quota.low':
+    'the stored data takes {stored:size} of the quota of {quota:size}; publishes end at 90%, and ' +
+    'other writes that add data at 100%. Delete keys or jobs, or raise db.quotaBytes',
   'quota.reached':
-    'the stored data ({stored} bytes) has reached the quota of {quota} bytes, so writes that add ' +
-    'data are rejected with NO_SPACE; delete keys or jobs, or raise db.quotaBytes',
-  'quota.available': 'the stored data ({stored} bytes) is within the quota of {quota} bytes again',
+    'the stored data ({stored:size}) is at the limit that the quota of {quota:size} sets, so writes ' +
+    'that add data are rejected with NO_SPACE; delete keys or jobs, or raise db.quotaBytes',
+  'quota.available': 'the stored data ({stored:size}) is within the quota of {quota:size} again',
   'database.differs':
     'database mismatch: node {node} differs from this node after entry {index}. ' +
     'Compare both with the other nodes, remove the one that differs from the rest, ' +
@@ -415,9 +428,10 @@ export function formatLogMessage(
   const { suppressed } = fields;
   const noun = suppressed === 1 ? 'message' : 'messages';
   const suffix = suppressed === undefined ? '' : ` ({suppressed} similar ${noun} suppressed)`;
-  const text = (template + suffix).replace(/\{(\w+)\}/g, (_, name: string) => {
+  const text = (template + suffix).replace(/\{(\w+)(:size)?\}/g, (_, name: string, isSize) => {
+    const value = fields[name];
     usedFields.add(name);
-    return formatLogValue(fields[name]);
+    return isSize && Number.isFinite(value) ? formatBytes(value as number) : formatLogValue(value);
   });
   const rest = Object.entries(fields).filter(
     ([name, value]) => !usedFields.has(name) && value !== undefined,

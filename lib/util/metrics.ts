@@ -111,7 +111,10 @@ export const METRICS = {
     'Available space on the file system that holds the data directory, in bytes.',
   raftmq_disk_size_bytes: 'Total size of the file system that holds the data directory, in bytes.',
   raftmq_disk_required_bytes:
-    'Free space below which growing writes are rejected because of this node, in bytes.',
+    'Free space that this node keeps for a flush, its next snapshot and deletes, in bytes.',
+  raftmq_disk_data_bytes: 'Size of the live data on the disk of this node, in bytes.',
+  raftmq_disk_data_limit_bytes:
+    'Size of the live data at which the disk of this node is full, in bytes. Publishes end at 90%.',
   raftmq_no_space:
     'Whether growing writes are rejected because this node has reached a limit, by limit.',
   raftmq_database_file_bytes: 'Size of the database file, in bytes.',

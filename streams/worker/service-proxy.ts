@@ -99,7 +99,7 @@ export class ServiceProxy implements RecoverableStateMachine {
     failed: (error) => this.fail(deserializeError(error)),
     load: ({ from, bytesMax }) => this.#context.log.read(from, bytesMax).then(packEntries),
     takeSnapshot: async () => (await this.#snapshots?.take()) ?? null,
-    discardRetained: async () => (await this.#snapshots?.discardRetained()) ?? 0,
+    discardRetained: async () => this.#snapshots?.discardRetained(),
     openDownload: async () => (await this.#snapshots?.openDownload()) ?? null,
     readDownload: async (range) =>
       withCopiedBytes((await this.#snapshots?.readDownload(range)) ?? null),

@@ -132,7 +132,10 @@ smallDiskTest(
     };
     await grow();
     cluster.join(2, 1);
-    await cluster.waitForLog(2, /no space for the snapshot .* needs \d+ bytes, but \d+ are free/);
+    await cluster.waitForLog(
+      2,
+      /no space for the snapshot .* needs [\d.]+ MiB, but [\d.]+ MiB are free/,
+    );
     await waitForLimit(cluster.singleNodeClient(1), 'disk');
     // The waiting transfer must neither block writes nor keep the leader from compacting its log.
     const snapshot = await grow();

@@ -20,7 +20,9 @@ export type FileCopy = {
 
 /** The file below the write-back cache. The simulator replaces it. */
 export type MeasuredFile = {
-  measure(): Pick<StorageUsage, 'fileBytes' | 'usedBytes'>;
+  measure(): Pick<StorageUsage, 'fileBytes' | 'usedBytes'> & {
+    readonly tables: ReadonlyMap<string, number>;
+  };
   /** Lets other work run between two steps of a long job. */
   pause(): Promise<void>;
 };
@@ -59,11 +61,13 @@ export class LmdbMaintenance implements ManagedStorage {
     const openFile = this.#getOpenFile();
     if (openFile === null || this.#isStopped) return null;
     const { bufferedBytes, journalBytes, memtableBytes, hasUnflushedDeletes } = openFile.tables;
-    const { state, queues } = openFile.stateMachine.context.database;
+    const { queues } = openFile.stateMachine.context.database;
+    const { fileBytes, usedBytes, tables } = openFile.file.measure();
     return {
-      ...openFile.file.measure(),
-      journalBytes,
-      historyBytes: state.changeLog.bytes,
+      fileBytes,
+      usedBytes,
+      journalBytes: tables.get('keys journal') ?? 0,
+      historyBytes: tables.get('history') ?? 0,
       // The journal has every write to a key, but only the last one is flushed.
       unflushedBytes: bufferedBytes + Math.min(journalBytes, memtableBytes) * PAGE_OVERHEAD,
       copyBytes: this.#defragmentation?.copyBytes ?? 0,

@@ -28,7 +28,12 @@ const CONVERSION_STEP = { rows: 1024, bytes: 256 << 10 };
 /** Receives a write. `value` is null for a removal. The buffers are valid only during the call. */
 export type WriteObserver = (table: string, key: Uint8Array, value: Uint8Array | null) => void;
 
-type FileSize = { readonly fileBytes: number; readonly usedBytes: number };
+type FileSize = {
+  readonly fileBytes: number;
+  readonly usedBytes: number;
+  /** The part of `usedBytes` that each table takes. */
+  readonly tables: ReadonlyMap<string, number>;
+};
 
 export type CopyOptions = {
   /** If set, the copy has the format that older releases read. */
@@ -153,17 +158,21 @@ export class LmdbStore implements Tables {
   #readSize(): FileSize {
     try {
       const { root, lastPageNumber } = this.#env.getStats() as Stats;
-      let pages = 0;
-      for (const { databases } of this.#tables.values()) {
+      const tables = new Map<string, number>();
+      let usedBytes = 0;
+      for (const [name, { databases }] of this.#tables) {
+        let pages = 0;
         for (const database of [databases.rows, databases.heads]) {
           const stats = database.getStats() as TableStats;
           pages += stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
         }
+        tables.set(name, pages * root.pageSize);
+        usedBytes += pages * root.pageSize;
       }
       // A file that was rebuilt in place extends beyond its last page.
       const size = statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0;
       const fileBytes = Math.max(size, (lastPageNumber + 1) * root.pageSize);
-      return { fileBytes, usedBytes: pages * root.pageSize };
+      return { fileBytes, usedBytes, tables };
     } catch (error) {
       throw this.#translateError(error);
     }

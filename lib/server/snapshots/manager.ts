@@ -15,7 +15,7 @@ export type SnapshotService = {
   /** Takes a snapshot of everything applied so far. Resolves to null if none can be taken. */
   readonly take: () => Promise<Snapshot | null>;
   /** See `Snapshotter.discardRetained`. */
-  readonly discardRetained: () => Promise<number>;
+  readonly discardRetained: () => Promise<void>;
   /** Like `take`, but also pins the snapshot for `readDownload`. */
   readonly openDownload: () => Promise<Snapshot | null>;
   /** Resolves to null if the snapshot is gone or damaged. */
@@ -38,6 +38,8 @@ export class SnapshotManager {
     const onEvent: SnapshotContext['onEvent'] = (event) => {
       context.onEvent(event);
       if (event.kind === 'lost') this.snapshotter.replace(event.snapshot);
+      // The transfer of an older snapshot may hold the space that the failed one needs.
+      if (event.kind === 'failed') for (const it of this.#senders.values()) it.abortIfOutdated();
     };
     this.#context = { ...context, onEvent };
     this.snapshotter = new Snapshotter(this.#context);

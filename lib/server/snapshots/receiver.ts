@@ -2,15 +2,14 @@ import { isSameSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
-import { computeInstallRoom } from '../service/space/budget.ts';
-import { isFullDisk } from '../service/space/reclaimer.ts';
+import { isNoSpaceError } from '../../storage/space/volume.ts';
+import { computeInstallable } from '../service/space/budget.ts';
+import { RETRY_MS } from '../service/space/intervals.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { SnapshotEvent } from './events.ts';
 
 /** The flow control window: the number of chunks that the leader may have in flight. */
 const CREDIT_CHUNKS = 8;
-/** The wait after a write has failed for lack of space. Resuming rewrites the partial file. */
-const RETRY_MS = 5000;
 
 /** A snapshot chunk from this node's current leader. */
 export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'InstallSnapshot'> };
@@ -20,7 +19,7 @@ export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'
  * at any other offset (after a loss, or because it is a duplicate, late, or from another snapshot)
  * is not written, and the reply asks the leader to resume at the expected offset.
  *
- * While the disk has no room for the snapshot (see `computeInstallRoom`), the replies grant no
+ * While the disk has no room for the snapshot (see `computeInstallable`), the replies grant no
  * credit. The leader then sends only probes, and the transfer continues once there is room.
  */
 export class SnapshotReceiver {
@@ -87,7 +86,8 @@ export class SnapshotReceiver {
       await download.write(chunk);
       return 'continue';
     } catch (reason) {
-      if (!isFullDisk(reason)) throw reason;
+      if (!isNoSpaceError(reason)) throw reason;
+      // Resuming rewrites the partial file, so it is not tried at once.
       this.#retryAt = clock.now() + RETRY_MS;
       logger.warn('snapshot.interrupted', { index: snapshot.index, reason: reason.message });
       await this.#abandon();
@@ -99,15 +99,16 @@ export class SnapshotReceiver {
     const { space, store, logger, isBuiltInMachine } = this.#context;
     if (!space) return true;
     const disk = space.measure();
-    const fileBytes = isBuiltInMachine ? space.gauges.get('fileBytes') : null;
-    const [{ free }, required] = [disk, computeInstallRoom(disk, fileBytes).requiredFor(bytes)];
-    space.gauges.set({ awaitedBytes: free < required ? required : 0 });
+    const installable = computeInstallable(disk, isBuiltInMachine === true);
+    space.gauges.set({ awaitedSnapshot: bytes > installable ? bytes : 0 });
     // The room includes that of the previous snapshot.
-    if (free < required + disk.snapshots) await store.removeFallback();
-    if (free >= required) return true;
+    if (bytes + disk.snapshots > installable) await store.removeFallback();
+    if (bytes <= installable) return true;
     if (index === this.#reportedIndex) return false;
     this.#reportedIndex = index;
-    logger.error('snapshot.no-space', { index, bytes, free, required });
+    // Each further byte of a snapshot is stored twice, and enlarges the shares that must stay free.
+    const required = disk.free + 3 * (bytes - installable);
+    logger.error('snapshot.no-space', { index, bytes, free: disk.free, required });
     return false;
   }
 
@@ -145,7 +146,7 @@ export class SnapshotReceiver {
   #clear(): void {
     this.#current = null;
     this.#context.transfers.incoming = null;
-    this.#context.space?.gauges.set({ awaitedBytes: 0 });
+    this.#context.space?.gauges.set({ awaitedSnapshot: 0 });
   }
 
   #reply(

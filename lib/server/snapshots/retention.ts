@@ -3,12 +3,26 @@ import type { Index } from '../../raft/types.ts';
 import { findTailBoundary, type LogStore } from '../../storage/log-store.ts';
 import type { SpaceGauges } from '../service/space/gauges.ts';
 
+/** A log of this size is cheap to keep and to replay, however small the data is. */
+export const SMALL_LOG_BYTES = 64 << 20;
 /**
- * For followers that catch up from a snapshot, a leader keeps at most this much more log, or this
- * many times the size of the snapshot. A follower that falls further behind starts over.
+ * For followers that catch up from a snapshot, a leader keeps at most this many times its size of
+ * further log. A follower that falls further behind starts over.
  */
-const CATCH_UP_BYTES = 256 << 20;
 const CATCH_UP_SNAPSHOTS = 4;
+
+/**
+ * Returns the most log that a node keeps before, and after, a snapshot of this size. Beyond that,
+ * sending or taking a snapshot is cheaper, or the log would exceed its share of the disk.
+ */
+export function computeLogLimits(
+  snapshotBytes: number,
+  gauges?: SpaceGauges,
+): { readonly before: number; readonly after: number } {
+  const half = (gauges?.get('logLimit') || Number.POSITIVE_INFINITY) / 2;
+  const bytes = Math.max(SMALL_LOG_BYTES, snapshotBytes);
+  return { before: Math.min(half, bytes), after: Math.min(half, 2 * bytes) };
+}
 
 /** Returns how much of the log before `snapshot` the core may keep (see `SnapshotCreated`). */
 export function computeRetention(
@@ -17,16 +31,13 @@ export function computeRetention(
   keepBytes: number,
   gauges?: SpaceGauges,
 ): { readonly retentionIndex: Index; readonly limitIndex: Index } {
-  const limitBytes = keepBytes + Math.max(CATCH_UP_BYTES, CATCH_UP_SNAPSHOTS * bytes);
-  if (gauges?.get('isReclaiming') !== 1) {
-    return {
-      retentionIndex: computeRetentionIndex(index, log, keepBytes),
-      limitIndex: computeRetentionIndex(index, log, limitBytes),
-    };
-  }
-  const spareBytes = Math.min(limitBytes, gauges.get('spareBytes'));
-  const limitIndex = spareBytes > 0 ? computeRetentionIndex(index, log, spareBytes) : index;
-  return { retentionIndex: index, limitIndex };
+  if (gauges?.get('isReclaiming') === 1) return { retentionIndex: index, limitIndex: index };
+  const { before } = computeLogLimits(bytes, gauges);
+  const limitBytes = keepBytes + CATCH_UP_SNAPSHOTS * Math.max(SMALL_LOG_BYTES, bytes);
+  return {
+    retentionIndex: computeRetentionIndex(index, log, Math.min(keepBytes, before)),
+    limitIndex: computeRetentionIndex(index, log, limitBytes),
+  };
 }
 
 /**

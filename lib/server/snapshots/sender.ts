@@ -82,13 +82,21 @@ export class SnapshotSender {
     this.#context.transfers.outgoing.delete(this.action.to);
   }
 
+  /** Ends the transfer if there is a newer snapshot, which the core then sends instead. */
+  abortIfOutdated(): void {
+    if (!this.#isStopped && this.#isOutdated) this.#finish(false);
+  }
+
+  get #isOutdated(): boolean {
+    return (this.#context.store.newest?.index ?? 0) > this.action.snapshot.index;
+  }
+
   onReply({ index, checksum, offset, granted, result }: Message<'InstallSnapshotReply'>): void {
     const { snapshot } = this.action;
     if (this.#isStopped || index !== snapshot.index || checksum !== snapshot.checksum) return;
     if (result === 'complete') return this.#finish(true);
     // The log is kept for a transfer, so one that waits for disk space must not hold it back.
-    const isOutdated = (this.#context.store.newest?.index ?? 0) > snapshot.index;
-    if (granted <= offset && isOutdated) return this.#finish(false);
+    if (granted <= offset && this.#isOutdated) return this.#finish(false);
     if (offset > this.#progress.done) this.#acknowledge(offset, result === 'continue');
     // The follower has discarded data, after a failed checksum or a restart.
     else if (result === 'resume' && offset < this.#progress.done) this.#rewind(offset);

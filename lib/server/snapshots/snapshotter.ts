@@ -1,11 +1,12 @@
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { configurationAt } from '../../raft/state/configurations.ts';
 import type { Index, Millis } from '../../raft/types.ts';
-import { StorageError, UnsupportedValueError } from '../../util/errors.ts';
+import { isNoSpaceError } from '../../storage/space/volume.ts';
+import { UnsupportedValueError } from '../../util/errors.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
 import { Timer } from '../timer.ts';
 import type { SnapshotContext } from './context.ts';
-import { computeRetention } from './retention.ts';
+import { computeLogLimits, computeRetention, SMALL_LOG_BYTES } from './retention.ts';
 
 /** A snapshot up to this size is cheap enough to take every `everyEntries` entries. */
 const SMALL_SNAPSHOT_BYTES = 4 << 20;
@@ -14,11 +15,6 @@ const SMALL_SNAPSHOT_BYTES = 4 << 20;
  * so that snapshots remain a small share of the total work.
  */
 const LOG_GROWTH_FACTOR = 4;
-/**
- * The required log growth is capped at this size or a quarter of the snapshot, whichever is larger,
- * because all of it must be replayed after a power failure.
- */
-const LOG_GROWTH_CAP_BYTES = 64 << 20;
 /**
  * The cooldown after a large snapshot, as a multiple of its duration. It caps snapshots at 10% of
  * the time.
@@ -60,7 +56,7 @@ export class Snapshotter {
    *
    * A snapshot copies the whole database, however little has changed, so the required log growth
    * rises with the snapshot size. A cooldown spaces out large snapshots under heavy load. Reaching
-   * `everyBytes` overrides both rules.
+   * `everyBytes` or the limit of the log overrides both rules.
    */
   takeIfDue(): void {
     const { clock, stateMachine, log, store, transfers, everyEntries, everyBytes } = this.#context;
@@ -72,9 +68,11 @@ export class Snapshotter {
     const snapshotBytes = store.newest?.bytes ?? 0;
     const requiredBytes = Math.min(
       LOG_GROWTH_FACTOR * (snapshotBytes - SMALL_SNAPSHOT_BYTES),
-      Math.max(LOG_GROWTH_CAP_BYTES, snapshotBytes / 4),
+      // All of it must be replayed after a power failure.
+      Math.max(SMALL_LOG_BYTES, snapshotBytes / 4),
     );
-    const isOverdue = newBytes >= everyBytes;
+    const { after } = computeLogLimits(snapshotBytes, this.#context.space?.gauges);
+    const isOverdue = newBytes >= Math.min(everyBytes, after);
     if (!isOverdue && (newEntries < everyEntries || newBytes < requiredBytes)) return;
     const cooldownMs = isOverdue ? 0 : this.#cooldownUntil - clock.now();
     if (cooldownMs <= 0) this.take().catch(() => undefined);
@@ -116,18 +114,14 @@ export class Snapshotter {
     return snapshot !== null && snapshot.index < applied ? this.take() : snapshot;
   }
 
-  /**
-   * Discards the previous snapshot, and the log before the newest one, which needs no free space.
-   * Resolves to the size of the entries that a new snapshot would cover in addition.
-   */
-  discardRetained(): Promise<number> {
-    const { store, log, stateMachine } = this.#context;
+  /** Discards the previous snapshot, and the log before the newest one, which needs no free space. */
+  discardRetained(): Promise<void> {
+    const { store, stateMachine } = this.#context;
     return this.#queue.run(async () => {
       await store.removeFallback();
       const { newest } = store;
       // The core must not hear of a received snapshot in this way before it has installed it.
       if (newest && newest.index <= stateMachine.applied) this.#announce('retention', newest);
-      return log.bytesAfter(newest?.index ?? 0) - log.bytesAfter(stateMachine.applied);
     });
   }
 
@@ -143,9 +137,13 @@ export class Snapshotter {
     if (stateMachine.applied === 0 || stateMachine.applied === previous?.index) return previous;
     const startedAt = clock.now();
     // A node that is short of space keeps neither an older snapshot nor the log before the new one.
-    const isReclaiming = this.#context.space?.gauges.get('isReclaiming') === 1;
+    const gauges = this.#context.space?.gauges;
+    const isReclaiming = gauges?.get('isReclaiming') === 1;
+    // The free space that a node keeps for a snapshot includes that of the older one.
+    const needsRoom =
+      gauges && gauges.get('free') < gauges.get('required') + (previous?.bytes ?? 0);
     try {
-      if (isReclaiming) await store.removeFallback();
+      if (isReclaiming || needsRoom) await store.removeFallback();
       const snapshot = await store.create((index) => configurationAt(getStatus(), index));
       if (isReclaiming) await store.removeFallback();
       this.#startCooldown(snapshot, startedAt);
@@ -154,9 +152,8 @@ export class Snapshotter {
       return snapshot;
     } catch (reason) {
       this.#failedAtIndex = stateMachine.applied;
-      const isDiskFull = reason instanceof StorageError && reason.code === 'FULL';
       // The log still holds the state, so the node can keep serving without a snapshot.
-      if (!isDiskFull && !(reason instanceof UnsupportedValueError)) {
+      if (!isNoSpaceError(reason) && !(reason instanceof UnsupportedValueError)) {
         onError(reason);
         throw reason;
       }

@@ -75,7 +75,7 @@ export type RaftMethods = {
   load(range: { readonly from: Index; readonly bytesMax: number }): Promise<TransferableBytes>;
   /** The remaining methods call those of the `SnapshotStage`. */
   takeSnapshot(): Promise<Snapshot | null>;
-  discardRetained(): Promise<number>;
+  discardRetained(): Promise<void>;
   installSnapshot(snapshot: Snapshot): Promise<void>;
   openDownload(): Promise<Snapshot | null>;
   readDownload(range: SnapshotRange): Promise<Uint8Array | null>;

@@ -20,7 +20,8 @@ export function createSimSpace(
   const common = { gauges: new SpaceGauges(), quotaBytes, volumeId: `disk ${id}` };
   const volume = storage.sized?.volume;
   if (volume) {
-    const measure = () => measureDisk(volume, storage.disk.files, storage.snapshots.files);
+    const { disk, snapshots } = storage;
+    const measure = () => measureDisk(volume, disk.files, snapshots.files, storage.databaseBytes);
     return { ...common, measure };
   }
   const hasFault = plan.actions.some(({ fault }) => fault === 'full');
@@ -32,6 +33,8 @@ export function createSimSpace(
       size: DISK_BYTES,
       isExhausted: false,
       log: 0,
+      oldLog: 0,
+      database: 0,
       snapshots: 0,
       newestSnapshot: 0,
     }),

@@ -76,6 +76,11 @@ export class SimStorage {
     this.#tables = this.#createTables();
   }
 
+  /** The size of the database file, and of the copy that a defragmentation is writing. */
+  get databaseBytes(): number {
+    return this.#tables.fileBytes + (this.sized?.copyBytes ?? 0);
+  }
+
   #createTables(): MemoryTables {
     return new MemoryTables({
       pause: () => new Promise((resolve) => this.#host.clock.defer(resolve)),

@@ -10,6 +10,7 @@ import {
   updateByCopy,
   type ValueHead,
 } from '../../kv/engine/store.ts';
+import type { MeasuredFile } from '../../kv/lmdb/maintenance.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { isFull } from '../../storage/space/volume.ts';
@@ -68,8 +69,9 @@ export class MemoryTables implements Tables {
     return isFull(this.host.getDisk()?.volume) ? this.fileBytes : 0;
   }
 
-  measure(): { readonly fileBytes: number; readonly usedBytes: number } {
-    return { fileBytes: this.fileBytes, usedBytes: this.usedBytes };
+  measure(): ReturnType<MeasuredFile['measure']> {
+    const tables = new Map([...this.#tables].map(([name, table]) => [name, table.usedBytes]));
+    return { fileBytes: this.fileBytes, usedBytes: this.usedBytes, tables };
   }
 
   #sum(field: 'usedBytes' | 'writtenBytes'): number {

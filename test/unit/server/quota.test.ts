@@ -37,25 +37,39 @@ test('a release is charged the reasons of all its jobs', async (t) => {
   const { leader, offer, take } = await setUp(t, 1000);
   const release = take({ as: 'dead', reason: LONG_REASON });
   leader.lead();
-  leader.setWritable(500_000);
+  leader.setWritable(700_000);
   t.deepEqual([offer(release), offer(put('a', 1))], ['ok', 'BUSY']);
 });
 
-test('a full disk accepts a limited number of releases, and none with a long reason', async (t) => {
-  const { leader, offer, take } = await setUp(t, 6000);
-  const releases = Array.from({ length: 6 }, () => take({ as: 'dead', reason: 'short' }));
-  const last = releases.pop() as TestRequest;
+test('a full disk accepts small releases, unless they would take the room for a snapshot', async (t) => {
+  const { leader, offer, take } = await setUp(t, 2000);
+  const release = take({ as: 'dead', reason: 'short' });
+  const one = { ...release, ids: (release['ids'] as number[]).slice(0, 1) };
   leader.lead();
   leader.setWritable(0);
-  t.is(offer({ ...last, reason: LONG_REASON }), 'NO_SPACE');
-  t.deepEqual(releases.map(offer), ['ok', 'NO_SPACE', 'NO_SPACE', 'NO_SPACE', 'NO_SPACE']);
-  const snoozes = releases.slice(1, 3).map((it) => ({ ...it, as: 'unused', delay: 1000 }));
-  t.deepEqual(snoozes.map(offer), ['ok', 'NO_SPACE'], 'a delayed job needs fewer rows');
-  t.is(offer({ ...last, as: 'unused' }), 'ok');
-  leader.applyPending();
-  leader.setWritable(1 << 20);
+  const rejected = [release, { ...one, reason: LONG_REASON }, { ...release, as: 'retry' }];
+  t.deepEqual(rejected.map(offer), ['NO_SPACE', 'NO_SPACE', 'NO_SPACE']);
+  t.is(offer(one), 'ok');
+  leader.canCopy = true;
   leader.setWritable(0);
-  t.is(offer(releases[4] as TestRequest), 'ok', 'the limit starts again after there was space');
+  t.is(offer({ ...one, ids: (release['ids'] as number[]).slice(1, 2) }), 'NO_SPACE');
+  t.is(offer({ ...take({}), as: 'unused' }), 'ok');
+});
+
+test('publishes end a tenth before the quota, which workers can use', async (t) => {
+  const { leader, driver, lease, offer } = await setUp(t);
+  const publish = { op: 'queue.publish', queue: 'q', values: ['x'.repeat(1000)] };
+  leader.lead(100_000);
+  while (offer(publish) === 'ok') leader.applyPending();
+  t.true(leader.storedBytes > 88_000 && leader.storedBytes <= 90_000, `${leader.storedBytes}`);
+  t.regex(
+    String(leader.offer(txn([], [publish]))?.message),
+    /exceeds 90% of the quota of 97.7 KiB/,
+  );
+  const { claim, ids } = driver.take(lease, 1);
+  const next = { ...publish, queue: 'next', values: ['x'.repeat(4000)] };
+  t.is(offer(txn([], [{ op: 'queue.ack', queue: 'q', claim, ids }, next])), 'ok');
+  t.is(offer(put('result', 'x'.repeat(4000))), 'ok');
 });
 
 test('a full disk rejects takes while workers hold 10,000 jobs', async (t) => {
@@ -121,14 +135,17 @@ test('NO_SPACE advises freeing what the database holds', async (t) => {
   };
   t.is(
     advise(500),
-    'the write would add 1004 bytes to the 351 stored bytes (351 in queues), which exceeds the ' +
+    'the write would add 1004 bytes to the stored 351 bytes (351 bytes in queues), which exceeds the ' +
       'quota of 500 bytes; drain, purge or delete queues, or raise db.quotaBytes',
   );
   t.regex(String(advise(0)), /; drain, purge or delete queues, or free up space on that disk$/);
   driver.run('delete');
   t.regex(String(advise(500)), /quota of 500 bytes; raise db.quotaBytes$/);
   apply(leader.machine, put('key', 1));
-  t.regex(String(advise(500)), /\(4 in keys and values\).*; delete keys, or raise db.quotaBytes$/);
+  t.regex(
+    String(advise(500)),
+    /\(4 bytes in keys and values\).*; delete keys, or raise db.quotaBytes$/,
+  );
   t.regex(String(advise(0)), /; delete keys, or free up space on that disk$/);
 });
 

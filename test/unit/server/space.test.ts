@@ -3,11 +3,12 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { type DatabaseOptions, openDatabase } from '../../../lib/kv/open.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { decodePeerMessage, type PeerMessage } from '../../../lib/protocol/peer/envelope.ts';
 import type { Input } from '../../../lib/raft/input.ts';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import { computeBudget } from '../../../lib/server/service/space/budget.ts';
 import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
 import { type SpaceContext, SpaceManager } from '../../../lib/server/service/space/manager.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
@@ -16,6 +17,7 @@ import { manualClock } from '../../support/manual-clock.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import {
   apply,
+  enableVersion,
   enableVersion4,
   LIMITS,
   openSession,
@@ -26,7 +28,14 @@ import {
 const MIB = 1 << 20;
 const GIB = 1024 * MIB;
 const HISTORY = { revs: 100_000, bytes: 256 * MIB };
-const EMPTY_DISK = { isExhausted: false, log: 0, snapshots: 0, newestSnapshot: 0 };
+const EMPTY_DISK = {
+  isExhausted: false,
+  log: 0,
+  oldLog: 0,
+  database: 0,
+  snapshots: 0,
+  newestSnapshot: 0,
+};
 
 const put = (key: string, bytes = 1): TestRequest => ({ op: 'put', key, value: 'x'.repeat(bytes) });
 const remove = (key: string): TestRequest => ({ op: 'delete', key });
@@ -54,6 +63,7 @@ class Node {
   readonly gauges = new SpaceGauges();
   readonly manager: SpaceManager;
   readonly submitted: Input[] = [];
+  readonly logged: string[] = [];
   readonly #voters: readonly number[];
   readonly #machine: StateMachine;
   readonly #proposed: TestRequest[] = [];
@@ -71,12 +81,14 @@ class Node {
       return true;
     };
     const { gauges, clock } = this;
+    const log = (event: string): void => void this.logged.push(event);
     this.#machine = machine;
     this.#voters = voters;
     this.manager = new SpaceManager({
       clock,
       identity,
-      logger: SILENT,
+      logger: { ...SILENT, warn: log, error: log },
+      limits: { valueBytes: MIB } as SpaceContext['limits'],
       network: { toPeer } as unknown as SpaceContext['network'],
       stateMachine: machine,
       space: { gauges, quotaBytes, volumeId: `disk ${id}`, measure: () => this.disk },
@@ -110,6 +122,18 @@ class Node {
     return 'ok';
   }
 
+  /** Repeats a write while it gets `BUSY`, as a client does, and applies it. */
+  async offerUntilFinal(write: TestRequest): Promise<string> {
+    for (let attempt = 0; attempt < 1000; attempt += 1) {
+      this.clock.runDeferred();
+      const result = this.offer(write);
+      this.applyAll();
+      if (result !== 'BUSY') return result;
+      await setImmediate();
+    }
+    return 'BUSY';
+  }
+
   applyAll(): void {
     apply(this.#machine, ...this.#proposed.splice(0));
     this.manager.check();
@@ -123,30 +147,9 @@ class Node {
   }
 }
 
-test('the default accepts writes on a small disk, and on a large one with little free', (t) => {
-  for (const [size, free] of [
-    [16 * MIB, 12 * MIB],
-    [10_000 * GIB, GIB / 2],
-  ] as const) {
-    t.true(computeBudget({ ...EMPTY_DISK, size, free }, null, []).writable > MIB, `${size}`);
-  }
-});
-
-test('the budget keeps space for a snapshot of each node on the file system', (t) => {
-  const disk = {
-    ...EMPTY_DISK,
-    size: 10 * GIB,
-    free: 2.5 * GIB,
-    snapshots: GIB,
-    newestSnapshot: GIB,
-  };
-  t.true(computeBudget(disk, null, [GIB]).headroom > 0);
-  t.true(computeBudget(disk, null, [GIB, GIB]).headroom < 0);
-});
-
-test('a full disk rejects growing writes only, until there is clearly space again', async (t) => {
+test('a full disk rejects growing writes only, until there is space again', async (t) => {
   const node = new Node(enableVersion4((await open(t)).machine));
-  node.setFree(60 * MIB);
+  node.setFree(MIB);
   const growing: TestRequest[] = [
     put('a'),
     { op: 'cas', key: 'a', expect: { absent: true }, value: 1 },
@@ -165,15 +168,13 @@ test('a full disk rejects growing writes only, until there is clearly space agai
   for (const write of growing) t.is(node.offer(write), 'NO_SPACE', write.op);
   for (const write of others) t.is(node.offer(write), 'ok', write.op);
   t.like(node.gauges.status, { limit: 'disk', node: 1 });
-  node.setFree(70 * MIB);
-  t.is(node.offer(put('a')), 'NO_SPACE');
-  node.setFree(200 * MIB);
+  node.setFree(20 * MIB);
   t.is(node.offer(put('a')), 'ok');
 });
 
 test('writes between two measurements get BUSY before they can fill the disk', async (t) => {
   const node = new Node((await open(t)).machine);
-  node.setFree(80 * MIB);
+  node.setFree(26 * MIB);
   const results = Array.from({ length: 5 }, (_, i) => node.offer(put(`${i}`, 900_000)));
   t.deepEqual(results, ['ok', 'ok', 'ok', 'BUSY', 'BUSY']);
   node.applyAll();
@@ -225,13 +226,65 @@ test('a full leader transfers leadership only if a quorum has room', async (t) =
   }
 });
 
-test('overwritten values and history that can be trimmed do not count as required', async (t) => {
+test('overwritten values and the history do not count as data', async (t) => {
   const { machine, storage } = await open(t, { limits: { ...LIMITS, history: HISTORY } });
-  for (let i = 0; i < 400; i += 1) apply(machine, put(`${i % 50}`, 8000), put('large', 100_000));
-  const disk = { ...EMPTY_DISK, size: GIB, free: 200 * MIB };
-  const { required, margin, isLow } = computeBudget(disk, storage.usage, []);
-  t.true(required - margin < 16 * MIB, `${required - margin} bytes`);
-  t.true(isLow, 'the history must be trimmed while snapshots still fit');
+  const node = new Node(machine);
+  for (let i = 0; i < 200; i += 1) apply(machine, put(`${i % 50}`, 2100), put('large', 33_000));
+  await storage.flush();
+  node.applyAll();
+  const { data = 0 } = node.gauges.status;
+  t.true(data > 50 * 2100 + 33_000 && data < 300_000, `${data} bytes`);
+});
+
+test('publishes end first, then writes that add data, until a delete makes room', async (t) => {
+  const node = new Node(enableVersion((await open(t)).machine, NEWEST_VERSION));
+  node.setFree(24 * MIB);
+  const publish = { op: 'queue.publish', queue: 'q', values: ['x'.repeat(50_000)] };
+  const shares = [];
+  for (const write of [() => publish, (i: number) => put(`key ${i}`, 50_000)]) {
+    for (let i = 0; (await node.offerUntilFinal(write(i))) === 'ok'; i += 1);
+    const { data = 0, dataLimit = 0, limit } = node.gauges.status;
+    shares.push([Math.round((10 * data) / dataLimit), limit]);
+  }
+  t.deepEqual(shares, [
+    [9, 'disk'],
+    [10, 'disk'],
+  ]);
+  t.deepEqual(node.logged, ['space.low', 'space.full']);
+  t.is(await node.offerUntilFinal(put('key 0', 50_000)), 'ok');
+  t.is(await node.offerUntilFinal(put('key 0', 60_000)), 'NO_SPACE');
+  t.is(node.offer({ op: 'delete.range', prefix: 'key ' }), 'ok');
+  node.applyAll();
+  t.is(node.offer(put('new')), 'BUSY', 'the deletes are not flushed yet');
+  t.is(await node.offerUntilFinal(put('new')), 'ok');
+});
+
+test('a file that is being removed does not reduce the shares', async (t) => {
+  const node = new Node((await open(t)).machine);
+  const { dataLimit } = node.gauges.status;
+  const { free } = node.disk;
+  for (let i = 0; i < 10; i += 1) {
+    node.disk.free = i % 2 === 0 ? MIB : free;
+    node.clock.advance(400);
+    node.manager.check();
+    t.like(node.gauges.status, { dataLimit, limit: null });
+  }
+});
+
+test('the leader obeys the report of an older release, which has no data limit', async (t) => {
+  const leader = new Node((await open(t)).machine);
+  const sizes = { applied: 0, free: 9, required: 9, working: 9, writable: MIB, largestWrite: MIB };
+  const offerAfter = (report: object): string => {
+    const items = [{ internalId: 0, frame: pack(report) }];
+    leader.manager.onPeerMessage({
+      kind: 'ForwardReply',
+      from: 2,
+      items,
+    } as unknown as PeerMessage);
+    return leader.offer(put('a'));
+  };
+  const reports = [false, true].map((isFull) => ({ ...sizes, volume: 'other', isFull }));
+  t.deepEqual([...reports, {}].map(offerAfter), ['ok', 'NO_SPACE', 'ok']);
 });
 
 test('a full disk in a cluster of two blocks writes until its node has been silent', async (t) => {
@@ -328,24 +381,32 @@ test('defragmenting shrinks the file and keeps the writes that arrive meanwhile'
   ]);
 });
 
-test('a busy node defragments a mostly free file only if that gains over 1 GiB', async (t) => {
+test('a busy node defragments a mostly free file only if that gains much of its disk', async (t) => {
   for (const [usedBytes, fileBytes, expected] of [
     [100 * MIB, 900 * MIB, 0],
     [2 * GIB, 3.5 * GIB, 0],
-    [100 * MIB, 1200 * MIB, 1],
+    [100 * MIB, 2 * GIB, 1],
   ] as const) {
     let defragmentations = 0;
     const usage = { usedBytes, fileBytes, journalBytes: 0, historyBytes: 0, unflushedBytes: 0 };
     const defragment = async (): Promise<boolean> => {
       defragmentations += 1;
-      usage.fileBytes = usedBytes;
+      usage.fileBytes = usage.usedBytes;
       return true;
     };
-    const machine = { applied: 0, managedStorage: { usage, defragment, limitHistory: () => {} } };
-    const node = new Node(machine as unknown as StateMachine, { size: 100 * GIB });
+    const storage = {
+      get usage() {
+        usage.usedBytes += 4096;
+        return { ...usage };
+      },
+      defragment,
+      limitHistory: () => {},
+    };
+    const machine = { applied: 0, managedStorage: storage };
+    const node = new Node(machine as unknown as StateMachine, { size: 14 * GIB });
     for (let i = 0; i < 4; i += 1) {
       machine.applied += 10_000;
-      node.setFree(50 * GIB);
+      node.setFree(14 * GIB);
       await setImmediate();
     }
     t.is(defragmentations, expected, `${usedBytes} of ${fileBytes} bytes in use`);

@@ -135,7 +135,7 @@ test('a follower without room gets no chunk until it has room, and reports that 
   const source = new MemorySnapshots();
   const snapshot = source.add(createSnapshotFile(9, 1000));
   const [disk, gauges, logged] = [
-    { free: 1000, size: 1 << 30, log: 0, snapshots: 0, newestSnapshot: 0 },
+    { free: 1000, size: 1 << 30, log: 0, database: 0, snapshots: 0, newestSnapshot: 0 },
     new SpaceGauges(),
     [] as string[],
   ];
@@ -154,7 +154,7 @@ test('a follower without room gets no chunk until it has room, and reports that 
   };
   for (let i = 0; i < 5; i += 1) await probe();
   t.deepEqual([logged, from.sendResults], [['snapshot.no-space'], []]);
-  t.true(gauges.get('awaitedBytes') > disk.free);
+  t.is(gauges.get('awaitedSnapshot'), snapshot.bytes);
 
   // The leader moves on to a newer snapshot, so that it can compact its log.
   const newer = source.add(createSnapshotFile(20, 1000));
@@ -162,7 +162,7 @@ test('a follower without room gets no chunk until it has room, and reports that 
   t.deepEqual(from.sendResults, [false]);
   disk.free = 1 << 30;
   t.like(await exchange(createSender(source, newer), to), [{ kind: 'received' }]);
-  t.is(gauges.get('awaitedBytes'), 0);
+  t.is(gauges.get('awaitedSnapshot'), 0);
 });
 
 test('a snapshot sender never exceeds the credit granted by the follower', async (t) => {

@@ -134,9 +134,16 @@ function checkDecision(
   const isIdle = leader.pending.length === 0;
   const code = leader.offer(write)?.code ?? null;
   const change = `a ${write.op} that takes the total from ${before} to ${after} bytes`;
-  if (after <= Math.max(before, QUOTA_BYTES)) assert.equal(code, null, `${change} got ${code}`);
+  const limit = isProducer(write) ? 0.9 * QUOTA_BYTES : QUOTA_BYTES;
+  if (after <= Math.max(before, limit)) assert.equal(code, null, `${change} got ${code}`);
   else assert.ok(code === 'NO_SPACE' || (code === 'BUSY' && !isIdle), `${change} got ${code}`);
   return code as 'NO_SPACE' | 'BUSY' | null;
+}
+
+function isProducer(write: TestRequest): boolean {
+  const steps = [write, write['then'] ?? [], write['else'] ?? []].flat() as TestRequest[];
+  const has = (op: string): boolean => steps.some((step) => step.op === op);
+  return has('queue.publish') && !has('queue.ack');
 }
 
 function copyOf(machine: KvStateMachine): KvStateMachine {

@@ -28,8 +28,10 @@ export class Leader {
   readonly pending: TestRequest[] = [];
   readonly #directory: string;
   #guard!: SpaceGuard;
-  #disk = { writable: AMPLE_BYTES, isFull: false };
+  #disk = { writable: AMPLE_BYTES, largestWrite: AMPLE_BYTES };
   #lastId = 0;
+  /** False stands for a disk that another program has filled. */
+  canCopy = false;
 
   static async open(version = NEWEST_VERSION): Promise<Leader> {
     const directory = mkdtempSync(join(tmpdir(), 'raftmq-quota-'));
@@ -48,7 +50,7 @@ export class Leader {
   /** Starts a term. Until then, and while no write is pending, the test may write to `machine`. */
   lead(quotaBytes = 0): void {
     const context = { clock: this.clock, identity: { node: 1 }, stateMachine: this.machine };
-    const hooks = { quotaBytes, refresh: () => {}, onQuotaExceeded: () => {} };
+    const hooks = { quotaBytes, refresh: () => {}, onRejected: () => {}, isFlushing: () => false };
     this.#guard = new SpaceGuard({ ...context, ...hooks } as unknown as GuardContext);
     this.#guard.onStatusChange({ leader: 1, term: 1, last: this.machine.applied } as RaftStatus);
     this.#measure();
@@ -56,7 +58,7 @@ export class Leader {
 
   /** Reports that the disk has space for `writable` bytes of writes, or is full if that is 0. */
   setWritable(writable: number): void {
-    this.#disk = { writable, isFull: writable === 0 };
+    this.#disk = { writable, largestWrite: writable === 0 ? 0 : AMPLE_BYTES };
     this.#measure();
   }
 
@@ -104,10 +106,16 @@ export class Leader {
   }
 
   #measure(): void {
-    const sizes = { free: 0, required: 0, largestWrite: AMPLE_BYTES, ...this.#disk };
+    const sizes = {
+      free: 0,
+      required: 0,
+      dataLimit: AMPLE_BYTES,
+      canCopy: this.canCopy,
+      ...this.#disk,
+    };
     const reports = new Map([[1, { applied: this.machine.applied, ...sizes } as SpaceReport]]);
     const cluster = { self: 1, configuration: votersOnly([1]), running: new Set([1]), reports };
-    this.#guard.update({ ...cluster, isExhausted: false });
+    this.#guard.update({ ...cluster, data: 0, isExhausted: false });
   }
 }
 

@@ -1,165 +1,170 @@
+/** The division of a node's disk space. docs/disk-space.md states the rule for each share. */
 import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
+import { HEADROOM_BYTES, RESERVE_BYTES } from '../../../storage/space/volume.ts';
 import type { DiskUsage } from './node-space.ts';
 
-const MIB = 1 << 20;
-/** The margin for the log is this share of the file system, within the limits below. */
-const MARGIN_SHARE = 1 / 8;
-const MARGIN_BYTES_MIN = 2 * MIB;
-const MARGIN_BYTES_MAX = 64 * MIB;
-
-/** On a nearly full disk, the change history keeps this share of the free space, at least 1 MiB. */
-const HISTORY_SHARE = 1 / 64;
-
-/** A written byte is stored at once in the log, the table of keys and the change history. */
-const IMMEDIATE_COPIES = 3;
 /**
- * The most that a written byte takes from the headroom. Besides its immediate copies, it needs space
- * in two snapshots, each of which holds the keys and the history, and pages are not always full.
+ * The data and the history are stored three times: in the database, in the newest snapshot and in
+ * the next one. With the log and the margin, that leaves about an eighth of the space for garbage, so
+ * a node whose data is within its share can always make room by itself.
  */
-const TOTAL_COPIES = 8;
-/** A node with more headroom than this cannot run out of space between two checks. */
-const AMPLE_BYTES = 1024 * MIB;
-
-/** An install also needs a new log segment, and may add checksums to the rows of the database. */
-const INSTALL_OVERHEAD_BYTES = 2 * MIB;
-const DATABASE_GROWTH = 1.1;
-/** By the manual's rule, the data takes less than this share of a disk. */
 const DATA_SHARE = 1 / 5;
+const HISTORY_SHARE = 1 / 32;
+const LOG_SHARE = 1 / 8;
 const RECORDING_SHARE = 1 / 16;
+/** Publishes end at this part of a limit, so that workers can still finish the jobs. */
+const PRODUCER_SHARE = 0.9;
 
-export type InstallRoom = {
-  /** The size of the largest snapshot with which the node would not be full. */
-  readonly largest: number;
-  /** Returns the free space that a snapshot of this size needs. */
-  requiredFor(bytes: number): number;
+/**
+ * The most space that a written byte takes in the log, the history, the journal, partly filled pages
+ * and the next snapshot. A large value needs no journal and fills its pages, so it takes half of this.
+ */
+export const COPIES = 8;
+/** A node that can take this much more cannot run out of space between two ordinary checks. */
+export const AMPLE_BYTES = 64 << 20;
+
+export type BudgetOptions = {
+  /** The size of the files of each other node on the same file system. */
+  readonly neighbors?: readonly number[];
+  /** The highest recent result of `measureSpace`. By default, the current one is used. */
+  readonly space?: number;
+  /** The setting `client.valueBytes`. */
+  readonly valueBytes?: number;
+  /** False if the state machine cannot take a snapshot, so that the log cannot be compacted. */
+  readonly canCompact?: boolean;
 };
 
-/** How much a node's disk can still take. All sizes are in bytes. */
+/** The space that a defragmentation and a snapshot would free, or 0 if too little or none fits. */
+export type Gains = { readonly defragment: number; readonly snapshot: number };
+
+/** A node's shares, and what its disk can still take. All sizes are in bytes. */
 export type Budget = {
-  /** The expected size of the next snapshot. */
-  readonly snapshot: number;
-  /** The space that this node needs to flush its database and to take its next two snapshots. */
-  readonly working: number;
-  /** The space that is kept for the log, so that deletes can be committed. */
-  readonly margin: number;
-  /** The free space that all nodes on this file system need together. */
+  readonly space: number;
+  /** The live data, without the buffered writes. */
+  readonly data: number;
+  readonly dataLimit: number;
+  readonly historyLimit: number;
+  readonly logLimit: number;
+  /** The free space that a flush, the next snapshot and deletes need. */
   readonly required: number;
-  /** The free space beyond `required`. It is negative if space is short. */
-  readonly headroom: number;
-  /** The total size of the further writes that certainly fit. */
+  /** The total size of the further writes that certainly fit now. */
   readonly writable: number;
-  /**
-   * The total size of the further entries that a follower may store. It includes half of the margin,
-   * so that the leader stops before a follower does, but never the `working` space.
-   */
-  readonly logRoom: number;
-  /** The size of the log that a leader can afford to keep for its followers. */
-  readonly spare: number;
-  /** The size of the largest single write that the disk can store. */
+  /** The size of the largest write that fits once the garbage is reclaimed. It may be 0. */
   readonly largestWrite: number;
-  /** Whether other nodes need to know about this node's space. */
-  readonly isTight: boolean;
-  /** Whether the node should give up history and old log entries to make space. */
+  readonly gains: Gains;
+  /** Whether a copy of the database fits on the disk now. */
+  readonly canCopy: boolean;
+  /** Whether the node should reclaim its garbage. */
   readonly isLow: boolean;
-  /** Whether even the reserve is used up, so that no write of any kind can be accepted. */
-  readonly isExhausted: boolean;
+  readonly isNearLimit: boolean;
+  /** Whether the data has reached its share, or another program has taken the required space. */
+  readonly isFull: boolean;
 };
 
-/** Returns the size to which a node that is low on space trims its change history. */
-export function historyBytesWhenLow(free: number): number {
-  return Math.max(MIB, free * HISTORY_SHARE);
+/** Returns the size at which publishes end, given the limit for other writes. */
+export function publishLimit(limit: number): number {
+  return Math.floor(limit * PRODUCER_SHARE);
+}
+
+/** Returns the size from which a node warns, which is a tenth before publishes end. */
+export function warningLevel(limit: number): number {
+  return publishLimit(publishLimit(limit));
 }
 
 /** Returns the size of a node's flight recordings, which must not crowd out its data. */
 export function computeRecordingBytes(configured: number, diskSize: number): number {
-  return Math.min(configured, Math.max(MIB, Math.floor(diskSize * RECORDING_SHARE)));
+  return Math.min(configured, Math.floor(Math.max(RESERVE_BYTES / 2, diskSize * RECORDING_SHARE)));
 }
 
-function computeMargin({ size }: DiskUsage): number {
-  return Math.min(MARGIN_BYTES_MAX, Math.max(MARGIN_BYTES_MIN, size * MARGIN_SHARE));
+export function totalFileBytes({ log, snapshots, database }: DiskUsage): number {
+  return log + snapshots + database;
 }
 
-/**
- * Computes the room for a snapshot from the leader. The node must be able to download it and to build
- * its database from it. It must then have room for a later and smaller snapshot, or it could never
- * catch up again.
- *
- * @param fileBytes the size of the database file, or null for a custom state machine.
- */
-export function computeInstallRoom(disk: DiskUsage, fileBytes: number | null): InstallRoom {
-  const database = fileBytes === null ? 0 : DATABASE_GROWTH;
-  // An older snapshot is removed first, and a partial download is either resumed or removed.
-  const start = disk.snapshots - disk.newestSnapshot - INSTALL_OVERHEAD_BYTES;
-  const building = start + (fileBytes ?? 0);
-  const installed = building + disk.newestSnapshot + disk.log;
-  const margin = computeMargin(disk);
-  const { free, size } = disk;
-  const largest = Math.min(
-    free + start,
-    (free + building) / (1 + database),
-    (free + installed - margin) / (2 + database),
-  );
-  const requiredFor = (bytes: number): number => {
-    const built = (1 + database) * bytes;
-    const next = Math.min(bytes + margin, size * DATA_SHARE);
-    return Math.ceil(Math.max(bytes - start, built - building, built + next - installed));
+/** Returns a node's files plus the free space. Nodes on one file system get equal parts. */
+export function measureSpace(disk: DiskUsage, neighbors: readonly number[] = []): number {
+  const total = neighbors.reduce((sum, bytes) => sum + bytes, totalFileBytes(disk) + disk.free);
+  return Math.floor(Math.min(total, Number.MAX_SAFE_INTEGER) / (neighbors.length + 1));
+}
+
+/** Returns the size of the rows of keys, jobs, leases and sessions that are in the database file. */
+export function measureData({ usedBytes, historyBytes, journalBytes }: StorageUsage): number {
+  return Math.max(0, usedBytes - historyBytes - journalBytes);
+}
+
+function computeShares(space: number) {
+  // The reserve of the log, and as much free space, are not divided.
+  const share = (part: number): number => Math.floor(Math.max(0, space - 2 * RESERVE_BYTES) * part);
+  return {
+    dataLimit: share(DATA_SHARE),
+    historyLimit: share(HISTORY_SHARE),
+    logLimit: share(LOG_SHARE),
+    /** Growing writes leave this much free for deletes and new log segments. */
+    margin: RESERVE_BYTES + share(HISTORY_SHARE),
   };
-  return { largest: Math.max(0, Math.floor(largest)), requiredFor };
 }
 
 /**
- * Returns the free space that a follower lacks in order to store one entry, when it has applied all
- * others. The entry may take twice the `logRoom`, because the node can then reclaim space at once.
- */
-export function computeShortfall(entryBytes: number, logRoom: number): number {
-  return Math.max(0, (entryBytes / 2 - logRoom) * TOTAL_COPIES);
-}
-
-/**
- * Computes a node's budget.
+ * Computes a node's budget. `data`, `dataLimit` and `largestWrite` decide about `NO_SPACE`, so they
+ * do not depend on the amount of garbage, or on how fast it is reclaimed.
  *
- * @param database null for a custom state machine, whose next snapshot is assumed to be as large as
- * its last one.
- * @param neighbors the `working` space of each other node on the same file system.
- * @param awaited the free space that a snapshot or an entry from the leader is waiting for.
+ * @param usage null for a custom state machine, whose data is as large as its newest snapshot.
  */
 export function computeBudget(
   disk: DiskUsage,
-  database: StorageUsage | null,
-  neighbors: readonly number[],
-  awaited = 0,
+  usage: StorageUsage | null,
+  options: BudgetOptions = {},
 ): Budget {
-  const { free, newestSnapshot, isExhausted } = disk;
-  const unflushed = database?.unflushedBytes ?? 0;
-  const trimmable = Math.max(0, (database?.historyBytes ?? 0) - historyBytesWhenLow(free));
-  // A snapshot flushes the journal first, and the history is trimmed before space runs out.
-  const snapshot = database
-    ? Math.max(0, database.usedBytes - database.journalBytes - trimmable) + unflushed / 2
-    : newestSnapshot;
+  const current = measureSpace(disk, options.neighbors);
+  const { space = current, valueBytes = 0, canCompact = true } = options;
+  const { margin, ...limits } = computeShares(space);
+  const { newestSnapshot } = disk;
+  const data = usage ? measureData(usage) : newestSnapshot;
+  const unflushed = usage?.unflushedBytes ?? 0;
+  // A trimmed history may keep one more value, and its pages may be half empty.
+  const history = Math.min(usage?.historyBytes ?? 0, 2 * limits.historyLimit + valueBytes);
+  const snapshot = data + history + unflushed / 2;
   // An older snapshot can be removed first, and a copy in progress already holds its space.
-  const available = disk.snapshots - newestSnapshot + (database?.copyBytes ?? 0);
+  const reusable = disk.snapshots - newestSnapshot + (usage?.copyBytes ?? 0);
+  const copy = Math.max(0, snapshot - reusable);
   // The snapshot replaces a smaller one, and there must be space for another one afterwards.
-  const snapshotGrowth = Math.max(0, snapshot - newestSnapshot);
-  const working = Math.ceil(unflushed + Math.max(0, snapshot - available) + snapshotGrowth);
-  const margin = computeMargin(disk);
-  const shared = neighbors.reduce((sum, bytes) => sum + bytes + margin / 4, working + margin);
-  const required = Math.ceil(Math.max(shared, awaited));
-  const headroom = free - required;
-  const nodes = neighbors.length + 1;
-  return {
-    snapshot,
-    working,
-    margin,
-    required,
-    headroom,
-    writable: Math.max(0, Math.ceil(headroom / (TOTAL_COPIES * nodes))),
-    logRoom: Math.max(0, Math.floor((free - shared + margin / 2) / (TOTAL_COPIES * nodes))),
-    spare: headroom > 0 ? (disk.log + headroom) / 2 : 0,
-    largestWrite: Math.max(0, Math.floor((free - margin / 4) / (IMMEDIATE_COPIES * nodes))),
-    // The other nodes on this file system, if any, are not known until they report.
-    isTight: free < AMPLE_BYTES + TOTAL_COPIES * (working + trimmable) + awaited,
-    // Until it is trimmed, the history takes space in two snapshots of each node.
-    isLow: headroom < 2 * (margin + trimmable * nodes),
-    isExhausted,
+  const required = Math.ceil(unflushed + copy + Math.max(0, snapshot - newestSnapshot) + margin);
+  const headroom = Math.min(disk.free, current - totalFileBytes(disk)) - required;
+  const writable = Math.max(0, Math.floor(headroom / COPIES));
+
+  const steadyFree = space - totalFileBytes(disk);
+  const fitsCopy = (free: number): boolean => free >= copy + 2 * HEADROOM_BYTES;
+  const canReclaim = fitsCopy(Math.max(disk.free, steadyFree));
+  const gain = (bytes: number): number => (canReclaim && bytes >= margin / 4 ? bytes : 0);
+  const gains = {
+    defragment: gain(usage ? usage.fileBytes - data - history : 0),
+    snapshot: gain(disk.oldLog + Math.max(0, newestSnapshot - snapshot)),
   };
+  const garbage = gain(unflushed) + gains.defragment + (canCompact ? gains.snapshot : 0);
+  const isLow = garbage > headroom || writable <= valueBytes;
+  const room = steadyFree - required + (isLow ? garbage : 0);
+  const largestWrite = Math.max(0, 2 * Math.floor(room / COPIES));
+  const isFull = data >= limits.dataLimit || largestWrite === 0;
+  return {
+    ...limits,
+    ...{ space, data, required, writable, largestWrite, gains, isLow, isFull },
+    canCopy: fitsCopy(disk.free),
+    isNearLimit: isFull || data >= warningLevel(limits.dataLimit),
+  };
+}
+
+/**
+ * Returns the size of the largest snapshot that a node can download and build its database from. The
+ * node must then have room for a snapshot within its shares, or it could never catch up again.
+ *
+ * @param hasDatabase false for a custom state machine, which is assumed to need no files.
+ */
+export function computeInstallable(disk: DiskUsage, hasDatabase: boolean): number {
+  const space = measureSpace(disk);
+  const { dataLimit, historyLimit, margin } = computeShares(space);
+  const copies = hasDatabase ? 2 : 1;
+  // An older snapshot is removed first, and a partial download is either resumed or removed.
+  const free = disk.free + disk.snapshots - disk.newestSnapshot - margin;
+  const afterwards = space - dataLimit - historyLimit - margin;
+  const largest = Math.min(free, (free + disk.database) / copies, afterwards / copies);
+  return Math.max(0, Math.floor(largest));
 }

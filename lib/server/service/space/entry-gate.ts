@@ -1,18 +1,16 @@
-import { measureReasons } from '../../../protocol/client/amplification.ts';
+import { mayGrow } from '../../../kv/growth.ts';
+import { amplifies, measureReasons } from '../../../protocol/client/amplification.ts';
+import { decodeInPlace, isInvalid } from '../../../protocol/client/request.ts';
 import type { Input } from '../../../raft/input.ts';
 import { type Entry, payloadOf, recordBytes } from '../../../raft/log/entry.ts';
 import type { Message } from '../../../raft/message.ts';
 import type { Index } from '../../../raft/types.ts';
-import type { Clock } from '../../context.ts';
+import type { RaftContext } from '../../context.ts';
 import { Timer } from '../../timer.ts';
-import { computeShortfall } from './budget.ts';
 import type { SpaceGauges } from './gauges.ts';
+import { CHECK_MS } from './intervals.ts';
 
-const POLL_MS = 25;
-/** Beyond this, messages are dropped, and the leader sends them again. */
-const HELD_BYTES_MAX = 32 << 20;
-/** A full node still stores this much, so that it follows elections and changes of membership. */
-const OVERDRAFT_BYTES = 64 << 10;
+type GateContext = Pick<RaftContext, 'clock' | 'limits' | 'isBuiltInMachine'>;
 
 type Append = Input<'Received'> & { readonly message: Message<'AppendEntries'> };
 
@@ -21,10 +19,11 @@ type Append = Input<'Received'> & { readonly message: Message<'AppendEntries'> }
  * space that it needs in order to take a snapshot and discard that log. Raft allows any message to be
  * delayed, and the leader's flow control does the rest. Heartbeats, votes and snapshots still pass.
  *
- * A voter that the quorum needs stores new entries regardless, because the leader has checked that
- * they fit, or that they free space.
+ * A follower without room stores what a leader without room accepts: entries that add no data. A voter
+ * that the quorum needs also stores the others if they are new, because deletes may wait behind them.
  */
 export class EntryGate {
+  readonly #context: GateContext;
   readonly #gauges: SpaceGauges;
   readonly #deliver: (input: Input<'Received'>) => void;
   readonly #timer: Timer;
@@ -32,21 +31,24 @@ export class EntryGate {
   #held: Append[] = [];
   /** The delivered entries that the last measurement does not include, in log order. */
   #unmeasured: { readonly last: Index; readonly bytes: number }[] = [];
-  #overdraft = OVERDRAFT_BYTES;
   #forwardedCommit: Index = 0;
-  #isAwaitingSpace = false;
 
-  constructor(clock: Clock, gauges: SpaceGauges, deliver: (input: Input<'Received'>) => void) {
+  constructor(
+    context: GateContext,
+    gauges: SpaceGauges,
+    deliver: (input: Input<'Received'>) => void,
+  ) {
+    this.#context = context;
     this.#gauges = gauges;
     this.#deliver = deliver;
-    this.#timer = new Timer(clock, () => this.#release());
+    this.#timer = new Timer(context.clock, () => this.#release());
   }
 
   receive(input: Input<'Received'>): void {
     const { message } = input;
     const [held] = this.#held;
     if (message.kind === 'AppendEntries' && message.entries.length > 0) {
-      if (held || this.#gauges.get('logRoom') < Infinity) return this.#hold(input as Append);
+      if (held || this.#gauges.get('writable') < Infinity) return this.#hold(input as Append);
     } else if (held && supersedes(message, held.message)) {
       this.#held = [];
       this.#release();
@@ -67,7 +69,8 @@ export class EntryGate {
       return m.term === term && m.prev.index < prev.index;
     });
     const bytes = earlier.reduce((sum, { message }) => sum + recordBytes(message.entries), 0);
-    this.#held = bytes < HELD_BYTES_MAX ? [...earlier, input] : earlier;
+    // The leader sends a dropped message again.
+    this.#held = bytes < this.#context.limits.pendingBytes ? [...earlier, input] : earlier;
     this.#release();
   }
 
@@ -86,43 +89,46 @@ export class EntryGate {
       this.#unmeasured.push({ last: last.index, bytes: weigh(entries) });
       this.#deliver({ ...next, message: { ...message, entries, commit } });
     }
-    this.#awaitSpace(0);
+    this.#gauges.set({ awaitedEntry: 0 });
   }
 
   /** Returns the first entries of a message, as many as fit. */
-  #admit({ prev, entries }: Append['message'], commit: Index): readonly Entry[] {
-    const [logRoom, measured] = [this.#gauges.get('logRoom'), this.#gauges.get('measuredIndex')];
+  #admit({ term, prev, entries }: Append['message'], commit: Index): readonly Entry[] {
+    const gauges = this.#gauges;
+    const measured = gauges.get('measuredIndex');
     this.#unmeasured = this.#unmeasured.filter(({ last }) => last > measured && last <= prev.index);
-    const isBacklog = commit > prev.index + entries.length;
-    if (!isBacklog && this.#gauges.get('isNeeded') === 1) return entries;
-    if (logRoom === 0) {
-      const admitted = takeWithin(entries, this.#overdraft);
-      this.#overdraft -= weigh(admitted);
-      return admitted;
-    }
-    this.#overdraft = OVERDRAFT_BYTES;
-    const used = this.#unmeasured.reduce((sum, { bytes }) => sum + bytes, 0);
-    const admitted = takeWithin(entries, logRoom - used);
-    const fitsAlone = used === 0 && computeShortfall(weigh(entries.slice(0, 1)), logRoom) === 0;
-    return admitted.length === 0 && fitsAlone ? entries.slice(0, 1) : admitted;
+    const isNeeded = gauges.get('isNeeded') === 1 && commit <= prev.index + entries.length;
+    const [writable, largestWrite] = [gauges.get('writable'), gauges.get('largestWrite')];
+    let used = this.#unmeasured.reduce((sum, { bytes }) => sum + bytes, 0);
+    const count = entries.findIndex((entry) => {
+      const bytes = weigh([entry]);
+      // Entries of an earlier term commit only together with a later one, so they cannot wait until
+      // their predecessors are applied. Their leader has checked that they fit on a quorum.
+      const isInherited = entry.term < term && entry.index > commit;
+      const needed = (isInherited ? used / 2 : used) + bytes / 2;
+      used += bytes;
+      if (needed <= writable || (isNeeded && bytes > largestWrite)) return false;
+      return gauges.get('isExhausted') === 1 || this.#mayGrow(entry);
+    });
+    return count === -1 ? entries : entries.slice(0, count);
+  }
+
+  #mayGrow(entry: Entry): boolean {
+    if (entry.kind !== 'command') return false;
+    if (!this.#context.isBuiltInMachine) return true;
+    const request = decodeInPlace(payloadOf(entry), undefined, true);
+    return isInvalid(request) || mayGrow(request) || amplifies(request, 'high');
   }
 
   #wait(next: Append, leaderCommit: Index): void {
     const { prev, entries } = next.message;
-    if (!this.#timer.isPending) this.#timer.start(POLL_MS);
-    const shortfall = computeShortfall(weigh(entries.slice(0, 1)), this.#gauges.get('logRoom'));
-    this.#awaitSpace(shortfall > 0 ? this.#gauges.get('free') + shortfall : 0);
+    if (!this.#timer.isPending) this.#timer.start(CHECK_MS.tight);
+    this.#gauges.set({ awaitedEntry: weigh(entries.slice(0, 1)) });
     // The stored entries free their space only once they are applied, which needs the commit index.
     const commit = Math.min(leaderCommit, prev.index);
     if (commit === this.#forwardedCommit) return;
     this.#forwardedCommit = commit;
     this.#deliver({ ...next, message: { ...next.message, entries: [], commit } });
-  }
-
-  /** The snapshot receiver uses the same gauge, so it is cleared only if this class has set it. */
-  #awaitSpace(awaitedBytes: number): void {
-    if (awaitedBytes > 0 || this.#isAwaitingSpace) this.#gauges.set({ awaitedBytes });
-    this.#isAwaitingSpace = awaitedBytes > 0;
   }
 }
 
@@ -134,14 +140,4 @@ function supersedes({ kind, term }: Message, held: Message): boolean {
 /** Returns the size of entries, plus that of the data that they add beyond it. */
 function weigh(entries: readonly Entry[]): number {
   return entries.reduce((sum, entry) => sum + entry.bytes + measureReasons(payloadOf(entry)), 0);
-}
-
-function takeWithin(entries: readonly Entry[], bytesMax: number): readonly Entry[] {
-  let [count, bytes] = [0, 0];
-  for (const entry of entries) {
-    bytes += weigh([entry]);
-    if (bytes > bytesMax) break;
-    count += 1;
-  }
-  return count === entries.length ? entries : entries.slice(0, count);
 }

@@ -2,6 +2,8 @@
 import { type ErrorReply, errorReply } from '../../../protocol/client/request.ts';
 import type { NodeId } from '../../../raft/types.ts';
 import type { SpaceAccounting } from '../../../storage/space/managed-storage.ts';
+import { formatBytes } from '../../../util/bytes.ts';
+import type { Demand } from './quorum.ts';
 import type { SpaceReport } from './reports.ts';
 
 type Contents = SpaceAccounting | null | undefined;
@@ -9,6 +11,12 @@ type Contents = SpaceAccounting | null | undefined;
 export const MEASURING = errorReply(
   'BUSY',
   'little space is left, and the writes in progress must be stored first; retry with backoff',
+);
+
+export const RECLAIMING = errorReply(
+  'BUSY',
+  'writes are arriving faster than the nodes can store them and reclaim disk space; retry with ' +
+    'backoff, or enlarge the disks if this is frequent',
 );
 
 export const HANDING_OVER = errorReply(
@@ -21,20 +29,34 @@ export const DRY_RUN_DEFERRED = errorReply(
   'the leader cannot measure the space that this write needs at the moment; retry with backoff',
 );
 
-export function diskFull(node: NodeId, report: SpaceReport, contents: Contents): ErrorReply {
+export function dataLimitReached(
+  node: NodeId,
+  { dataLimit }: SpaceReport,
+  { data, isPublish }: Demand,
+  contents: Contents,
+): ErrorReply {
+  const limit = describeLimit(`its limit of ${formatBytes(dataLimit)}`, isPublish);
   return errorReply(
     'NO_SPACE',
-    `the disk of node ${node} is nearly full: ${report.free} bytes are free, and ${report.required} ` +
-      `are kept for the log and snapshots; ${advise(contents, 'free up space on that disk')}`,
+    `the disk of node ${node} is too full for this write: the data takes ` +
+      `${formatBytes(data ?? 0)}, and may not exceed ${limit}; ` +
+      advise(contents, 'free up space on that disk or enlarge it'),
   );
 }
 
-export function writeTooLarge(node: NodeId, { free }: SpaceReport, bytes: number): ErrorReply {
-  return errorReply(
-    'NO_SPACE',
-    `the disk of node ${node} has ${free} bytes free, which is too little for a write of ${bytes} ` +
-      'bytes; write less at a time, or free up space on that disk',
-  );
+export function diskFull(
+  node: NodeId,
+  { free, required, largestWrite }: SpaceReport,
+  bytes: number,
+  contents: Contents,
+): ErrorReply {
+  const message =
+    largestWrite > 0
+      ? `the disk of node ${node} has ${formatBytes(free)} free, which is too little for a write ` +
+        `of ${formatBytes(bytes)}; write less at a time, or free up space on that disk`
+      : `the disk of node ${node} is full: ${formatBytes(free)} are free, and the log and snapshots ` +
+        `need ${formatBytes(required)}; ${advise(contents, 'free up space on that disk')}`;
+  return errorReply('NO_SPACE', message);
 }
 
 export function diskExhausted(node: NodeId): ErrorReply {
@@ -45,10 +67,11 @@ export function diskExhausted(node: NodeId): ErrorReply {
   );
 }
 
+type QuotaSizes = Readonly<Record<'growth' | 'stored' | 'quota', number>> &
+  Pick<Demand, 'isPublish'>;
+
 export function quotaExceeded(
-  growth: number,
-  stored: number,
-  quota: number,
+  { growth, stored, quota, isPublish }: QuotaSizes,
   contents: Contents,
 ): ErrorReply {
   const { queueBytes = 0, replyBytes = 0 } = contents ?? {};
@@ -56,13 +79,18 @@ export function quotaExceeded(
     'keys and values': stored - queueBytes - replyBytes,
     queues: queueBytes,
     'cached replies': replyBytes,
-  }).flatMap(([name, bytes]) => (bytes > 0 ? [`${bytes} in ${name}`] : []));
+  }).flatMap(([name, bytes]) => (bytes > 0 ? [`${formatBytes(bytes)} in ${name}`] : []));
   const details = parts.length > 0 ? ` (${parts.join(', ')})` : '';
+  const limit = describeLimit(`the quota of ${formatBytes(quota)}`, isPublish);
   return errorReply(
     'NO_SPACE',
-    `the write would add ${growth} bytes to the ${stored} stored bytes${details}, which exceeds ` +
-      `the quota of ${quota} bytes; ${advise(contents, 'raise db.quotaBytes')}`,
+    `the write would add ${formatBytes(growth)} to the stored ${formatBytes(stored)}${details}, ` +
+      `which exceeds ${limit}; ${advise(contents, 'raise db.quotaBytes')}`,
   );
+}
+
+function describeLimit(limit: string, isPublish: boolean): string {
+  return isPublish ? `90% of ${limit}, where publishes end so that workers can drain` : limit;
 }
 
 /** Lists the ways to free what the database holds. A custom state machine has no `contents`. */

@@ -8,8 +8,11 @@ export type SpaceLimit = 'disk' | 'quota';
 export type SpaceStatus = {
   /** Omitted if the file system does not report its size. */
   readonly free?: number;
-  /** The free space below which this node's disk counts as full. */
+  /** The free space that this node keeps for a flush, its next snapshot and deletes. */
   readonly required: number;
+  /** The live data, and the share of this node's disk that it may take. Older releases omit both. */
+  readonly data?: number;
+  readonly dataLimit?: number;
   /** `stored` and `quota` are omitted if no quota is set. */
   readonly stored?: number;
   readonly quota?: number;
@@ -21,6 +24,8 @@ export type SpaceStatus = {
 const GAUGES = [
   'free',
   'required',
+  'data',
+  'dataLimit',
   'stored',
   'quota',
   /** The ID of a node whose disk is full, or 0. */
@@ -31,15 +36,19 @@ const GAUGES = [
   'isReclaiming',
   /** The highest applied index at which the disk is known to have room. */
   'roomAtIndex',
-  /** The size of the log that may be kept for followers while `isReclaiming` is set. */
-  'spareBytes',
+  /** The share of the log, or 0 while no snapshot fits that would compact it. */
+  'logLimit',
   /** The size of the entries after `measuredIndex` that a follower may store. */
-  'logRoom',
+  'writable',
   'measuredIndex',
+  'largestWrite',
+  /** 1 if the log has used up its reserve. */
+  'isExhausted',
   /** 1 if this node is a voter, and no quorum has room without it. */
   'isNeeded',
-  /** The free space that a snapshot or an entry is waiting for, or 0. The Raft thread sets it. */
-  'awaitedBytes',
+  /** The size of the entry, and of the snapshot, that waits for room. The Raft thread sets these. */
+  'awaitedEntry',
+  'awaitedSnapshot',
   'fileBytes',
   'usedBytes',
   'defragmentations',
@@ -76,6 +85,8 @@ export class SpaceGauges {
     return {
       ...(Number.isFinite(free) && { free }),
       required: this.get('required'),
+      data: this.get('data'),
+      dataLimit: this.get('dataLimit'),
       ...(quota > 0 && { stored: this.get('stored'), quota }),
       limit: (fullNode > 0 && 'disk') || (overQuotaNode > 0 && 'quota') || null,
       node: fullNode || overQuotaNode || null,
@@ -91,6 +102,8 @@ export class SpaceGauges {
         [{ limit: 'quota' }, this.get('overQuotaNode') === self ? 1 : 0],
       ],
       raftmq_disk_required_bytes: this.get('required'),
+      raftmq_disk_data_bytes: this.get('data'),
+      raftmq_disk_data_limit_bytes: this.get('dataLimit'),
       raftmq_database_file_bytes: this.get('fileBytes'),
       raftmq_database_in_use_bytes: this.get('usedBytes'),
       raftmq_database_defragmentations_total: this.get('defragmentations'),

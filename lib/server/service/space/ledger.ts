@@ -19,6 +19,8 @@ type Charge = {
 export class WriteLedger {
   /** The size of all admitted writes. It only increases. */
   total = 0;
+  /** The last log index when this node became the leader. */
+  inheritedIndex: Index = 0;
   /** In log order. */
   #charges: Charge[] = [];
   /** The number of charges whose index is known. */
@@ -30,6 +32,7 @@ export class WriteLedger {
 
   /** Starts a term. The log up to `last` may hold any write that an earlier leader admitted. */
   reset(last: Index): void {
+    this.inheritedIndex = last;
     this.#base = this.total;
     this.#charges = [{ lastId: 0, index: last, total: this.total, writes: 'unknown' }];
     this.#appended = 1;
@@ -67,6 +70,11 @@ export class WriteLedger {
     return this.#charges[this.#countUpTo(index) - 1]?.total ?? this.#base;
   }
 
+  /** Returns the size of the admitted writes that come after `index`. */
+  bytesAfter(index: Index): number {
+    return this.total - this.totalAt(index);
+  }
+
   /** Returns whether `write` may be among the admitted writes that come after `applied`. */
   mayHold(write: string, applied: Index): boolean {
     const holds = (writes: Charge['writes']) => writes === 'unknown' || writes.includes(write);
@@ -74,7 +82,7 @@ export class WriteLedger {
     return holds(this.#unsealed) || later.some(({ writes }) => holds(writes));
   }
 
-  /** Forgets the charges up to `index`, which every measurement includes. */
+  /** Forgets the charges up to `index`, which the measurements of a quorum include. */
   forget(index: Index): void {
     this.#base = this.totalAt(index);
     this.#appended -= this.#charges.splice(0, this.#countUpTo(index)).length;

@@ -6,76 +6,91 @@ import {
   type Request,
 } from '../../../protocol/client/request.ts';
 import type { PeerMessage } from '../../../protocol/peer/envelope.ts';
-import { votersOnly } from '../../../raft/membership/quorum.ts';
+import { quorumValue, votersOnly } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
+import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
+import { isNoSpaceError } from '../../../storage/space/volume.ts';
 import type { LinkEvent } from '../../../transport/network.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { StatusChange } from '../../status-change.ts';
 import { Timer } from '../../timer.ts';
 import { OWN_TRANSFER_ID } from '../requests/pending.ts';
-import { type Budget, computeBudget, computeInstallRoom } from './budget.ts';
+import {
+  AMPLE_BYTES,
+  type Budget,
+  computeBudget,
+  computeInstallable,
+  measureSpace,
+  totalFileBytes,
+} from './budget.ts';
+import type { SpaceLimits } from './disk-check.ts';
 import { SpaceGuard } from './guard.ts';
-import { type ClusterSpace, findSuccessors, isNeeded } from './quorum.ts';
-import { isFullDisk, Reclaimer, type ReclaimerContext } from './reclaimer.ts';
+import { CHECK_MS, RETRY_MS } from './intervals.ts';
+import type { DiskUsage } from './node-space.ts';
+import { findSuccessors, isNeeded } from './quorum.ts';
+import { Reclaimer, type ReclaimerContext } from './reclaimer.ts';
 import { type SpaceReport, SpaceReports } from './reports.ts';
-import { type ShrinkerContext, SnapshotShrinker } from './snapshot-shrinker.ts';
+import { SpaceSignals } from './signals.ts';
+import { SteadySpace } from './steady-space.ts';
 
-/** The time between checks on an idle node, on a busy or full one, and on a nearly full one. */
-const IDLE_CHECK_MS = 1000;
-const BUSY_CHECK_MS = 250;
-const TIGHT_CHECK_MS = 25;
-/**
- * A node without headroom delays writes for at least the first time, and for up to the second while
- * it or another node on its file system may be reclaiming space, before it reports its disk as full.
- */
-const GRACE_MS_MIN = 250;
-const GRACE_MS_MAX = 2000;
-/** A transfer that fails has blocked all writes meanwhile, so the next attempt waits this long. */
-const TRANSFER_RETRY_MS = 5000;
+export type SpaceContext = Pick<ServiceContext, 'identity' | 'network' | 'limits'> &
+  Omit<ReclaimerContext, 'measureBudget' | 'onReclaimed'>;
 
-export type SpaceContext = Pick<ServiceContext, 'identity' | 'network'> &
-  Omit<ReclaimerContext, 'onReclaimed'> &
-  ShrinkerContext;
+/** The result of measuring this node's disk. */
+type Check = { readonly disk: DiskUsage; readonly budget: Budget; readonly report: SpaceReport };
 
 /**
- * Keeps a node from filling its disk (docs/disk-space.md). It measures the free space, exchanges
- * reports with the other nodes, and passes the results to the guard and the reclaimer. A leader that
- * is out of space transfers leadership if a quorum is not.
+ * Keeps a node from filling its disk (docs/disk-space.md). It computes the budget, exchanges reports
+ * with the other nodes, and passes the results to the guard, the reclaimer and the gauges. A leader
+ * that is out of space transfers leadership if a quorum is not.
  */
 export class SpaceManager {
   readonly guard: SpaceGuard;
   readonly #context: SpaceContext;
   readonly #reclaimer: Reclaimer;
-  readonly #shrinker: SnapshotShrinker;
   readonly #reports: SpaceReports;
+  readonly #signals: SpaceSignals;
+  readonly #steadySpace = new SteadySpace();
   readonly #timer: Timer;
   readonly #connectedPeers = new Set<NodeId>();
   /** The status at the last change of the leadership or the membership. */
   #status: RaftStatus | null = null;
-  #own: { readonly report: SpaceReport; readonly budget: Budget } | null = null;
+  #own: Check | null = null;
+  /** The last known usage of the database, which has none while a snapshot replaces it. */
+  #usage: StorageUsage | null = null;
+  /** Whether writes can use up the room before an ordinary check would notice. */
+  #isTight = false;
   #checkedAt: Millis = Number.NEGATIVE_INFINITY;
   #nextCheckAt: Millis = Number.POSITIVE_INFINITY;
-  /** The time since which this node has had no headroom, or null if it has some. */
-  #shortSince: Millis | null = null;
   #lastTransfer = { term: 0, at: 0, attempts: 0 };
   #isStopped = false;
 
   constructor(context: SpaceContext) {
+    const { clock, identity, logger, space } = context;
+    const { quotaBytes, gauges } = space;
     this.#context = context;
     this.#reports = new SpaceReports(context);
-    this.#reclaimer = new Reclaimer({ ...context, onReclaimed: () => this.checkSoon() });
-    this.#shrinker = new SnapshotShrinker(context, this.#reclaimer);
-    this.#timer = new Timer(context.clock, () => this.check());
-    const refresh = (now: Millis): void => {
-      if (now - this.#checkedAt > BUSY_CHECK_MS) this.check();
-    };
-    const { quotaBytes, gauges } = context.space;
-    // A client that receives `NO_SPACE` may ask for the status at once.
-    const onQuotaExceeded = (): void => {
-      if (gauges.get('overQuotaNode') === 0) this.#publish();
-    };
-    this.guard = new SpaceGuard({ ...context, quotaBytes, refresh, onQuotaExceeded });
+    this.#signals = new SpaceSignals(logger, gauges, identity.node);
+    this.#reclaimer = new Reclaimer({
+      ...context,
+      measureBudget: () => this.#measure().budget,
+      onReclaimed: () => this.checkSoon(),
+    });
+    this.#timer = new Timer(clock, () => this.check());
+    this.guard = new SpaceGuard({
+      ...context,
+      quotaBytes,
+      isFlushing: () => this.#reclaimer.isFlushing,
+      transferTo: (successors) => this.#transferTo(successors),
+      refresh: (now) => {
+        if (now - this.#checkedAt > CHECK_MS.busy) this.check();
+      },
+      // A client that receives `NO_SPACE` may ask for the status at once.
+      onRejected: () => {
+        if (gauges.status.limit === null) this.#publish();
+      },
+    });
   }
 
   stop(): void {
@@ -110,7 +125,7 @@ export class SpaceManager {
 
   /** Brings the next check forward, because the disk usage has changed. */
   checkSoon(): void {
-    this.#checkWithin(this.#own?.budget.isTight ? TIGHT_CHECK_MS : BUSY_CHECK_MS);
+    this.#checkWithin(this.#isTight ? CHECK_MS.tight : CHECK_MS.busy);
   }
 
   #checkWithin(delayMs: Millis): void {
@@ -125,102 +140,123 @@ export class SpaceManager {
     this.#checkedAt = this.#context.clock.now();
     this.#nextCheckAt = Number.POSITIVE_INFINITY;
     try {
-      this.#measure();
+      const own = this.#measure();
+      this.#own = own;
+      this.#reports.send(own.report, this.#connectedPeers);
+      const limits = this.#collectLimits(own);
+      this.#reclaim(own, limits);
+      this.#setGauges(own);
       this.#publish();
     } catch (reason) {
       this.#context.onError(reason);
     }
-    if (this.#own?.report.isFull) this.#checkWithin(BUSY_CHECK_MS);
-    else this.#checkWithin(this.#shortSince === null ? IDLE_CHECK_MS : TIGHT_CHECK_MS);
+    const isShort = this.#own?.budget.isLow || this.#own?.report.isFull;
+    this.#checkWithin(isShort ? CHECK_MS.busy : CHECK_MS.idle);
   }
 
-  #measure(): void {
-    const { space, stateMachine } = this.#context;
+  #measure(): Check {
+    const { clock, space, stateMachine, snapshotter, limits } = this.#context;
     const { volumeId: volume, gauges } = space;
+    const { applied, managedStorage } = stateMachine;
     const disk = space.measure();
-    const usage = stateMachine.managedStorage?.usage ?? null;
+    const files = totalFileBytes(disk);
     const neighbors = [...this.#reports.byNode.values()]
       .filter((report) => report.volume === volume)
-      .map(({ working }) => working);
-    const budget = computeBudget(disk, usage, neighbors, gauges.get('awaitedBytes'));
-    const { required, working, writable, largestWrite, headroom, margin } = budget;
-    const { free } = disk;
-    const wasFull = this.#own?.report.isFull ?? false;
-    this.#shortSince = headroom > 0 ? null : (this.#shortSince ?? this.#checkedAt);
-    const wasReclaiming = this.#reclaimer.isRunning;
-    this.#reclaimer.onMeasured(disk, budget, wasFull);
-    // Writes resume only with some headroom, so that the state does not flap.
-    const isFull = wasFull
-      ? headroom < margin / 2
-      : this.#hasRunOut(free, margin, neighbors.length > 0);
-    const { applied } = stateMachine;
-    const isStuck = isFull && gauges.get('awaitedBytes') > 0 && !wasReclaiming;
-    const installable = isStuck ? computeInstallRoom(disk, usage?.fileBytes ?? null).largest : 0;
-    const sizes = { free, required, working, writable, largestWrite, installable };
-    const report = { volume, applied, isFull, ...sizes };
-    this.#own = { report, budget };
-    this.#reports.send(budget.isTight ? report : null, this.#connectedPeers);
-    gauges.set({ free, required, fileBytes: usage?.fileBytes ?? 0 });
-    gauges.set({ usedBytes: usage?.usedBytes ?? 0 });
-    gauges.set({ logRoom: budget.isTight ? budget.logRoom : Infinity, measuredIndex: applied });
-    if (headroom > 0 && !isFull) gauges.set({ roomAtIndex: budget.isTight ? applied : Infinity });
-    else gauges.set({ roomAtIndex: 0 });
-    if (isFull && !wasFull) this.#context.logger.error('space.full', { free, required });
-    if (wasFull && !isFull) this.#context.logger.info('space.available', { free, required });
+      .map((report) => report.files ?? files);
+    this.#usage = managedStorage?.usage ?? this.#usage;
+    const budget = computeBudget(disk, this.#usage, {
+      neighbors,
+      space: this.#steadySpace.update(measureSpace(disk, neighbors), clock.now()),
+      valueBytes: limits.valueBytes,
+      canCompact: snapshotter !== null && !this.#reclaimer.hasSnapshotFailed,
+    });
+    const { required, dataLimit, canCopy } = budget;
+    const isStuck =
+      gauges.get('awaitedEntry') > budget.largestWrite || gauges.get('awaitedSnapshot') > 0;
+    const { writable, largestWrite } = isStuck ? { writable: 0, largestWrite: 0 } : budget;
+    const installable = isStuck ? computeInstallable(disk, !!managedStorage) : 0;
+    const free = Math.min(disk.free, Number.MAX_SAFE_INTEGER);
+    const sizes = { free, required, writable, largestWrite, dataLimit, files, installable };
+    const isFull = budget.isFull || isStuck;
+    return { disk, budget, report: { volume, applied, isFull, canCopy, ...sizes } };
   }
 
-  #hasRunOut(free: number, margin: number, hasNeighbors: boolean): boolean {
-    if (this.#shortSince === null) return false;
-    const graceMs = this.#reclaimer.isRunning || hasNeighbors ? GRACE_MS_MAX : GRACE_MS_MIN;
-    return free < margin / 4 || this.#checkedAt - this.#shortSince >= graceMs;
+  #reclaim({ disk, budget }: Check, { self, configuration, running, reports }: SpaceLimits): void {
+    const isLeader = this.#status?.leader === self;
+    const limitOf = (id: NodeId): number =>
+      running.has(id) ? (reports.get(id)?.dataLimit ?? Infinity) : 0;
+    const quorumLimit = (isLeader && quorumValue(configuration, limitOf)) || Infinity;
+    const dataLimit = Math.min(budget.dataLimit, quorumLimit);
+    const unflushed = this.#usage?.unflushedBytes ?? 0;
+    this.#isTight = Math.min(budget.writable, dataLimit - budget.data - unflushed) < AMPLE_BYTES;
+    const { applied } = this.#context.stateMachine;
+    const stuck = [...this.#reports.byNode]
+      .filter(([, it]) => isLeader && it.installable > 0 && it.applied < applied)
+      .toSorted(([, a], [, b]) => a.installable - b.installable);
+    const [node = null, follower = null] =
+      stuck.find(([, it]) => it.installable > budget.data) ?? [];
+    this.#signals.onHelping(node, follower?.installable ?? 0);
+    const hasStuckFollower = stuck.length > 0;
+    this.#reclaimer.onMeasured({ disk, budget, dataLimit, hasStuckFollower, follower });
   }
 
-  /** Passes the latest reports to the guard and the gauges. */
-  #publish(): void {
-    if (this.#own === null) return;
-    const { identity, space, stateMachine, logger } = this.#context;
+  #setGauges({ disk, budget, report }: Check): void {
+    const { required, data, dataLimit, writable, largestWrite, logLimit } = budget;
+    const { applied, isFull } = report;
+    const { gauges } = this.#context.space;
+    const { fileBytes = 0, usedBytes = 0 } = this.#usage ?? {};
+    gauges.set({ free: disk.free, required, data, dataLimit, fileBytes, usedBytes });
+    gauges.set({ logLimit: budget.canCopy ? logLimit : 0, largestWrite });
+    gauges.set({ writable: this.#isTight ? writable : Infinity, measuredIndex: applied });
+    gauges.set({ isExhausted: disk.isExhausted ? 1 : 0 });
+    if (isFull) gauges.set({ roomAtIndex: 0 });
+    else gauges.set({ roomAtIndex: this.#isTight ? applied : Infinity });
+  }
+
+  #collectLimits({ disk, budget, report }: Check): SpaceLimits {
+    const { identity } = this.#context;
     const configuration = this.#status?.configuration ?? votersOnly([]);
     this.#reports.prune((node) => configuration.members.some(({ id }) => id === node));
-    const reports = new Map([[identity.node, this.#own.report], ...this.#reports.byNode]);
-    const running = new Set([identity.node, ...this.#connectedPeers]);
-    const cluster = { self: identity.node, configuration, running, reports };
-    this.guard.update({ ...cluster, isExhausted: this.#own.budget.isExhausted });
-    this.#transferIfFull(cluster);
-    this.#helpStuckFollowers(cluster);
-    const [fullNode = 0] = [...reports].find(([, { isFull }]) => isFull) ?? [];
-    const stored = stateMachine.managedStorage?.storedBytes ?? space.gauges.get('stored');
-    const quota = stateMachine.managedStorage ? space.quotaBytes : 0;
-    const { isQuotaReached } = this.guard;
-    const wasQuotaReached = space.gauges.get('overQuotaNode') > 0;
+    return {
+      self: identity.node,
+      configuration,
+      running: new Set([identity.node, ...this.#connectedPeers]),
+      reports: new Map([[identity.node, report], ...this.#reports.byNode]),
+      data: budget.data,
+      isExhausted: disk.isExhausted,
+    };
+  }
+
+  /** Passes the latest reports to the guard, the gauges and the log. */
+  #publish(): void {
+    if (this.#own === null) return;
+    const { space, stateMachine } = this.#context;
+    const { managedStorage: storage } = stateMachine;
+    const limits = this.#collectLimits(this.#own);
+    const { self, data, reports } = limits;
+    this.guard.update(limits);
+    this.#transferTo(findSuccessors(limits, { bytes: 1, data, isPublish: false }));
+    const limiting = this.guard.disks.findLimitingNode(limits);
+    const [fullNode = 0] = [...reports].find(([id, it]) => it.isFull || id === limiting) ?? [];
     space.gauges.set({
-      isNeeded: isNeeded(cluster) ? 1 : 0,
+      isNeeded: isNeeded(limits, this.#status?.leader ?? null) ? 1 : 0,
       fullNode,
-      stored,
-      quota,
-      overQuotaNode: isQuotaReached ? identity.node : 0,
+      stored: storage?.storedBytes ?? space.gauges.get('stored'),
+      quota: storage ? space.quotaBytes : 0,
+      overQuotaNode: this.guard.quota.isReached ? self : 0,
     });
-    if (isQuotaReached && !wasQuotaReached) logger.error('quota.reached', { stored, quota });
-    if (wasQuotaReached && !isQuotaReached) logger.info('quota.available', { stored, quota });
+    this.#signals.update();
   }
 
-  #helpStuckFollowers({ self, reports }: ClusterSpace): void {
-    if (this.#status?.leader !== self) return;
-    const behind = [...reports.values()].filter(({ applied }) => {
-      return applied < this.#context.stateMachine.applied;
-    });
-    this.#shrinker.shrink(behind.flatMap(({ installable }) => installable || []));
-  }
-
-  #transferIfFull(cluster: ClusterSpace): void {
-    const { clock, submit } = this.#context;
-    if (this.#status?.leader !== cluster.self) return;
-    const [{ term }, last] = [this.#status, this.#lastTransfer];
-    const successors = findSuccessors(cluster);
-    if (successors.length === 0) return;
-    if (term === last.term && clock.now() < last.at + TRANSFER_RETRY_MS) return;
+  #transferTo(successors: readonly NodeId[]): void {
+    const { clock, identity, submit } = this.#context;
+    if (this.#status?.leader !== identity.node || successors.length === 0) return;
+    const [{ term, configuration }, last] = [this.#status, this.#lastTransfer];
+    // A transfer that fails has blocked all writes meanwhile.
+    if (term === last.term && clock.now() < last.at + RETRY_MS) return;
     this.#lastTransfer = { term, at: clock.now(), attempts: last.attempts + 1 };
     // Without a target, the core picks the first voter that is ready, which is faster.
-    const isAnySuitable = successors.length === cluster.configuration.voters.length - 1;
+    const isAnySuitable = successors.length === configuration.voters.length - 1;
     const to = isAnySuitable ? null : (successors[last.attempts % successors.length] as NodeId);
     submit({ kind: 'TransferRequested', requestId: OWN_TRANSFER_ID, to });
   }
@@ -234,7 +270,7 @@ export class SpaceManager {
       const result = await this.#reclaimer.defragment(parsed.dropHistory);
       return result ? { ok: true, ...result } : DEFRAG_INTERRUPTED;
     } catch (reason) {
-      if (isFullDisk(reason)) return errorReply('NO_SPACE', reason.message);
+      if (isNoSpaceError(reason)) return errorReply('NO_SPACE', reason.message);
       this.#context.onError(reason);
       return DEFRAG_INTERRUPTED;
     }

@@ -5,6 +5,7 @@ import { readPageCacheId } from '../../../kv/lmdb/page-cache.ts';
 import { nodePaths } from '../../../storage/data-dir/data-directory.ts';
 import { classifyFileName } from '../../../storage/snapshot/format.ts';
 import { Volume } from '../../../storage/space/volume.ts';
+import { segmentId } from '../../../storage/wal/segment.ts';
 import { SpaceGauges } from './gauges.ts';
 
 /** The space on a node's file system and the node's share of it, in bytes. */
@@ -14,6 +15,9 @@ export type DiskUsage = {
   /** See `Volume.isExhausted`. */
   readonly isExhausted: boolean;
   readonly log: number;
+  /** The part of `log` that a snapshot frees: all segments but the active one and the next. */
+  readonly oldLog: number;
+  readonly database: number;
   /** The size of all snapshot files, including incomplete ones. */
   readonly snapshots: number;
   readonly newestSnapshot: number;
@@ -38,26 +42,35 @@ export function createNodeSpace(
   quotaBytes: number,
   memory?: SharedArrayBuffer,
 ): NodeSpace {
-  const { walPath, snapshotsPath } = nodePaths(path);
+  const { walPath, snapshotsPath, dbPath } = nodePaths(path);
   // Containers on one host have different host names, but the same boot ID and device numbers.
   const volumeId = `${readPageCacheId(path).boot ?? hostname()}/${statSync(path).dev}`;
   const volume = new Volume(path);
   const measure = (): DiskUsage =>
-    measureDisk(volume, listFiles(walPath), listFiles(snapshotsPath));
+    measureDisk(
+      volume,
+      listFiles(walPath),
+      listFiles(snapshotsPath),
+      totalBytes(listFiles(dbPath)),
+    );
   return { gauges: new SpaceGauges(memory), quotaBytes, volumeId, measure };
 }
 
-/** @param snapshots the files of the snapshot directory, sorted by name. */
+/** The files of the log and of the snapshots must be sorted by name. */
 export function measureDisk(
   volume: Volume,
   log: readonly FileSize[],
   snapshots: readonly FileSize[],
+  database: number,
 ): DiskUsage {
+  const segments = log.filter(({ name }) => segmentId(name) !== null);
   const newest = snapshots.findLast(({ name }) => classifyFileName(name) === 'snapshot');
   return {
     ...volume.measure(),
     isExhausted: volume.isExhausted,
     log: totalBytes(log),
+    oldLog: totalBytes(segments.slice(0, -2)),
+    database,
     snapshots: totalBytes(snapshots),
     newestSnapshot: newest?.bytes ?? 0,
   };

@@ -1,5 +1,6 @@
 import { isQuorum, isVoter } from '../../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../../raft/types.ts';
+import { publishLimit } from './budget.ts';
 import type { SpaceReport } from './reports.ts';
 
 /** What a node knows about the disks of its cluster. */
@@ -8,35 +9,59 @@ export type ClusterSpace = {
   readonly configuration: Configuration;
   /** This node and the connected peers. The space of a node that is down is of no use. */
   readonly running: ReadonlySet<NodeId>;
-  /** The report of this node, and of each other member that is short of space. */
+  /** The report of this node, and of each other member that has sent one. */
   readonly reports: ReadonlyMap<NodeId, SpaceReport>;
 };
 
+/** What a write asks of a disk. */
+export type Demand = {
+  /** The size of the write. */
+  readonly bytes: number;
+  /** The live data of the leader, or null if the write adds none. */
+  readonly data: number | null;
+  readonly isPublish: boolean;
+  /** Whether the write releases so few jobs that the log's reserve bounds the rows that it adds. */
+  readonly isSmallRelease?: boolean;
+};
+
+/** Returns how much data a node may hold before it has no space for this write. */
+export function limitFor({ dataLimit }: SpaceReport, { bytes, isPublish }: Demand): number {
+  // A large publish must not take the tenth that is left for workers. Other writes may overwrite.
+  return isPublish ? publishLimit(dataLimit) - bytes : dataLimit;
+}
+
 /**
- * Returns the voters that should lead in place of this node. There are none unless this node is out
- * of space, and a quorum has space on other disks.
+ * A job that fails must not keep its worker from draining a disk that another program has filled. On
+ * any other full disk, its rows would take the room that is left for a snapshot.
  */
-export function findSuccessors(cluster: ClusterSpace): readonly NodeId[] {
-  const { self, configuration, reports } = cluster;
+export function usesReserve({ canCopy }: SpaceReport, { isSmallRelease }: Demand): boolean {
+  return isSmallRelease === true && !canCopy;
+}
+
+/** Returns whether a write fits on a node's disk, if necessary after it has reclaimed its garbage. */
+export function fits(report: SpaceReport | undefined, demand: Demand): boolean {
+  if (!report || usesReserve(report, demand)) return true;
+  const { bytes, data } = demand;
+  return bytes <= report.largestWrite && (data === null || data < limitFor(report, demand));
+}
+
+/**
+ * Returns the voters that should lead in place of this node. There are none unless the write does
+ * not fit here, and fits on a quorum of other disks.
+ */
+export function findSuccessors(cluster: ClusterSpace, demand: Demand): readonly NodeId[] {
+  const { self, configuration, running, reports } = cluster;
   const own = reports.get(self);
-  if (!own || hasRoom(own)) return [];
+  if (fits(own, demand)) return [];
   const isSuitable = (id: NodeId): boolean =>
-    canStore(cluster, id) && reports.get(id)?.volume !== own.volume;
+    running.has(id) && reports.get(id)?.volume !== own?.volume && fits(reports.get(id), demand);
   return isQuorum(configuration, isSuitable) ? configuration.voters.filter(isSuitable) : [];
 }
 
-/** Returns true if this node is a voter, and the others cannot commit growing writes without it. */
-export function isNeeded(cluster: ClusterSpace): boolean {
-  const { self, configuration } = cluster;
-  const canReplace = (id: NodeId): boolean => id !== self && canStore(cluster, id);
-  return isVoter(configuration, self) && !isQuorum(configuration, canReplace);
-}
-
-function canStore({ running, reports }: ClusterSpace, id: NodeId): boolean {
-  const report = reports.get(id);
-  return running.has(id) && (!report || hasRoom(report));
-}
-
-function hasRoom({ isFull, writable }: SpaceReport): boolean {
-  return !isFull && writable > 0;
+/** Returns true if this node is a voter, and the others cannot commit an entry without it. */
+export function isNeeded(cluster: ClusterSpace, leader: NodeId | null): boolean {
+  const { self, configuration, running, reports } = cluster;
+  const canStore = (id: NodeId): boolean =>
+    id !== self && running.has(id) && (id === leader || reports.get(id)?.largestWrite !== 0);
+  return isVoter(configuration, self) && !isQuorum(configuration, canStore);
 }

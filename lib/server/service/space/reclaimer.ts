@@ -1,103 +1,88 @@
+import type { Input } from '../../../raft/input.ts';
 import type { Index, Millis } from '../../../raft/types.ts';
-import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
-import { StorageError } from '../../../util/errors.ts';
+import { isNoSpaceError } from '../../../storage/space/volume.ts';
 import { SerialQueue } from '../../../util/serial-queue.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { Snapshotter } from '../../snapshots/snapshotter.ts';
-import { type Budget, computeBudget, historyBytesWhenLow } from './budget.ts';
+import { type Budget, type Gains, warningLevel } from './budget.ts';
+import { CHECK_MS, RETRY_MS } from './intervals.ts';
 import type { DiskUsage, NodeSpace } from './node-space.ts';
 
-const MIB = 1 << 20;
-/** On a nearly full disk, a copy is worthwhile if it frees this much, and this share of its size. */
-const GAIN_BYTES_MIN = MIB / 4;
-const GAIN_SHARE = 1 / 8;
-/** With ample space, the file is defragmented once more than half of it, and this much, is free. */
-const IDLE_GAIN_BYTES_MIN = 16 * MIB;
-/** A busy node waits for this much, which is more than flushes and trimming free and soon reuse. */
-const BUSY_GAIN_BYTES_MIN = 1024 * MIB;
-/** A node is idle if it applies fewer than `IDLE_ENTRIES` in this time. */
-const IDLE_MS = 5000;
-const IDLE_ENTRIES = 1000;
-/** The pause after a round, as a multiple of its duration. It is short while writes are rejected. */
-const COOLDOWN_FACTOR = 4;
-const FULL_COOLDOWN_FACTOR = 0.5;
-const COOLDOWN_MS_MIN = 250;
-const COMPACTION_POLL_MS = 100;
-/** The space that a snapshot needs in addition to its content. */
-const SNAPSHOT_OVERHEAD_BYTES = MIB / 2;
+/** An idle node defragments its file once more than half of it, and this much, is free. */
+const IDLE_GAIN_BYTES_MIN = 16 << 20;
 
 export type ReclaimerContext = Pick<ServiceContext, 'clock' | 'logger' | 'stateMachine'> & {
   readonly space: NodeSpace;
   /** Null if the state machine does not support snapshots. */
   readonly snapshotter: Pick<Snapshotter, 'take' | 'discardRetained'> | null;
+  /** Passes an input to the Raft core. */
+  readonly submit: (input: Input) => void;
+  readonly measureBudget: () => Budget;
   /** Called after each round, so that the caller can measure again. */
   readonly onReclaimed: () => void;
   /** Receives any failure other than a lack of space. Such a failure must stop the node. */
   readonly onError: (reason: unknown) => void;
 };
 
+/** The result of a check, and what the other nodes need of this one. */
+export type Measurement = {
+  readonly disk: DiskUsage;
+  readonly budget: Budget;
+  /** The data limit at which this node rejects writes, which may be that of other voters. */
+  readonly dataLimit: number;
+  /** Whether this node leads, and a follower has no room to catch up. */
+  readonly hasStuckFollower: boolean;
+  /** Of those followers, the one with the least room that the data still fits in, or null. */
+  readonly follower: { readonly applied: Index; readonly installable: number } | null;
+};
+
 /** The size of the database file before and after a defragmentation. */
 export type DefragResult = { readonly before: number; readonly after: number };
 
 /**
- * Returns unused space to the file system. Deleted data lingers in four places: the change history,
- * the free pages of the database file, the log and the snapshots. On a nearly full disk, the
- * reclaimer clears all four. Otherwise it only defragments a mostly empty file.
+ * Returns unused space to the file system. Deleted data lingers in the change history, the journal,
+ * the free pages of the database file, the log and the snapshots. The reclaimer works in rounds, one
+ * at a time, for as long as the budget is low.
  */
 export class Reclaimer {
+  /** True while a flush is in progress, so that the data may look larger than it is. */
+  isFlushing = false;
+  /** True if the last attempt to take a snapshot has failed. */
+  hasSnapshotFailed = false;
   readonly #context: ReclaimerContext;
   readonly #queue = new SerialQueue();
   #rounds = 0;
   #requestedRounds = 0;
-  #isLow = false;
-  #spareBytes = 0;
-  #lastEnd = { at: Number.NEGATIVE_INFINITY, durationMs: 0 };
-  /** The applied index and the free space when the last round on a nearly full disk started. */
-  #lastRound: { readonly applied: Index; readonly free: number } | null = null;
-  /** The smallest size of the log since the last snapshot that was taken to shorten it. */
-  #logFloor = 0;
-  #idleCheck: { readonly at: Millis; readonly applied: Index };
+  /** The measurements that started the last round. Without a change, another would gain nothing. */
+  #lastRound = '';
+  #snapshotRetryAt: Millis = Number.NEGATIVE_INFINITY;
+  /** The index of the last snapshot that replaced the whole log. */
+  #compactedIndex: Index = 0;
+  #idleCheck: { readonly at: Millis; readonly usedBytes: number | undefined };
 
   constructor(context: ReclaimerContext) {
+    const usedBytes = context.stateMachine.managedStorage?.usage?.usedBytes;
     this.#context = context;
-    this.#idleCheck = { at: context.clock.now(), applied: context.stateMachine.applied };
+    this.#idleCheck = { at: context.clock.now(), usedBytes };
   }
 
-  get isRunning(): boolean {
-    return this.#rounds > 0;
-  }
-
-  /**
-   * Starts a round if one is due.
-   *
-   * @param isFull true if the disk is reported as full. If it is not, but has no headroom, writes are
-   * waiting for the result, which overrides the cooldown.
-   */
-  onMeasured({ free, log }: DiskUsage, { isLow, headroom, spare }: Budget, isFull: boolean): void {
-    const { clock, stateMachine } = this.#context;
+  /** Applies the limits of the history and the log, and starts a round if one is due. */
+  onMeasured(measurement: Measurement): void {
+    const { disk, budget, follower } = measurement;
+    const { stateMachine, space } = this.#context;
     const { applied, managedStorage: storage } = stateMachine;
-    this.#logFloor = Math.min(this.#logFloor, log);
-    this.#isLow = isLow;
+    const isLow = budget.isLow || space.gauges.get('awaitedSnapshot') > 0;
     if (this.#requestedRounds === 0) {
-      this.#spareBytes = spare;
-      this.#publish();
-      storage?.limitHistory(isLow ? historyBytesWhenLow(free) : Infinity);
+      const forFollower = follower ? (follower.installable - budget.data) / 2 : Infinity;
+      storage?.limitHistory(Math.min(budget.historyLimit, forFollower));
+      space.gauges.set({ isReclaiming: isLow || follower ? 1 : 0 });
     }
-    const factor = isFull ? FULL_COOLDOWN_FACTOR : COOLDOWN_FACTOR;
-    const cooldownMs = Math.max(COOLDOWN_MS_MIN, factor * this.#lastEnd.durationMs);
-    const isUrgent = headroom <= 0 && !isFull;
-    if (this.isRunning || (clock.now() < this.#lastEnd.at + cooldownMs && !isUrgent)) return;
-    const last = this.#lastRound;
-    if (!isLow) {
-      this.#lastRound = null;
-      if (this.#isIdle()) this.#start(() => this.#tidy());
-      else if (isMostlyFree(storage?.usage, BUSY_GAIN_BYTES_MIN)) {
-        this.#start(() => this.#defragmentFile());
-      }
-    } else if (last?.applied !== applied || Math.abs(free - last.free) >= GAIN_BYTES_MIN) {
-      this.#lastRound = { applied, free };
-      this.#start(() => this.#reclaim());
-    }
+    if (this.#rounds > 0) return;
+    const round = `${applied} ${disk.free} ${budget.space} ${isLow} ${follower?.installable}`;
+    const work = round !== this.#lastRound && this.#findWork(measurement, isLow);
+    if (work) this.#lastRound = round;
+    const job = work || this.#findIdleWork(budget);
+    if (job) this.#run(() => ignoreFullDisk(job())).catch(this.#context.onError);
   }
 
   /**
@@ -106,15 +91,17 @@ export class Reclaimer {
    * @throws {StorageError} FULL or IO.
    */
   defragment(dropHistory: boolean): Promise<DefragResult | null> {
-    const { stateMachine } = this.#context;
+    const { stateMachine, space } = this.#context;
     this.#requestedRounds += 1;
     return this.#run(async () => {
       try {
-        this.#publish();
+        space.gauges.set({ isReclaiming: 1 });
         if (dropHistory) stateMachine.managedStorage?.limitHistory(0);
-        await stateMachine.managedStorage?.flush();
+        await this.#flush();
         const result = await this.#defragmentFile();
-        if (result !== null) await this.#takeSnapshot();
+        if (result === null) return null;
+        await this.#attemptSnapshot();
+        await this.#awaitCompaction();
         return result;
       } finally {
         this.#requestedRounds -= 1;
@@ -122,124 +109,124 @@ export class Reclaimer {
     });
   }
 
-  /**
-   * Starts a round that keeps no spare log, and that ends with a snapshot if `prepare` resolves to
-   * true. Measurements do not change the limit of the history while it runs.
-   */
-  startSnapshotRound(prepare: () => Promise<boolean>, onEnd: () => void): void {
-    this.#requestedRounds += 1;
-    this.#start(async () => {
-      try {
-        if (!(await prepare())) return;
-        this.#spareBytes = 0;
-        this.#publish();
-        await this.#takeSnapshot();
-      } finally {
-        this.#requestedRounds -= 1;
-        onEnd();
-      }
-    });
+  #findWork(measurement: Measurement, isLow: boolean): (() => Promise<unknown>) | null {
+    const { disk, budget, dataLimit, hasStuckFollower, follower } = measurement;
+    const usage = this.#context.stateMachine.managedStorage?.usage;
+    const isServed = (it: NonNullable<typeof follower>): boolean =>
+      it.applied < this.#compactedIndex && disk.newestSnapshot <= it.installable;
+    if (follower && !isServed(follower) && budget.canCopy) return () => this.#replaceLog();
+    if (isLow) return () => this.#reclaim();
+    if (!usage) return null;
+    // Near the limit, the data must be known exactly, which takes a flush.
+    const isUncertain = usage.unflushedBytes > 0 || usage.hasUnflushedDeletes;
+    const isNearLimit = budget.data + usage.unflushedBytes >= warningLevel(dataLimit);
+    const mayFitFollower = hasStuckFollower && usage.hasUnflushedDeletes;
+    if ((isUncertain && isNearLimit) || mayFitFollower) return () => this.#flush();
+    // A busy node soon reuses the pages that flushes and trimming free.
+    return this.#isMostlyFree(budget.logLimit) ? () => this.#defragmentFile() : null;
   }
 
-  #sleep(ms: Millis): Promise<void> {
-    return new Promise((resolve) => this.#context.clock.after(ms, resolve));
+  #findIdleWork({ isFull, canCopy }: Budget): (() => Promise<unknown>) | null {
+    const { clock, stateMachine } = this.#context;
+    const { managedStorage: storage } = stateMachine;
+    const [previous, now] = [this.#idleCheck, clock.now()];
+    if (now - previous.at < RETRY_MS) return null;
+    const usage = storage?.usage;
+    this.#idleCheck = { at: now, usedBytes: usage?.usedBytes };
+    // Only a snapshot shows that the state of a custom state machine has shrunk.
+    if (!storage) return isFull && canCopy ? () => this.#takeSnapshot() : null;
+    if (!usage || usage.fileBytes < IDLE_GAIN_BYTES_MIN) return null;
+    if (usage.usedBytes !== previous.usedBytes) return null;
+    return async () => {
+      if (usage.hasUnflushedDeletes) await this.#flush();
+      if (this.#isMostlyFree(IDLE_GAIN_BYTES_MIN)) await this.#defragmentFile();
+    };
   }
 
-  #publish(): void {
-    const isReclaiming = this.#isLow || this.#requestedRounds > 0;
-    this.#context.space.gauges.set({
-      isReclaiming: isReclaiming ? 1 : 0,
-      spareBytes: this.#spareBytes,
-    });
-  }
-
-  /** Returns true once per `IDLE_MS`, if few entries were applied in that time. */
-  #isIdle(): boolean {
-    const { at, applied } = this.#idleCheck;
-    const now = this.#context.clock.now();
-    if (now - at < IDLE_MS) return false;
-    this.#idleCheck = { at: now, applied: this.#context.stateMachine.applied };
-    return this.#idleCheck.applied - applied < IDLE_ENTRIES;
-  }
-
-  #start(round: () => Promise<unknown>): void {
-    this.#run(() => ignoreFullDisk(round())).catch(this.#context.onError);
+  #isMostlyFree(bytesMin: number): boolean {
+    const usage = this.#context.stateMachine.managedStorage?.usage;
+    return !!usage && usage.fileBytes - usage.usedBytes > Math.max(bytesMin, usage.usedBytes);
   }
 
   async #run<T>(round: () => Promise<T>): Promise<T> {
-    const { clock, onReclaimed } = this.#context;
-    const startedAt = clock.now();
     this.#rounds += 1;
     try {
       return await this.#queue.run(round);
     } finally {
       this.#rounds -= 1;
-      const now = clock.now();
-      this.#lastEnd = { at: now, durationMs: now - startedAt };
-      onReclaimed();
+      this.#context.onReclaimed();
     }
   }
 
-  /** Defragments the file of an idle node if most of it is free. */
-  async #tidy(): Promise<void> {
-    const { managedStorage: storage } = this.#context.stateMachine;
-    const before = storage?.usage;
-    if (!storage || !before || before.fileBytes < IDLE_GAIN_BYTES_MIN) return;
-    if (before.hasUnflushedDeletes) await storage.flush();
-    if (isMostlyFree(storage.usage, IDLE_GAIN_BYTES_MIN)) await this.#defragmentFile();
-  }
-
-  /** Makes space on a nearly full disk. A step that does not fit may fit after the next one. */
+  /** Does what needs no copy of the database, and then the copy that frees the most. */
   async #reclaim(): Promise<void> {
-    const { managedStorage: storage } = this.#context.stateMachine;
-    const appliedBytes = (await this.#context.snapshotter?.discardRetained()) ?? 0;
-    if (storage) await ignoreFullDisk(storage.flush());
-    const usage = storage?.usage;
-    if (usage && freePageBytes(usage) > Math.max(GAIN_BYTES_MIN, usage.usedBytes * GAIN_SHARE)) {
-      await ignoreFullDisk(this.#defragmentFile());
+    const { snapshotter, measureBudget } = this.#context;
+    await snapshotter?.discardRetained();
+    await ignoreFullDisk(this.#flush());
+    const { gains, canCopy } = measureBudget();
+    const steps: Record<keyof Gains, () => Promise<unknown>> = {
+      defragment: () => this.#defragmentFile(),
+      snapshot: () => this.#takeSnapshot(),
+    };
+    const order = (['defragment', 'snapshot'] as const).toSorted((a, b) => gains[b] - gains[a]);
+    for (const name of order) {
+      if (canCopy && gains[name] > 0 && (await ignoreFullDisk(steps[name]()))) return;
     }
-    await this.#snapshotIfWorthwhile(appliedBytes);
   }
 
-  /**
-   * Takes a snapshot if that removes enough of the log, or replaces a larger snapshot.
-   *
-   * @param appliedBytes the size of the entries that were applied since the newest snapshot.
-   */
-  async #snapshotIfWorthwhile(appliedBytes: number): Promise<void> {
-    const { space, stateMachine, snapshotter } = this.#context;
-    const disk = space.measure();
-    const { snapshot, margin } = computeBudget(
-      disk,
-      stateMachine.managedStorage?.usage ?? null,
-      [],
-    );
-    const logGain = Math.max(appliedBytes, disk.log - this.#logFloor);
-    const gain = logGain + Math.max(0, disk.snapshots - snapshot);
-    const gainMin = Math.max(GAIN_BYTES_MIN, Math.min(snapshot * GAIN_SHARE, margin / 4));
-    if (!snapshotter || gain < gainMin) return;
-    const bytes = snapshot + SNAPSHOT_OVERHEAD_BYTES - (disk.snapshots - disk.newestSnapshot);
-    if (disk.free < bytes) return;
+  /** Replaces the log with a new snapshot, so that a follower skips what it has no room for. */
+  async #replaceLog(): Promise<void> {
+    const { submit, snapshotter } = this.#context;
+    // A snapshot replaces the newest one only if it has a later index, so append a clock entry.
+    submit({ kind: 'ExpiryDue' });
+    await this.#flush();
+    await this.#sleep(CHECK_MS.tight);
     await this.#takeSnapshot();
+    await snapshotter?.discardRetained();
   }
 
-  /**
-   * Takes a snapshot, and waits until the log has stopped shrinking. The log is compacted in the
-   * background, and a disk must not be reported as full just before that frees space.
-   */
-  async #takeSnapshot(): Promise<void> {
+  async #flush(): Promise<void> {
+    this.isFlushing = true;
+    try {
+      await this.#context.stateMachine.managedStorage?.flush();
+    } finally {
+      this.isFlushing = false;
+    }
+  }
+
+  /** Resolves to true if there is a snapshot that the log did not start from before. */
+  async #takeSnapshot(): Promise<boolean> {
+    const { clock, snapshotter } = this.#context;
+    if (!snapshotter) return false;
+    const snapshot = clock.now() < this.#snapshotRetryAt ? null : await this.#attemptSnapshot();
+    if (snapshot === null) this.#lastRound = '';
+    const isNew = snapshot !== null && snapshot > this.#compactedIndex;
+    if (isNew) this.#compactedIndex = snapshot;
+    return isNew;
+  }
+
+  async #attemptSnapshot(): Promise<Index | null> {
+    const { clock, snapshotter } = this.#context;
+    const snapshot = await snapshotter?.take();
+    this.hasSnapshotFailed = !snapshot;
+    if (!snapshot) this.#snapshotRetryAt = clock.now() + CHECK_MS.idle;
+    return snapshot?.index ?? null;
+  }
+
+  /** Waits until the log has stopped shrinking, because it is compacted in the background. */
+  async #awaitCompaction(): Promise<void> {
     const { space, snapshotter } = this.#context;
-    let bytes = space.measure().log;
-    if (!(await snapshotter?.take())) return;
     // If nothing was applied since the newest snapshot, no new one has shortened the log.
     await snapshotter?.discardRetained();
-    this.#logFloor = bytes;
-    let previousBytes: number;
-    do {
-      await this.#sleep(COMPACTION_POLL_MS);
-      previousBytes = bytes;
-      bytes = space.measure().log;
-    } while (bytes < previousBytes);
+    let [bytes, previousBytes] = [space.measure().log, Number.POSITIVE_INFINITY];
+    while (bytes < previousBytes) {
+      await this.#sleep(CHECK_MS.busy);
+      [previousBytes, bytes] = [bytes, space.measure().log];
+    }
+  }
+
+  #sleep(ms: Millis): Promise<void> {
+    return new Promise((resolve) => this.#context.clock.after(ms, resolve));
   }
 
   async #defragmentFile(): Promise<DefragResult | null> {
@@ -254,23 +241,12 @@ export class Reclaimer {
   }
 }
 
-function freePageBytes({ fileBytes, usedBytes }: StorageUsage): number {
-  return fileBytes - usedBytes;
-}
-
-function isMostlyFree(usage: StorageUsage | null | undefined, bytesMin: number): boolean {
-  return !!usage && freePageBytes(usage) > Math.max(bytesMin, usage.usedBytes);
-}
-
-export function isFullDisk(reason: unknown): reason is StorageError {
-  return reason instanceof StorageError && reason.code === 'FULL';
-}
-
 /** A step that does not fit is tried again when keys are deleted or the free space changes. */
-async function ignoreFullDisk(work: Promise<unknown>): Promise<void> {
+async function ignoreFullDisk<T>(work: Promise<T>): Promise<T | null> {
   try {
-    await work;
+    return await work;
   } catch (reason) {
-    if (!isFullDisk(reason)) throw reason;
+    if (!isNoSpaceError(reason)) throw reason;
+    return null;
   }
 }

@@ -1,4 +1,5 @@
 import type { Input } from '../../../../lib/raft/input.ts';
+import type { Measurement } from '../../../../lib/server/service/space/reclaimer.ts';
 import { replace } from '../inject.ts';
 
 /** Bugs in the protection of a node's disk. */
@@ -20,11 +21,13 @@ export const SPACE = {
     },
   ),
   'stuck-follower-gets-no-smaller-snapshot': replace(
-    () => import('../../../../lib/server/service/space/snapshot-shrinker.ts'),
+    () => import('../../../../lib/server/service/space/reclaimer.ts'),
     {
-      SnapshotShrinker: (Real) =>
+      Reclaimer: (Real) =>
         class extends Real {
-          override shrink(): void {}
+          override onMeasured(measurement: Measurement): void {
+            super.onMeasured({ ...measurement, follower: null });
+          }
         },
     },
   ),

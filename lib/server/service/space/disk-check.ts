@@ -1,0 +1,139 @@
+import type { ErrorReply } from '../../../protocol/client/request.ts';
+import { isQuorum, quorumValue, votersOf } from '../../../raft/membership/quorum.ts';
+import type { Millis, NodeId } from '../../../raft/types.ts';
+import type { ServiceContext } from '../../context.ts';
+import { measureData, publishLimit } from './budget.ts';
+import { dataLimitReached, diskFull, HANDING_OVER, MEASURING, RECLAIMING } from './errors.ts';
+import type { WriteLedger } from './ledger.ts';
+import {
+  type ClusterSpace,
+  type Demand,
+  findSuccessors,
+  fits,
+  limitFor,
+  usesReserve,
+} from './quorum.ts';
+import { LIMIT_REACHED_MS } from './quota.ts';
+import type { SpaceReport } from './reports.ts';
+
+/** The latest measurements on which the leader bases its decisions. */
+export type SpaceLimits = ClusterSpace & {
+  /** The live data at the time of the measurement. */
+  readonly data: number;
+  /** Whether this node has no space for a write of any kind. */
+  readonly isExhausted: boolean;
+};
+
+export type DiskCheckContext = Pick<ServiceContext, 'clock' | 'stateMachine'> & {
+  /** Returns true while a flush is finding out what deletes have freed. */
+  readonly isFlushing: () => boolean;
+  /** Transfers leadership to one of these voters. */
+  readonly transferTo: (successors: readonly NodeId[]) => void;
+};
+
+/**
+ * Decides whether a write fits on the disks of the leader and of a quorum of voters. The data is the
+ * same on all nodes, so the leader compares its own with the limit of each.
+ */
+export class DiskCheck {
+  readonly #context: DiskCheckContext;
+  readonly #ledger: WriteLedger;
+  #rejection: { readonly at: Millis; readonly node: NodeId; readonly demand: Demand } | null = null;
+
+  constructor(context: DiskCheckContext, ledger: WriteLedger) {
+    this.#context = context;
+    this.#ledger = ledger;
+  }
+
+  /** Returns the total of the ledger up to which writes of any kind certainly fit. */
+  findEnd(limits: SpaceLimits): number {
+    const { self, configuration, running, reports } = limits;
+    const dataMax = this.#measureDataMax(limits);
+    const endOf = (id: NodeId): number => {
+      const report = reports.get(id);
+      if (!running.has(id)) return 0;
+      if (!report) return Number.POSITIVE_INFINITY;
+      const end = this.#ledger.totalAt(report.applied) + report.writable;
+      return Math.min(end, this.#ledger.total + (publishLimit(report.dataLimit) - dataMax) / 2);
+    };
+    return Math.min(endOf(self), quorumValue(configuration, endOf));
+  }
+
+  /** Returns the live data as of the last write-back, which may be later than the measurement. */
+  measureData(limits: SpaceLimits): number {
+    const usage = this.#context.stateMachine.managedStorage?.usage;
+    return usage ? measureData(usage) : limits.data;
+  }
+
+  /** Returns the node whose limit has rejected a recent write, until the data is a tenth below it. */
+  findLimitingNode(limits: SpaceLimits): NodeId | null {
+    if (this.#rejection === null) return null;
+    const { at, node, demand } = this.#rejection;
+    const report = limits.reports.get(node);
+    const isRecent = this.#context.clock.now() - at < LIMIT_REACHED_MS;
+    if (isRecent && report && limits.data >= publishLimit(limitFor(report, demand))) return node;
+    this.#rejection = null;
+    return null;
+  }
+
+  /** Returns whether a write fits now. */
+  accepts(limits: SpaceLimits, demand: Demand): boolean {
+    return findObstacle(limits, (report) => this.#fitsNow(limits, report, demand)) === null;
+  }
+
+  /** Returns the reply to a write that does not fit now: `BUSY` if it will, or else `NO_SPACE`. */
+  reject(limits: SpaceLimits, demand: Demand): ErrorReply {
+    const node = findObstacle(limits, (report) => fits(report, demand));
+    return node === null ? RECLAIMING : this.#rejectFor(limits, node, demand);
+  }
+
+  #rejectFor(limits: SpaceLimits, node: NodeId, demand: Demand): ErrorReply {
+    const { clock, stateMachine, isFlushing, transferTo } = this.#context;
+    const { managedStorage: storage } = stateMachine;
+    const report = limits.reports.get(node) as SpaceReport;
+    const hasRoom = demand.bytes <= report.largestWrite;
+    if (hasRoom && (storage?.usage?.hasUnflushedDeletes || isFlushing())) return MEASURING;
+    const successors = findSuccessors(limits, demand);
+    if (successors.length > 0) {
+      transferTo(successors);
+      return HANDING_OVER;
+    }
+    if (!hasRoom) return diskFull(node, report, demand.bytes, storage?.accounting);
+    this.#rejection = { at: clock.now(), node, demand };
+    return dataLimitReached(node, report, demand, storage?.accounting);
+  }
+
+  #fitsNow(limits: SpaceLimits, report: SpaceReport, demand: Demand): boolean {
+    if (usesReserve(report, demand)) return true;
+    const used = this.#ledger.bytesAfter(report.applied) + demand.bytes / 2;
+    if (used > report.writable || !fits(report, demand)) return false;
+    if (demand.data === null) return true;
+    // The writes that are not measured yet may exceed a limit by half of the workers' tenth. Without
+    // that tolerance, the last writes before the limit would each have to wait for a flush.
+    const tolerance = (report.dataLimit - publishLimit(report.dataLimit)) / 2;
+    return this.#measureDataMax(limits) <= limitFor(report, demand) + tolerance;
+  }
+
+  /** Returns the most that the data can take once the admitted writes are flushed. */
+  #measureDataMax(limits: SpaceLimits): number {
+    const { applied, managedStorage } = this.#context.stateMachine;
+    const unflushed = managedStorage?.usage?.unflushedBytes ?? 0;
+    // Pages may be half empty.
+    return this.measureData(limits) + unflushed + 2 * this.#ledger.bytesAfter(applied);
+  }
+}
+
+/** Returns a node that keeps the leader and a quorum from agreeing, or null. */
+function findObstacle(
+  { self, configuration, running, reports }: ClusterSpace,
+  test: (report: SpaceReport) => boolean,
+): NodeId | null {
+  const agrees = (id: NodeId): boolean => {
+    const report = reports.get(id);
+    return !report || test(report);
+  };
+  if (!agrees(self)) return self;
+  if (isQuorum(configuration, (id) => running.has(id) && agrees(id))) return null;
+  // If no disk is to blame, too few voters are running, which is not for this check to report.
+  return votersOf(configuration).find((id) => running.has(id) && !agrees(id)) ?? null;
+}

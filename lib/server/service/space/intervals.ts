@@ -1,0 +1,10 @@
+/** The time between two measurements of the disk. */
+export const CHECK_MS = {
+  idle: 1000,
+  busy: 250,
+  /** While writes use up the last of the room, or wait for more. */
+  tight: 25,
+} as const;
+
+/** A report is outdated after this long, and a transfer of leadership or a download is retried. */
+export const RETRY_MS = 5000;

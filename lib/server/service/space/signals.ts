@@ -1,0 +1,59 @@
+import type { NodeId } from '../../../raft/types.ts';
+import type { Logger } from '../../../util/logger.ts';
+import { publishLimit, warningLevel } from './budget.ts';
+import type { SpaceGauges } from './gauges.ts';
+
+/** Logs the changes of the gauges, so that the log agrees with the status and the metrics. */
+export class SpaceSignals {
+  readonly #logger: Logger;
+  readonly #gauges: SpaceGauges;
+  readonly #self: NodeId;
+  /** The warnings and errors that were logged last, and still hold. */
+  readonly #raised = new Set<string>();
+
+  constructor(logger: Logger, gauges: SpaceGauges, self: NodeId) {
+    this.#logger = logger;
+    this.#gauges = gauges;
+    this.#self = self;
+  }
+
+  update(): void {
+    const [logger, gauges] = [this.#logger, this.#gauges];
+    const [data, limit] = [gauges.get('data'), gauges.get('dataLimit')];
+    const disk = { data, limit, free: gauges.get('free'), required: gauges.get('required') };
+    if (this.#hasNeared('space.low', data, limit)) logger.warn('space.low', { data, limit });
+    const isFull = gauges.get('fullNode') === this.#self;
+    if (this.#hasChanged('space.full', isFull)) {
+      if (isFull) logger.error('space.full', disk);
+      else logger.info('space.available', disk);
+    }
+    const sizes = { stored: gauges.get('stored'), quota: gauges.get('quota') };
+    const { stored, quota } = sizes;
+    if (quota > 0 && this.#hasNeared('quota.low', stored, quota)) logger.warn('quota.low', sizes);
+    const isReached = gauges.get('overQuotaNode') > 0;
+    if (this.#hasChanged('quota.reached', isReached)) {
+      if (isReached) logger.error('quota.reached', sizes);
+      else logger.info('quota.available', sizes);
+    }
+  }
+
+  /** Logs that this leader gives up history and log entries for a follower, once per episode. */
+  onHelping(node: NodeId | null, installable: number): void {
+    const isNew = this.#hasChanged('space.follower', node !== null) && node !== null;
+    if (isNew) this.#logger.warn('space.follower', { node, installable });
+  }
+
+  /** A warning is repeated only if the data has been a tenth below its level. */
+  #hasNeared(event: string, bytes: number, limit: number): boolean {
+    const level = warningLevel(limit);
+    const isNear = bytes >= (this.#raised.has(event) ? publishLimit(level) : level);
+    return this.#hasChanged(event, isNear) && isNear;
+  }
+
+  #hasChanged(event: string, isRaised: boolean): boolean {
+    if (isRaised === this.#raised.has(event)) return false;
+    if (isRaised) this.#raised.add(event);
+    else this.#raised.delete(event);
+    return true;
+  }
+}

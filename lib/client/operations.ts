@@ -392,6 +392,9 @@ export type Status = {
   readonly space?: {
     readonly free?: number;
     readonly required: number;
+    /** The live data, and the most that this node's disk can hold. Releases up to 0.5.0 omit both. */
+    readonly data?: number;
+    readonly dataLimit?: number;
     readonly stored?: number;
     readonly quota?: number;
     readonly limit: 'disk' | 'quota' | null;

@@ -1,5 +1,5 @@
 import { html, nothing, svg, type TemplateResult } from 'lit-html';
-import type { NodeReport } from '../protocol/dashboard-events.ts';
+import type { DataReport, NodeReport } from '../protocol/dashboard-events.ts';
 import { formatBytes, formatCount, formatDuration, formatInteger } from './format.ts';
 import type { DashboardModel, DisplayRole, NodeModel } from './model.ts';
 
@@ -69,12 +69,14 @@ function renderNode(node: NodeModel, role: DisplayRole, context: RowContext): Te
   const { id, report } = node;
   const problems = context.model.problems(node).map(({ message }) => message);
   const isUnhealthy = problems.length > 0;
+  const warnings = (role !== 'down' && report?.space?.warnings) || [];
   return html`<article class="node" data-node=${id} data-role=${role} ?data-unhealthy=${isUnhealthy}>
     <div class="identity">
       <span class="dot" aria-hidden="true"></span>
       <h3>Node ${id}</h3>
       <span class="role">${ROLE_LABELS[role]}</span>
       <p>${report ? describeNode(report, context) : 'no data'}</p>
+      ${report?.space ? html`<p>${describeData(report.space)}</p>` : nothing}
     </div>
     ${renderLogBar(node, role, context)}
     <div class="progress">
@@ -82,12 +84,17 @@ function renderNode(node: NodeModel, role: DisplayRole, context: RowContext): Te
       <p>${listDetails(node, role, context).join(' · ')}</p>
     </div>
     ${isUnhealthy ? html`<p class="problems">Unhealthy: ${problems.join('; ')}</p>` : nothing}
+    ${warnings.map((warning) => html`<p class="warning">Warning: ${warning}</p>`)}
   </article>`;
 }
 
 function describeNode({ term, logBytes, version }: NodeReport, { model }: RowContext): string {
   const isMixed = model.memberNodes.some(({ report }) => report && report.version !== version);
   return `term ${formatInteger(term)} · log ${formatBytes(logBytes)}${isMixed ? ` · ${version}` : ''}`;
+}
+
+function describeData({ data, dataLimit }: DataReport): string {
+  return `data ${formatBytes(data)}${dataLimit === null ? '' : ` of ${formatBytes(dataLimit)}`}`;
 }
 
 const ROLE_LABELS: Readonly<Record<DisplayRole, string>> = {

@@ -38,6 +38,16 @@ export type NodeReport = {
   readonly work: LatencyHistograms | null;
   /** Releases up to 0.4.0 omit it. */
   readonly health?: HealthReport;
+  /** Releases up to 0.5.0 omit it. */
+  readonly space?: DataReport;
+};
+
+/** The size of a node's data in bytes, and a message for each limit that it is near. */
+export type DataReport = {
+  readonly data: number;
+  /** Null if the file system does not report its size. */
+  readonly dataLimit: number | null;
+  readonly warnings: readonly string[];
 };
 
 /** Counts for each histogram bucket in `bounds` (in seconds), followed by the overflow count. */

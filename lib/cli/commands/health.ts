@@ -112,8 +112,9 @@ function printHealth(
   else warn(`raftmq: ${failure}: ${printable(`${reason}`)}${members.length === 0 ? advice : ''}`);
 }
 
-function describeDetails({ id, state, leader, problems }: MemberHealth): string {
+function describeDetails({ id, state, leader, problems, warnings }: MemberHealth): string {
   if (state === 'unreachable') return `no reply to this host: ${problems.join('; ')}`;
-  if (leader === null) return problems.join('; ');
-  return [leader === id ? 'leader' : `follows node ${leader}`, ...problems].join('; ');
+  const details = [...problems, ...warnings.map((warning) => `warning: ${warning}`)];
+  if (leader === null) return details.join('; ');
+  return [leader === id ? 'leader' : `follows node ${leader}`, ...details].join('; ');
 }

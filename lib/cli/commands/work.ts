@@ -13,6 +13,7 @@ import { DUPLICATE_SIGNAL_MS } from '../processes.ts';
 import { CommandWorker } from '../queues/command-worker.ts';
 import { WORK_OPTIONS } from '../queues/options.ts';
 import { parseQueueName } from '../queues/queue-name.ts';
+import { SpaceCheck } from '../queues/space-check.ts';
 import { warn } from '../terminal.ts';
 
 const USAGE = 'work QUEUE -- COMMAND [ARG...]';
@@ -37,7 +38,8 @@ export async function run(args: ParsedArgs): Promise<number> {
   await using client = connect(target.options);
   // A worker sits through any outage, but a wrong endpoint should fail the command at once.
   await client.status().catch((reason: unknown) => throwWithAdvice(target, reason));
-  const commands = new CommandWorker(client, queue, { ...options, program, argv });
+  const spaceCheck = new SpaceCheck(client, target);
+  const commands = new CommandWorker(client, queue, { ...options, program, argv }, spaceCheck);
   const { worker } = commands;
   // The library would repeat a fatal error as a warning, and advise its own options for a slow stop.
   worker.signal.addEventListener('abort', () => process.removeAllListeners('warning'));

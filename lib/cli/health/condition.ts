@@ -9,7 +9,10 @@ import { deriveCondition } from '../../server/observability/health/condition.ts'
  */
 export function readCondition(status: Status, statuses: readonly Status[]): readonly Problem[] {
   const leader = statuses.find(({ role, term }) => role === 'leader' && term === status.term);
-  return listProblems(status.node, status.health ?? deriveReport(status), leader?.health);
+  const problems = listProblems(status.node, status.health ?? deriveReport(status), leader?.health);
+  // Only the quota of the leader rejects writes.
+  const hasOtherQuota = leader?.space && leader.space.quota !== status.space?.quota;
+  return hasOtherQuota ? problems.filter(({ check }) => check !== 'quota') : problems;
 }
 
 /** An older release does not report its condition, so it is judged by the rest of its status. */

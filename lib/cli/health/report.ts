@@ -2,6 +2,9 @@ import type { Member, Status } from '../../client/operations.ts';
 import type { Problem } from '../../protocol/health.ts';
 import { hasFeature, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { describeLimit } from '../../server/observability/health/condition.ts';
+import { listSpaceWarnings } from '../../server/observability/health/space-warnings.ts';
+import { publishLimit } from '../../server/service/space/budget.ts';
+import { formatBytes } from '../../util/bytes.ts';
 import { majority } from '../../util/majority.ts';
 import { readCondition } from './condition.ts';
 import { isOtherCluster, isReached, type Reached, type Survey, type Unreached } from './survey.ts';
@@ -17,6 +20,8 @@ export type MemberHealth = {
   /** The leader that the member knows. Null if it knows none or did not reply. */
   readonly leader: number | null;
   readonly problems: readonly string[];
+  /** What needs attention soon, such as data that is near a limit. It does not affect `state`. */
+  readonly warnings: readonly string[];
 };
 
 /** @param lagging The problem of each member that has not caught up with the leader. */
@@ -27,14 +32,35 @@ export function describeMembers(
   return survey.members.map(({ member: { id, role }, contact }) => {
     const { endpoint } = contact;
     if (!isReached(contact)) {
-      return { id, role, endpoint, state: 'unreachable', leader: null, problems: [contact.error] };
+      const problems = [contact.error];
+      return { id, role, endpoint, state: 'unreachable', leader: null, problems, warnings: [] };
     }
     const problems = findMemberProblems(contact.status, survey, lagging).map(
       ({ message }) => message,
     );
     const state = problems.length === 0 ? 'healthy' : 'unhealthy';
-    return { id, role, endpoint, state, leader: contact.status.leader, problems };
+    const warnings = listWarnings(contact.status, findLeader(survey));
+    return { id, role, endpoint, state, leader: contact.status.leader, problems, warnings };
   });
+}
+
+function listWarnings({ node, space }: Status, leader: Status | undefined): readonly string[] {
+  if (!space) return [];
+  const isFull = space.limit === 'disk' && space.node === node;
+  const [quota = 0, leaderQuota = 0] = [space.quota, (leader?.space ?? space).quota];
+  if (quota === leaderQuota) return listSpaceWarnings(space, isFull);
+  const format = (bytes: number): string => (bytes > 0 ? formatBytes(bytes) : 'not set');
+  return [
+    ...listSpaceWarnings({ ...space, quota: 0 }, isFull),
+    `db.quotaBytes is ${format(quota)} on this node but ${format(leaderQuota)} on the leader, ` +
+      'whose setting applies; use the same value on all nodes',
+  ];
+}
+
+/** A leader that was cut off may not know of its successor yet. */
+function findLeader(survey: Survey): Status | undefined {
+  const statuses = listReached(survey).map(({ status }) => status);
+  return statuses.filter(({ role }) => role === 'leader').sort((a, b) => b.term - a.term)[0];
 }
 
 /** Returns the condition of a member, and its lag after the test write unless it reports one. */
@@ -48,10 +74,6 @@ export function findMemberProblems(
   const message = lagging.get(status.node);
   if (message === undefined || problems.some(({ check }) => check === 'database')) return problems;
   return [{ node: status.node, check: 'database', message }, ...problems];
-}
-
-function describeSpace({ space }: Status): string | null {
-  return space?.limit ? describeLimit(space.limit, space.node) : null;
 }
 
 /** Returns the nodes of the surveyed cluster that have replied. */
@@ -74,23 +96,41 @@ export function findClusterProblem(survey: Survey): string | null {
   return hasLeader ? null : 'there is no leader';
 }
 
-/** Returns a problem if growing writes are rejected. A minority of full disks does not cause that. */
+/** Returns a problem if growing writes are rejected. */
 export function findSpaceProblem(survey: Survey): string | null {
+  const space = findReachedLimit(survey);
+  return space?.limit ? describeLimit(space.limit, space.node) : null;
+}
+
+/**
+ * Returns the space of a node whose limit makes the cluster reject writes. Neither a minority of full
+ * disks nor the quota of a follower does that.
+ */
+export function findReachedLimit(survey: Survey): Status['space'] {
   const statuses = listReached(survey).map(({ status }) => status);
-  const limited = statuses.filter(({ space }) => space?.limit);
-  const overQuota = limited.find(({ space }) => space?.limit === 'quota');
-  const [first] = limited;
-  if (overQuota || !first) return overQuota ? describeSpace(overQuota) : null;
+  const leader = findLeader(survey);
+  const overQuota = (leader ? [leader] : statuses).find(({ space }) => space?.limit === 'quota');
+  const limited = statuses.filter(({ space }) => space?.limit === 'disk');
+  if (overQuota || limited.length === 0) return overQuota?.space;
   const members = survey.members.map(({ member }) => member);
-  const leader = statuses.find(({ role }) => role === 'leader');
   const leaderId = leader?.node ?? statuses.find((status) => status.leader !== null)?.leader;
   const { version = OLDEST_VERSION } = members.find(({ id }) => id === leaderId) ?? {};
-  // A node reports a peer that is down as silent.
-  const unusable = new Set([...limited.map(({ space }) => space?.node), ...(leader?.silent ?? [])]);
+  const unusable = new Set([
+    ...limited.map(({ space }) => space?.node),
+    // A status names only one of the nodes whose limit has rejected a publish.
+    ...statuses.filter(isBeyondPublishLimit).map(({ node }) => node),
+    // A node reports a peer that is down as silent.
+    ...(leader?.silent ?? []),
+  ]);
   const voters = members.filter(({ role }) => role === 'voter');
   const hasQuorum = voters.filter(({ id }) => !unusable.has(id)).length >= majority(voters.length);
   const isAccepting = hasQuorum && !unusable.has(leaderId) && hasFeature(version, 'quorumSpace');
-  return isAccepting ? null : describeSpace(first);
+  return isAccepting ? undefined : limited[0]?.space;
+}
+
+function isBeyondPublishLimit({ space }: Status): boolean {
+  const { data = 0, dataLimit = Number.POSITIVE_INFINITY } = space ?? {};
+  return data > publishLimit(dataLimit);
 }
 
 /** @param nodes the nodes that know a leader. */

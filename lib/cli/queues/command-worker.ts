@@ -11,7 +11,7 @@ import type { OptionValues } from '../options.ts';
 import { warn } from '../terminal.ts';
 import { JobProcess } from './job-process.ts';
 import type { WORK_OPTIONS } from './options.ts';
-import { SpaceCheck } from './space-check.ts';
+import type { SpaceCheck } from './space-check.ts';
 
 export type CommandSpec = OptionValues<typeof WORK_OPTIONS> & {
   readonly program: string;
@@ -40,9 +40,9 @@ export class CommandWorker {
   readonly #processes = new Set<JobProcess>();
   readonly #spaceCheck: SpaceCheck;
 
-  constructor(client: Client, queue: string, spec: CommandSpec) {
+  constructor(client: Client, queue: string, spec: CommandSpec, spaceCheck: SpaceCheck) {
     this.#queue = queue;
-    this.#spaceCheck = new SpaceCheck(client);
+    this.#spaceCheck = spaceCheck;
     this.#spec = spec;
     const options = { concurrency: spec.concurrency, prefetch: spec.prefetch, ttlMs: spec.ttl };
     this.worker = client.queue(queue).work((job) => this.#handle(job), options);

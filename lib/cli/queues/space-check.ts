@@ -1,11 +1,20 @@
 import { type Client, RaftmqError } from '../../client/client.ts';
-import { hasCode } from '../../client/error-policy.ts';
+import { findReachedLimit } from '../health/report.ts';
+import { Surveyor } from '../health/survey.ts';
 
 /** A limit that was seen this long before a command started still explains its failure. */
 const RECENT_MS = 5000;
-const OPTIONS = { timeoutMs: 2000 };
-/** A full disk rejects this transaction for its second branch, which never runs. */
-const PROBE = { else: [{ op: 'put', key: 'unused', value: 0 }] } as const;
+const TIMEOUT_MS = 2000;
+const DESCRIPTIONS = {
+  quota: 'the data has reached db.quotaBytes',
+  disk: 'too many disks of the cluster are full',
+} as const;
+
+/** How to reach the nodes one by one. */
+export type Nodes = {
+  readonly endpoints: readonly string[];
+  readonly connection: ConstructorParameters<typeof Surveyor>[0];
+};
 
 /**
  * Decides whether a command may have failed for lack of space. Its exit code does not show that, so
@@ -13,10 +22,12 @@ const PROBE = { else: [{ op: 'put', key: 'unused', value: 0 }] } as const;
  */
 export class SpaceCheck {
   readonly #client: Client;
+  readonly #nodes: Nodes;
   #seen: { readonly limit: string; readonly atMs: number } | null = null;
 
-  constructor(client: Client) {
+  constructor(client: Client, nodes: Nodes) {
     this.#client = client;
+    this.#nodes = nodes;
   }
 
   /**
@@ -33,15 +44,16 @@ export class SpaceCheck {
 
   async #requestLimit(): Promise<string | null> {
     try {
-      const { space } = await this.#client.status(OPTIONS);
-      if (space?.limit === 'quota') return 'the data has reached db.quotaBytes';
-      if (space?.limit !== 'disk') return null;
+      const { space, node, role } = await this.#client.status({ timeoutMs: TIMEOUT_MS });
+      if (!space?.limit) return null;
+      if (role === 'leader' && space.node === node) return DESCRIPTIONS[space.limit];
       // The status names any full disk, whereas the cluster accepts writes while a quorum has space.
-      await this.#client.txn(PROBE, OPTIONS);
-      return null;
+      await using surveyor = new Surveyor(this.#nodes.connection);
+      const reached = findReachedLimit(await surveyor.survey(this.#nodes.endpoints, TIMEOUT_MS));
+      return reached?.limit ? DESCRIPTIONS[reached.limit] : null;
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
-      return hasCode(reason, 'NO_SPACE') ? 'too many disks of the cluster are nearly full' : null;
+      return null;
     }
   }
 }

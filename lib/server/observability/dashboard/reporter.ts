@@ -2,6 +2,7 @@ import {
   BACKLOG_TOPIC_PREFIX,
   type BacklogTopic,
   DASHBOARD_TOPIC_PREFIX,
+  type DataReport,
   type FollowerReport,
   type LatencyHistograms,
   type NodeReport,
@@ -17,6 +18,8 @@ import type { StateMachine } from '../../../storage/state-machine.ts';
 import type { LinkEvent, RaftNetwork } from '../../../transport/network.ts';
 import { Histogram } from '../../../util/metrics.ts';
 import type { PeerStatus } from '../../peers/peer-status.ts';
+import type { SpaceStatus } from '../../service/space/gauges.ts';
+import { listSpaceWarnings } from '../health/space-warnings.ts';
 import type { RaftMetrics } from '../metrics/raft.ts';
 import type { ServiceMetrics } from '../metrics/requests.ts';
 import type { DashboardAuth } from './auth.ts';
@@ -37,6 +40,7 @@ type ReporterContext = {
   readonly serviceMetrics?: ServiceMetrics | undefined;
   readonly raftMetrics?: RaftMetrics | undefined;
   readonly peerStatus?: PeerStatus | undefined;
+  readonly space?: { readonly gauges: { readonly status: SpaceStatus } } | undefined;
 };
 
 type Publisher = { publish<T extends Topic>(topic: T, fields: EventFields[T]): void };
@@ -132,6 +136,7 @@ export class Reporter {
       logBytes: log.bytesAfter(first - 1),
       work: readHistograms(context),
       ...(health && { health }),
+      ...(context.space && { space: describeData(context.space.gauges.status, state.id) }),
     };
   }
 
@@ -156,4 +161,10 @@ function readHistograms({
     serviceMetrics.requests.read('read'),
   ];
   return { bounds, syncs, writes: writes.counts, reads: reads.counts };
+}
+
+function describeData(space: SpaceStatus, self: NodeId): DataReport {
+  const { free, data = 0, dataLimit = 0, limit, node } = space;
+  const warnings = listSpaceWarnings(space, limit === 'disk' && node === self);
+  return { data, dataLimit: free === undefined ? null : dataLimit, warnings };
 }

@@ -172,7 +172,8 @@ function checkDisk({ limit, local }: MemberFacts): string | null {
   if (!local) return null;
   const { diskWaitMs, settings, stalenessMs, persisted, commit } = local;
   if (diskWaitMs >= settings.diskStallMs) {
-    return `a log write has been waiting for the disk for ${formatSeconds(diskWaitMs)}`;
+    const awaited = limit === 'disk' ? 'space on the full disk' : 'the disk';
+    return `a log write has been waiting for ${awaited} for ${formatSeconds(diskWaitMs)}`;
   }
   // A full node that keeps up must stay ready, because clients need it in order to delete data.
   if (limit !== 'disk' || stalenessMs <= MAX_STALENESS_MS || persisted >= commit) return null;

@@ -80,7 +80,7 @@ function parseOptions(args: ParsedArgs) {
     expected: {
       cluster: describesCluster ? cluster : null,
       maxSupportedVersion: config.clusterVersion,
-      segmentBytes: config.wal.segmentBytes,
+      quotaBytes: config.db.quotaBytes,
     },
     json: args.options['json'] !== undefined,
   };

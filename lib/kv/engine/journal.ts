@@ -123,7 +123,8 @@ export class Journal {
   }
 }
 
-function* decodeBatch(number: number, batch: Buffer): Iterable<JournalRow> {
+/** @throws {StorageError} CORRUPT if the batch is malformed. */
+export function* decodeBatch(number: number, batch: Buffer): Iterable<JournalRow> {
   for (let at = 0; at < batch.length; ) {
     const keyAt = at + HEADER_BYTES;
     if (keyAt > batch.length) throw corrupt(`batch ${number} ends inside a row header`);

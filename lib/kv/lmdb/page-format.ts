@@ -36,6 +36,8 @@ const OVERFLOW_REFERENCE_BYTES = 24;
 export const TREE_BYTES = 48;
 const FLAGS_AT = 4;
 const DEPTH_AT = 6;
+/** The offsets of the numbers of branch, leaf and overflow pages. */
+const PAGE_COUNTS_AT = [8, 16, 24];
 const ROWS_AT = 32;
 const ROOT_AT = 40;
 const NO_ROOT = 0xffff_ffff_ffff_ffffn;
@@ -65,6 +67,7 @@ export type Tree = {
   readonly root: number | null;
   /** The number of levels, including the leaves. */
   readonly depth: number;
+  readonly pages: number;
   readonly rows: number;
   readonly flags: number;
 };
@@ -102,6 +105,7 @@ export function readTree(page: Buffer, at: number): Tree {
   return {
     root: root === NO_ROOT ? null : Number(root),
     depth: page.readUInt16LE(at + DEPTH_AT),
+    pages: PAGE_COUNTS_AT.reduce((sum, offset) => sum + readU64(page, at + offset), 0),
     rows: readU64(page, at + ROWS_AT),
     flags: page.readUInt16LE(at + FLAGS_AT),
   };

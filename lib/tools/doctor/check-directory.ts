@@ -16,14 +16,9 @@ import { segmentName } from '../../storage/wal/segment.ts';
 import { FIRST_SEGMENT_BYTES } from '../../storage/wal/segment-writer.ts';
 import { countReads, NO_PROGRESS, type Progress } from '../progress.ts';
 import { checkDatabase } from './check-database.ts';
-import {
-  checkFileNames,
-  checkPermissions,
-  checkRecordings,
-  checkSpace,
-  checkSpaceFor,
-} from './check-files.ts';
+import { checkFileNames, checkPermissions, checkRecordings } from './check-files.ts';
 import { checkSnapshots } from './check-snapshots.ts';
+import { checkBudget, checkInodes, checkSpaceFor } from './check-space.ts';
 import { type CheckResult, type Finding, fatal, note, ok, runCheck, warning } from './finding.ts';
 import { findLostIdentity, type ReadableLog, readLog } from './read-log.ts';
 
@@ -31,8 +26,8 @@ export type DoctorOptions = {
   /** The configured cluster to compare the directory with, or null to skip the comparison. */
   readonly cluster: { readonly name: string; readonly nodes: readonly Member[] } | null;
   readonly maxSupportedVersion?: number;
-  /** The configured size of a WAL segment, for the free space check. */
-  readonly segmentBytes: number;
+  /** The setting `db.quotaBytes`, if it is known. */
+  readonly quotaBytes?: number;
 };
 
 /**
@@ -56,7 +51,8 @@ export async function* checkDirectory(
   const snapshots =
     identity && (yield* runCheck('snapshots', checkSnapshots(root, identity.cluster, progress)));
   const log = identity && (yield* runCheck('log', checkLog(root, progress)));
-  yield* runCheck('space', checkSpace(root, log, options.segmentBytes));
+  yield* runCheck('space', checkBudget(root, options.quotaBytes ?? 0, identity?.cluster ?? null));
+  yield* runCheck('space', checkInodes(root));
   if (found === NEVER_USED) {
     yield* runCheck('space', checkSpaceFor(root, 'its log', FIRST_SEGMENT_BYTES));
   }
@@ -177,8 +173,7 @@ async function* checkLog(root: string, progress: Progress) {
     .reduce((sum, bytes) => sum + bytes, 0);
   yield ok(describeLog(log, scan));
   const { last, base } = scan.entryIndex;
-  // `checkSpace` needs the sizes to decide whether the next segment will fit.
-  return { last: last.index, base: base.index, activeBytes: active.bytes, preallocatedBytes };
+  return { last: last.index, base: base.index, preallocatedBytes };
 }
 
 function describeLog(

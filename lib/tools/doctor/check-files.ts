@@ -1,11 +1,11 @@
-import { accessSync, constants, type Stats, type StatsFs, statfsSync, statSync } from 'node:fs';
+import { accessSync, constants, type Stats, statSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { RecordingError, readRecording } from '../../diagnostics/recorder/read-recording.ts';
 import { STAMP_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import { RESTORE_RECORD } from '../../storage/data-dir/restore-marker.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
-import { isTemporary, nextSegmentBytes, RESERVE_FILE } from '../../storage/wal/segment.ts';
+import { isTemporary, RESERVE_FILE } from '../../storage/wal/segment.ts';
 import { StorageError } from '../../util/errors.ts';
 import { findWriteError } from './check-writes.ts';
 import { type CheckResult, fatal, note, ok, warning } from './finding.ts';
@@ -30,7 +30,7 @@ export function* checkPermissions(
     yield fatal(new StorageError('IO', message));
     return;
   }
-  // `checkSpace` explains a full disk better, but it cannot see a quota.
+  // `checkBudget` explains a full disk better, but it cannot see the quota of a user.
   if (rootError === null && writeError !== null && writeError.code !== 'ENOSPC') {
     yield fatal(storageError('write to', root, writeError));
   }
@@ -102,60 +102,6 @@ export function* checkFileNames(root: string): Generator<CheckResult> {
       }
     }
   }
-}
-
-/** A new node needs one block for its lock file, and one for a temporary file. */
-const BLOCK_BYTES = 4096;
-
-/** Checks that the disk has space for a node to start, and then for the next WAL segment. */
-export function* checkSpace(
-  path: string,
-  log: { readonly activeBytes: number; readonly preallocatedBytes: number } | null,
-  segmentBytes: number,
-  stat: (path: string) => StatsFs = statfsSync,
-): Generator<CheckResult> {
-  const { bavail, bfree, bsize, files, ffree } = stat(path);
-  // A node that runs as root can also use the reserved blocks.
-  const usableBytes = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
-  // A node that has a log starts without new blocks.
-  const startBytes = log ? 0 : 2 * BLOCK_BYTES;
-  if (usableBytes < startBytes || (files > 0 && ffree === 0)) {
-    const amount = usableBytes < startBytes ? `${usableBytes} bytes` : 'no inodes';
-    const message = `${amount} free on the disk of ${path}: the node cannot start without writing a few small files; free up space on this disk, or move the directory to a larger one`;
-    yield fatal(new StorageError('FULL', message));
-    return;
-  }
-  const free = bavail * bsize;
-  const message = `${free} bytes free on the disk of ${path}`;
-  const nextBytes = log ? nextSegmentBytes(log.activeBytes, segmentBytes) : 0;
-  if (log === null) yield ok(message);
-  // A preallocated segment counts as free space, because the node either uses it as the next
-  // segment or removes it before creating that segment.
-  else if (free + log.preallocatedBytes >= nextBytes) {
-    yield ok(`${message}; the next log segment needs ${nextBytes}`);
-  } else {
-    yield warning(
-      `${message}, but the next log segment needs ${nextBytes}: writes will stop when the current segment is full; free up space before then`,
-    );
-  }
-}
-
-/**
- * Checks that the disk has space for a large file that a node must write before it can start.
- *
- * @param file describes the file, such as `its log`.
- */
-export function* checkSpaceFor(
-  path: string,
-  file: string,
-  neededBytes: number,
-  stat: (path: string) => StatsFs = statfsSync,
-): Generator<CheckResult> {
-  const { bavail, bfree, bsize, blocks } = stat(path);
-  const free = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
-  if (blocks === 0 || free >= neededBytes) return;
-  const message = `${free} bytes free on the disk of ${path}, but the node needs ${neededBytes} to create ${file}; free up space on this disk, or move the directory to a larger one`;
-  yield fatal(new StorageError('FULL', message));
 }
 
 export function* checkRecordings(root: string): Generator<CheckResult> {

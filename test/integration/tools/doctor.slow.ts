@@ -22,12 +22,8 @@ import { inspectWal } from '../../../lib/storage/wal/recover.ts';
 import { ownerChecksum, segmentName } from '../../../lib/storage/wal/segment.ts';
 import { SegmentFiles } from '../../../lib/storage/wal/segment-files.ts';
 import { checkDirectory } from '../../../lib/tools/doctor/check-directory.ts';
-import {
-  checkPermissions,
-  checkRecordings,
-  checkSpace,
-  checkSpaceFor,
-} from '../../../lib/tools/doctor/check-files.ts';
+import { checkPermissions, checkRecordings } from '../../../lib/tools/doctor/check-files.ts';
+import { checkInodes, checkSpaceFor } from '../../../lib/tools/doctor/check-space.ts';
 import type { Finding } from '../../../lib/tools/doctor/finding.ts';
 import { findLostIdentity, readLog } from '../../../lib/tools/doctor/read-log.ts';
 import { CleanupStack } from '../../../lib/util/cleanup-stack.ts';
@@ -120,45 +116,13 @@ test('doctor accepts a joined node that the configuration lacks, and rejects a r
   t.like(await check({ removed: 9 }, null), [{ code: 'REMOVED' }]);
 });
 
-/** Each case has the disk statistics, the log's segment sizes, and the expected finding. */
-const SPACE_CASES: readonly (readonly [
-  disk: object,
-  log: object | null,
-  level: string,
-  says: RegExp,
-])[] = [
-  [{}, {}, 'ok', /./],
-  [
-    {},
-    { activeBytes: 2 ** 60 },
-    'warning',
-    /bytes free on the disk of .* needs \d+: .*; free up space/,
-  ],
-  [{}, { activeBytes: 2 ** 60, preallocatedBytes: 2 ** 60 }, 'ok', /./],
-  [{ bavail: 0, bfree: 0 }, { activeBytes: 4096 }, 'warning', /^0 bytes free .* free up space/],
-  [{ bavail: 0, bfree: 0 }, null, 'refuses', /^0 bytes free .* free up space/],
-  [{ ffree: 0 }, {}, 'refuses', /^no inodes free/],
-  // Some file systems do not count inodes.
-  [{ files: 0, ffree: 0 }, {}, 'ok', /./],
-];
-
-test('doctor warns if the next segment will not fit, and reports a full disk as fatal', (t) => {
+test('doctor reports a disk without free inodes as fatal, unless it does not count them', (t) => {
   const root = temporaryDirectory(t);
-  const defaultStats = {
-    ...statfsSync(root),
-    bsize: 4096,
-    bavail: 99,
-    bfree: 99,
-    files: 9,
-    ffree: 9,
-  };
-  for (const [disk, log, level, says] of SPACE_CASES) {
-    const logSizes = log && { last: LAST, activeBytes: 0, preallocatedBytes: 0, ...log };
-    const segmentBytes = log && 'activeBytes' in log ? 2 ** 60 : 8192;
-    const [found] = checkSpace(root, logSizes, segmentBytes, () => ({ ...defaultStats, ...disk }));
-    t.like(found, { level, code: level === 'refuses' ? 'FULL' : null } as never);
-    t.regex(found?.says ?? '', says);
-  }
+  const check = (files: number, ffree: number) => [
+    ...checkInodes(root, () => ({ ...statfsSync(root), files, ffree })),
+  ];
+  t.like(check(9, 0), [{ level: 'refuses', code: 'FULL' }]);
+  t.deepEqual([check(9, 1), check(0, 0)], [[], []]);
 });
 
 test('doctor reports a disk as fatal if a file that the node needs to start does not fit', (t) => {

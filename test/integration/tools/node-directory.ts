@@ -45,7 +45,6 @@ export function membersOf(ids: readonly number[]): readonly Member[] {
 export const NODE = { cluster: 'test', node: 1, members: membersOf([1, 2, 3]) };
 export const EXPECTED: DoctorOptions = {
   cluster: { name: NODE.cluster, nodes: NODE.members },
-  segmentBytes: OPTIONS.segmentBytes,
 };
 export const LAST = 16;
 

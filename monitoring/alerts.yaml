@@ -202,8 +202,11 @@ groups:
 
       # Disks
 
+      # A full node fails the same check when it falls behind, which RaftmqDiskFull reports.
       - alert: RaftmqDiskStalled
-        expr: raftmq_ready_check{check="disk"} == 0
+        expr: |
+          raftmq_ready_check{check="disk"} == 0
+            unless on (job, instance) raftmq_no_space{limit="disk"} == 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -212,48 +215,70 @@ groups:
             The node does not acknowledge writes that it cannot persist. If it was the leader, it has stepped down.
             Check the volume and the kernel log of the host. If the disk does not recover, stop the node.
 
+      # Only the quota of the leader rejects writes.
       - alert: RaftmqNoSpace
-        expr: raftmq_no_space == 1
+        expr: |
+          raftmq_no_space{limit="disk"} == 1
+            or raftmq_no_space{limit="quota"} == 1 and on (job, instance) raftmq_is_leader == 1
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} has reached its {{ $labels.limit }} limit'
           runbook: >-
-            A node with a full disk falls behind. At the quota, or if too few voters have space, growing writes are
-            rejected. Free up space on this disk, delete keys, or raise db.quotaBytes. The cluster recovers by itself.
-            See docs/disk-space.md.
+            At the quota, or if too few voters have space, publishes and then other writes that add data fail with
+            NO_SPACE. raftmq health shows the data and the limit of each such node. Delete keys, or drain or purge
+            queues. For the limit disk, you can also free up space on that disk or enlarge it, and for the limit
+            quota, raise db.quotaBytes on all nodes. The cluster recovers by itself. See docs/disk-space.md.
 
+      # Publishes end at 90% of a limit, and a node warns a tenth before that.
       - alert: RaftmqSpaceLow
-        expr: >-
-          raftmq_disk_free_bytes < 1.5 * raftmq_disk_required_bytes
-          or raftmq_database_stored_bytes > 0.9 * (raftmq_database_quota_bytes > 0)
+        expr: |
+          max by (job, instance, limit) (
+            label_replace(raftmq_disk_data_bytes / (raftmq_disk_data_limit_bytes > 0), "limit", "disk", "", "")
+              or label_replace(raftmq_database_stored_bytes / (raftmq_database_quota_bytes > 0), "limit", "quota", "", "")
+          ) >= 0.81
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} is close to rejecting writes for lack of space'
+          summary: 'The data on {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its {{ $labels.limit }} limit'
           runbook: >-
-            Delete keys, enlarge the volume or raise db.quotaBytes before writes fail with NO_SPACE. See
-            docs/disk-space.md.
+            Publishes fail with NO_SPACE from 90% of the limit, and other writes that add data from 100%. Delete keys,
+            or drain or purge queues. The limit disk is about a fifth of the space that other programs leave, so you
+            can also remove their files or enlarge the volume. For the limit quota, raise db.quotaBytes. If only one
+            node is near its quota, raftmq health shows whether the settings differ. See docs/disk-space.md.
 
       - alert: RaftmqDiskFull
-        expr: raftmq_disk_free_bytes / raftmq_disk_size_bytes < 0.05
+        expr: |
+          raftmq_disk_free_bytes
+            and on (job, instance) raftmq_no_space{limit="disk"} == 1
+            and on (job, instance) (
+              raftmq_disk_free_bytes <= raftmq_disk_required_bytes or raftmq_ready_check{check="disk"} == 0
+            )
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'The disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free'
+          summary: 'The disk of {{ $labels.instance }} is full, with {{ $value | humanize1024 }}B free'
           runbook: >-
-            A node that runs out of space falls behind, and a majority of them stops growing writes. Free space or enlarge the volume
-            immediately, because nodes with equal disks fill up at the same time. raftmq_disk_used_bytes shows how
-            much the node itself uses.
+            The node has no room for its log and its next snapshot, so it falls behind. The disk is not faulty, and a
+            restart does not help. Free up space on it or enlarge the volume, after which the node catches up by
+            itself. raftmq_disk_used_bytes shows the node's own files, which you must not delete. The rest belongs to
+            other programs.
 
+      # The limit falls while another program fills the disk. A short burst on a mostly empty disk is ignored.
       - alert: RaftmqDiskFilling
-        expr: raftmq_disk_free_bytes / raftmq_disk_size_bytes < 0.15
-        for: 10m
+        expr: |
+          predict_linear(raftmq_disk_data_bytes[6h], 86400) > 0.9 * predict_linear(raftmq_disk_data_limit_bytes[6h], 86400)
+            and (
+              raftmq_disk_data_bytes > 0.4 * raftmq_disk_data_limit_bytes
+                or raftmq_disk_free_bytes < 0.4 * raftmq_disk_size_bytes
+            )
+        for: 30m
         labels: { severity: warning }
         annotations:
-          summary: 'The disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free'
+          summary: 'At the current rate, the disk of {{ $labels.instance }} has no room for publishes within a day'
           runbook: >-
-            Use raftmq_disk_used_bytes to find out which part is growing. The database grows with the stored data. A
-            log that keeps growing means that snapshots are failing; see RaftmqSnapshotsFail.
+            If raftmq_disk_data_bytes is rising, look for a queue that is not drained, or for keys without a TTL. If
+            raftmq_disk_data_limit_bytes is falling, another program is filling the disk. Stop the growth, or enlarge
+            the volume.
 
       - alert: RaftmqSlowSyncs
         expr: |

@@ -3,7 +3,7 @@ rule_files: [../../../monitoring/alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-  # Each job has one fault and is named after the only alert that must fire. The job DiskFull also fires DiskFilling.
+  # Each job has one fault and is named after the only alert that must fire. A full disk also fires NoSpace.
   - interval: 1m
     input_series:
       - { series: 'raftmq_voters{job="NoLeader"}', values: '3x60' }
@@ -57,16 +57,54 @@ tests:
       - { series: 'raftmq_snapshots_total{job="SnapshotsFail", event="failed"}', values: '0x30 1x30' }
       - { series: 'raftmq_ready_check{job="DiskStalled", check="disk"}', values: '0x60' }
 
-      - { series: 'raftmq_disk_free_bytes{job="DiskFilling"}', values: '10x60' }
-      - { series: 'raftmq_disk_size_bytes{job="DiskFilling"}', values: '100x60' }
+      # The data grows.
+      - { series: 'raftmq_disk_data_bytes{job="DiskFilling"}', values: '500+1x60' }
+      - { series: 'raftmq_disk_data_limit_bytes{job="DiskFilling"}', values: '1000x60' }
+      # Another program fills the disk.
+      - { series: 'raftmq_disk_data_bytes{job="DiskFilling2"}', values: '10x60' }
+      - { series: 'raftmq_disk_data_limit_bytes{job="DiskFilling2"}', values: '1000-5x60' }
+      - { series: 'raftmq_disk_free_bytes{job="DiskFilling2"}', values: '5000-25x60' }
+      - { series: 'raftmq_disk_size_bytes{job="DiskFilling2"}', values: '20000x60' }
 
+      # Another program has filled the disk.
+      - { series: 'raftmq_no_space{job="DiskFull", limit="disk"}', values: '1x60' }
       - { series: 'raftmq_disk_free_bytes{job="DiskFull"}', values: '3x60' }
-      - { series: 'raftmq_disk_size_bytes{job="DiskFull"}', values: '100x60' }
+      - { series: 'raftmq_disk_required_bytes{job="DiskFull"}', values: '10x60' }
+      # A follower with a small disk has fallen behind, although its disk has not stalled.
+      - { series: 'raftmq_no_space{job="DiskFull2", limit="disk"}', values: '1x60' }
+      - { series: 'raftmq_disk_free_bytes{job="DiskFull2"}', values: '30x60' }
+      - { series: 'raftmq_disk_required_bytes{job="DiskFull2"}', values: '10x60' }
+      - { series: 'raftmq_ready_check{job="DiskFull2", check="disk"}', values: '0x60' }
 
       - { series: 'raftmq_no_space{job="NoSpace", limit="disk"}', values: '1x60' }
+      - { series: 'raftmq_disk_free_bytes{job="NoSpace"}', values: '30x60' }
+      - { series: 'raftmq_disk_required_bytes{job="NoSpace"}', values: '10x60' }
+      - { series: 'raftmq_no_space{job="NoSpace2", limit="quota"}', values: '1x60' }
+      - { series: 'raftmq_is_leader{job="NoSpace2"}', values: '1x60' }
 
-      - { series: 'raftmq_database_stored_bytes{job="SpaceLow"}', values: '95x60' }
+      - { series: 'raftmq_database_stored_bytes{job="SpaceLow"}', values: '82x60' }
       - { series: 'raftmq_database_quota_bytes{job="SpaceLow"}', values: '100x60' }
+      - { series: 'raftmq_disk_data_bytes{job="SpaceLow2"}', values: '82x60' }
+      - { series: 'raftmq_disk_data_limit_bytes{job="SpaceLow2"}', values: '100x60' }
+
+      # These fire no alert: a large disk that is mostly in use but has room for the data, data below the
+      # warning level, a burst on an empty disk, and the quota of a follower.
+      - { series: 'raftmq_disk_data_bytes{job="roomy"}', values: '10x60' }
+      - { series: 'raftmq_disk_data_limit_bytes{job="roomy"}', values: '6000x60' }
+      - { series: 'raftmq_disk_free_bytes{job="roomy"}', values: '30000x60' }
+      - { series: 'raftmq_disk_size_bytes{job="roomy"}', values: '1000000x60' }
+      - { series: 'raftmq_disk_required_bytes{job="roomy"}', values: '100x60' }
+      - { series: 'raftmq_no_space{job="roomy", limit="disk"}', values: '0x60' }
+      - { series: 'raftmq_disk_data_bytes{job="below"}', values: '80x60' }
+      - { series: 'raftmq_disk_data_limit_bytes{job="below"}', values: '100x60' }
+      - { series: 'raftmq_database_stored_bytes{job="below"}', values: '80x60' }
+      - { series: 'raftmq_database_quota_bytes{job="below"}', values: '0x60' }
+      - { series: 'raftmq_disk_data_bytes{job="burst"}', values: '0+5x60' }
+      - { series: 'raftmq_disk_data_limit_bytes{job="burst"}', values: '1000x60' }
+      - { series: 'raftmq_disk_free_bytes{job="burst"}', values: '4000x60' }
+      - { series: 'raftmq_disk_size_bytes{job="burst"}', values: '5000x60' }
+      - { series: 'raftmq_no_space{job="follower", limit="quota"}', values: '1x60' }
+      - { series: 'raftmq_is_leader{job="follower"}', values: '0x60' }
 
       - { series: 'raftmq_log_sync_duration_seconds_bucket{job="SlowSyncs", le="0.25"}', values: '0+90x60' }
       - { series: 'raftmq_log_sync_duration_seconds_bucket{job="SlowSyncs", le="1"}', values: '0+100x60' }
@@ -133,7 +171,12 @@ tests:
           - { labels: '{alertname="RaftmqDiskStalled", job="DiskStalled"}', value: 1 }
           - { labels: '{alertname="RaftmqDiskFilling", job="DiskFilling"}', value: 1 }
           - { labels: '{alertname="RaftmqDiskFull", job="DiskFull"}', value: 1 }
-          - { labels: '{alertname="RaftmqDiskFilling", job="DiskFull"}', value: 1 }
+          - { labels: '{alertname="RaftmqDiskFilling", job="DiskFilling2"}', value: 1 }
+          - { labels: '{alertname="RaftmqDiskFull", job="DiskFull2"}', value: 1 }
+          - { labels: '{alertname="RaftmqNoSpace", job="DiskFull"}', value: 1 }
+          - { labels: '{alertname="RaftmqNoSpace", job="DiskFull2"}', value: 1 }
+          - { labels: '{alertname="RaftmqNoSpace", job="NoSpace2"}', value: 1 }
+          - { labels: '{alertname="RaftmqSpaceLow", job="SpaceLow2"}', value: 1 }
           - { labels: '{alertname="RaftmqNoSpace", job="NoSpace"}', value: 1 }
           - { labels: '{alertname="RaftmqSpaceLow", job="SpaceLow"}', value: 1 }
           - { labels: '{alertname="RaftmqSlowSyncs", job="SlowSyncs"}', value: 1 }

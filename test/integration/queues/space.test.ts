@@ -4,6 +4,7 @@ import { testCluster } from '../../../lib/testing/index.ts';
 import { eventually } from '../../support/wait.ts';
 import { command } from '../cli/command.ts';
 import { collect, outcomeOf, untilCounts } from './queue-fixture.ts';
+import { checkBacklogDrains } from './space-drain.ts';
 
 const LARGE = 'x'.repeat(5000);
 // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
@@ -35,6 +36,12 @@ test.serial(
     t.like(await collect(queue.deadLetters()), [{ reason: 'é'.repeat(32) }]);
   },
 );
+
+test.serial('a backlog at the quota drains, although its handler writes', async (t) => {
+  const cluster = await testCluster({ size: 1, settings: { 'db.quotaBytes': 50_000 } });
+  t.teardown(() => cluster.close());
+  await checkBacklogDrains(t, cluster.client, 2000);
+});
 
 test.serial('a job that lacks space lets the jobs behind it free that space', async (t) => {
   const { queue } = await startFull(t, ['grows', LARGE, LARGE]);

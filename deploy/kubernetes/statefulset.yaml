@@ -112,4 +112,5 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
+          # docs/disk-space.md says how large a volume must be for your data.
           requests: { storage: 10Gi }

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
 import { MAX_STALENESS_MS } from '../../server/observability/health/condition.ts';
+import { formatBytes } from '../../util/bytes.ts';
 import { printable } from '../../util/characters.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import type { ParsedArgs } from '../arguments.ts';
@@ -112,9 +113,13 @@ function printHealth(
   else warn(`raftmq: ${failure}: ${printable(`${reason}`)}${members.length === 0 ? advice : ''}`);
 }
 
-function describeDetails({ id, state, leader, problems, warnings }: MemberHealth): string {
+function describeDetails(member: MemberHealth): string {
+  const { id, state, leader, problems, warnings, data, dataLimit } = member;
   if (state === 'unreachable') return `no reply to this host: ${problems.join('; ')}`;
   const details = [...problems, ...warnings.map((warning) => `warning: ${warning}`)];
+  // A warning has the sizes that matter.
+  if (warnings.length === 0 && data !== undefined && dataLimit)
+    details.push(`data ${formatBytes(data)} of ${formatBytes(dataLimit)}`);
   if (leader === null) return details.join('; ');
   return [leader === id ? 'leader' : `follows node ${leader}`, ...details].join('; ');
 }

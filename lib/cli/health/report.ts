@@ -22,6 +22,9 @@ export type MemberHealth = {
   readonly problems: readonly string[];
   /** What needs attention soon, such as data that is near a limit. It does not affect `state`. */
   readonly warnings: readonly string[];
+  /** The live data and its limit on the member's disk, in bytes. Both are omitted if unknown. */
+  readonly data?: number;
+  readonly dataLimit?: number;
 };
 
 /** @param lagging The problem of each member that has not caught up with the leader. */
@@ -40,7 +43,11 @@ export function describeMembers(
     );
     const state = problems.length === 0 ? 'healthy' : 'unhealthy';
     const warnings = listWarnings(contact.status, findLeader(survey));
-    return { id, role, endpoint, state, leader: contact.status.leader, problems, warnings };
+    const { leader, space } = contact.status;
+    const { free, data, dataLimit } = space ?? {};
+    const isKnown = free !== undefined && data !== undefined && dataLimit !== undefined;
+    const sizes = isKnown ? { data, dataLimit } : {};
+    return { id, role, endpoint, state, leader, problems, warnings, ...sizes };
   });
 }
 

@@ -5,6 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { AxeResults } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { testIf } from '../../support/prerequisite.ts';
+import { startSingleNode } from '../../support/single-node.ts';
 import { TestCluster } from '../cluster.ts';
 import { findBrowser, openBrowser } from './browser.ts';
 import { PROXY_CREDENTIALS, startProxy } from './proxy.ts';
@@ -79,6 +80,18 @@ browserTest('the dashboard renders user data as text and contacts only its own n
   t.is(await page.locator('img').count(), 0);
   t.deepEqual([...new Set(origins)], [http]);
   t.deepEqual(errors, []);
+});
+
+browserTest('the dashboard shows the data of a node, and warns before its quota', async (t) => {
+  const { client, address } = await startSingleNode(t, { quotaBytes: 100_000 });
+  const page = await browser.newPage();
+  t.teardown(() => page.close());
+  await page.goto(`${address.http}`);
+  await page.locator('.identity p', { hasText: /^data .+ of .+B$/ }).waitFor(WAIT);
+  t.is(await page.locator('.node .warning').count(), 0);
+  await client.put('key', 'x'.repeat(85_000));
+  await page.waitForSelector('.node .warning', WAIT);
+  t.regex(`${await page.textContent('.node .warning')}`, /db\.quotaBytes.*publishes end at/);
 });
 
 browserTest('the dashboard shows the queues while there are any, with names as text', async (t) => {

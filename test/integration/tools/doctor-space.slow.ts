@@ -57,9 +57,9 @@ test.serial(
     t.regex(await checkSpace(root, 2 * stored), /^ok .* KiB of the quota of .* KiB$/);
     t.regex(
       await checkSpace(root, 1.2 * stored),
-      /^warning .* of db\.quotaBytes, and publishes end/,
+      /^warning .* \(db\.quotaBytes\), and publishes end/,
     );
-    t.regex(await checkSpace(root, stored), /^warning .* of db\.quotaBytes, which leaves no room/);
+    t.regex(await checkSpace(root, stored), /^warning .* \(db\.quotaBytes\), which leaves no room/);
   },
 );
 
@@ -72,9 +72,9 @@ smallDiskTest(
     const { dataLimit } = await readSpace(client);
     t.regex(await checkSpace(root), new RegExp(`^ok .* its limit of ${formatBytes(dataLimit)}$`));
     while (count * VALUE.length < 0.83 * dataLimit) t.is(await put(), 'ok');
-    await untilFinding(root, /^warning .* that the disk can hold, and publishes end at/);
+    await untilFinding(root, /^warning .* disk space\), and publishes end at/);
     while ((await put()) === 'ok') t.true(count < 1000);
-    const pattern = /^warning .* that the disk can hold, which leaves no room for more/;
+    const pattern = /^warning .* disk space\), which leaves no room for more/;
     await untilFinding(root, pattern);
     await node.stop();
     t.regex(await checkSpace(root), pattern);

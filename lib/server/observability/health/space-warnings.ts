@@ -20,10 +20,10 @@ export function listSpaceWarnings(
     const sizes = `${formatBytes(free)} free, and the log and snapshots need ${formatBytes(required)}`;
     warnings.push(`the disk has ${sizes}; free up space on it, or enlarge it`);
   } else if (data !== undefined && dataLimit !== undefined && required > 0) {
-    const use = describeUse(data, dataLimit, 'that the disk can hold');
+    const use = describeUse(data, dataLimit, "about a fifth of the node's disk space");
     if (use !== null) warnings.push(`${use}; ${DISK_REMEDY}`);
   }
-  const use = stored !== undefined && quota ? describeUse(stored, quota, 'of db.quotaBytes') : null;
+  const use = stored !== undefined && quota ? describeUse(stored, quota, 'db.quotaBytes') : null;
   if (use !== null) warnings.push(`${use}; delete keys or jobs, or raise the quota`);
   return warnings;
 }
@@ -31,7 +31,7 @@ export function listSpaceWarnings(
 /** Returns null if the data is well within its limit. */
 function describeUse(bytes: number, limit: number, source: string): string | null {
   if (bytes < warningLevel(limit)) return null;
-  const sizes = `the data takes ${formatBytes(bytes)} of the ${formatBytes(limit)} ${source}`;
+  const sizes = `the data takes ${formatBytes(bytes)} of its limit of ${formatBytes(limit)} (${source})`;
   if (bytes >= limit) return `${sizes}, which leaves no room for more`;
   if (bytes >= publishLimit(limit)) return `${sizes}, which leaves no room for publishes`;
   return `${sizes}, and publishes end at ${formatBytes(publishLimit(limit))}`;

@@ -52,7 +52,7 @@ export async function* checkDirectory(
     identity && (yield* runCheck('snapshots', checkSnapshots(root, identity.cluster, progress)));
   const log = identity && (yield* runCheck('log', checkLog(root, progress)));
   yield* runCheck('space', checkBudget(root, options.quotaBytes ?? 0, identity?.cluster ?? null));
-  yield* runCheck('space', checkInodes(root));
+  yield* runCheck('space', checkInodes(root, found === NEVER_USED));
   if (found === NEVER_USED) {
     yield* runCheck('space', checkSpaceFor(root, 'its log', FIRST_SEGMENT_BYTES));
   }

@@ -113,16 +113,17 @@ async function findNeighbors(root: string, cluster: string | null): Promise<read
   return neighbors;
 }
 
-/** A node creates files as it starts and runs, even if they need no new block. */
+/** A node that has its files starts without new ones, but it needs them for snapshots and the log. */
 export function* checkInodes(
   path: string,
+  isNew: boolean,
   stat: (path: string) => StatsFs = statfsSync,
 ): Generator<CheckResult> {
   const { files, ffree } = stat(path);
   // Some file systems do not count inodes.
   if (files === 0 || ffree > 0) return;
   const message = `no inodes free on the disk of ${path}, so the node cannot create files; remove files from this disk, or move the directory to another one`;
-  yield fatal(new StorageError('FULL', message));
+  yield isNew ? fatal(new StorageError('FULL', message)) : warning(message);
 }
 
 /**

@@ -116,12 +116,13 @@ test('doctor accepts a joined node that the configuration lacks, and rejects a r
   t.like(await check({ removed: 9 }, null), [{ code: 'REMOVED' }]);
 });
 
-test('doctor reports a disk without free inodes as fatal, unless it does not count them', (t) => {
+test('doctor reports a disk without free inodes, unless it does not count them', (t) => {
   const root = temporaryDirectory(t);
-  const check = (files: number, ffree: number) => [
-    ...checkInodes(root, () => ({ ...statfsSync(root), files, ffree })),
+  const check = (files: number, ffree: number, isNew = true) => [
+    ...checkInodes(root, isNew, () => ({ ...statfsSync(root), files, ffree })),
   ];
   t.like(check(9, 0), [{ level: 'refuses', code: 'FULL' }]);
+  t.like(check(9, 0, false), [{ level: 'warning' }]);
   t.deepEqual([check(9, 1), check(0, 0)], [[], []]);
 });
 

@@ -14,6 +14,7 @@ import { acquireLock, LOCK_FILE, lockHolder, releaseLock } from '../../storage/d
 import { realDisk, storageError, syncDirectory } from '../../storage/fs/node-disk.ts';
 import { type SnapshotSource, writeSnapshot } from '../../storage/snapshot/content.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
+import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 
 const WORK_PREFIX = '.raftmq-backup-';
@@ -66,8 +67,8 @@ export class BackupFile implements Disposable {
     if (blocks === 0 || free >= bytes) return;
     throw new StorageError(
       'FULL',
-      `cannot create ${this.#path}: the backup needs ${bytes} bytes, but the disk has ${free} ` +
-        'bytes of free space; free up space, or specify a path on another disk',
+      `cannot create ${this.#path}: the backup needs ${formatBytes(bytes)}, but the disk has ` +
+        `${formatBytes(free)} free; free up space, or specify a path on another disk`,
     );
   }
 

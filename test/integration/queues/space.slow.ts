@@ -1,0 +1,94 @@
+import { rmSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ExecutionContext } from 'ava';
+import type { Job } from '../../../lib/client/client.ts';
+import { smallDiskTest } from '../../e2e/small-disk.ts';
+import { fillDisk, startSingleNode } from '../../support/single-node.ts';
+import { eventually } from '../../support/wait.ts';
+import { command } from '../cli/command.ts';
+import { createGate, outcomeOf, untilCounts } from './queue-fixture.ts';
+import { checkBacklogDrains } from './space-drain.ts';
+
+smallDiskTest('a backlog at the limit of a disk drains, although its handler writes', async (t) => {
+  const { client } = await startSingleNode(t, { diskMebibytes: 40 });
+  await checkBacklogDrains(t, client, 20_000);
+});
+
+/** Jobs that are published together share a row. A retry of this one needs a large row of its own. */
+const BAD = 'x'.repeat(3800);
+
+/** Starts a node with these jobs, and lets another program fill its disk. */
+async function startOnFullDisk(t: ExecutionContext, values: readonly string[], maxAttempts = 2) {
+  const { client, data, address } = await startSingleNode(t, { diskMebibytes: 40 });
+  const queue = client.queue<string>('q');
+  await queue.configure({ maxAttempts });
+  await client.request('queue.publish', { queue: 'q', values });
+  const other = fillDisk(data);
+  let count = 0;
+  await eventually(async () => (await outcomeOf(client.put(`key/${count++}`, 1))) !== 'ok');
+  const countRejections = async (): Promise<number> => {
+    const metrics = await (await fetch(`${address.http}/metrics`)).text();
+    return Number(/op="queue.release",result="rejected"\} (\d+)/.exec(metrics)?.[1] ?? 0);
+  };
+  return { queue, address, countRejections, freeDisk: () => rmSync(other) };
+}
+
+smallDiskTest(
+  'on a disk without room, a worker keeps a failed job, warns and finishes the others',
+  async (t) => {
+    // The slow job keeps the shared row in use.
+    const values = ['slow', BAD, 'good', 'good'];
+    const { queue, countRejections, freeDisk } = await startOnFullDisk(t, values);
+    const gate = createGate();
+    const warnings: string[] = [];
+    const onWarning = ({ message }: Error) => warnings.push(message);
+    process.on('warning', onWarning);
+    t.teardown(() => void process.off('warning', onWarning));
+    const attempts: number[] = [];
+    const handle = async ({ value, attempt }: Job<string>): Promise<void> => {
+      if (value === 'slow') await gate.opened;
+      if (value === BAD && attempts.push(attempt) === 1) throw new Error('planted failure');
+    };
+    const startedMs = performance.now();
+    const worker = queue.work(handle, { concurrency: 2, onError: () => {} });
+    t.teardown(() => worker.close());
+    t.teardown(gate.open);
+    t.like(await untilCounts(queue, { acknowledged: 2 }), { running: 2, dead: 0 });
+    await eventually(async () => (await countRejections()) > 0);
+    await sleep(2000);
+    // The worker waits for at least a second after each pair of a full and a shortened release.
+    t.true((await countRejections()) <= 2 * (1 + (performance.now() - startedMs) / 1000));
+    t.is(warnings.filter((text) => /waiting for space.*disk of node 1/.test(text)).length, 1);
+    freeDisk();
+    t.like(await untilCounts(queue, { acknowledged: 3 }), { running: 1, dead: 0 });
+    t.deepEqual(attempts, [1, 2]);
+  },
+);
+
+smallDiskTest(
+  'on a disk without room, a worker that keeps a failed job closes by its deadline',
+  async (t) => {
+    const { queue, countRejections } = await startOnFullDisk(t, [BAD, 'next']);
+    const fail = async (): Promise<void> => {
+      // The next job keeps the shared row in use.
+      await queue.pause();
+      throw new Error('planted failure');
+    };
+    const worker = queue.work(fail, { onError: () => {} });
+    await eventually(async () => (await countRejections()) > 2);
+    await worker.close({ waitMs: 100 });
+    t.like(await untilCounts(queue, { running: 0 }), { dead: 0, acknowledged: 0 });
+  },
+);
+
+smallDiskTest(
+  'raftmq work uses no attempt for a command that fails while the disk is full',
+  async (t) => {
+    const { queue, address } = await startOnFullDisk(t, ['job'], 1);
+    const worker = command('work', 'q', '--endpoints', address.client, '--', 'false');
+    await worker.waitForStderr('exited with code 1 while too many disks of the cluster are full');
+    worker.signal('SIGTERM');
+    t.like(await worker.finish(), { code: 0 });
+    t.like(await untilCounts(queue, { running: 0 }), { dead: 0 });
+  },
+);

@@ -8,7 +8,10 @@ import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 import { MIB } from './setup.ts';
 
-/** The rule of docs/disk-space.md: a disk needs this many times the data, and a fixed amount. */
+/**
+ * A disk must do with this many times the data, and a fixed amount. docs/disk-space.md advises more,
+ * because the fixed amount does not cover the workers' tenth on a large disk.
+ */
 const RULE = { factor: 5, fixedBytes: 12 * MIB };
 /** The deadline for a request that must succeed, and for a node to catch up. */
 const DEADLINE_MS = 40_000;
@@ -27,6 +30,8 @@ export class SmallDiskCluster {
   /** An upper bound of the size of the keys, values and jobs. The episodes keep it up to date. */
   dataBytes = 0;
   quotaBytes = Number.POSITIVE_INFINITY;
+  /** Whether a put of this episode has succeeded, so that the nodes have noticed earlier events. */
+  isSettled = false;
 
   constructor(sim: Simulation, prng: Prng) {
     this.sim = sim;
@@ -71,6 +76,7 @@ export class SmallDiskCluster {
     let [left, failure] = [requests, ''];
     while (this.sim.eventQueue.now < endMs) {
       const results = await this.#attempt(left);
+      if (isRequired) this.#checkRejections(left, results);
       replies.push(...results.filter((reply) => reply?.ok === true));
       const error = results.find((reply) => reply?.ok === false);
       failure = error ? `${error.code} (${error.message})` : 'no reply';
@@ -80,6 +86,18 @@ export class SmallDiskCluster {
     }
     if (!isRequired) return null;
     throw new Violation('service', `${left[0]?.op} ended with ${failure}; ${this.#describe()}`);
+  }
+
+  /** Checks that garbage alone causes no `NO_SPACE`, which a client would not retry. */
+  #checkRejections(
+    requests: readonly SpaceRequest[],
+    results: readonly (Reply | ErrorReply | null)[],
+  ): void {
+    const error = results.find((reply) => reply?.ok === false && reply.code === 'NO_SPACE');
+    if (error && this.isSettled && this.nodes.every((node) => this.fits(node))) {
+      throw new Violation('service', `the data fits, but ${error.message}; ${this.#describe()}`);
+    }
+    this.isSettled ||= requests[0]?.op === 'put' && results.every((reply) => reply?.ok);
   }
 
   async #attempt(requests: readonly SpaceRequest[]): Promise<(Reply | ErrorReply | null)[]> {

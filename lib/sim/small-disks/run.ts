@@ -36,6 +36,7 @@ export async function runOnSmallDisks(
       for (const episode of [prng.pick(EVENTS), prng.pick(WRITES)]) {
         sim.trace('onNote', 1, `small disks: ${episode.name}`);
         await episode(cluster);
+        cluster.isSettled = false;
         await cluster.checkServes();
       }
     }

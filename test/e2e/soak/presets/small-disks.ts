@@ -29,6 +29,7 @@ const REASON = 'the handler failed. '.repeat(200);
 /** A round is a fixed amount of work, so that a busy computer writes as much as an idle one. */
 const STEPS = 20;
 const DEADLINE_MS = 30_000;
+const PATIENTLY = { timeoutMs: DEADLINE_MS };
 const SPACE_ERRORS: ReadonlySet<string> = new Set(['space.full', 'snapshot.no-space']);
 
 const flags = parseFlags({
@@ -89,6 +90,35 @@ async function checkReadsAndDeletes(client: Client, key: string): Promise<void> 
   await expect('a purge', () => client.request('queue.purge', { queue: QUEUE }));
 }
 
+/** Writes more than the largest disk holds, without adding data. No write may be rejected. */
+async function checkOverwrites(client: Client): Promise<void> {
+  const value = randomBytes(VALUE_BYTES);
+  const rounds = (Math.max(...DISK_MIB) << 20) / (KEYS * VALUE_BYTES);
+  const overwrite = async (_: unknown, key: number): Promise<void> => {
+    for (let i = 0; i < rounds; i++) await client.put(`load/${key}`, value, PATIENTLY);
+  };
+  await Promise.all(Array.from({ length: KEYS }, overwrite));
+}
+
+/** Publishes until the disks are full. Workers that store results must then drain the backlog. */
+async function checkBacklogDrains(client: Client): Promise<void> {
+  const [queue, value] = [client.queue('backlog'), randomBytes(VALUE_BYTES)];
+  const publish = async (): Promise<never> => {
+    for (let i = 0; i < 1000; i++) await queue.publish(value, PATIENTLY);
+    throw new Error('the disks accepted more jobs than they can hold');
+  };
+  const producers = Array.from({ length: 8 }, () => assert.rejects(publish, { code: 'NO_SPACE' }));
+  await Promise.all(producers);
+  const { ready } = await queue.info();
+  const errors: unknown[] = [];
+  const worker = queue.work(({ id }) => client.put(`results/${id}`, 'done', PATIENTLY), {
+    concurrency: 8,
+    onError: (error) => errors.push(error),
+  });
+  await queue.idle(PATIENTLY).finally(() => worker.close());
+  assert.deepEqual([(await queue.info()).acknowledged, errors], [ready, []]);
+}
+
 /** Nothing but the freed space may help a node, so it is neither restarted nor defragmented. */
 async function checkCatchUp(cluster: SupervisedCluster): Promise<void> {
   const { rev } = await expect('a write to succeed again', () => cluster.client.put('last', 0));
@@ -127,6 +157,8 @@ await Harness.run(async (harness) => {
     (status) => (status.clusterVersion ?? 1) >= 5,
   );
   report.progress(`the cluster runs version ${clusterVersion}`);
+  await report.attempt('overwrites', () => checkOverwrites(client));
+  await report.attempt('a backlog at the limit', () => checkBacklogDrains(client));
   await client.request('queue.configure', { queue: QUEUE, maxAttempts: 1 });
   let failures = 0;
   const fail = (): never => {

@@ -43,7 +43,7 @@ import {
   keepOrChooseEndpoints,
 } from '../lib/server/startup/choose-endpoints.ts';
 import { KeyringWatcher } from '../lib/server/startup/keyring-watcher.ts';
-import { computeLimits } from '../lib/server/startup/limits.ts';
+import { computeLimits, computeSpaceSettings } from '../lib/server/startup/limits.ts';
 import type { OpenStateMachine } from '../lib/server/startup/open-state-machine.ts';
 import { publishEndpoints } from '../lib/server/startup/publish-endpoints.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
@@ -188,7 +188,7 @@ async function start(options: NodeOptions, cleanup: CleanupStack): Promise<Runni
     configuredNodes: config.nodes,
     ...peerOptions,
     limits: computeLimits(config),
-    space: createNodeSpace(directory.path, config.db.quotaBytes),
+    space: createNodeSpace(directory.path, computeSpaceSettings(config)),
     accessMetrics: keyringWatcher?.access.counts,
     ...adminServer?.metrics,
     version: version(),

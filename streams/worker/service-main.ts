@@ -10,7 +10,7 @@ import { ServiceMetrics } from '../../lib/server/observability/metrics/requests.
 import { guardInstalls } from '../../lib/server/service/install-guard.ts';
 import { withNameCheck } from '../../lib/server/service/reserved-operations.ts';
 import { createNodeSpace } from '../../lib/server/service/space/node-space.ts';
-import { computeLimits } from '../../lib/server/startup/limits.ts';
+import { computeLimits, computeSpaceSettings } from '../../lib/server/startup/limits.ts';
 import {
   createDatabaseOpener,
   importStateMachine,
@@ -74,7 +74,7 @@ async function serve(options: ServeOptions): Promise<void> {
     identity,
     limits,
     space: options.space
-      ? createNodeSpace(dirname(dbPath), config.db.quotaBytes, options.space)
+      ? createNodeSpace(dirname(dbPath), computeSpaceSettings(config), options.space)
       : undefined,
     serviceMetrics,
     accessMetrics: access?.counts,

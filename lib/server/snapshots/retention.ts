@@ -21,7 +21,7 @@ export function computeLogLimits(
 ): { readonly before: number; readonly after: number } {
   const half = (gauges?.get('logLimit') || Number.POSITIVE_INFINITY) / 2;
   const bytes = Math.max(SMALL_LOG_BYTES, snapshotBytes);
-  return { before: Math.min(half, bytes), after: Math.min(half, 2 * bytes) };
+  return { before: Math.min(half, bytes / 2), after: Math.min(half, 2 * bytes) };
 }
 
 /** Returns how much of the log before `snapshot` the core may keep (see `SnapshotCreated`). */

@@ -4,6 +4,7 @@ import type { KvLimits } from '../../kv/state-machine.ts';
 import { REQUEST_OVERHEAD_BYTES } from '../../protocol/client/request.ts';
 import type { NetworkLimits } from '../../transport/sockets.ts';
 import type { NodeLimits } from '../context.ts';
+import type { NodeSpace } from '../service/space/node-space.ts';
 
 /** The send queue limit per peer, in messages. It exceeds the leader's in-flight limit. */
 const PEER_QUEUE_MESSAGES_MAX = 1024;
@@ -15,6 +16,7 @@ const PEER_REPLY_BYTES = 64 << 20;
 const CLIENT_FRAME_BYTES_MAX = 16 << 20;
 /** The space that a reply may need in addition to one value. */
 const REPLY_OVERHEAD_BYTES = 1 << 20;
+const DEFAULT_HISTORY_BYTES = 256 << 20;
 
 /**
  * Derives a node's size limits from its configuration.
@@ -49,6 +51,16 @@ export function computeDatabaseLimits({ client, db }: Config): KvLimits {
     sessions: client.sessions,
     leases: client.leases,
   };
+}
+
+/**
+ * The history is part of every snapshot, so by default a small database keeps only a part of
+ * `db.historyBytes`. Any other value is a user's choice, which only the disk limits.
+ */
+export function computeSpaceSettings({ db }: Config): Pick<NodeSpace, 'quotaBytes' | 'historyFor'> {
+  const { quotaBytes, historyBytes } = db;
+  if (historyBytes !== DEFAULT_HISTORY_BYTES) return { quotaBytes };
+  return { quotaBytes, historyFor: (dataBytes) => Math.max(dataBytes, historyBytes / 8) };
 }
 
 /**

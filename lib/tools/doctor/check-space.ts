@@ -95,7 +95,7 @@ async function requestQuotaUse(root: string): Promise<QuotaUse> {
 }
 
 function measureDisk(root: string): DiskUsage {
-  return createNodeSpace(root, 0).measure();
+  return createNodeSpace(root, { quotaBytes: 0 }).measure();
 }
 
 /** Returns the directories next to `root` of the other nodes that divide its file system with it. */

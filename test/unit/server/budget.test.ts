@@ -1,9 +1,11 @@
 import test from 'ava';
+import { loadConfig } from '../../../config/load.ts';
 import {
   computeBudget,
   computeInstallable,
   publishLimit,
 } from '../../../lib/server/service/space/budget.ts';
+import { computeSpaceSettings } from '../../../lib/server/startup/limits.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 
 const MIB = 1 << 20;
@@ -54,6 +56,14 @@ test('garbage changes no limit, and never makes a disk of the advised size full'
     t.true(budget.gains.snapshot + budget.gains.defragment > 0, context);
   }
   t.true(waiting > 500);
+});
+
+test('the history follows the size of the data only by default', (t) => {
+  const config = loadConfig({});
+  const { historyFor } = computeSpaceSettings(config);
+  t.deepEqual([historyFor?.(MIB), historyFor?.(100 * MIB)], [32 * MIB, 100 * MIB]);
+  const db = { ...config.db, historyBytes: 100 * MIB };
+  t.is(computeSpaceSettings({ ...config, db }).historyFor, undefined);
 });
 
 test('a node warns before its data reaches its share', (t) => {

@@ -259,6 +259,16 @@ test('publishes end first, then writes that add data, until a delete makes room'
   t.is(await node.offerUntilFinal(put('new')), 'ok');
 });
 
+test('unflushed jobs cannot take the tenth that is left for workers', async (t) => {
+  const node = new Node(enableVersion((await open(t)).machine, NEWEST_VERSION));
+  node.setFree(14 * MIB);
+  // Each of these takes a page of twice its size.
+  const publish = { op: 'queue.publish', queue: 'q', values: ['x'.repeat(2100)] };
+  while ((await node.offerUntilFinal(publish)) === 'ok');
+  const { data = 0, dataLimit = 0 } = node.gauges.status;
+  t.true(data > 0.85 * dataLimit && data < 0.96 * dataLimit, `${data} of ${dataLimit} bytes`);
+});
+
 test('a file that is being removed does not reduce the shares', async (t) => {
   const node = new Node((await open(t)).machine);
   const { dataLimit } = node.gauges.status;

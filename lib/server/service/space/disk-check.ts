@@ -1,9 +1,11 @@
+import { PAGE_OVERHEAD } from '../../../kv/engine/write-back-store.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { isQuorum, quorumValue, votersOf } from '../../../raft/membership/quorum.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
 import type { ServiceContext } from '../../context.ts';
 import { measureData, publishLimit } from './budget.ts';
 import { dataLimitReached, diskFull, HANDING_OVER, MEASURING, RECLAIMING } from './errors.ts';
+import { CHECK_MS } from './intervals.ts';
 import type { WriteLedger } from './ledger.ts';
 import {
   type ClusterSpace,
@@ -38,11 +40,18 @@ export type DiskCheckContext = Pick<ServiceContext, 'clock' | 'stateMachine'> & 
 export class DiskCheck {
   readonly #context: DiskCheckContext;
   readonly #ledger: WriteLedger;
-  #rejection: { readonly at: Millis; readonly node: NodeId; readonly demand: Demand } | null = null;
+  #limitReached: { readonly at: Millis; readonly node: NodeId; readonly demand: Demand } | null =
+    null;
+  #rejectedAt: Millis = Number.NEGATIVE_INFINITY;
 
   constructor(context: DiskCheckContext, ledger: WriteLedger) {
     this.#context = context;
     this.#ledger = ledger;
+  }
+
+  /** Whether a write was rejected just now, so that its retry may be waiting for a flush. */
+  get hasRejected(): boolean {
+    return this.#context.clock.now() - this.#rejectedAt < CHECK_MS.idle;
   }
 
   /** Returns the total of the ledger up to which writes of any kind certainly fit. */
@@ -54,7 +63,10 @@ export class DiskCheck {
       if (!running.has(id)) return 0;
       if (!report) return Number.POSITIVE_INFINITY;
       const end = this.#ledger.totalAt(report.applied) + report.writable;
-      return Math.min(end, this.#ledger.total + (publishLimit(report.dataLimit) - dataMax) / 2);
+      return Math.min(
+        end,
+        this.#ledger.total + (publishLimit(report.dataLimit) - dataMax) / PAGE_OVERHEAD,
+      );
     };
     return Math.min(endOf(self), quorumValue(configuration, endOf));
   }
@@ -67,12 +79,12 @@ export class DiskCheck {
 
   /** Returns the node whose limit has rejected a recent write, until the data is a tenth below it. */
   findLimitingNode(limits: SpaceLimits): NodeId | null {
-    if (this.#rejection === null) return null;
-    const { at, node, demand } = this.#rejection;
+    if (this.#limitReached === null) return null;
+    const { at, node, demand } = this.#limitReached;
     const report = limits.reports.get(node);
     const isRecent = this.#context.clock.now() - at < LIMIT_REACHED_MS;
     if (isRecent && report && limits.data >= publishLimit(limitFor(report, demand))) return node;
-    this.#rejection = null;
+    this.#limitReached = null;
     return null;
   }
 
@@ -83,6 +95,7 @@ export class DiskCheck {
 
   /** Returns the reply to a write that does not fit now: `BUSY` if it will, or else `NO_SPACE`. */
   reject(limits: SpaceLimits, demand: Demand): ErrorReply {
+    this.#rejectedAt = this.#context.clock.now();
     const node = findObstacle(limits, (report) => fits(report, demand));
     return node === null ? RECLAIMING : this.#rejectFor(limits, node, demand);
   }
@@ -99,7 +112,7 @@ export class DiskCheck {
       return HANDING_OVER;
     }
     if (!hasRoom) return diskFull(node, report, demand.bytes, storage?.accounting);
-    this.#rejection = { at: clock.now(), node, demand };
+    this.#limitReached = { at: clock.now(), node, demand };
     return dataLimitReached(node, report, demand, storage?.accounting);
   }
 
@@ -118,8 +131,8 @@ export class DiskCheck {
   #measureDataMax(limits: SpaceLimits): number {
     const { applied, managedStorage } = this.#context.stateMachine;
     const unflushed = managedStorage?.usage?.unflushedBytes ?? 0;
-    // Pages may be half empty.
-    return this.measureData(limits) + unflushed + 2 * this.#ledger.bytesAfter(applied);
+    const bytes = unflushed + this.#ledger.bytesAfter(applied);
+    return this.measureData(limits) + PAGE_OVERHEAD * bytes;
   }
 }
 

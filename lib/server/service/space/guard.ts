@@ -28,8 +28,7 @@ export type GuardContext = Pick<ServiceContext, 'identity'> &
   QuotaContext & {
     /** Measures again, and calls `update`, if the last measurement is too old. */
     readonly refresh: (now: Millis) => void;
-    /** Called when a write gets `NO_SPACE`. */
-    readonly onRejected: () => void;
+    readonly onRejected: (error: ErrorReply) => void;
   };
 
 /**
@@ -117,8 +116,8 @@ export class SpaceGuard {
     // The fast path records neither its puts nor their sessions, which the retry needs to know.
     this.#rejectedAt = clock.now();
     this.#openUntil = 0;
+    onRejected(error);
     if (error.code === 'BUSY') return error;
-    onRejected();
     // `NO_SPACE` would be wrong if an earlier attempt is in the log and has yet to be applied.
     return write !== null && this.#ledger.mayHold(write, stateMachine.applied) ? MEASURING : error;
   }

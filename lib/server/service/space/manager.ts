@@ -6,7 +6,7 @@ import {
   type Request,
 } from '../../../protocol/client/request.ts';
 import type { PeerMessage } from '../../../protocol/peer/envelope.ts';
-import { quorumValue, votersOnly } from '../../../raft/membership/quorum.ts';
+import { votersOnly } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
 import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
@@ -23,6 +23,7 @@ import {
   computeInstallable,
   measureSpace,
   totalFileBytes,
+  warningLevel,
 } from './budget.ts';
 import type { SpaceLimits } from './disk-check.ts';
 import { SpaceGuard } from './guard.ts';
@@ -59,8 +60,6 @@ export class SpaceManager {
   #own: Check | null = null;
   /** The last known usage of the database, which has none while a snapshot replaces it. */
   #usage: StorageUsage | null = null;
-  /** Whether writes can use up the room before an ordinary check would notice. */
-  #isTight = false;
   #checkedAt: Millis = Number.NEGATIVE_INFINITY;
   #nextCheckAt: Millis = Number.POSITIVE_INFINITY;
   #lastTransfer = { term: 0, at: 0, attempts: 0 };
@@ -86,9 +85,10 @@ export class SpaceManager {
       refresh: (now) => {
         if (now - this.#checkedAt > CHECK_MS.busy) this.check();
       },
-      // A client that receives `NO_SPACE` may ask for the status at once.
-      onRejected: () => {
-        if (gauges.status.limit === null) this.#publish();
+      onRejected: ({ code }) => {
+        if (code === 'BUSY') this.checkSoon();
+        // A client that receives `NO_SPACE` may ask for the status at once.
+        else if (gauges.status.limit === null) this.#publish();
       },
     });
   }
@@ -128,6 +128,13 @@ export class SpaceManager {
     this.#checkWithin(this.#isTight ? CHECK_MS.tight : CHECK_MS.busy);
   }
 
+  /** Whether writes can use up the room before an ordinary check would notice, or already have. */
+  get #isTight(): boolean {
+    if (this.#own === null) return false;
+    const { writable, dataLimit, data } = this.#own.budget;
+    return Math.min(writable, dataLimit - data) < AMPLE_BYTES || this.guard.disks.hasRejected;
+  }
+
   #checkWithin(delayMs: Millis): void {
     const at = this.#context.clock.now() + delayMs;
     if (at >= this.#nextCheckAt || this.#isStopped) return;
@@ -143,8 +150,7 @@ export class SpaceManager {
       const own = this.#measure();
       this.#own = own;
       this.#reports.send(own.report, this.#connectedPeers);
-      const limits = this.#collectLimits(own);
-      this.#reclaim(own, limits);
+      this.#reclaim(own);
       this.#setGauges(own);
       this.#publish();
     } catch (reason) {
@@ -181,23 +187,21 @@ export class SpaceManager {
     return { disk, budget, report: { volume, applied, isFull, canCopy, ...sizes } };
   }
 
-  #reclaim({ disk, budget }: Check, { self, configuration, running, reports }: SpaceLimits): void {
-    const isLeader = this.#status?.leader === self;
-    const limitOf = (id: NodeId): number =>
-      running.has(id) ? (reports.get(id)?.dataLimit ?? Infinity) : 0;
-    const quorumLimit = (isLeader && quorumValue(configuration, limitOf)) || Infinity;
-    const dataLimit = Math.min(budget.dataLimit, quorumLimit);
-    const unflushed = this.#usage?.unflushedBytes ?? 0;
-    this.#isTight = Math.min(budget.writable, dataLimit - budget.data - unflushed) < AMPLE_BYTES;
-    const { applied } = this.#context.stateMachine;
+  #reclaim({ disk, budget }: Check): void {
+    const { identity, stateMachine } = this.#context;
+    const isLeader = this.#status?.leader === identity.node;
     const stuck = [...this.#reports.byNode]
-      .filter(([, it]) => isLeader && it.installable > 0 && it.applied < applied)
+      .filter(([, it]) => isLeader && it.installable > 0 && it.applied < stateMachine.applied)
       .toSorted(([, a], [, b]) => a.installable - b.installable);
     const [node = null, follower = null] =
       stuck.find(([, it]) => it.installable > budget.data) ?? [];
     this.#signals.onHelping(node, follower?.installable ?? 0);
-    const hasStuckFollower = stuck.length > 0;
-    this.#reclaimer.onMeasured({ disk, budget, dataLimit, hasStuckFollower, follower });
+    const { unflushedBytes = 0, hasUnflushedDeletes = false } = this.#usage ?? {};
+    const needsExactData =
+      budget.data + unflushedBytes >= warningLevel(budget.dataLimit) ||
+      this.guard.disks.hasRejected ||
+      (stuck.length > 0 && hasUnflushedDeletes);
+    this.#reclaimer.onMeasured({ disk, budget, needsExactData, follower });
   }
 
   #setGauges({ disk, budget, report }: Check): void {

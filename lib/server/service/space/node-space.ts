@@ -28,6 +28,8 @@ export type NodeSpace = {
   readonly gauges: SpaceGauges;
   /** The setting `db.quotaBytes`, or 0 if there is no quota. */
   readonly quotaBytes: number;
+  /** The most history that a node with this much data keeps, if the data limits it. */
+  readonly historyFor?: (dataBytes: number) => number;
   /** Identifies the file system, so that nodes can detect that they share one. */
   readonly volumeId: string;
   measure(): DiskUsage;
@@ -39,7 +41,7 @@ export type NodeSpace = {
  */
 export function createNodeSpace(
   path: string,
-  quotaBytes: number,
+  settings: Pick<NodeSpace, 'quotaBytes' | 'historyFor'>,
   memory?: SharedArrayBuffer,
 ): NodeSpace {
   const { walPath, snapshotsPath, dbPath } = nodePaths(path);
@@ -53,7 +55,7 @@ export function createNodeSpace(
       listFiles(snapshotsPath),
       totalBytes(listFiles(dbPath)),
     );
-  return { gauges: new SpaceGauges(memory), quotaBytes, volumeId, measure };
+  return { ...settings, gauges: new SpaceGauges(memory), volumeId, measure };
 }
 
 /** The files of the log and of the snapshots must be sorted by name. */

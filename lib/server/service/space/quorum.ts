@@ -1,3 +1,4 @@
+import { PAGE_OVERHEAD } from '../../../kv/engine/write-back-store.ts';
 import { isQuorum, isVoter } from '../../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../../raft/types.ts';
 import { publishLimit } from './budget.ts';
@@ -27,7 +28,7 @@ export type Demand = {
 /** Returns how much data a node may hold before it has no space for this write. */
 export function limitFor({ dataLimit }: SpaceReport, { bytes, isPublish }: Demand): number {
   // A large publish must not take the tenth that is left for workers. Other writes may overwrite.
-  return isPublish ? publishLimit(dataLimit) - bytes : dataLimit;
+  return isPublish ? publishLimit(dataLimit) - PAGE_OVERHEAD * bytes : dataLimit;
 }
 
 /**

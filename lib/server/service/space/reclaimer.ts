@@ -4,7 +4,7 @@ import { isNoSpaceError } from '../../../storage/space/volume.ts';
 import { SerialQueue } from '../../../util/serial-queue.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { Snapshotter } from '../../snapshots/snapshotter.ts';
-import { type Budget, type Gains, warningLevel } from './budget.ts';
+import type { Budget, Gains } from './budget.ts';
 import { CHECK_MS, RETRY_MS } from './intervals.ts';
 import type { DiskUsage, NodeSpace } from './node-space.ts';
 
@@ -28,11 +28,9 @@ export type ReclaimerContext = Pick<ServiceContext, 'clock' | 'logger' | 'stateM
 export type Measurement = {
   readonly disk: DiskUsage;
   readonly budget: Budget;
-  /** The data limit at which this node rejects writes, which may be that of other voters. */
-  readonly dataLimit: number;
-  /** Whether this node leads, and a follower has no room to catch up. */
-  readonly hasStuckFollower: boolean;
-  /** Of those followers, the one with the least room that the data still fits in, or null. */
+  /** Whether a decision waits for the exact size of the data, which takes a flush. */
+  readonly needsExactData: boolean;
+  /** Of the followers without room to catch up, the smallest that the data fits on, or null. */
   readonly follower: { readonly applied: Index; readonly installable: number } | null;
 };
 
@@ -74,11 +72,12 @@ export class Reclaimer {
     const isLow = budget.isLow || space.gauges.get('awaitedSnapshot') > 0;
     if (this.#requestedRounds === 0) {
       const forFollower = follower ? (follower.installable - budget.data) / 2 : Infinity;
-      storage?.limitHistory(Math.min(budget.historyLimit, forFollower));
+      const forData = space.historyFor?.(budget.data) ?? Infinity;
+      storage?.limitHistory(Math.min(budget.historyLimit, forData, forFollower));
       space.gauges.set({ isReclaiming: isLow || follower ? 1 : 0 });
     }
     if (this.#rounds > 0) return;
-    const round = `${applied} ${disk.free} ${budget.space} ${isLow} ${follower?.installable}`;
+    const round = `${applied} ${disk.free} ${budget.space} ${isLow} ${measurement.needsExactData} ${follower?.installable}`;
     const work = round !== this.#lastRound && this.#findWork(measurement, isLow);
     if (work) this.#lastRound = round;
     const job = work || this.#findIdleWork(budget);
@@ -110,18 +109,15 @@ export class Reclaimer {
   }
 
   #findWork(measurement: Measurement, isLow: boolean): (() => Promise<unknown>) | null {
-    const { disk, budget, dataLimit, hasStuckFollower, follower } = measurement;
+    const { disk, budget, needsExactData, follower } = measurement;
     const usage = this.#context.stateMachine.managedStorage?.usage;
     const isServed = (it: NonNullable<typeof follower>): boolean =>
       it.applied < this.#compactedIndex && disk.newestSnapshot <= it.installable;
     if (follower && !isServed(follower) && budget.canCopy) return () => this.#replaceLog();
     if (isLow) return () => this.#reclaim();
     if (!usage) return null;
-    // Near the limit, the data must be known exactly, which takes a flush.
     const isUncertain = usage.unflushedBytes > 0 || usage.hasUnflushedDeletes;
-    const isNearLimit = budget.data + usage.unflushedBytes >= warningLevel(dataLimit);
-    const mayFitFollower = hasStuckFollower && usage.hasUnflushedDeletes;
-    if ((isUncertain && isNearLimit) || mayFitFollower) return () => this.#flush();
+    if (isUncertain && needsExactData) return () => this.#flush();
     // A busy node soon reuses the pages that flushes and trimming free.
     return this.#isMostlyFree(budget.logLimit) ? () => this.#defragmentFile() : null;
   }

@@ -1,5 +1,6 @@
 import { closeSync, openSync, readdirSync, readSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { findBlockBytes } from './block-size.ts';
 
 export type FileSize = { readonly name: string; readonly bytes: number };
 
@@ -20,11 +21,15 @@ export type VolumeFiles = {
 /** @param path the node's data directory. */
 export function realVolumeFiles(path: string): VolumeFiles {
   const walPath = join(path, 'wal');
+  let blockBytes: number | undefined;
   return {
     measure() {
       try {
-        const { bavail, blocks, bsize } = statfsSync(path);
-        if (blocks > 0) return { free: bavail * bsize, size: blocks * bsize };
+        const stats = statfsSync(path);
+        if (stats.blocks > 0) {
+          blockBytes ??= findBlockBytes(path, stats);
+          return { free: stats.bavail * blockBytes, size: stats.blocks * blockBytes };
+        }
       } catch {
         // A failing disk or a missing directory is reported by the next write.
       }

@@ -41,6 +41,12 @@ export class SizedDisk implements VolumeFiles {
     this.foreignBytes += Math.floor(share * this.free);
   }
 
+  /** Stops the other program, and frees its space. */
+  removeForeignFiles(): void {
+    this.isRunaway = false;
+    this.foreignBytes = 0;
+  }
+
   /** Charges a recorded turn. The recorder stops when the disk is full. */
   record(bytes: number): void {
     const room = Math.max(0, this.recordingBytesMax - this.#recordingBytes);

@@ -117,17 +117,19 @@ export async function restart(cluster: SmallDiskCluster): Promise<void> {
   await startAll(cluster);
 }
 
-/** Lets another program fill one disk or all. */
+/** Lets another program fill one disk or all. It may go on to take every block that is freed. */
 export async function fillDisks(cluster: SmallDiskCluster): Promise<void> {
   const { nodes, prng } = cluster;
   // A node that is rebuilding its database or installing a snapshot would exit.
   await cluster.run(1500);
   for (const node of prng.happens(0.4) ? nodes : [prng.pick(nodes)]) {
-    diskOf(node).fill(prng.pick([0.8, 1]));
+    const share = prng.pick([0.8, 1]);
+    diskOf(node).fill(share);
+    diskOf(node).isRunaway ||= share === 1 && prng.happens(0.5);
   }
   await cluster.run(1500);
 }
 
 export async function freeDisks({ nodes }: SmallDiskCluster): Promise<void> {
-  for (const node of nodes) diskOf(node).foreignBytes = 0;
+  for (const node of nodes) diskOf(node).removeForeignFiles();
 }

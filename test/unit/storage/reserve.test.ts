@@ -34,7 +34,7 @@ async function openOnFullDisk() {
   sized.isRunaway = true;
   let last = 0;
   const append = (payload = PAYLOAD) => store.commit([write(entries(++last, 1, payload))]);
-  const freeDisk = () => Object.assign(sized, { isRunaway: false, foreignBytes: 0 });
+  const freeDisk = () => sized.removeForeignFiles();
   return { disk, volume: sized.volume, timer, store, options, append, freeDisk };
 }
 

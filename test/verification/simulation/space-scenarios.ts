@@ -1,8 +1,10 @@
+import type { SizedDisk } from '../../../lib/sim/env/sized-disk.ts';
 import { createMember, SPARES } from '../../../lib/sim/identity.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { SmallDiskCluster } from '../../../lib/sim/small-disks/cluster.ts';
 import * as episodes from '../../../lib/sim/small-disks/episodes.ts';
 import { createSimulation, MIB } from '../../../lib/sim/small-disks/setup.ts';
+import { RESERVE_FILE } from '../../../lib/storage/wal/segment.ts';
 import { expect, type Scenario } from './scenario.ts';
 
 /** Starts all nodes but those in `late`, on disks of these sizes. */
@@ -50,6 +52,32 @@ export const SPACE_SCENARIOS: Readonly<Record<string, Scenario>> = {
     await cluster.run(1000);
     expect(countSnapshotsSent(cluster) > 0, 'the leader sends a snapshot');
     for (let i = 0; i < 3; i += 1) await episodes.overwrite(cluster);
+  },
+
+  async 'a node logs deletes and survives a power failure while a runaway logger fills its disk'(
+    seed,
+  ) {
+    const cluster = await start(seed, [16]);
+    const node = cluster.sim.node(1);
+    await episodes.load(cluster);
+    cluster.sim.clients.sendAndForget(1, 'defrag', {});
+    await cluster.run(1500);
+    const disk = node.storage.sized as SizedDisk;
+    disk.isRunaway = true;
+    // These deletes outlast the segments that the log has.
+    const hasReserve = (): boolean => node.storage.disk.names.includes(RESERVE_FILE);
+    expect(hasReserve(), 'the log has a reserve');
+    for (let i = 0; i < 5000 && hasReserve(); i += 1) {
+      await cluster.send([{ op: 'delete', key: 'absent'.repeat(80) }], true);
+    }
+    expect(!hasReserve(), 'the log continues in its reserve');
+    for (const stop of ['kill', 'losePower'] as const) {
+      node[stop]({ kept: 0, torn: 0 });
+      await episodes.startAll(cluster);
+      await cluster.run(1000);
+      expect(node.isUp, 'the node restarts');
+      await cluster.checkServes();
+    }
   },
 
   async 'a cluster whose disks another program has filled restarts, reads and deletes'(seed) {

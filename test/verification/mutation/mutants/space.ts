@@ -1,5 +1,7 @@
 import type { Input } from '../../../../lib/raft/input.ts';
 import type { Measurement } from '../../../../lib/server/service/space/reclaimer.ts';
+import type { Disk } from '../../../../lib/storage/fs/disk.ts';
+import { RESERVE_FILE } from '../../../../lib/storage/wal/segment.ts';
 import { replace } from '../inject.ts';
 
 /** Bugs in the protection of a node's disk. */
@@ -34,6 +36,23 @@ export const SPACE = {
   'log-is-kept-for-a-follower-without-limit': replace(
     () => import('../../../../lib/server/snapshots/retention.ts'),
     { computeRetention: (real, ...args) => ({ ...real(...args), limitIndex: 0 }) },
+  ),
+  'reserve-is-freed-instead-of-reused': replace(
+    () => import('../../../../lib/storage/wal/reserve.ts'),
+    {
+      Reserve: (Real) =>
+        class extends Real {
+          readonly #disk: Disk;
+          constructor(...args: ConstructorParameters<typeof Real>) {
+            super(...args);
+            this.#disk = args[0];
+          }
+          override async take(): Promise<null> {
+            await this.#disk.remove(RESERVE_FILE).catch(() => {});
+            return null;
+          }
+        },
+    },
   ),
   'full-disk-rejects-deletes': replace(() => import('../../../../lib/kv/growth.ts'), {
     mayGrowDatabase: () => true,

@@ -93,8 +93,8 @@ export class WriteBackStore implements Tables {
   #hasFailed = false;
   /** The error with which the backing store failed, if it did. */
   #failure: unknown = null;
-  /** True if the latest write-back ran out of space, although it seemed to fit. */
-  #hasRunOut = false;
+  /** The size of the latest write-back if it ran out of space although it seemed to fit, or null. */
+  #rejectedBytes: number | null = null;
   #busyUntil: Promise<unknown> | null = null;
   #isCatchingUp = false;
   #isClosed = false;
@@ -173,6 +173,8 @@ export class WriteBackStore implements Tables {
     const { rows, bytes } = this.#shared;
     if (this.#journaled?.isFlushing) this.#rowsDue += (rows - before) * FLUSH_RATIO;
     if (rows < limits.rows && bytes < limits.bytes && this.#rowsDue < limits.rows / 2) return;
+    // A failed write-back costs as much as a successful one, so the attempts become rarer.
+    if (bytes < 2 * (this.#rejectedBytes ?? 0) && !this.#isWaitingForSpace) return;
     const pause = this.#busyUntil === null ? this.#pause : null;
     // A large transaction has used up the time of this task, so it is written back in the next one.
     const isDeferred = pause !== null && rows - before >= LARGE_TRANSACTION_FACTOR * limits.rows;
@@ -244,6 +246,10 @@ export class WriteBackStore implements Tables {
   get #isBehind(): boolean {
     const table = this.#journaled;
     return table !== null && (table.tombstoneCount > this.#limits.rows || table.isFlushBehind);
+  }
+
+  get #hasRunOut(): boolean {
+    return this.#rejectedBytes !== null;
   }
 
   get #isWaitingForSpace(): boolean {
@@ -367,13 +373,13 @@ export class WriteBackStore implements Tables {
       });
     } catch (error) {
       // Only the callbacks change the tables in memory, so the same writes can be tried again.
-      this.#hasRunOut = this.#space !== null && isNoSpaceError(error);
-      if (this.#hasRunOut) this.#hasFailed = false;
-      else this.#failure = error;
+      this.#hasFailed = this.#space === null || !isNoSpaceError(error);
+      if (this.#hasFailed) this.#failure = error;
+      else this.#rejectedBytes = this.#shared.bytes;
       throw error;
     }
     this.#hasFailed = false;
-    this.#hasRunOut = false;
+    this.#rejectedBytes = null;
     for (const onCommit of callbacks) onCommit();
     this.#shared.rows = 0;
     this.#shared.bytes = 0;

@@ -159,11 +159,11 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   },
   'database.defragmented': 'defragmented the database file from {before:size} to {after:size}',
   'space.low':
-    'the data takes {data:size} of the {limit:size} that this disk can hold; publishes end at 90%, ' +
+    'the data takes {data:size} of the {limit:size} that are its share of the disk; publishes end at 90%, ' +
     'and other growing writes at 100%. Delete keys or jobs, free up space, or enlarge the disk',
   'space.full':
     'the disk is full (the data takes {data:size} of {limit:size}; {free:size} free, {required:size} ' +
-    'required), so this node may fall behind, and growing writes get NO_SPACE unless a quorum has ' +
+    'required), so this node may fall behind, and publishes or other growing writes get NO_SPACE unless a quorum has ' +
     'space; delete keys or jobs, free up space, or enlarge the disk',
   'space.available':
     'the disk has space again (the data takes {data:size} of {limit:size}; {free:size} free, ' +
@@ -175,8 +175,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
     'the stored data takes {stored:size} of the quota of {quota:size}; publishes end at 90%, and ' +
     'other writes that add data at 100%. Delete keys or jobs, or raise db.quotaBytes',
   'quota.reached':
-    'the stored data ({stored:size}) is at the limit that the quota of {quota:size} sets, so writes ' +
-    'that add data are rejected with NO_SPACE; delete keys or jobs, or raise db.quotaBytes',
+    'the stored data ({stored:size}) is at the limit that the quota of {quota:size} sets, so publishes ' +
+    'or other writes that add data are rejected with NO_SPACE; delete keys or jobs, or raise db.quotaBytes',
   'quota.available': 'the stored data ({stored:size}) is within the quota of {quota:size} again',
   'database.differs':
     'database mismatch: node {node} differs from this node after entry {index}. ' +

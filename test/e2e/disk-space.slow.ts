@@ -187,7 +187,7 @@ smallDiskTest('overwriting one key never fills a small disk', async (t) => {
   const started = await startOnSmallDisk(t, 1, 24);
   const value = randomBytes(100_000);
   for (let i = 0; i < 400; i += 1) await started.client.put('only', value, TIMEOUT);
-  t.notRegex(started.cluster.log(1), /fatal|nearly full/);
+  t.notRegex(started.cluster.log(1), /fatal|space\.full/);
 });
 
 test.serial(

@@ -4,7 +4,7 @@ import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
 import { isNoSpaceError } from '../../storage/space/volume.ts';
 import { computeInstallable } from '../service/space/budget.ts';
-import { RETRY_MS } from '../service/space/intervals.ts';
+import { CHECK_MS } from '../service/space/intervals.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { SnapshotEvent } from './events.ts';
 
@@ -88,7 +88,7 @@ export class SnapshotReceiver {
     } catch (reason) {
       if (!isNoSpaceError(reason)) throw reason;
       // Resuming rewrites the partial file, so it is not tried at once.
-      this.#retryAt = clock.now() + RETRY_MS;
+      this.#retryAt = clock.now() + CHECK_MS.idle;
       logger.warn('snapshot.interrupted', { index: snapshot.index, reason: reason.message });
       await this.#abandon();
       return 'no-room';

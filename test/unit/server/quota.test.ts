@@ -128,6 +128,7 @@ test('the dry runs of one event loop iteration are limited, and deletes need non
 
 test('NO_SPACE advises freeing what the database holds', async (t) => {
   const { leader, driver } = await setUp(t, 10);
+  leader.canCopy = true;
   const advise = (quotaBytes: number): string | undefined => {
     leader.lead(quotaBytes);
     leader.setWritable(quotaBytes === 0 ? 0 : 1 << 30);
@@ -147,6 +148,8 @@ test('NO_SPACE advises freeing what the database holds', async (t) => {
     /\(4 bytes in keys and values\).*; delete keys, or raise db.quotaBytes$/,
   );
   t.regex(String(advise(0)), /; delete keys, or free up space on that disk$/);
+  leader.canCopy = false;
+  t.regex(String(advise(0)), /; free up space on that disk. Deleting data helps only once/);
 });
 
 test('deleting a queue frees the quota at once, and many once keys in steps', async (t) => {

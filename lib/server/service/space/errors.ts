@@ -46,17 +46,21 @@ export function dataLimitReached(
 
 export function diskFull(
   node: NodeId,
-  { free, required, largestWrite }: SpaceReport,
+  { free, required, largestWrite, canCopy }: SpaceReport,
   bytes: number,
   contents: Contents,
 ): ErrorReply {
-  const message =
-    largestWrite > 0
-      ? `the disk of node ${node} has ${formatBytes(free)} free, which is too little for a write ` +
-        `of ${formatBytes(bytes)}; write less at a time, or free up space on that disk`
-      : `the disk of node ${node} is full: ${formatBytes(free)} are free, and the log and snapshots ` +
-        `need ${formatBytes(required)}; ${advise(contents, 'free up space on that disk')}`;
-  return errorReply('NO_SPACE', message);
+  const disk = `the disk of node ${node} has ${formatBytes(free)} free`;
+  const lastResort = 'free up space on that disk';
+  if (largestWrite > 0) {
+    const size = `which is too little for a write of ${formatBytes(bytes)}`;
+    return errorReply('NO_SPACE', `${disk}, ${size}; write less at a time, or ${lastResort}`);
+  }
+  const advice = canCopy
+    ? advise(contents, lastResort)
+    : `${lastResort}. Deleting data helps only once a copy of the remaining data fits`;
+  const need = `but the log and snapshots need ${formatBytes(required)}`;
+  return errorReply('NO_SPACE', `${disk}, ${need}; ${advice}`);
 }
 
 export function diskExhausted(node: NodeId): ErrorReply {

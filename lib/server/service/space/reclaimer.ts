@@ -1,6 +1,6 @@
 import type { Input } from '../../../raft/input.ts';
 import type { Index, Millis } from '../../../raft/types.ts';
-import { isNoSpaceError } from '../../../storage/space/volume.ts';
+import { HEADROOM_BYTES, isNoSpaceError } from '../../../storage/space/volume.ts';
 import { SerialQueue } from '../../../util/serial-queue.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { Snapshotter } from '../../snapshots/snapshotter.ts';
@@ -45,15 +45,13 @@ export type DefragResult = { readonly before: number; readonly after: number };
 export class Reclaimer {
   /** True while a flush is in progress, so that the data may look larger than it is. */
   isFlushing = false;
-  /** True if the last attempt to take a snapshot has failed. */
-  hasSnapshotFailed = false;
   readonly #context: ReclaimerContext;
   readonly #queue = new SerialQueue();
   #rounds = 0;
   #requestedRounds = 0;
   /** The measurements that started the last round. Without a change, another would gain nothing. */
   #lastRound = '';
-  #snapshotRetryAt: Millis = Number.NEGATIVE_INFINITY;
+  #snapshotFailedAt: Millis = Number.NEGATIVE_INFINITY;
   /** The index of the last snapshot that replaced the whole log. */
   #compactedIndex: Index = 0;
   #idleCheck: { readonly at: Millis; readonly usedBytes: number | undefined };
@@ -64,9 +62,14 @@ export class Reclaimer {
     this.#idleCheck = { at: context.clock.now(), usedBytes };
   }
 
+  /** Whether snapshots keep failing, so that the log is not garbage that a write can wait for. */
+  get hasSnapshotFailed(): boolean {
+    return this.#context.clock.now() - this.#snapshotFailedAt < RETRY_MS;
+  }
+
   /** Applies the limits of the history and the log, and starts a round if one is due. */
   onMeasured(measurement: Measurement): void {
-    const { disk, budget, follower } = measurement;
+    const { disk, budget, needsExactData, follower } = measurement;
     const { stateMachine, space } = this.#context;
     const { applied, managedStorage: storage } = stateMachine;
     const isLow = budget.isLow || space.gauges.get('awaitedSnapshot') > 0;
@@ -77,7 +80,14 @@ export class Reclaimer {
       space.gauges.set({ isReclaiming: isLow || follower ? 1 : 0 });
     }
     if (this.#rounds > 0) return;
-    const round = `${applied} ${disk.free} ${budget.space} ${isLow} ${measurement.needsExactData} ${follower?.installable}`;
+    const round = [
+      applied,
+      disk.free,
+      budget.space,
+      isLow,
+      needsExactData,
+      follower?.installable,
+    ].join();
     const work = round !== this.#lastRound && this.#findWork(measurement, isLow);
     if (work) this.#lastRound = round;
     const job = work || this.#findIdleWork(budget);
@@ -111,10 +121,15 @@ export class Reclaimer {
   #findWork(measurement: Measurement, isLow: boolean): (() => Promise<unknown>) | null {
     const { disk, budget, needsExactData, follower } = measurement;
     const usage = this.#context.stateMachine.managedStorage?.usage;
-    const isServed = (it: NonNullable<typeof follower>): boolean =>
-      it.applied < this.#compactedIndex && disk.newestSnapshot <= it.installable;
-    if (follower && !isServed(follower) && budget.canCopy) return () => this.#replaceLog();
-    if (isLow) return () => this.#reclaim();
+    const { applied = Infinity, installable = Infinity } = follower ?? {};
+    const isServed = applied < this.#compactedIndex && disk.newestSnapshot <= installable;
+    const replacesLog = follower !== null && !isServed && budget.canCopy;
+    if (isLow || replacesLog) {
+      return async () => {
+        if (isLow) await this.#reclaim();
+        if (replacesLog) await this.#replaceLog(installable);
+      };
+    }
     if (!usage) return null;
     const isUncertain = usage.unflushedBytes > 0 || usage.hasUnflushedDeletes;
     if (isUncertain && needsExactData) return () => this.#flush();
@@ -164,19 +179,18 @@ export class Reclaimer {
       defragment: () => this.#defragmentFile(),
       snapshot: () => this.#takeSnapshot(),
     };
-    const order = (['defragment', 'snapshot'] as const).toSorted((a, b) => gains[b] - gains[a]);
-    for (const name of order) {
-      if (canCopy && gains[name] > 0 && (await ignoreFullDisk(steps[name]()))) return;
+    const names = (['defragment', 'snapshot'] as const).filter((it) => canCopy && gains[it] > 0);
+    for (const name of names.toSorted((a, b) => gains[b] - gains[a])) {
+      if (await ignoreFullDisk(steps[name]())) return;
     }
   }
 
   /** Replaces the log with a new snapshot, so that a follower skips what it has no room for. */
-  async #replaceLog(): Promise<void> {
-    const { submit, snapshotter } = this.#context;
-    // A snapshot replaces the newest one only if it has a later index, so append a clock entry.
-    submit({ kind: 'ExpiryDue' });
+  async #replaceLog(installable: number): Promise<void> {
+    const { snapshotter, stateMachine } = this.#context;
     await this.#flush();
-    await this.#sleep(CHECK_MS.tight);
+    const usedBytes = stateMachine.managedStorage?.usage?.usedBytes ?? 0;
+    if (usedBytes + HEADROOM_BYTES > installable) return;
     await this.#takeSnapshot();
     await snapshotter?.discardRetained();
   }
@@ -192,20 +206,22 @@ export class Reclaimer {
 
   /** Resolves to true if there is a snapshot that the log did not start from before. */
   async #takeSnapshot(): Promise<boolean> {
-    const { clock, snapshotter } = this.#context;
+    const { clock, snapshotter, stateMachine, submit } = this.#context;
     if (!snapshotter) return false;
-    const snapshot = clock.now() < this.#snapshotRetryAt ? null : await this.#attemptSnapshot();
-    if (snapshot === null) this.#lastRound = '';
+    const isDue = clock.now() - this.#snapshotFailedAt >= CHECK_MS.idle;
+    const snapshot = isDue ? await this.#attemptSnapshot() : null;
     const isNew = snapshot !== null && snapshot > this.#compactedIndex;
     if (isNew) this.#compactedIndex = snapshot;
+    if (isNew || snapshot === null) this.#lastRound = '';
+    // Trimming has made the database smaller than its snapshot, which only a later one can replace.
+    else if (stateMachine.managedStorage) submit({ kind: 'ExpiryDue' });
     return isNew;
   }
 
   async #attemptSnapshot(): Promise<Index | null> {
     const { clock, snapshotter } = this.#context;
     const snapshot = await snapshotter?.take();
-    this.hasSnapshotFailed = !snapshot;
-    if (!snapshot) this.#snapshotRetryAt = clock.now() + CHECK_MS.idle;
+    this.#snapshotFailedAt = snapshot ? Number.NEGATIVE_INFINITY : clock.now();
     return snapshot?.index ?? null;
   }
 

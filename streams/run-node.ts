@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { BehaviorSubject, filter, from, type Observable, takeUntil } from 'rxjs';
 import type { Config } from '../config/schema.ts';
 import type { FlightRecorder } from '../lib/diagnostics/recorder/recorder.ts';
+import { computeRecordingBytes } from '../lib/diagnostics/recorder/size-limit.ts';
 import type { Input } from '../lib/raft/input.ts';
 import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
 import type { Output } from '../lib/raft/output.ts';
@@ -27,7 +28,6 @@ import {
 } from '../lib/server/peers/join-options.ts';
 import { withMachineCheck } from '../lib/server/peers/machine-identity.ts';
 import { PeerStatus } from '../lib/server/peers/peer-status.ts';
-import { computeRecordingBytes } from '../lib/server/service/space/budget.ts';
 import { createNodeSpace } from '../lib/server/service/space/node-space.ts';
 import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
 import { takeFinalSnapshot } from '../lib/server/snapshots/final-snapshot.ts';

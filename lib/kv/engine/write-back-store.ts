@@ -1,10 +1,10 @@
 import { setTimeout } from 'node:timers/promises';
+import { CHECK_MS } from '../../storage/space/intervals.ts';
 import {
   type FreeSpace,
   HEADROOM_BYTES,
   isNoSpaceError,
   noSpaceError,
-  SPACE_POLL_MS,
 } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, StorageError } from '../../util/errors.ts';
@@ -260,7 +260,7 @@ export class WriteBackStore implements Tables {
   async #waitForSpace(): Promise<void> {
     const { sleep = setTimeout } = this.#limits;
     while (this.#isWaitingForSpace) {
-      await sleep(SPACE_POLL_MS);
+      await sleep(CHECK_MS.busy);
       if (this.#isClosed) return;
       this.#tryStep(0);
     }

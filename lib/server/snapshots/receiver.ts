@@ -2,9 +2,9 @@ import { isSameSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
+import { CHECK_MS } from '../../storage/space/intervals.ts';
 import { isNoSpaceError } from '../../storage/space/volume.ts';
 import { computeInstallable } from '../service/space/budget.ts';
-import { CHECK_MS } from '../service/space/intervals.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { SnapshotEvent } from './events.ts';
 

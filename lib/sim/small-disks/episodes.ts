@@ -117,7 +117,7 @@ export async function restart(cluster: SmallDiskCluster): Promise<void> {
   await startAll(cluster);
 }
 
-/** Lets another program fill one disk or all. It may go on to take every block that is freed. */
+/** Lets another program fill one disk or all. It may also take every block that is freed. */
 export async function fillDisks(cluster: SmallDiskCluster): Promise<void> {
   const { nodes, prng } = cluster;
   // A node that is rebuilding its database or installing a snapshot would exit.

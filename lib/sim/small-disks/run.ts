@@ -1,4 +1,4 @@
-import { computeRecordingBytes } from '../../server/service/space/budget.ts';
+import { computeRecordingBytes } from '../../diagnostics/recorder/size-limit.ts';
 import { isSpare } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';

@@ -14,8 +14,8 @@ export const RESERVE_BYTES = 2 << 20;
  */
 export const HEADROOM_BYTES = 256 << 10;
 
-/** The interval at which a writer that waits for space measures the disk. */
-export const SPACE_POLL_MS = 100;
+/** The most of the space that each of these takes: the history, a log segment, and room for deletes. */
+export const MINOR_SHARE = 1 / 32;
 
 /** The part of a `Volume` that a writer needs. */
 export type FreeSpace = Pick<Volume, 'freeBytes'>;

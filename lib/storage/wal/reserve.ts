@@ -2,7 +2,8 @@ import { StorageError } from '../../util/errors.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
 import type { Disk, DiskFile, Scheduler } from '../fs/disk.ts';
 import { withFile } from '../fs/files.ts';
-import { type FreeSpace, RESERVE_BYTES, SPACE_POLL_MS } from '../space/volume.ts';
+import { CHECK_MS } from '../space/intervals.ts';
+import { type FreeSpace, RESERVE_BYTES } from '../space/volume.ts';
 import { RESERVE_FILE } from './segment.ts';
 
 /** Recovery treats this name like that of an unfinished segment. */
@@ -78,7 +79,7 @@ export class Reserve {
     if (hasSpace && (await this.#jobs.run(() => this.#replace()))) return;
     if (this.#isClosed) return;
     this.#stopTimer();
-    this.#stopTimer = this.#timer.after(SPACE_POLL_MS, () => void this.#tryRefill());
+    this.#stopTimer = this.#timer.after(CHECK_MS.busy, () => void this.#tryRefill());
   }
 
   /** Returns whether the file now has its full size. A larger one is replaced too. */

@@ -4,7 +4,8 @@ import { assert } from '../../util/assert.ts';
 import { InvariantViolation } from '../../util/errors.ts';
 import type { Scheduler } from '../fs/disk.ts';
 import type { LogStore } from '../log-store.ts';
-import { HEADROOM_BYTES, isNoSpaceError, SPACE_POLL_MS } from '../space/volume.ts';
+import { CHECK_MS } from '../space/intervals.ts';
+import { HEADROOM_BYTES, isNoSpaceError, MINOR_SHARE } from '../space/volume.ts';
 import { batchBytes } from './batch.ts';
 import { type BatchContent, type CoalescedWrite, coalesce, type WalWrite } from './coalesce.ts';
 import { PreallocatedSegment } from './preallocate.ts';
@@ -40,8 +41,6 @@ const IN_THREAD_MS_MAX = 1;
 const IN_THREAD_ENTRIES_MAX = 2;
 /** The smoothing factor of the moving average of sync times: each sync has a weight of 1/8. */
 const SYNCS_AVERAGED = 8;
-/** Limits a new segment to this share of the free space, but not below `HEADROOM_BYTES`. */
-const SEGMENT_SHARE = 1 / 32;
 
 /** The write-ahead log: a chain of batches, one per sync, in preallocated segment files. */
 export class Wal implements LogStore {
@@ -221,7 +220,7 @@ export class Wal implements LogStore {
       } catch (error) {
         if (!isNoSpaceError(error) || !this.#writer.files.reserve || this.#isClosing) throw error;
       }
-      await new Promise<void>((resolve) => this.#options.timer.after(SPACE_POLL_MS, resolve));
+      await new Promise<void>((resolve) => this.#options.timer.after(CHECK_MS.busy, resolve));
     }
   }
 
@@ -245,7 +244,7 @@ export class Wal implements LogStore {
   #nextSegmentBytes(): number {
     const { segmentBytes } = this.#options;
     const volume = this.#writer.files.reserve?.volume;
-    const share = (volume?.freeBytes ?? Number.POSITIVE_INFINITY) * SEGMENT_SHARE;
+    const share = (volume?.freeBytes ?? Number.POSITIVE_INFINITY) * MINOR_SHARE;
     const bytesMax = Math.min(segmentBytes, Math.max(HEADROOM_BYTES, Math.floor(share)));
     return nextSegmentBytes(this.#writer.segment.bytes, bytesMax);
   }

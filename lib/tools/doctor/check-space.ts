@@ -8,6 +8,7 @@ import { createNodeSpace, type DiskUsage } from '../../server/service/space/node
 import { nodePaths, readIdentity } from '../../storage/data-dir/data-directory.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
+import { findBlockBytes } from '../../storage/space/block-size.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import { plural } from '../../util/plural.ts';
@@ -140,7 +141,8 @@ export function* checkSpaceFor(
 ): Generator<CheckResult> {
   const { bavail, bfree, bsize, blocks } = stat(path);
   // A node that runs as root can also use the reserved blocks.
-  const free = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
+  const free =
+    (process.getuid?.() === 0 ? bfree : bavail) * findBlockBytes(path, { bsize, blocks });
   if (blocks === 0 || free >= neededBytes) return;
   const message = `${formatBytes(free)} free on the disk of ${path}, but the node needs ${formatBytes(neededBytes)} to create ${file}; ${REMEDY}`;
   yield fatal(new StorageError('FULL', message));

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { SizedDisk } from '../../../lib/sim/env/sized-disk.ts';
+import { CHECK_MS } from '../../../lib/storage/space/intervals.ts';
 import { RESERVE_BYTES } from '../../../lib/storage/space/volume.ts';
 import { RESERVE_FILE } from '../../../lib/storage/wal/segment.ts';
 import {
@@ -61,7 +62,7 @@ test('the log refills its reserve once the disk has space', async (t) => {
   await append();
   t.false(disk.names.includes(RESERVE_FILE));
   freeDisk();
-  timer.advance(100);
+  timer.advance(CHECK_MS.busy);
   await settled();
   t.is(disk.sizeOf(RESERVE_FILE), RESERVE_BYTES);
   await store.close();
@@ -85,7 +86,7 @@ test('a commit that is larger than the reserve waits until the disk has space', 
   await settled();
   t.deepEqual([isDone, disk.sizeOf(RESERVE_FILE)], [false, RESERVE_BYTES]);
   freeDisk();
-  timer.advance(100);
+  timer.advance(CHECK_MS.busy);
   await commit;
   t.is((await store.read(1, MIB)).length, 1);
   await store.close();

@@ -1,6 +1,6 @@
 /** The division of a node's disk space. docs/disk-space.md states the rule for each share. */
 import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
-import { HEADROOM_BYTES, RESERVE_BYTES } from '../../../storage/space/volume.ts';
+import { HEADROOM_BYTES, MINOR_SHARE, RESERVE_BYTES } from '../../../storage/space/volume.ts';
 import type { DiskUsage } from './node-space.ts';
 
 /**
@@ -9,9 +9,7 @@ import type { DiskUsage } from './node-space.ts';
  * a node whose data is within its share can always make room by itself.
  */
 const DATA_SHARE = 1 / 5;
-const HISTORY_SHARE = 1 / 32;
 const LOG_SHARE = 1 / 8;
-const RECORDING_SHARE = 1 / 16;
 /** Publishes end at this part of a limit, so that workers can still finish the jobs. */
 const PRODUCER_SHARE = 0.9;
 
@@ -71,11 +69,6 @@ export function warningLevel(limit: number): number {
   return publishLimit(publishLimit(limit));
 }
 
-/** Returns the size of a node's flight recordings, which must not crowd out its data. */
-export function computeRecordingBytes(configured: number, diskSize: number): number {
-  return Math.min(configured, Math.floor(Math.max(RESERVE_BYTES / 2, diskSize * RECORDING_SHARE)));
-}
-
 export function totalFileBytes({ log, snapshots, database }: DiskUsage): number {
   return log + snapshots + database;
 }
@@ -96,10 +89,10 @@ function computeShares(space: number) {
   const share = (part: number): number => Math.floor(Math.max(0, space - 2 * RESERVE_BYTES) * part);
   return {
     dataLimit: share(DATA_SHARE),
-    historyLimit: share(HISTORY_SHARE),
+    historyLimit: share(MINOR_SHARE),
     logLimit: share(LOG_SHARE),
     /** Growing writes leave this much free for deletes and new log segments. */
-    margin: RESERVE_BYTES + share(HISTORY_SHARE),
+    margin: RESERVE_BYTES + share(MINOR_SHARE),
   };
 }
 

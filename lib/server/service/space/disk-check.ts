@@ -2,10 +2,11 @@ import { PAGE_OVERHEAD } from '../../../kv/engine/write-back-store.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { isQuorum, quorumValue, votersOf } from '../../../raft/membership/quorum.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
+import { CHECK_MS } from '../../../storage/space/intervals.ts';
 import type { ServiceContext } from '../../context.ts';
+import { LIMIT_REACHED_MS } from '../quota/quota.ts';
 import { measureData, publishLimit } from './budget.ts';
 import { dataLimitReached, diskFull, HANDING_OVER, MEASURING, RECLAIMING } from './errors.ts';
-import { CHECK_MS } from './intervals.ts';
 import type { WriteLedger } from './ledger.ts';
 import {
   type ClusterSpace,
@@ -15,7 +16,6 @@ import {
   limitFor,
   usesReserve,
 } from './quorum.ts';
-import { LIMIT_REACHED_MS } from './quota.ts';
 import type { SpaceReport } from './reports.ts';
 
 /** The latest measurements on which the leader bases its decisions. */

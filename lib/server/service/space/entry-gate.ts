@@ -5,10 +5,10 @@ import type { Input } from '../../../raft/input.ts';
 import { type Entry, payloadOf, recordBytes } from '../../../raft/log/entry.ts';
 import type { Message } from '../../../raft/message.ts';
 import type { Index } from '../../../raft/types.ts';
+import { CHECK_MS } from '../../../storage/space/intervals.ts';
 import type { RaftContext } from '../../context.ts';
 import { Timer } from '../../timer.ts';
 import type { SpaceGauges } from './gauges.ts';
-import { CHECK_MS } from './intervals.ts';
 
 type GateContext = Pick<RaftContext, 'clock' | 'limits' | 'isBuiltInMachine'>;
 

@@ -5,15 +5,15 @@ import type { ErrorReply, Request } from '../../../protocol/client/request.ts';
 import { quorumValue } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Index, Millis, NodeId, Term } from '../../../raft/types.ts';
+import { CHECK_MS } from '../../../storage/space/intervals.ts';
 import type { ServiceContext } from '../../context.ts';
+import { DryRuns, type Projection } from '../quota/dry-runs.ts';
+import { Quota, type QuotaContext } from '../quota/quota.ts';
 import { AMPLE_BYTES, COPIES } from './budget.ts';
 import { DiskCheck, type DiskCheckContext, type SpaceLimits } from './disk-check.ts';
-import { DryRuns, type Projection } from './dry-runs.ts';
 import { DRY_RUN_DEFERRED, diskExhausted, HANDING_OVER, MEASURING } from './errors.ts';
-import { CHECK_MS } from './intervals.ts';
 import { WriteLedger } from './ledger.ts';
 import { type Demand, findSuccessors } from './quorum.ts';
-import { Quota, type QuotaContext } from './quota.ts';
 
 /** The space that a write takes in addition to its request, for headers in the log and database. */
 const WRITE_OVERHEAD_BYTES = 64;

@@ -9,6 +9,7 @@ import type { PeerMessage } from '../../../protocol/peer/envelope.ts';
 import { votersOnly } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
+import { CHECK_MS, RETRY_MS } from '../../../storage/space/intervals.ts';
 import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
 import { isNoSpaceError } from '../../../storage/space/volume.ts';
 import type { LinkEvent } from '../../../transport/network.ts';
@@ -27,7 +28,6 @@ import {
 } from './budget.ts';
 import type { SpaceLimits } from './disk-check.ts';
 import { SpaceGuard } from './guard.ts';
-import { CHECK_MS, RETRY_MS } from './intervals.ts';
 import type { DiskUsage } from './node-space.ts';
 import { findSuccessors, isNeeded } from './quorum.ts';
 import { Reclaimer, type ReclaimerContext } from './reclaimer.ts';

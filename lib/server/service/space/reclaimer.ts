@@ -1,11 +1,11 @@
 import type { Input } from '../../../raft/input.ts';
 import type { Index, Millis } from '../../../raft/types.ts';
+import { CHECK_MS, RETRY_MS } from '../../../storage/space/intervals.ts';
 import { HEADROOM_BYTES, isNoSpaceError } from '../../../storage/space/volume.ts';
 import { SerialQueue } from '../../../util/serial-queue.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { Snapshotter } from '../../snapshots/snapshotter.ts';
 import type { Budget, Gains } from './budget.ts';
-import { CHECK_MS, RETRY_MS } from './intervals.ts';
 import type { DiskUsage, NodeSpace } from './node-space.ts';
 
 /** An idle node defragments its file once more than half of it, and this much, is free. */

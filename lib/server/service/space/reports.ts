@@ -3,8 +3,8 @@ import { unpackMap } from '../../../protocol/msgpack/decode.ts';
 import { pack } from '../../../protocol/msgpack/encode.ts';
 import { encodeForwardReply, type ForwardReply } from '../../../protocol/peer/envelope.ts';
 import type { Index, Millis, NodeId } from '../../../raft/types.ts';
+import { RETRY_MS } from '../../../storage/space/intervals.ts';
 import type { ServiceContext } from '../../context.ts';
-import { RETRY_MS } from './intervals.ts';
 
 /**
  * A report travels as the reply to a forwarded request with this ID, which no request has. Older

@@ -1,5 +1,5 @@
 import type { Millis } from '../../../raft/types.ts';
-import { CHECK_MS } from './intervals.ts';
+import { CHECK_MS } from '../../../storage/space/intervals.ts';
 
 /**
  * Keeps the highest measurement of a node's space for one to two idle checks. A file that is being

@@ -53,7 +53,7 @@ export const ADMISSION = {
     },
   ),
   'dry-run-ignores-writes-in-progress': replace(
-    () => import('../../../../lib/server/service/space/dry-runs.ts'),
+    () => import('../../../../lib/server/service/quota/dry-runs.ts'),
     {
       DryRuns: (DryRuns) =>
         class extends DryRuns {

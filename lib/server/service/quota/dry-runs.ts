@@ -6,7 +6,7 @@ import type {
   WriteCost,
 } from '../../../storage/space/managed-storage.ts';
 import type { ServiceContext } from '../../context.ts';
-import type { WriteLedger } from './ledger.ts';
+import type { WriteLedger } from '../space/ledger.ts';
 
 /** Limits the dry runs of one event loop iteration, because a short request can be slow to apply. */
 const ACCESSES_MAX = 16_384;

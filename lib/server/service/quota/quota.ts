@@ -1,10 +1,10 @@
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { ServiceContext } from '../../context.ts';
-import { publishLimit } from './budget.ts';
+import { publishLimit } from '../space/budget.ts';
+import { DRY_RUN_DEFERRED, MEASURING, quotaExceeded } from '../space/errors.ts';
+import type { WriteLedger } from '../space/ledger.ts';
+import type { Demand } from '../space/quorum.ts';
 import type { Projection } from './dry-runs.ts';
-import { DRY_RUN_DEFERRED, MEASURING, quotaExceeded } from './errors.ts';
-import type { WriteLedger } from './ledger.ts';
-import type { Demand } from './quorum.ts';
 
 /** A rejected write marks its limit as reached for this long, unless the data shrinks. */
 export const LIMIT_REACHED_MS = 60_000;

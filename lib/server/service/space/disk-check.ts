@@ -1,4 +1,4 @@
-import { PAGE_OVERHEAD } from '../../../kv/engine/write-back-store.ts';
+import { DEFAULT_LIMITS, PAGE_OVERHEAD } from '../../../kv/engine/write-back-store.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { isQuorum, quorumValue, votersOf } from '../../../raft/membership/quorum.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
@@ -131,8 +131,10 @@ export class DiskCheck {
   #measureDataMax(limits: SpaceLimits): number {
     const { applied, managedStorage } = this.#context.stateMachine;
     const unflushed = managedStorage?.usage?.unflushedBytes ?? 0;
-    const bytes = unflushed + this.#ledger.bytesAfter(applied);
-    return this.measureData(limits) + PAGE_OVERHEAD * bytes;
+    // The estimate allows for half-empty pages, except for the rows that await their write-back.
+    const slack = Math.min(unflushed, DEFAULT_LIMITS.bytes);
+    const inFlight = PAGE_OVERHEAD * this.#ledger.bytesAfter(applied);
+    return this.measureData(limits) + unflushed + slack + inFlight;
   }
 }
 

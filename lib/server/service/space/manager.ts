@@ -197,8 +197,9 @@ export class SpaceManager {
       stuck.find(([, it]) => it.installable > budget.data) ?? [];
     this.#signals.onHelping(node, follower?.installable ?? 0);
     const { unflushedBytes = 0, hasUnflushedDeletes = false } = this.#usage ?? {};
+    // A flush starts early enough for as many writes again to arrive while it runs.
     const needsExactData =
-      budget.data + unflushedBytes >= warningLevel(budget.dataLimit) ||
+      budget.data + 2 * unflushedBytes >= warningLevel(budget.dataLimit) ||
       this.guard.disks.hasRejected ||
       (stuck.length > 0 && hasUnflushedDeletes);
     this.#reclaimer.onMeasured({ disk, budget, needsExactData, follower });

@@ -279,6 +279,9 @@ test('a file that is being removed does not reduce the shares', async (t) => {
     node.manager.check();
     t.like(node.gauges.status, { dataLimit, limit: null });
   }
+  node.disk.free = 0;
+  node.manager.check();
+  t.is(node.offer(put('a')), 'NO_SPACE', 'a disk without any free space is full at once');
 });
 
 test('the leader obeys the report of an older release, which has no data limit', async (t) => {

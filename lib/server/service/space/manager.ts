@@ -172,7 +172,7 @@ export class SpaceManager {
     this.#usage = managedStorage?.usage ?? this.#usage;
     const budget = computeBudget(disk, this.#usage, {
       neighbors,
-      space: this.#steadySpace.update(measureSpace(disk, neighbors), clock.now()),
+      space: this.#steadySpace.update(measureSpace(disk, neighbors), disk.free, clock.now()),
       valueBytes: limits.valueBytes,
       canCompact: snapshotter !== null && !this.#reclaimer.hasSnapshotFailed,
     });

@@ -1,5 +1,6 @@
 import type { Millis } from '../../../raft/types.ts';
 import { CHECK_MS } from '../../../storage/space/intervals.ts';
+import { isFull } from '../../../storage/space/volume.ts';
 
 /**
  * Keeps the highest measurement of a node's space for one to two idle checks. A file that is being
@@ -11,7 +12,9 @@ export class SteadySpace {
   #periodEnd: Millis = Number.NEGATIVE_INFINITY;
 
   /** Adds a measurement, and returns the space. */
-  update(bytes: number, now: Millis): number {
+  update(bytes: number, freeBytes: number, now: Millis): number {
+    // A node never takes the last of the free space, so another program certainly has.
+    if (isFull({ freeBytes })) [this.#previous, this.#current] = [0, 0];
     if (now >= this.#periodEnd) {
       [this.#previous, this.#current] = [this.#current, 0];
       this.#periodEnd = now + CHECK_MS.idle;

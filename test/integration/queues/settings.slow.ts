@@ -88,11 +88,13 @@ for (const runtime of ['async', 'threaded']) {
     const queue = cluster.client().queue('q');
     const value = 'x'.repeat(50_000);
     const outcomes = await Promise.all(range(30).map(() => outcomeOf(queue.publish(value))));
-    t.deepEqual(outcomes, [...Array(20).fill('ok'), ...Array(10).fill('NO_SPACE rejected')]);
+    t.deepEqual(outcomes, [...Array(18).fill('ok'), ...Array(12).fill('NO_SPACE rejected')]);
     const client = cluster.client();
-    t.is(await outcomeOf(client.put('key', value)), 'NO_SPACE rejected');
+    // Other writes can use the tenth that publishes leave.
+    const puts = await Promise.all(range(3).map((i) => outcomeOf(client.put(`${i}`, value))));
+    t.deepEqual(puts, ['ok', 'ok', 'NO_SPACE rejected']);
     const worker = client.queue('q').work((job) => job.attempt > 1 || job.retry({ delayMs: 0 }));
-    await untilCounts(queue, { acknowledged: 20, bytes: 0 });
+    await untilCounts(queue, { acknowledged: 18, bytes: 0 });
     await worker.close();
     t.is(await outcomeOf(queue.publish(value)), 'ok');
   });

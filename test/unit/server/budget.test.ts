@@ -99,6 +99,12 @@ test('nodes on one file system get equal parts, whatever their files take', (t) 
   t.is(withNeighbors(0).writable, withNeighbors(700 * MIB).writable);
 });
 
+test('a follower that has only its margin left can install a small snapshot', (t) => {
+  const { disk } = describeNode({ size: 16 * MIB, data: 5 * MIB, freePages: MIB });
+  t.is(disk.free, 2 * MIB);
+  t.true(computeInstallable(disk, true) > MIB);
+});
+
 test('a follower can install the snapshot of a leader with the same disk at its limit', (t) => {
   for (const size of [24 * MIB, 8 * GIB]) {
     const { dataLimit, historyLimit: history } = describeNode({ size }).budget;

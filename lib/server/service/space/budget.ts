@@ -156,8 +156,10 @@ export function computeInstallable(disk: DiskUsage, hasDatabase: boolean): numbe
   const { dataLimit, historyLimit, margin } = computeShares(space);
   const copies = hasDatabase ? 2 : 1;
   // An older snapshot is removed first, and a partial download is either resumed or removed.
-  const free = disk.free + disk.snapshots - disk.newestSnapshot - margin;
-  const afterwards = space - dataLimit - historyLimit - margin;
-  const largest = Math.min(free, (free + disk.database) / copies, afterwards / copies);
-  return Math.max(0, Math.floor(largest));
+  const free = disk.free + disk.snapshots - disk.newestSnapshot;
+  // The download may use the margin, because the node stores no entries meanwhile.
+  const download = free - 2 * HEADROOM_BYTES;
+  const building = free + disk.database - margin;
+  const afterwards = space - RESERVE_BYTES - dataLimit - historyLimit - margin;
+  return Math.max(0, Math.floor(Math.min(download, building / copies, afterwards / copies)));
 }

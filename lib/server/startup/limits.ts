@@ -60,7 +60,10 @@ export function computeDatabaseLimits({ client, db }: Config): KvLimits {
 export function computeSpaceSettings({ db }: Config): Pick<NodeSpace, 'quotaBytes' | 'historyFor'> {
   const { quotaBytes, historyBytes } = db;
   if (historyBytes !== DEFAULT_HISTORY_BYTES) return { quotaBytes };
-  return { quotaBytes, historyFor: (dataBytes) => Math.max(dataBytes, historyBytes / 8) };
+  // While the history is within the limit, none is set, because new data may raise it at any moment.
+  const historyFor = (data: number, history: number): number =>
+    history > 2 * data ? Math.max(2 * data, historyBytes / 8) : Infinity;
+  return { quotaBytes, historyFor };
 }
 
 /**

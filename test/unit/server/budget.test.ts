@@ -61,7 +61,9 @@ test('garbage changes no limit, and never makes a disk of the advised size full'
 test('the history follows the size of the data only by default', (t) => {
   const config = loadConfig({});
   const { historyFor } = computeSpaceSettings(config);
-  t.deepEqual([historyFor?.(MIB), historyFor?.(100 * MIB)], [32 * MIB, 100 * MIB]);
+  t.is(historyFor?.(MIB, 30 * MIB), 32 * MIB);
+  t.is(historyFor?.(50 * MIB, 101 * MIB), 100 * MIB);
+  t.is(historyFor?.(10 * MIB, 11 * MIB), Infinity, 'a burst of new keys keeps its history');
   const db = { ...config.db, historyBytes: 100 * MIB };
   t.is(computeSpaceSettings({ ...config, db }).historyFor, undefined);
 });

@@ -28,8 +28,8 @@ export type NodeSpace = {
   readonly gauges: SpaceGauges;
   /** The setting `db.quotaBytes`, or 0 if there is no quota. */
   readonly quotaBytes: number;
-  /** The most history that a node with this much data keeps, if the data limits it. */
-  readonly historyFor?: (dataBytes: number) => number;
+  /** Returns the limit that the size of the data sets for the history, if there is one. */
+  readonly historyFor?: (dataBytes: number, historyBytes: number) => number;
   /** Identifies the file system, so that nodes can detect that they share one. */
   readonly volumeId: string;
   measure(): DiskUsage;

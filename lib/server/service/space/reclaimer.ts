@@ -75,7 +75,8 @@ export class Reclaimer {
     const isLow = budget.isLow || space.gauges.get('awaitedSnapshot') > 0;
     if (this.#requestedRounds === 0) {
       const forFollower = follower ? (follower.installable - budget.data) / 2 : Infinity;
-      const forData = space.historyFor?.(budget.data) ?? Infinity;
+      const { unflushedBytes = 0, historyBytes = 0 } = storage?.usage ?? {};
+      const forData = space.historyFor?.(budget.data + unflushedBytes, historyBytes) ?? Infinity;
       storage?.limitHistory(Math.min(budget.historyLimit, forData, forFollower));
       space.gauges.set({ isReclaiming: isLow || follower ? 1 : 0 });
     }

@@ -83,7 +83,7 @@ export class CrashDetectingStore extends LmdbStore {
     } catch (error) {
       // Some data did not reach the disk, and the page cache may drop it at any time.
       recordDamage(this.#disk.path, (error as Error).message);
-      // FULL would tell the caller that nothing is lost, and that it can try again.
+      // Callers retry after FULL, because it means that nothing was lost. That does not hold here.
       throw isNoSpaceError(error) ? new StorageError('IO', error.message, { cause: error }) : error;
     }
   }

@@ -1,6 +1,8 @@
 import test from 'ava';
 import { loadConfig } from '../../../config/load.ts';
+import { listSpaceWarnings } from '../../../lib/server/observability/health/space-warnings.ts';
 import {
+  type Budget,
   computeBudget,
   computeInstallable,
   publishLimit,
@@ -25,12 +27,16 @@ function describeNode({ size = GIB, data = 0, history = 0, oldLog = 0, freePages
   return { disk, usage, budget: computeBudget(disk, usage, OPTIONS) };
 }
 
+function hasWarning(budget: Budget): boolean {
+  return listSpaceWarnings(budget, budget.isFull).length > 0;
+}
+
 test('a small disk accepts a large value, and so does a large one with little free', (t) => {
   t.true(describeNode({ size: 16 * MIB }).budget.writable > MIB);
   const { disk } = describeNode({});
   t.true(computeBudget({ ...disk, size: 10_000 * GIB, free: GIB / 2 }, null).writable > MIB);
   const unlimited = computeBudget({ ...disk, size: Infinity, free: Infinity }, null);
-  t.true(Number.isSafeInteger(unlimited.writable) && !unlimited.isNearLimit);
+  t.true(Number.isSafeInteger(unlimited.writable) && !hasWarning(unlimited));
 });
 
 test('garbage changes no limit, and never makes a disk of the advised size full', (t) => {
@@ -71,8 +77,8 @@ test('the history follows the size of the data only by default', (t) => {
 test('a node warns before its data reaches its share', (t) => {
   const { dataLimit } = describeNode({}).budget;
   const judge = (part: number): readonly boolean[] => {
-    const { isNearLimit, isFull } = describeNode({ data: Math.ceil(part * dataLimit) }).budget;
-    return [isNearLimit, isFull];
+    const { budget } = describeNode({ data: Math.ceil(part * dataLimit) });
+    return [hasWarning(budget), budget.isFull];
   };
   t.deepEqual([0.8, 0.82, 0.99, 1].flatMap(judge), [
     false,

@@ -54,7 +54,6 @@ export type Budget = {
   readonly canCopy: boolean;
   /** Whether the node should reclaim its garbage. */
   readonly isLow: boolean;
-  readonly isNearLimit: boolean;
   /** Whether the data has reached its share, or another program has taken the required space. */
   readonly isFull: boolean;
 };
@@ -141,7 +140,6 @@ export function computeBudget(
     ...limits,
     ...{ space, data, required, writable, largestWrite, gains, isLow, isFull },
     canCopy: fitsCopy(disk.free),
-    isNearLimit: isFull || data >= warningLevel(limits.dataLimit),
   };
 }
 

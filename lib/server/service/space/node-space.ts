@@ -5,6 +5,7 @@ import { readPageCacheId } from '../../../kv/lmdb/page-cache.ts';
 import { nodePaths } from '../../../storage/data-dir/data-directory.ts';
 import { classifyFileName } from '../../../storage/snapshot/format.ts';
 import { Volume } from '../../../storage/space/volume.ts';
+import type { FileSize } from '../../../storage/space/volume-files.ts';
 import { segmentId } from '../../../storage/wal/segment.ts';
 import { SpaceGauges } from './gauges.ts';
 
@@ -77,8 +78,6 @@ export function measureDisk(
     newestSnapshot: newest?.bytes ?? 0,
   };
 }
-
-export type FileSize = { readonly name: string; readonly bytes: number };
 
 /** Lists files by name. A file may be renamed or removed meanwhile, and then counts as empty. */
 function listFiles(path: string): readonly FileSize[] {

@@ -24,15 +24,15 @@ const PROGRAMS = {
   cli: ['lib/cli/run-command.js'],
   client: ['lib/client/client.js'],
   request: ['lib/cli/commands/request.js'],
-  node: ['streams/embed/run-embedded.js', 'streams/run-member.js'],
+  node: ['streams/embed/run-embedded.js', 'streams/startup/run-member.js'],
   sim: ['lib/sim/index.js'],
 };
 
 /** These modules stay as they are, because they detect a user's bundler or guide a file tracer. */
 const FIXED = [
   'lib/protocol/msgpack/msgpackr.js',
-  'streams/refuse-bundle.js',
-  'streams/traced-files.js',
+  'streams/startup/refuse-bundle.js',
+  'streams/startup/traced-files.js',
 ];
 
 const STATIC_IMPORT = /^(?:import|export) (?:.* from )?['"](\.[^'"]+)['"];$/gm;

@@ -1,7 +1,7 @@
 /** The entry point `raftmq/node`, for applications that run nodes in their own process. */
 
-import './refuse-bundle.ts';
-import './traced-files.ts';
+import './startup/refuse-bundle.ts';
+import './startup/traced-files.ts';
 
 export type { Config } from '../config/schema.ts';
 export type { NodeAddress } from '../config/values.ts';
@@ -38,12 +38,12 @@ export type {
 } from '../lib/storage/state-machine.ts';
 export { ConfigError, IdentityError, StorageError, TransportError } from '../lib/util/errors.ts';
 export { type Logger, SILENT } from '../lib/util/logger.ts';
-export * from './deprecated.ts';
 export type {
   Leadership,
   Replica,
   ReplicaMember,
   RoleState,
 } from './embed/types.ts';
-export type { OpenStateMachine, RunningNode } from './run-node.ts';
-export { replicate, runMember, runNode, startNode } from './start.ts';
+export * from './startup/deprecated.ts';
+export type { OpenStateMachine, RunningNode } from './startup/run-node.ts';
+export { replicate, runMember, runNode, startNode } from './startup/start.ts';

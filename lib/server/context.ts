@@ -23,7 +23,7 @@ import type { SnapshotTransfers } from './snapshots/transfers.ts';
 import type { TurnRecorder } from './turn-recorder.ts';
 
 /**
- * All the dependencies of a node. streams/run-node.ts assembles the real ones. The simulator
+ * All the dependencies of a node. streams/startup/run-node.ts assembles the real ones. The simulator
  * replaces `clock`, `network` and the storage under `log` and `stateMachine`.
  */
 export type NodeContext = RaftContext & ServiceContext;

@@ -1,5 +1,5 @@
 /** The entry point `raftmq/testing`, which runs a real cluster inside a test process. */
-import '../../streams/refuse-bundle.ts';
+import '../../streams/startup/refuse-bundle.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import type { Config } from '../../config/schema.ts';
 import { startReplica } from '../../streams/embed/replica.ts';
 // This import loads the declarations of `raftmq/node`, so that a user's compiler can name its types.
 import type { Replica } from '../../streams/index.ts';
-import { type RunningNode, runNode } from '../../streams/run-node.ts';
+import { type RunningNode, runNode } from '../../streams/startup/run-node.ts';
 import { type Client, connect } from '../client/client.ts';
 import { TestClock } from '../client/test-clock.ts';
 import type { AdapterOptions, MachineAdapter } from '../machine/adapter.ts';

@@ -2,7 +2,7 @@
 import { ApplicationLink } from '../../lib/server/embed/application-link.ts';
 import type { ToNode } from '../../lib/server/embed/node-process.ts';
 import { tuneProcess } from '../../lib/server/startup/tune-process.ts';
-import type { RunningNode } from '../run-node.ts';
+import type { RunningNode } from '../startup/run-node.ts';
 
 const application = new ApplicationLink();
 

@@ -25,7 +25,7 @@ import { enableVersions, findCommonVersion } from '../../lib/server/embed/versio
 import type { MemberOptions } from '../../lib/server/peers/join.ts';
 import { assert } from '../../lib/util/assert.ts';
 import { rateLimited } from '../../lib/util/logger.ts';
-import type { RunningNode } from '../run-node.ts';
+import type { RunningNode } from '../startup/run-node.ts';
 import { whenIdle } from './idle.ts';
 import { runWhileLeader } from './leader-work.ts';
 import { observeMembers, observeRole, observeState, observeView } from './observe.ts';

@@ -8,8 +8,8 @@ import { readIdentity } from '../../lib/storage/data-dir/data-directory.ts';
 import { releaseLock } from '../../lib/storage/data-dir/lock.ts';
 import { throwToApplication } from '../../lib/util/advice.ts';
 import { StorageError } from '../../lib/util/errors.ts';
-import { runCheckedMember } from '../run-member.ts';
-import { internalsOf, type RunningNode } from '../run-node.ts';
+import { runCheckedMember } from '../startup/run-member.ts';
+import { internalsOf, type RunningNode } from '../startup/run-node.ts';
 import { observeMemberWarnings } from './member-warnings.ts';
 
 /**

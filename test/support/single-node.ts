@@ -6,7 +6,7 @@ import { connect } from '../../lib/client/client.ts';
 import { freeAddress } from '../../lib/util/free-ports.ts';
 import { SILENT } from '../../lib/util/logger.ts';
 import { createConfig } from '../../streams/index.ts';
-import { runNode } from '../../streams/run-node.ts';
+import { runNode } from '../../streams/startup/run-node.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 type Options = { readonly diskMebibytes?: number; readonly quotaBytes?: number };

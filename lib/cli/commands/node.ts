@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import { isHttpAddress } from '../../../config/values.ts';
-import type { RunningNode } from '../../../streams/run-node.ts';
+import type { RunningNode } from '../../../streams/startup/run-node.ts';
 import { checkEndpoints } from '../../client/options.ts';
 import { NODE_MAX } from '../../protocol/codec.ts';
 import type { Endpoints } from '../../server/context.ts';
@@ -50,7 +50,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const start = async () => {
     tuneProcess();
     // The node's modules are slow to load, so import them only after the arguments are validated.
-    const { runMember } = await import('../../../streams/run-member.ts');
+    const { runMember } = await import('../../../streams/startup/run-member.ts');
     const starting = new AbortController();
     const { signal } = starting;
     void signals.stopRequested.then(() => starting.abort());

@@ -7,7 +7,7 @@ import type { QueueListing } from '../../../lib/protocol/dashboard-events.ts';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { createConfig } from '../../../streams/index.ts';
-import { runNode } from '../../../streams/run-node.ts';
+import { runNode } from '../../../streams/startup/run-node.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually, until } from '../../support/wait.ts';
 

@@ -3,7 +3,7 @@ import { connect } from '../../../lib/client/client.ts';
 import type { MemberOptions } from '../../../lib/server/peers/join.ts';
 import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { createConfig, SILENT } from '../../../streams/index.ts';
-import { runMember } from '../../../streams/run-member.ts';
+import { runMember } from '../../../streams/startup/run-member.ts';
 import { openStateMachine } from '../../support/counting-machine.ts';
 import { testWithSecondLoopback } from '../../support/second-loopback.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

@@ -26,7 +26,7 @@ import { ConfigError, TransportError } from '../../../lib/util/errors.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { createConfig } from '../../../streams/index.ts';
-import { runNode } from '../../../streams/run-node.ts';
+import { runNode } from '../../../streams/startup/run-node.ts';
 import { openStateMachine } from '../../support/counting-machine.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
@@ -208,7 +208,7 @@ const FLAGS = ['--max-old-space-size=1000', '--title=raftmq', '--stack-trace-lim
 
 /** Starts a node in a child process, which then runs the code in `script` with `node` in scope. */
 function spawnNode(config: Config, script: string) {
-  const run = new URL('../../../streams/run-node.js', import.meta.url).href;
+  const run = new URL('../../../streams/startup/run-node.js', import.meta.url).href;
   const program = `
     const { runNode } = await import(${JSON.stringify(run)});
     const quiet = { debug() {}, info() {}, warn() {}, error() {} };

@@ -2,7 +2,7 @@ import test from 'ava';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { becomeMember, type JoinContext } from '../../../lib/server/peers/join.ts';
 import { createLogger, SILENT } from '../../../lib/util/logger.ts';
-import type { RunningNode } from '../../../streams/run-node.ts';
+import type { RunningNode } from '../../../streams/startup/run-node.ts';
 import { endpointsOf, member } from './handshake-fixture.ts';
 
 const ADDED_AT = 90;

@@ -2,19 +2,19 @@
  * The public functions that start a node. Each imports the node's modules when it is called, because
  * an application whose node runs in a child process would otherwise load them twice.
  */
-import type { Config } from '../config/schema.ts';
-import { checkDefinition, type Machine } from '../lib/machine/definition.ts';
-import { warnAboutBlocks } from '../lib/server/embed/block-detector.ts';
-import { containFailure } from '../lib/server/embed/contain-failure.ts';
-import type { EmbeddedNode } from '../lib/server/embed/embedded-node.ts';
-import { startNodeProcess } from '../lib/server/embed/node-process.ts';
-import { type ReplicateOptions, resolveOptions } from '../lib/server/embed/options.ts';
-import { startEmbedded } from '../lib/server/embed/start.ts';
-import type { MemberOptions } from '../lib/server/peers/join.ts';
-import type { JoinOptions } from '../lib/server/peers/join-options.ts';
-import { checkNotBesideData } from '../lib/server/startup/beside-data.ts';
-import type { Logger } from '../lib/util/logger.ts';
-import type { Replica } from './embed/types.ts';
+import type { Config } from '../../config/schema.ts';
+import { checkDefinition, type Machine } from '../../lib/machine/definition.ts';
+import { warnAboutBlocks } from '../../lib/server/embed/block-detector.ts';
+import { containFailure } from '../../lib/server/embed/contain-failure.ts';
+import type { EmbeddedNode } from '../../lib/server/embed/embedded-node.ts';
+import { startNodeProcess } from '../../lib/server/embed/node-process.ts';
+import { type ReplicateOptions, resolveOptions } from '../../lib/server/embed/options.ts';
+import { startEmbedded } from '../../lib/server/embed/start.ts';
+import type { MemberOptions } from '../../lib/server/peers/join.ts';
+import type { JoinOptions } from '../../lib/server/peers/join-options.ts';
+import { checkNotBesideData } from '../../lib/server/startup/beside-data.ts';
+import type { Logger } from '../../lib/util/logger.ts';
+import type { Replica } from '../embed/types.ts';
 import type { OpenStateMachine, RunningNode } from './run-node.ts';
 
 /**
@@ -36,7 +36,7 @@ import type { OpenStateMachine, RunningNode } from './run-node.ts';
  */
 export async function startNode(options: ReplicateOptions): Promise<EmbeddedNode> {
   const resolved = await resolveOptions(null, options);
-  const entryPoint = new URL('./embed/node-main.js', import.meta.url);
+  const entryPoint = new URL('../embed/node-main.js', import.meta.url);
   const node = await startEmbedded(resolved, (lock, signal) =>
     startNodeProcess(entryPoint, { ...resolved, signal }, lock),
   );
@@ -67,7 +67,7 @@ export async function replicate<State, Commands, Queries>(
 ): Promise<Replica<State, Commands, Queries>> {
   const definition = checkDefinition(machine);
   const resolved = await resolveOptions(definition.name, options);
-  const { startReplica } = await import('./embed/replica.ts');
+  const { startReplica } = await import('../embed/replica.ts');
   const { replica, node } = await startReplica(definition, resolved);
   warnAboutBlocks(resolved, node.closed);
   return replica as Replica<State, Commands, Queries>;

@@ -1,21 +1,21 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { BehaviorSubject, filter, from, type Observable, takeUntil } from 'rxjs';
-import type { Config } from '../config/schema.ts';
-import type { FlightRecorder } from '../lib/diagnostics/recorder/recorder.ts';
-import { computeRecordingBytes } from '../lib/diagnostics/recorder/size-limit.ts';
-import type { Input } from '../lib/raft/input.ts';
-import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
-import type { Output } from '../lib/raft/output.ts';
-import type { RaftStatus } from '../lib/raft/state/status.ts';
-import type { Member, NodeId } from '../lib/raft/types.ts';
-import { realClock } from '../lib/server/clock.ts';
-import type { Clock, Endpoints, RaftContext } from '../lib/server/context.ts';
-import { createLazyDashboard } from '../lib/server/observability/dashboard/assets.ts';
-import { createDashboardAuth } from '../lib/server/observability/dashboard/auth.ts';
-import { RecentEvents } from '../lib/server/observability/dashboard/recent-events.ts';
-import { Reporter } from '../lib/server/observability/dashboard/reporter.ts';
-import { AdminServer } from '../lib/server/observability/http/admin-server.ts';
+import type { Config } from '../../config/schema.ts';
+import type { FlightRecorder } from '../../lib/diagnostics/recorder/recorder.ts';
+import { computeRecordingBytes } from '../../lib/diagnostics/recorder/size-limit.ts';
+import type { Input } from '../../lib/raft/input.ts';
+import { enabledVersion } from '../../lib/raft/membership/cluster-version.ts';
+import type { Output } from '../../lib/raft/output.ts';
+import type { RaftStatus } from '../../lib/raft/state/status.ts';
+import type { Member, NodeId } from '../../lib/raft/types.ts';
+import { realClock } from '../../lib/server/clock.ts';
+import type { Clock, Endpoints, RaftContext } from '../../lib/server/context.ts';
+import { createLazyDashboard } from '../../lib/server/observability/dashboard/assets.ts';
+import { createDashboardAuth } from '../../lib/server/observability/dashboard/auth.ts';
+import { RecentEvents } from '../../lib/server/observability/dashboard/recent-events.ts';
+import { Reporter } from '../../lib/server/observability/dashboard/reporter.ts';
+import { AdminServer } from '../../lib/server/observability/http/admin-server.ts';
 import {
   createIdentityWriter,
   findMember,
@@ -25,39 +25,39 @@ import {
   logMemberDifference,
   resolveInitialMembers,
   unknownNodeError,
-} from '../lib/server/peers/join-options.ts';
-import { withMachineCheck } from '../lib/server/peers/machine-identity.ts';
-import { PeerStatus } from '../lib/server/peers/peer-status.ts';
-import { createNodeSpace } from '../lib/server/service/space/node-space.ts';
-import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
-import { takeFinalSnapshot } from '../lib/server/snapshots/final-snapshot.ts';
+} from '../../lib/server/peers/join-options.ts';
+import { withMachineCheck } from '../../lib/server/peers/machine-identity.ts';
+import { PeerStatus } from '../../lib/server/peers/peer-status.ts';
+import { createNodeSpace } from '../../lib/server/service/space/node-space.ts';
+import { ShutdownSignal } from '../../lib/server/shutdown-signal.ts';
+import { takeFinalSnapshot } from '../../lib/server/snapshots/final-snapshot.ts';
 import {
   createInitialState,
   createSnapshotOptions,
   createStartOptions,
   type NodeSetup,
   recoverFiles,
-} from '../lib/server/startup/boot.ts';
+} from '../../lib/server/startup/boot.ts';
 import {
   type ChosenEndpoints,
   keepOrChooseEndpoints,
-} from '../lib/server/startup/choose-endpoints.ts';
-import { KeyringWatcher } from '../lib/server/startup/keyring-watcher.ts';
-import { computeLimits, computeSpaceSettings } from '../lib/server/startup/limits.ts';
-import type { OpenStateMachine } from '../lib/server/startup/open-state-machine.ts';
-import { publishEndpoints } from '../lib/server/startup/publish-endpoints.ts';
-import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
-import { checkVersionSupported, toInitialMembers } from '../lib/storage/data-dir/identity.ts';
-import { findMisplacedData } from '../lib/storage/data-dir/misplaced.ts';
-import { Volume } from '../lib/storage/space/volume.ts';
-import { CleanupStack } from '../lib/util/cleanup-stack.ts';
-import { ConfigError } from '../lib/util/errors.ts';
-import type { Logger } from '../lib/util/logger.ts';
-import { checkPlatform } from '../lib/util/platform.ts';
-import { version } from '../lib/util/version.ts';
+} from '../../lib/server/startup/choose-endpoints.ts';
+import { KeyringWatcher } from '../../lib/server/startup/keyring-watcher.ts';
+import { computeLimits, computeSpaceSettings } from '../../lib/server/startup/limits.ts';
+import type { OpenStateMachine } from '../../lib/server/startup/open-state-machine.ts';
+import { publishEndpoints } from '../../lib/server/startup/publish-endpoints.ts';
+import { openDataDirectory } from '../../lib/storage/data-dir/data-directory.ts';
+import { checkVersionSupported, toInitialMembers } from '../../lib/storage/data-dir/identity.ts';
+import { findMisplacedData } from '../../lib/storage/data-dir/misplaced.ts';
+import { Volume } from '../../lib/storage/space/volume.ts';
+import { CleanupStack } from '../../lib/util/cleanup-stack.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
+import type { Logger } from '../../lib/util/logger.ts';
+import { checkPlatform } from '../../lib/util/platform.ts';
+import { version } from '../../lib/util/version.ts';
 import { createRuntime, type Runtime } from './runtimes.ts';
 
-export type { OpenStateMachine } from '../lib/server/startup/open-state-machine.ts';
+export type { OpenStateMachine } from '../../lib/server/startup/open-state-machine.ts';
 
 /** A node that is running in this process. */
 export type RunningNode = {
@@ -318,7 +318,7 @@ async function startRecorder(
   cleanup: CleanupStack,
 ): Promise<FlightRecorder | null> {
   if (record.bytes === 0) return null;
-  const { openRecorder } = await import('../lib/diagnostics/recorder/recorder.ts');
+  const { openRecorder } = await import('../../lib/diagnostics/recorder/recorder.ts');
   const options = { owner, version: version(), clock: realClock, logger };
   const { flightPath: path } = directory;
   const bytes = computeRecordingBytes(record.bytes, new Volume(directory.path).measure().size);

@@ -1,27 +1,27 @@
 import { randomInt } from 'node:crypto';
 import type { Observable } from 'rxjs';
-import type { Output } from '../lib/raft/output.ts';
-import type { RaftState } from '../lib/raft/state/state.ts';
-import type { Index } from '../lib/raft/types.ts';
-import type { NodeContext, RaftContext } from '../lib/server/context.ts';
-import { scanQueues } from '../lib/server/observability/queue-scan.ts';
-import { shareScans } from '../lib/server/observability/shared-scans.ts';
-import { type GuardedStateMachine, guardInstalls } from '../lib/server/service/install-guard.ts';
-import { withNameCheck } from '../lib/server/service/reserved-operations.ts';
-import type { NodeSetup } from '../lib/server/startup/boot.ts';
-import { computeLimits } from '../lib/server/startup/limits.ts';
+import type { Output } from '../../lib/raft/output.ts';
+import type { RaftState } from '../../lib/raft/state/state.ts';
+import type { Index } from '../../lib/raft/types.ts';
+import type { NodeContext, RaftContext } from '../../lib/server/context.ts';
+import { scanQueues } from '../../lib/server/observability/queue-scan.ts';
+import { shareScans } from '../../lib/server/observability/shared-scans.ts';
+import { type GuardedStateMachine, guardInstalls } from '../../lib/server/service/install-guard.ts';
+import { withNameCheck } from '../../lib/server/service/reserved-operations.ts';
+import type { NodeSetup } from '../../lib/server/startup/boot.ts';
+import { computeLimits } from '../../lib/server/startup/limits.ts';
 import {
   createDatabaseOpener,
   importStateMachine,
-} from '../lib/server/startup/open-state-machine.ts';
-import type { RecoverableStateMachine } from '../lib/storage/state-machine.ts';
-import type { KeyringTarget, RaftNetwork } from '../lib/transport/network.ts';
-import { openNetwork, openRaftNetwork } from '../lib/transport/open-network.ts';
-import { assert } from '../lib/util/assert.ts';
-import type { CleanupStack } from '../lib/util/cleanup-stack.ts';
-import { raftLoop, raftNode } from './node.ts';
-import type { ServiceProxy } from './worker/service-proxy.ts';
-import { openServiceThread } from './worker/service-thread.ts';
+} from '../../lib/server/startup/open-state-machine.ts';
+import type { RecoverableStateMachine } from '../../lib/storage/state-machine.ts';
+import type { KeyringTarget, RaftNetwork } from '../../lib/transport/network.ts';
+import { openNetwork, openRaftNetwork } from '../../lib/transport/open-network.ts';
+import { assert } from '../../lib/util/assert.ts';
+import type { CleanupStack } from '../../lib/util/cleanup-stack.ts';
+import { raftLoop, raftNode } from '../node.ts';
+import type { ServiceProxy } from '../worker/service-proxy.ts';
+import { openServiceThread } from '../worker/service-thread.ts';
 
 /**
  * Determines where the client service runs: in the Raft thread (`async`) or in a worker

@@ -5,12 +5,12 @@ import {
   type MemberOptions,
   planAutoJoin,
   resolveJoinOptions,
-} from '../lib/server/peers/join.ts';
-import { INITIAL_MEMBER, type JoinOptions } from '../lib/server/peers/join-options.ts';
-import { checkNotBesideData } from '../lib/server/startup/beside-data.ts';
-import { nodeCredentials } from '../lib/server/startup/node-credentials.ts';
-import { NotMemberError } from '../lib/util/errors.ts';
-import { checkPlatform } from '../lib/util/platform.ts';
+} from '../../lib/server/peers/join.ts';
+import { INITIAL_MEMBER, type JoinOptions } from '../../lib/server/peers/join-options.ts';
+import { checkNotBesideData } from '../../lib/server/startup/beside-data.ts';
+import { nodeCredentials } from '../../lib/server/startup/node-credentials.ts';
+import { NotMemberError } from '../../lib/util/errors.ts';
+import { checkPlatform } from '../../lib/util/platform.ts';
 import {
   type InternalOptions,
   internalsOf,
@@ -41,7 +41,7 @@ async function enterCluster(options: Options, mustJoin: boolean): Promise<Runnin
   const endpoints = options.autoJoin ? await planAutoJoin(options) : options.join;
   if (!endpoints) return await runUnlessAborted(options, { ...INITIAL_MEMBER, listens });
   // Most nodes never join, so they do not pay for loading the client library.
-  const { connect } = await import('../lib/client/client.ts');
+  const { connect } = await import('../../lib/client/client.ts');
   const client = connect({ endpoints, ...nodeCredentials(config.access) });
   const context = { ...options, client, endpoints, mustJoin };
   // Closing the client fails its pending request, which ends the search for the cluster.

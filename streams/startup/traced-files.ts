@@ -8,9 +8,9 @@ import { createRequire } from 'node:module';
 export function requireFilesForTracers(anyPath: string): void {
   const require = createRequire(import.meta.url);
   try {
-    require('./embed/node-main.js');
-    require('./worker/service-main.js');
-    require('../lib/dashboard/main.js');
+    require('../embed/node-main.js');
+    require('../worker/service-main.js');
+    require('../../lib/dashboard/main.js');
     require('fs-native-extensions/prebuilds/darwin-arm64/fs-native-extensions.node');
     require('fs-native-extensions/prebuilds/darwin-x64/fs-native-extensions.node');
     require('fs-native-extensions/prebuilds/linux-arm64/fs-native-extensions.node');

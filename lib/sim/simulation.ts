@@ -1,3 +1,4 @@
+import { channel } from 'node:diagnostics_channel';
 import { unpackMap } from '../protocol/msgpack/decode.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
@@ -23,7 +24,7 @@ import type { Plan } from './plan.ts';
 import { derivePrng } from './prng.ts';
 import type { LifetimeChecker, SystemUnderTest } from './system-under-test.ts';
 import { Fingerprint, type Tracer } from './trace/tracer.ts';
-import { invariant, Violation } from './violation.ts';
+import { invariant, toViolation, Violation } from './violation.ts';
 import { CallWorkload } from './workloads/calls.ts';
 import { ChannelWorkload } from './workloads/channels.ts';
 import { SimClients } from './workloads/clients.ts';
@@ -34,6 +35,9 @@ import { WatchWorkload } from './workloads/watches.ts';
 
 /** The delay before the simulated supervisor restarts a process that exited by itself. */
 const RESTART_MS = 50;
+
+/** Publishes each new simulation, so that a runner can observe those that a scenario creates. */
+export const NEW_SIMULATIONS = channel('raftmq:simulation');
 
 /** A simulated cluster with its clients and checkers. `FaultInjector` adds the scheduled faults. */
 export class Simulation implements SimContext {
@@ -90,6 +94,7 @@ export class Simulation implements SimContext {
     this.calls = hasRecipes ? new CallWorkload(this) : null;
     this.channels = system.hasTurns && plan.clients.hasChannels ? new ChannelWorkload(this) : null;
     this.queues = system.hasQueues ? new QueueWorkload(this) : null;
+    NEW_SIMULATIONS.publish(this);
   }
 
   node(id: NodeId): SimNode {
@@ -167,12 +172,9 @@ export class Simulation implements SimContext {
     }
   }
 
-  /** Records the first violation of the run. Any other error counts as a violated invariant. */
+  /** Records the first violation of the run. */
   fail(reason: unknown): void {
-    if (this.violation) return;
-    this.violation =
-      reason instanceof Violation ? reason : new Violation('invariant', String(reason));
-    if (reason instanceof Error && reason.stack) this.violation.stack = reason.stack;
+    this.violation ??= toViolation(reason);
   }
 
   /** Runs a check or tracer. If it throws, the run fails, but the node under test is unaffected. */

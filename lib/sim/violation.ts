@@ -22,6 +22,14 @@ export class Violation extends Error {
   }
 }
 
+/** Treats an error of any other class as a violated invariant. */
+export function toViolation(reason: unknown): Violation {
+  if (reason instanceof Violation) return reason;
+  const violation = new Violation('invariant', String(reason));
+  if (reason instanceof Error && reason.stack) violation.stack = reason.stack;
+  return violation;
+}
+
 /** Throws an `InvariantViolation` with `message` unless `condition` is true. */
 export function invariant(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantViolation(message);

@@ -27,7 +27,7 @@ export type TablesHost = {
   count(point: 'flushOverlapped' | 'snapshotOverlapped'): void;
 };
 
-const NO_HOST: TablesHost = {
+export const NO_HOST: TablesHost = {
   pause: async () => {},
   sleep: async () => {},
   getDisk: () => null,

@@ -1,8 +1,5 @@
 import test from 'ava';
-import {
-  checkStalledClients,
-  STALL_SCENARIOS,
-} from '../../verification/mutation/stalled-clients-detector.ts';
+import { checkStalledClients, STALL_SCENARIOS } from '../../../lib/sim/models/stalled-clients.ts';
 
 for (const scenario of STALL_SCENARIOS) {
   const { clients, bytes, count } = scenario;

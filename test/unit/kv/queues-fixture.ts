@@ -1,33 +1,10 @@
-import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
-import {
-  apply,
-  createMemoryStateMachine,
-  enableVersion,
-  read,
-  type TestRequest,
-} from './state-machine-fixture.ts';
+import { type AnyReply, QueueDriver as BaseDriver } from '../../../lib/sim/models/queue-driver.ts';
 
-// biome-ignore lint/suspicious/noExplicitAny: replies have the fields of their operation
-export type AnyReply = any;
+export type { AnyReply };
 
-/** Runs queue operations on a state machine as a node would, on the queue `q` unless one is named. */
-export class QueueDriver {
-  machine: KvStateMachine;
-
-  constructor(machine = enableVersion(createMemoryStateMachine(), 5)) {
-    this.machine = machine;
-  }
-
-  send(request: TestRequest): AnyReply {
-    const isRead = this.machine.route(request.op) === 'read';
-    return isRead ? read(this.machine, request) : apply(this.machine, request)[0];
-  }
-
-  run(verb: string, args: object = {}): AnyReply {
-    return this.send({ op: `queue.${verb}`, queue: 'q', ...args });
-  }
-
+/** Adds the shorthands of the tests to the driver that the models use. */
+export class QueueDriver extends BaseDriver {
   take(lease: number, limit = 1, args: { queue?: string; [name: string]: unknown } = {}): AnyReply {
     const reply = this.run('take', { lease, limit, ...args });
     if (!reply.ok) return reply;
@@ -42,10 +19,5 @@ export class QueueDriver {
   counts(queue = 'q') {
     const { ready, running, delayed, dead } = this.run('info', { queue });
     return { ready, running, delayed, dead };
-  }
-
-  countRows(table: 'jobs' | 'queues'): number {
-    this.machine.digest(); // Writes the catalog.
-    return [...this.machine.context.tables.open(table).keys(null, null)].length;
   }
 }

@@ -1,6 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/once-keys.ts';
-import { Leader } from '../../verification/quota-model/leader.ts';
+import { Leader } from '../../../lib/sim/models/quota/leader.ts';
+import { createDiskSource } from '../../verification/quota-model/disk-source.ts';
 import { QueueDriver } from '../kv/queues-fixture.ts';
 import {
   advanceTime,
@@ -17,7 +18,7 @@ const LONG_REASON = 'x'.repeat(1024);
 
 /** Returns a node whose queue `q` has this many small jobs. */
 async function setUp(t: ExecutionContext, jobs = 0, version?: number) {
-  const leader = await Leader.open(version);
+  const leader = await Leader.open(createDiskSource(), version);
   t.teardown(() => leader.close());
   const driver = new QueueDriver(leader.machine);
   for (let i = 0; i < jobs; i += 1000) {

@@ -8,8 +8,16 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
     return ({ seconds }) => findCrashViolation({ operations: CRASH_STATE_OPERATIONS, seconds });
   },
   watches: async () => (await import('./detectors.ts')).detectWithWatchModel,
-  'stalled-clients': async () =>
-    (await import('./stalled-clients-detector.ts')).detectWithStalledClients,
+  'stalled-clients': async () => {
+    const model = await import('../../../lib/sim/models/stalled-clients.ts');
+    return async () => {
+      for (const scenario of model.STALL_SCENARIOS) {
+        const violation = await model.checkStalledClients(scenario);
+        if (violation) return { kind: violation.kind, rule: violation.message };
+      }
+      return null;
+    };
+  },
   calls: async () => (await import('./detectors.ts')).detectWithCalls,
   channels: async () => (await import('./detectors.ts')).detectWithChannels,
   locks: async () => (await import('./detectors.ts')).detectWithLockHolders,

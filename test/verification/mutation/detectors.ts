@@ -6,8 +6,23 @@ import { checkAvailability } from '../../../lib/sim/checkers/latency.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { isSpare } from '../../../lib/sim/identity.ts';
 import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
+import {
+  ScenarioRunner,
+  type ScenarioStep,
+} from '../../../lib/sim/models/watch/scenario-runner.ts';
 import { generatePlan } from '../../../lib/sim/plan.ts';
 import { type RunResult, runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
+import { runChannels } from '../../../lib/sim/scenarios/channel-run.ts';
+import { quietPlan } from '../../../lib/sim/scenarios/cluster.ts';
+import type { Scenario } from '../../../lib/sim/scenarios/scenario.ts';
+import { DATABASE_SCENARIOS } from '../../../lib/sim/scenarios/scripted/database.ts';
+import { FAILOVER_SCENARIOS } from '../../../lib/sim/scenarios/scripted/failover.ts';
+import { LINK_SCENARIOS } from '../../../lib/sim/scenarios/scripted/link.ts';
+import { MEMBERSHIP_SCENARIOS } from '../../../lib/sim/scenarios/scripted/membership.ts';
+import { QUEUE_SCENARIOS } from '../../../lib/sim/scenarios/scripted/queue.ts';
+import { RAFT_SCENARIOS } from '../../../lib/sim/scenarios/scripted/raft.ts';
+import { REQUEST_SCENARIOS } from '../../../lib/sim/scenarios/scripted/request.ts';
+import { SPACE_SCENARIOS } from '../../../lib/sim/scenarios/scripted/space.ts';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { Simulation } from '../../../lib/sim/simulation.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
@@ -15,22 +30,7 @@ import { Violation } from '../../../lib/sim/violation.ts';
 import { CallWorkload } from '../../../lib/sim/workloads/calls.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { watchScenario } from '../../integration/client/watch/scenario.ts';
-import {
-  ScenarioRunner,
-  type ScenarioStep,
-} from '../../integration/client/watch/scenario-runner.ts';
 import fc from '../../support/fast-check.ts';
-import { runChannels } from '../simulation/channel-run.ts';
-import { quietPlan } from '../simulation/cluster.ts';
-import { DATABASE_SCENARIOS } from '../simulation/database-scenarios.ts';
-import { FAILOVER_SCENARIOS } from '../simulation/failover-scenarios.ts';
-import { LINK_SCENARIOS } from '../simulation/link-scenarios.ts';
-import { MEMBERSHIP_SCENARIOS } from '../simulation/membership-scenarios.ts';
-import { QUEUE_SCENARIOS } from '../simulation/queue-scenarios.ts';
-import { RAFT_SCENARIOS } from '../simulation/raft-scenarios.ts';
-import { REQUEST_SCENARIOS } from '../simulation/request-scenarios.ts';
-import type { Scenario } from '../simulation/scenario.ts';
-import { SPACE_SCENARIOS } from '../simulation/space-scenarios.ts';
 import type { Detector, Finding } from './finding.ts';
 
 /** One seed in this many, starting with the first, is run twice to check determinism. */

@@ -1,7 +1,7 @@
 import { AssertionError } from 'node:assert';
+import { checkQueueModel } from '../../../lib/sim/models/queue-model-run.ts';
+import { checkAdmission, checkStoredBytes } from '../../../lib/sim/models/quota/checks.ts';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
-import { checkQueueModel } from '../../integration/kv/queue-model-run.ts';
-import { checkAdmission, checkStoredBytes } from '../quota-model/checks.ts';
 import { checkAttemptsAtQuota } from '../quota-model/workers.ts';
 import type { Detector } from './finding.ts';
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { runChannels } from './channel-run.ts';
+import { runChannels } from '../../../lib/sim/scenarios/channel-run.ts';
 
 test('channels keep their order and report every loss, although nodes and subscribers fail', async (t) => {
   const { violation, checker } = await runChannels(1);

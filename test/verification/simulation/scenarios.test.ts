@@ -1,11 +1,11 @@
 import test from 'ava';
-import { DATABASE_SCENARIOS } from './database-scenarios.ts';
-import { FAILOVER_SCENARIOS } from './failover-scenarios.ts';
-import { LINK_SCENARIOS } from './link-scenarios.ts';
-import { MEMBERSHIP_SCENARIOS } from './membership-scenarios.ts';
-import { QUEUE_SCENARIOS } from './queue-scenarios.ts';
-import { RAFT_SCENARIOS } from './raft-scenarios.ts';
-import { REQUEST_SCENARIOS } from './request-scenarios.ts';
+import { DATABASE_SCENARIOS } from '../../../lib/sim/scenarios/scripted/database.ts';
+import { FAILOVER_SCENARIOS } from '../../../lib/sim/scenarios/scripted/failover.ts';
+import { LINK_SCENARIOS } from '../../../lib/sim/scenarios/scripted/link.ts';
+import { MEMBERSHIP_SCENARIOS } from '../../../lib/sim/scenarios/scripted/membership.ts';
+import { QUEUE_SCENARIOS } from '../../../lib/sim/scenarios/scripted/queue.ts';
+import { RAFT_SCENARIOS } from '../../../lib/sim/scenarios/scripted/raft.ts';
+import { REQUEST_SCENARIOS } from '../../../lib/sim/scenarios/scripted/request.ts';
 
 for (const [title, run] of Object.entries({
   ...RAFT_SCENARIOS,

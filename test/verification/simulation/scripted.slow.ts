@@ -2,7 +2,12 @@ import test, { type ExecutionContext } from 'ava';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
-import { ELECTION_MS, HEARTBEAT_MS, type PlanOverrides, ScriptedCluster } from './cluster.ts';
+import {
+  ELECTION_MS,
+  HEARTBEAT_MS,
+  type PlanOverrides,
+  ScriptedCluster,
+} from '../../../lib/sim/scenarios/cluster.ts';
 
 /**
  * Defines a scripted test on a started cluster, for cases that random seeds do not reach or that no

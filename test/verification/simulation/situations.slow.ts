@@ -4,7 +4,12 @@ import type { CoveragePoint } from '../../../lib/sim/coverage.ts';
 import type { FaultAction } from '../../../lib/sim/faults/schedule.ts';
 import { kvSystem } from '../../../lib/sim/kv-system.ts';
 import { runPlan } from '../../../lib/sim/run-seed.ts';
-import { ELECTION_MS, ELECTION_MS_MAX, type PlanOverrides, quietPlan } from './cluster.ts';
+import {
+  ELECTION_MS,
+  ELECTION_MS_MAX,
+  type PlanOverrides,
+  quietPlan,
+} from '../../../lib/sim/scenarios/cluster.ts';
 
 /**
  * A rare situation that is tested in a run without other faults. Clients send requests throughout,

@@ -1,6 +1,6 @@
 import test from 'ava';
+import { SPACE_SCENARIOS } from '../../../lib/sim/scenarios/scripted/space.ts';
 import { runOnSmallDisks } from '../../../lib/sim/small-disks/run.ts';
-import { SPACE_SCENARIOS } from './space-scenarios.ts';
 
 for (const [title, run] of Object.entries(SPACE_SCENARIOS)) {
   test.serial(title, (t) => t.notThrowsAsync(run(1)));

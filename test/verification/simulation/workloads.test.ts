@@ -3,8 +3,8 @@ import { machineSystem, selectSystem } from '../../../lib/sim/built-in-systems.t
 import { kvSystem, queueSystem } from '../../../lib/sim/kv-system.ts';
 import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
 import { runPlan } from '../../../lib/sim/run-seed.ts';
+import { quietPlan } from '../../../lib/sim/scenarios/cluster.ts';
 import type { SystemUnderTest } from '../../../lib/sim/system-under-test.ts';
-import { quietPlan } from './cluster.ts';
 
 const WINDOW_SEEDS = 10;
 

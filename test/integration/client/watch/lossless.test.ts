@@ -1,8 +1,11 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Change, WatchItem } from '../../../../lib/client/client.ts';
+import {
+  ScenarioRunner,
+  type ScenarioStep,
+} from '../../../../lib/sim/models/watch/scenario-runner.ts';
 import fc from '../../../support/fast-check.ts';
 import { watchScenario } from './scenario.ts';
-import { ScenarioRunner, type ScenarioStep } from './scenario-runner.ts';
 
 /** Applies the items to an empty map, and returns the revision of each key. */
 function applyItems(items: readonly WatchItem[]): Map<string, number> {

@@ -1,9 +1,9 @@
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
-import type { ClientRoute } from '../../../lib/transport/network.ts';
-import { ReplyQueues } from '../../../lib/transport/reply-queues.ts';
-import { REPLY_MESSAGES_MAX } from '../../../lib/transport/sockets.ts';
-import { SILENT } from '../../../lib/util/logger.ts';
-import type { Detector, Finding } from './finding.ts';
+import type { ClientRoute } from '../../transport/network.ts';
+import { ReplyQueues } from '../../transport/reply-queues.ts';
+import { REPLY_MESSAGES_MAX } from '../../transport/sockets.ts';
+import { SILENT } from '../../util/logger.ts';
+import { Violation } from '../violation.ts';
 
 /** The manual's budget for unread replies. */
 const TOTAL_BYTES = 192 << 20;
@@ -26,7 +26,7 @@ export const STALL_SCENARIOS: readonly StallScenario[] = [
 
 /** A ROUTER socket on which only `HEALTHY` reads. It keeps the other frames, as ZeroMQ does. */
 class StalledSocket {
-  readonly closed = false;
+  closed = false;
   readonly #queues = new Map<string, Uint8Array[][]>();
   heldBytes = 0;
 
@@ -42,9 +42,20 @@ class StalledSocket {
 }
 
 /** Runs the production reply queues with clients that stall, and returns what is wrong, or null. */
-export async function checkStalledClients(scenario: StallScenario): Promise<Finding | null> {
-  const { clients, bytes, count } = scenario;
+export async function checkStalledClients(scenario: StallScenario): Promise<Violation | null> {
   const socket = new StalledSocket();
+  try {
+    return await findViolation(socket, scenario);
+  } finally {
+    // The queues poll a full socket until it closes.
+    socket.closed = true;
+  }
+}
+
+async function findViolation(
+  socket: StalledSocket,
+  { clients, bytes, count }: StallScenario,
+): Promise<Violation | null> {
   const queues = new ReplyQueues(socket, { logger: SILENT });
   const serve = (client: ClientRoute, size: number): boolean => {
     if (queues.isSlow(client, 0) || queues.isSlow(client, 0, size)) return false;
@@ -59,7 +70,7 @@ export async function checkStalledClients(scenario: StallScenario): Promise<Find
   }
   if (socket.heldBytes > TOTAL_BYTES) {
     const rule = `ZeroMQ holds ${socket.heldBytes >> 20} MiB for ${clients} stalled clients`;
-    return { kind: 'invariant', rule };
+    return new Violation('invariant', rule);
   }
   // The third result needs the node to find out that the earlier ones have been read.
   let served = 0;
@@ -69,13 +80,5 @@ export async function checkStalledClients(scenario: StallScenario): Promise<Find
     await sleep(20);
   }
   if (served === 3) return null;
-  return { kind: 'liveness', rule: `a client that reads got ${served} of 3 large results` };
+  return new Violation('liveness', `a client that reads got ${served} of 3 large results`);
 }
-
-export const detectWithStalledClients: Detector = async () => {
-  for (const scenario of STALL_SCENARIOS) {
-    const finding = await checkStalledClients(scenario);
-    if (finding) return finding;
-  }
-  return null;
-};

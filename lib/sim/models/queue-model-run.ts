@@ -1,23 +1,19 @@
 import assert from 'node:assert/strict';
-import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
-import { JOB_STATES } from '../../../lib/protocol/client/queue-operations.ts';
-import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
-import { makeEntry } from '../../../lib/raft/log/entry.ts';
-import { encodeClock } from '../../../lib/raft/log-clock.ts';
-import { hasFeature } from '../../../lib/raft/membership/cluster-version.ts';
-import { EPOCH_MS } from '../../../lib/sim/env/epoch.ts';
-import { DatabaseModel } from '../../../lib/sim/history/database-model.ts';
-import { QUEUE_READS, readQueues } from '../../../lib/sim/history/queue-reads.ts';
-import { needsVersion7 } from '../../../lib/sim/history/queue-request.ts';
-import { listUnplannedTicks } from '../../../lib/sim/history/queue-times.ts';
-import { Prng } from '../../../lib/sim/prng.ts';
-import { QueueRequests } from '../../../lib/sim/workloads/queue-requests.ts';
-import { type AnyReply, QueueDriver } from '../../unit/kv/queues-fixture.ts';
-import {
-  advanceTime,
-  createMemoryStateMachine,
-  enableVersion,
-} from '../../unit/kv/state-machine-fixture.ts';
+import type { KvStateMachine } from '../../kv/state-machine.ts';
+import { JOB_STATES } from '../../protocol/client/queue-operations.ts';
+import { unpack } from '../../protocol/msgpack/decode.ts';
+import { makeEntry } from '../../raft/log/entry.ts';
+import { encodeClock } from '../../raft/log-clock.ts';
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import { EPOCH_MS } from '../env/epoch.ts';
+import { DatabaseModel } from '../history/database-model.ts';
+import { QUEUE_READS, readQueues } from '../history/queue-reads.ts';
+import { needsVersion7 } from '../history/queue-request.ts';
+import { listUnplannedTicks } from '../history/queue-times.ts';
+import { Prng } from '../prng.ts';
+import { QueueRequests } from '../workloads/queue-requests.ts';
+import { advanceTime, createMemoryStateMachine, enableVersion } from './kv-driver.ts';
+import { type AnyReply, QueueDriver } from './queue-driver.ts';
 
 const TTL_MS = 600;
 const MEMORY_STEPS = 1080;

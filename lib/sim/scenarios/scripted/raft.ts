@@ -1,7 +1,7 @@
-import type { NodeId } from '../../../lib/raft/types.ts';
-import { MembershipOperator } from '../../../lib/sim/faults/membership-changes.ts';
-import { ELECTION_MS, ELECTION_MS_MAX, ScriptedCluster } from './cluster.ts';
-import { expect, isolate, type Scenario, silence, startCluster } from './scenario.ts';
+import type { NodeId } from '../../../raft/types.ts';
+import { MembershipOperator } from '../../faults/membership-changes.ts';
+import { ELECTION_MS, ELECTION_MS_MAX, ScriptedCluster } from '../cluster.ts';
+import { expect, isolate, type Scenario, silence, startCluster } from '../scenario.ts';
 
 function demote(cluster: ScriptedCluster, leader: NodeId, ids: readonly NodeId[]): void {
   const changes = ids.map((id) => ({ op: 'demote', id }));

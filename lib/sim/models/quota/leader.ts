@@ -1,45 +1,35 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { openDatabase } from '../../../lib/kv/open.ts';
-import type { SnapshottableKvStateMachine } from '../../../lib/kv/snapshot-support.ts';
-import type { ErrorReply } from '../../../lib/protocol/client/request.ts';
-import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
-import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
-import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import { type GuardContext, SpaceGuard } from '../../../lib/server/service/space/guard.ts';
-import type { SpaceReport } from '../../../lib/server/service/space/reports.ts';
-import { manualClock } from '../../support/manual-clock.ts';
-import {
-  apply,
-  enableVersion,
-  LIMITS,
-  request,
-  type TestRequest,
-} from '../../unit/kv/state-machine-fixture.ts';
+import type { SnapshottableKvStateMachine } from '../../../kv/snapshot-support.ts';
+import type { ErrorReply } from '../../../protocol/client/request.ts';
+import { NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
+import { votersOnly } from '../../../raft/membership/quorum.ts';
+import type { RaftStatus } from '../../../raft/state/status.ts';
+import { type GuardContext, SpaceGuard } from '../../../server/service/space/guard.ts';
+import type { SpaceReport } from '../../../server/service/space/reports.ts';
+import { apply, enableVersion, request, type TestRequest } from '../kv-driver.ts';
+import type { DatabaseSource } from './source.ts';
 
 const AMPLE_BYTES = 2 ** 40;
 
 /** The database and the guard of a single node, whose admitted writes the test applies. */
 export class Leader {
   machine: SnapshottableKvStateMachine;
-  readonly clock = manualClock();
+  now = 0;
+  readonly #deferred: (() => void)[] = [];
   /** The writes that were admitted and not applied. */
   readonly pending: TestRequest[] = [];
-  readonly #directory: string;
+  readonly #source: DatabaseSource;
   #guard!: SpaceGuard;
   #disk = { writable: AMPLE_BYTES, largestWrite: AMPLE_BYTES };
   #lastId = 0;
   /** False stands for a disk that another program has filled. */
   canCopy = false;
 
-  static async open(version = NEWEST_VERSION): Promise<Leader> {
-    const directory = mkdtempSync(join(tmpdir(), 'raftmq-quota-'));
-    return new Leader(directory, enableVersion(await openMachine(directory), version));
+  static async open(source: DatabaseSource, version: number = NEWEST_VERSION): Promise<Leader> {
+    return new Leader(source, enableVersion(await source.open(), version));
   }
 
-  private constructor(directory: string, machine: SnapshottableKvStateMachine) {
-    this.#directory = directory;
+  private constructor(source: DatabaseSource, machine: SnapshottableKvStateMachine) {
+    this.#source = source;
     this.machine = machine;
   }
 
@@ -49,7 +39,8 @@ export class Leader {
 
   /** Starts a term. Until then, and while no write is pending, the test may write to `machine`. */
   lead(quotaBytes = 0): void {
-    const context = { clock: this.clock, identity: { node: 1 }, stateMachine: this.machine };
+    const clock = { now: () => this.now, defer: (task: () => void) => this.#deferred.push(task) };
+    const context = { clock, identity: { node: 1 }, stateMachine: this.machine };
     const hooks = { quotaBytes, refresh: () => {}, onRejected: () => {}, isFlushing: () => false };
     this.#guard = new SpaceGuard({ ...context, ...hooks } as unknown as GuardContext);
     this.#guard.onStatusChange({ leader: 1, term: 1, last: this.machine.applied } as RaftStatus);
@@ -64,7 +55,7 @@ export class Leader {
 
   /** Offers a write in an event loop iteration of its own. */
   offer(write: TestRequest): ErrorReply | null {
-    this.clock.runDeferred();
+    for (const task of this.#deferred.splice(0)) task();
     return this.offerInBurst(write);
   }
 
@@ -91,12 +82,12 @@ export class Leader {
 
   async restart(): Promise<void> {
     await this.machine.close();
-    this.machine = await openMachine(this.#directory);
+    this.machine = await this.#source.open();
   }
 
   async close(): Promise<void> {
     await this.machine.close();
-    rmSync(this.#directory, { recursive: true });
+    this.#source.remove?.();
   }
 
   #append(write: TestRequest): void {
@@ -117,9 +108,4 @@ export class Leader {
     const cluster = { self: 1, configuration: votersOnly([1]), running: new Set([1]), reports };
     this.#guard.update({ ...cluster, data: 0, isExhausted: false });
   }
-}
-
-async function openMachine(directory: string): Promise<SnapshottableKvStateMachine> {
-  const options = { directory, lastLogIndex: 1e9, limits: LIMITS, countsStoredBytes: true };
-  return (await openDatabase(options)).machine;
 }

@@ -1,8 +1,8 @@
-import type { Millis, NodeId } from '../../../lib/raft/types.ts';
-import { sendUnansweredPreVotes } from '../../../lib/sim/checkers/link-failures.ts';
-import { derivePrng } from '../../../lib/sim/prng.ts';
-import { Violation } from '../../../lib/sim/violation.ts';
-import type { ScriptedCluster } from './cluster.ts';
+import type { Millis, NodeId } from '../../../raft/types.ts';
+import { sendUnansweredPreVotes } from '../../checkers/link-failures.ts';
+import { derivePrng } from '../../prng.ts';
+import { Violation } from '../../violation.ts';
+import type { ScriptedCluster } from '../cluster.ts';
 import {
   checkLeaderStays,
   expect,
@@ -10,7 +10,7 @@ import {
   type Scenario,
   silence,
   startCluster,
-} from './scenario.ts';
+} from '../scenario.ts';
 
 const HEARTBEAT_MS = 100;
 const ELECTION_MS = 600;

@@ -1,17 +1,11 @@
-import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
-import { JOB_STATES } from '../../../lib/protocol/client/queue-operations.ts';
-import { makeEntry } from '../../../lib/raft/log/entry.ts';
-import { encodeClock } from '../../../lib/raft/log-clock.ts';
-import { hasFeature, NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
-import { EPOCH_MS } from '../../../lib/sim/env/epoch.ts';
-import type { Prng } from '../../../lib/sim/prng.ts';
-import {
-  enableVersion,
-  grantLease,
-  openSession,
-  type TestRequest,
-  txn,
-} from '../../unit/kv/state-machine-fixture.ts';
+import type { KvStateMachine } from '../../../kv/state-machine.ts';
+import { JOB_STATES } from '../../../protocol/client/queue-operations.ts';
+import { makeEntry } from '../../../raft/log/entry.ts';
+import { encodeClock } from '../../../raft/log-clock.ts';
+import { hasFeature, NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
+import { EPOCH_MS } from '../../env/epoch.ts';
+import type { Prng } from '../../prng.ts';
+import { enableVersion, grantLease, openSession, type TestRequest, txn } from '../kv-driver.ts';
 
 export const KEYS = ['a', 'b', 'c', 'd', 'e'];
 export const QUEUES = ['first', 'second', 'third'];

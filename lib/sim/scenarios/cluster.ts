@@ -1,12 +1,12 @@
-import type { Millis, NodeId } from '../../../lib/raft/types.ts';
-import { createRaftSettings, type RaftConfig } from '../../../lib/server/startup/boot.ts';
-import type { SimNode } from '../../../lib/sim/env/node.ts';
-import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import type { KvRequest, Operation } from '../../../lib/sim/history/operation.ts';
-import { kvSystem } from '../../../lib/sim/kv-system.ts';
-import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
-import { Simulation } from '../../../lib/sim/simulation.ts';
-import { Violation } from '../../../lib/sim/violation.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
+import { createRaftSettings, type RaftConfig } from '../../server/startup/boot.ts';
+import type { SimNode } from '../env/node.ts';
+import { FAULT_NAMES } from '../faults/kinds.ts';
+import type { KvRequest, Operation } from '../history/operation.ts';
+import { kvSystem } from '../kv-system.ts';
+import { generatePlan, type Plan } from '../plan.ts';
+import { Simulation } from '../simulation.ts';
+import { Violation } from '../violation.ts';
 
 /** The heartbeat interval, in simulated milliseconds. */
 export const HEARTBEAT_MS = 20;

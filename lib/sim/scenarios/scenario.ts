@@ -1,6 +1,9 @@
-import type { NodeId } from '../../../lib/raft/types.ts';
-import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
-import { Violation } from '../../../lib/sim/violation.ts';
+import type { NodeId } from '../../raft/types.ts';
+import { HealedCluster } from '../checkers/healed-cluster.ts';
+import type { Plan } from '../plan.ts';
+import { runPlan } from '../run-seed.ts';
+import type { SystemUnderTest } from '../system-under-test.ts';
+import { Violation } from '../violation.ts';
 import { type PlanOverrides, ScriptedCluster } from './cluster.ts';
 
 /** A scripted run that throws a `Violation` if the cluster does not behave as its title says. */
@@ -17,6 +20,12 @@ export async function startCluster(size: number, seed: number, changes: PlanOver
   await cluster.replicate(size);
   const leader = healed.leader.id;
   return { cluster, healed, leader, followers: cluster.ids.filter((id) => id !== leader) };
+}
+
+/** Runs both phases of a plan, and throws its violation. */
+export async function checkPlan(plan: Plan, system: SystemUnderTest<unknown>): Promise<void> {
+  const { violation } = await runPlan(plan, system);
+  if (violation) throw violation;
 }
 
 export function expect(condition: boolean, expectation: string): void {

@@ -1,8 +1,8 @@
-import type { Change, RangeResult } from '../../../../lib/client/client.ts';
-import { extractPrefixRanges } from '../../../../lib/client/watch/revision-range.ts';
-import type { WatchQuery, WatchQueryReply } from '../../../../lib/client/watch/watch-state.ts';
-import { batchTopic, progressTopic } from '../../../../lib/protocol/events.ts';
-import { WatchProgress } from '../../../../lib/server/service/events/watch-progress.ts';
+import type { Change, RangeResult } from '../../../client/client.ts';
+import { extractPrefixRanges } from '../../../client/watch/revision-range.ts';
+import type { WatchQuery, WatchQueryReply } from '../../../client/watch/watch-state.ts';
+import { batchTopic, progressTopic } from '../../../protocol/events.ts';
+import { WatchProgress } from '../../../server/service/events/watch-progress.ts';
 
 /** A published event. */
 export type Event = {

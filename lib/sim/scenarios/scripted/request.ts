@@ -1,10 +1,10 @@
-import type { NodeId } from '../../../lib/raft/types.ts';
+import type { NodeId } from '../../../raft/types.ts';
 import {
   generateInvalidHeartbeat,
   generateInvalidMessage,
-} from '../../../lib/sim/faults/malformed-messages.ts';
-import { derivePrng } from '../../../lib/sim/prng.ts';
-import { ELECTION_MS, ELECTION_MS_MAX, type ScriptedCluster } from './cluster.ts';
+} from '../../faults/malformed-messages.ts';
+import { derivePrng } from '../../prng.ts';
+import { ELECTION_MS, ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
 import {
   checkHistory,
   checkLeaderStays,
@@ -13,7 +13,7 @@ import {
   type Scenario,
   silence,
   startCluster,
-} from './scenario.ts';
+} from '../scenario.ts';
 
 /** A request timeout that outlasts a leader change. */
 const LONG_TIMEOUT_MS = 10 * ELECTION_MS_MAX;

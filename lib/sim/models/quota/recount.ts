@@ -1,8 +1,8 @@
-import type { Row } from '../../../lib/kv/engine/store.ts';
-import { ROW_KINDS } from '../../../lib/kv/queues/rows.ts';
-import type { KvStateMachine } from '../../../lib/kv/state-machine.ts';
-import { JOB_STATES } from '../../../lib/protocol/client/queue-operations.ts';
-import { type AnyReply, QueueDriver } from '../../unit/kv/queues-fixture.ts';
+import type { Row } from '../../../kv/engine/store.ts';
+import { ROW_KINDS } from '../../../kv/queues/rows.ts';
+import type { KvStateMachine } from '../../../kv/state-machine.ts';
+import { JOB_STATES } from '../../../protocol/client/queue-operations.ts';
+import { type AnyReply, QueueDriver } from '../queue-driver.ts';
 
 /** These repeat the figures of the manual, so that a wrong constant in lib/kv is detected. */
 const QUEUE_BYTES = 90;

@@ -1,6 +1,6 @@
-import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.ts';
-import type { QueueRequest } from '../../../lib/sim/history/queue-request.ts';
-import { checkHistory, expect, type Scenario, startCluster } from './scenario.ts';
+import type { KvRequest, ReplyFields } from '../../history/operation.ts';
+import type { QueueRequest } from '../../history/queue-request.ts';
+import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
 
 /** Longer than the delay, so that an estimate of the wall clock that lags by it ends the delay at once. */
 const IDLE_MS = 3000;

@@ -1,11 +1,11 @@
-import type { NodeId } from '../../../lib/raft/types.ts';
-import { blockLeaderConnections } from '../../../lib/sim/checkers/link-failures.ts';
-import type { SimConnection } from '../../../lib/sim/env/connections.ts';
-import { applyFirewallRule } from '../../../lib/sim/faults/firewall.ts';
-import { FIREWALL_RULES } from '../../../lib/sim/faults/firewall-rules.ts';
-import { derivePrng } from '../../../lib/sim/prng.ts';
-import { ELECTION_MS_MAX, type ScriptedCluster } from './cluster.ts';
-import { checkLeaderStays, expect, type Scenario, startCluster } from './scenario.ts';
+import type { NodeId } from '../../../raft/types.ts';
+import { blockLeaderConnections } from '../../checkers/link-failures.ts';
+import type { SimConnection } from '../../env/connections.ts';
+import { applyFirewallRule } from '../../faults/firewall.ts';
+import { FIREWALL_RULES } from '../../faults/firewall-rules.ts';
+import { derivePrng } from '../../prng.ts';
+import { ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
+import { checkLeaderStays, expect, type Scenario, startCluster } from '../scenario.ts';
 
 function linksFrom({ sim }: ScriptedCluster, from: NodeId, peers: readonly NodeId[]) {
   return peers.map((to) => sim.network.connections.find('mail', from, to) as SimConnection);

@@ -1,11 +1,11 @@
-import type { SizedDisk } from '../../../lib/sim/env/sized-disk.ts';
-import { createMember, SPARES } from '../../../lib/sim/identity.ts';
-import { derivePrng } from '../../../lib/sim/prng.ts';
-import { SmallDiskCluster } from '../../../lib/sim/small-disks/cluster.ts';
-import * as episodes from '../../../lib/sim/small-disks/episodes.ts';
-import { createSimulation, MIB } from '../../../lib/sim/small-disks/setup.ts';
-import { RESERVE_FILE } from '../../../lib/storage/wal/segment.ts';
-import { expect, type Scenario } from './scenario.ts';
+import { RESERVE_FILE } from '../../../storage/wal/segment.ts';
+import type { SizedDisk } from '../../env/sized-disk.ts';
+import { createMember, SPARES } from '../../identity.ts';
+import { derivePrng } from '../../prng.ts';
+import { SmallDiskCluster } from '../../small-disks/cluster.ts';
+import * as episodes from '../../small-disks/episodes.ts';
+import { createSimulation, MIB } from '../../small-disks/setup.ts';
+import { expect, type Scenario } from '../scenario.ts';
 
 /** Starts all nodes but those in `late`, on disks of these sizes. */
 async function start(seed: number, diskMibs: readonly number[], late: readonly number[] = []) {

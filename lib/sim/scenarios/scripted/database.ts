@@ -1,7 +1,7 @@
-import type { NodeId } from '../../../lib/raft/types.ts';
-import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.ts';
-import { ELECTION_MS } from './cluster.ts';
-import { checkHistory, expect, type Scenario, startCluster } from './scenario.ts';
+import type { NodeId } from '../../../raft/types.ts';
+import type { KvRequest, ReplyFields } from '../../history/operation.ts';
+import { ELECTION_MS } from '../cluster.ts';
+import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
 
 const TTL_MS = 2 * ELECTION_MS;
 

@@ -1,7 +1,7 @@
-import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
-import { FaultInjector } from '../../../lib/sim/faults/injector.ts';
-import { kvSystem } from '../../../lib/sim/kv-system.ts';
-import { Simulation } from '../../../lib/sim/simulation.ts';
+import { HealedCluster } from '../checkers/healed-cluster.ts';
+import { FaultInjector } from '../faults/injector.ts';
+import { kvSystem } from '../kv-system.ts';
+import { Simulation } from '../simulation.ts';
 import { quietPlan } from './cluster.ts';
 
 const KILL_INTERVAL_MS = 1000;

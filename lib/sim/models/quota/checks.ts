@@ -1,21 +1,14 @@
 import assert from 'node:assert/strict';
-import { ONCE_WINDOW_MS } from '../../../lib/kv/queues/once-keys.ts';
-import { type KvStateMachine, openKvStateMachine } from '../../../lib/kv/state-machine.ts';
-import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
-import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
-import { derivePrng } from '../../../lib/sim/prng.ts';
-import { QueueDriver } from '../../unit/kv/queues-fixture.ts';
-import {
-  apply,
-  LIMITS,
-  measure,
-  openSession,
-  put,
-  type TestRequest,
-  txn,
-} from '../../unit/kv/state-machine-fixture.ts';
+import { ONCE_WINDOW_MS } from '../../../kv/queues/once-keys.ts';
+import { type KvStateMachine, openKvStateMachine } from '../../../kv/state-machine.ts';
+import { NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
+import { MemoryTables } from '../../env/tables-memory.ts';
+import { derivePrng } from '../../prng.ts';
+import { apply, LIMITS, measure, openSession, put, type TestRequest, txn } from '../kv-driver.ts';
+import { QueueDriver } from '../queue-driver.ts';
 import { Leader } from './leader.ts';
 import { FREE_REPLY_BYTES, recount } from './recount.ts';
+import { createMemorySource, type DatabaseSource } from './source.ts';
 import { KEYS, passTime, QUEUES, Workload } from './workload.ts';
 
 const WRITES = 300;
@@ -28,11 +21,14 @@ const QUOTA_BYTES = 3000;
  *
  * @throws {AssertionError}
  */
-export async function checkStoredBytes(seed: number): Promise<void> {
+export async function checkStoredBytes(
+  seed: number,
+  source: DatabaseSource = createMemorySource(),
+): Promise<void> {
   const random = derivePrng(seed, 'stored bytes');
   // Half of the runs start with the jobs of the previous cluster version.
   const firstVersion = NEWEST_VERSION - (seed % 2);
-  const leader = await Leader.open(firstVersion);
+  const leader = await Leader.open(source, firstVersion);
   try {
     const hog = fillReplyAllowance(leader.machine);
     const workload = new Workload(random, leader.machine, firstVersion);
@@ -95,9 +91,12 @@ export type AdmissionCounts = Record<'acceptedAtQuota' | 'NO_SPACE' | 'BUSY', nu
  *
  * @throws {AssertionError}
  */
-export async function checkAdmission(seed: number): Promise<AdmissionCounts> {
+export async function checkAdmission(
+  seed: number,
+  source: DatabaseSource = createMemorySource(),
+): Promise<AdmissionCounts> {
   const random = derivePrng(seed, 'admission');
-  const leader = await Leader.open();
+  const leader = await Leader.open(source);
   const counts = { acceptedAtQuota: 0, NO_SPACE: 0, BUSY: 0 };
   try {
     const workload = new Workload(random, leader.machine, NEWEST_VERSION);
@@ -109,7 +108,7 @@ export async function checkAdmission(seed: number): Promise<AdmissionCounts> {
     leader.lead(QUOTA_BYTES);
     for (let i = 0; i < WRITES; i += 1) {
       if (random.happens(0.3)) leader.applyPending(random.pick([1, leader.pending.length]));
-      if (random.happens(0.1)) leader.clock.advance(2000);
+      if (random.happens(0.1)) leader.now += 2000;
       const write = workload.next(leader.machine);
       const next = copyOf(ahead);
       apply(next, write);

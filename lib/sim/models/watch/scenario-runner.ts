@@ -1,9 +1,5 @@
-import type { WatchItem } from '../../../../lib/client/client.ts';
-import {
-  IDLE_POLL_MS,
-  type WatchQuery,
-  WatchState,
-} from '../../../../lib/client/watch/watch-state.ts';
+import type { WatchItem } from '../../../client/client.ts';
+import { IDLE_POLL_MS, type WatchQuery, WatchState } from '../../../client/watch/watch-state.ts';
 import { type Event, extractRanges, ModelCluster } from './model-cluster.ts';
 
 /** One step of a scenario. Omitted fields take their smallest value. */

@@ -1,9 +1,9 @@
-import { OLDEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
-import type { NodeId } from '../../../lib/raft/types.ts';
-import { MembershipOperator } from '../../../lib/sim/faults/membership-changes.ts';
-import { checkRebootstrap } from '../../../lib/sim/faults/rebootstrap.ts';
-import { ELECTION_MS, ScriptedCluster } from './cluster.ts';
-import { expect, type Scenario, startCluster } from './scenario.ts';
+import { OLDEST_VERSION } from '../../../raft/membership/cluster-version.ts';
+import type { NodeId } from '../../../raft/types.ts';
+import { MembershipOperator } from '../../faults/membership-changes.ts';
+import { checkRebootstrap } from '../../faults/rebootstrap.ts';
+import { ELECTION_MS, ScriptedCluster } from '../cluster.ts';
+import { expect, type Scenario, startCluster } from '../scenario.ts';
 
 const SPARE = 101;
 

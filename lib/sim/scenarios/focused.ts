@@ -1,0 +1,120 @@
+import { machineSystem } from '../built-in-systems.ts';
+import { HealedCluster } from '../checkers/healed-cluster.ts';
+import { checkSafeToStop } from '../checkers/health.ts';
+import { checkAvailability } from '../checkers/latency.ts';
+import { FAULT_NAMES } from '../faults/kinds.ts';
+import { isSpare } from '../identity.ts';
+import { kvSystem, queueSystem } from '../kv-system.ts';
+import { generatePlan } from '../plan.ts';
+import { derivePrng } from '../prng.ts';
+import { Simulation } from '../simulation.ts';
+import { CallWorkload } from '../workloads/calls.ts';
+import { quietPlan } from './cluster.ts';
+import { checkPlan } from './scenario.ts';
+
+/** Runs the lock and election workload with accurate clocks and little other traffic. */
+export async function runRecipes(seed: number): Promise<void> {
+  const plan = generatePlan(seed, {
+    size: 3,
+    connections: 1,
+    calm: 20,
+    without: ['jump', 'drift'],
+  });
+  const clients = { ...plan.clients, hasPrograms: true };
+  await checkPlan({ ...plan, clients }, kvSystem);
+}
+
+/** Runs only the lock and election workload on one healthy node, which makes many holds cheap. */
+export async function runLockHolders(seed: number): Promise<void> {
+  const clients = { connections: 1, perConnection: 0, hasPrograms: true, hasLeaseReads: true };
+  await checkPlan(quietPlan(1, { seed, troubleMs: 60_000, clients }), kvSystem);
+}
+
+/** A client keeps its options for life, so it takes many clients to cover their combinations. */
+const CALL_CLIENTS = 12;
+
+/** Runs only the calls of many short-lived clients on one healthy node, and loses some replies. */
+export async function runCalls(seed: number): Promise<void> {
+  const plan = quietPlan(1, { seed, troubleMs: 15_000, clients: { perConnection: 0 } });
+  const sim = new Simulation(plan, kvSystem);
+  const cluster = new HealedCluster(sim, sim.nodes);
+  const workloads = Array.from({ length: CALL_CLIENTS }, (_, i) => new CallWorkload(sim, i + 1));
+  sim.start();
+  await cluster.waitUntilReady();
+  for (const workload of workloads) workload.start();
+  await cluster.run(plan.troubleMs);
+  for (const workload of workloads) await workload.checkLiveness();
+}
+
+/** Runs the queue workload on three nodes with accurate clocks and little other traffic. */
+export async function runQueues(seed: number): Promise<void> {
+  const changes = { size: 3, connections: 1, calm: 20, without: ['jump', 'drift'] } as const;
+  const plan = { ...generatePlan(seed, changes), hasQueueDrills: false };
+  await checkPlan(plan, queueSystem);
+}
+
+/** Runs little but the deployments, the crashes and the poison job, on one node. */
+export async function runDrills(seed: number): Promise<void> {
+  const plan = quietPlan(1, { seed, hasQueueDrills: true, clients: { perConnection: 0 } });
+  await checkPlan(plan, queueSystem);
+}
+
+/** Runs only the queue workload on one healthy node, which makes many jobs cheap. */
+export async function runWorkers(seed: number): Promise<void> {
+  const clients = { perConnection: 0, hasLeaseReads: true };
+  const plan = quietPlan(1, { seed, troubleMs: 15_000, clients, snapshots: { everyEntries: 200 } });
+  await checkPlan(plan, queueSystem);
+}
+
+/** Sends every queue operation to one healthy node, which makes many requests cheap. */
+export async function runQueueRequests(seed: number): Promise<void> {
+  const plan = quietPlan(1, { seed, troubleMs: 3000, clients: { perConnection: 3, ttlMs: 300 } });
+  await checkPlan(plan, queueSystem);
+}
+
+/** Runs little but the long jumps of the clocks, with a machine and with the database. */
+export async function runLongExpiry(seed: number): Promise<void> {
+  const plan = quietPlan(1, { seed, snapshots: { everyEntries: 20 } });
+  for (const system of [machineSystem, queueSystem]) await checkPlan(plan, system);
+}
+
+/** Runs a machine on three nodes that get new code as they restart. */
+export async function runDeployments(seed: number): Promise<void> {
+  const plan = quietPlan(3, { seed, troubleMs: 1500, clients: { perConnection: 2 } });
+  await checkPlan(plan, machineSystem);
+}
+
+/** Runs three nodes whose only fault is a partition at commit, which makes many leader changes cheap to simulate. */
+export async function runFailover(seed: number): Promise<void> {
+  const plan = generatePlan(seed, { size: 3, connections: 2, without: FAULT_NAMES });
+  const ms = 2 * plan.settings.electionMsMax;
+  const whom = { id: 1, leader: true };
+  const actions = [1, 2, 3, 4].map((n) => ({ at: n * ms, whom, fault: 'commitCut', ms }) as const);
+  const clients = { ...plan.clients, thinkMs: ms / 16, hasPrograms: false, isWatched: false };
+  // Only single-threaded nodes serve quorum reads.
+  const changes = { actions, clients, troubleMs: 6 * ms, spares: [], threadedPart: 0 };
+  await checkPlan({ ...plan, ...changes }, kvSystem);
+}
+
+/** Runs a cluster without scheduled faults through the latency and availability checks. */
+export async function runLatencyBounds(seed: number): Promise<void> {
+  const size = derivePrng(seed, 'size').pick([3, 5]);
+  const plan = generatePlan(seed, { size, keep: [], connections: 1, without: FAULT_NAMES });
+  const sim = new Simulation(plan, kvSystem);
+  const cluster = new HealedCluster(
+    sim,
+    sim.nodes.filter(({ id }) => !isSpare(id)),
+  );
+  sim.start();
+  await cluster.waitUntilReady();
+  await checkAvailability(cluster);
+}
+
+/** Runs three nodes without scheduled faults through the check of the health signals. */
+export async function runHealthSignals(seed: number): Promise<void> {
+  const sim = new Simulation(quietPlan(3, { seed }), kvSystem);
+  const cluster = new HealedCluster(sim, sim.nodes);
+  sim.start();
+  await cluster.waitUntilReady();
+  await checkSafeToStop(cluster);
+}

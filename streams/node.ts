@@ -21,7 +21,7 @@ import { IdleDetector } from '../lib/server/idle-detector.ts';
 import { PauseDetector } from '../lib/server/observability/pause-detector.ts';
 import { createActivityFilter } from '../lib/server/output-summary.ts';
 import { AddressBook } from '../lib/server/peers/address-book.ts';
-import { EventPublisher, hasObservers } from '../lib/server/service/events/publisher.ts';
+import { EventPublisher } from '../lib/server/service/events/publisher.ts';
 import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { withRecorder } from '../lib/server/turn-recorder.ts';
 import { deriveChanges } from './changes.ts';
@@ -143,6 +143,5 @@ export function raftNode(initialState: RaftState, context: NodeContext): Observa
   const quorumId = context.stateMachine.isKeyValueDatabase
     ? context.identity.incarnation
     : undefined;
-  const isWatched = (): boolean => hasObservers(context.network);
-  return raftLoop(initialState, context, createLocalService({ ...context, quorumId, isWatched }));
+  return raftLoop(initialState, context, createLocalService({ ...context, quorumId }));
 }

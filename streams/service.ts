@@ -8,7 +8,6 @@ import {
   type ApplyContext,
   type SnapshotInstaller,
 } from '../lib/server/service/applier.ts';
-import { ApplyDemand } from '../lib/server/service/apply-demand.ts';
 import type { ChannelSend } from '../lib/server/service/channels/messages.ts';
 import { ExpiryScheduler } from '../lib/server/service/expiry-scheduler.ts';
 import { requestClockEntry } from '../lib/server/service/queues/wall-clock-reports.ts';
@@ -43,16 +42,13 @@ export type ServiceSnapshots = Omit<SnapshotStage, 'run'>;
 /** Creates a client service that runs in the calling thread. */
 export function createLocalService(context: ServiceContext): ClientService {
   return (peerMessage$, link$, output$, snapshotter) => {
-    const demand = new ApplyDemand(context);
-    const applied$ = applyCommitted({ ...context, demand }, output$, snapshotter?.install).pipe(
-      share(),
-    );
+    const applied$ = applyCommitted(context, output$, snapshotter?.install).pipe(share());
     const sources = { peerMessage$, link$, output$, applied$, ...deriveStatusChanges(output$) };
     const { spaceManager, space$ } = manageSpace(context, sources, snapshotter);
     const channelSend$ = new Subject<ChannelSend>();
     const publish = (send: ChannelSend): void => channelSend$.next(send);
     const managers = { snapshotter, spaceManager, publish };
-    const request$ = serveRequests(context, sources, managers, demand).pipe(share());
+    const request$ = serveRequests(context, sources, managers).pipe(share());
     const background$ = merge(scheduleExpiry(context, sources), space$);
     const serviceInput$ = merge(request$, background$.pipe(untilComplete(request$)));
     return { applied$, serviceInput$: serviceInput$.pipe(share()), channelSend$ };
@@ -74,10 +70,7 @@ export function applyCommitted(
 ): Observable<readonly Applied[]> {
   return stage((out) => {
     const applier = new Applier(context, out, install);
-    return output$.pipe(
-      effect((output) => applier.onOutput(output)),
-      finalize(() => applier.stop()),
-    );
+    return output$.pipe(effect((output) => applier.onOutput(output)));
   });
 }
 

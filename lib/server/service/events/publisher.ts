@@ -208,11 +208,6 @@ export function hasWatchers(network: RaftContext['network']): boolean {
   );
 }
 
-/** Returns whether a subscriber would notice late applying. `raft.commit` has the applied index. */
-export function hasObservers(network: RaftContext['network']): boolean {
-  return hasWatchers(network) || network.hasSubscriber('raft.commit');
-}
-
 function toKeyChange({ rev, key, value }: Change, continues: boolean): KeyChange {
   const change: KeyChange =
     value === null ? { rev, key, deleted: true } : { rev, key, value: new Raw(value) };

@@ -77,7 +77,7 @@ export function monitorHealth(
     timer.start(HEALTH_INTERVAL_MS);
     return merge(
       change$.pipe(effect(({ output }) => monitor.onChange(output.state))),
-      peerMessage$.pipe(effect((message) => monitor.reports.receive(message))),
+      peerMessage$.pipe(effect((message) => monitor.peers.receive(message))),
       fromShutdown(shutdown).pipe(effect(() => monitor.onShutdown())),
     ).pipe(finalize(() => timer.stop()));
   });
@@ -97,7 +97,6 @@ export function logStateChanges(
     membership$.pipe(effect((change) => logger.onMembershipChange(change))),
     version$.pipe(effect((version) => context.logger.info('cluster.version', version))),
     snapshotEvent$.pipe(effect((event) => logger.onSnapshotEvent(event))),
-    link$.pipe(effect((link) => logger.trackLink(link))),
     // Links are expected to go down while a cluster stops, so those changes are not logged.
     link$.pipe(
       takeUntil(fromShutdown(context.shutdown)),

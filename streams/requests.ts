@@ -34,7 +34,7 @@ export type ServiceSources = {
 export function serveRequests(
   context: ServiceContext,
   { peerMessage$, link$, output$, applied$ }: ServiceSources,
-  managers: Pick<RequestContext, 'snapshotter' | 'spaceManager' | 'publish'>,
+  managers: Pick<RequestContext, 'snapshotter' | 'spaceManager' | 'publish' | 'connectedPeers'>,
 ): Observable<Input> {
   return stage((out) => {
     const handler = new RequestHandler(context, {

@@ -1,8 +1,22 @@
-import { defer, EMPTY, finalize, merge, NEVER, type Observable, Subject, share } from 'rxjs';
+import {
+  defer,
+  EMPTY,
+  filter,
+  finalize,
+  map,
+  merge,
+  NEVER,
+  type Observable,
+  Subject,
+  share,
+  tap,
+} from 'rxjs';
 import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { ServiceContext } from '../lib/server/context.ts';
 import type { OutputSummary } from '../lib/server/output-summary.ts';
+import { answerMachineRequest, createMachinePeers } from '../lib/server/peers/machine-reports.ts';
+import { PeerTable, type ReceivedReport } from '../lib/server/peers/peer-table.ts';
 import {
   Applier,
   type ApplyContext,
@@ -43,13 +57,19 @@ export type ServiceSnapshots = Omit<SnapshotStage, 'run'>;
 export function createLocalService(context: ServiceContext): ClientService {
   return (peerMessage$, link$, output$, snapshotter) => {
     const applied$ = applyCommitted(context, output$, snapshotter?.install).pipe(share());
-    const sources = { peerMessage$, link$, output$, applied$, ...deriveStatusChanges(output$) };
-    const { spaceManager, space$ } = manageSpace(context, sources, snapshotter);
+    const changes = deriveStatusChanges(output$);
+    const { peers, tracking$, ...tracked } = trackPeers(context, {
+      ...changes,
+      peerMessage$,
+      link$,
+    });
+    const sources = { peerMessage$, output$, applied$, ...changes, ...tracked };
+    const { spaceManager, space$ } = manageSpace(context, sources, peers, snapshotter);
     const channelSend$ = new Subject<ChannelSend>();
     const publish = (send: ChannelSend): void => channelSend$.next(send);
-    const managers = { snapshotter, spaceManager, publish };
+    const managers = { snapshotter, spaceManager, publish, connectedPeers: peers.connected };
     const request$ = serveRequests(context, sources, managers).pipe(share());
-    const background$ = merge(scheduleExpiry(context, sources), space$);
+    const background$ = merge(tracking$, scheduleExpiry(context, sources), space$);
     const serviceInput$ = merge(request$, background$.pipe(untilComplete(request$)));
     return { applied$, serviceInput$: serviceInput$.pipe(share()), channelSend$ };
   };
@@ -89,6 +109,38 @@ export function scheduleExpiry(
   });
 }
 
+type PeerSources = {
+  readonly link$: Observable<LinkEvent>;
+  readonly report$: Observable<ReceivedReport>;
+};
+
+/**
+ * Keeps the table of peers up to date, and connects an embedded machine to it. The returned `link$` and
+ * `report$` emit after the table has changed. Subscribe to `tracking$` before the stages that read reports.
+ */
+function trackPeers(
+  context: ServiceContext,
+  sources: StatusChanges & Pick<ServiceSources, 'peerMessage$' | 'link$'>,
+): PeerSources & { readonly peers: PeerTable; readonly tracking$: Observable<never> } {
+  const { deployment } = context.stateMachine;
+  const peers = new PeerTable(context);
+  deployment?.connect(createMachinePeers(peers, context.clock));
+  const link$ = sources.link$.pipe(
+    tap((link) => peers.onLink(link)),
+    share(),
+  );
+  const report$ = sources.peerMessage$.pipe(
+    map((message) => peers.receive(message)),
+    filter((report) => report !== null),
+    share(),
+  );
+  const tracking$ = merge(
+    sources.membership$.pipe(effect(({ status }) => peers.onStatus(status))),
+    report$.pipe(effect((report) => answerMachineRequest(peers, deployment, report))),
+  );
+  return { peers, link$, report$, tracking$ };
+}
+
 /**
  * Watches the node's disk space. Returns the manager, which the request handler consults, and a
  * stream that runs it. That emits inputs for the Raft core, and fails if reclaiming space hits a
@@ -96,7 +148,8 @@ export function scheduleExpiry(
  */
 function manageSpace(
   context: ServiceContext,
-  { change$, applied$, peerMessage$, link$ }: StatusChanges & ServiceSources,
+  { change$, applied$, report$, link$ }: StatusChanges & ServiceSources & PeerSources,
+  peers: PeerTable,
   snapshotter: ServiceSnapshots | null,
 ): { readonly spaceManager?: SpaceManager; readonly space$: Observable<Input> } {
   const { space } = context;
@@ -104,15 +157,15 @@ function manageSpace(
   const input$ = new Subject<Input>();
   const submit = (input: Input): void => input$.next(input);
   const onError = (reason: unknown): void => input$.error(reason);
-  const spaceManager = new SpaceManager({ ...context, space, snapshotter, submit, onError });
+  const spaceManager = new SpaceManager({ ...context, space, snapshotter, submit, onError }, peers);
   const space$ = defer(() => {
     spaceManager.check();
     return merge(
       input$,
       change$.pipe(effect((change) => spaceManager.onStatusChange(change))),
       applied$.pipe(effect(() => spaceManager.checkSoon())),
-      peerMessage$.pipe(effect((message) => spaceManager.onPeerMessage(message))),
-      link$.pipe(effect((link) => spaceManager.onLink(link))),
+      report$.pipe(effect((report) => spaceManager.onReport(report))),
+      link$.pipe(effect(() => spaceManager.onLinkChange())),
     );
   }).pipe(finalize(() => spaceManager.stop()));
   return { spaceManager, space$ };

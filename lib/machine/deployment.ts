@@ -1,15 +1,23 @@
+import type { MachineReport } from '../protocol/peer/node-report.ts';
 import type { NodeId } from '../raft/types.ts';
-import type { Deployment, PeerChannel } from '../storage/state-machine-hooks.ts';
+import type { Deployment, MachinePeers } from '../storage/state-machine-hooks.ts';
 import { checksum } from '../util/checksum.ts';
 import type { Logger } from '../util/logger.ts';
 import { type AnyMachine, sinceOf } from './definition.ts';
-import { PeerReports } from './peer-reports.ts';
-import type { MachineReport, StateReport } from './reports.ts';
+import type { StateReport } from './reports.ts';
 import type { UpgradeTrial } from './upgrade-trial.ts';
 
 const HASH_BYTES = 4;
 /** A machine with more commands does not report them, so that the handshake stays small. */
 const REPORTED_COMMANDS_MAX = 4096;
+
+/** Without a node, as in the model of the simulator, a machine has no peers. */
+const NO_PEERS: MachinePeers = {
+  now: () => 0,
+  list: () => new Map(),
+  requestReports: () => {},
+  forget: () => {},
+};
 
 type Parts = {
   readonly trial: UpgradeTrial;
@@ -23,7 +31,7 @@ type Parts = {
 export class MachineDeployment implements Deployment {
   readonly commands: Uint8Array | undefined;
   readonly needsSnapshot: () => boolean;
-  readonly peers = new PeerReports();
+  peers = NO_PEERS;
   snapshotProblem: string | null = null;
   readonly #machine: AnyMachine;
   readonly #logger: Logger;
@@ -49,26 +57,21 @@ export class MachineDeployment implements Deployment {
     return [this.#parts.trial.problem ?? [], others].flat().join('; ') || null;
   }
 
-  connect(channel: PeerChannel): void {
-    this.peers.channel = channel;
+  connect(peers: MachinePeers): void {
+    this.peers = peers;
   }
 
   report(wantsTrial: boolean): MachineReport {
     const { trial, reportState } = this.#parts;
-    const canApply = wantsTrial ? trial.request(this.peers.channel.now) : 0;
+    const canApply = wantsTrial ? trial.request(this.peers.now) : 0;
     return { ...reportState(), canApply, upgradeError: trial.problem };
-  }
-
-  onPeerReport(peer: NodeId, report: unknown): void {
-    this.peers.add(peer, report);
   }
 
   /** Names the members whose trial of `version` has not passed, and asks all of them for one. */
   findUnprepared(version: number): readonly string[] {
-    const { channel } = this.peers;
-    channel.requestReports(true);
+    this.peers.requestReports(true);
     const peers = [...this.peers.list()].filter(([, report]) => (report?.canApply ?? 0) < version);
-    const own = this.#parts.trial.request(channel.now) < version ? ['this node'] : [];
+    const own = this.#parts.trial.request(this.peers.now) < version ? ['this node'] : [];
     return [...own, ...peers.map(([peer]) => `node ${peer}`)];
   }
 

@@ -1,5 +1,6 @@
 import type { FastGetFields } from '../protocol/client/fast-reply.ts';
 import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
+import type { MachineReport } from '../protocol/peer/node-report.ts';
 import type { Index, NodeId } from '../raft/types.ts';
 import type { Inlined } from '../util/inlined.ts';
 import type { QueueHooks } from './queue-hooks.ts';
@@ -65,17 +66,19 @@ export interface Deployment {
   onPeerCommands(peer: NodeId, version: number, commands: Uint8Array | undefined): void;
   /** Returns whether a node that stops gracefully should take a snapshot first. */
   needsSnapshot(): boolean;
-  connect(channel: PeerChannel): void;
-  /** Describes this node's code and state to a peer, which passes the result to `onPeerReport`. */
-  report(wantsTrial: boolean): object;
-  onPeerReport(peer: NodeId, report: unknown): void;
+  connect(peers: MachinePeers): void;
+  /** Describes this node's code and state to a peer. */
+  report(wantsTrial: boolean): MachineReport;
 }
 
-/** Lets a machine ask the other members of the latest configuration for their reports. */
-export type PeerChannel = {
+/** Gives a machine the reports of the other members of the latest configuration. */
+export type MachinePeers = {
   readonly now: () => number;
-  readonly listPeers: () => readonly NodeId[];
+  /** Returns every other member, with null if it has no valid report. */
+  readonly list: () => ReadonlyMap<NodeId, MachineReport | null>;
   readonly requestReports: (wantsTrial: boolean) => void;
+  /** Discards the report of a peer that may have restarted with other code. */
+  readonly forget: (peer: NodeId) => void;
 };
 
 /** A read that yields between its steps and returns its reply. It is closed if it times out. */

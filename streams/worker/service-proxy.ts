@@ -39,12 +39,13 @@ import type { ClientService, ServiceSnapshots } from '../service.ts';
 /** The maximum size of the forwarded requests that may wait for the service thread. */
 const BACKLOG_BYTES_MAX = 64 << 20;
 
-/** The kinds of peer message that are addressed to the request handler. */
-const REQUEST_KINDS: ReadonlySet<PeerMessage['kind']> = new Set([
+/** The kinds of peer message that are addressed to the client service. */
+const SERVICE_KINDS: ReadonlySet<PeerMessage['kind']> = new Set([
   'Forward',
   'ForwardReply',
   'ReadIndex',
   'ReadIndexReply',
+  'NodeReport',
 ]);
 
 type ProxyContext = Pick<RaftContext, 'log' | 'network' | 'snapshots' | 'shutdown' | 'peerStatus'>;
@@ -194,7 +195,7 @@ export class ServiceProxy implements RecoverableStateMachine {
   }
 
   #onPeerMessage(message: PeerMessage): void {
-    if (!REQUEST_KINDS.has(message.kind)) return;
+    if (!SERVICE_KINDS.has(message.kind)) return;
     if (this.channel.waitingBytes > BACKLOG_BYTES_MAX) {
       const reason =
         'the service thread is overloaded; dropped a request message from another node';

@@ -1,6 +1,6 @@
 import type { Input } from '../../raft/input.ts';
 import { readRecords } from '../../raft/log/entry.ts';
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { FEATURES, NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
 import { checksum, checksumRange } from '../../util/checksum.ts';
@@ -28,6 +28,7 @@ import {
   type PeerRejection,
   type VersionInfo,
 } from './handshake.ts';
+import { REPORT, type Report } from './node-report.ts';
 import { createRaftMessageCodecs, encodeBody } from './raft-messages.ts';
 
 /** Identifies a node to its peers. A node that loses its data gets a new incarnation. */
@@ -102,6 +103,7 @@ const CODECS = {
   ReadIndex: is.struct({ internalId: is.safeUint, byLease: is.boolean }),
   /** Returns the read index, or null if the sender is not the leader. */
   ReadIndexReply: is.struct({ internalId: is.safeUint, index: OPTIONAL_INDEX }),
+  NodeReport: is.struct({ report: REPORT }),
 };
 
 type Kind = keyof typeof CODECS;
@@ -130,6 +132,7 @@ export const OPCODES = {
   Hello: 21,
   VersionInfo: 22,
   ClusterInfo: 23,
+  NodeReport: 24,
 } as const satisfies Record<Kind, number>;
 
 const PAYLOAD = is.variant<Payload, 'kind'>('kind', CODECS, OPCODES);
@@ -138,6 +141,7 @@ export type Forward = FromPeer<'Forward', typeof CODECS.Forward>;
 export type ForwardReply = FromPeer<'ForwardReply', typeof CODECS.ForwardReply>;
 export type ReadIndex = FromPeer<'ReadIndex', typeof CODECS.ReadIndex>;
 export type ReadIndexReply = FromPeer<'ReadIndexReply', typeof CODECS.ReadIndexReply>;
+type NodeReport = FromPeer<'NodeReport', typeof CODECS.NodeReport>;
 
 /** A decoded peer message. The caller must check the sender's `incarnation`. */
 export type PeerMessage =
@@ -146,6 +150,7 @@ export type PeerMessage =
   | ForwardReply
   | ReadIndex
   | ReadIndexReply
+  | NodeReport
   | Hello
   | VersionInfo
   | ClusterInfo
@@ -174,8 +179,9 @@ const CHECKSUM_COVERS_BODY: ReadonlySet<unknown> = new Set([
  *
  * A Raft message has the cluster version that its sender knows to be enabled
  * (lib/raft/membership/cluster-version.ts). A node that does not support that version discards the
- * message, so it cannot follow, acknowledge or be elected. All other messages have version 1, so
- * that nodes of any version can exchange handshakes and rejections.
+ * message, so it cannot follow, acknowledge or be elected. A `NodeReport` has the version that
+ * introduced it. All other messages have version 1, so that nodes of any version can exchange
+ * handshakes and rejections.
  */
 export function encodePeerMessage<Name extends Kind>(
   kind: Name,
@@ -213,6 +219,10 @@ export function encodeRaftMessage(
     encodeBody(message),
     version,
   );
+}
+
+export function encodeNodeReport(report: Report, to: NodeId, identity: NodeIdentity): Uint8Array[] {
+  return encodePeerMessage('NodeReport', { report }, to, identity, null, FEATURES.nodeReports);
 }
 
 /**

@@ -86,6 +86,8 @@ export const FEATURES = {
   counterRemaining: 7,
   /** The TTL of a key or a lease can be longer than a year. */
   longTtl: 7,
+  /** Nodes report on their disks, their health and their machines with `NodeReport`. */
+  nodeReports: 7,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

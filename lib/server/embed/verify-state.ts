@@ -48,7 +48,7 @@ async function findContradictingPeers(
     const reports = new Map([...peers.list()].filter(([peer]) => isConnected(peer)));
     const verdict = judgeState(barrier, adapter.checks.report(adapter.applied), reports);
     if (verdict.isFinal || performance.now() >= endMs) return verdict.contradicting;
-    peers.channel.requestReports(false);
+    peers.requestReports(false);
     await sleep(POLL_MS);
   }
 }

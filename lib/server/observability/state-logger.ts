@@ -21,7 +21,6 @@ export class StateLogger {
   readonly #pauses: Pauses;
   readonly #linkLogger: Logger;
   readonly #alarmLogger: Logger;
-  readonly #connected = new Set<NodeId>();
 
   constructor(context: LoggerContext, pauses: Pauses) {
     const { logger, clock } = context;
@@ -44,12 +43,6 @@ export class StateLogger {
     const { index, bytes } = event.snapshot;
     const level = event.kind === 'damaged' ? 'warn' : 'info';
     logger[level](`snapshot.${event.kind}`, { ...snapshotPeerFields(event), index, bytes });
-  }
-
-  /** Records which peers are connected, which helps to explain a lost leader. */
-  trackLink({ peer, up }: LinkEvent): void {
-    if (up) this.#connected.add(peer);
-    else this.#connected.delete(peer);
   }
 
   logLink({ peer, up }: LinkEvent): void {
@@ -98,14 +91,15 @@ export class StateLogger {
    */
   #explainLostLeader(previous: RaftStatus, state: RaftState): LogFields {
     const { id, leader, configuration } = previous;
+    const { connected } = state.failover;
     const pausedMs = this.#pauses.recentPauseMs(this.#context.clock.now());
     if (pausedMs > 0) return { why: 'paused', pausedMs };
-    if (leader !== id) return { why: this.#connected.has(leader as NodeId) ? 'silent' : 'gone' };
+    if (leader !== id) return { why: connected.includes(leader as NodeId) ? 'silent' : 'gone' };
     const { now, unpersistedSince, settings } = state;
     if (now - (unpersistedSince ?? now) >= settings.diskStallMs) return { why: 'disk' };
     if (previous.isReplicationStalled) return { why: 'replication' };
     const { voters } = configuration;
-    const reachable = voters.filter((voter) => voter === id || this.#connected.has(voter));
+    const reachable = voters.filter((voter) => voter === id || connected.includes(voter));
     return { why: reachable.length >= majority(voters.length) ? 'silent' : 'gone' };
   }
 }

@@ -6,5 +6,5 @@ export const CHECK_MS = {
   tight: 25,
 } as const;
 
-/** A report is outdated after this long, and a failed transfer of leadership is retried. */
+/** A failed snapshot or transfer of leadership is retried after this long. */
 export const RETRY_MS = 5000;

@@ -9,9 +9,11 @@ import type { Input } from '../../../lib/raft/input.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
+import { PeerTable } from '../../../lib/server/peers/peer-table.ts';
 import { SpaceGauges } from '../../../lib/server/service/space/gauges.ts';
 import { type SpaceContext, SpaceManager } from '../../../lib/server/service/space/manager.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
+import type { LinkEvent } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -64,6 +66,7 @@ class Node {
   readonly manager: SpaceManager;
   readonly submitted: Input[] = [];
   readonly logged: string[] = [];
+  readonly #peers: PeerTable;
   readonly #voters: readonly number[];
   readonly #machine: StateMachine;
   readonly #proposed: TestRequest[] = [];
@@ -75,40 +78,66 @@ class Node {
   ) {
     this.disk = { ...EMPTY_DISK, free: size - 124 * MIB, size };
     const identity = { cluster: 'test', node: id, incarnation: 1 };
-    const toPeer = (node: number, frames: Uint8Array[]): boolean => {
+    const toPeer = (node: number, frames: readonly Uint8Array[]): boolean => {
       const message = decodePeerMessage(frames, { ...identity, node }, { recordBytes: MIB });
-      if (node === 1) leader?.manager.onPeerMessage(message as PeerMessage);
+      if (node === 1) leader?.receive(message as PeerMessage);
       return true;
     };
     const { gauges, clock } = this;
     const log = (event: string): void => void this.logged.push(event);
     this.#machine = machine;
     this.#voters = voters;
-    this.manager = new SpaceManager({
-      clock,
-      identity,
-      logger: { ...SILENT, warn: log, error: log },
-      limits: { valueBytes: MIB } as SpaceContext['limits'],
-      network: { toPeer } as unknown as SpaceContext['network'],
-      stateMachine: machine,
-      space: { gauges, quotaBytes, volumeId: `disk ${id}`, measure: () => this.disk },
-      snapshotter: null,
-      submit: (input) => this.submitted.push(input),
-      onError: (reason) => {
-        throw reason;
+    this.#peers = new PeerTable({ clock, identity, network: { toPeer } });
+    this.manager = new SpaceManager(
+      {
+        clock,
+        identity,
+        logger: { ...SILENT, warn: log, error: log },
+        limits: { valueBytes: MIB } as SpaceContext['limits'],
+        stateMachine: machine,
+        space: { gauges, quotaBytes, volumeId: `disk ${id}`, measure: () => this.disk },
+        snapshotter: null,
+        submit: (input) => this.submitted.push(input),
+        onError: (reason) => {
+          throw reason;
+        },
       },
-    });
-    for (const peer of [...voters, 9]) if (peer !== id) this.manager.onLink({ peer, up: true });
+      this.#peers,
+    );
+    for (const peer of [...voters, 9]) if (peer !== id) this.onLink({ peer, up: true });
     this.#output([]);
     this.manager.check();
+  }
+
+  onLink(link: LinkEvent): void {
+    this.#peers.onLink(link);
+    this.manager.onLinkChange();
+  }
+
+  receive(message: PeerMessage): void {
+    const report = this.#peers.receive(message);
+    if (report) this.manager.onReport(report);
   }
 
   #output(requestIds: number[]): void {
     const last = this.#machine.applied + this.#proposed.length;
     const members = [...this.#voters, 9].map((id) => ({ id }));
-    const configuration = { ...votersOnly(this.#voters), learners: [9], members };
-    const status = { leader: 1, term: 1, last, configuration };
-    this.manager.onStatusChange({ previous: null, status: status as unknown as RaftStatus });
+    const configuration = {
+      ...votersOnly(this.#voters),
+      learners: [9],
+      members,
+      version: NEWEST_VERSION,
+    };
+    const committed = { commit: 0, configurations: [{ index: 0, configuration }] };
+    const status = {
+      leader: 1,
+      term: 1,
+      last,
+      configuration,
+      ...committed,
+    } as unknown as RaftStatus;
+    this.#peers.onStatus(status);
+    this.manager.onStatusChange({ previous: null, status });
     this.manager.guard.onDecided(requestIds, last);
   }
 
@@ -186,7 +215,7 @@ test('the report of a full follower does not outlive its process', async (t) => 
   const leader = new Node(machine);
   new Node(machine, { id: 2, leader }).setFree(MIB);
   t.is(leader.offer(put('a')), 'NO_SPACE');
-  for (const up of [false, true]) leader.manager.onLink({ peer: 2, up });
+  for (const up of [false, true]) leader.onLink({ peer: 2, up });
   t.is(leader.offer(put('a')), 'ok');
 });
 
@@ -199,9 +228,9 @@ test('writes are accepted while a quorum of the running voters has room', async 
   t.true(leader.manager.isFullLearner(9));
   fill(2);
   t.is(leader.offer(put('a')), 'ok');
-  leader.manager.onLink({ peer: 3, up: false });
+  leader.onLink({ peer: 3, up: false });
   t.deepEqual([leader.offer(put('a')), leader.offer(remove('a'))], ['NO_SPACE', 'ok']);
-  leader.manager.onLink({ peer: 3, up: true });
+  leader.onLink({ peer: 3, up: true });
   t.is(leader.offer(put('a')), 'ok');
   fill(3);
   t.is(leader.offer(put('a')), 'NO_SPACE');
@@ -289,7 +318,7 @@ test('the leader obeys the report of an older release, which has no data limit',
   const sizes = { applied: 0, free: 9, required: 9, working: 9, writable: MIB, largestWrite: MIB };
   const offerAfter = (report: object): string => {
     const items = [{ internalId: 0, frame: pack(report) }];
-    leader.manager.onPeerMessage({
+    leader.receive({
       kind: 'ForwardReply',
       from: 2,
       items,

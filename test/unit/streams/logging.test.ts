@@ -5,7 +5,6 @@ import type { Output } from '../../../lib/raft/output.ts';
 import { PauseDetector } from '../../../lib/server/observability/pause-detector.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
 import { findVersionChange } from '../../../lib/server/status-change.ts';
-import type { LinkEvent } from '../../../lib/transport/network.ts';
 import type { LogFields } from '../../../lib/util/logger.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { deriveChanges } from '../../../streams/changes.ts';
@@ -32,7 +31,7 @@ for (const [
     const clock = manualClock();
     const logged: [string, LogFields | undefined][] = [];
     const record = (...args: [string, LogFields?]): void => void logged.push([args[0], args[1]]);
-    const [output$, link$] = [new Subject<Output>(), new Subject<LinkEvent>()];
+    const output$ = new Subject<Output>();
     const pauses = new PauseDetector();
     const context = {
       clock,
@@ -42,16 +41,16 @@ for (const [
     };
     const observed = {
       ...deriveChanges(output$, idleOutput().status),
-      link$,
+      link$: NEVER,
       snapshotEvent$: NEVER,
     };
     logStateChanges(context as never, pauses, observed).subscribe();
-    for (const peer of [2, 3]) link$.next({ peer, up: true });
     output$.next(idleOutput({ leader, term: 8 }));
-    for (const peer of gone) link$.next({ peer, up: false });
     clock.advance(5000);
     pauses.onTimerFired(lateMs, clock.now());
-    output$.next(idleOutput({ leader: null, term }));
+    const { state, ...output } = idleOutput({ leader: null, term });
+    const failover = { ...state.failover, connected: [2, 3].filter((id) => !gone.includes(id)) };
+    output$.next({ ...output, state: { ...state, failover } });
     t.is(new Map(logged).get(event)?.['why'], why);
   });
 }

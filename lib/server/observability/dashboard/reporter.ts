@@ -15,7 +15,7 @@ import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Member, Millis, NodeId } from '../../../raft/types.ts';
 import type { LogStore } from '../../../storage/log-store.ts';
 import type { StateMachine } from '../../../storage/state-machine.ts';
-import type { LinkEvent, RaftNetwork } from '../../../transport/network.ts';
+import type { RaftNetwork } from '../../../transport/network.ts';
 import { Histogram } from '../../../util/metrics.ts';
 import type { PeerStatus } from '../../peers/peer-status.ts';
 import type { SpaceStatus } from '../../service/space/gauges.ts';
@@ -54,7 +54,6 @@ export class Reporter {
   /** The members in the latest configuration. */
   members: readonly Member[] = [];
   readonly #startedAt = Date.now();
-  readonly #connectedPeers = new Set<NodeId>();
   #topics: readonly string[] = [];
   #checkedAt: Millis = Number.NEGATIVE_INFINITY;
   #reportedAt: Millis = Number.NEGATIVE_INFINITY;
@@ -65,9 +64,7 @@ export class Reporter {
     this.recentEvents = recentEvents;
   }
 
-  onLink({ peer, up }: LinkEvent): void {
-    if (up) this.#connectedPeers.add(peer);
-    else this.#connectedPeers.delete(peer);
+  onLinkChange(): void {
     this.#reportedAt = Number.NEGATIVE_INFINITY;
     this.reportSoon();
   }
@@ -131,7 +128,7 @@ export class Reporter {
       applied,
       last,
       members,
-      links: [...this.#connectedPeers],
+      links: state.failover.connected,
       others: this.#followers(state),
       logBytes: log.bytesAfter(first - 1),
       work: readHistograms(context),

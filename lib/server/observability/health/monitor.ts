@@ -5,6 +5,7 @@ import type { Leader, RaftState } from '../../../raft/state/state.ts';
 import type { Index, Millis, NodeId } from '../../../raft/types.ts';
 import type { RaftContext } from '../../context.ts';
 import type { PeerStatus } from '../../peers/peer-status.ts';
+import { PeerTable } from '../../peers/peer-table.ts';
 import { deriveCondition, type LocalFacts, type MemberFacts } from './condition.ts';
 import { Freshness, findLeaderCommit } from './freshness.ts';
 import { SpareReports } from './reports.ts';
@@ -24,7 +25,9 @@ type MonitorContext = Pick<
  * Raft state between turns, so it adds no work to a request.
  */
 export class HealthMonitor {
-  readonly reports: SpareReports;
+  /** This table gets no link events, so that a follower does not become a spare by reconnecting. */
+  readonly peers: PeerTable;
+  readonly #reports: SpareReports;
   readonly #context: MonitorContext;
   readonly #peerStatus: PeerStatus;
   readonly #database = new Freshness();
@@ -41,12 +44,14 @@ export class HealthMonitor {
   constructor(context: MonitorContext, peerStatus: PeerStatus) {
     this.#context = context;
     this.#peerStatus = peerStatus;
-    this.reports = new SpareReports(context);
+    this.peers = new PeerTable(context);
+    this.#reports = new SpareReports(context.clock, this.peers);
   }
 
   /** @param state the live state, which later turns mutate. */
   onChange(state: RaftState): void {
     this.#state = state;
+    this.peers.onStatus(state.status);
     this.sample();
   }
 
@@ -74,7 +79,7 @@ export class HealthMonitor {
       role.name === 'leader' ? this.#judgeCluster(state, role, problems) : { problems };
     this.#peerStatus.update({ health });
     if (leader !== null && leader !== id && isVoter(configuration, id)) {
-      this.reports.update(leader, isSpare(problems));
+      this.#reports.update(leader, isSpare(problems));
     }
   }
 
@@ -137,7 +142,9 @@ export class HealthMonitor {
     const problems = [...own, ...observed];
     const failuresTolerated = countFailuresTolerated(
       configuration,
-      (id) => isSpare(problems.filter(({ node }) => node === id)) && !this.reports.hasProblem(id),
+      (id) =>
+        isSpare(problems.filter(({ node }) => node === id)) &&
+        this.peers.get(id, 'isSpare') !== false,
     );
     return { problems, failuresTolerated };
   }

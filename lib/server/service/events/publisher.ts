@@ -194,9 +194,8 @@ export class EventPublisher {
     }
   }
 
-  onLink(link: LinkEvent): void {
-    const { peer, up } = link;
-    this.#context.reporter?.onLink(link);
+  onLink({ peer, up }: LinkEvent): void {
+    this.#context.reporter?.onLinkChange();
     this.publish(up ? 'peer.up' : 'peer.down', { peer });
   }
 }

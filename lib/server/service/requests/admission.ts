@@ -12,6 +12,7 @@ import type { Forward } from '../../../protocol/peer/envelope.ts';
 import type { ReceivedForwardedItem } from '../../../protocol/peer/forwarded-batch.ts';
 import type { Principal } from '../../../transport/authenticator.ts';
 import type { ClientMessage, ClientRoute } from '../../../transport/network.ts';
+import { replyWithReport } from '../../compat/reports.ts';
 import { checkReservedName } from '../reserved-operations.ts';
 import type { AdminRequests } from './admin.ts';
 import { AuditLog } from './audit-log.ts';
@@ -21,7 +22,6 @@ import { UNREAD_REPLIES } from './errors.ts';
 import { handleLocalQuery } from './local-queries.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
-import { replyWithReport } from './report-exchange.ts';
 import type { RequestContext } from './responder.ts';
 import {
   type FramePart,

@@ -2,7 +2,6 @@ import { errorReply, type Request } from '../../../protocol/client/request.ts';
 import type { PeerMessage } from '../../../protocol/peer/envelope.ts';
 import type { RejectedRequests } from '../../../raft/output.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
-import type { NodeId } from '../../../raft/types.ts';
 import type { Applied } from '../../../storage/state-machine.ts';
 import { type ClientMessage, isDisconnect, type LinkEvent } from '../../../transport/network.ts';
 import type { ServiceContext } from '../../context.ts';
@@ -24,7 +23,6 @@ import { type PendingRequest, PendingTable } from './pending.ts';
 import { ReadQueue } from './read-queue.ts';
 import { ReadCoordinator } from './reads.ts';
 import { ReplyBuffer } from './reply-buffer.ts';
-import { ReportExchange } from './report-exchange.ts';
 import { RequestExceptions } from './request-exceptions.ts';
 import { type RequestContext, Responder } from './responder.ts';
 import { SnapshotRequests } from './snapshot-requests.ts';
@@ -71,16 +69,17 @@ export class RequestHandler {
   readonly #sends: ChannelSends;
   readonly #wallClock: WallClockReports;
   readonly #planner: TickPlanner;
-  readonly #reports: ReportExchange;
   #status: RaftStatus | null = null;
 
   constructor(
     service: ServiceContext,
-    core: Pick<RequestContext, 'submit' | 'publish' | 'fail' | 'snapshotter' | 'spaceManager'>,
+    core: Pick<
+      RequestContext,
+      'submit' | 'publish' | 'fail' | 'snapshotter' | 'spaceManager' | 'connectedPeers'
+    >,
   ) {
     const pending = new PendingTable(service.firstInternalId, service.limits);
-    const connectedPeers = new Set<NodeId>();
-    const replies = new ReplyBuffer({ ...service, connectedPeers });
+    const replies = new ReplyBuffer({ ...service, connectedPeers: core.connectedPeers });
     const exceptions = new RequestExceptions(service);
     const responder = new Responder({ ...service, pending, replies, exceptions });
     const getStatus = (): RaftStatus | null => this.#status;
@@ -88,7 +87,6 @@ export class RequestHandler {
       ...service,
       ...core,
       pending,
-      connectedPeers,
       replies,
       responder,
       exceptions,
@@ -106,7 +104,6 @@ export class RequestHandler {
     this.#admin = new AdminRequests(context);
     this.#admission = new Admission(context, this.#admin);
     this.#consistencyCheck = new ConsistencyCheck(context);
-    this.#reports = new ReportExchange(context);
     this.#takes = new ParkedTakes(context, this.#admission, (woken) => this.#dispatch(woken));
     this.#sends = new ChannelSends(context);
     this.#wallClock = new WallClockReports(context);
@@ -157,7 +154,6 @@ export class RequestHandler {
       for (const item of message.items) this.#takes.onForwardReply(message.from, item);
       this.#context.responder.onForwardReply(message.from, message);
       this.#consistencyCheck.onReply(message.from, message);
-      this.#reports.onReply(message.from, message);
     }
     if (message.kind === 'ReadIndex') this.#reads.onReadIndex(message.from, message);
     if (message.kind === 'ReadIndexReply') {
@@ -255,12 +251,9 @@ export class RequestHandler {
   }
 
   onLink({ peer, up }: LinkEvent): void {
-    if (up) this.#context.connectedPeers.add(peer);
-    else {
-      this.#context.connectedPeers.delete(peer);
-      failForwardedTo(this.#context, peer);
-      this.#reads.failRequests((leader) => leader === peer);
-    }
+    if (up) return;
+    failForwardedTo(this.#context, peer);
+    this.#reads.failRequests((leader) => leader === peer);
   }
 
   onTick(): void {

@@ -28,7 +28,7 @@ export type RequestContext = ServiceContext & {
   readonly responder: Responder;
   readonly replies: ReplyBuffer;
   readonly exceptions: RequestExceptions;
-  readonly connectedPeers: Set<NodeId>;
+  readonly connectedPeers: ReadonlySet<NodeId>;
   /** Passes an input to the Raft core. */
   readonly submit: (input: Input) => void;
   /** Passes the messages of a channel to the event port. */

@@ -1,5 +1,6 @@
 import { DEFAULT_LIMITS, PAGE_OVERHEAD } from '../../../kv/engine/write-back-store.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
+import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import { isQuorum, quorumValue, votersOf } from '../../../raft/membership/quorum.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
 import { CHECK_MS } from '../../../storage/space/intervals.ts';
@@ -16,7 +17,6 @@ import {
   limitFor,
   usesReserve,
 } from './quorum.ts';
-import type { SpaceReport } from './reports.ts';
 
 /** The latest measurements on which the leader bases its decisions. */
 export type SpaceLimits = ClusterSpace & {

@@ -1,10 +1,10 @@
 /** The replies with which the leader rejects a write for lack of space. */
 import { type ErrorReply, errorReply } from '../../../protocol/client/request.ts';
+import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import type { NodeId } from '../../../raft/types.ts';
 import type { SpaceAccounting } from '../../../storage/space/managed-storage.ts';
 import { formatBytes } from '../../../util/bytes.ts';
 import type { Demand } from './quorum.ts';
-import type { SpaceReport } from './reports.ts';
 
 type Contents = SpaceAccounting | null | undefined;
 

@@ -5,15 +5,15 @@ import {
   type Reply,
   type Request,
 } from '../../../protocol/client/request.ts';
-import type { PeerMessage } from '../../../protocol/peer/envelope.ts';
+import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import { votersOnly } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../../raft/types.ts';
 import { CHECK_MS, RETRY_MS } from '../../../storage/space/intervals.ts';
 import type { StorageUsage } from '../../../storage/space/managed-storage.ts';
 import { isNoSpaceError } from '../../../storage/space/volume.ts';
-import type { LinkEvent } from '../../../transport/network.ts';
 import type { ServiceContext } from '../../context.ts';
+import type { PeerTable, ReceivedReport } from '../../peers/peer-table.ts';
 import type { StatusChange } from '../../status-change.ts';
 import { Timer } from '../../timer.ts';
 import { OWN_TRANSFER_ID } from '../requests/pending.ts';
@@ -31,11 +31,10 @@ import { SpaceGuard } from './guard.ts';
 import type { DiskUsage } from './node-space.ts';
 import { findSuccessors, isNeeded } from './quorum.ts';
 import { Reclaimer, type ReclaimerContext } from './reclaimer.ts';
-import { type SpaceReport, SpaceReports } from './reports.ts';
 import { SpaceSignals } from './signals.ts';
 import { SteadySpace } from './steady-space.ts';
 
-export type SpaceContext = Pick<ServiceContext, 'identity' | 'network' | 'limits'> &
+export type SpaceContext = Pick<ServiceContext, 'identity' | 'limits'> &
   Omit<ReclaimerContext, 'measureBudget' | 'onReclaimed'>;
 
 /** The result of measuring this node's disk. */
@@ -50,11 +49,10 @@ export class SpaceManager {
   readonly guard: SpaceGuard;
   readonly #context: SpaceContext;
   readonly #reclaimer: Reclaimer;
-  readonly #reports: SpaceReports;
+  readonly #peers: PeerTable;
   readonly #signals: SpaceSignals;
   readonly #steadySpace = new SteadySpace();
   readonly #timer: Timer;
-  readonly #connectedPeers = new Set<NodeId>();
   /** The status at the last change of the leadership or the membership. */
   #status: RaftStatus | null = null;
   #own: Check | null = null;
@@ -65,11 +63,12 @@ export class SpaceManager {
   #lastTransfer = { term: 0, at: 0, attempts: 0 };
   #isStopped = false;
 
-  constructor(context: SpaceContext) {
+  /** @param peers the caller must update it before it passes an event to this class. */
+  constructor(context: SpaceContext, peers: PeerTable) {
     const { clock, identity, logger, space } = context;
     const { quotaBytes, gauges } = space;
     this.#context = context;
-    this.#reports = new SpaceReports(context);
+    this.#peers = peers;
     this.#signals = new SpaceSignals(logger, gauges, identity.node);
     this.#reclaimer = new Reclaimer({
       ...context,
@@ -104,23 +103,18 @@ export class SpaceManager {
     if (status.configuration !== previous?.configuration) this.#publish();
   }
 
-  onLink({ peer, up }: LinkEvent): void {
-    if (up) this.#connectedPeers.add(peer);
-    else {
-      this.#connectedPeers.delete(peer);
-      this.#reports.forget(peer);
-    }
+  onLinkChange(): void {
     this.#publish();
     this.checkSoon();
   }
 
   isFullLearner(id: NodeId): boolean {
     const isLearner = this.#status?.configuration.learners.includes(id) ?? false;
-    return isLearner && this.#reports.byNode.get(id)?.isFull === true;
+    return isLearner && this.#peers.get(id, 'space')?.isFull === true;
   }
 
-  onPeerMessage(message: PeerMessage): void {
-    if (message.kind === 'ForwardReply' && this.#reports.receive(message)) this.#publish();
+  onReport({ space }: ReceivedReport): void {
+    if (space !== undefined) this.#publish();
   }
 
   /** Brings the next check forward, because the disk usage has changed. */
@@ -149,7 +143,7 @@ export class SpaceManager {
     try {
       const own = this.#measure();
       this.#own = own;
-      this.#reports.send(own.report, this.#connectedPeers);
+      this.#peers.send(this.#peers.connected, { space: own.report });
       this.#reclaim(own);
       this.#setGauges(own);
       this.#publish();
@@ -166,7 +160,7 @@ export class SpaceManager {
     const { applied, managedStorage } = stateMachine;
     const disk = space.measure();
     const files = totalFileBytes(disk);
-    const neighbors = [...this.#reports.byNode.values()]
+    const neighbors = [...this.#peers.collect('space').values()]
       .filter((report) => report.volume === volume)
       .map((report) => report.files ?? files);
     this.#usage = managedStorage?.usage ?? this.#usage;
@@ -190,7 +184,7 @@ export class SpaceManager {
   #reclaim({ disk, budget }: Check): void {
     const { identity, stateMachine } = this.#context;
     const isLeader = this.#status?.leader === identity.node;
-    const stuck = [...this.#reports.byNode]
+    const stuck = [...this.#peers.collect('space')]
       .filter(([, it]) => isLeader && it.installable > 0 && it.applied < stateMachine.applied)
       .toSorted(([, a], [, b]) => a.installable - b.installable);
     const [node = null, follower = null] =
@@ -221,12 +215,11 @@ export class SpaceManager {
   #collectLimits({ disk, budget, report }: Check): SpaceLimits {
     const { identity } = this.#context;
     const configuration = this.#status?.configuration ?? votersOnly([]);
-    this.#reports.prune((node) => configuration.members.some(({ id }) => id === node));
     return {
       self: identity.node,
       configuration,
-      running: new Set([identity.node, ...this.#connectedPeers]),
-      reports: new Map([[identity.node, report], ...this.#reports.byNode]),
+      running: new Set([identity.node, ...this.#peers.connected]),
+      reports: new Map([[identity.node, report], ...this.#peers.collect('space')]),
       data: budget.data,
       isExhausted: disk.isExhausted,
     };

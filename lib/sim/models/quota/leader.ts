@@ -1,10 +1,10 @@
 import type { SnapshottableKvStateMachine } from '../../../kv/snapshot-support.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
+import type { SpaceReport } from '../../../protocol/peer/node-report.ts';
 import { NEWEST_VERSION } from '../../../raft/membership/cluster-version.ts';
 import { votersOnly } from '../../../raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import { type GuardContext, SpaceGuard } from '../../../server/service/space/guard.ts';
-import type { SpaceReport } from '../../../server/service/space/reports.ts';
 import { apply, enableVersion, request, type TestRequest } from '../kv-driver.ts';
 import type { DatabaseSource } from './source.ts';
 

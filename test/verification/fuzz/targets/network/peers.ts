@@ -10,6 +10,7 @@ import {
   decodePeerMessage,
   encodeForward,
   encodeForwardReply,
+  encodeNodeReport,
   encodePeerMessage,
   encodeRaftMessage,
   encodeRejection,
@@ -20,6 +21,7 @@ import { makeEntry } from '../../../../../lib/raft/log/entry.ts';
 import { bootstrapConfiguration } from '../../../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../../../lib/raft/message.ts';
 import { checksum } from '../../../../../lib/util/checksum.ts';
+import { FULL_REPORT } from '../../../../unit/protocol/report-fixture.ts';
 import { identityOf, member } from '../../../../unit/streams/node-fixture.ts';
 import { mutate } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
@@ -62,6 +64,7 @@ function sampleMessages(): readonly (readonly Uint8Array[])[] {
     ...encodeForwardReply(ITEMS, 2, SENDER),
     encodePeerMessage('ReadIndex', { internalId: 1, byLease: false }, 2, SENDER),
     encodePeerMessage('ReadIndexReply', { internalId: 1, index: 3 }, 2, SENDER),
+    encodeNodeReport(FULL_REPORT, 2, SENDER),
     encodePeerMessage('Hello', member(1), 2, SENDER),
     encodePeerMessage('VersionInfo', { version: 3, processId: 9 }, 2, SENDER),
     encodePeerMessage(
@@ -88,7 +91,7 @@ function withChecksum(header: Buffer, body: Uint8Array | undefined): readonly Ui
   return [Buffer.concat([header, sum]), ...(body ? [body] : [])];
 }
 
-/** Raft messages, handshakes and forwarded batches. The input is the header without its checksum. */
+/** Raft messages, handshakes, reports and forwarded batches. The input is the header without its checksum. */
 export const peerMessages: FuzzTarget = {
   name: 'peer-messages',
   start() {
@@ -104,7 +107,13 @@ export const peerMessages: FuzzTarget = {
       samples: messages.map(({ header }) => header),
       generate(random) {
         const { value } = unpack(random.pick(messages).header) as { value: unknown[] };
-        return pack(value.with(random.integer(0, value.length - 1), hostileValue(random)));
+        const damage = (fields: readonly unknown[]): unknown[] => {
+          const i = random.integer(0, fields.length - 1);
+          const field = fields[i];
+          const descends = Array.isArray(field) && random.integer(0, 3) > 0;
+          return fields.with(i, descends ? damage(field) : hostileValue(random));
+        };
+        return pack(damage(value));
       },
       check(input, random) {
         decode([input]);

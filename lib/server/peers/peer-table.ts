@@ -1,0 +1,111 @@
+import { encodeNodeReport, type PeerMessage } from '../../protocol/peer/envelope.ts';
+import type { Report, ReportField, ReportValues } from '../../protocol/peer/node-report.ts';
+import { hasFeature } from '../../raft/membership/cluster-version.ts';
+import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
+import type { LinkEvent } from '../../transport/network.ts';
+import { decodeOldReport, encodeOldReport, type ReportUpdate } from '../compat/reports.ts';
+import type { ServiceContext } from '../context.ts';
+
+/** A field expires after this long, so that a node that has fallen silent blocks nothing. */
+const REPORT_TTL_MS = 5000;
+
+type Context = Pick<ServiceContext, 'clock' | 'identity'> & {
+  readonly network: Pick<ServiceContext['network'], 'toPeer'>;
+};
+type Row = Map<string, { readonly value: unknown; readonly receivedAt: Millis }>;
+
+export type ReceivedReport = ReportUpdate & { readonly from: NodeId };
+
+/**
+ * Holds the latest reports of the other members and the state of the links, and sends this node's
+ * reports. The client service and the health monitor each have one, as they may run in different threads.
+ */
+export class PeerTable {
+  readonly #context: Context;
+  readonly #connected = new Set<NodeId>();
+  #rows = new Map<NodeId, Row>();
+  #status: RaftStatus | null = null;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** A live view of the peers whose links are up. They need not be members. */
+  get connected(): ReadonlySet<NodeId> {
+    return this.#connected;
+  }
+
+  /** The other members of the latest configuration. */
+  get members(): readonly NodeId[] {
+    return [...this.#rows.keys()];
+  }
+
+  /** Call this whenever the latest or the committed configuration changes. */
+  onStatus(status: RaftStatus): void {
+    const peers = status.configuration.members.filter(
+      ({ id }) => id !== this.#context.identity.node,
+    );
+    this.#status = status;
+    this.#rows = new Map(peers.map(({ id }) => [id, this.#rows.get(id) ?? new Map()]));
+  }
+
+  onLink({ peer, up }: LinkEvent): void {
+    if (up) this.#connected.add(peer);
+    else {
+      this.#connected.delete(peer);
+      // The peer may restart, and would then not withdraw what it has reported.
+      this.#rows.get(peer)?.clear();
+    }
+  }
+
+  /** Returns the report in a message, or null if it has none. Only a member's report is kept. */
+  receive(message: PeerMessage): ReceivedReport | null {
+    const report = message.kind === 'NodeReport' ? message.report : decodeOldReport(message);
+    if (report === null) return null;
+    const [row, receivedAt] = [this.#rows.get(message.from), this.#context.clock.now()];
+    for (const [name, value] of Object.entries(report)) row?.set(name, { value, receivedAt });
+    return { ...report, from: message.from };
+  }
+
+  /** Returns what a member has last reported in a field, or null if nothing is valid. */
+  get<Name extends ReportField>(peer: NodeId, name: Name): ReportValues[Name] | null {
+    const field = this.#rows.get(peer)?.get(name);
+    const isValid = field && this.#context.clock.now() - field.receivedAt < REPORT_TTL_MS;
+    return isValid ? (field.value as ReportValues[Name] | null) : null;
+  }
+
+  /** Returns a field of each member that has a valid one. */
+  collect<Name extends ReportField>(name: Name): ReadonlyMap<NodeId, ReportValues[Name]> {
+    const values = new Map<NodeId, ReportValues[Name]>();
+    for (const peer of this.#rows.keys()) {
+      const value = this.get(peer, name);
+      if (value !== null) values.set(peer, value);
+    }
+    return values;
+  }
+
+  forget(peer: NodeId, name: ReportField): void {
+    this.#rows.get(peer)?.delete(name);
+  }
+
+  /** A report can be lost, so the caller must repeat it for as long as it holds. */
+  send(peers: Iterable<NodeId>, report: Report): void {
+    const { identity, network } = this.#context;
+    const status = this.#status;
+    const isEnabled = status !== null && hasFeature(committedVersion(status), 'nodeReports');
+    for (const peer of peers) {
+      const messages = isEnabled
+        ? [encodeNodeReport(report, peer, identity)]
+        : encodeOldReport(report, peer, identity, status && committedClusterId(status));
+      for (const frames of messages) network.toPeer(peer, frames);
+    }
+  }
+
+  /** Answers a `NodeReport`. Its sender knows that they are enabled, even if this node does not yet. */
+  reply(peer: NodeId, report: Report): void {
+    const { identity, network } = this.#context;
+    network.toPeer(peer, encodeNodeReport(report, peer, identity));
+  }
+}

@@ -108,6 +108,16 @@ test('each folder imports only from lower layers', (t) => {
   );
 });
 
+test('only the compat folder of the client knows the cluster versions', (t) => {
+  assertNoViolations(t, ({ path, folder, imports }) =>
+    folder === 'lib/client' &&
+    !path.startsWith('lib/client/compat/') &&
+    imports.some((target) => target.endsWith('/cluster-version.ts'))
+      ? ['move the fallback for older clusters to lib/client/compat']
+      : [],
+  );
+});
+
 test('only checksum.ts uses zlib.crc32, which can lose its seed', (t) => {
   assertNoViolations(t, ({ path, folder, code }) =>
     folder !== 'test' && path !== 'lib/util/checksum.ts' && /\bcrc32\(/.test(code)

@@ -1,6 +1,9 @@
 import { OPERATIONS, type OperationName } from '../../protocol/client/operations.ts';
 import { describeValue } from '../../util/describe-value.ts';
 import type { Coordinator } from '../cluster/coordinator.ts';
+import { isUnsetFlag } from '../compat/requests.ts';
+import { TtlWriter } from '../compat/ttl-writer.ts';
+import { isEnabled, type VersionContext } from '../compat/versions.ts';
 import type * as Op from '../operations.ts';
 import type { Platform } from '../platform.ts';
 import {
@@ -18,7 +21,7 @@ import { deleteInParts, rethrowWithRemedy } from './delete-range.ts';
 import { collect, readPages } from './pages.ts';
 import { QueueTxns } from './queue-txns.ts';
 import { readAll } from './read-all.ts';
-import { renameStepTimes, renameTimes, TtlWriter } from './ttl.ts';
+import { renameStepTimes, renameTimes } from './ttl.ts';
 import { type ChangeFunction, createUpdateRequests, Updater } from './update.ts';
 import {
   checkArgument,
@@ -29,8 +32,6 @@ import {
 } from './validate.ts';
 
 const BUILT_IN: RawRequestOptions = { builtIn: true };
-/** Options that older nodes reject even when they are false. */
-const FLAG_OPTIONS = ['reverse', 'keysOnly', 'withTtl'];
 const RAW_OPTIONS = [...REQUEST_OPTIONS, 'builtIn'];
 const IN_PARTS_OPTIONS = ['all', 'atomic', ...REQUEST_OPTIONS];
 const READ_ALL_OPTIONS = ['prefix', 'read', 'atLeast', ...REQUEST_OPTIONS];
@@ -40,6 +41,7 @@ export class Calls {
   readonly queueTxns = new QueueTxns();
   readonly #coordinator: Coordinator;
   readonly #updater: Updater;
+  readonly #cluster: VersionContext;
   readonly #ttlWriter: TtlWriter;
   /** Sends a request of the key-value database whose arguments are already valid. */
   readonly send = (op: string, args: Arguments, options: RequestOptions): Promise<Result> =>
@@ -52,8 +54,8 @@ export class Calls {
   constructor(coordinator: Coordinator, { random }: Platform) {
     this.#updater = new Updater(random);
     this.#coordinator = coordinator;
-    const clusterVersion = (): number => coordinator.clusterVersion;
-    this.#ttlWriter = new TtlWriter({ request: this.send, clusterVersion });
+    this.#cluster = { request: this.send, clusterVersion: () => coordinator.clusterVersion };
+    this.#ttlWriter = new TtlWriter(this.#cluster);
   }
 
   /** Sends one request. `options` may include optional arguments of the operation. */
@@ -124,9 +126,7 @@ export class Calls {
       throw clientError('update', 'BAD_REQUEST', message);
     }
     const deadline = this.deadline('update', options);
-    const isEnabled = this.#coordinator.isEnabled.bind(this.#coordinator);
-    const context = { request: this.send, isEnabled };
-    const requests = createUpdateRequests<Value>(context, key, fields, deadline);
+    const requests = createUpdateRequests<Value>(this.#cluster, key, fields, deadline);
     return await this.#updater.update(key, change, requests, deadline);
   }
 
@@ -137,7 +137,7 @@ export class Calls {
     const query = prepareCall('range', { prefix }, readOptions);
     const deadline = this.deadline('readAll', options);
     const reportsLeases = () =>
-      this.#coordinator.isEnabled('leasesInReads', () => deadline.requestOptions());
+      isEnabled(this.#cluster, 'leasesInReads', () => deadline.requestOptions());
     const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
     return await readAll({ request, reportsLeases }, query);
   }
@@ -191,7 +191,7 @@ function prepareCall(op: OperationName, args: Arguments, options: object): Argum
   if (options === NO_OPTIONS && !('ttlMs' in own)) return own;
   const merged: Record<string, unknown> = { ...own };
   for (const [name, value] of Object.entries(options)) {
-    const isUnset = value === undefined || (value === false && FLAG_OPTIONS.includes(name));
+    const isUnset = value === undefined || isUnsetFlag(name, value);
     // An option that is null must not cancel a positional argument, such as a bound.
     if (isUnset || REQUEST_OPTIONS.includes(name) || (value === null && name in own)) continue;
     merged[name] = value;

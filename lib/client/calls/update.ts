@@ -1,21 +1,16 @@
 import { TIMEOUT_MS_DEFAULT } from '../../protocol/client/request.ts';
-import type { Feature } from '../../raft/membership/cluster-version.ts';
+import { swapWithLease } from '../compat/requests.ts';
+import { isEnabled, type VersionContext } from '../compat/versions.ts';
 import { RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type * as Op from '../operations.ts';
-import type { Arguments, RequestOptions, Result } from '../request.ts';
+import type { Arguments, RequestOptions } from '../request.ts';
 import { tryPack } from './cas-by-value.ts';
 import type { Deadline } from './deadline.ts';
 
 export type ChangeFunction<Value> = (
   value: Value | undefined,
 ) => Value | undefined | Promise<Value | undefined>;
-
-/** The parts of the client that an update uses. */
-export type UpdateContext = {
-  readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
-  readonly isEnabled: (feature: Feature, options: () => RequestOptions) => Promise<boolean>;
-};
 
 /** The requests that one update makes, bound to its key. */
 export type UpdateRequests<Value> = {
@@ -136,14 +131,15 @@ export class Updater {
 
 /** @param fields The arguments for each write. Without a lease or a TTL, the key keeps its own. */
 export function createUpdateRequests<Value>(
-  { request, isEnabled }: UpdateContext,
+  context: VersionContext,
   key: string,
   fields: Arguments,
   deadline: Deadline,
 ): UpdateRequests<Value> {
   const { lease, ttl, ...wireFields } = fields;
   const options = (): RequestOptions => deadline.requestOptions();
-  const send = (op: string, args: Arguments) => request(op, { ...args, ...wireFields }, options());
+  const send = (op: string, args: Arguments) =>
+    context.request(op, { ...args, ...wireFields }, options());
   const cas = async (args: Arguments) => (await send('cas', { key, ...args }))['swapped'] === true;
   return {
     get: () => send('get', { key }) as Promise<Op.GetResult<Value> | Op.MissingKeyResult>,
@@ -151,12 +147,9 @@ export function createUpdateRequests<Value>(
       const expect = current.found ? { rev: current.rev } : { absent: true };
       const keepsLifetime = current.found && lease === undefined && ttl === undefined;
       if (!keepsLifetime) return await cas({ expect, value, lease, ttl });
-      if (await isEnabled('keepLease', options)) return await cas({ expect, value, lease: 'keep' });
-      // Below cluster version 3, only `put` takes a lease, and only by its ID.
-      if (current.lease === undefined) return await cas({ expect, value });
-      const steps = [{ op: 'put', key, value, lease: current.lease }];
-      // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
-      return (await send('txn', { if: [{ key, expect }], then: steps }))['succeeded'] === true;
+      if (await isEnabled(context, 'keepLease', options))
+        return await cas({ expect, value, lease: 'keep' });
+      return await swapWithLease(send, { key, expect, value, lease: current.lease });
     },
   };
 }

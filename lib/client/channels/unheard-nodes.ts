@@ -1,12 +1,9 @@
-import { FEATURES } from '../../raft/membership/cluster-version.ts';
+import { supportsChannels } from '../compat/versions.ts';
 import type { Member } from '../operations.ts';
 import { clientError } from '../request.ts';
 import type { Stall } from '../stalls.ts';
 import { type ChannelContext, canPublish } from './context.ts';
 import type { NodeFeed } from './node-feed.ts';
-
-/** The release that added channels also added this cluster version. */
-const CHANNELS_VERSION = FEATURES.jobKeys;
 
 /**
  * Finds the members that are up, but whose events do not reach this client, as behind a firewall. A
@@ -25,9 +22,9 @@ export class UnheardNodes {
   /** Returns whether a member was unheard at this check and the previous one, and warns if that lasts. */
   check(members: readonly Member[], feeds: readonly NodeFeed[]): boolean {
     const serving = this.#nodes.connected().filter(canPublish);
-    const isUp = ({ id, version }: Member): boolean =>
-      serving.some((node) => node.id === id) ||
-      (Number(version) >= CHANNELS_VERSION && feeds.some(({ peers }) => peers.includes(id)));
+    const isUp = (member: Member): boolean =>
+      serving.some((node) => node.id === member.id) ||
+      (supportsChannels(member) && feeds.some(({ peers }) => peers.includes(member.id)));
     const unheard = members.filter((member) => !isHeard(member, feeds) && isUp(member));
     const lasting = unheard.filter(({ id }) => this.#previous.some((it) => it.id === id));
     this.#previous = unheard;

@@ -1,15 +1,15 @@
 import type { DecodedReply, ErrorReply } from '../../protocol/client/request.ts';
 import { WATCH_STATUS_INTERVAL_MS } from '../../protocol/events.ts';
-import { FEATURES, type Feature, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { ChannelContext } from '../channels/context.ts';
 import { type ClientClock, SOCKET_CLOSE_MS_MAX, sleep, waitAtMost } from '../clock.ts';
 import type { Closure } from '../closure.ts';
+import { mayBeUpgraded } from '../compat/versions.ts';
 import { type ClientErrorReply, RaftmqError } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type { MembersResult, Status } from '../operations.ts';
 import type { ClientSettings, EventsOptions } from '../options.ts';
 import type { Platform } from '../platform.ts';
-import type { Arguments, RequestOptions, Result, SubmitOptions } from '../request.ts';
+import type { Arguments, Result, SubmitOptions } from '../request.ts';
 import { Dispatcher, type DispatcherContext } from '../requests/dispatcher.ts';
 import { backoffMs } from '../retry.ts';
 import { StallReporter } from '../stalls.ts';
@@ -141,23 +141,6 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
     return this.#nodes.clusterVersion;
   }
 
-  /**
-   * Resolves to whether the cluster has enabled `feature`. A lower known version may be out of date,
-   * so a node is asked again. Call it after a request has succeeded.
-   */
-  async isEnabled(feature: Feature, limits: () => RequestOptions): Promise<boolean> {
-    const version = FEATURES[feature];
-    // The oldest releases report no version.
-    if (this.clusterVersion >= version || this.clusterVersion === 0) return this.clusterVersion > 0;
-    const { timeoutMs, signal } = limits();
-    const { clusterVersion = 0 } = (await this.submit(
-      'status',
-      {},
-      { timeoutMs, signal },
-    )) as Status;
-    return clusterVersion >= version;
-  }
-
   /** Keeps the backlog of requests short enough for the renewals of a lease with this TTL. */
   onLeaseRenewed(ttlMs: number): void {
     this.#dispatcher.queue.window.onLeaseRenewed(ttlMs, this.clock.now());
@@ -169,7 +152,7 @@ export class Coordinator implements ConnectionListener, DispatcherContext {
 
   /** Polls a node in the background, unless the newest cluster version is known to be enabled. */
   refreshVersion(): void {
-    const node = this.clusterVersion < NEWEST_VERSION ? this.#nodes.choose() : null;
+    const node = mayBeUpgraded(this.clusterVersion) ? this.#nodes.choose() : null;
     if (node !== null) this.#requestStatus(node);
   }
 

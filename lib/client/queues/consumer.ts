@@ -1,6 +1,7 @@
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { abortable, onAbort } from '../abort.ts';
 import { waitAtMost } from '../clock.ts';
+import { OldClusters } from '../compat/old-clusters.ts';
 import type { RaftmqError } from '../error.ts';
 import { hasCode, isFatal } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
@@ -11,7 +12,6 @@ import type { Stall } from '../stalls.ts';
 import type { TakenJob } from './delivered-job.ts';
 import { Delivery, type DeliveryListener } from './delivery.ts';
 import { type ErrorHandler, ErrorReporter } from './error-reporter.ts';
-import { OldClusters } from './old-clusters.ts';
 import { withoutStack } from './reason.ts';
 import { Settler } from './settler.ts';
 import { StartPacer } from './start-pacer.ts';

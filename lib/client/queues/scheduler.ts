@@ -1,7 +1,5 @@
-import { formatVersionError } from '../../protocol/client/operations.ts';
-import { FEATURES } from '../../raft/membership/cluster-version.ts';
-import { clientErrorReply, RaftmqError } from '../error.ts';
-import { hasCode, isTransient } from '../error-policy.ts';
+import { explainScheduleError } from '../compat/requests.ts';
+import { isTransient } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import { PendingLimits } from '../requests/pending-limits.ts';
 import { backoffMs, retry } from '../retry.ts';
@@ -136,18 +134,9 @@ export class Scheduler {
     try {
       await this.publishers.add(declaration.queue, job);
     } catch (reason) {
-      throw this.#explain(reason);
+      throw explainScheduleError(reason, this.#environment.client.clusterVersion);
     }
     entry.doneUntilMs = tickMs;
     entry.tickMs = nextMs;
-  }
-
-  /** An older node names an argument that it does not know, which the application never passed. */
-  #explain(reason: unknown): unknown {
-    const [version, since] = [this.#environment.client.clusterVersion ?? 0, FEATURES.jobControl];
-    const isUnknown = hasCode(reason, 'BAD_REQUEST') || hasCode(reason, 'UNKNOWN_OP');
-    if (!isUnknown || version === 0 || version >= since) return reason;
-    const message = formatVersionError('a schedule', since, version);
-    return new RaftmqError('schedule', clientErrorReply('BAD_REQUEST', message));
   }
 }

@@ -1,5 +1,6 @@
 import { SHORT_REASON_BYTES } from '../../protocol/client/queue-operations.ts';
 import { sleep } from '../clock.ts';
+import type { OldClusters } from '../compat/old-clusters.ts';
 import { RaftmqError } from '../error.ts';
 import { hasCode, isFatal, isTransient } from '../error-policy.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
@@ -7,7 +8,6 @@ import type { Arguments } from '../request.ts';
 import { backoffMs } from '../retry.ts';
 import type { Stall } from '../stalls.ts';
 import type { ErrorReporter } from './error-reporter.ts';
-import type { OldClusters } from './old-clusters.ts';
 import type { Release } from './outcome.ts';
 import { describeReason } from './reason.ts';
 import { Shortage } from './shortage.ts';

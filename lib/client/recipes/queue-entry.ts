@@ -1,8 +1,7 @@
-import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import { Deadline } from '../calls/deadline.ts';
 import { collect, readPages } from '../calls/pages.ts';
+import { expectSameKey, lacksReverseRanges } from '../compat/requests.ts';
 import { RaftmqError } from '../error.ts';
-import { hasCode } from '../error-policy.ts';
 import type {
   Expect,
   GetResult,
@@ -59,12 +58,9 @@ export class QueueEntry {
     this.key = `${prefix}${lease.id}`;
   }
 
-  /** A condition that holds while this entry's key exists. Older clusters can compare only its rev. */
+  /** A condition that holds while this entry's key exists. */
   get expectation(): Expect {
-    const { clusterVersion = 0 } = this.#context.client;
-    return hasFeature(clusterVersion, 'createdCondition')
-      ? { created: this.fence }
-      : { rev: this.rev };
+    return expectSameKey(this.fence, this.rev, this.#context.client.clusterVersion);
   }
 
   /** Creates the key at the end of the queue. */
@@ -115,7 +111,7 @@ export class QueueEntry {
       for await (const { entries } of pages)
         if (this.#findNewestPredecessor(entries) !== null) return entries;
     } catch (reason) {
-      if (!hasCode(reason, 'BAD_REQUEST')) throw reason;
+      if (!lacksReverseRanges(reason)) throw reason;
     }
     return [];
   }

@@ -11,6 +11,7 @@ import {
   NotMemberError,
   UnsupportedVersionError,
 } from '../../util/errors.ts';
+import type { VersionNegotiation } from '../compat/version-negotiation.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
@@ -26,7 +27,6 @@ import {
 } from './exit-messages.ts';
 import type { MachineMismatch } from './machine-check.ts';
 import { isBackup, isSameSource } from './origin-check.ts';
-import type { VersionNegotiation } from './version-negotiation.ts';
 
 /** After this long without a leader, a node accepts evidence that its own data is stale. */
 const LEADERLESS_TIMEOUT_MS = 5000;

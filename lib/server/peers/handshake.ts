@@ -17,6 +17,7 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import { type LogFields, type Logger, rateLimited } from '../../util/logger.ts';
+import { VersionNegotiation } from '../compat/version-negotiation.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, matchesIncarnation, type NonMemberPeer } from './address-book.ts';
 import { ClusterIdCheck } from './cluster-id-check.ts';
@@ -25,7 +26,6 @@ import { ExitPolicy } from './exit-policy.ts';
 import { FindingsTracker } from './findings-tracker.ts';
 import { MachineCheck } from './machine-check.ts';
 import { MemberInfoUpdater } from './member-info-updater.ts';
-import { VersionNegotiation } from './version-negotiation.ts';
 import { WaitReporter } from './wait-reporter.ts';
 
 /** The values of `reason` in the log event `node.refused`, which are public. */
@@ -335,8 +335,7 @@ export class Handshake {
     const commands = stateMachine.deployment?.commands;
     const report = {
       ...this.#clusterIds.createReport(to),
-      ...(this.#versions.peerSupports(to, 'reportDetails') && { details: this.#machines.details }),
-      ...(commands && this.#versions.peerSupports(to, 'reportCommands') && { commands }),
+      ...this.#versions.selectInfoFields(to, this.#machines.details, commands),
     };
     network.toPeer(link, encodePeerMessage('ClusterInfo', report, to, identity));
   }

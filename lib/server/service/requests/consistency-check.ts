@@ -1,12 +1,11 @@
-import { MachineDigests } from '../../../machine/digests.ts';
-import { isDigest } from '../../../machine/reports.ts';
-import { decodeReply, encodeRequest, type Reply } from '../../../protocol/client/request.ts';
+import { decodeReply, encodeRequest } from '../../../protocol/client/request.ts';
 import { encodeForward, type ForwardReply } from '../../../protocol/peer/envelope.ts';
 import { committedClusterId } from '../../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../../raft/types.ts';
 import { DigestComparer } from '../../../storage/digest-comparer.ts';
-import type { DigestTracker, StateDigest } from '../../../storage/state-machine-hooks.ts';
+import type { StateDigest } from '../../../storage/state-machine-hooks.ts';
+import { readDigests } from '../../compat/digests.ts';
 import { Timer } from '../../timer.ts';
 import type { RequestContext } from './responder.ts';
 
@@ -86,8 +85,8 @@ export class ConsistencyCheck {
       this.#outstanding.delete(internalId);
       const decoded = decodeReply(frame);
       if (typeof decoded !== 'object' || !decoded.reply.ok) continue;
-      const digests = decoded.reply['machineDigests'] ?? decoded.reply['digests'];
-      if (Array.isArray(digests)) this.#compare(from, digests.filter(isDigest));
+      const digests = readDigests(decoded.reply);
+      if (digests) this.#compare(from, digests);
     }
   }
 
@@ -103,15 +102,6 @@ export class ConsistencyCheck {
       else logger.error('machine.nondeterministic', { peer: node, index });
     }
   }
-}
-
-/**
- * Returns the reply to another node's check. Older releases compute the digests of embedded machines
- * differently, so those digests are sent in a field that such a node does not read.
- */
-export function replyToCheck(digests: DigestTracker): Reply {
-  const field = digests instanceof MachineDigests ? 'machineDigests' : 'digests';
-  return { ok: true, [field]: digests.recent };
 }
 
 function selectPeers({ leader, configuration }: RaftStatus, self: NodeId): readonly NodeId[] {

@@ -12,11 +12,11 @@ import { isVoter } from '../../../raft/membership/quorum.ts';
 import { committedClusterId, committedVersion } from '../../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Principal } from '../../../transport/authenticator.ts';
+import { checkVersion } from '../../compat/check-version.ts';
 import type { RaftContext, ServiceContext } from '../../context.ts';
 import { SnapshotTransfers } from '../../snapshots/transfers.ts';
 import { isRouted } from '../reserved-operations.ts';
 import { describeMachineVersions, findMachineVersion, listCustomWrites } from './machine-status.ts';
-import { checkVersion } from './validate.ts';
 
 /**
  * Replies to a query that any node can serve from its own state. Returns null for other operations.

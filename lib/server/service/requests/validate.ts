@@ -7,11 +7,11 @@ import {
 } from '../../../protocol/client/operations.ts';
 import { type ErrorReply, errorReply, type Request } from '../../../protocol/client/request.ts';
 import { needsClusterId } from '../../../raft/membership/cluster-id.ts';
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../../raft/membership/cluster-version.ts';
-import { committedClusterId, committedVersion } from '../../../raft/state/configurations.ts';
+import { committedClusterId } from '../../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../../raft/state/status.ts';
 import type { Principal } from '../../../transport/authenticator.ts';
 import { type Logger, rateLimited } from '../../../util/logger.ts';
+import { checkVersion } from '../../compat/check-version.ts';
 import type { ServiceContext } from '../../context.ts';
 import type { GuardedStateMachine } from '../install-guard.ts';
 import { isRouted } from '../reserved-operations.ts';
@@ -106,46 +106,6 @@ const CLUSTER_ID_PENDING = errorReply(
   'NOT_READY',
   'sessions and leases are unavailable until the cluster ID is assigned; retry shortly',
 );
-
-/**
- * Validates a request against the cluster version. A request that needs a newer version is rejected
- * before it reaches the log, where older binaries would interpret it differently. Only the
- * committed version counts, because an uncommitted configuration may be replaced.
- *
- * A new or just upgraded cluster enables the next version within moments. Unless a member is known
- * to hold it back, the error is therefore `NOT_READY`, which the client retries.
- *
- * @param check validates the request as if the given version were enabled.
- */
-export function checkVersion(
-  status: RaftStatus | null,
-  check: (version: number) => ErrorReply | null,
-): ErrorReply | null {
-  const version = status ? committedVersion(status) : OLDEST_VERSION;
-  const error = check(version);
-  if (error === null || !status) return error;
-  let requiredVersion = version + 1;
-  while (requiredVersion <= NEWEST_VERSION && check(requiredVersion) !== null) requiredVersion += 1;
-  if (requiredVersion > NEWEST_VERSION) return error;
-  const { members } = status.configuration;
-  const olderMember = members.find(
-    (member) => (member.version ?? requiredVersion) < requiredVersion,
-  );
-  if (olderMember) {
-    const hint =
-      `Node ${olderMember.id} supports at most version ${olderMember.version}; ` +
-      'upgrade it, or restart it without the clusterVersion setting';
-    return { ...error, message: `${error.message}. ${hint}` };
-  }
-  const unreported = members.filter((member) => member.version === undefined).map(({ id }) => id);
-  const progress =
-    unreported.length === 0
-      ? 'All nodes support it'
-      : `These nodes have not reported their version yet: ${unreported.join(', ')}`;
-  const message = `${error.message}. ${progress}; retry shortly`;
-  const { requiresVersion = requiredVersion } = error;
-  return { ...errorReply('NOT_READY', message), requiresVersion };
-}
 
 const UNKNOWN_CONNECTION = errorReply(
   'UNAUTHORIZED',

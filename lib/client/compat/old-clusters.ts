@@ -2,9 +2,9 @@ import { FEATURES, hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { RaftmqError } from '../error.ts';
 import { hasCode } from '../error-policy.ts';
 import type { Status } from '../operations.ts';
+import type { Release } from '../queues/outcome.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
 import type { Arguments } from '../request.ts';
-import type { Release } from './outcome.ts';
 
 const NO_ARGUMENTS: Arguments = {};
 

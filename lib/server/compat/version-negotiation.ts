@@ -1,4 +1,9 @@
-import type { Hello, VersionInfo } from '../../protocol/peer/handshake.ts';
+import type {
+  ClusterInfo,
+  Hello,
+  NodeDetails,
+  VersionInfo,
+} from '../../protocol/peer/handshake.ts';
 import {
   type Feature,
   hasFeature,
@@ -57,6 +62,18 @@ export class VersionNegotiation {
   /** Returns true if the connected process behind a node ID has advertised a version with `feature`. */
   peerSupports(id: NodeId, feature: Feature): boolean {
     return hasFeature(this.#peerVersions.get(id) ?? OLDEST_VERSION, feature);
+  }
+
+  /** Returns the optional fields of `ClusterInfo` that a peer can decode. It rejects any others. */
+  selectInfoFields(
+    to: NodeId,
+    details: NodeDetails,
+    commands: Uint8Array | undefined,
+  ): Pick<ClusterInfo, 'details' | 'commands'> {
+    return {
+      ...(this.peerSupports(to, 'reportDetails') && { details }),
+      ...(commands && this.peerSupports(to, 'reportCommands') && { commands }),
+    };
   }
 
   /** Records which handshake messages the process behind a node ID understands. */

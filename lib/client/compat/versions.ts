@@ -1,0 +1,41 @@
+/** Finds out what a cluster and its members support. */
+import {
+  FEATURES,
+  type Feature,
+  hasFeature,
+  NEWEST_VERSION,
+} from '../../raft/membership/cluster-version.ts';
+import type { Member, Status } from '../operations.ts';
+import type { Arguments, RequestOptions, Result } from '../request.ts';
+
+export type VersionContext = {
+  readonly request: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
+  /** The highest cluster version that a node has reported, or 0. */
+  readonly clusterVersion: () => number;
+};
+
+/**
+ * Resolves to whether the cluster has enabled `feature`. A lower known version may be out of date,
+ * so a node is asked again. Call it after a request has succeeded.
+ */
+export async function isEnabled(
+  context: VersionContext,
+  feature: Feature,
+  limits: () => RequestOptions,
+): Promise<boolean> {
+  const known = context.clusterVersion();
+  // The oldest releases report no version.
+  if (hasFeature(known, feature) || known === 0) return known > 0;
+  const { clusterVersion = 0 } = (await context.request('status', {}, limits())) as Status;
+  return hasFeature(clusterVersion, feature);
+}
+
+/** Returns whether a later status could report a version that changes what this client does. */
+export function mayBeUpgraded(clusterVersion: number): boolean {
+  return clusterVersion < NEWEST_VERSION;
+}
+
+/** Channels need no cluster version, but the release that added them also added this one. */
+export function supportsChannels({ version }: Member): boolean {
+  return Number(version) >= FEATURES.jobKeys;
+}

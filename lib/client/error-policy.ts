@@ -2,7 +2,10 @@ import { RaftmqError } from './error.ts';
 
 type Code = RaftmqError['code'];
 
-/** What the client does about an error code. Every decision that depends on a code is made here. */
+/**
+ * What the client does about an error code. Every rule that covers several codes is a flag here. Other
+ * files name a code only to handle the one event that it reports, such as a lease that has expired.
+ */
 export type ErrorPolicy = {
   /**
    * Whether the error can pass.
@@ -31,7 +34,17 @@ export type ErrorPolicy = {
   readonly isFull?: true;
   /** The cluster could not serve the request, so the calls that waited behind it fail too. */
   readonly isOutage?: true;
+  /** No later renewal can succeed, so the lease is given up. */
+  readonly endsLease?: true;
+  /** Another member that leaves at the same time causes it, so a node that leaves tries again. */
+  readonly delaysLeave?: true;
+  /** An older cluster rejects an operation with it, either as unknown or as not yet enabled. */
+  readonly mayNeedUpgrade?: true;
+  /** A node rejects an argument with it that it does not know, or may not use yet. */
+  readonly rejectsNewArgument?: true;
 };
+
+type Flag = Exclude<keyof ErrorPolicy, 'recovery' | 'polls'>;
 
 const RESENT = { recovery: 'transient', isResent: true } as const;
 const UNAVAILABLE = { ...RESENT, avoidsNode: true, polls: 'all' } as const;
@@ -41,8 +54,8 @@ const ERROR_POLICIES: Readonly<Record<Code, ErrorPolicy>> = {
   NOT_LEADER: { ...UNAVAILABLE, expectsElection: true },
   NO_LEADER: { ...UNAVAILABLE, expectsElection: true, isOutage: true },
   SHUTTING_DOWN: { ...UNAVAILABLE, expectsElection: true },
-  NOT_READY: { ...UNAVAILABLE, endsTransfer: true },
-  LEADERSHIP_LOST: { ...RESENT, expectsElection: true, polls: 'all' },
+  NOT_READY: { ...UNAVAILABLE, endsTransfer: true, rejectsNewArgument: true },
+  LEADERSHIP_LOST: { ...RESENT, expectsElection: true, polls: 'all', delaysLeave: true },
   TRANSFERRING: { ...RESENT, expectsElection: true, endsTransfer: true },
   TIMEOUT: { ...RESENT, polls: 'all', isOutage: true },
   BUSY: RESENT,
@@ -54,9 +67,9 @@ const ERROR_POLICIES: Readonly<Record<Code, ErrorPolicy>> = {
 
   NO_SPACE: NO_ROOM,
   QUEUE_FULL: { ...NO_ROOM, isResult: true },
-  LEASE_EXPIRED: { recovery: 'possible', isResult: true },
+  LEASE_EXPIRED: { recovery: 'possible', isResult: true, endsLease: true },
   JOB_LOST: { recovery: 'possible', isResult: true },
-  CONFIG_IN_PROGRESS: { recovery: 'possible' },
+  CONFIG_IN_PROGRESS: { recovery: 'possible', delaysLeave: true },
   NOT_A_MEMBER: { recovery: 'possible' },
   INTERNAL_ERROR: { recovery: 'possible' },
   FAILED: { recovery: 'possible' },
@@ -66,10 +79,15 @@ const ERROR_POLICIES: Readonly<Record<Code, ErrorPolicy>> = {
   OTHER_HISTORY: { recovery: 'fatal', isResent: true, avoidsNode: true, polls: 'node' },
   // The status shows whether the node rejects the whole connection.
   UNAUTHORIZED: { recovery: 'fatal', polls: 'node' },
-  BAD_REQUEST: { recovery: 'fatal', splitsBatch: true },
+  BAD_REQUEST: {
+    recovery: 'fatal',
+    splitsBatch: true,
+    mayNeedUpgrade: true,
+    rejectsNewArgument: true,
+  },
   TOO_LARGE: { recovery: 'fatal', splitsBatch: true },
-  UNKNOWN_OP: { recovery: 'fatal' },
-  CLOSED: { recovery: 'fatal' },
+  UNKNOWN_OP: { recovery: 'fatal', mayNeedUpgrade: true },
+  CLOSED: { recovery: 'fatal', endsLease: true },
 };
 
 /** A newer node may send a code that this client does not know. */
@@ -92,4 +110,8 @@ export function isFatal(reason: unknown): boolean {
 
 export function hasCode(reason: unknown, code: Code): boolean {
   return reason instanceof RaftmqError && reason.code === code;
+}
+
+export function hasPolicy(reason: unknown, flag: Flag): boolean {
+  return reason instanceof RaftmqError && policyOf(reason.code)[flag] === true;
 }

@@ -1,6 +1,6 @@
 import { FEATURES, hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { RaftmqError } from '../error.ts';
-import { hasCode } from '../error-policy.ts';
+import { hasCode, hasPolicy } from '../error-policy.ts';
 import type { Status } from '../operations.ts';
 import type { Release } from '../queues/outcome.ts';
 import type { RecipeEnvironment } from '../recipes/environment.ts';
@@ -70,8 +70,7 @@ export class OldClusters {
   /** During a rolling upgrade, an application starts its workers before the cluster has queues. */
   awaitsQueues(reason: unknown): boolean {
     if (hasFeature(this.#versionAtTake, 'queues')) return false;
-    // An older release does not know the operation, and a newer one rejects it as invalid.
-    if (!hasCode(reason, 'UNKNOWN_OP') && !hasCode(reason, 'BAD_REQUEST')) return false;
+    if (!hasPolicy(reason, 'mayNeedUpgrade')) return false;
     this.#warnOnce('queues', `is waiting for an upgrade: ${(reason as RaftmqError).message}`);
     return true;
   }

@@ -1,8 +1,9 @@
 /** Gives requests a form that older clusters accept, and explains those that have no such form. */
+
 import { formatVersionError } from '../../protocol/client/operations.ts';
 import { FEATURES, hasFeature } from '../../raft/membership/cluster-version.ts';
 import { clientErrorReply, RaftmqError } from '../error.ts';
-import { hasCode } from '../error-policy.ts';
+import { hasCode, hasPolicy } from '../error-policy.ts';
 import type { Expect } from '../operations.ts';
 import type { Arguments, Result } from '../request.ts';
 
@@ -36,7 +37,7 @@ export function lacksReverseRanges(reason: unknown): boolean {
 
 /** An older node names an argument that it does not know, which the application never passed. */
 export function explainScheduleError(reason: unknown, clusterVersion = 0): unknown {
-  const isUnknown = hasCode(reason, 'BAD_REQUEST') || hasCode(reason, 'UNKNOWN_OP');
+  const isUnknown = hasPolicy(reason, 'mayNeedUpgrade');
   if (!isUnknown || clusterVersion === 0 || hasFeature(clusterVersion, 'jobControl')) return reason;
   const message = formatVersionError('a schedule', FEATURES.jobControl, clusterVersion);
   return new RaftmqError('schedule', clientErrorReply('BAD_REQUEST', message));

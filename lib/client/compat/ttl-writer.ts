@@ -2,6 +2,7 @@ import { hasFeature } from '../../raft/membership/cluster-version.ts';
 import type { Deadline } from '../calls/deadline.ts';
 import { encodeValue } from '../calls/validate.ts';
 import { RaftmqError } from '../error.ts';
+import { hasPolicy } from '../error-policy.ts';
 import type * as Op from '../operations.ts';
 import type { Arguments } from '../request.ts';
 import type { VersionContext } from './versions.ts';
@@ -64,9 +65,8 @@ export class TtlWriter {
       this.#isSupported = true;
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
-      // A node does not know the argument, or may not use it yet. After any other error the write
-      // uses a lease, which works at every version.
-      if (reason.code === 'BAD_REQUEST' || reason.code === 'NOT_READY') this.#isSupported = false;
+      // After any other error the write uses a lease, which works at every version.
+      if (hasPolicy(reason, 'rejectsNewArgument')) this.#isSupported = false;
     }
   }
 }

@@ -1,6 +1,7 @@
 import { Deadline } from '../calls/deadline.ts';
 import { type ClientClock, TIMER_MS_MAX } from '../clock.ts';
 import { RaftmqError } from '../error.ts';
+import { hasPolicy } from '../error-policy.ts';
 import type { LeaseResult, RevokeResult } from '../operations.ts';
 import { clientError, type RequestOptions } from '../request.ts';
 
@@ -189,7 +190,7 @@ export class KeepAliveLease {
       this.#sinceRenewal = stopwatch;
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
-      if (reason.code === 'LEASE_EXPIRED' || reason.code === 'CLOSED') this.abandon(reason);
+      if (hasPolicy(reason, 'endsLease')) this.abandon(reason);
     }
     if (!this.signal.aborted) this.#scheduleRenewal(this.#sinceRenewal !== stopwatch);
   }

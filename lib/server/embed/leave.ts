@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.ts';
-import { hasCode } from '../../client/error-policy.ts';
+import { hasPolicy } from '../../client/error-policy.ts';
 import type { NodeControl } from './node-control.ts';
 
 const RETRY_FOR_MS = 10_000;
@@ -16,9 +16,7 @@ export async function removeSelf(id: number, node: NodeControl, client: Client):
     } catch (error) {
       // A removed node stops by itself, sometimes before it can relay the reply.
       if (!node.isMember()) return;
-      // Another node may be leaving at the same time, and that node may be the leader.
-      const isTransient = hasCode(error, 'CONFIG_IN_PROGRESS') || hasCode(error, 'LEADERSHIP_LOST');
-      if (!isTransient || performance.now() > deadline) throw error;
+      if (!hasPolicy(error, 'delaysLeave') || performance.now() > deadline) throw error;
     }
     await sleep(RETRY_DELAY_MS);
   }

@@ -1,8 +1,8 @@
+import { isCanonicallyEqual } from './canonical-order.ts';
 import { isObject, unpack } from './decode.ts';
 import { readHeader } from './header.ts';
 import { Raw } from './raw.ts';
 import { readTimestamp } from './timestamp.ts';
-import { ValueInterner } from './value-interner.ts';
 import { asBuffer } from './walk.ts';
 
 /** Larger values are compared byte by byte, because decoding them would take too long. */
@@ -29,11 +29,7 @@ export type Equality = 'basic' | 'timestamps' | 'canonical';
 export function sameValue(a: Raw, b: Raw, equality: Equality = 'basic'): boolean {
   if (Buffer.compare(a.bytes, b.bytes) === 0) return true;
   if (Math.max(a.bytes.length, b.bytes.length) > COMPARED_BYTES_MAX) return false;
-  if (equality === 'canonical') {
-    const interner = new ValueInterner();
-    const id = interner.intern(a.bytes);
-    return id !== null && id === interner.intern(b.bytes);
-  }
+  if (equality === 'canonical') return isCanonicallyEqual(a.bytes, b.bytes);
   const left = unpack(a.bytes, false);
   const right = unpack(b.bytes, false);
   if (typeof left === 'string' || typeof right === 'string') return false;

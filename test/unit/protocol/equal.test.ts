@@ -3,6 +3,7 @@ import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { sameValue } from '../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import fc from '../../support/fast-check.ts';
+import { ValueInterner } from './value-interner.ts';
 
 const raw = (hex: string): Raw => new Raw(Buffer.from(hex.replaceAll(' ', ''), 'hex'));
 
@@ -115,5 +116,31 @@ test('sameValue agrees with a reference implementation on random nested maps', (
       return sameValue(raw(toHex(a)), raw(toHex(b)), 'canonical') === isEqual(a, b);
     });
   });
+  t.notThrows(() => fc.assert(property, { seed: 4, numRuns: 1000 }));
+});
+
+test('sameValue agrees with earlier releases on maps with keys of every type and encoding', (t) => {
+  const scalars = [
+    ...['00', 'cb8000000000000000', 'ff', 'd0ff', 'ca7fc00000', 'cb7ff8000000000001', 'ca7f800000'],
+    ...['cf8000000000000000', 'c0', 'c2', 'c3', 'a0', 'c400', 'a161', 'c40161', 'd4ff00'],
+    ...['61', '62'].flatMap((byte) => ['d950', 'da0050'].map((head) => head + byte.repeat(80))),
+  ];
+  const pairs = [...Object.values(EQUAL_SINCE_4), ...Object.values(DIFFERENT).slice(0, -1)];
+  const values = [...scalars, ...pairs.flat()];
+  const agrees = (a: string, b: string): boolean => {
+    const interner = new ValueInterner();
+    const expected = interner.intern(raw(a).bytes) === interner.intern(raw(b).bytes);
+    return sameValue(raw(a), raw(b), 'canonical') === expected;
+  };
+  t.deepEqual(
+    values.filter((a) => !values.every((b) => agrees(a, b))),
+    [],
+  );
+  const entry = fc.tuple(fc.constantFrom(...values), fc.constantFrom('00', 'cc00', '01'));
+  const toMap = (entries: string[][]) =>
+    `8${entries.length.toString(16)}${entries.flat().join('')}`;
+  const property = fc.property(fc.array(entry, { minLength: 4, maxLength: 15 }), (entries) =>
+    agrees(toMap(entries), toMap(entries.toSorted())),
+  );
   t.notThrows(() => fc.assert(property, { seed: 4, numRuns: 1000 }));
 });

@@ -1,10 +1,16 @@
-import { type Header, readHeader } from './header.ts';
-import { readTimestamp } from './timestamp.ts';
-import { asBuffer, MESSAGE_DEPTH_MAX, numberAt, valueEnd } from './walk.ts';
+import { type Header, readHeader } from '../../../lib/protocol/msgpack/header.ts';
+import { readTimestamp } from '../../../lib/protocol/msgpack/timestamp.ts';
+import {
+  asBuffer,
+  MESSAGE_DEPTH_MAX,
+  numberAt,
+  valueEnd,
+} from '../../../lib/protocol/msgpack/walk.ts';
 
 /**
  * Assigns IDs to msgpack values so that two values get the same ID exactly if they are equal under
- * the rules of cluster version 4 (see `sameValue`).
+ * the rules of cluster version 4 (see `sameValue`). Earlier releases compare values this way, so
+ * it is the reference for the results of their log entries.
  *
  * An array or map is described by the IDs of its items, not by their content, so each byte is read
  * once at any depth. Map entries are sorted by key ID, which makes the total cost O(n log n).

@@ -1,6 +1,5 @@
-import type { Expectation } from '../protocol/client/operations.ts';
+import type { Expectation, Key } from '../protocol/client/operations.ts';
 import { sameValue } from '../protocol/msgpack/equal.ts';
-import { unreachable } from '../util/assert.ts';
 import { equalityRules } from './applied-version.ts';
 import type { KvDatabase } from './expiry.ts';
 import type { StoredKeyValue } from './tables/keys.ts';
@@ -14,15 +13,20 @@ export function conditionHolds(
   found: Comparable | null,
   expect: Expectation,
 ): boolean {
-  switch (expect.kind) {
-    case 'absent':
-      return found === null;
-    case 'rev':
-    case 'created':
-      return found?.[expect.kind] === expect.rev;
-    case 'value':
-      return found !== null && sameValue(found.value, expect.value, equalityRules(database));
-    default:
-      return unreachable(expect);
-  }
+  if (expect.kind !== 'value') return metadataMatches(found, expect);
+  return found !== null && sameValue(found.value, expect.value, equalityRules(database));
+}
+
+/** Evaluates a condition on a key of the database. Only a condition on the value reads that. */
+export function storedConditionHolds(database: KvDatabase, key: Key, expect: Expectation): boolean {
+  const { state } = database;
+  if (expect.kind === 'value') return conditionHolds(database, state.get(key), expect);
+  return metadataMatches(state.values.metadataOf(key.bytes), expect);
+}
+
+function metadataMatches(
+  found: Omit<Comparable, 'value'> | null,
+  expect: Exclude<Expectation, { kind: 'value' }>,
+): boolean {
+  return expect.kind === 'absent' ? found === null : found?.[expect.kind] === expect.rev;
 }

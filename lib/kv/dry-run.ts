@@ -1,9 +1,9 @@
 import type { Expectation, Key } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
-import { type Comparable, conditionHolds } from './conditions.ts';
+import { type Comparable, conditionHolds, storedConditionHolds } from './conditions.ts';
 import type { KvDatabase } from './expiry.ts';
-import { isInRange, type KeyRange, listKeys, RANGE_KEYS_MAX } from './key-range.ts';
+import { isInBounds, type KeyRange, listKeys, RANGE_KEYS_MAX, toBounds } from './key-range.ts';
 import { expireTooLarge, rangeTooLarge } from './stored-errors.ts';
 
 /**
@@ -37,12 +37,20 @@ export class DryRun {
   }
 
   matches(key: Key, expect: Expectation): boolean {
-    return conditionHolds(this.#database, this.get(key), expect);
+    const written = this.#written.get(key.text);
+    if (written === undefined) return storedConditionHolds(this.#database, key, expect);
+    return conditionHolds(this.#database, written, expect);
+  }
+
+  /** Like `get`, but does not read a stored value. */
+  #getMetadata(key: Key): Omit<Comparable, 'value'> | null {
+    const written = this.#written.get(key.text);
+    return written === undefined ? this.#database.state.values.metadataOf(key.bytes) : written;
   }
 
   put(key: Key, value: Raw): null {
     this.#rev += 1;
-    const created = this.get(key)?.created ?? this.#rev;
+    const created = this.#getMetadata(key)?.created ?? this.#rev;
     this.#written.set(key.text, { value, rev: this.#rev, created });
     this.#putKeys.set(key.text, key);
     return null;
@@ -60,7 +68,7 @@ export class DryRun {
   }
 
   delete(key: Key): null {
-    if (this.get(key)) this.#markDeleted(key.text);
+    if (this.#getMetadata(key)) this.#markDeleted(key.text);
     return null;
   }
 
@@ -88,8 +96,9 @@ export class DryRun {
     const stored = listKeys(this.#database.state, range, this.#rangeKeysLeft);
     if (stored === null) return null;
     const keys = new Set(stored.map(({ key }) => key.toString('utf8')));
+    const bounds = toBounds(range);
     for (const { text, bytes } of this.#putKeys.values())
-      if (isInRange(bytes, range)) keys.add(text);
+      if (isInBounds(bytes, bounds)) keys.add(text);
     this.#rangeKeysLeft -= keys.size;
     if (this.#rangeKeysLeft < 0) return null;
     return [...keys].filter((key) => this.#written.get(key) !== null);

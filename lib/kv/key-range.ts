@@ -1,5 +1,5 @@
 import type { KvState, LiveKey } from './state.ts';
-import type { Lifetime } from './tables/lifetime.ts';
+import { readMetadata } from './tables/keys.ts';
 
 /**
  * The keys from `from` (inclusive) to `to` (exclusive) that start with `prefix`. Null means
@@ -43,15 +43,13 @@ export const MAX_REPLY_BYTES = 1 << 20;
 /** Returns the keys in a range in byte order, or null if there are more than `max`. */
 export function listKeys(state: KvState, range: KeyRange, max: number): readonly LiveKey[] | null {
   const keys: LiveKey[] = [];
-  for (const key of state.values.keys(...toBounds(range))) {
-    // The table has just read this row, so this needs no second lookup.
-    const lifetime = state.values.lifetimeOf(key) as Lifetime;
-    if (keys.push({ key, lifetime }) > max) return null;
-  }
-  return keys;
+  const isComplete = state.values.scan(toBounds(range), ({ key, value }) => {
+    const { lifetime } = readMetadata(value.bytes, value.start);
+    return keys.push({ key: key.toBuffer(), lifetime }) <= max;
+  });
+  return isComplete ? keys : null;
 }
 
-export function isInRange(key: Uint8Array, range: KeyRange): boolean {
-  const [from, to] = toBounds(range);
+export function isInBounds(key: Uint8Array, [from, to]: ReturnType<typeof toBounds>): boolean {
   return (from === null || from.compare(key) <= 0) && (to === null || to.compare(key) > 0);
 }

@@ -4,19 +4,13 @@ import type { Key, ParsedOperation, Step, TxnStep } from '../protocol/client/ope
 import type { ErrorReply } from '../protocol/client/request.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { hasApplied } from './applied-version.ts';
-import { conditionHolds } from './conditions.ts';
+import { storedConditionHolds } from './conditions.ts';
 import { incremented } from './counter.ts';
 import { DryRun } from './dry-run.ts';
 import { expiryTime, type KvDatabase, remainingAt } from './expiry.ts';
 import { listKeys, RANGE_KEYS_MAX } from './key-range.ts';
 import type { QueueStepName } from './queues/dry-run.ts';
-import {
-  executeCount,
-  executeGet,
-  executeRange,
-  type ResultFields,
-  STEP_REPLY_BYTES,
-} from './reads.ts';
+import { executeCount, executeGet, type ResultFields, readStepPage } from './reads.ts';
 import { rangeTooLarge } from './stored-errors.ts';
 import { expiringAt, type Lifetime, PERMANENT } from './tables/lifetime.ts';
 
@@ -66,9 +60,8 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
     execute(database, step) {
       const { key, expect, value } = step;
       const { state, now } = database;
-      const found = state.get(key);
-      const swapped = conditionHolds(database, found, expect);
-      if (!swapped) return { swapped, current: found?.value, rev: state.rev };
+      const swapped = storedConditionHolds(database, key, expect);
+      if (!swapped) return { swapped, current: state.get(key)?.value, rev: state.rev };
       state.put(key, value, requestedLifetime(step, now));
       return { swapped, rev: state.rev };
     },
@@ -111,9 +104,7 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
   },
   range: {
     execute: ({ state }, range) =>
-      range.countOnly
-        ? executeCount(state, range)
-        : executeRange(state, range, STEP_REPLY_BYTES, state.isVersion4),
+      range.countOnly ? executeCount(state, range) : readStepPage(state, range).result,
     predict: (dryRun, range) => (range.countOnly ? dryRun.count(range) : null),
     canFail: ({ countOnly }) => countOnly,
     returns: (range) => (range.countOnly ? null : range),

@@ -1,11 +1,11 @@
 import type { ReadCommand } from '../protocol/client/command.ts';
 import type { Key, ParsedOperation, Step } from '../protocol/client/operations.ts';
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../protocol/client/request.ts';
-import type { Raw } from '../protocol/msgpack/raw.ts';
 import { ChangesRead } from './changes-read.ts';
 import { type KvDatabase, remainingMs } from './expiry.ts';
 import { type KeyRange, MAX_REPLY_BYTES, toBounds } from './key-range.ts';
 import { QUEUE_READ_HANDLERS } from './queues/reads.ts';
+import { type RangePage, readRangePage } from './range-page.ts';
 import type { KvState } from './state.ts';
 import { leaseExpired, rewordForClient } from './stored-errors.ts';
 import type { StoredMetadata } from './tables/keys.ts';
@@ -16,7 +16,7 @@ import { leaseOf } from './tables/lifetime.ts';
 export type ResultFields = { readonly [field: string]: unknown };
 
 /** The limit for a range inside a txn. It is lower because a txn can contain many ranges. */
-export const STEP_REPLY_BYTES = 64 * 1024;
+const STEP_REPLY_BYTES = 64 * 1024;
 
 const READ_HANDLERS: {
   readonly [Name in ReadCommand['op']]: (
@@ -31,7 +31,7 @@ const READ_HANDLERS: {
   range: ({ state }, command) =>
     command.countOnly
       ? executeCount(state, command)
-      : executeRange(state, command, MAX_REPLY_BYTES, true),
+      : readRangePage(state, command, MAX_REPLY_BYTES, true).result,
   changes: ({ state }, command) => new ChangesRead(state, command).finish(),
   'lease.get'(database, { lease: id }) {
     const { leases, rev } = database.state;
@@ -95,52 +95,16 @@ function keyMetadata(
   return lease === 0 ? { rev, created, version } : { rev, created, version, lease };
 }
 
-type RangeEntry = { readonly key: string; readonly value?: Raw } & KeyMetadata;
-/** One page of a range. `more` is true if the range has further keys. */
-export type RangePage = {
-  readonly entries: readonly RangeEntry[];
-  readonly more: boolean;
-  /** The revision at which the range was read. */
-  readonly at: number;
-};
-
-/**
- * With `keysOnly`, a value counts toward the size of a page with this fraction of its bytes. The
- * results of a txn must be the same on all nodes, so changing it requires a new cluster version.
- */
-const SKIPPED_BYTES_RATIO = 64;
-
-/** @param maxBytes The approximate size limit. The first entry is returned whatever its size. */
-export function executeRange(
-  state: KvState,
-  range: Step<'range'>,
-  maxBytes: number,
-  withLease: boolean,
-): RangePage {
-  const { limit, reverse, keysOnly } = range;
-  const bounds = [...toBounds(range), reverse ? 'descending' : 'ascending'] as const;
-  const entries: RangeEntry[] = [];
-  let more = false;
-  let bytes = 0;
-  const { values } = state;
-  for (const found of keysOnly ? values.metadataBetween(...bounds) : values.between(...bounds)) {
-    more = entries.length === limit || bytes >= maxBytes;
-    if (more) break;
-    const key = found.key.toString('utf8');
-    const metadata = keyMetadata(found, withLease);
-    if ('value' in found) {
-      entries.push({ key, value: found.value, ...metadata });
-      bytes += found.key.length + found.value.bytes.length;
-    } else {
-      entries.push({ key, ...metadata });
-      bytes += found.key.length + found.valueBytes / SKIPPED_BYTES_RATIO;
-    }
-  }
-  return { entries, more, at: state.rev };
+/** Reads a range that is a step of a txn. */
+export function readStepPage(state: KvState, range: Step<'range'>): RangePage {
+  return readRangePage(state, range, STEP_REPLY_BYTES, state.isVersion4);
 }
 
 export function executeCount(state: KvState, range: KeyRange): ResultFields {
   let count = 0;
-  for (const _ of state.values.keys(...toBounds(range))) count += 1;
+  state.values.scan(toBounds(range), () => {
+    count += 1;
+    return true;
+  });
   return { count, at: state.rev };
 }

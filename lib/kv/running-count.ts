@@ -28,14 +28,15 @@ export class RunningCount {
   /** Visits the next keys. Returns the count if they were the last ones, and otherwise null. */
   step(): number | null {
     const end = this.#count + COUNT_STEP_KEYS;
-    for (const key of this.#state.values.keys(this.#next ?? this.#from, this.#to)) {
+    const isComplete = this.#state.values.scan([this.#next ?? this.#from, this.#to], ({ key }) => {
       if (this.#count === end) {
-        this.#next = key;
-        return null;
+        this.#next = key.toBuffer();
+        return false;
       }
       this.#count += 1;
-    }
-    return this.#count;
+      return true;
+    });
+    return isComplete ? this.#count : null;
   }
 
   close(): void {

@@ -69,6 +69,7 @@ export class KvState implements FastPath {
   /** Returns the log time at which a key expires with its TTL or its lease, or null if it has neither. */
   findExpiry(key: Key): number | null {
     const lifetime = this.values.lifetimeOf(key.bytes) ?? PERMANENT;
+    if (lifetime === PERMANENT) return null;
     return expiryOf(lifetime) ?? this.leases.find(lifetime)?.expiresAt ?? null;
   }
 
@@ -106,12 +107,14 @@ export class KvState implements FastPath {
     return true;
   }
 
-  /** Deletes the keys in order. Each deletion is a separate change. */
+  /** Deletes all keys of a range, which `listKeys` has returned. Each deletion is a separate change. */
   deleteAll(keys: readonly LiveKey[]): void {
     for (const { key, lifetime } of keys) {
       this.#release(key, lifetime);
       this.#remove(toKey(key));
     }
+    const [first, last] = [keys[0], keys.at(-1)];
+    if (first && last) this.values.emptySpans.add(first.key, last.key);
   }
 
   /** Deletes up to `max` keys whose TTL has ended, earliest first. */
@@ -128,6 +131,7 @@ export class KvState implements FastPath {
   drainChanges(): readonly Change[] {
     const changes = this.#changes;
     this.#changes = [];
+    this.values.emptySpans.clear();
     return changes;
   }
 

@@ -1,13 +1,14 @@
 import type { WriteCommand } from '../protocol/client/command.ts';
 import type { Key, ParsedOperation, Step, TxnStep } from '../protocol/client/operations.ts';
 import type { ErrorReply } from '../protocol/client/request.ts';
-import { conditionHolds } from './conditions.ts';
+import { storedConditionHolds } from './conditions.ts';
 import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
 import { findKeyStep, findStepError, KEY_STEPS, type KeyStepName } from './key-steps.ts';
 import { onLeaseEnded } from './queues/cleanup.ts';
 import { findQueueStepError } from './queues/dry-run.ts';
 import { QUEUE_WRITE_HANDLERS } from './queues/writes.ts';
-import { executeRange, type ResultFields, STEP_REPLY_BYTES } from './reads.ts';
+import type { RangePage } from './range-page.ts';
+import { type ResultFields, readStepPage } from './reads.ts';
 import type { KvState } from './state.ts';
 import { leaseExpired, leaseFull, sessionExpired, txnReplyTooLarge } from './stored-errors.ts';
 import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
@@ -103,16 +104,22 @@ function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultField
   const { state } = database;
   const conditions = command.if ?? [];
   const succeeded = conditions.every(({ key, expect }) =>
-    conditionHolds(database, state.get(key), expect),
+    storedConditionHolds(database, key, expect),
   );
   const steps = (succeeded ? command.then : command.else) ?? [];
-  if (isReplyTooLarge(state, steps)) return txnReplyTooLarge(TXN_REPLY_BYTES);
+  const pages = readPagesWithinLimit(state, steps);
+  if (pages === null) return txnReplyTooLarge(TXN_REPLY_BYTES);
   const error =
     checkLeases(state, steps) ??
     findQueueStepError(database, steps) ??
     findStepError(database, steps);
   if (error) return error;
-  return { succeeded, results: steps.map((step) => dispatch(database, step, 0)), rev: state.rev };
+  const results = steps.map((step) => {
+    const page = pages.get(step)?.result;
+    // After a write, the range has to be read again.
+    return page?.at === state.rev ? page : dispatch(database, step, 0);
+  });
+  return { succeeded, results, rev: state.rev };
 }
 
 /**
@@ -146,20 +153,24 @@ function checkLeases(
  */
 const TXN_REPLY_BYTES = 1 << 20;
 
+type StepPages = ReadonlyMap<TxnStep, RangePage>;
+const NO_PAGES: StepPages = new Map();
+
 /**
- * Whether `steps` could produce an oversized reply. Without this check, a 2 KB request could read a
- * 1 MiB value 128 times. It runs before any write, so that a rejected txn has no effect.
+ * Returns null if `steps` could produce an oversized reply, and otherwise the ranges that it has read
+ * to find that out. Without this check, a 2 KB request could read a 1 MiB value 128 times. It runs
+ * before any write, so that a rejected txn has no effect.
  *
  * The estimate is an upper bound: a value that the txn writes counts for every step that could read
  * it.
  */
-function isReplyTooLarge(state: KvState, steps: readonly TxnStep[]): boolean {
+function readPagesWithinLimit(state: KvState, steps: readonly TxnStep[]): StepPages | null {
   const sources: (Key | Step<'range'>)[] = [];
   for (const step of steps) {
     const source = findKeyStep(step)?.returns(step);
     if (source) sources.push(source);
   }
-  if (sources.length < 2) return false;
+  if (sources.length < 2) return NO_PAGES;
   const written = new Map<string, number>();
   let writtenBytes = 0;
   for (const step of steps) {
@@ -168,20 +179,18 @@ function isReplyTooLarge(state: KvState, steps: readonly TxnStep[]): boolean {
     written.set(step.key.text, Math.max(bytes, written.get(step.key.text) ?? 0));
     writtenBytes += bytes;
   }
+  const pages = new Map<TxnStep, RangePage>();
   let bytes = 0;
   for (const source of sources) {
     if ('text' in source) {
-      const before = state.get(source)?.value.bytes.length ?? 0;
+      const before = state.values.valueBytesOf(source.bytes);
       bytes += Math.max(before, written.get(source.text) ?? 0);
-    } else bytes += rangeBytes(state, source) + writtenBytes;
-    if (bytes > TXN_REPLY_BYTES) return true;
+    } else {
+      const page = readStepPage(state, source);
+      pages.set(source, page);
+      bytes += page.size + writtenBytes;
+    }
+    if (bytes > TXN_REPLY_BYTES) return null;
   }
-  return false;
-}
-
-function rangeBytes(state: KvState, step: Step<'range'>): number {
-  const { entries } = executeRange(state, step, STEP_REPLY_BYTES, false);
-  let bytes = 0;
-  for (const { key, value } of entries) bytes += key.length + (value?.bytes.length ?? 0);
-  return bytes;
+  return pages;
 }

@@ -30,6 +30,13 @@ export class ByteSlice {
     return Buffer.from(buffer, byteOffset + this.start, this.length);
   }
 
+  /** Returns a copy that the caller may keep. */
+  toBuffer(): Buffer {
+    const copy = Buffer.allocUnsafe(this.length);
+    this.copy(copy, 0);
+    return copy;
+  }
+
   /** Copies the slice and returns the end offset in `target`. */
   copy(target: Uint8Array, offset: number): number {
     return copyBytes(this.bytes, this.start, this.end, target, offset);
@@ -74,6 +81,11 @@ export function compareKeys(a: Uint8Array, b: Uint8Array): number {
     if (difference !== 0) return difference;
   }
   return a.length - b.length;
+}
+
+/** Returns the smallest key that is greater than `key`, which is `key` and a zero byte. */
+export function successorOf(key: Uint8Array): Buffer {
+  return Buffer.concat([key], key.length + 1);
 }
 
 /** Up to this length, copying byte by byte is faster than creating a view. */

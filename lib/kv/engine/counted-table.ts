@@ -1,5 +1,6 @@
 import type { ByteSlice } from './byte-slice.ts';
-import type { RangeBounds, Row, RowUpdate, Table, ValueHead } from './store.ts';
+import { scanTable } from './scan.ts';
+import type { RangeBounds, Row, RowUpdate, RowVisitor, Table, ValueHead } from './store.ts';
 
 /** The initial count pauses after this many rows. */
 const STEP_ROWS = 1024;
@@ -82,6 +83,10 @@ export class CountedTable implements Table {
 
   rows(...bounds: RangeBounds): Iterable<Row> {
     return this.#table.rows(...bounds);
+  }
+
+  scan(bounds: RangeBounds, visit: RowVisitor): boolean {
+    return scanTable(this.#table, bounds, visit);
   }
 
   keys(...bounds: RangeBounds): Iterable<Buffer> {

@@ -4,7 +4,7 @@ import { type ByteSlice, copyBytes, hashKey } from './byte-slice.ts';
 import { HashIndex, NO_ROW } from './hash-index.ts';
 import { BLOCK, CAPACITY, EPOCH, KEY_BYTES, OFFSET, RowFields, VALUE_BYTES } from './row-fields.ts';
 import { SortedIndex } from './sorted-index.ts';
-import { type DraftMerger, KEY_BYTES_MAX, type RowUpdate } from './store.ts';
+import { type DraftMerger, KEY_BYTES_MAX, type RowUpdate, type ScannedRow } from './store.ts';
 
 const TOMBSTONE = -1;
 const FLUSHED = 0;
@@ -124,6 +124,16 @@ export class Memtable {
   keyOf(row: number): Buffer {
     const at = this.#fields.get(row, OFFSET);
     return this.#blockOf(row).subarray(at, at + this.keyBytes(row));
+  }
+
+  /** Points `target` at a row, without creating views. */
+  locate(row: number, target: ScannedRow): void {
+    const block = this.#blockOf(row);
+    const at = this.#fields.get(row, OFFSET);
+    const valueAt = at + this.keyBytes(row);
+    target.valueBytes = this.valueBytes(row);
+    target.key.set(block, at, valueAt);
+    target.value.set(block, valueAt, valueAt + target.valueBytes);
   }
 
   keyBytes(row: number): number {

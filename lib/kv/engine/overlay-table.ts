@@ -3,12 +3,15 @@ import type { Arena } from './arena.ts';
 import { type ByteSlice, compareKeys } from './byte-slice.ts';
 import { NO_ROW } from './hash-index.ts';
 import { checkKeyLength, type Memtable } from './memtable.ts';
+import { MemtableMerge } from './memtable-merge.ts';
+import { scanTable } from './scan.ts';
 import {
   type DraftMerger,
   headOf,
   type RangeBounds,
   type Row,
   type RowUpdate,
+  type RowVisitor,
   readRows,
   type Table,
   type ValueHead,
@@ -114,6 +117,18 @@ export abstract class OverlayTable implements Table {
       (keys, layer) => (layer.size === 0 ? keys : merge(keys, layer, bounds)),
       this.backing.keys(...bounds),
     );
+  }
+
+  scan(bounds: RangeBounds, visit: RowVisitor): boolean {
+    return this.#scanFrom(0, bounds, visit);
+  }
+
+  #scanFrom(depth: number, bounds: RangeBounds, visit: RowVisitor): boolean {
+    const layer = this.layers[depth];
+    if (!layer) return scanTable(this.backing, bounds, visit);
+    if (layer.size === 0) return this.#scanFrom(depth + 1, bounds, visit);
+    const merged = new MemtableMerge(layer, this.drafts, bounds, visit);
+    return this.#scanFrom(depth + 1, bounds, merged.visitLower) && merged.finish();
   }
 
   protected countWrite(bytes: number): void {

@@ -80,7 +80,28 @@ export interface Table {
 
   /** Like `rows`, but does not read the values. */
   keys(...bounds: RangeBounds): Iterable<Buffer>;
+
+  /**
+   * Like `rows`, but copies nothing, which makes a long scan several times faster. Returns false if
+   * `visit` has ended the scan. Call it through `scanTable`.
+   */
+  scan?(bounds: RangeBounds, visit: RowVisitor): boolean;
 }
+
+/** A row that is valid only while it is visited. */
+export type ScannedRow = {
+  readonly key: ByteSlice;
+  /** The whole value, or at least the first PEEK_BYTES of a long one. */
+  readonly value: ByteSlice;
+  /** The length of the whole value. */
+  valueBytes: number;
+};
+
+/**
+ * Returns whether the scan continues. It may use the store only to `get` a row whose value is
+ * incomplete, which invalidates `row.value`.
+ */
+export type RowVisitor = (row: ScannedRow) => boolean;
 
 export interface RowUpdate {
   /** Whether the new value may be a draft (see `DraftMerger`). */

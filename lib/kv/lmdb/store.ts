@@ -7,6 +7,7 @@ import { copyFile, type OlderFormat } from './compacting-copy.ts';
 import { corruptionError, isSpuriousBadTxn, translateLmdbError } from './errors.ts';
 import { extendFile, findHeaderError } from './file-checks.ts';
 import { headsName, parseTableName, storedName } from './row-checksum.ts';
+import { RowReader } from './row-reader.ts';
 import { type LmdbDatabase, LmdbTable, type TableDatabases } from './table.ts';
 
 /** Disables LMDB's encoders, so that keys and values are raw bytes. */
@@ -117,7 +118,8 @@ export class LmdbStore implements Tables {
   #openDatabases(name: string): TableDatabases {
     const rows = this.#openDatabase(storedName(name));
     const heads = this.#openDatabase(storedName(headsName(name)));
-    return { rows, heads, hasHeads: (heads.getStats() as TableStats).entryCount > 0 };
+    const hasHeads = (heads.getStats() as TableStats).entryCount > 0;
+    return { rows, reader: new RowReader(rows), heads, hasHeads };
   }
 
   #openDatabase(name: string): LmdbDatabase {

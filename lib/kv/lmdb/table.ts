@@ -1,22 +1,27 @@
 import type { Database, RangeOptions } from 'lmdb';
-import { type ByteSlice, compareKeys } from '../engine/byte-slice.ts';
+import { ByteSlice, compareKeys, compareSlices, successorOf } from '../engine/byte-slice.ts';
+import { scanByKeys } from '../engine/scan.ts';
 import {
   headOf,
   PEEK_BYTES,
   type RangeBounds,
   type Row,
   type RowUpdate,
+  type RowVisitor,
   readRows,
+  type ScannedRow,
   type Table,
   updateByCopy,
   type ValueHead,
 } from '../engine/store.ts';
 import { CHECKSUM_BYTES, isIntact, withChecksum } from './row-checksum.ts';
+import type { RowReader } from './row-reader.ts';
 
 export type LmdbDatabase = Database<Buffer, Buffer>;
 
 export type TableDatabases = {
   readonly rows: LmdbDatabase;
+  readonly reader: RowReader;
   /** For each long value: its first PEEK_BYTES, and its length as a u32. */
   readonly heads: LmdbDatabase;
   /** False only if `heads` is empty. */
@@ -31,6 +36,8 @@ export type TableContext = {
 };
 
 const LONG_VALUE_BYTES = 4096;
+/** A cursor copies each value, so a scan continues without values after this much of long ones. */
+const SCANNED_LONG_BYTES_MAX = 256 << 10;
 const EMPTY = Buffer.alloc(0);
 
 /**
@@ -110,6 +117,72 @@ export class LmdbTable implements Table {
     }
   }
 
+  /**
+   * Like `keys`, but searches only for the first row and the last one that it reads. The rows between
+   * them must be intact and in order.
+   */
+  scan([from, to, order = 'ascending']: RangeBounds, visit: RowVisitor): boolean {
+    if (to?.length === 0) return true;
+    const isDescending = order === 'descending';
+    const start = (isDescending ? to : from) ?? EMPTY;
+    const end = isDescending ? from : to;
+    let result: boolean | Buffer;
+    try {
+      if (start.length > 0) this.#verifyNeighbor(start, !isDescending);
+      result = this.#scanCursor(start, end && new ByteSlice(end), isDescending, visit);
+    } catch (error) {
+      throw this.#context.translateError(error);
+    }
+    if (typeof result === 'boolean') return result;
+    if (isDescending) return scanByKeys(this, [from, result, order], visit);
+    return scanByKeys(this, [successorOf(result), to], visit);
+  }
+
+  /** Returns the result of the scan, or the last visited key if the values are too long. */
+  #scanCursor(
+    start: Uint8Array,
+    end: ByteSlice | null,
+    isDescending: boolean,
+    visit: RowVisitor,
+  ): boolean | Buffer {
+    const { database, row, previousKey } = this.databases.reader;
+    const sign = isDescending ? -1 : 1;
+    let first: Buffer | null = null;
+    let longBytes = 0;
+    let continues = true;
+    for (const _ of database.getRange(toRangeOptions(start, isDescending))) {
+      this.#verifyScanned(row);
+      if (first === null) {
+        first = row.key.toBuffer();
+        if (start.length > 0) this.#checkSide(first, start, isDescending);
+      } else if (sign * compareSlices(row.key, previousKey) <= 0) {
+        throw this.#context.damaged('keys out of order');
+      }
+      if (end && compareSlices(row.key, end) < 0 === isDescending) break;
+      if (row.valueBytes >= LONG_VALUE_BYTES) longBytes += row.valueBytes;
+      continues = visit(row);
+      if (!continues || longBytes > SCANNED_LONG_BYTES_MAX) break;
+    }
+    if (first === null) return true;
+    const last = row.key.toBuffer();
+    this.#verifyFound(first);
+    this.#verifyFound(last);
+    return continues && longBytes > SCANNED_LONG_BYTES_MAX ? last : continues;
+  }
+
+  /** Verifies a row and removes its checksum. A long value is replaced by its stored head. */
+  #verifyScanned(row: ScannedRow): void {
+    const { key, value } = row;
+    if (value.end - CHECKSUM_BYTES >= LONG_VALUE_BYTES) {
+      const { head, length } = this.#verifyFound(key.view);
+      value.set(head);
+      row.valueBytes = length;
+    } else if (isIntact(key.bytes, key.start, key.end, value.bytes, 0, value.end)) {
+      value.end -= CHECKSUM_BYTES;
+      row.valueBytes = value.end;
+    } else throw this.#context.damaged('a row that does not match its checksum');
+  }
+
   /** Verifies the last row below `key`, or the first one that is not below it. */
   #verifyNeighbor(key: Uint8Array, isBelow: boolean): void {
     try {
@@ -128,10 +201,7 @@ export class LmdbTable implements Table {
 
   /** Iterates over the keys from `start` on, or over those below it. An empty key is unbounded. */
   #openCursor(start: Uint8Array, isDescending: boolean): Iterable<Buffer> {
-    const options: RangeOptions = isDescending
-      ? { reverse: true, start, end: EMPTY, exclusiveStart: true }
-      : { start };
-    return this.databases.rows.getKeys(options);
+    return this.databases.rows.getKeys(toRangeOptions(start, isDescending));
   }
 
   /** Verifies the row of a key that a cursor has returned. */
@@ -172,6 +242,10 @@ export class LmdbTable implements Table {
       throw this.#context.translateError(error);
     }
   }
+}
+
+function toRangeOptions(start: Uint8Array, isDescending: boolean): RangeOptions {
+  return isDescending ? { reverse: true, start, end: EMPTY, exclusiveStart: true } : { start };
 }
 
 function encodeHead(value: Uint8Array): Buffer {

@@ -1,21 +1,22 @@
 import type { FastGetResult } from '../../protocol/client/fast-reply.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
-import { ByteSlice } from '../engine/byte-slice.ts';
+import { ByteSlice, copyBytes, successorOf } from '../engine/byte-slice.ts';
+import { scanTable } from '../engine/scan.ts';
 import type {
   DraftMerger,
   RangeBounds,
   Row,
   RowUpdate,
+  RowVisitor,
+  ScannedRow,
   Table,
-  ValueHead,
 } from '../engine/store.ts';
 import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
+import { EmptySpans } from './empty-spans.ts';
 import { type Lifetime, leaseOf } from './lifetime.ts';
 
 /** The current value and metadata of a key. */
 export type StoredKeyValue = StoredMetadata & { readonly value: Raw };
-
-type KeyMetadataRow = StoredMetadata & { readonly key: Buffer; readonly valueBytes: number };
 
 export type StoredMetadata = {
   /** The revision of the last write. */
@@ -34,6 +35,7 @@ export type StoredMetadata = {
  *            24  the client's value, as raw MessagePack
  */
 export class KeyTable {
+  readonly emptySpans = new EmptySpans();
   readonly #table: Table;
   readonly #update = new KeyRowUpdate();
 
@@ -61,6 +63,18 @@ export class KeyTable {
     return true;
   }
 
+  /** Like `get`, but does not read the value. */
+  metadataOf(key: Uint8Array): StoredMetadata | null {
+    const row = this.#table.peek(key)?.head ?? this.#table.get(key);
+    return row && readMetadata(row, 0);
+  }
+
+  /** Returns the size of a value without reading it, or 0 if the key does not exist. */
+  valueBytesOf(key: Uint8Array): number {
+    const row = this.#table.peek(key) ?? this.#table.get(key);
+    return row ? row.length - VALUE_AT : 0;
+  }
+
   /** Returns null if the key does not exist. */
   lifetimeOf(key: Uint8Array): Lifetime | null {
     // Only `get` proves that a key is absent.
@@ -82,6 +96,7 @@ export class KeyTable {
     lifetime: Lifetime | 'keep',
     mayDraft = false,
   ): Lifetime {
+    if (this.emptySpans.size > 0) this.emptySpans.exclude(key.toBuffer());
     this.#update.mayDraft = mayDraft;
     this.#update.value = value;
     this.#update.rev = rev;
@@ -104,12 +119,18 @@ export class KeyTable {
     for (const { key, value } of this.#table.rows(...bounds)) yield { key, ...readRow(value) };
   }
 
-  /** Like `between`, but yields the size of each value instead of reading it. */
-  *metadataBetween(...bounds: RangeBounds): Iterable<KeyMetadataRow> {
-    for (const key of this.#table.keys(...bounds)) {
-      const { head, length } = this.#table.peek(key) as ValueHead;
-      yield { key, valueBytes: length - VALUE_AT, ...readMetadata(head) };
-    }
+  /** See `Table.scan`. `readMetadata` and `copyValue` decode the rows. */
+  scan(bounds: RangeBounds, visit: RowVisitor): boolean {
+    return this.emptySpans
+      .subtractFrom(bounds)
+      .every((part) => scanTable(this.#table, part, visit));
+  }
+
+  /** Copies the client's value of a row, and returns its end in `target`. It invalidates the row. */
+  copyValue({ key, value, valueBytes }: ScannedRow, target: Buffer, at: number): number {
+    if (value.length === valueBytes)
+      return copyBytes(value.bytes, value.start + VALUE_AT, value.end, target, at);
+    return copyBytes(this.#table.get(key.view) as Buffer, VALUE_AT, valueBytes, target, at);
   }
 
   /** Yields the keys within `bounds`. */
@@ -124,12 +145,9 @@ export class KeyTable {
 
   /** Returns the rows after `key`, which need not exist. An empty key returns all rows. */
   after(key: Buffer): Iterable<Row> {
-    return this.#table.rows(key.length === 0 ? null : Buffer.concat([key, ZERO_BYTE]), null);
+    return this.#table.rows(key.length === 0 ? null : successorOf(key), null);
   }
 }
-
-/** Appending this to a key gives the smallest greater key. */
-const ZERO_BYTE = Buffer.alloc(1);
 
 const CREATED_AT = U48_BYTES;
 const VERSION_AT = 2 * U48_BYTES;
@@ -184,15 +202,15 @@ class KeyRowUpdate implements RowUpdate {
 }
 
 function readRow(row: Buffer): StoredKeyValue {
-  const { rev, created, version, lifetime } = readMetadata(row);
+  const { rev, created, version, lifetime } = readMetadata(row, 0);
   return { value: new Raw(row.subarray(VALUE_AT)), rev, created, version, lifetime };
 }
 
-function readMetadata(row: Buffer): StoredMetadata {
+export function readMetadata(row: Uint8Array, at: number): StoredMetadata {
   return {
-    rev: readU48BE(row, 0),
-    created: readU48BE(row, CREATED_AT),
-    version: readU48BE(row, VERSION_AT),
-    lifetime: readU48BE(row, LIFETIME_AT),
+    rev: readU48BE(row, at),
+    created: readU48BE(row, at + CREATED_AT),
+    version: readU48BE(row, at + VERSION_AT),
+    lifetime: readU48BE(row, at + LIFETIME_AT),
   };
 }

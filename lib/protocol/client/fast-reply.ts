@@ -182,7 +182,7 @@ function writeBytes(chunk: Buffer, at: number, bytes: Buffer): number {
  * Writes an unsigned integer and returns the end offset. A value above 32 bits is written as
  * float64, which every client can read (see `packPortable`).
  */
-function writeUint(chunk: Buffer, at: number, value: number): number {
+export function writeUint(chunk: Buffer, at: number, value: number): number {
   if (value < 0x80) {
     chunk[at] = value;
     return at + 1;

@@ -12,12 +12,14 @@ import {
   apply,
   createMemoryStateMachine,
   decodeAsClient,
+  enableVersion,
   enableVersion4,
   entriesAfter,
   LIMITS,
   put,
   read,
   request,
+  txn,
 } from '../../unit/kv/state-machine-fixture.ts';
 
 /** Tests that the work of one task depends on neither history nor size. They count operations. */
@@ -218,6 +220,37 @@ test('listing, counting and deleting keys does not read their values', (t) => {
   t.true(backing.bytesRead < 1000, `${backing.bytesRead} bytes`);
 });
 
+test('conditions on revisions and the dry run of a txn do not read values', (t) => {
+  const backing = new CountingTables();
+  const machine = enableVersion(openKvStateMachine(new WriteBackStore(backing), LIMITS), 7);
+  apply(machine, ...['a', 'b'].map((key) => put(key, 'v'.repeat(600_000))));
+  backing.bytesRead = 0;
+  const conditions = [{ rev: 1 }, { created: 1 }].map((expect) => ({ key: 'a', expect }));
+  const steps = [
+    { op: 'cas', key: 'a', expect: { rev: 1 }, value: 0 },
+    { op: 'delete', key: 'b' },
+    { op: 'increment', key: 'c' },
+    { op: 'get', key: 'c' },
+  ];
+  t.like(apply(machine, txn(conditions, steps)), [{ succeeded: true, rev: 5 }]);
+  t.true(backing.bytesRead < 1000, `${backing.bytesRead} bytes`);
+});
+
+test('a txn scans each range once, and skips the keys that it has deleted', async (t) => {
+  const backing = new CountingTables();
+  const store = new WriteBackStore(backing);
+  const machine = enableVersion4(openKvStateMachine(store, LIMITS));
+  apply(machine, ...Array.from({ length: 200 }, (_, i) => put(`${keyOf(i)}`, i)));
+  await store.flush(setImmediate);
+  const ranges = Array.from({ length: 10 }, () => ({ op: 'range', limit: 4 }));
+  backing.keysScanned = 0;
+  apply(machine, txn([], ranges));
+  t.is(backing.keysScanned, 10 * 5);
+  backing.keysScanned = 0;
+  t.like(apply(machine, txn([], [{ op: 'delete.range', prefix: 'k' }, ...ranges])), [{ rev: 400 }]);
+  t.true(backing.keysScanned <= 2 * 200 + 10 * 5, `${backing.keysScanned} keys`);
+});
+
 test('a range waits until the tombstones of a large delete are flushed', async (t) => {
   const backing = new CountingTables();
   const store = new WriteBackStore(backing, STORE_LIMITS, null, setImmediate);
@@ -230,7 +263,7 @@ test('a range waits until the tombstones of a large delete are flushed', async (
   backing.keysScanned = 0;
   let step = steps?.next();
   for (; step?.done === false; step = steps?.next()) await setImmediate();
-  t.like(step?.value, { entries: [{ key: `${keyOf(1999)}` }] });
+  t.like(decodeAsClient(step?.value ?? null), { entries: [{ key: `${keyOf(1999)}` }] });
   t.true(backing.keysScanned <= 2 * ROWS, `${backing.keysScanned} keys`);
   t.truthy(machine.applyPausedUntil, 'the read comes before the next write');
 });

@@ -104,6 +104,8 @@ const USES: Record<string, readonly [string, number, (machine: Database) => unkn
   'a get of a key that grew': ['row/1150', 64, (m) => read(m, { op: 'get', key: 'row/1150' })],
   'a get of a key that shrank': ['row/1150', 32, (m) => read(m, { op: 'get', key: 'row/1150' })],
   'a delete of a damaged key': ['row/1150', 64, (m) => apply(m, { op: 'delete', key: 'row/1150' })],
+  'a range over a damaged value': ['value 150;', 1, (m) => read(m, { op: 'range' })],
+  'a range over a damaged long value': ['end of long', 1, (m) => read(m, { op: 'range' })],
   'a range that a damaged key has left at its start': [
     'row/1150',
     32,

@@ -5,7 +5,8 @@ import type { Table, Tables } from '../../../lib/kv/engine/store.ts';
 import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
 import type { ResultFields } from '../../../lib/kv/reads.ts';
 import { type KvStateMachine, openKvStateMachine } from '../../../lib/kv/state-machine.ts';
-import { encodeReply } from '../../../lib/protocol/client/request.ts';
+import { type DecodedReply, encodeReply } from '../../../lib/protocol/client/request.ts';
+import { decodeRepliesWithRawValues } from '../../../lib/protocol/client/stored-value.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
@@ -321,7 +322,11 @@ for (const [storeName, make] of [
       raws.map(([name]) => ({ op: 'cas', key: name, expect: { absent: true }, value: 0 })),
     );
     const failed = machine.apply(cas).map(({ reply }) => reply as ResultFields | null);
-    const ranged = listField(machine.read(request({ op: 'range' })), 'entries');
+    const page = encodeReply(1, machine.read(request({ op: 'range' })));
+    const ranged = listField(
+      (decodeRepliesWithRawValues(page)[0] as DecodedReply).reply,
+      'entries',
+    );
     const changed = listField(machine.read(request({ op: 'changes', since: 0 })), 'changes');
     raws.forEach(([name, bytes], i) => {
       const read = machine.read(request({ op: 'get', key: name })) as ResultFields;

@@ -26,6 +26,7 @@ import { type SnapshotEvent, snapshotPeerFields } from '../../snapshots/events.t
 import type { StatusChange } from '../../status-change.ts';
 import type { TurnFilter } from '../../turn-filter.ts';
 import { buildMembersReply } from '../requests/local-queries.ts';
+import { EventPacer } from './event-pacer.ts';
 import { ProgressPublisher } from './progress-publisher.ts';
 
 /** The minimum interval between two `raft.commit` events. */
@@ -50,20 +51,28 @@ export class EventPublisher {
   #publishedCommit = 0;
   #commitPublishedAt = Number.NEGATIVE_INFINITY;
   #pendingSnapshot: Snapshot | null = null;
+  readonly #pacer: EventPacer;
   readonly #progress: ProgressPublisher<EntryChange>;
 
   constructor(context: RaftContext, turnFilter: Pick<TurnFilter, 'electionDelayMs'>) {
     this.#context = context;
+    this.#pacer = new EventPacer(context.clock);
     this.#progress = new ProgressPublisher(context, turnFilter, this.publish.bind(this));
   }
 
-  /** Stops the timer of the progress notifications. */
+  /** Stops the timer of the progress notifications, and publishes the events that wait. */
   stop(): void {
     this.#progress.stop();
+    this.#pacer.flush();
   }
 
-  /** Publishes an event, unless its topic has no subscriber. */
+  /** Publishes an event, unless its topic has no subscriber. Only a heartbeat overtakes others. */
   publish<T extends Topic>(topic: T, fields: EventFields[T]): void {
+    if (!this.#pacer.hasBacklog || topic === HEARTBEAT_TOPIC) this.#publishNow(topic, fields);
+    else this.#pacer.add(() => this.#publishNow(topic, fields));
+  }
+
+  #publishNow<T extends Topic>(topic: T, fields: EventFields[T]): void {
     const { network } = this.#context;
     if (!network.hasSubscriber(topic)) return;
     const { node, at, seq } = this.nextHeader();
@@ -164,19 +173,22 @@ export class EventPublisher {
         const entryEndRev = count > 1 ? rev : (changes.at(-1) as Change).rev;
         const change = { rev, key, value, entryEndRev };
         const previousRevs = prefixes.record(change);
-        if (hasKeySubscribers) this.#publishChange(change, previousRevs);
+        if (hasKeySubscribers) this.#queueChange(change, previousRevs);
       }
     }
+    this.#pacer.advance();
     for (const { prefix, after, changes } of prefixes.drainBatches()) {
       this.#publishBatch(batchTopic(prefix), after, changes);
     }
   }
 
-  #publishChange(change: EntryChange, after: PreviousRevs): void {
+  #queueChange(change: EntryChange, after: PreviousRevs): void {
     const topic = keyTopic(change.key);
     if (!this.#context.network.hasSubscriber(topic)) return;
-    const fields = toKeyChange(change, change.rev < change.entryEndRev);
-    this.publish(topic, after.length === 0 ? fields : { ...fields, after });
+    this.#pacer.add(() => {
+      const fields = toKeyChange(change, change.rev < change.entryEndRev);
+      this.#publishNow(topic, after.length === 0 ? fields : { ...fields, after });
+    });
   }
 
   #publishBatch(topic: BatchTopic, since: number, all: readonly EntryChange[]): void {
@@ -208,7 +220,9 @@ export function hasWatchers(network: RaftContext['network']): boolean {
 }
 
 function toKeyChange({ rev, key, value }: Change, continues: boolean): KeyChange {
-  const change: KeyChange =
-    value === null ? { rev, key, deleted: true } : { rev, key, value: new Raw(value) };
-  return continues ? { ...change, continues } : change;
+  // Object literals are much faster than spreading, and one write can have thousands of changes.
+  if (value === null)
+    return continues ? { rev, key, deleted: true, continues } : { rev, key, deleted: true };
+  const raw = new Raw(value);
+  return continues ? { rev, key, value: raw, continues } : { rev, key, value: raw };
 }

@@ -53,6 +53,7 @@ export async function startInProcessCluster(
   t: { teardown(cleanup: () => unknown): void },
   nodeCount: number,
   historyRevs = 100_000,
+  settings: Readonly<Record<string, unknown>> = {},
 ): Promise<InProcessCluster> {
   const nodes = [];
   for (let id = 1; id <= nodeCount; id += 1) {
@@ -61,7 +62,7 @@ export async function startInProcessCluster(
   }
   const data = temporaryDirectory(t);
   const cluster = new InProcessCluster(
-    createConfig({ ...SLOW_ELECTIONS, data, nodes, 'db.historyRevs': historyRevs }),
+    createConfig({ ...SLOW_ELECTIONS, data, nodes, 'db.historyRevs': historyRevs, ...settings }),
   );
   t.teardown(() => cluster.close());
   await Promise.all(nodes.map(({ id }) => cluster.boot(id)));

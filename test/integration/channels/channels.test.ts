@@ -139,9 +139,12 @@ test('close with waitMs sends the waiting messages', async (t) => {
 });
 
 test('each plain request gets one reply, also if it is lazy, invalid or one of too many', async (t) => {
+  // A node publishes between the parts of a large message, so one part must exceed a client's share.
+  const limited = await startInProcessCluster(t, 1, undefined, { 'client.pendingRequests': 3000 });
+  await limited.client().put('started', true);
   const socket = new Dealer({ linger: 0 });
   t.teardown(() => socket.close());
-  socket.connect(cluster.config.nodes[0]?.client as string);
+  socket.connect(limited.config.nodes[0]?.client as string);
   const request = async (...list: object[]) => {
     const base = { op: 'channel.send', channel: 'plain', values: [1] };
     await socket.send(Buffer.concat(list.map((args, id) => pack({ id, ...base, ...args }))));

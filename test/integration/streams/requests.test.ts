@@ -104,6 +104,37 @@ testBothRuntimes(
   },
 );
 
+const MANY_READS = Array.from({ length: 3100 }, (_, id) => get(id, { read: 'stale' }));
+
+testBothRuntimes(
+  'a REQ client gets one reply message for a message that is admitted in parts',
+  async (t, { becomeLeader, network, settle }) => {
+    await becomeLeader();
+    network.fromClients.push({ client: REQ, frames: MANY_READS });
+    await settle();
+    t.deepEqual(
+      network.replies.map(({ frames }) => frames.length),
+      [MANY_READS.length],
+    );
+  },
+);
+
+test('the remaining parts of a message are rejected once the term has changed', async (t) => {
+  const node = createNodeFixture({ pendingRequests: MANY_READS.length });
+  await becomeFollower(node);
+  node.network.fromClients.push({ client: ALICE, frames: MANY_READS });
+  for (let i = 0; i < 12 && node.network.replies.length === 0; i += 1) {
+    await new Promise(setImmediate);
+    node.clock.runDeferred();
+  }
+  node.peers.send(3, append(2, FIRST_ENTRY, [], 1));
+  await node.settle();
+  const replies = node.network.takeReplies();
+  t.is(replies.length, MANY_READS.length);
+  assertReplies(t, [replies[0], replies.at(-1)], [{ ok: true }, ...rejected('NO_LEADER', 3099)]);
+  node.running.stop();
+});
+
 testBothRuntimes(
   'invalid requests are rejected without affecting a valid request in the same message',
   async (t, node) => {

@@ -20,6 +20,7 @@ import { AuditLog } from './audit-log.ts';
 import { isBuiltIn, metricName } from './built-in.ts';
 import { UNREAD_REPLIES } from './errors.ts';
 import { handleLocalQuery } from './local-queries.ts';
+import type { MessagePart, WholeMessage } from './message-parts.ts';
 import type { PendingRequest, RequestKind } from './pending.ts';
 import type { Requester } from './reply-buffer.ts';
 import type { RequestContext } from './responder.ts';
@@ -34,6 +35,10 @@ import { Authorizer, checkClusterId, classifyRequest } from './validate.ts';
 
 /** A rejected message with more requests than this gets one error, without an ID. */
 const REJECTED_IDS_MAX = 64;
+const TERM_CHANGED = errorReply(
+  'NO_LEADER',
+  'an election started while this node was reading the message, so its remaining requests were rejected; retry them',
+);
 const INTAKE_FULL = errorReply(
   'BUSY',
   'too many unprocessed requests, so this whole message was rejected; wait for replies and retry',
@@ -48,6 +53,11 @@ export class Admission {
   readonly #authorizer: Authorizer;
   readonly #auditLog: AuditLog;
   readonly #admin: Pick<AdminRequests, 'isTransferring'>;
+  /** What the first part of each large message has determined for the others. */
+  readonly #firstParts = new WeakMap<
+    WholeMessage,
+    { requester: Requester; term: number | undefined }
+  >();
   /** True once this node has stopped accepting requests. */
   isClosing = false;
 
@@ -63,14 +73,40 @@ export class Admission {
     this.#auditLog.endInterval();
   }
 
-  fromClients(messages: readonly ClientMessage[]): readonly PendingRequest[] {
+  fromClients(messages: readonly MessagePart[]): readonly PendingRequest[] {
     const admitted: PendingRequest[] = [];
-    for (const { client, frames } of messages) {
+    for (const { client, frames, whole } of messages) {
+      if (whole) {
+        this.#admitPart({ client, frames }, whole, admitted);
+        continue;
+      }
       const parts = splitFrames(this.#context, frames);
       const count = countRequests(parts);
       this.#admitAll(parts, createRequester(client, count, count > frames.length), admitted);
     }
     return admitted;
+  }
+
+  /**
+   * Admits a part of a large message. The writes of a message take effect in order, which only holds
+   * within one term: an earlier part may still be on its way to a leader that is elected again.
+   */
+  #admitPart(
+    { client, frames }: ClientMessage,
+    whole: WholeMessage,
+    admitted: PendingRequest[],
+  ): void {
+    const term = this.#context.getStatus()?.term;
+    const first = this.#firstParts.get(whole) ?? {
+      requester: createRequester(client, whole.requestCount, whole.isMultiRequest),
+      term,
+    };
+    this.#firstParts.set(whole, first);
+    const parts = splitFrames(this.#context, frames);
+    if (term === first.term) return this.#admitAll(parts, first.requester, admitted);
+    for (const part of parts) {
+      for (const id of idsOf(part)) this.#reply(first.requester, id, '', TERM_CHANGED);
+    }
   }
 
   /**
@@ -243,6 +279,11 @@ function countRequests(parts: readonly FramePart[]): number {
   let count = 0;
   for (const part of parts) count += requestCountOf(part);
   return count;
+}
+
+function idsOf(part: FramePart): readonly (RequestId | null)[] {
+  if (part instanceof FastPathBatch) return part.ids;
+  return [part instanceof Uint8Array ? recoverId(part) : part.id];
 }
 
 function requestCountOf(part: FramePart): number {

@@ -1,4 +1,10 @@
 /**
+ * The number of keys or changes that the library asks for at a time. The node builds a page in one
+ * step and the client decodes it in one, so a larger page would make other work wait.
+ */
+export const PAGE_ITEMS = 2000;
+
+/**
  * Yields the pages of a result that takes several requests.
  *
  * @param read Requests the page that starts at a cursor.

@@ -1,7 +1,7 @@
 import { RaftmqError } from '../error.ts';
 import type * as Op from '../operations.ts';
 import type { Arguments, Result } from '../request.ts';
-import { readPages } from './pages.ts';
+import { PAGE_ITEMS, readPages } from './pages.ts';
 
 export type ReadAllContext = {
   readonly request: (op: string, args: Arguments) => Promise<Result>;
@@ -12,9 +12,8 @@ export type ReadAllContext = {
 type LeasedChange = Op.Change & { readonly lease?: number };
 type Entries = Map<string, Op.KeyValue>;
 
-const PAGE_MAX = 10_000;
 /** The page sizes of successive attempts. Fewer writes happen during a smaller page. */
-const PAGE_SIZES = [PAGE_MAX, 2000, 500, 100, 100];
+const PAGE_SIZES = [PAGE_ITEMS, 1000, 500, 100, 100];
 
 /**
  * Reads all keys under a prefix as of one revision. A node keeps no old versions, so after each
@@ -76,7 +75,7 @@ async function* readChanges(
   const withLeases = (await reportsLeases()) || undefined;
   if (after >= upTo) return;
   const read = async (since: number): Promise<Op.ChangesResult> => {
-    const limit = Math.min(PAGE_MAX, upTo - since);
+    const limit = Math.min(PAGE_ITEMS, upTo - since);
     const args = { since, prefix, limit, withLeases, read: 'stale', atLeast: upTo };
     return (await request('changes', args)) as Op.ChangesResult;
   };

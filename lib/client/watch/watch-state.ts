@@ -1,4 +1,5 @@
 import { copyDecoded } from '../../protocol/msgpack/copy.ts';
+import { PAGE_ITEMS } from '../calls/pages.ts';
 import { type ClientErrorReply, clientErrorReply } from '../error.ts';
 import { policyOf } from '../error-policy.ts';
 import type { Change, ChangesResult, RangeResult } from '../operations.ts';
@@ -71,8 +72,6 @@ const UNREACHABLE_POLL_MS = 200;
 /** The time to wait for the events of a known revision before querying for them. */
 const EVENT_GRACE_MS = 500;
 const RETRY_DELAY_MS = 200;
-/** The maximum number of changes or keys per reply. The node also limits the size in bytes. */
-const PAGE_MAX = 10_000;
 
 /** A scan of all keys in progress. `oldest` is null for the initial scan. */
 type KeyScan = {
@@ -243,7 +242,7 @@ export class WatchState {
 
   #createQuery(kind: WatchQuery['kind'], extra: Arguments, atLeast: number | null): WatchQuery {
     const { prefix } = this.#options;
-    const args = { prefix, limit: PAGE_MAX, ...extra, ...readOptions(atLeast) };
+    const args = { prefix, limit: PAGE_ITEMS, ...extra, ...readOptions(atLeast) };
     return { kind, op: kind === 'Keys' || kind === 'Key' ? 'range' : 'changes', args, atLeast };
   }
 

@@ -3,8 +3,8 @@ import { type BenchWorkload, createValue, keyName } from '../lib/cli/bench/workl
 import { groupByConnection } from './connections.ts';
 import { type Call, Http2Connection } from './http2.ts';
 
-const PUT = '/etcdserverpb.KV/Put';
-const RANGE = '/etcdserverpb.KV/Range';
+export const PUT = '/etcdserverpb.KV/Put';
+export const RANGE = '/etcdserverpb.KV/Range';
 const TXN = '/etcdserverpb.KV/Txn';
 const PATHS = { put: PUT, get: RANGE, txn: TXN } as const;
 /** The start of a `Compare` message that tests a value for equality. */
@@ -61,7 +61,7 @@ export async function openTarget(
 }
 
 /** Encodes a length-delimited protobuf field. */
-function encodeBytesField(field: number, content: string | Buffer): Buffer {
+export function encodeBytesField(field: number, content: string | Buffer): Buffer {
   const bytes = typeof content === 'string' ? Buffer.from(content) : content;
   const length: number[] = [];
   for (let rest = bytes.length; ; rest >>>= 7) {

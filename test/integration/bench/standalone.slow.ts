@@ -101,3 +101,10 @@ test('bench:startup measures the starts and the idle processes of two builds', (
   t.true(compared.includes('readme_cpu_ms') && compared.includes('put_cpu_ms'));
   t.is(compared.includes('idle_node_us_per_s'), process.platform === 'linux');
 });
+
+test('bench:heavy measures the wait during a txn', (t) => {
+  const argv = ['--loads', 'txn-cas', '--rounds', '1', '--json', '--data', temporaryDirectory(t)];
+  const { status, stdout, stderr } = runBenchScript('heavy', ...argv);
+  t.is(status, 0, stderr);
+  t.true(JSON.parse(stdout).wait_ms > 0);
+});

@@ -2,6 +2,7 @@ import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-ve
 import { isMember } from '../../raft/membership/quorum.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { Configuration, NodeId } from '../../raft/types.ts';
+import { LAZY_REPLY_MS } from '../../server/service/channels/sends.ts';
 import { majority } from '../../util/majority.ts';
 import type { SimNode } from '../env/node.ts';
 import { checkDiskRollback, checkDuplicateProcess } from '../faults/identity-faults.ts';
@@ -121,6 +122,8 @@ async function checkChannels({ sim, healthy, leader }: HealedCluster): Promise<v
   const isComplete = members.every(({ id }) => healthy.some((node) => node.id === id));
   sim.isPendingLimitLifted = true;
   await sim.channels?.checkLiveness(isComplete);
+  // A node still holds the replies to the last sends, and those alone can fill a tiny limit.
+  if (sim.channels) await sim.run(sim.eventQueue.now + 2 * LAZY_REPLY_MS);
   sim.isPendingLimitLifted = false;
 }
 

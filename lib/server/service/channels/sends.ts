@@ -15,7 +15,7 @@ const CLIENT_SHARE = 1 / 4;
 const TOTAL_SHARE = 1 / 2;
 
 /** The time for which the reply to a `lazy` send waits to share a message with others. */
-const LAZY_REPLY_MS = 40;
+export const LAZY_REPLY_MS = 40;
 
 const OK: Reply = { ok: true };
 const BACKLOG_FULL = errorReply(

@@ -213,6 +213,7 @@ export const SIMULATE = {
     integer(1, 9),
   ],
   calm: ['X', 'multiply the pauses between client requests by X (default: 1)', integer(1, 10_000)],
+  scenario: ['NAME', 'run only this scenario or suite, or all of them, without the random runs'],
   twice: [null, 'run every seed twice and check that both runs are identical'],
   watch: [
     'HOW',

@@ -4,6 +4,12 @@ import { COVERAGE_POINT_NAMES, COVERAGE_POINTS, type CoveragePoint } from './cov
 import { createCounters, FAULT_NAMES, FAULTS, type Fault } from './faults/kinds.ts';
 import { generatePlan, type PlanChanges } from './plan.ts';
 import { getResult, type RunResult, runPlan } from './run-seed.ts';
+import {
+  type CatalogEntry,
+  runScenario,
+  SCENARIO_CYCLE,
+  type ScenarioResult,
+} from './scenarios/run.ts';
 import { getSeedRole } from './seed-cycle.ts';
 import { cpuUsedMs, type ShrinkResult, shrink } from './shrink.ts';
 import { runOnSmallDisks } from './small-disks/run.ts';
@@ -14,10 +20,7 @@ import { Violation } from './violation.ts';
 const MIN_FAULT_RATE = 0.05;
 /** With fewer runs than this, a low fault rate may be coincidence. */
 const MIN_RUNS_FOR_FAULT_RATE = 200;
-/**
- * With fewer runs than this, a missed coverage point may be coincidence, because some points occur
- * once in hundreds of runs.
- */
+/** Without the scenarios, some coverage points occur only once in hundreds of runs. */
 const MIN_RUNS_FOR_COVERAGE = 5000;
 /** The CPU time budget for shrinking a failing run. */
 const SHRINK_SECONDS = 30;
@@ -85,6 +88,8 @@ export class Campaign {
   };
   /** The runs on small disks have no scheduled faults, so the other statistics leave them out. */
   smallDiskRuns = 0;
+  /** Of the other statistics, only the coverage includes the scenarios. */
+  scenarioRuns = 0;
   readonly faults = createCounters(FAULTS);
   readonly #runsWithFault = createCounters(FAULTS);
   readonly coverage = createCounters(COVERAGE_POINTS);
@@ -110,6 +115,23 @@ export class Campaign {
         (await this.#runPlan(seed, options, onResult)) ??
         (await this.#runOnSmallDisks(seed, options, onResult));
       if (failure) return failure;
+    }
+    return null;
+  }
+
+  /** Runs scenarios with one seed. Returns the first that fails, or null. */
+  async runScenarios(
+    scenarios: readonly CatalogEntry[],
+    seed: number,
+    twice: boolean,
+  ): Promise<ScenarioResult | null> {
+    for (const scenario of scenarios) {
+      const run = (): Promise<ScenarioResult> => runScenario(scenario, seed);
+      const first = await run();
+      this.scenarioRuns += 1;
+      addTo(this.coverage, first.coverage);
+      const result = twice ? await checkDeterminism(first, run) : first;
+      if (result.violation) return result;
     }
     return null;
   }
@@ -171,7 +193,8 @@ export class Campaign {
 
   /** The coverage points that no run reached. Empty until there are enough runs to judge. */
   get missedCoverage(): readonly CoveragePoint[] {
-    if (this.total.seeds < MIN_RUNS_FOR_COVERAGE) return [];
+    const seedsNeeded = this.scenarioRuns > 0 ? SCENARIO_CYCLE : MIN_RUNS_FOR_COVERAGE;
+    if (this.total.seeds < seedsNeeded) return [];
     return COVERAGE_POINT_NAMES.filter((name) => this.coverage[name] === 0);
   }
 
@@ -189,6 +212,7 @@ export class Campaign {
     return {
       ...total,
       small_disk_runs: this.smallDiskRuns,
+      scenario_runs: this.scenarioRuns,
       leader_changes: elections,
       simulated_hours: roundToThousandths(hours),
       seconds: roundToThousandths(seconds),
@@ -210,11 +234,11 @@ export class Campaign {
 }
 
 /** Repeats a run that has passed, and adds a violation to its result if the second run differs. */
-async function checkDeterminism(
-  result: RunResult,
-  repeat: () => Promise<RunResult>,
+async function checkDeterminism<Result extends RunResult | ScenarioResult>(
+  result: Result,
+  repeat: () => Promise<Result>,
   where = '',
-): Promise<RunResult> {
+): Promise<Result> {
   if (result.violation || (await repeat()).hash === result.hash) return result;
   const message = `seed ${result.seed} produced two different runs${where}`;
   return { ...result, violation: new Violation('determinism', message) };

@@ -33,6 +33,8 @@ export const COVERAGE_POINTS = {
   leaseOutvoted: 'a change of voters ends a leader lease early',
   quorumRead: 'a quorum read completes in one round trip',
   quorumRefuted: 'a client discards a quorum read because the leader may have changed',
+  libraryQuorumRead: 'the client library confirms a quorum read',
+  libraryQuorumRefuted: 'the client library discards a stale read that only a minority confirms',
   readAtNewLeader: 'a read reaches a new leader whose commit index is behind an acknowledged write',
   transferred: 'a leader transfers leadership to the requested node',
   refusedRead: 'a leader steps down with reads in flight',

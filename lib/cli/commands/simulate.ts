@@ -2,6 +2,8 @@ import { Campaign, type SimulationFailure } from '../../sim/campaign.ts';
 import { COVERAGE_POINT_NAMES, COVERAGE_POINTS } from '../../sim/coverage.ts';
 import { FAULT_NAMES, type Fault } from '../../sim/faults/kinds.ts';
 import { generatePlan, type PlanChanges } from '../../sim/plan.ts';
+import { CATALOG, findScenarios, getScenariosOfSeed } from '../../sim/scenarios/catalog.ts';
+import type { CatalogEntry, ScenarioResult } from '../../sim/scenarios/run.ts';
 import { formatReplayFlags } from '../../sim/shrink.ts';
 import { renderRun, summarizeRun, transcribeRun } from '../../sim/trace/trace-run.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
@@ -25,27 +27,19 @@ export async function run(args: ParsedArgs): Promise<number> {
   const options = readSimulateOptions(args);
   const { firstSeed: seed, changes, watchMode, span } = options;
   if (watchMode === null) return simulate(options);
-  if (watchMode === 'transcript') await transcribeRun({ seed, changes }, printLine);
-  else if (watchMode === 'story')
-    printLine((await summarizeRun({ seed, changes }, TRACE_LINES)).join('\n'));
-  else printLine(await renderRun({ seed, changes }, watchMode === 'svg' ? 'svg' : 'text', span));
+  const target = { seed, changes, scenario: options.scenarios?.[0] };
+  if (watchMode === 'transcript') await transcribeRun(target, printLine);
+  else if (watchMode === 'story') printLine((await summarizeRun(target, TRACE_LINES)).join('\n'));
+  else printLine(await renderRun(target, watchMode === 'svg' ? 'svg' : 'text', span));
   return 0;
 }
 
 async function simulate(options: SimulateOptions): Promise<number> {
   const { json } = options;
   const campaign = new Campaign();
-  let lastProgressAt = performance.now();
-  const failed = await campaign.run(options, ({ seed, violation }, isShrinking) => {
-    if (json) return;
-    if (violation) printLine(`seed ${seed} violates an invariant: ${violation.message}`);
-    if (isShrinking) printLine('shrinking…');
-    if (violation || performance.now() - lastProgressAt < PROGRESS_INTERVAL_MS) return;
-    lastProgressAt = performance.now();
-    printLine(`seed ${seed}: ${formatTotals(campaign)}`);
-  });
+  const failed = await runSeeds(campaign, options);
   if (failed) {
-    const { text, ...details } = await describeFailure(failed, options.changes);
+    const { text, ...details } = failed;
     printLine(json ? JSON.stringify({ ok: false, failed: details, ...campaign.summary() }) : text);
     return 1;
   }
@@ -54,6 +48,70 @@ async function simulate(options: SimulateOptions): Promise<number> {
   printLine(json ? JSON.stringify({ ok, ...campaign.summary() }) : formatSummary(campaign));
   if (!ok) warn(`insufficient coverage; these occurred too rarely: ${rare.join(', ')}`);
   return ok ? 0 : 1;
+}
+
+/** The text for the terminal, and the fields for `--json`. */
+type FailureReport = { readonly text: string; readonly [field: string]: unknown };
+
+/** Runs the random run and the scenarios of each seed, until one fails or a limit is reached. */
+async function runSeeds(
+  campaign: Campaign,
+  options: SimulateOptions,
+): Promise<FailureReport | null> {
+  const { firstSeed, seeds, seconds, changes, twice, scenarios } = options;
+  const print = options.json ? () => {} : printLine;
+  // Scenarios have plans of their own, so they cannot honor options such as --nodes.
+  const isPlanChanged = Object.keys(changes).length > 0;
+  let lastProgressAt = performance.now();
+  for (let seed = firstSeed; seed < firstSeed + seeds && campaign.seconds < seconds; seed += 1) {
+    if (!scenarios) {
+      const failed = await campaign.run(
+        { firstSeed: seed, seeds: 1, changes, twice },
+        ({ violation }, isShrinking) => {
+          if (violation) print(`seed ${seed} violates an invariant: ${violation.message}`);
+          if (isShrinking) print('shrinking…');
+        },
+      );
+      if (failed) return describeFailure(failed, changes);
+    }
+    const selected = scenarios ?? (isPlanChanged ? [] : getScenariosOfSeed(seed));
+    const failed = await campaign.runScenarios(selected, seed, twice);
+    if (failed) return describeScenarioFailure(failed);
+    if (performance.now() - lastProgressAt < PROGRESS_INTERVAL_MS) continue;
+    lastProgressAt = performance.now();
+    print(`seed ${seed}: ${formatTotals(campaign)}`);
+  }
+  return null;
+}
+
+async function describeScenarioFailure({
+  seed,
+  scenario,
+  violation,
+  sim,
+}: ScenarioResult): Promise<FailureReport> {
+  const { name, title } = scenario;
+  const [kind, rule] = [violation?.kind, violation?.message];
+  const trace = sim ? await summarizeRun({ seed, scenario }, TRACE_LINES) : [];
+  const replay = `npm run simulate -- --seed ${seed} --scenario ${name}${kind === 'determinism' ? ' --twice' : ''}`;
+  const text = [
+    `seed ${seed} violates an invariant: ${rule}`,
+    ...trace,
+    `\nThe scenario is "${title}". To reproduce the run:\n  ${replay}`,
+  ].join('\n');
+  const turns = sim?.counters.turns ?? 0;
+  return {
+    seed,
+    scenario: name,
+    kind,
+    rule,
+    replay,
+    replay_whole: replay,
+    runs_to_shrink: 0,
+    turns,
+    trace,
+    text,
+  };
 }
 
 async function describeFailure({ original, shrunk }: SimulationFailure, changes: PlanChanges) {
@@ -81,7 +139,8 @@ Use --watch transcript, story, diagram or svg to inspect it.${isShrunk ? ` To re
   };
 }
 
-function formatTotals({ total, seconds }: Campaign): string {
+function formatTotals({ total, seconds, scenarioRuns }: Campaign): string {
+  if (total.seeds === 0) return `${plural(scenarioRuns, 'scenario')} in ${seconds.toFixed(1)} s`;
   const { seeds, events, operations, elections, simulatedMs } = total;
   const hours = (simulatedMs / 3_600_000).toFixed(2);
   const formatWithNoun = (count: number, noun: string): string =>
@@ -91,6 +150,7 @@ function formatTotals({ total, seconds }: Campaign): string {
 
 function formatSummary(campaign: Campaign): string {
   const { seeds, events, elections } = campaign.total;
+  if (seeds === 0) return `no invariant was violated: ${formatTotals(campaign)}`;
   const perMinute = (count: number): string => formatCount((count / campaign.cpuSeconds) * 60);
   const faults = FAULT_NAMES.map((name) => {
     const share = `${Math.round(campaign.faultRate(name) * 100)} %`;
@@ -102,6 +162,7 @@ function formatSummary(campaign: Campaign): string {
   return `no invariant was violated: ${formatTotals(campaign)}
 per CPU minute: ${perMinute(events)} events, ${perMinute(seeds)} seeds, ${perMinute(elections)} leaders
 runs on small disks: ${formatCount(campaign.smallDiskRuns)}
+scenarios: ${formatCount(campaign.scenarioRuns)}
 
 faults injected:
 ${faults.join('\n')}
@@ -120,9 +181,10 @@ const DEFAULT_SECONDS = 20;
 type SimulateOptions = ReturnType<typeof readSimulateOptions>;
 
 export function readSimulateOptions({ options }: Pick<ParsedArgs, 'options'>) {
-  const { values, without } = parseAll({
+  const { values, without, scenarios } = parseAll({
     values: () => parseOptionValues(options, SIMULATE),
     without: () => parseDisabledFaults(options),
+    scenarios: () => parseScenarios(options),
   });
   const { seed, seeds, seconds, watch: watchMode = null, from: fromMs, to: toMs } = values;
   const { nodes: size, trouble: troubleMs, connections, calm } = values;
@@ -142,6 +204,7 @@ export function readSimulateOptions({ options }: Pick<ParsedArgs, 'options'>) {
     seeds: seeds ?? (isSingleRun || watchMode !== null ? 1 : Infinity),
     seconds: seconds ?? (seeds !== undefined || isSingleRun ? Infinity : DEFAULT_SECONDS),
     changes,
+    scenarios,
     json: values.json ?? false,
     twice: values.twice ?? false,
     watchMode,
@@ -171,6 +234,11 @@ function findConflicts(
       ['seeds', 'seconds', 'twice', 'json'],
       'cannot be combined with --watch, which shows a single run',
     ],
+    [
+      options['scenario'] !== undefined,
+      ['nodes', 'faults', 'keep', 'trouble', 'connections', 'calm'],
+      'cannot be combined with --scenario, which has a plan of its own',
+    ],
     [!isDiagram, ['from', 'to'], 'requires --watch diagram or --watch svg'],
     [
       !isSingleRun,
@@ -191,6 +259,22 @@ function findUnknownActions(seed: number, { size, keep = [] }: PlanChanges): rea
   return keep
     .filter((index) => index >= length)
     .map((index) => `--keep ${index}: the script of seed ${seed} has actions 0 to ${length - 1}`);
+}
+
+function parseScenarios({
+  scenario,
+  watch,
+}: Readonly<Record<string, string>>): readonly CatalogEntry[] | undefined {
+  if (scenario === undefined) return undefined;
+  const found = findScenarios(scenario);
+  const suites = [...new Set(CATALOG.map(({ suite }) => suite))];
+  if (found.length === 0)
+    throwConfigError(`--scenario ${scenario}: ${suggestion(scenario, suites)}`);
+  if (watch !== undefined && found.length > 1)
+    throwConfigError(
+      `--scenario ${scenario}: --watch shows one scenario, such as ${found[0]?.name}`,
+    );
+  return found;
 }
 
 /** Older names of the `late` fault, which delivers messages late, twice or to a restarted node. */

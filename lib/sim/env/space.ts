@@ -9,7 +9,7 @@ const DISK_BYTES = 2 ** 40;
 /**
  * Returns a node's view of its simulated disk. A disk without a size reports no free space during
  * the fault `full`. Half of the runs with that fault get no view, so that writes also run into a full
- * disk unannounced.
+ * disk unannounced, unless a scenario marks the fault with `isMeasured`.
  */
 export function createSimSpace(
   plan: Plan,
@@ -24,8 +24,9 @@ export function createSimSpace(
     const measure = () => measureDisk(volume, disk.files, snapshots.files, storage.databaseBytes);
     return { ...common, measure };
   }
-  const hasFault = plan.actions.some(({ fault }) => fault === 'full');
-  if (!hasFault || !derivePrng(plan.seed, 'space').happens(0.5)) return undefined;
+  const action = plan.actions.find(({ fault }) => fault === 'full');
+  if (!action) return undefined;
+  if (!('isMeasured' in action || derivePrng(plan.seed, 'space').happens(0.5))) return undefined;
   return {
     ...common,
     measure: () => ({

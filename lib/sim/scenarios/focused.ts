@@ -3,13 +3,14 @@ import { HealedCluster } from '../checkers/healed-cluster.ts';
 import { checkSafeToStop } from '../checkers/health.ts';
 import { checkAvailability } from '../checkers/latency.ts';
 import { FAULT_NAMES } from '../faults/kinds.ts';
-import { isSpare } from '../identity.ts';
+import { generateSchedule } from '../faults/schedule.ts';
+import { isSpare, SPARES } from '../identity.ts';
 import { kvSystem, queueSystem } from '../kv-system.ts';
 import { generatePlan } from '../plan.ts';
 import { derivePrng } from '../prng.ts';
 import { Simulation } from '../simulation.ts';
 import { CallWorkload } from '../workloads/calls.ts';
-import { quietPlan } from './cluster.ts';
+import { ELECTION_MS_MAX, quietPlan } from './cluster.ts';
 import { checkPlan } from './scenario.ts';
 
 /** Runs the lock and election workload with accurate clocks and little other traffic. */
@@ -117,4 +118,46 @@ export async function runHealthSignals(seed: number): Promise<void> {
   sim.start();
   await cluster.waitUntilReady();
   await checkSafeToStop(cluster);
+}
+
+const PLANNED_OPERATIONS: readonly string[] = [
+  'transfer',
+  'leave',
+  'reconfigure',
+  'join',
+  'remove',
+];
+
+/**
+ * Runs overlapping planned operations under load. They need a working leader, which the fault phase
+ * of a random run often lacks.
+ */
+export async function runPlannedOperations(seed: number): Promise<void> {
+  const prng = derivePrng(seed, 'planned operations');
+  const [size, troubleMs] = [prng.pick([3, 5]), 12 * ELECTION_MS_MAX];
+  const without = FAULT_NAMES.filter((fault) => !PLANNED_OPERATIONS.includes(fault));
+  const actions = generateSchedule(prng, {
+    size,
+    troubleMs,
+    without,
+    electionMsMax: ELECTION_MS_MAX,
+    actions: 24,
+  });
+  const spares = SPARES.filter((id) => actions.some(({ whom }) => whom.id === id));
+  const clients = {
+    connections: 3,
+    thinkMs: 30,
+    hasLeaseReads: true,
+    hasSessions: true,
+    hasTransactions: true,
+  };
+  await checkPlan(quietPlan(size, { seed, troubleMs, actions, spares, clients }), kvSystem);
+}
+
+/** Sends raw requests to one healthy node until they have reached every coverage point of queues. */
+export async function runQueueCoverage(seed: number): Promise<void> {
+  await checkPlan(
+    quietPlan(1, { seed, hasQueueDrills: true, clients: { ttlMs: 300 } }),
+    queueSystem,
+  );
 }

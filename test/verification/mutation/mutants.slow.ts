@@ -2,6 +2,8 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { CATALOG } from '../../../lib/sim/scenarios/catalog.ts';
+import { SCENARIO_CYCLE } from '../../../lib/sim/scenarios/run.ts';
 import { evaluateMutant, type MutantResult } from './evaluate.ts';
 import { createInjectionFlags } from './inject.ts';
 import { MUTANTS, type Mutant, selectMutants } from './registry.ts';
@@ -51,6 +53,24 @@ test.serial('the model checker reports the shortest trace to a violation', async
   t.is(lines.length, 16, 'seven steps with their results, the last step, and the violation');
   t.true(lines.at(-1).endsWith(rule), 'the trace ends with the violation');
 });
+
+test.serial(
+  'simulate finds a quorum read that one follower confirms, and replays it',
+  async (t) => {
+    const name = 'one-follower-confirms-a-quorum-read';
+    const program = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
+    const command = [...(await createInjectionFlags(name, findMutant(name))), program, 'simulate'];
+    const findFailure = async (flags: readonly string[]) => {
+      const run = promisify(execFile)(process.execPath, [...command, ...flags, '--json']);
+      return JSON.parse((await t.throwsAsync<Error & { stdout: string }>(run)).stdout).failed;
+    };
+    const seed = CATALOG.findIndex(({ suite }) => suite === 'quorum-reads') % SCENARIO_CYCLE;
+    const failed = await findFailure(['--seed', `${seed}`]);
+    t.regex(failed.rule, /quorum read .* is 'new', not 'old'/);
+    t.regex(failed.trace.join('\n'), /in scenario quorum-reads\/1: 5 nodes.*is leader of term/s);
+    t.deepEqual(await findFailure(failed.replay.split(' -- ')[1].split(' ')), failed);
+  },
+);
 
 test('mutants are selected by name or group, and all are selected by default', (t) => {
   t.deepEqual(selectMutants([]), MUTANTS);

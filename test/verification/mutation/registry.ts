@@ -23,6 +23,7 @@ import {
 import { KV_OPERATIONS } from './mutants/operations.ts';
 import { ORIGINS } from './mutants/origins.ts';
 import { EXPIRY, QUEUE_OPERATIONS, QUEUES } from './mutants/queues.ts';
+import { QUORUM_READS } from './mutants/quorum-reads.ts';
 import { ADMISSION, SPARED_ATTEMPTS, STORED_BYTES } from './mutants/quota.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 import { LOCK_LIFE_CYCLE } from './mutants/recipes.ts';
@@ -44,6 +45,7 @@ const GROUPS: readonly (readonly [
   ['replication', 'scenarios sim explore', REPLICATION],
   ['log', 'scenarios sim explore', LOG],
   ['reads', 'fast-failover sim', READS],
+  ['quorum-reads', 'quorum-reads', QUORUM_READS],
   ['links', 'links sim', LINKS],
   ['fast-failover', 'fast-failover sim', FAST_FAILOVER],
   ['membership', 'scenarios membership sim', MEMBERSHIP],

@@ -1,32 +1,9 @@
 import assert from 'node:assert/strict';
-import type { Client, Job } from '../../../lib/client/client.ts';
+import type { Client } from '../../../lib/client/client.ts';
+import { HANDLERS, LARGE, QUOTA_BYTES } from '../../../lib/sim/scenarios/scripted/full-workers.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { outcomeOf, untilCounts } from '../../integration/queues/queue-fixture.ts';
 import { until } from '../../support/wait.ts';
-
-const QUOTA_BYTES = 50_000;
-const LARGE = 'x'.repeat(20_000);
-
-type Handler = (job: Job, client: Client) => Promise<unknown>;
-
-// biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
-const ackWith = (job: Job, step: object) => job.ack({ then: [step as never] });
-
-/** The ways in which a job can meet a lack of space. Each succeeds once there is space. */
-const HANDLERS: Readonly<Record<string, Handler>> = {
-  acknowledgement: (job) => ackWith(job, { op: 'put', key: 'result', value: LARGE }),
-  unawaited: async (job) => {
-    ackWith(job, { op: 'put', key: 'result', value: LARGE }).catch(() => {});
-  },
-  retried: (job) =>
-    ackWith(job, { op: 'put', key: 'result', value: LARGE }).catch(() => job.retry()),
-  write: (_, client) => client.put('result', LARGE),
-  wrapped: (_, client) =>
-    client.put('result', LARGE).catch((cause: unknown) => {
-      throw new AggregateError([new Error('cannot save the result', { cause })]);
-    }),
-  'full queue': (job) => ackWith(job, { op: 'queue.publish', queue: 'next', values: ['ab'] }),
-};
 
 /**
  * Runs a job with one attempt through each handler at the quota, and checks that it is delivered

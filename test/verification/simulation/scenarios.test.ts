@@ -4,6 +4,7 @@ import { FAILOVER_SCENARIOS } from '../../../lib/sim/scenarios/scripted/failover
 import { LINK_SCENARIOS } from '../../../lib/sim/scenarios/scripted/link.ts';
 import { MEMBERSHIP_SCENARIOS } from '../../../lib/sim/scenarios/scripted/membership.ts';
 import { QUEUE_SCENARIOS } from '../../../lib/sim/scenarios/scripted/queue.ts';
+import { QUORUM_READ_SCENARIOS } from '../../../lib/sim/scenarios/scripted/quorum-read.ts';
 import { RAFT_SCENARIOS } from '../../../lib/sim/scenarios/scripted/raft.ts';
 import { REQUEST_SCENARIOS } from '../../../lib/sim/scenarios/scripted/request.ts';
 
@@ -15,6 +16,7 @@ for (const [title, run] of Object.entries({
   ...REQUEST_SCENARIOS,
   ...DATABASE_SCENARIOS,
   ...QUEUE_SCENARIOS,
+  ...QUORUM_READ_SCENARIOS,
 })) {
   test.serial(title, (t) => t.notThrowsAsync(run(1)));
 }

@@ -1,15 +1,10 @@
-import test from 'ava';
-import type { NodeId } from '../../../lib/raft/types.ts';
-import type { CoveragePoint } from '../../../lib/sim/coverage.ts';
-import type { FaultAction } from '../../../lib/sim/faults/schedule.ts';
-import { kvSystem } from '../../../lib/sim/kv-system.ts';
-import { runPlan } from '../../../lib/sim/run-seed.ts';
-import {
-  ELECTION_MS,
-  ELECTION_MS_MAX,
-  type PlanOverrides,
-  quietPlan,
-} from '../../../lib/sim/scenarios/cluster.ts';
+import type { NodeId } from '../../raft/types.ts';
+import type { CoveragePoint } from '../coverage.ts';
+import type { FaultAction } from '../faults/schedule.ts';
+import { kvSystem } from '../kv-system.ts';
+import { runPlan } from '../run-seed.ts';
+import { ELECTION_MS, ELECTION_MS_MAX, type PlanOverrides, quietPlan } from './cluster.ts';
+import { expect } from './scenario.ts';
 
 /**
  * A rare situation that is tested in a run without other faults. Clients send requests throughout,
@@ -22,10 +17,10 @@ type Situation = {
   readonly reaches: readonly CoveragePoint[];
   /** The coverage points that the run must not reach. */
   readonly avoids?: readonly CoveragePoint[];
+  /** The minimum number of runs. The seed decides whether the target is the leader. */
+  readonly rounds?: number;
   /** The number of nodes, by default 3. */
   readonly size?: number;
-  /** The seeds to run, by default only 1. The seed decides whether the target is the leader. */
-  readonly seeds?: readonly number[];
 };
 
 const FAULT_PHASE_MS = 1500;
@@ -34,7 +29,7 @@ function faultAt(at: number, id: NodeId, details: object): FaultAction {
   return { at, whom: { id, leader: false }, ...details } as FaultAction;
 }
 
-const SITUATIONS: readonly Situation[] = [
+export const SITUATIONS: readonly Situation[] = [
   {
     title: 'a node that lost its disk is rejected, and the others continue',
     changes: {
@@ -42,7 +37,7 @@ const SITUATIONS: readonly Situation[] = [
       actions: [faultAt(600, 1, { fault: 'wipe', place: 0, downMs: 50 })],
     },
     reaches: ['refusedWiped'],
-    seeds: [1, 9],
+    rounds: 2,
   },
   {
     title: 'a follower whose disk was rolled back is detected and exits, and the others continue',
@@ -53,7 +48,7 @@ const SITUATIONS: readonly Situation[] = [
     title: 'the later of two processes with the same data is rejected without data loss',
     changes: { endings: ['twin'] },
     reaches: ['refusedTwin'],
-    seeds: [1, 2],
+    rounds: 2,
   },
   {
     title: 'a re-created cluster rejects the nodes and clients of the previous cluster',
@@ -140,7 +135,6 @@ const SITUATIONS: readonly Situation[] = [
       snapshots: { everyEntries: 60 },
     },
     reaches: ['flushOverlapped', 'snapshotOverlapped'],
-    seeds: [2],
   },
   {
     title: 'the writes of a session take effect once although they are committed out of order',
@@ -171,7 +165,6 @@ const SITUATIONS: readonly Situation[] = [
       'locks and elections have one holder at a time, and pass on from a paused or dead holder',
     changes: { troubleMs: 6000, clients: { hasPrograms: true, hasLeaseReads: true } },
     reaches: ['overtaken'],
-    seeds: [1],
   },
   {
     title:
@@ -190,23 +183,19 @@ const SITUATIONS: readonly Situation[] = [
     changes: {
       troubleMs: 3000,
       clients: { thinkMs: 30 },
-      actions: [1, 2].map((id) => faultAt(800, id, { fault: 'full', ms: 1500 })),
+      actions: [1, 2].map((id) => faultAt(800, id, { fault: 'full', ms: 1500, isMeasured: true })),
     },
     reaches: ['noSpace'],
-    // With this seed, the nodes measure their free space.
-    seeds: [5],
   },
   {
     title: 'writes are accepted while one of three disks is full',
     changes: {
       troubleMs: 3000,
       clients: { thinkMs: 30 },
-      actions: [faultAt(800, 1, { fault: 'full', ms: 1500 })],
+      actions: [faultAt(800, 1, { fault: 'full', ms: 1500, isMeasured: true })],
     },
     reaches: [],
     avoids: ['noSpace'],
-    // With this seed, the nodes measure their free space.
-    seeds: [5],
   },
   {
     title: 'a node with a corrupt log refuses to start, and the others continue',
@@ -220,14 +209,12 @@ const SITUATIONS: readonly Situation[] = [
   },
 ];
 
-for (const { title, changes, reaches, avoids = [], size = 3, seeds = [1] } of SITUATIONS) {
-  test.serial(title, async (t) => {
-    for (const seed of seeds) {
-      const plan = quietPlan(size, { seed, troubleMs: FAULT_PHASE_MS, ...changes });
-      const { violation, coverage } = await runPlan(plan, kvSystem);
-      t.is(violation, null, `seed ${seed}`);
-      for (const point of reaches) t.true(coverage[point] > 0, `seed ${seed}: ${point}`);
-      for (const point of avoids) t.is(coverage[point], 0, `seed ${seed}: ${point}`);
-    }
-  });
+export async function runSituation(
+  { changes, size = 3, avoids = [] }: Situation,
+  seed: number,
+): Promise<void> {
+  const plan = quietPlan(size, { seed, troubleMs: FAULT_PHASE_MS, ...changes });
+  const { violation, coverage } = await runPlan(plan, kvSystem);
+  if (violation) throw violation;
+  for (const point of avoids) expect(coverage[point] === 0, `the run never reaches ${point}`);
 }

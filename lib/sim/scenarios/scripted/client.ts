@@ -1,4 +1,5 @@
-import type { Client } from '../../../client/client.ts';
+import type { Client, TxnOp } from '../../../client/client.ts';
+import { LEASE_KEYS_MAX } from '../../../kv/tables/leases.ts';
 import type { HealedCluster } from '../../checkers/healed-cluster.ts';
 import { ELECTION_MS, type ScriptedCluster } from '../cluster.ts';
 import {
@@ -83,6 +84,28 @@ async function controlJobs({ client, process }: Application): Promise<void> {
   );
 }
 
+async function exceedLimits(client: Client): Promise<void> {
+  const { lease } = await client.grantLease(60_000);
+  await Promise.all(
+    Array.from({ length: LEASE_KEYS_MAX }, (_, i) => client.put(`p/${i}`, 1, { lease })),
+  );
+  await client.put('counter', 2n ** 63n - 1n);
+  const { rev } = await client.put('large', 'x'.repeat(60_000));
+  const excesses: Readonly<Record<string, readonly TxnOp[]>> = {
+    'a full lease': [{ op: 'put', key: 'leased', value: 1, lease }],
+    'an overflow': [{ op: 'increment', key: 'counter' }],
+    'a large reply': Array<TxnOp>(20).fill({ op: 'get', key: 'large' }),
+  };
+  for (const [name, steps] of Object.entries(excesses)) {
+    const outcome = await getOutcome(
+      // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
+      client.txn({ then: [{ op: 'put', key: 'first', value: 1 }, ...steps] }),
+    );
+    expect(outcome.endsWith('rejected'), `a transaction with ${name} is rejected`);
+    expectEqual((await client.get('first')).at, rev, `the revision after ${name}`);
+  }
+}
+
 /** The parts of the client library that the random workloads do not call. */
 export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'conditional writes return their first result when they are resent after a crash'(seed) {
@@ -153,7 +176,8 @@ export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     const { client: writer } = startApplication(cluster, 0);
     const { client, process } = startApplication(cluster, 1);
     await complete(cluster, putAll(writer, 30, 0));
-    const prefixes = ['p/', 'p/100', 'p/101', 'p/102'];
+    // The library merges the queries of this many watches.
+    const prefixes = ['p/', 'p/100', ...Array.from({ length: 30 }, (_, i) => `p/${1000 + i}`)];
     const mirrors = await complete(
       cluster,
       Promise.all(prefixes.map((prefix) => client.mirror(prefix))),
@@ -203,6 +227,28 @@ export const CLIENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
     expect(!(await exists('temporary')), 'a key with a TTL has expired');
     await complete(cluster, registration.close());
     expect(!(await exists('service')), 'a closed registration has no key');
+  },
+
+  async 'a lock passes through a long queue of waiters in the order of their fences'(seed) {
+    const { cluster } = await startCluster(1, seed, { clients: { isWatched: true } });
+    const fences: number[] = [];
+    const hold = async ({ client, process }: Application): Promise<void> => {
+      const lock = await client.lock('l');
+      expect(lock.fence > (fences.at(-1) ?? 0), 'the fences increase');
+      fences.push(lock.fence);
+      await process.sleep(1 / 100);
+      expectEqual(fences.at(-1), lock.fence, 'the latest fence while a lock is held');
+      await lock.release();
+    };
+    await complete(
+      cluster,
+      Promise.all(Array.from({ length: 24 }, (_, i) => hold(startApplication(cluster, i)))),
+    );
+  },
+
+  async 'a transaction whose later step exceeds a limit changes nothing'(seed) {
+    const { cluster } = await startCluster(1, seed, LARGE_SEGMENTS);
+    await complete(cluster, exceedLimits(startApplication(cluster).client));
   },
 
   async 'a failing job, and one that is too large, do not affect the other jobs'(seed) {

@@ -1,5 +1,8 @@
 import type { KvRequest, ReplyFields } from '../../history/operation.ts';
 import type { QueueRequest } from '../../history/queue-request.ts';
+import { advanceTime, enableVersion, grantLease } from '../../models/kv-driver.ts';
+import { QueueDriver } from '../../models/queue-driver.ts';
+import { expectEqual } from '../library.ts';
 import { checkHistory, expect, type Scenario, startCluster } from '../scenario.ts';
 
 /** Longer than the delay, so that an estimate of the wall clock that lags by it ends the delay at once. */
@@ -41,6 +44,26 @@ async function delayAfterIdleTime(seed: number): Promise<void> {
   checkHistory(cluster);
 }
 
+/** Version 6 adds an index by job ID, which the jobs of version 5 must enter in the background. */
+async function upgradeWithJobs(): Promise<void> {
+  const driver = new QueueDriver();
+  const { machine } = driver;
+  driver.run('publish', { values: ['dead', 'running', 'ready'] });
+  driver.run('publish', { values: ['delayed'], delay: 60_000 });
+  const { claim } = driver.run('take', { lease: grantLease(machine, 60_000), limit: 2 });
+  driver.run('release', { claim, ids: [1], as: 'dead' });
+  for (const version of [6, 7]) {
+    advanceTime(enableVersion(machine, version), 10);
+    const states = [1, 2, 3, 4].map((job) => driver.run('get', { job }).job?.state);
+    expectEqual(
+      states,
+      ['dead', 'running', 'ready', 'delayed'],
+      `the list of states at version ${version}`,
+    );
+  }
+}
+
 export const QUEUE_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'a delayed job is not early after an idle leader has been replaced twice': delayAfterIdleTime,
+  'the jobs of cluster version 5 are found by ID after an upgrade': upgradeWithJobs,
 };
